@@ -11,7 +11,7 @@ import (
 // of a listed root must be covered; roots that are not listed have no order.
 var layers = map[string][][]string{
 	"internal/sandboxes/cubelet": {
-		{"child", "diskbudget", "durable", "runtime", "guestclient"},
+		{"child", "diskbudget", "durable", "runtime", "sparse", "guestclient"},
 		{"cgroup", "images", "layer", "mount", "network", "pinning", "readiness", "sandboxlog", "savedstate"},
 		{"egressproxy", "sysstat", "volume"},
 		{"hostpolicy", "microvm", "oci", "runsc", "runtime/runtimetest"},

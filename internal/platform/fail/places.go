@@ -47,6 +47,8 @@ var names = []string{
 	"cubelet.create.parts",
 	"cubelet.create.probe",
 	"cubelet.create.runtime",
+	"cubelet.install.received",
+	"cubelet.install.volumes",
 	"cubelet.pause.journal",
 	"cubelet.pause.kept",
 	"cubelet.rollback.given",

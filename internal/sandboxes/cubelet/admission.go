@@ -33,6 +33,9 @@ func (c *Cubelet) admit(e journal.Entry) (s *Instance, owner bool, err error) {
 		s.waiters++
 		return s, false, nil
 	}
+	if c.writerLocked(e.ID) != nil {
+		return nil, false, fault.New(fault.AlreadyExists, "sandbox %s is being moved", e.ID)
+	}
 	if err := checkShm(e); err != nil {
 		return nil, false, err
 	}
@@ -184,7 +187,7 @@ func (c *Cubelet) usedLocked() host.Resources {
 	for _, s := range c.sandboxes {
 		used = used.Add(s.reservation())
 	}
-	used.DiskBytes += c.snapshots.BytesLocked()
+	used.DiskBytes += c.snapshots.BytesLocked() + c.incomingLocked()
 	for _, size := range c.volumeSizes {
 		used.DiskBytes += size
 	}

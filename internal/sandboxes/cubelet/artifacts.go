@@ -51,5 +51,10 @@ func (c *Cubelet) checkUnusedLocked(id string) error {
 			return fault.New(fault.TemplateInUse, "artifact %s: sandbox %s on host %s", id, s.spec.ID, c.cfg.Cubelet.NodeID)
 		}
 	}
+	for _, t := range c.transfers {
+		if t.artifact == id && id != "" {
+			return fault.New(fault.TemplateInUse, "artifact %s: %s is moving to host %s", id, t.ids[0], c.cfg.Cubelet.NodeID)
+		}
+	}
 	return c.snapshots.CheckUnusedLocked(id)
 }

@@ -18,6 +18,11 @@ func (c *Cubelet) autosave(ctx context.Context, s *Instance) error {
 	if _, ok := s.driver.(runtime.Differ); !ok || !runs {
 		return nil
 	}
+	return c.writeAutosave(ctx, s, func() error { return nil })
+}
+
+// writeAutosave also calls whileFrozen, after the save. The caller holds s.opMu.
+func (c *Cubelet) writeAutosave(ctx context.Context, s *Instance, whileFrozen func() error) error {
 	if growth := c.measureSandbox(s) - c.saved.AutosaveBytes(s.box.ID); growth > 0 {
 		if err := c.makeSpare(ctx, s, growth); err != nil {
 			return err
@@ -28,8 +33,10 @@ func (c *Cubelet) autosave(ctx context.Context, s *Instance) error {
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout+s.transferTime())
 	defer cancel()
 	save := func(dir string) error {
-		_, err := s.stateWriter().Save(ctx, c.dir, dir, false)
-		return err
+		if _, err := s.stateWriter().Save(ctx, c.dir, dir, false); err != nil {
+			return err
+		}
+		return whileFrozen()
 	}
 	return c.saved.ReplaceAutosave(s.box.ID, save, func() error { return c.thaw(ctx, s) })
 }

@@ -103,6 +103,7 @@ type Cubelet struct {
 	warmArtifacts      map[string]bool // of the templates that cubelet.warm names
 	checkpoints        statestore.Checkpoints
 	transitions        map[string]*transition
+	transfers          []*transfer
 	snapshots          statestore.Snapshots
 	volumeSizes        map[string]int64 // by ID, including those that a create has reserved
 	volumesWritten     int64            // as last measured

@@ -20,6 +20,7 @@ const cleanupTimeout = 20 * time.Second
 // Delete terminates a sandbox, waits until all its resources are removed, and reports whether it
 // existed. It aborts a create or transition in progress. The removal continues if ctx ends.
 func (c *Cubelet) Delete(ctx context.Context, id, reason string) (existed bool, err error) {
+	c.abortInstall(id)
 	c.mu.Lock()
 	s, ok := c.sandboxes[id]
 	if ok {
@@ -50,6 +51,7 @@ func (c *Cubelet) terminateLocked(s *Instance, reason string, cause error) *Inst
 	s.removing, s.state, s.reason = true, stopping, reason
 	s.cancelAlive()
 	s.abort(cause)
+	c.abortUploadsLocked(s.id)
 	c.wg.Go(func() { c.remove(s) })
 	return s
 }

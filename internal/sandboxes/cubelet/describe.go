@@ -41,6 +41,11 @@ func (c *Cubelet) Describe(s *Instance) *hostpb.Sandbox {
 	for _, v := range s.spec.Volumes {
 		m.VolumeIds = append(m.VolumeIds, v.ID)
 	}
+	if c.saved.Autosaves && s.state == running {
+		if at := c.saved.AutosavedAt(s.box.ID); !at.IsZero() {
+			m.AutosavedAt = timestamppb.New(at)
+		}
+	}
 	if k := s.status.Saved; k != nil {
 		m.KeptBytes, m.WithMemory = k.Bytes, k.WithMemory
 		if !s.reserved {

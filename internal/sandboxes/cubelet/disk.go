@@ -42,6 +42,7 @@ func (c *Cubelet) diskLocked(without *Instance) (a diskbudget.Account) {
 		}
 	}
 	a.Pauses += transient
+	a.Unwritten += c.incomingLocked()
 	a.Written += c.snapshots.BytesLocked()
 	var volumes int64
 	for _, size := range c.volumeSizes {

@@ -163,12 +163,13 @@ const (
 
 // fixture is a data directory and its cubelet.
 type fixture struct {
-	t      *testing.T
-	cfg    config.Config
-	host   hostpb.HostServiceClient
-	cube   *cubelet.Cubelet
-	source *httptest.Server
-	stop   func()
+	t       *testing.T
+	cfg     config.Config
+	host    hostpb.HostServiceClient
+	cube    *cubelet.Cubelet
+	source  *httptest.Server
+	stop    func()
+	address string // of the cubelet
 }
 
 // fixtureCount numbers the fixtures of this process. The first has the subnet 10.230.0.0/22.
@@ -248,7 +249,7 @@ func (f *fixture) dial(address string) *grpc.ClientConn {
 	f.t.Helper()
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	check(f.t, err)
-	f.host = hostpb.NewHostServiceClient(conn)
+	f.host, f.address = hostpb.NewHostServiceClient(conn), address
 	return conn
 }
 

@@ -28,7 +28,7 @@ func (c *Cubelet) applyHeartbeat(ctx context.Context, sent roleapi.HostStatusReq
 }
 
 func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
-	l := c.cfg.Cubelet
+	l, restore := c.cfg.Cubelet, c.restorable()
 	physical, _, err := sysstat.Capacity(c.dir, l)
 	if err != nil {
 		return roleapi.HostRegisterRequest{}, err
@@ -37,7 +37,7 @@ func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
 	defer c.mu.Unlock()
 	c.refreshDiskLocked()
 	return roleapi.HostRegisterRequest{
-		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(),
+		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(), Restore: restore,
 		Capacity: physical, Allocatable: c.allocatable, Version: c.version, Revision: c.revision.next,
 		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true, RunscCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverRunsc),
 		VolumeDrivers: slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return !driverKinds[name].volumes }),

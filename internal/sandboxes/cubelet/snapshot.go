@@ -141,6 +141,10 @@ func (c *Cubelet) releaseSource(s *Instance) {
 
 // DeleteSnapshot removes a snapshot and reports whether it existed.
 func (c *Cubelet) DeleteSnapshot(ctx context.Context, id string) (existed bool, err error) {
+	c.abortInstall(id)
+	c.mu.Lock()
+	c.abortUploadsLocked(id)
+	c.mu.Unlock()
 	return c.snapshots.Delete(ctx, id)
 }
 

@@ -38,6 +38,9 @@ func (c *Cubelet) neededArtifactsLocked() map[string]bool {
 			needed[s.spec.ArtifactID] = true
 		}
 	}
+	for _, t := range c.transfers {
+		needed[t.artifact] = true
+	}
 	c.snapshots.MarkArtifactsLocked(needed)
 	return needed
 }

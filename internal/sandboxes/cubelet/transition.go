@@ -60,6 +60,7 @@ func (c *Cubelet) requestTransitionLocked(id string, phase journal.Phase, genera
 func (c *Cubelet) beginTransitionLocked(s *Instance, phase journal.Phase, generation int64) *transition {
 	t := &transition{phase: phase, generation: generation, prevGeneration: s.status.Generation, prevFailure: s.status.Failed, done: make(chan struct{})}
 	c.transitions[s.id] = t
+	c.abortUploadsLocked(s.id)
 	s.status.Generation, s.status.Failed = generation, nil
 	return t
 }

@@ -34,18 +34,30 @@ func (c *Cubelet) checkVolumesLocked(e journal.Entry) (newBytes int64, err error
 // checkVolumeFreeLocked returns fault.VolumeInUse if a sandbox in any state has the volume. The
 // master checks this too, but does not know of orphans.
 func (c *Cubelet) checkVolumeFreeLocked(id string) error {
-	for _, s := range c.sandboxes {
-		if slices.ContainsFunc(s.spec.Volumes, func(m volume.Mount) bool { return m.ID == id }) {
-			return fault.New(fault.VolumeInUse, "volume %s is held by sandbox %s on host %s", id, s.id, c.cfg.Cubelet.NodeID)
-		}
+	if holder := c.volumeHolderLocked(id); holder != "" {
+		return fault.New(fault.VolumeInUse, "volume %s is held by sandbox %s on host %s", id, holder, c.cfg.Cubelet.NodeID)
+	}
+	if c.writerLocked(id) != nil {
+		return fault.New(fault.VolumeInUse, "volume %s is moving to or from host %s", id, c.cfg.Cubelet.NodeID)
 	}
 	return nil
+}
+
+// volumeHolderLocked returns the ID of the sandbox that has a volume, or "".
+func (c *Cubelet) volumeHolderLocked(id string) string {
+	for _, s := range c.sandboxes {
+		if slices.ContainsFunc(s.spec.Volumes, func(m volume.Mount) bool { return m.ID == id }) {
+			return s.id
+		}
+	}
+	return ""
 }
 
 // reserveVolumesLocked counts the new volumes of e against the host's disk until DeleteVolume,
 // even if the create fails.
 func (c *Cubelet) reserveVolumesLocked(e journal.Entry) {
 	for _, m := range e.Volumes {
+		c.abortUploadsLocked(m.ID)
 		if _, exists := c.volumeSizes[m.ID]; !exists {
 			c.volumeSizes[m.ID] = m.Bytes
 		}
@@ -72,17 +84,23 @@ func (c *Cubelet) attachVolumes(ctx context.Context, s *Instance) error {
 }
 
 // DeleteVolume removes a volume's data, unless a sandbox holds it. It succeeds if there is no such
-// volume. Nothing else in the cubelet removes a volume.
+// volume.
 func (c *Cubelet) DeleteVolume(id string) error {
+	c.abortInstall(id)
 	c.mu.Lock()
 	err := c.checkVolumeFreeLocked(id)
 	if err == nil {
 		c.tombstones.add(id)
+		c.abortUploadsLocked(id)
 	}
 	c.mu.Unlock()
 	if err != nil {
 		return err
 	}
+	return c.removeVolume(id)
+}
+
+func (c *Cubelet) removeVolume(id string) error {
 	if err := c.volumes.Remove(id); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "volume %s", id)
 	}

@@ -207,6 +207,14 @@ func (s *Store) lookup(id string) (metadata, bool) {
 	return p, err == nil && info.Size() == p.Size
 }
 
+// SHA256 returns the digest of a stored artifact, or "" if the host lacks it.
+func (s *Store) SHA256(id string) string {
+	if p, ok := s.lookup(id); ok {
+		return p.SHA256
+	}
+	return ""
+}
+
 // Ensure downloads an artifact unless it is already stored, and returns the traffic by source. Concurrent
 // calls for an artifact share one download, which is canceled only if all of them are.
 func (s *Store) Ensure(ctx context.Context, r *hostpb.EnsureArtifactRequest) (Traffic, error) {

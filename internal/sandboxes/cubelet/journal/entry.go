@@ -93,6 +93,8 @@ type Status struct {
 	Phase      Phase `json:"phase,omitempty"`
 	// Saved is set from when the saved state is complete until the sandbox runs again.
 	Saved *savedstate.State `json:"kept,omitempty"`
+	// Installed names the durable copy from which the sandbox came to this host, if any.
+	Installed string `json:"installed,omitempty"`
 	// Failed is the error of the last transition, if it failed.
 	Failed *Failure `json:"failed,omitempty"`
 }
@@ -103,6 +105,13 @@ func (e Entry) BoxID() string { return cmp.Or(e.Box, e.ID) }
 
 // GenerationID identifies one generation of one sandbox to its guest.
 func (e Entry) GenerationID() string { return fmt.Sprintf("%s.%d", e.ID, e.Generation) }
+
+// Portable returns e as a paused sandbox that holds nothing of a particular host.
+func (e Entry) Portable() Entry {
+	e.Box, e.Network, e.Released, e.Kernel, e.Steps = "", network.Network{}, true, runtime.Process{}, nil
+	e.Phase, e.Failed, e.Installed = Paused, nil, ""
+	return e
+}
 
 // LayerLimit bounds the archive of a sandbox's file changes, in bytes. Each file adds a header,
 // and under gVisor only the sandbox's memory limits the number of files.

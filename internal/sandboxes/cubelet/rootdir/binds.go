@@ -49,9 +49,12 @@ func (r Mounts) Bind(box *runtime.Sandbox, mounts []hostpolicy.HostMount) error 
 	return nil
 }
 
+// VolumePath returns the mount point of a volume of a box.
+func (r Mounts) VolumePath(box, id string) string { return filepath.Join(r.path(box), id) }
+
 // AttachVolume mounts a volume and adds it to box.Mounts. Call it after Bind.
 func (r Mounts) AttachVolume(ctx context.Context, box *runtime.Sandbox, from volume.Store, m volume.Mount) error {
-	source, err := from.Attach(ctx, m.ID, filepath.Join(r.path(box.ID), m.ID))
+	source, err := from.Attach(ctx, m.ID, r.VolumePath(box.ID, m.ID))
 	if err == nil {
 		box.Mounts = append(box.Mounts, runtime.Mount{Source: source, Target: m.Target})
 	}

@@ -36,6 +36,9 @@ type Driver struct {
 
 	mu     sync.Mutex
 	loaded map[string]*os.File // the older versions that have been run
+
+	readFeatures sync.Once
+	features     []string
 }
 
 var _ runtime.Driver = (*Driver)(nil)

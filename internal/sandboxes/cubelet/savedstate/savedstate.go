@@ -31,6 +31,11 @@ const (
 	DraftSuffix  = ".tmp"
 )
 
+// IsData reports whether a relative path names the layer or a part of the memory image.
+func IsData(path string) bool {
+	return path == LayerFile || strings.HasPrefix(path, MemoryDir+"/") && fs.ValidPath(path)
+}
+
 // AutosaveFile, in the directory of a running sandbox's box, is the latest copy of its layer.
 const AutosaveFile = "autosave.tar"
 

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
@@ -57,6 +58,15 @@ func (b Boxes) AutosaveBytes(box string) int64 {
 		return 0
 	}
 	return info.Size()
+}
+
+// AutosavedAt returns the time of the autosave, which is zero if there is none.
+func (b Boxes) AutosavedAt(box string) time.Time {
+	info, err := os.Stat(b.autosavePath(box))
+	if err != nil {
+		return time.Time{}
+	}
+	return info.ModTime()
 }
 
 // ReplaceAutosave atomically replaces the autosave with the layer of the state that save commits at

@@ -50,6 +50,14 @@ var snapshotIDPattern = lazyregexp.New(`^snap-[0-9a-f]{24}$`)
 // IsSnapshotID reports whether id has the form of a snapshot ID.
 func IsSnapshotID(id string) bool { return snapshotIDPattern.MatchString(id) }
 
+// Path returns the directory of s.
+func (s *Snapshot) Path() string { return s.path }
+
+// Spec returns the ID of s with what it needs of a host.
+func (s *Snapshot) Spec() journal.Spec {
+	return journal.Spec{ID: s.ID, TemplateID: s.TemplateID, ArtifactID: s.ArtifactID, Driver: s.Driver, HostMounts: s.HostMounts}
+}
+
 // ReadyLocked reports whether a sandbox can start from s.
 func (s *Snapshot) ReadyLocked() bool {
 	select {

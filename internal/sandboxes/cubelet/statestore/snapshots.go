@@ -79,6 +79,21 @@ func (s *Snapshots) BeginLocked(id string, of journal.Spec, withMemory bool, rec
 	return snap
 }
 
+// Install adds a snapshot from another host, whose files are in the directory draft.
+func (s *Snapshots) Install(snap *Snapshot, draft string) error {
+	empty := s.newSnapshot(snap.ID)
+	snap.path, snap.done, snap.removed = empty.path, empty.done, empty.removed
+	if err := savedstate.Commit(&snap.State, draft, snap.path, snap); err != nil {
+		return err
+	}
+	close(snap.done)
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	s.all[snap.ID] = snap
+	s.ChangedLocked()
+	return nil
+}
+
 // Finish publishes the result of a save. A failure frees the snapshot's ID.
 func (s *Snapshots) Finish(snap *Snapshot, saved savedstate.State, err error) {
 	s.Mu.Lock()
@@ -171,7 +186,7 @@ func (s *Snapshots) UnrefLocked(id string) {
 	}
 }
 
-// ExportPath returns a new path for the temporary layer of an export. Open removes it after a crash.
+// ExportPath returns a new path for the drafts of an export or install. Open removes it after a crash.
 func (s *Snapshots) ExportPath() string {
 	return filepath.Join(s.Dir, id.New("export-")+savedstate.DraftSuffix)
 }

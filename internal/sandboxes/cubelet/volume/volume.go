@@ -2,7 +2,7 @@
 // allocates all of its blocks.
 //
 // A file has its final name only when it is complete, so the directory is the only record. Only
-// Remove deletes such a file.
+// Remove and Install delete such a file.
 package volume
 
 import (
@@ -155,8 +155,10 @@ func (s Store) Attach(ctx context.Context, id, at string) (string, error) {
 
 // Remove deletes a volume durably. It succeeds if there is none.
 func (s Store) Remove(id string) error {
-	if err := os.Remove(s.path(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+	for _, path := range []string{s.generationPath(id), s.path(id)} {
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 	}
 	return atomicfile.SyncDir(s.Dir)
 }

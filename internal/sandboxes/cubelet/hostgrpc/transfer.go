@@ -1,0 +1,39 @@
+package hostgrpc
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
+)
+
+// TransferState uploads or installs saved state.
+func (s *Server) TransferState(stream hostpb.HostService_TransferStateServer) error {
+	link, ctx := statelink.New(stream.Context(), stream)
+	first, err := link.Next()
+	switch {
+	case err != nil:
+	case first.GetExport().GetNamingKey() != "":
+		err = s.c.Upload(ctx, link, first.GetExport())
+	case first.GetInstall() != nil:
+		if err = cmp.Or(s.c.Install(ctx, link, first.GetInstall()), ctx.Err()); err == nil {
+			link.Done(s.c.Usage())
+		}
+	default:
+		err = fault.New(fault.InvalidInput, "a transfer must begin with install, or with export and a naming key")
+	}
+	return serve.GRPCError(link.Close(err))
+}
+
+// DropState removes the host's copy of a sandbox or volume that has moved.
+func (s *Server) DropState(ctx context.Context, r *hostpb.DropStateRequest) (*hostpb.DropStateResponse, error) {
+	if sandbox.CheckID(r.GetId()) != nil && sandbox.CheckVolumeID(r.GetId()) != nil {
+		return nil, serve.GRPCError(fault.New(fault.InvalidInput, "%.128q is not the ID of a sandbox or volume", r.GetId()))
+	}
+	err := s.c.DropState(ctx, r.GetId(), r.GetGeneration())
+	return &hostpb.DropStateResponse{Truth: s.c.Usage()}, serve.GRPCError(err)
+}

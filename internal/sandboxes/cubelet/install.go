@@ -1,0 +1,212 @@
+package cubelet
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statefiles"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
+)
+
+// install is saved state on its way onto this host.
+type install struct {
+	transfer
+	c       *Cubelet
+	request *hostpb.StateInstall
+	state   statelink.State
+
+	sandbox    *journal.Entry       // nil for other kinds
+	snapshot   *statestore.Snapshot // likewise
+	withMemory bool
+
+	draft string                       // the directory for all but volumes
+	paths map[*hostpb.StateFile]string // the drafts of the files to download
+}
+
+// Install receives saved state from a link. A sandbox is then paused. An older copy on the host is replaced
+// only when the new one is complete, and after a crash the same install can be repeated.
+func (c *Cubelet) Install(ctx context.Context, link *statelink.Link, r *hostpb.StateInstall) error {
+	state, err := link.Accept()
+	if err != nil {
+		return err
+	}
+	in := &install{c: c, request: r, state: state, draft: c.snapshots.ExportPath(), paths: map[*hostpb.StateFile]string{}}
+	in.transfer = transfer{ids: []string{state.GetId()}, writes: true, abort: link.Abort, artifact: state.GetArtifactId()}
+	if err := in.parse(); err != nil {
+		return err
+	}
+	end, err := c.beginTransfer(ctx, &in.transfer, in.admitLocked)
+	if end == nil {
+		return transferError(err, state.GetId())
+	}
+	defer c.heartbeatSoon()
+	defer end()
+	if err = statefiles.Receive(ctx, link, state, in.paths); err == nil {
+		err = in.commit(ctx)
+	}
+	for _, path := range in.paths {
+		removeDraft(path)
+	}
+	removeDraft(in.draft)
+	return transferError(err, state.GetId())
+}
+
+// stateDraft is the directory in which the files of the saved state arrive.
+func (in *install) stateDraft() string { return filepath.Join(in.draft, "state") }
+
+// admitLocked reserves disk space, unless the host has the state already.
+func (in *install) admitLocked() (work bool, _ error) {
+	c, id, node := in.c, in.state.GetId(), in.c.cfg.Cubelet.NodeID
+	if i := slices.IndexFunc(in.ids, c.tombstones.has); i >= 0 {
+		return false, fault.New(fault.StateConflict, "%s was deleted from host %s", in.ids[i], node)
+	}
+	if snap, ok := c.snapshots.GetLocked(id); ok && snap.ReadyLocked() {
+		return false, nil
+	} else if ok {
+		return false, fault.New(fault.SnapshotNotReady, "snapshot %s is being saved or deleted on host %s", id, node)
+	}
+	if err := c.checkGenerationLocked(id, in.request.GetGeneration()); err != nil || in.repeatsLocked() {
+		return false, err
+	}
+	if err := in.planLocked(); err != nil || len(in.paths) == 0 {
+		return false, err
+	}
+	if err := in.checkArtifact(); err != nil {
+		return false, err
+	}
+	used := c.usedLocked().DiskBytes
+	c.reclaimDiskLocked(used+in.bytes, in.artifact)
+	if free := c.allocatable.DiskBytes - used; in.bytes > free {
+		return false, c.withUsageLocked(fault.New(fault.InsufficientCapacity, "%s needs %d MiB of disk; host %s has %d MiB free", id, in.bytes>>20, node, max(free, 0)>>20))
+	}
+	return true, nil
+}
+
+// repeatsLocked reports whether an earlier call has installed the same sandbox.
+func (in *install) repeatsLocked() bool {
+	s := in.c.sandboxes[in.state.GetId()]
+	for _, id := range in.ids[1:] {
+		if same, _ := in.c.compareVolumeLocked(id, in.request.GetVolumeGenerations()[id]); !same { // planLocked reports the error
+			return false
+		}
+	}
+	return s != nil && s.state == paused && s.status.Generation == in.request.GetGeneration() &&
+		s.status.Installed == in.request.GetName() && (s.status.Saved.WithMemory || !in.withMemory)
+}
+
+// planLocked skips the volumes that the host has, and adds up the disk space of the rest.
+func (in *install) planLocked() error {
+	var saved int64
+	for f, index := range in.state.EachFile() {
+		id := f.GetVolumeId()
+		size, data := index.Size()
+		if id == "" {
+			if in.paths[f] != "" {
+				saved += data
+			}
+			continue
+		}
+		same, err := in.c.compareVolumeLocked(id, in.request.GetVolumeGenerations()[id])
+		if err != nil {
+			return err
+		}
+		if holder := in.c.volumeHolderLocked(id); holder != "" && holder != in.state.GetId() && (!same || in.sandbox != nil) {
+			return in.c.checkVolumeFreeLocked(id)
+		}
+		if same { // it may have newer writes
+			delete(in.paths, f)
+		} else {
+			in.bytes += max(data, size-in.c.volumeSizes[id])
+		}
+	}
+	if in.sandbox != nil {
+		saved = max(saved, in.sandbox.Resources.DiskBytes)
+	}
+	in.bytes += saved
+	return nil
+}
+
+func (in *install) checkArtifact() error {
+	if in.sandbox == nil && in.snapshot == nil {
+		return nil
+	}
+	in.c.images.Use(in.artifact)
+	switch have, want := in.c.images.SHA256(in.artifact), in.state.GetArtifactSha256(); {
+	case have == "":
+		return fault.New(fault.ArtifactNotFound, "artifact %s on host %s", in.artifact, in.c.cfg.Cubelet.NodeID)
+	case in.withMemory && want != "" && have != want:
+		return fault.New(fault.MemoryIncompatible, "artifact %s was rebuilt with other content after %s was saved", in.artifact, in.state.GetId())
+	}
+	return nil
+}
+
+// commit gives the drafts their names. A sandbox appears after its volumes.
+func (in *install) commit(ctx context.Context) error {
+	if err := point(ctx, "cubelet.install.received"); err != nil {
+		return err
+	}
+	switch {
+	case in.snapshot != nil:
+		return in.c.snapshots.Install(in.snapshot, in.stateDraft())
+	case in.sandbox != nil:
+		return in.commitSandbox(ctx, *in.sandbox)
+	}
+	return in.commitVolumes()
+}
+
+func (in *install) commitSandbox(ctx context.Context, e journal.Entry) error {
+	c, staged := in.c, journal.Journal{Dir: in.draft}
+	box := staged.Path(e.ID)
+	path := savedstate.Path(box, e.Generation)
+	e.Saved.Dir = filepath.Base(path)
+	for _, step := range []func() error{
+		func() error { return os.Mkdir(box, 0o700) },
+		func() error {
+			return ignore.NotExist(os.Rename(filepath.Join(in.stateDraft(), logFile), filepath.Join(box, logFile)))
+		},
+		func() error { return savedstate.Commit(e.Saved, in.stateDraft(), path, e.Saved) },
+		func() error { return staged.Put(e) },
+		func() error { return c.dropSandbox(ctx, e.ID, e.Generation) },
+		in.commitVolumes,
+		func() error { return point(ctx, "cubelet.install.volumes") },
+		func() error { return c.journal.Remove(e.ID) }, // recovery keeps a box whose entry is unreadable
+		func() error { return os.Rename(box, c.journal.Path(e.ID)) },
+	} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	if err := atomicfile.SyncDir(c.journal.Dir); err != nil {
+		return errors.Join(err, c.journal.Remove(e.ID))
+	}
+	s := c.newInstance(e)
+	close(s.started)
+	c.recoverPaused(s)
+	return nil
+}
+
+func (in *install) commitVolumes() error {
+	c := in.c
+	defer c.measureVolumes()
+	for f, index := range in.state.EachFile() {
+		if id := f.GetVolumeId(); id != "" && in.paths[f] != "" {
+			if err := c.volumes.Install(id, in.paths[f], in.request.GetVolumeGenerations()[id]); err != nil {
+				return err
+			}
+			c.mu.Lock()
+			c.volumeSizes[id], _ = index.Size()
+			c.mu.Unlock()
+		}
+	}
+	return nil
+}

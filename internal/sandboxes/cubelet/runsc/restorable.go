@@ -1,0 +1,33 @@
+package runsc
+
+import (
+	"context"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Versions lists the versions whose memory images the driver can restore.
+func (d *Driver) Versions() []string {
+	versions, _ := d.store.Versions() // what cannot be listed cannot be used
+	versions = append(versions, Needs(d.build.Version))
+	if bundled := d.store.Bundled(d.build); bundled != "" {
+		versions = append(versions, bundled)
+	}
+	slices.Sort(versions)
+	return slices.Compact(versions)
+}
+
+// CPUFeatures lists the features that gVisor records in a memory image and requires for its restore.
+// It is empty if runsc does not report them.
+func (d *Driver) CPUFeatures() []string {
+	d.readFeatures.Do(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		if out, err := exec.CommandContext(ctx, d.binary, "cpu-features").Output(); err == nil {
+			d.features = strings.Fields(strings.ReplaceAll(string(out), ",", " "))
+		}
+	})
+	return d.features
+}

@@ -1,0 +1,123 @@
+// Package statefiles reads and writes the files of saved state that a host transfers.
+package statefiles
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/chunks"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/secrets"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
+)
+
+// readers bounds the files or chunks that one transfer reads at once.
+var readers = min(runtime.NumCPU(), 4)
+
+// Set is saved state with its open files, which stay readable if they are removed.
+type Set struct {
+	State *hostpb.SavedState
+	files []*os.File // in the order of State.Files
+}
+
+// Close closes the files.
+func (s *Set) Close() {
+	for _, f := range s.files {
+		_ = f.Close() // it was only read, or has been synced
+	}
+}
+
+// Add adds the file at path. The time of a layer becomes that of the state.
+func (s *Set) Add(as *hostpb.StateFile, path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	s.files, s.State.Files = append(s.files, f), append(s.State.Files, as)
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	if as.ModifiedAt = timestamppb.New(info.ModTime()); as.GetPath() == savedstate.LayerFile {
+		s.State.SavedAt = as.GetModifiedAt()
+	}
+	return nil
+}
+
+// AddDir adds the directory of a saved state, without its metadata.
+func (s *Set) AddDir(dir string) error {
+	return fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil || !d.Type().IsRegular() || !savedstate.IsData(name) {
+			return err
+		}
+		return s.Add(&hostpb.StateFile{Path: name}, filepath.Join(dir, name))
+	})
+}
+
+// Send offers the files on a link, until the receiver has what it needs. Whoever changes a file must first
+// abort the link, which then sends nothing more.
+func (s *Set) Send(ctx context.Context, link *statelink.Link, namingKey config.Secret) error {
+	key, err := secrets.Derive(namingKey, "chunk names")
+	if err != nil {
+		return err
+	}
+	name, err := key.Fingerprinter()
+	if err != nil {
+		return err
+	}
+	indexes := make([]chunks.Index, len(s.files))
+	scans, scanning := errgroup.WithContext(ctx)
+	scans.SetLimit(readers)
+	for i, f := range s.State.GetFiles() {
+		scans.Go(func() (err error) {
+			indexes[i], err = scan(scanning, s.files[i], f.GetPath() == savedstate.LayerFile, name)
+			f.Chunks = uint32(len(indexes[i]))
+			return err
+		})
+	}
+	if err := scans.Wait(); err != nil {
+		return err
+	}
+	state := statelink.State{SavedState: s.State, Index: slices.Concat(indexes...)}
+	places := placesOf(state, s.files)
+	_, err = link.Offer(state, readers, func(position int, use func([]byte) error) error {
+		at := places[position]
+		err := state.Index[position].Pack(at.file, at.offset, use)
+		if errors.Is(err, chunks.ErrMismatch) {
+			return fault.New(fault.StateConflict, "%s changed during its upload", at.file.Name())
+		}
+		return savedstate.OrDiskFault(err)
+	})
+	return err
+}
+
+// place locates a chunk.
+type place struct {
+	file   *os.File
+	offset int64
+}
+
+// placesOf returns the place of each position in the index.
+func placesOf(state statelink.State, files []*os.File) []place {
+	places := make([]place, 0, len(state.Index))
+	for _, index := range state.EachFile() {
+		at := place{file: files[0]}
+		for _, r := range index {
+			places = append(places, at)
+			at.offset += int64(r.Size)
+		}
+		files = files[1:]
+	}
+	return places
+}

@@ -1,0 +1,178 @@
+package cubelet
+
+import (
+	"context"
+	"encoding/json"
+	"path/filepath"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statefiles"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
+)
+
+// logFile is the name of a paused sandbox's output, in its box and in a transfer.
+const logFile = "log"
+
+// upload collects the files and the description of saved state.
+type upload struct {
+	statefiles.Set
+	c *Cubelet
+}
+
+// Upload sends saved state over a link. A transition, mount or delete does not wait for it, and makes it
+// fail with fault.StaleGeneration.
+func (c *Cubelet) Upload(ctx context.Context, link *statelink.Link, r *hostpb.StateExport) error {
+	u := &upload{c: c}
+	u.State = &hostpb.SavedState{Kind: r.GetKind(), Id: r.GetId(), SavedAt: timestamppb.Now()}
+	var open func() error
+	end, err := c.beginTransfer(ctx, &transfer{ids: []string{r.GetId()}, abort: link.Abort}, func() (_ bool, err error) {
+		open, err = u.selectLocked(ctx, r)
+		return true, err
+	})
+	if err != nil {
+		return err
+	}
+	defer end()
+	defer u.Close()
+	if err = open(); err == nil {
+		err = u.Send(ctx, link, config.Secret(r.GetNamingKey()))
+	}
+	return transferError(err, r.GetId())
+}
+
+// selectLocked checks that the host has the requested state, and returns the function that opens it.
+func (u *upload) selectLocked(ctx context.Context, r *hostpb.StateExport) (open func() error, _ error) {
+	c, id, node := u.c, r.GetId(), u.c.cfg.Cubelet.NodeID
+	needed, add := paused, u.addPaused
+	switch r.GetKind() {
+	case hostpb.StateKind_STATE_KIND_VOLUME:
+		if _, exists := c.volumeSizes[id]; !exists || c.tombstones.has(id) {
+			return nil, fault.New(fault.VolumeLost, "host %s does not have volume %.128q", node, id)
+		}
+		return func() error { return u.addVolume(ctx, id) }, c.checkVolumeFreeLocked(id)
+	case hostpb.StateKind_STATE_KIND_SNAPSHOT:
+		if snap, ok := c.snapshots.GetLocked(id); !ok || !snap.ReadyLocked() {
+			return nil, fault.New(fault.SnapshotNotFound, "snapshot %.128q on host %s", id, node)
+		}
+		snap := c.snapshots.RefLocked(id)
+		return func() error { return u.addSnapshot(snap) }, nil
+	case hostpb.StateKind_STATE_KIND_AUTOSAVE:
+		needed, add = running, u.addAutosave
+	case hostpb.StateKind_STATE_KIND_SANDBOX:
+	default:
+		return nil, fault.New(fault.Unsupported, "host %s cannot upload state of kind %d", node, r.GetKind())
+	}
+	s, ok := c.sandboxes[id]
+	switch t := c.transitions[id]; {
+	case !ok:
+		return nil, fault.New(fault.SandboxNotFound, "sandbox %.128q on host %s", id, node)
+	case s.status.Generation != r.GetGeneration():
+		return nil, fault.New(fault.StaleGeneration, "sandbox %s has generation %d on host %s, not %d", id, s.status.Generation, node, r.GetGeneration())
+	case s.state != needed:
+		return nil, fault.New(fault.StateConflict, "sandbox %s is %s, not %s", id, s.state, needed)
+	case t != nil && t.phase != journal.Pausing: // a pause is only releasing resources by now
+		return nil, fault.New(fault.StateConflict, "sandbox %s is %s", id, t.phase)
+	}
+	e := s.entry()
+	return func() error { return add(ctx, s, e) }, nil
+}
+
+func (u *upload) addVolume(ctx context.Context, id string) error {
+	image, err := u.c.volumes.AwaitDetached(ctx, id)
+	if err != nil {
+		return err
+	}
+	return u.Add(&hostpb.StateFile{VolumeId: id}, image)
+}
+
+func (u *upload) addSnapshot(snap *statestore.Snapshot) error {
+	defer func() {
+		u.c.mu.Lock()
+		defer u.c.mu.Unlock()
+		u.c.snapshots.UnrefLocked(snap.ID)
+	}()
+	if err := u.AddDir(snap.Path()); err != nil {
+		return err
+	}
+	u.State.SavedAt = timestamppb.New(snap.CreatedAt)
+	return u.describe(snap.Spec(), &statestore.Source{Path: snap.Path(), Memory: snap.WithMemory}, snap)
+}
+
+func (u *upload) addPaused(ctx context.Context, _ *Instance, e journal.Entry) error {
+	source := u.c.saved.Source(e.BoxID(), e.Saved)
+	if err := u.AddDir(source.Path); err != nil {
+		return err
+	}
+	for _, m := range e.Volumes {
+		if err := u.addVolume(ctx, m.ID); err != nil {
+			return err
+		}
+	}
+	if err := ignore.NotExist(u.Add(&hostpb.StateFile{Path: logFile}, filepath.Join(u.c.journal.Path(e.BoxID()), logFile))); err != nil {
+		return err
+	}
+	return u.describeSandbox(e, source)
+}
+
+// addAutosave adds the latest autosave. For a sandbox with volumes it makes a new one, and copies them
+// during the same freeze.
+func (u *upload) addAutosave(ctx context.Context, s *Instance, e journal.Entry) error {
+	c := u.c
+	s.opMu.Lock()
+	defer s.opMu.Unlock()
+	if _, current, replaced := c.observe(s); replaced || current != running || c.saved.AutosavedAt(e.BoxID()).IsZero() {
+		return fault.New(fault.StateConflict, "sandbox %s has no autosave", e.ID)
+	}
+	if len(e.Volumes) > 0 {
+		// An interrupted runtime command could leave the sandbox frozen, so only the copy follows ctx.
+		if err := c.writeAutosave(c.baseCtx, s, func() error { return u.addAttachedVolumes(ctx, s) }); err != nil {
+			return err
+		}
+	}
+	if err := u.Add(&hostpb.StateFile{Path: savedstate.LayerFile}, filepath.Join(c.boxDir(s), savedstate.AutosaveFile)); err != nil {
+		return err
+	}
+	e.Saved = &savedstate.State{Token: e.AccessToken}
+	return u.describeSandbox(e, nil)
+}
+
+func (u *upload) addAttachedVolumes(ctx context.Context, s *Instance) error {
+	c := u.c
+	for _, m := range s.spec.Volumes {
+		draft := c.volumes.DraftPath()
+		err := c.volumes.CopyAttached(ctx, m.ID, c.roots.VolumePath(s.box.ID, m.ID), draft, func(bytes int64) error { return c.makeSpare(ctx, s, bytes) })
+		if err == nil {
+			err = u.Add(&hostpb.StateFile{VolumeId: m.ID}, draft)
+		}
+		if removeDraft(draft); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (u *upload) describeSandbox(e journal.Entry, source *statestore.Source) error {
+	u.State.Generation, u.State.NetworkRevision = e.Generation, e.NetworkRevision
+	return u.describe(e.Spec, source, e.Portable())
+}
+
+func (u *upload) describe(spec journal.Spec, source *statestore.Source, record any) (err error) {
+	s, here := u.State, u.c.restorable()
+	s.TemplateId, s.ArtifactId, s.ArtifactSha256 = spec.TemplateID, spec.ArtifactID, u.c.images.SHA256(spec.ArtifactID)
+	s.Driver, s.WithMemory, s.HostMounts, s.Arch = spec.Driver, source.WithMemory(), len(spec.HostMounts) > 0, here.Arch
+	if d, ok := u.c.drivers[host.DriverRunsc].(*runsc.Driver); ok && source.WithMemory() {
+		s.Runtime, s.CpuFeatures = runsc.Needs(d.WrittenBy(source.MemoryPath())), here.CPUFeatures
+	}
+	s.Record, err = json.Marshal(record)
+	return err
+}
