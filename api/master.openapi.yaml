@@ -71,6 +71,24 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/egress:
+    get:
+      operationId: getCubeEgress
+      tags:
+        - secrets
+      summary: Get how new network policies enforce domains.
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/EgressSettings"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/endpoints:
     get:
       operationId: getCubeEndpoints
@@ -518,6 +536,30 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/DirectoryResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/sandbox/egress:
+    get:
+      operationId: getCubeSandboxEgress
+      tags:
+        - lifecycle
+      summary: Get the record of a sandbox's outbound traffic.
+      parameters:
+        - name: sandbox_id
+          in: query
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/EgressLogResponse"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -1237,6 +1279,107 @@ paths:
           content:
             application/x-ndjson:
               schema: {}
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/secret:
+    delete:
+      operationId: deleteCubeSecret
+      tags:
+        - secrets
+      summary: Delete a secret.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SecretDeleteRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Envelope"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    get:
+      operationId: getCubeSecret
+      tags:
+        - secrets
+      summary: Get a secret, without its value.
+      parameters:
+        - name: name
+          in: query
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SecretResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    post:
+      operationId: postCubeSecret
+      tags:
+        - secrets
+      summary: Create a secret or replace its value.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SecretSetRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SecretResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/secrets:
+    get:
+      operationId: getCubeSecrets
+      tags:
+        - secrets
+      summary: List the tenant's secrets by name.
+      parameters:
+        - name: limit
+          in: query
+          description: page size, 1 to 1000; the default is 100
+          required: false
+          schema:
+            type: integer
+        - name: cursor
+          in: query
+          description: the value of next from the previous page
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SecretListResponse"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -4084,6 +4227,22 @@ components:
         - host_id
         - plugin
         - reason
+    Durability:
+      type: object
+      properties:
+        status:
+          type: string
+        as_of:
+          type: string
+        stored_bytes:
+          type: integer
+          format: int64
+        memory:
+          type: boolean
+        reason:
+          type: string
+      required:
+        - status
     E2BOptions:
       type: object
       properties:
@@ -4095,6 +4254,92 @@ components:
           type: array
           items:
             type: integer
+    EgressEntry:
+      type: object
+      properties:
+        name:
+          type: string
+        port:
+          type: integer
+        protocol:
+          type: string
+        verdict:
+          type: string
+        reason:
+          type: string
+        allow_out:
+          type: string
+        count:
+          type: integer
+          format: int64
+        sent_bytes:
+          type: integer
+          format: int64
+        received_bytes:
+          type: integer
+          format: int64
+        secrets:
+          type: array
+          items:
+            type: string
+        first_at:
+          type: string
+        last_at:
+          type: string
+      required:
+        - name
+        - port
+        - protocol
+        - verdict
+        - count
+        - sent_bytes
+        - received_bytes
+        - first_at
+        - last_at
+    EgressLogResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        entries:
+          type: array
+          items:
+            $ref: "#/components/schemas/EgressEntry"
+        dropped:
+          type: integer
+          format: int64
+      required:
+        - requestID
+        - ret
+        - entries
+        - dropped
+    EgressSettings:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        domain_filter:
+          type: string
+      required:
+        - requestID
+        - ret
+        - domain_filter
     Endpoints:
       type: object
       properties:
@@ -4605,6 +4850,8 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/HostItem"
+        move:
+          $ref: "#/components/schemas/HostMove"
       required:
         - node_id
         - sandboxes_left
@@ -4636,6 +4883,8 @@ components:
           format: int64
         force:
           type: boolean
+        move:
+          type: boolean
     HostItem:
       type: object
       properties:
@@ -4652,6 +4901,10 @@ components:
         size_bytes:
           type: integer
           format: int64
+        reason:
+          type: string
+        durable:
+          $ref: "#/components/schemas/Durability"
       required:
         - kind
         - id
@@ -4669,6 +4922,10 @@ components:
           items:
             type: string
         data:
+          type: array
+          items:
+            $ref: "#/components/schemas/HostItem"
+        kept:
           type: array
           items:
             $ref: "#/components/schemas/HostItem"
@@ -4714,6 +4971,24 @@ components:
         - requestID
         - ret
         - data
+    HostMove:
+      type: object
+      properties:
+        total:
+          type: integer
+        pending:
+          type: integer
+        blocked:
+          type: array
+          items:
+            $ref: "#/components/schemas/HostItem"
+        not_resumed:
+          type: array
+          items:
+            $ref: "#/components/schemas/HostItem"
+      required:
+        - total
+        - pending
     HostQuotaRequest:
       type: object
       properties:
@@ -4776,6 +5051,8 @@ components:
             type: string
         template_cache:
           type: boolean
+        egress_proxy:
+          type: boolean
         cluster_label:
           type: string
         zone:
@@ -4797,6 +5074,8 @@ components:
           type: array
           items:
             type: string
+        restore:
+          $ref: "#/components/schemas/Restore"
       required:
         - node_id
         - host_ip
@@ -4888,6 +5167,11 @@ components:
         max_mvm_num:
           type: integer
           format: int64
+        secrets:
+          type: object
+          additionalProperties:
+            type: integer
+            format: int64
       required:
         - cpu_load_usage
         - mem_load_mb_usage
@@ -4950,6 +5234,27 @@ components:
           type: string
         user:
           type: string
+    InjectRule:
+      type: object
+      properties:
+        domain:
+          type: string
+        header:
+          type: string
+        value:
+          type: string
+        methods:
+          type: array
+          items:
+            type: string
+        paths:
+          type: array
+          items:
+            type: string
+      required:
+        - domain
+        - header
+        - value
     IntValue:
       type: object
       properties:
@@ -5497,6 +5802,8 @@ components:
           type: string
         created_at:
           type: string
+        durable:
+          $ref: "#/components/schemas/Durability"
       required:
         - name
         - status
@@ -5538,6 +5845,10 @@ components:
           type: array
           items:
             type: string
+        inject:
+          type: array
+          items:
+            $ref: "#/components/schemas/InjectRule"
         rules:
           type: array
           items: {}
@@ -5555,6 +5866,8 @@ components:
         sandboxID:
           type: string
         memory:
+          type: boolean
+        durable:
           type: boolean
     PendingHost:
       type: object
@@ -5882,6 +6195,21 @@ components:
         - mem_bytes
         - disk_bytes
         - slots
+    Restore:
+      type: object
+      properties:
+        arch:
+          type: string
+        runtimes:
+          type: array
+          items:
+            type: string
+        cpu_features:
+          type: array
+          items:
+            type: string
+      required:
+        - arch
     ResumeRequest:
       type: object
       properties:
@@ -5897,6 +6225,8 @@ components:
         reason:
           type: string
         files_only:
+          type: boolean
+        allow_outdated:
           type: boolean
     Ret:
       type: object
@@ -6082,6 +6412,8 @@ components:
           type: array
           items:
             type: integer
+        moving:
+          type: boolean
         named_volumes:
           type: array
           items:
@@ -6097,6 +6429,8 @@ components:
           $ref: "#/components/schemas/StartExit"
         e2b:
           $ref: "#/components/schemas/E2BOptions"
+        durable:
+          $ref: "#/components/schemas/Durability"
       required:
         - sandbox_id
         - status
@@ -6496,6 +6830,102 @@ components:
       required:
         - host_id
         - score
+    Secret:
+      type: object
+      properties:
+        secret_id:
+          type: string
+        name:
+          type: string
+        version:
+          type: integer
+          format: int64
+        domains:
+          type: array
+          items:
+            type: string
+        metadata:
+          type: object
+          additionalProperties:
+            type: string
+        created_at:
+          type: string
+        updated_at:
+          type: string
+      required:
+        - secret_id
+        - name
+        - version
+        - created_at
+        - updated_at
+    SecretDeleteRequest:
+      type: object
+      properties:
+        name:
+          type: string
+      required:
+        - name
+    SecretListResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        data:
+          type: array
+          items:
+            $ref: "#/components/schemas/Secret"
+        next:
+          type: string
+      required:
+        - requestID
+        - ret
+        - data
+    SecretResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        secret:
+          $ref: "#/components/schemas/Secret"
+      required:
+        - requestID
+        - ret
+    SecretSetRequest:
+      type: object
+      properties:
+        name:
+          type: string
+        value:
+          type: string
+        domains:
+          type: array
+          items:
+            type: string
+        metadata:
+          type: object
+          additionalProperties:
+            type: string
+        exists:
+          type: boolean
+      required:
+        - name
+        - value
     SecurityContext:
       type: object
       properties:
@@ -6559,6 +6989,8 @@ components:
           type: string
         created_at:
           type: string
+        durable:
+          $ref: "#/components/schemas/Durability"
       required:
         - snapshot_id
         - status
@@ -6628,6 +7060,8 @@ components:
         name:
           type: string
         memory:
+          type: boolean
+        durable:
           type: boolean
       required:
         - sandbox_id

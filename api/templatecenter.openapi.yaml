@@ -784,6 +784,27 @@ components:
             $ref: "#/components/schemas/NameValue"
       required:
         - port
+    InjectRule:
+      type: object
+      properties:
+        domain:
+          type: string
+        header:
+          type: string
+        value:
+          type: string
+        methods:
+          type: array
+          items:
+            type: string
+        paths:
+          type: array
+          items:
+            type: string
+      required:
+        - domain
+        - header
+        - value
     IntValue:
       type: object
       properties:
@@ -832,6 +853,10 @@ components:
           type: array
           items:
             type: string
+        inject:
+          type: array
+          items:
+            $ref: "#/components/schemas/InjectRule"
         rules:
           type: array
           items: {}

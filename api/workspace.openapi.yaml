@@ -2723,6 +2723,27 @@ components:
         - version
         - reason
         - impactConfirmed
+    InjectRule:
+      type: object
+      properties:
+        domain:
+          type: string
+        header:
+          type: string
+        value:
+          type: string
+        methods:
+          type: array
+          items:
+            type: string
+        paths:
+          type: array
+          items:
+            type: string
+      required:
+        - domain
+        - header
+        - value
     Member:
       type: object
       properties:
@@ -2921,6 +2942,10 @@ components:
           type: array
           items:
             type: string
+        inject:
+          type: array
+          items:
+            $ref: "#/components/schemas/InjectRule"
         rules:
           type: array
           items: {}

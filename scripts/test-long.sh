@@ -33,7 +33,7 @@ for target in FuzzJSON FuzzProto FuzzProtoJSON; do
 done
 # Each fuzzed package is compiled again. The slice leaves these out; `make test` runs their seeds.
 if [ "$1" = long ]; then
-	for target in netpolicy:FuzzPathLimit cubelet/egressproxy:FuzzGreeting; do
+	for target in netpolicy:FuzzParseInject netpolicy:FuzzPathLimit cubelet/egressproxy:FuzzGreeting; do
 		quiet "${target#*:}" go test -trimpath -vet=off -run '^$' -fuzz "^${target#*:}\$" -fuzztime "${inputs}x" "./internal/sandboxes/${target%:*}"
 	done
 fi

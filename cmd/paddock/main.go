@@ -65,7 +65,7 @@ var serverCommandNames = []string{
 // commandTree returns the root command, with the client's commands and those in s.
 func commandTree(a *cli.App, s serverCommands) *cobra.Command {
 	return a.Root(
-		cli.Group{Title: "Work with sandboxes", Commands: []*cobra.Command{sandboxcmd.Command(a), sandboxcmd.SnapshotCommand(a), sandboxcmd.VolumeCommand(a)}},
+		cli.Group{Title: "Work with sandboxes", Commands: []*cobra.Command{sandboxcmd.Command(a), sandboxcmd.SnapshotCommand(a), sandboxcmd.VolumeCommand(a), sandboxcmd.SecretCommand(a)}},
 		cli.Group{Title: "Connect to a server", Commands: []*cobra.Command{connectcmd.LoginCommand(a), connectcmd.LogoutCommand(a), connectcmd.UICommand(a), connectcmd.EnvCommand(a), mcpcmd.Command(a)}},
 		cli.Group{Title: "Run agents", Commands: []*cobra.Command{runcmd.Command(a), agentcmd.AgentCommand(a), agentcmd.ModelCommand(a), agentcmd.CredentialCommand(a), workspacecmd.Command(a)}},
 		cli.Group{Title: "Build templates and images", Commands: append(s.build, templatecmd.Command(a))},

@@ -32,7 +32,7 @@ var layers = map[string][][]string{
 	"internal/master": {
 		{"background", "httpapi", "masterdb", "spec", "sweep", "fleet"},
 		{"audit", "grants", "quota", "hostconn", "masterkey", "outbox", "retention"},
-		{"placement", "routing", "tenants", "transfer"},
+		{"egress", "placement", "routing", "tenants", "transfer"},
 		{"lifecycle", "templates", "volumes"},
 		{"access", "create", "hosts", "reconcile"},
 		{"builds", "overview"},

@@ -57,6 +57,8 @@ type fakeHost struct {
 
 	templateCache bool
 	volumeDrivers []string
+	egressProxy   bool
+	secrets       sync.Map // by sandbox ID
 	capabilities  []string
 	volumes       map[string]int64 // sizes by ID; nil on a host that predates volumes
 	fenced        []string         // sandboxes whose creates it rejects
@@ -119,7 +121,7 @@ func (h *fakeHost) listen() {
 }
 
 func (h *fakeHost) serve(l net.Listener) {
-	s := grpc.NewServer(grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}), grpc.ChainUnaryInterceptor(auth.UnaryServer(hostToken, false)), grpc.ChainStreamInterceptor(auth.StreamServer(hostToken, false)))
+	s := grpc.NewServer(grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}), grpc.ChainUnaryInterceptor(auth.UnaryServer(hostToken, false), h.recordSecrets), grpc.ChainStreamInterceptor(auth.StreamServer(hostToken, false)))
 	hostpb.RegisterHostServiceServer(s, h)
 	h.server = s
 	go func() { _ = s.Serve(l) }()
@@ -242,7 +244,7 @@ func (h *fakeHost) once(ctx context.Context, registered *bool) {
 
 func (h *fakeHost) register(ctx context.Context) error {
 	return h.tell.Register(ctx, roleapi.HostRegisterRequest{
-		Zone: h.zone, NodeID: string(h.id), HostIP: "127.0.0.1", GRPCPort: h.port, InstanceType: "cubebox", Capacity: h.room, Allocatable: h.room, Version: "test", Revision: h.count64(),
+		Zone: h.zone, NodeID: string(h.id), HostIP: "127.0.0.1", GRPCPort: h.port, InstanceType: "cubebox", Capacity: h.room, Allocatable: h.room, Version: "test", EgressProxy: h.egressProxy, Revision: h.count64(),
 		Drivers: h.drivers, VolumeDrivers: h.volumeDrivers, TemplateCache: h.templateCache, RunscCapabilities: h.capabilities,
 	})
 }

@@ -19,11 +19,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/access"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/master/builds"
 	"github.com/paddock-dev/paddock/internal/master/create"
+	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/hosts"
@@ -76,6 +78,7 @@ type Master struct {
 	fleet       *fleet.Cache
 	outbox      *outbox.Dispatcher
 	placer      *placement.Placer
+	egress      *egress.Service
 	routing     *routing.Publisher
 	lifecycle   *lifecycle.Service
 	volumes     *volumes.Service
@@ -127,20 +130,22 @@ func New(d Deps) (m *Master, err error) {
 		return nil, err
 	}
 	m.routing = routing.New(m.db, m.outbox, c.Redis)
+	m.egress = &egress.Service{DB: m.db, Log: d.Log, Keys: m.keys, Tasks: m.tasks, CheckNames: c.Master.DomainFilter == client.DomainFilterNames}
 
 	m.lifecycle = lifecycle.New(lifecycle.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper,
-		Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing,
+		Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing, Egress: m.egress,
 		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout,
 		TransitionTimeout: c.Master.TransitionTimeout, PauseAttempts: c.Master.PauseAttempts,
 	})
+	m.egress.Send = m.lifecycle.SendNetwork
 	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet})
 	uptime := lifecycle.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
 	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Uptime: uptime}
 	fetcher := &templates.Fetcher{Tasks: m.tasks} // completed below: trials need creates, and creates need fetches
 	m.create = create.New(create.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns,
-		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Lifecycle: m.lifecycle,
+		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Egress: m.egress, Lifecycle: m.lifecycle,
 		CreateTimeout: c.Master.CreateTimeout, GuestsOpen: c.Auth.GuestsOpen(), Fetcher: fetcher, FetchTimeout: c.Master.FetchTimeout,
 	})
 	m.access = access.New(access.Config{
@@ -150,7 +155,7 @@ func New(d Deps) (m *Master, err error) {
 
 	m.hosts = &hosts.Service{
 		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Fleet: m.fleet, Routing: m.routing,
-		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates, Prefetch: fetcher.Prefetch,
+		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates, Prefetch: fetcher.Prefetch, Egress: m.egress,
 		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr, Uptime: uptime,
 		HostStaleAfter: c.Master.HostStaleAfter,
 	}

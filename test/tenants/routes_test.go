@@ -153,6 +153,13 @@ var masterRoutes = map[string]probe{
 	"GET /cube/snapshot":    {read, "?snapshot_id=SNAPSHOT"},
 	"DELETE /cube/snapshot": {write, `{"snapshot_id":"SNAPSHOT"}`},
 
+	"GET /cube/secrets":        {list, ""},
+	"GET /cube/secret":         {read, "?name=SECRET"},
+	"POST /cube/secret":        {write, `{"name":"SECRET","value":"v","exists":true}`},
+	"DELETE /cube/secret":      {write, `{"name":"SECRET"}`},
+	"GET /cube/egress":         {list, ""},
+	"GET /cube/sandbox/egress": {read, sandboxQuery},
+
 	"GET /cube/volumes":   {list, ""},
 	"GET /cube/volume":    {read, "?name=VOLUME"},
 	"POST /cube/volume":   {writeOwn, `{"name":"another","size_bytes":16777216}`},
@@ -219,6 +226,12 @@ var e2bRoutes = map[string]probe{
 	"POST /templates/tags":                        {writeOwn, `{"target":"ALIAS","tags":["v1"]}`},
 	"DELETE /templates/tags":                      {writeOwn, `{"name":"ALIAS","tags":["v1"]}`},
 
+	"GET /secrets":           {list, ""},
+	"POST /secrets":          {writeOwn, `{"name":"through-e2b","value":"v"}`},
+	"GET /secrets/{name}":    {read, ""},
+	"POST /secrets/{name}":   {write, `{"value":"v"}`},
+	"DELETE /secrets/{name}": {write, ""},
+
 	"GET /volumes":                    {list, ""},
 	"GET /volumes/{id}":               {read, ""},
 	"POST /volumes":                   {writeOwn, `{"name":"through-e2b"}`},
@@ -235,11 +248,6 @@ var e2bRoutes = map[string]probe{
 	"POST /v2/templates":         {unsupported, ""},
 	"PATCH /v2/templates/{name}": {unsupported, ""},
 	"GET /teams":                 {unsupported, ""},
-	"GET /secrets":               {unsupported, ""},
-	"POST /secrets":              {unsupported, ""},
-	"GET /secrets/{name}":        {unsupported, ""},
-	"POST /secrets/{name}":       {unsupported, ""},
-	"DELETE /secrets/{name}":     {unsupported, ""},
 }
 
 // In workspaceRoutes, ~ stands for workspacePrefix.
@@ -321,7 +329,7 @@ var workspaceRoutes = map[string]probe{
 // pathObjects maps a parameter of a path, or the segment before it, to what the parameter names.
 var pathObjects = map[string]string{
 	"template": "TEMPLATE", "templates": "TEMPLATE", "aliases": "ALIAS", "jobs": "JOB", "build": "JOB", "builds": "JOB", "TEMPLATE": "tags",
-	"sandboxes": "SANDBOX", "volumes": "VOLUME", "volumecontent": "VOLUME",
+	"sandboxes": "SANDBOX", "volumes": "VOLUME", "volumecontent": "VOLUME", "secrets": "SECRET",
 	"tenants": "TENANT", "spaces": "TENANT", "projects": "PROJECT", "workspaces": "WORKSPACE", "operations": "OPERATION", "runs": "RUN",
 	"models": "MODEL", "credentials": "CREDENTIAL", "agents": "AGENT", "uploads": "UPLOAD", "repositories": "UPLOAD", "{ref}": "sha256:UPLOAD",
 }

@@ -70,6 +70,8 @@ func (w *world) addSandboxObjects(t *testing.T, image string) {
 	check(t, err)
 	job, err = api.WaitForJob(ctx, job.JobID)
 	check(t, err)
+	_, err = api.SetSecret(ctx, client.SecretSetRequest{Name: "secret-of-first", Value: "v"})
+	check(t, err)
 	_, err = api.CreateVolume(ctx, client.VolumeCreateRequest{Name: "volume-of-first", SizeBytes: 16 << 20})
 	check(t, err)
 	created, err := api.CreateSandbox(ctx, client.SandboxCreateRequest{
@@ -85,7 +87,7 @@ func (w *world) addSandboxObjects(t *testing.T, image string) {
 	check(t, err)
 	maps.Copy(w.objects, map[string]string{
 		"TEMPLATE": job.TemplateID, "ALIAS": "alias-of-first", "JOB": job.JobID, "ARTIFACT": job.ArtifactID,
-		"SANDBOX": box.SandboxID, "SNAPSHOT": snapshot.SnapshotID, "VOLUME": "volume-of-first",
+		"SANDBOX": box.SandboxID, "SNAPSHOT": snapshot.SnapshotID, "VOLUME": "volume-of-first", "SECRET": "secret-of-first",
 	})
 }
 

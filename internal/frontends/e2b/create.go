@@ -90,8 +90,11 @@ func (r createRequest) native(defaultTimeout int64, internetByDefault bool) (cli
 	}
 	out := client.SandboxCreateRequest{
 		Timeout: timeout, OnTimeout: onTimeout(r.AutoPause), AutoResume: r.AutoResume.Enabled, Secure: new(!isFalse(r.Secure)),
-		Labels: r.Metadata, Envs: r.EnvVars, NamedVolumes: r.VolumeMounts, Network: r.Network.native(r.Internet),
+		Labels: r.Metadata, Envs: r.EnvVars, NamedVolumes: r.VolumeMounts,
 		E2B: &client.E2BOptions{InternetByDefault: internetByDefault, PauseFilesOnly: isFalse(r.AutoPauseMemory), HTTPSPorts: r.Network.HTTPSPorts},
+	}
+	if err == nil {
+		out.Network, err = r.Network.native(r.Internet)
 	}
 	return out, err
 }
@@ -109,7 +112,7 @@ func (c *call) create(defaultTimeout int64) error {
 		return err
 	}
 	created, err := c.createFrom(in.TemplateID, in.sandboxSize, req)
-	switch {
+	switch err = ruleError(err); {
 	case errors.Is(err, fault.TemplateNotFound), errors.Is(err, fault.SnapshotNotFound):
 		return templateNotFound(in.TemplateID, err)
 	case errors.Is(err, fault.SubmissionConflict):

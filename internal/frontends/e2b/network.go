@@ -2,6 +2,7 @@ package e2b
 
 import (
 	"cmp"
+	"encoding/json"
 	"net/http"
 	"strings"
 
@@ -15,15 +16,13 @@ type Egress struct {
 	AllowOut []string `json:"allowOut,omitempty" max:"256"`
 	DenyOut  []string `json:"denyOut,omitempty" max:"256"`
 
-	Rules       map[string]any `json:"rules,omitempty"`
-	EgressProxy any            `json:"egressProxy,omitempty"`
-	DNSServers  []string       `json:"dnsServers,omitempty"`
+	Rules       json.RawMessage `json:"rules,omitempty"`
+	EgressProxy any             `json:"egressProxy,omitempty"`
+	DNSServers  []string        `json:"dnsServers,omitempty"`
 }
 
 func (e Egress) check() error {
 	switch {
-	case len(e.Rules) > 0:
-		return unsupported("network.rules")
 	case e.EgressProxy != nil:
 		return unsupported("network.egressProxy")
 	case e.DNSServers != nil:
@@ -41,11 +40,13 @@ type createNetwork struct {
 }
 
 // native returns nil if nothing is set, so that a snapshot's policy carries over.
-func (n createNetwork) native(internet *bool) *client.NetworkConfig {
-	if internet == nil && n.AllowOut == nil && n.DenyOut == nil && n.AllowPublicTraffic == nil && n.MaskRequestHost == "" {
-		return nil
+func (n createNetwork) native(internet *bool) (*client.NetworkConfig, error) {
+	policy := &client.NetworkConfig{AllowInternetAccess: internet, AllowOut: n.AllowOut, DenyOut: n.DenyOut, AllowPublicTraffic: n.AllowPublicTraffic, MaskRequestHost: n.MaskRequestHost}
+	err := addRules(policy, n.Rules)
+	if internet == nil && n.AllowOut == nil && n.DenyOut == nil && n.AllowPublicTraffic == nil && n.MaskRequestHost == "" && len(policy.Inject)+len(policy.Rules) == 0 {
+		return nil, err
 	}
-	return &client.NetworkConfig{AllowInternetAccess: internet, AllowOut: n.AllowOut, DenyOut: n.DenyOut, AllowPublicTraffic: n.AllowPublicTraffic, MaskRequestHost: n.MaskRequestHost}
+	return policy, err
 }
 
 func policyOf(s *client.Sandbox) *client.NetworkConfig {
@@ -55,7 +56,7 @@ func policyOf(s *client.Sandbox) *client.NetworkConfig {
 func networkOf(s *client.Sandbox) createNetwork {
 	p := policyOf(s)
 	n := createNetwork{
-		Egress:             Egress{AllowOut: bareAddresses(p.AllowOut), DenyOut: bareAddresses(p.DenyOut)},
+		Egress:             Egress{AllowOut: bareAddresses(p.AllowOut), DenyOut: bareAddresses(p.DenyOut), Rules: rulesOf(p)},
 		AllowPublicTraffic: new(!isFalse(p.AllowPublicTraffic)), MaskRequestHost: p.MaskRequestHost,
 	}
 	if s.E2B != nil {
@@ -98,10 +99,13 @@ func (c *call) updateNetwork() error {
 	}
 	was := policyOf(s)
 	policy := &client.NetworkConfig{AllowInternetAccess: cmp.Or(in.Internet, was.AllowInternetAccess), AllowOut: in.AllowOut, DenyOut: in.DenyOut, MaskRequestHost: was.MaskRequestHost}
+	if err := addRules(policy, in.Rules); err != nil {
+		return err
+	}
 	var warnings []string
 	api := c.api.With(client.WithWarningHandler(func(w []string) { warnings = w }))
 	if _, err := api.UpdateSandbox(c.ctx, client.SandboxUpdateRequest{SandboxID: s.SandboxID, Network: policy}); err != nil {
-		return err
+		return ruleError(err)
 	}
 	if len(warnings) > 0 { // success must mean that the policy is in force
 		return withStatus(http.StatusServiceUnavailable, fault.New(fault.HostUnreachable, "%s", strings.Join(warnings, "; ")))

@@ -61,21 +61,19 @@ var routes = []route{
 	{"GET /volumecontent/{id}/file", onVolume((*content).readFile)},
 	{"PUT /volumecontent/{id}/file", onVolume((*content).writeFile)},
 
+	{"POST /secrets", (*call).createSecret},
+	{"GET /secrets", (*call).listSecrets},
+	{"GET /secrets/{name}", onSecret((*call).getSecret)},
+	{"POST /secrets/{name}", onSecret((*call).updateSecret)},
+	{"DELETE /secrets/{name}", onSecret((*call).deleteSecret)},
+
 	{"POST /templates", notImplemented(oldBuilds)},
 	{"POST /v2/templates", notImplemented(oldBuilds)},
 	{"PATCH /v2/templates/{name}", notImplemented("publishing a template is not supported")},
 	{"GET /teams", notImplemented("teams are not supported: set E2B_API_KEY instead of logging in")},
-	{"GET /secrets", notImplemented(noSecrets)},
-	{"POST /secrets", notImplemented(noSecrets)},
-	{"GET /secrets/{name}", notImplemented(noSecrets)},
-	{"POST /secrets/{name}", notImplemented(noSecrets)},
-	{"DELETE /secrets/{name}", notImplemented(noSecrets)},
 }
 
-const (
-	oldBuilds = "this generation of template builds is not supported: update the SDK, or use `paddock tpl build`"
-	noSecrets = "secrets are not supported"
-)
+const oldBuilds = "this generation of template builds is not supported: update the SDK, or use `paddock tpl build`"
 
 // Routes returns the pattern of every route that needs a credential, such as "GET /sandboxes/{id}".
 func Routes() []string {

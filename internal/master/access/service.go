@@ -65,6 +65,7 @@ func (svc *Service) Routes() []httpapi.Route {
 				httpapi.Required("sandbox_id"), openapi.Param{Name: "port", Required: true, Type: "integer"}),
 		),
 		httpapi.Tagged("lifecycle",
+			httpapi.Read.Route("GET", roleapi.PathSandboxEgress, "Get the record of a sandbox's outbound traffic.", httpapi.NoBody(svc.serveEgress), httpapi.Required("sandbox_id")),
 			httpapi.Read.Route("GET", roleapi.PathSandboxLogs, "Get the output of a sandbox's start command.",
 				httpapi.Download("text/plain", svc.serveSandboxLogs), httpapi.Required("sandbox_id"),
 				httpapi.Integer("tail", "start this many lines from the end; 0 or absent returns all retained output"),

@@ -238,9 +238,13 @@ func (svc *Service) callCreate(ctx context.Context, p *plan, f host.Record) (*ho
 	if err != nil {
 		return nil, err
 	}
+	req, err := svc.requestWithSecrets(ctx, p, f)
+	if err != nil {
+		return nil, err
+	}
 	bounded, cancel := context.WithTimeout(ctx, svc.hostTimeout(p))
 	defer cancel()
-	resp, err := client.CreateSandbox(bounded, p.hostRequest())
+	resp, err := client.CreateSandbox(bounded, req)
 	switch {
 	case err == nil && len(resp.GetSandbox().GetVolumeIds()) != len(p.volumeMounts): // an older cubelet skips fields that it does not know
 		return nil, fault.New(fault.Unsupported, "host %s did not mount the volumes of sandbox %s: upgrade its cubelet", f.ID, p.row.ID)

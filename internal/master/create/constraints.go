@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -53,6 +54,7 @@ func (p *plan) schedulerRequest() (scheduler.Request, error) {
 	r := scheduler.Request{
 		Sandbox: p.row.ID, Template: p.template.ID, Artifact: p.artifactID(), ImageBytes: p.artifact.SizeBytes, InstanceType: p.instanceType(),
 		Labels: p.row.Metadata, Resources: p.row.Resources, Breakers: p.rules.Breakers, Driver: p.driver, Breakdown: true,
+		EgressProxy: netpolicy.NeedsProxy(p.egress),
 	}
 	if t := p.onDemand; t != nil {
 		r.OnDemand, r.FetchScope = len(t.DistributionScope) > 0 || r.InstanceType == t.InstanceType, t.DistributionScope

@@ -37,6 +37,9 @@ func (p *plan) inherit() error {
 	if err := p.inheritDisk(was); err != nil {
 		return err
 	}
+	if p.from.Tenant != p.owner {
+		dropInjections(&was)
+	}
 	r := &p.req
 	if len(r.Containers) == 0 {
 		r.Containers = was.Containers

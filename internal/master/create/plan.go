@@ -13,6 +13,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/grants"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/placement"
@@ -66,10 +67,13 @@ type plan struct {
 	preferredUser    string         // replaces user, except for the start command, if the image has it
 	probe            *sandbox.Probe // nil: the template has none
 
-	egress    *hostpb.Egress
-	resolver  *hostpb.Resolver
-	openFiles uint64
-	shmBytes  int64 // 0: the host's default
+	policy     *client.NetworkConfig // merged
+	checkNames bool
+	secrets    *egress.Service
+	egress     *hostpb.Egress
+	resolver   *hostpb.Resolver
+	openFiles  uint64
+	shmBytes   int64 // 0: the host's default
 
 	openGuest bool // no guest token unless the request asks for one
 
@@ -82,7 +86,7 @@ type plan struct {
 // clients that are older than tenants, so it applies only to the operator's.
 func (svc *Service) newPlan(ctx context.Context, req client.SandboxCreateRequest, rules *placement.Rules) *plan {
 	owner := auth.PrincipalOf(ctx).Tenant
-	return &plan{owner: owner, req: req, rules: rules, openGuest: svc.GuestsOpen && owner == tenant.OperatorOwner}
+	return &plan{owner: owner, req: req, rules: rules, secrets: svc.Egress, checkNames: svc.Egress.CheckNames, openGuest: svc.GuestsOpen && owner == tenant.OperatorOwner}
 }
 
 // hostRequest returns the call that creates the sandbox on a host.
@@ -124,8 +128,12 @@ func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 	return err
 }
 
-// checkGrants rejects a merged plan that asks for more than the caller's tenant was granted.
+// checkGrants rejects a merged plan that asks for more than the caller's tenant was granted, or
+// for a secret that it cannot use.
 func (p *plan) checkGrants(ctx context.Context, tx *store.Tx) error {
+	if err := p.secrets.Check(ctx, tx, p.owner, p.policy); err != nil {
+		return err
+	}
 	return grants.CheckCreate(ctx, tx, p.req, p.template, p.from.HostID, p.egress)
 }
 
@@ -309,7 +317,11 @@ func (p *plan) setLifecycle(t spec.StoredTemplate) (err error) {
 		if p.egress, err = p.policyFrom.DecodeEgress(); err != nil {
 			return err
 		}
+		if p.egress != nil && len(netpolicy.Injections(policy)) == 0 { // see dropInjections
+			p.egress.Inject = nil
+		}
 	}
+	p.policy, p.egress = policy, egress.WithFilter(p.egress, p.checkNames)
 	if p.portsFrom != nil {
 		p.ports = p.portsFrom.Ports
 	}

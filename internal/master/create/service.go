@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -34,6 +35,7 @@ type Config struct {
 	Fleet     *fleet.Cache
 	Placer    *placement.Placer
 	Routing   *routing.Publisher
+	Egress    *egress.Service
 	Lifecycle *lifecycle.Service
 	Fetcher   Fetcher
 

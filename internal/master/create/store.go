@@ -28,7 +28,7 @@ const creator = "sandbox_create"
 // begin stores the sandbox's row. A create is idempotent by request ID: a repeated request finds
 // the earlier row, and the same ID with other content is a conflict.
 func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest, writable int64) (*plan, error) {
-	if err := checkCreate(&req); err != nil {
+	if err := svc.prepare(ctx, &req); err != nil {
 		return &plan{rules: svc.Placer.Rules.Load()}, err
 	}
 	p := svc.newPlan(ctx, req, svc.Placer.Rules.Load())

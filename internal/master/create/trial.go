@@ -41,7 +41,7 @@ func (svc *Service) runTrial(ctx context.Context, p *plan, f host.Record) error 
 // PlanTrial plans the sandbox that validates a job's template. It matches a create with no
 // overrides.
 func (svc *Service) PlanTrial(j template.Job, a template.Artifact) (spec.Trial, error) {
-	p := &plan{template: template.Definition{ID: j.TemplateID, ArtifactID: a.ID, Request: j.Request}, artifact: a}
+	p := &plan{template: template.Definition{ID: j.TemplateID, ArtifactID: a.ID, Request: j.Request}, artifact: a, checkNames: svc.Egress.CheckNames}
 	if err := p.merge(); err != nil {
 		return spec.Trial{}, err
 	}

@@ -85,6 +85,7 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 		return resp, err
 	}
 	svc.Fleet.ObserveHeartbeat(id, status)
+	svc.Egress.Refresh(ctx, id, req.Secrets)
 	for _, t := range warm {
 		if t.Refused == "" && !slices.Contains(req.Artifacts, t.ArtifactID) {
 			svc.Prefetch(ctx, template.ID(t.TemplateID), id)

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
@@ -29,6 +30,7 @@ type Service struct {
 	Outbox               *outbox.Dispatcher
 	Fleet                *fleet.Cache
 	Routing              *routing.Publisher
+	Egress               *egress.Service
 	Lifecycle            *lifecycle.Service
 	ResolveWarmTemplates func(ctx context.Context, names []string) ([]roleapi.WarmTemplate, error)
 	Prefetch             func(context.Context, template.ID, host.ID) // fetches an on-demand template in the background

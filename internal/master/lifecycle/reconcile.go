@@ -92,7 +92,7 @@ func (svc *Service) adoptRevision(ctx context.Context, row sandbox.Sandbox, revi
 		if s.Lifecycle.TrafficToken != "" {
 			s.Lifecycle.TrafficToken = id.Secret("", 32)
 		}
-		if err := changeNetwork(&s, client.SandboxUpdateRequest{Network: &client.NetworkConfig{AllowInternetAccess: new(false)}, Ports: new(onHost.GetExposedPorts())}); err != nil {
+		if err := svc.changeNetwork(&s, client.SandboxUpdateRequest{Network: &client.NetworkConfig{AllowInternetAccess: new(false)}, Ports: new(onHost.GetExposedPorts())}); err != nil {
 			return err
 		}
 		return svc.saveUpdate(ctx, tx, &s, true, 0)

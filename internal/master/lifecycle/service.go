@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/internal/master/background"
+	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -32,6 +33,7 @@ type Config struct {
 	Hosts     *hostconn.Pool
 	Fleet     *fleet.Cache
 	Routing   *routing.Publisher
+	Egress    *egress.Service
 
 	HostStaleAfter    time.Duration
 	CreateTimeout     time.Duration

@@ -187,12 +187,16 @@ func (svc *Service) callHost(ctx context.Context, client hostpb.HostServiceClien
 	if _, _, err := svc.Fleet.View(ctx); err != nil {
 		return nil, nil, err
 	}
+	secrets, err := svc.Egress.SecretsFor(ctx, s)
+	if err != nil {
+		return nil, nil, err
+	}
 	// Reserve the capacity, so that new creates do not take it.
 	svc.Fleet.WithView(func(_ *scheduler.View, now time.Time) {
 		svc.Fleet.Ledger.Reserve(scheduler.Reservation{Sandbox: s.ID, Host: s.HostID, Template: s.TemplateID, Resources: s.Resources, At: now})
 	})
 	for retry := backoff.New(busyBackoff, masterdb.MaxPollInterval); ; {
-		a, err := client.ResumeSandbox(ctx, &hostpb.ResumeSandboxRequest{SandboxId: id, Generation: generation, FilesOnly: s.Lifecycle.Pending.FilesOnly})
+		a, err := client.ResumeSandbox(ctx, &hostpb.ResumeSandboxRequest{SandboxId: id, Generation: generation, FilesOnly: s.Lifecycle.Pending.FilesOnly, Secrets: secrets})
 		if err = hostconn.Error(ctx, err, s.HostID); !errors.Is(err, fault.HostBusy) {
 			return a.GetSandbox(), a.GetTruth(), err
 		}

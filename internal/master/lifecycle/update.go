@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/grants"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
@@ -92,6 +93,9 @@ func checkUpdate(r *client.SandboxUpdateRequest) (err error) {
 // is the cause and the outbox retries. A change that the host rejects as invalid is reverted.
 func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client.SandboxUpdateRequest) (s sandbox.Sandbox, hostErr, err error) {
 	networkChanged := req.Network != nil || req.Ports != nil
+	if req.Network, err = svc.sealPolicy(ctx, id, req.Network); err != nil {
+		return s, nil, err
+	}
 	var before []byte
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil {
@@ -104,11 +108,14 @@ func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client
 			return err
 		}
 		if before = s.Lifecycle.Network; networkChanged {
-			if err := changeNetwork(&s, req); err != nil {
+			if err := svc.changeNetwork(&s, req); err != nil {
 				return err
 			}
 		}
 		if req.Network != nil {
+			if err := svc.checkPolicy(ctx, tx, s, req.Network); err != nil {
+				return err
+			}
 			if err := grants.CheckNetwork(ctx, tx, s); err != nil {
 				return err
 			}
@@ -164,7 +171,7 @@ func (svc *Service) saveUpdate(ctx context.Context, tx *store.Tx, s *sandbox.San
 // stable are the states in which a sandbox is on a host and not in transition.
 var stable = []sandbox.State{sandbox.Running, sandbox.Paused}
 
-func changeNetwork(s *sandbox.Sandbox, req client.SandboxUpdateRequest) error {
+func (svc *Service) changeNetwork(s *sandbox.Sandbox, req client.SandboxUpdateRequest) error {
 	n, err := spec.DecodeNetwork(*s)
 	if err != nil {
 		return err
@@ -184,7 +191,7 @@ func changeNetwork(s *sandbox.Sandbox, req client.SandboxUpdateRequest) error {
 		if n.Config != nil {
 			public = n.Config.AllowPublicTraffic
 		}
-		n.Config, e = req.Network, netpolicy.ToProto(req.Network)
+		n.Config, e = req.Network, egress.WithFilter(netpolicy.ToProto(req.Network), svc.Egress.CheckNames)
 		n.Config.AllowPublicTraffic = public
 	}
 	s.Lifecycle.Revision++
@@ -234,8 +241,12 @@ func (svc *Service) updateHost(ctx context.Context, s sandbox.Sandbox) (*hostpb.
 	if err != nil {
 		return nil, err
 	}
+	secrets, err := svc.Egress.SecretsFor(ctx, s)
+	if err != nil {
+		return nil, err
+	}
 	return hostconn.CallByID(ctx, svc.Hosts, s.HostID, hostpb.HostServiceClient.UpdateSandbox,
-		&hostpb.UpdateSandboxRequest{SandboxId: string(s.ID), Revision: s.Lifecycle.Revision, Egress: e, ExposedPorts: n.Ports, AccessToken: s.Lifecycle.AccessToken})
+		&hostpb.UpdateSandboxRequest{SandboxId: string(s.ID), Revision: s.Lifecycle.Revision, Egress: e, Secrets: secrets, ExposedPorts: n.Ports, AccessToken: s.Lifecycle.AccessToken})
 }
 
 // resendNetwork enqueues an update for a host that reports an old network revision.

@@ -16,7 +16,7 @@ import (
 
 // Keys derives an independent key for each purpose and tenant. The first use by any master records
 // the root's ID in the database, and a master with another root then gets fault.EncryptionKeyMismatch.
-// Do not call its methods in a transaction.
+// Only Check may be called in a transaction.
 type Keys struct {
 	db       *masterdb.DB
 	root     config.Secret
@@ -44,10 +44,29 @@ func (k *Keys) Key(ctx context.Context, purpose, owner string) (*secrets.Key, er
 	return secrets.Derive(material, purpose)
 }
 
-func (k *Keys) verify(ctx context.Context) (*secrets.Key, error) {
-	if root := k.verified.Load(); root != nil {
+// Check verifies the root in a transaction, which may be read-only once a master has used a key.
+func (k *Keys) Check(ctx context.Context, tx *store.Tx) (err error) {
+	if k.verified.Load() == nil {
+		_, err = k.pin(ctx, tx)
+	}
+	return err
+}
+
+func (k *Keys) verify(ctx context.Context) (root *secrets.Key, err error) {
+	if root = k.verified.Load(); root != nil {
 		return root, nil
 	}
+	err = k.db.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		root, err = k.pin(ctx, tx)
+		return err
+	})
+	if err == nil {
+		k.verified.Store(root)
+	}
+	return root, err
+}
+
+func (k *Keys) pin(ctx context.Context, tx *store.Tx) (*secrets.Key, error) {
 	if k.root == "" {
 		return nil, fault.New(fault.EncryptionKeyMismatch, "this master has no encryption key")
 	}
@@ -55,16 +74,9 @@ func (k *Keys) verify(ctx context.Context) (*secrets.Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = k.db.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		pinned, err := secretdb.PinKey(ctx, tx, root.ID())
-		if err == nil && pinned != root.ID() {
-			return fault.New(fault.EncryptionKeyMismatch, "this master's encryption key has ID %s, but the stored data needs key %s", root.ID(), pinned)
-		}
-		return err
-	})
-	if err != nil {
-		return nil, err
+	pinned, err := secretdb.PinKey(ctx, tx, root.ID())
+	if err == nil && pinned != root.ID() {
+		err = fault.New(fault.EncryptionKeyMismatch, "this master's encryption key has ID %s, but the stored data needs key %s", root.ID(), pinned)
 	}
-	k.verified.Store(root)
-	return root, nil
+	return root, err
 }

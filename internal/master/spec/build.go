@@ -55,7 +55,7 @@ func CheckBuildSpec(b *client.BuildSpec, secrets map[string][]byte) (err error) 
 	if b.Network, err = netpolicy.Normalize(b.Network); err != nil {
 		return fmt.Errorf("build.network: %w", err)
 	}
-	return nil
+	return checkNoInjections(b.Network)
 }
 
 // BuildResources returns the size of a build's sandboxes.

@@ -63,3 +63,12 @@ func ParsePorts(list string) (ports []int, err error) {
 	}
 	return ports, nil
 }
+
+// checkNoInjections keeps rules out of templates and builds. In a shared template, they would
+// choose where other tenants' secrets go.
+func checkNoInjections(c *client.NetworkConfig) error {
+	if len(netpolicy.Injections(c)) > 0 {
+		return fault.New(fault.Unsupported, "templates and builds cannot have injection rules: give them when you create a sandbox")
+	}
+	return nil
+}

@@ -81,6 +81,9 @@ func CheckBuildFields(r *client.FromImageRequest) error {
 	if r.Network, r.LegacyNetwork, err = NormalizeNetwork(r.Network, r.LegacyNetwork); err != nil {
 		return err
 	}
+	if err := checkNoInjections(r.Network); err != nil {
+		return err
+	}
 	return checkOverrides(r.Overrides)
 }
 

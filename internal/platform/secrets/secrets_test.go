@@ -23,6 +23,10 @@ func TestSecretOpensOnlyAsItWasSealed(t *testing.T) {
 	if bytes.Equal(sealed, k.Seal("secret", "row")) {
 		t.Error("the nonce was reused")
 	}
+	fixed := k.SealDeterministic("secret", "row")
+	if got, _ := k.Open(fixed, "row"); got != "secret" || !bytes.Equal(fixed, k.SealDeterministic("secret", "row")) || bytes.Equal(fixed[:12], k.SealDeterministic("ecret", "rows")[:12]) {
+		t.Errorf("deterministic: got %q from %x", got, fixed)
+	}
 	for name, c := range map[string]struct {
 		key     *Key
 		sealed  []byte

@@ -29,7 +29,7 @@ var (
 func ParseInject(s string) (r client.InjectRule, _ error) {
 	target, value, ok := strings.Cut(s, "=")
 	colon := strings.LastIndexByte(target, ':')
-	if !ok || colon < 0 || strings.Contains(target, "://") {
+	if !ok || colon < 0 || strings.Contains(target, "://") || strings.Contains(target, ": ") {
 		return r, fault.New(fault.InvalidInput, "an injection rule has the form '[METHOD,... ]DOMAIN[/PATH]:HEADER=VALUE', as in 'api.github.com:Authorization=Bearer ${secrets.github}'")
 	}
 	r.Domain, r.Header, r.Value = target[:colon], target[colon+1:], value
@@ -63,8 +63,8 @@ func normalizeInjects(rules []client.InjectRule) (all []client.InjectRule, _ err
 
 func normalizeInject(r client.InjectRule) (client.InjectRule, error) {
 	domain, ok := ParseDomain(r.Domain)
-	if !ok {
-		return client.InjectRule{}, fault.New(fault.InvalidInput, "injection rule for %.64q: must be a domain such as example.com or *.example.com, without a port", r.Domain)
+	if !ok { // a mistyped flag can put its value here
+		return client.InjectRule{}, fault.New(fault.InvalidInput, "an injection rule needs a domain such as example.com or *.example.com, without a port")
 	}
 	parts, problem := parseValue(r.Value)
 	out := client.InjectRule{Domain: string(domain), Header: textproto.CanonicalMIMEHeaderKey(r.Header), Value: JoinValue(parts), Paths: r.Paths}

@@ -65,6 +65,7 @@ until their idle timeout expires. The network flags apply to every sandbox that 
 	f.IntVar(&outputKiB, "max-output-kib", 32, "limit of each output stream, file read and directory listing, in KiB")
 	f.StringVar(&proxy, "proxy-url", "", "scheme, domain and port of the proxy, such as https://sandboxes.example (default: that of the server of \"paddock login\" or \"paddock up\")")
 	network.AddTo(c)
+	network.AddInjectTo(c)
 	return c
 }
 

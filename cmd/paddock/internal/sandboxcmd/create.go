@@ -62,6 +62,7 @@ func createCommand(a *cli.App) *cobra.Command {
 				}
 				if resp.Sandbox != nil {
 					warnOverridden(a, res, resp.Sandbox)
+					warnUnreachable(a, resp.Sandbox)
 				}
 				return a.Show(resp, func(w io.Writer) {
 					cli.Printf(w, "%v\n", resp.SandboxID)
@@ -92,6 +93,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	f.StringVar(&r.RequestID, "request-id", "", "idempotency key: repeating a request with the same ID returns the same sandboxes")
 	f.StringArrayVar(&volumes, "volume", nil, "mount a volume, as NAME:/path; may be repeated")
 	network.AddTo(c)
+	network.AddInjectTo(c)
 	privileges.addTo(c)
 	return c
 }

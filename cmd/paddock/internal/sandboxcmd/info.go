@@ -12,6 +12,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
@@ -51,6 +52,9 @@ func printNetwork(w io.Writer, n *client.NetworkConfig) {
 	cli.Printf(w, "internet_access:\t%t\n", n.AllowInternetAccess != nil && *n.AllowInternetAccess)
 	cli.Field(w, "allow_out", strings.Join(n.AllowOut, ","))
 	cli.Field(w, "deny_out", strings.Join(n.DenyOut, ","))
+	for _, r := range n.Inject {
+		cli.Field(w, "inject", netpolicy.FormatInject(r))
+	}
 	cli.Printf(w, "public_traffic:\t%t\n", n.AllowPublicTraffic == nil || *n.AllowPublicTraffic)
 }
 

@@ -142,6 +142,9 @@ replaces its previous value entirely.`,
 			}
 			return a.WithClient(func(api *client.Client) error {
 				s, err := api.UpdateSandbox(c.Context(), r)
+				if s != nil && r.Network != nil {
+					warnUnreachable(a, s)
+				}
 				return a.ShowResult(s, err, func(w io.Writer) { printSandbox(w, *s) })
 			})
 		},
@@ -149,6 +152,7 @@ replaces its previous value entirely.`,
 	c.Flags().Int32SliceVar(&ports, "port", nil, "port to expose")
 	a.PairFlags(c.Flags(), &labels, "label", "l", "label")
 	network.AddTo(c)
+	network.AddInjectTo(c)
 	return c
 }
 
