@@ -216,7 +216,8 @@ func (c *churn) rules(ctx context.Context) ([]string, error) {
 	list.Env = append(os.Environ(), "LC_ALL=C")
 	switch out, err := list.CombinedOutput(); {
 	case err == nil:
-		return slices.Collect(strings.Lines(string(out))), nil
+		// The rate limits of the egress log expire by themselves.
+		return slices.DeleteFunc(slices.Collect(strings.Lines(string(out))), func(line string) bool { return strings.Contains(line, "burst 500 packets") }), nil
 	case strings.Contains(string(out), "No such file or directory"):
 		return nil, nil
 	default:

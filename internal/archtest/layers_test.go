@@ -14,7 +14,7 @@ var layers = map[string][][]string{
 		{"child", "diskbudget", "durable", "runtime", "sparse", "guestclient"},
 		{"cgroup", "images", "layer", "mount", "network", "pinning", "readiness", "sandboxlog", "savedstate"},
 		{"egressproxy", "sysstat", "volume"},
-		{"hostpolicy", "microvm", "oci", "runsc", "runtime/runtimetest"},
+		{"egress", "trust", "hostpolicy", "microvm", "oci", "runsc", "runtime/runtimetest"},
 		{"journal", "probe", "rootdir"},
 		{"jobs", "statefiles", "statestore"},
 		{"."},

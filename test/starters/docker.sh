@@ -90,10 +90,10 @@ print(s.recv(1500)[20])'
 raw_allowed() { prints 0 raw_ping; }
 
 denied() {
-	fails refused docker pull 203.0.113.2/busybox
-	fails refused docker run --rm "$app" wget -qO- 203.0.113.2/hello
-	fails refused docker run --rm --privileged --network host "$app" wget -qO- 203.0.113.2/hello
-	fails refused docker compose exec -T client wget -qO- 203.0.113.2/hello
+	fails 403 docker pull 203.0.113.2/busybox
+	fails 403 docker run --rm "$app" wget -qO- 203.0.113.2/hello
+	fails 403 docker run --rm --privileged --network host "$app" wget -qO- 203.0.113.2/hello
+	fails 403 docker compose exec -T client wget -qO- 203.0.113.2/hello
 	fails 'bad address' docker compose exec -T client wget -qO- outside.example/hello
 	prints 3 raw_ping # unreachable
 	# Ethernet frames cannot be sent at all.

@@ -50,7 +50,7 @@ func TestDocker(t *testing.T) {
 
 	refused("capability_denied", "create", "docker", "--driver", "oci")
 	id := sandbox("create", "docker", "--allow-out", "outside.example", "--port", "8080", "--on-timeout", "pause")
-	steps(id, "pull", "build", "layers", "reload", "layers", "egress", "raw_allowed", "up", "services")
+	steps(id, "pull", "build", "layers", "reload", "layers", "egress", "up", "services")
 	checkPublished(t, c, id)
 
 	for _, save := range []string{"pause", "snapshot", "clone"} {
@@ -59,6 +59,8 @@ func TestDocker(t *testing.T) {
 	sandbox("snapshot", id, "--memory=false")
 	steps(id, "services")
 
+	sandbox("update", id, "--allow-out", service.OutsideAddress)
+	steps(id, "raw_allowed")
 	sandbox("update", id, "--allow-out", "other.example")
 	steps(id, "denied")
 	sandbox("update", id, "--allow-out", "outside.example")

@@ -52,6 +52,7 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 	}
 	c.wg.Go(func() { c.cores.Run(ctx, c.log) })
 	c.wg.Go(func() { c.nets.KeepSpares(ctx, cfg.NetworkPool) })
+	start(c.egress.Run)
 	c.guardNetworks(ctx)
 
 	master := roleapi.NewHostClient(c.cfg.Master.Addr, c.cfg.Auth.HostToken.Reveal()).WithTLS(c.tls.ClientTLS())

@@ -30,6 +30,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/durable"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egress"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/images"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
@@ -82,6 +83,7 @@ type Cubelet struct {
 	cgroups *cgroup.Parent
 	cores   pinning.Balancer
 	nets    *network.Pool
+	egress  *egress.Manager
 	journal journal.Journal
 	saved   statestore.Boxes
 	images  *images.Store
@@ -193,6 +195,7 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 		c.cancelBase()
 		c.wg.Wait()
 		c.nets.Stop()
+		c.egress.Close()
 		return nil, err
 	}
 	c.measureDisk()
@@ -208,6 +211,9 @@ func (c *Cubelet) openHostResources(ctx context.Context, tag string) error {
 	ports, plane := hostpolicy.ControlPlane(ctx, c.log, c.port, c.cfg.Master)
 	c.nets = network.New(tag, subnet, ports...)
 	c.nets.Log, c.nets.MaxSandboxes = c.log, c.cfg.Cubelet.MaxSandboxes
+	if err := c.openEgress(subnet, ports, plane); err != nil {
+		return err
+	}
 	if err := c.nets.Open(ctx, plane...); err != nil {
 		return fault.Wrap(fault.ToolMissing, err, "nftables rules for sandbox networks")
 	}

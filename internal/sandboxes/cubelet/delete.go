@@ -119,7 +119,7 @@ func (c *Cubelet) release(ctx context.Context, s *Instance) error {
 		return err
 	}
 	var parts errgroup.Group
-	parts.Go(func() error { return c.releaseNetwork(s) })
+	parts.Go(func() error { return c.releaseNetwork(ctx, s) })
 	parts.Go(func() error { return os.RemoveAll(filepath.Join(c.boxDir(s), "runtime")) })
 	parts.Go(func() error { return c.saved.RemoveAutosave(s.box.ID) })
 	var err error
@@ -151,9 +151,12 @@ func killFrozen(ctx context.Context, d driver, box string) error {
 
 // releaseNetwork destroys the network of s at most once, because another sandbox may take the
 // address as soon as it is free.
-func (c *Cubelet) releaseNetwork(s *Instance) error {
+func (c *Cubelet) releaseNetwork(ctx context.Context, s *Instance) error {
 	if s.status.Released {
 		return nil
+	}
+	if err := c.egress.Detach(ctx, s.status.Network); err != nil {
+		return err
 	}
 	err := c.nets.Destroy(s.status.Network)
 	c.mu.Lock()

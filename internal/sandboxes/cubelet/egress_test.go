@@ -174,7 +174,7 @@ func TestInvalidPolicyIsRejected(t *testing.T) {
 func TestNameServers(t *testing.T) {
 	machine := filepath.Join(t.TempDir(), "resolv.conf")
 	check(t, os.WriteFile(machine, []byte("# of the host\nsearch here\nnameserver 127.0.0.53\nnameserver 10.0.0.2\nnameserver 203.0.113.53\nnameserver 2001:db8::1\nnameserver\n"), 0o600))
-	none := "# This sandbox reaches no name server.\noptions attempts:1 timeout:1\n"
+	none := "# This sandbox reaches no name server.\nnameserver 127.0.0.1\nnameserver 169.254.53.53\noptions attempts:1 timeout:1\n"
 	nets := func(s ...string) (all []netip.Prefix) {
 		for _, p := range s {
 			all = append(all, netip.MustParsePrefix(p))

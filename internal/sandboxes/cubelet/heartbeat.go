@@ -39,7 +39,7 @@ func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
 	return roleapi.HostRegisterRequest{
 		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(), Restore: restore,
 		Capacity: physical, Allocatable: c.allocatable, Version: c.version, Revision: c.revision.next,
-		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true, RunscCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverRunsc),
+		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true, EgressProxy: true, RunscCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverRunsc),
 		VolumeDrivers: slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return !driverKinds[name].volumes }),
 	}, nil
 }
@@ -63,6 +63,7 @@ func (c *Cubelet) heartbeatRequest() (roleapi.HostStatusRequest, error) {
 	allocatable := c.allocatable
 	request.Revision, request.Allocated, request.Allocatable, request.QuotaRevision = c.revision.next, c.usedLocked(), &allocatable, c.quota.Revision
 	request.Creating, request.CreateLimit, request.MaxSandboxes = c.creatingLocked(), c.createLimit, allocatable.Slots
+	request.Secrets = c.heldSecretsLocked()
 	request.Warm, request.KeepWarm = c.warm.countLocked(), c.cfg.Cubelet.Warm.Names()
 	for _, s := range c.sandboxes {
 		if s.reserved {

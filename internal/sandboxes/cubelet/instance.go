@@ -11,6 +11,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egress"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
@@ -57,6 +58,7 @@ type Instance struct {
 	// acquired before Cubelet.mu.
 	opMu sync.Mutex
 	startup
+	trustsCA bool // see installCA; guarded by opMu
 
 	forwards atomic.Int64 // open forwarded connections
 	lowering atomic.Bool  // lowerMemory is being retried
@@ -121,6 +123,9 @@ var (
 )
 
 func (c *Cubelet) newInstance(e journal.Entry) *Instance {
+	if e.Secrets == nil {
+		e.Secrets = &egress.Secrets{}
+	}
 	s := &Instance{
 		immutable: immutable{id: e.ID, spec: e.Spec, driver: c.drivers[e.Driver], started: make(chan struct{}), removed: make(chan struct{})},
 		guarded:   guarded{status: e.Status, state: starting, steps: map[string]time.Duration{}, reserved: true, abort: func(error) {}},

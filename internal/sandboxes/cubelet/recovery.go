@@ -130,6 +130,9 @@ func (c *Cubelet) adopt(ctx context.Context, s *Instance) bool {
 	if !e.EndedAt.IsZero() || !e.Kernel.Alive() {
 		return false
 	}
+	if err := c.attach(ctx, e); err != nil {
+		c.log.ErrorContext(ctx, "a sandbox has no HTTP and HTTPS until a retry connects it to the egress proxy", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+	}
 	if err := c.thaw(ctx, s); err != nil {
 		c.log.ErrorContext(ctx, "killed a sandbox that an interrupted save left frozen", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 		return false

@@ -61,6 +61,7 @@ func (c *Cubelet) shutdown() error {
 	c.wg.Wait()
 	c.images.Wait()
 	c.nets.Stop()
+	c.egress.Close()
 	if c.holdsResources() {
 		return err
 	}

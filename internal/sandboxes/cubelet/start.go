@@ -82,7 +82,7 @@ func (c *Cubelet) setUpNetwork(ctx context.Context, s *Instance) error {
 	for try := 0; ; try++ {
 		err := c.nets.Create(s.status.Network)
 		if err == nil {
-			return c.nets.Permit(ctx, c.egressPolicies(s.entry()))
+			return c.permit(ctx, s.entry())
 		}
 		if !errors.Is(err, network.ErrTaken) || try == 7 {
 			return err
@@ -236,6 +236,9 @@ func (c *Cubelet) activate(ctx context.Context, s *Instance) error {
 	c.warm.notBefore = later(c.warm.notBefore, time.Now().Add(refillDelay))
 	c.mu.Unlock()
 	c.warm.wake.Fire()
+	if err := c.trustAtStart(ctx, s); err != nil {
+		return err
+	}
 	if err := c.timed(s, "command", func() error { return c.startCommand(ctx, s) }); err != nil {
 		return err
 	}

@@ -11,13 +11,17 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
 // Update changes a sandbox's egress policy and exposed ports, unless the same or a newer revision
 // is in effect. Connections that the new policy forbids are closed before it returns. It changes
 // the rules before the journal: after a crash in between, recovery restores and reports the old
 // revision, and the master repeats the update.
-func (c *Cubelet) Update(ctx context.Context, id string, revision int64, egress *network.Policy, ports []int32) error {
+func (c *Cubelet) Update(ctx context.Context, id string, revision int64, egress *network.Policy, ports []int32, secrets *hostpb.EgressSecrets) error {
+	if err := c.setSecrets(ctx, id, revision, secrets); err != nil {
+		return err
+	}
 	return c.reconfigure(id, func(s *Instance) error {
 		e, current, replaced := c.observe(s)
 		switch {
@@ -25,19 +29,29 @@ func (c *Cubelet) Update(ctx context.Context, id string, revision int64, egress 
 			return fault.New(fault.SandboxGone, "sandbox %s is %s or has moved to a newer generation", s.id, current)
 		case current != running && current != paused:
 			return fault.New(fault.SandboxNotReady, "sandbox %s is %s", s.id, current)
-		case revision <= e.NetworkRevision:
-			return nil
-		}
-		next := e
-		next.Egress, next.Ports, next.NetworkRevision = egress, ports, revision
-		if current == running {
-			if err := c.applyEgress(ctx, s, e, next); errors.Is(err, network.ErrRulesLost) {
-				return fault.Wrap(fault.NetworkRulesLost, err, "network of sandbox %s", s.id)
-			} else if err != nil {
-				return fault.Wrap(fault.RuntimeFailed, err, "network of sandbox %s", s.id)
+		case revision > e.NetworkRevision:
+			s.spec.Secrets.Offer(revision, secrets)
+			next := e
+			next.Egress, next.Ports, next.NetworkRevision = egress, ports, revision
+			if current == running {
+				if err := c.applyEgress(ctx, s, e, next); errors.Is(err, network.ErrRulesLost) {
+					return fault.Wrap(fault.NetworkRulesLost, err, "network of sandbox %s", s.id)
+				} else if err != nil {
+					return fault.Wrap(fault.RuntimeFailed, err, "network of sandbox %s", s.id)
+				}
+			}
+			if err := c.updateStatus(s, func(e *journal.Status) { e.Egress, e.Ports, e.NetworkRevision = egress, ports, revision }); err != nil {
+				return err
+			}
+		default: // a concurrent update may have brought this revision with older secrets
+			if err := c.setSecrets(ctx, id, revision, secrets); err != nil {
+				return err
 			}
 		}
-		return c.updateStatus(s, func(e *journal.Status) { e.Egress, e.Ports, e.NetworkRevision = egress, ports, revision })
+		if current == running {
+			_ = c.installCA(s.alive, s) // logged; the rules apply even if the guest does not respond
+		}
+		return nil
 	})
 }
 
@@ -59,7 +73,7 @@ func (c *Cubelet) reconfigure(id string, change func(*Instance) error) error {
 // applyEgress installs the rules of next for a running sandbox and updates its DNS configuration if
 // that differs from before.
 func (c *Cubelet) applyEgress(ctx context.Context, s *Instance, before, next journal.Entry) error {
-	if err := c.nets.Change(ctx, next.Network, c.egressPolicies(next)[next.Network]); err != nil {
+	if err := errors.Join(c.attach(ctx, next), c.nets.Change(ctx, next.Network, c.egressPolicies(next)[next.Network])); err != nil {
 		return err
 	}
 	resolvConf := hostpolicy.ResolvConf(next.Egress, next.Resolver, c.cfg.Cubelet.ResolvConf)

@@ -58,7 +58,7 @@ func (c *Cubelet) takeOver(ctx context.Context, s *Instance, kernel runtime.Proc
 	}
 	var parts errgroup.Group
 	parts.Go(func() error {
-		return c.timed(s, "network", func() error { return c.nets.Permit(ctx, c.egressPolicies(s.entry())) })
+		return c.timed(s, "network", func() error { return c.permit(ctx, s.entry()) })
 	})
 	parts.Go(func() error {
 		return c.timed(s, "cgroup", func() error {

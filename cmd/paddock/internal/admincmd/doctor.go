@@ -14,10 +14,12 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -110,7 +112,28 @@ func runChecks(ctx context.Context, a *cli.App) []finding {
 	list = append(list, checkKernel(ctx, l.Config)...)
 	list = append(list, checkPrograms(ctx, l.Config)...)
 	list = append(list, checkAddresses(ctx, l.Config)...)
+	if datadir.Holder(l.DataDir, "master") != 0 {
+		list = append(list, checkDomainFilter(ctx, a)...)
+	}
 	return append(list, checkResources(l.Config)...)
+}
+
+// checkDomainFilter asks the master, because the default depends on its database. Without an answer,
+// there is no finding.
+func checkDomainFilter(ctx context.Context, a *cli.App) []finding {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	var settings client.EgressSettings
+	if a.WithClient(func(c *client.Client) (err error) { settings, err = c.EgressSettings(ctx); return err }) != nil {
+		return nil
+	}
+	if settings.DomainFilter == client.DomainFilterNames {
+		return []finding{newFinding("domain rules", true, "they check names on ports 80 and 443", "")}
+	}
+	return []finding{{
+		Check: "domain rules", Detail: "they filter by address, so they also admit other sites at that address",
+		Remedy: "upgrade all hosts, then set master.domain_filter to names; domains then allow only ports 80 and 443",
+	}}
 }
 
 func newFinding(check string, ok bool, detail, remedy string) finding {

@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egress"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/readiness"
@@ -29,7 +30,7 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 	if res.GetMilliCpu() <= 0 || res.GetMemBytes() < cubelet.MinMemBytes || r.GetWritableBytes() < cubelet.MinWritableBytes || res.GetDiskBytes() < 0 {
 		return nil, serve.GRPCError(fault.New(fault.InvalidInput, "sandbox %s: CPU must be positive, memory at least %d MiB, and the writable layer at least %d MiB", r.GetSandboxId(), cubelet.MinMemBytes>>20, cubelet.MinWritableBytes>>20))
 	}
-	egress, err := netpolicy.FromProto(r.GetEgress())
+	policy, err := netpolicy.FromProto(r.GetEgress())
 	if err != nil {
 		return nil, serve.GRPCError(err)
 	}
@@ -66,16 +67,18 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 	if terms == nil && cfg.Warm.AutoCheckpoints {
 		preloadKey = r.GetPreloadKey()
 	}
+	secrets := &egress.Secrets{}
+	secrets.Offer(r.GetNetworkRevision(), r.GetSecrets())
 	i, err := s.c.Create(ctx, journal.Entry{
 		Spec: journal.Spec{
 			ID: r.GetSandboxId(), TemplateID: r.GetTemplateId(), ArtifactID: r.GetArtifactId(), Snapshot: r.GetSnapshotId(), Record: r.GetRecord(),
-			Driver: driver, Privileges: privileges, HostMounts: mounts, Volumes: volumes, Resolver: resolver,
+			Driver: driver, Privileges: privileges, HostMounts: mounts, Volumes: volumes, Resolver: resolver, Secrets: secrets,
 			Resources: host.Resources{MilliCPU: res.GetMilliCpu(), MemBytes: res.GetMemBytes(), DiskBytes: res.GetDiskBytes(), Slots: 1},
 			Writable:  r.GetWritableBytes(), Shm: r.GetShmBytes(), OpenFiles: r.GetOpenFiles(),
 			Command: r.GetCommand(), Envs: r.GetEnvs(), WorkingDir: r.GetWorkingDir(), User: r.GetUser(), PreferredUser: r.GetPreferredUser(), Probe: probe,
 			Hostname: hostname, Metadata: r.GetMetadata(), CreatedAt: time.Now().UTC(), Tenant: r.GetTenant(), Terms: terms, PreloadKey: preloadKey,
 		},
-		Status: journal.Status{Generation: r.GetGeneration(), Egress: egress, Ports: r.GetExposedPorts(), NetworkRevision: r.GetNetworkRevision(), AccessToken: r.GetAccessToken()},
+		Status: journal.Status{Generation: r.GetGeneration(), Egress: policy, Ports: r.GetExposedPorts(), NetworkRevision: r.GetNetworkRevision(), AccessToken: r.GetAccessToken()},
 	})
 	if err != nil {
 		return nil, serve.GRPCError(err)
@@ -112,6 +115,7 @@ func (s *Server) describeAfter(id string, err error) (*hostpb.Sandbox, error) {
 
 // ResumeSandbox restarts a paused sandbox.
 func (s *Server) ResumeSandbox(ctx context.Context, r *hostpb.ResumeSandboxRequest) (*hostpb.ResumeSandboxResponse, error) {
+	s.c.PrepareSecrets(r.GetSandboxId(), r.GetSecrets())
 	box, err := s.describeAfter(r.GetSandboxId(), s.c.Resume(ctx, r.GetSandboxId(), r.GetGeneration(), r.GetFilesOnly()))
 	return &hostpb.ResumeSandboxResponse{Sandbox: box, Truth: s.c.Usage()}, err
 }
@@ -124,15 +128,21 @@ func (s *Server) RollbackSandbox(ctx context.Context, r *hostpb.RollbackSandboxR
 
 // UpdateSandbox changes a sandbox's egress policy and exposed ports.
 func (s *Server) UpdateSandbox(ctx context.Context, r *hostpb.UpdateSandboxRequest) (*hostpb.UpdateSandboxResponse, error) {
-	egress, err := netpolicy.FromProto(r.GetEgress())
+	policy, err := netpolicy.FromProto(r.GetEgress())
 	if err == nil {
-		err = s.c.Update(ctx, r.GetSandboxId(), r.GetRevision(), egress, r.GetExposedPorts())
+		err = s.c.Update(ctx, r.GetSandboxId(), r.GetRevision(), policy, r.GetExposedPorts(), r.GetSecrets())
 	}
 	if err == nil && r.GetAccessToken() != "" { // second, so that a guest cannot hold up its network policy
 		err = s.c.RotateToken(ctx, r.GetSandboxId(), r.GetRevision(), r.GetAccessToken())
 	}
 	box, err := s.describeAfter(r.GetSandboxId(), err)
 	return &hostpb.UpdateSandboxResponse{Sandbox: box, RotatesTokens: true}, err
+}
+
+// GetEgressLog returns the record of a sandbox's outbound traffic.
+func (s *Server) GetEgressLog(ctx context.Context, r *hostpb.GetEgressLogRequest) (*hostpb.GetEgressLogResponse, error) {
+	log, err := s.c.EgressLog(ctx, r.GetSandboxId())
+	return log, serve.GRPCError(err)
 }
 
 // CreateSnapshot saves a copy of a sandbox's state.

@@ -71,7 +71,8 @@ func ResolvConf(egress *netpolicy.Policy, requested *Resolver, hostConf string) 
 		b.WriteString("nameserver " + s + "\n")
 	}
 	if len(r.Servers) == 0 {
-		b.WriteString("# This sandbox reaches no name server.\n")
+		// The first is the resolver libraries' default. The second rejects each query, and puts it in the egress log.
+		b.WriteString("# This sandbox reaches no name server.\nnameserver 127.0.0.1\nnameserver " + network.ResolverIP + "\n")
 		r.Options = []string{"attempts:1", "timeout:1"}
 	}
 	if len(r.Searches) > 0 {

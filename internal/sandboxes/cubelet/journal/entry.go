@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egress"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
@@ -56,6 +57,9 @@ type Spec struct {
 	// PreloadKey selects a checkpoint that has preloaded files and no running program.
 	PreloadKey string `json:"preload_key,omitempty"`
 
+	// Secrets stay in memory. After a restart, the master sends them again.
+	Secrets *egress.Secrets `json:"-"`
+
 	// Record is opaque data from which a master can recover the sandbox's row.
 	Record []byte `json:"record,omitempty"`
 }
@@ -98,6 +102,9 @@ type Status struct {
 	// Failed is the error of the last transition, if it failed.
 	Failed *Failure `json:"failed,omitempty"`
 }
+
+// Injects reports whether the sandbox has injection rules.
+func (s *Status) Injects() bool { return s.Egress != nil && len(s.Egress.Inject) > 0 }
 
 // BoxID returns the name of the sandbox's runtime container, cgroup and directory. A claimed warm
 // sandbox keeps the name that it was started with, so only the entry maps it to the sandbox ID.

@@ -131,6 +131,9 @@ func checkDamage(r *fixture, everyPart bool) {
 	t, table := r.t, "inet paddock_"+r.tag
 	blocked, open := r.sandbox("shut", network.Policy{Internet: true}), r.sandbox("open", network.Policy{Internet: true})
 	named := r.sandbox("named", network.Policy{AllowNames: names{"a.test"}})
+	checked := r.sandbox("checked", network.Policy{AllowNames: names{"a.test"}, CheckNames: true})
+	r.resolves(checked, "a.test", public)
+	checkedNS := namespaceOf(t, checked)
 	stale := rules(t)
 	check(t, r.p.Change(t.Context(), blocked, network.Policy{}))
 	check(t, r.p.Change(t.Context(), open, r.policy("open", network.Policy{Internet: true, DenyNames: names{"b.test"}, Allow: prefixes(lanToo + "/32")})))
@@ -162,6 +165,7 @@ func checkDamage(r *fixture, everyPart bool) {
 			}
 		}
 		sendProbe(t, blockedNS, "udp4", public+":7001")
+		sendProbe(t, checkedNS, "udp4", public+":443")
 		sendProbe(t, blockedNS, "udp6", "[ff02::1%2]:7001")
 		sendProbe(t, openNS, "udp4", lanToo+":8089")
 		sendProbe(t, r.world, "udp4", named.IP+":7001")

@@ -75,15 +75,26 @@ const (
 )
 
 // deleteConnections deletes the conntrack entries whose source is one of ips.
-func deleteConnections(ips []netip.Addr) error {
-	filters := make([]netlink.CustomConntrackFilter, len(ips))
-	for i, ip := range ips {
-		from := &netlink.ConntrackFilter{}
-		if err := from.AddIP(netlink.ConntrackOrigSrcIP, ip.AsSlice()); err != nil {
-			return err
-		}
-		filters[i] = from
-	}
+func deleteConnections(ips []netip.Addr) error { return deleteFlows(flowFilter{sources: ips}) }
+
+// deleteDirectConnections is deleteConnections except for those to the egress proxy.
+func (p *Pool) deleteDirectConnections(ips []netip.Addr) error {
+	return deleteFlows(flowFilter{sources: ips, except: netip.AddrPortFrom(p.Gateway(), proxyPort)})
+}
+
+// flowFilter selects the flows from sources, unless they end at except.
+type flowFilter struct {
+	sources []netip.Addr
+	except  netip.AddrPort
+}
+
+func (f flowFilter) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool {
+	from, _ := netip.AddrFromSlice(flow.Forward.SrcIP.To4())
+	to, _ := netip.AddrFromSlice(flow.Reverse.SrcIP.To4())
+	return slices.Contains(f.sources, from) && netip.AddrPortFrom(to, flow.Reverse.SrcPort) != f.except
+}
+
+func deleteFlows(filter flowFilter) error {
 	h, err := netlink.NewHandle(unix.NETLINK_NETFILTER)
 	if isConntrackUnsupported(err) {
 		return nil
@@ -96,7 +107,7 @@ func deleteConnections(ips []netip.Addr) error {
 		return err
 	}
 	for range maxScanAttempts {
-		if _, err = h.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, filters...); !errors.Is(err, netlink.ErrDumpInterrupted) {
+		if _, err = h.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, filter); !errors.Is(err, netlink.ErrDumpInterrupted) {
 			break
 		}
 	}

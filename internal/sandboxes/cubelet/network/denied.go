@@ -42,7 +42,7 @@ func (r *resolver) refreshDenied(ctx context.Context, policy Policy, done func()
 				continue
 			}
 			lookups.Go(func() error {
-				a, err := dnsproxy.Lookup(ctx, r.pool.upstream(policy), string(d.name), dns.TypeA)
+				a, err := dnsproxy.Lookup(ctx, r.pool.NameServers(policy), string(d.name), dns.TypeA)
 				d.ips, d.due, d.fresh = a.KeepAddresses(netip.Addr.Is4), time.Now().Add(a.TTL), err == nil
 				return err
 			})

@@ -54,7 +54,8 @@ var defaultFlows = flowLimits{Open: 4096, PerSecond: 200, Burst: 4096}
 
 // permitScript writes the chain of one sandbox. Packets that the chain does not accept are rejected.
 // Replies and always-denied destinations never reach it. The denied set always contains the sandbox's own
-// address, so that flushing the set rejects everything.
+// address, so that flushing the set rejects everything. If the sandbox is proxied, the chain rejects HTTP and
+// HTTPS that missed the redirect, and QUIC except to the addresses that the policy lists.
 var permitScript = template.Must(template.New("nft").Parse(`
 add chain inet {{.Table}} {{.Chain}}
 flush chain inet {{.Table}} {{.Chain}}
@@ -67,12 +68,15 @@ add rule inet {{.Table}} {{.Chain}} ct status & confirmed == 0 limit rate over {
 add rule inet {{.Table}} {{.Chain}} ct status & confirmed == 0 ct count over {{.Floor}} jump budget
 {{if .Resolver}}add rule inet {{.Table}} {{.Chain}} ct status dnat ip daddr {{.Gateway}} meta l4proto { tcp, udp } th dport {{.Port}} ` + admit + `{{end}}
 {{if .Names}}add rule inet {{.Table}} {{.Chain}} meta l4proto { tcp, udp } th dport 53 return{{end}}
+{{if .Proxied}}add rule inet {{.Table}} {{.Chain}} ct status dnat ip daddr {{.Gateway}} tcp dport {{.ProxyPort}} ` + admit + `
+add rule inet {{.Table}} {{.Chain}} tcp dport { 80, 443 } return{{end}}
 add rule inet {{.Table}} {{.Chain}} fib daddr type != unicast return
 {{with .Private}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } ` + admit + `{{end}}
 add rule inet {{.Table}} {{.Chain}} ip daddr { ` + formatSet(outbound.Intranets) + ` } return
 {{with .Public}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } ` + admit + `{{end}}
-{{if .Resolver}}add rule inet {{.Table}} {{.Chain}} ip daddr @{{.Chain}}_allowed ` + admit + `
-add rule inet {{.Table}} {{.Chain}} ip saddr != @{{.Chain}}_denied return
+{{if .Proxied}}add rule inet {{.Table}} {{.Chain}} udp dport { 80, 443 } return{{end}}
+{{if and .Resolver (not .CheckNames)}}add rule inet {{.Table}} {{.Chain}} ip daddr @{{.Chain}}_allowed ` + admit + `{{end}}
+{{if .Resolver}}add rule inet {{.Table}} {{.Chain}} ip saddr != @{{.Chain}}_denied return
 add rule inet {{.Table}} {{.Chain}} ip daddr @{{.Chain}}_denied return{{end}}
 {{with .Deny}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } return{{end}}
 {{if .Internet}}add rule inet {{.Table}} {{.Chain}} ` + admit + `{{end}}
@@ -81,6 +85,8 @@ add element inet {{.Table}} open { "{{.Link}}" }
 add element inet {{.Table}} away { {{.IP}} }
 {{if or .Names .HadResolver}}add element inet {{.Table}} intercepted { "{{.Link}}" }{{end}}
 {{if and .HadResolver (not .Names)}}delete element inet {{.Table}} intercepted { "{{.Link}}" }{{end}}
+{{if or .Proxied .HadRules}}add element inet {{.Table}} proxied { "{{.Link}}" }{{end}}
+{{if and .HadRules (not .Proxied)}}delete element inet {{.Table}} proxied { "{{.Link}}" }{{end}}
 `))
 
 var revokeScript = template.Must(template.New("nft").Parse(`
@@ -95,6 +101,8 @@ delete chain inet {{.Table}} {{.Chain}}
 type chainParams struct {
 	Table, Chain, Link, IP, Private, Public, Deny string
 	Internet, Names, Resolver, HadResolver        bool
+	Proxied, CheckNames, HadRules                 bool
+	ProxyPort                                     int
 	Gateway                                       netip.Addr
 	Port                                          int // resolver port
 	Flows                                         flowLimits
@@ -109,6 +117,10 @@ func (p *Pool) chainParams(n Network, policy Policy) chainParams {
 	s.Names, s.Resolver, s.HadResolver = policy.HasNames(), policy.UsesResolver(), p.resolverOf(n) != nil
 	s.Gateway, s.Port, s.Flows, s.Floor = p.Gateway(), resolverPort, p.flows, p.flowFloor()
 	s.Version = 1 + rand.Int32N(math.MaxInt32) // random, to differ from those of earlier processes
+	s.Proxied, s.CheckNames, s.ProxyPort = Proxied(policy), policy.CheckNames, proxyPort
+	p.mu.Lock()
+	s.HadRules = p.hasRules[n.Slot]
+	p.mu.Unlock()
 	inside := policy.Private()
 	var outside []netip.Prefix
 	for _, a := range policy.Allow {
@@ -194,7 +206,7 @@ func (p *Pool) grant(ctx context.Context, policies map[Network]Policy) error {
 }
 
 // Change replaces the policy of a running sandbox and drops its existing connections, so that all further
-// traffic is subject to the new policy.
+// traffic is subject to the new policy. Those to the egress proxy remain: it judges them again itself.
 func (p *Pool) Change(ctx context.Context, n Network, policy Policy) error {
 	if policy.DeniesAll() {
 		return p.denyAll(ctx, n)
@@ -202,7 +214,7 @@ func (p *Pool) Change(ctx context.Context, n Network, policy Policy) error {
 	if err := p.Permit(ctx, map[Network]Policy{n: policy}); err != nil {
 		return err
 	}
-	return p.conntrack.flush(ctx, p.address(n.Slot))
+	return p.direct.flush(ctx, p.address(n.Slot))
 }
 
 // denyAll undoes Permit for a sandbox and deletes its conntrack entries. Its connections may no longer be

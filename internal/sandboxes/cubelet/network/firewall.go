@@ -46,10 +46,17 @@ table inet {{.Table}} {
 	set intercepted {
 		type ifname;
 	}
+	set proxied {
+		type ifname;
+	}
 	chain dns {
 		type nat hook prerouting priority -110; policy accept;
 		iifname "{{.Links}}*" ip daddr {{.Resolver}} meta l4proto { tcp, udp } th dport 53 redirect to :{{.Port}}
 		iifname @intercepted meta nfproto ipv4 meta l4proto { tcp, udp } th dport 53 redirect to :{{.Port}}
+	}
+	chain web {
+		type nat hook prerouting priority -109; policy accept;
+		iifname @proxied tcp dport { 80, 443 } ip daddr != { {{.Never}} } fib daddr type unicast redirect to :{{.ProxyPort}}
 	}
 	chain from {
 		type filter hook prerouting priority 10; policy accept;
@@ -103,7 +110,7 @@ func (p *Pool) Open(ctx context.Context, plane ...netip.AddrPort) error {
 	}
 	var script bytes.Buffer
 	params := map[string]string{"Table": p.table(), "Links": p.prefix(), "Never": formatSet(append(slices.Clone(outbound.Blocked), p.subnet)), "Private": formatSet(outbound.Intranets), "Control": strings.Join(ports, ", "), "Plane": strings.Join(endpoints, ", ")}
-	params["Resolver"], params["Port"] = ResolverIP, strconv.Itoa(resolverPort)
+	params["Resolver"], params["Port"], params["ProxyPort"] = ResolverIP, strconv.Itoa(resolverPort), strconv.Itoa(proxyPort)
 	params["Gateway"], params["Admitted"] = p.Gateway().String(), fmt.Sprintf("%x:%x", admittedPriority>>16, admittedPriority&0xffff)
 	if err := rules.Execute(&script, params); err != nil {
 		return err
@@ -121,6 +128,7 @@ func (p *Pool) Open(ctx context.Context, plane ...netip.AddrPort) error {
 		p.watch.close()
 		return err
 	}
+	p.startEvents(ctx)
 	p.budget.size.Store(0) // the script emptied the chain
 	_ = p.checkBudget(ctx) // GuardConntrack retries and reports it; sandboxes without egress do not need it
 	return nil
@@ -129,6 +137,7 @@ func (p *Pool) Open(ctx context.Context, plane ...netip.AddrPort) error {
 // Close removes the rules, and spares that were released after KeepSpares ended.
 func (p *Pool) Close(ctx context.Context) error {
 	p.watch.close()
+	p.packets.close()
 	script := fmt.Sprintf("table inet %[1]s\ndelete table inet %[1]s\n", p.table()) // it may be gone already
 	return errors.Join(p.dropSpares(anySpare), p.nft(ctx, strings.NewReader(script), "-f", "-"))
 }

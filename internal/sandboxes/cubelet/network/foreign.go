@@ -11,7 +11,7 @@ import (
 func (p *Pool) Blocks(ctx context.Context) ([]firewallcheck.Block, error) {
 	name, _ := uplink()
 	return firewallcheck.Check(ctx, firewallcheck.Path{
-		Link: p.link(firstSlot), Uplink: name, ResolverPort: resolverPort,
+		Link: p.link(firstSlot), Uplink: name, ResolverPort: resolverPort, ProxyPort: proxyPort,
 		Sandbox: p.address(firstSlot), Gateway: p.Gateway(), Remote: anyPublicAddress,
 	})
 }

@@ -61,12 +61,12 @@ func TestOtherFirewallsAreFoundAndTheirCommandsWork(t *testing.T) {
 			{setup: "nft 'table ip6 filter { chain forward { type filter hook forward priority 0; policy drop; }; }'"},
 			{dockerChains, "Docker", "iptables -I DOCKER-USER -i pd+ -j ACCEPT", []firewallcheck.Traffic{firewallcheck.Egress}, ""},
 			{"iptables -P FORWARD DROP; iptables -A FORWARD -i pd+ -j ACCEPT", "iptables", "iptables -I FORWARD -o pd+ -j ACCEPT", []firewallcheck.Traffic{firewallcheck.Egress}, ""},
-			{"iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -j REJECT", "iptables", "iptables -I INPUT -i pd+ -p udp --dport 20053 -j ACCEPT", []firewallcheck.Traffic{firewallcheck.DNS, firewallcheck.Replies}, ""},
+			{"iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -j REJECT", "iptables", "iptables -I INPUT -i pd+ -p udp --dport 20053 -j ACCEPT", []firewallcheck.Traffic{firewallcheck.DNS, firewallcheck.Proxied, firewallcheck.Replies}, ""},
 			{nftChains, "nftables", `nft 'insert rule inet filter forward iifname pd* accept'`, []firewallcheck.Traffic{firewallcheck.Egress, firewallcheck.DNS}, ""},
 			{
 				ufwChains, "ufw", "ufw route allow in on pd+",
-				[]firewallcheck.Traffic{firewallcheck.Egress, firewallcheck.DNS},
-				"iptables -A ufw-user-forward -i pd+ -j ACCEPT; for p in tcp udp; do iptables -A ufw-user-input -i pd+ -p $p --dport 20053 -j ACCEPT; done",
+				[]firewallcheck.Traffic{firewallcheck.Egress, firewallcheck.DNS, firewallcheck.Proxied},
+				"iptables -A ufw-user-forward -i pd+ -j ACCEPT; for p in tcp udp; do for n in 20053 20080; do iptables -A ufw-user-input -i pd+ -p $p --dport $n -j ACCEPT; done; done",
 			},
 			{
 				firewalldChains, "firewalld", "firewall-cmd --permanent --zone=trusted --add-interface=pd+",

@@ -1,8 +1,8 @@
 // Package network gives each sandbox its own network namespace, connected to the host by a veth pair.
 //
 // A sandbox can reply to its host and reach what its policy permits, which by default is nothing. It can
-// never connect to another sandbox, the control plane or, except for DNS, the host. This holds even without
-// the nftables rules; see barrier.go.
+// never connect to another sandbox, the control plane or, except for DNS and the egress proxy, the host. This
+// holds even without the nftables rules; see barrier.go.
 //
 // The package modifies only interfaces, namespaces and tables that carry this cubelet's tag. It enables IP
 // forwarding when a policy first needs it.
@@ -50,6 +50,8 @@ type Pool struct {
 	Log *slog.Logger
 	// MaxSandboxes is the number of sandboxes that share the conntrack table. Set it before the first call.
 	MaxSandboxes int
+	// Observe, if not nil, receives the sandboxes' events. Set it before Open.
+	Observe func(Event)
 
 	timing  timing
 	flows   flowLimits
@@ -61,11 +63,13 @@ type Pool struct {
 	changing  sync.Mutex // held while rules are changed
 	batch     batcher
 	conntrack *conntrackFlusher
-	refill    wake.Signal  // wakes KeepSpares
-	mtu       atomic.Int32 // for new networks
+	direct    *conntrackFlusher // spares the connections to the egress proxy
+	refill    wake.Signal       // wakes KeepSpares
+	mtu       atomic.Int32      // for new networks
 
 	base     string      // the script of the table without policies; set by Open
 	watch    *tableWatch // set by Open
+	packets  *packetLog  // set by Open
 	recovery recovery
 
 	mu       sync.Mutex
@@ -98,6 +102,7 @@ func New(tag string, subnet netip.Prefix, control ...uint16) *Pool {
 		Log: slog.New(slog.DiscardHandler), timing: defaultTiming, flows: defaultFlows, resolvers: map[int]*resolver{},
 		budget: flowBudget{usage: conntrackUsage}, grants: map[int]chainParams{},
 	}
+	p.direct = newConntrackFlusher(p.deleteDirectConnections)
 	p.mtu.Store(maxMTU)
 	return p
 }

@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/miekg/dns"
@@ -51,6 +49,7 @@ type resolver struct {
 	pool       *Pool
 	network    Network
 	sets       addressSets
+	answered   answeredNames
 	logLimiter rate.Sometimes // a sandbox must not fill the log
 
 	// Each stops a goroutine and waits for it. Only the network's owner calls them.
@@ -98,17 +97,8 @@ func (p *Pool) startResolver(ctx context.Context, n Network, policy Policy) erro
 	return nil
 }
 
-// listen binds to the sandbox's veth, so that no other client can reach these sockets or fill their queues.
 func (r *resolver) listen(ctx context.Context) error {
-	config := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
-		var set error
-		err := raw.Control(func(fd uintptr) {
-			// A crash may have left the veth without an address.
-			set = errors.Join(unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1), unix.BindToDevice(int(fd), r.pool.link(r.network.Slot)))
-		})
-		return errors.Join(err, set)
-	}}
-	config.SetMultipathTCP(false)
+	config := r.pool.listenConfig(r.network)
 	address := netip.AddrPortFrom(r.pool.Gateway(), resolverPort).String()
 	udp, err := config.ListenPacket(ctx, "udp4", address)
 	if err != nil {
@@ -145,6 +135,7 @@ func (p *Pool) dropResolver(n Network) error {
 // no DNS until the next process calls Permit. Only Close may follow.
 func (p *Pool) Stop() {
 	p.watch.close()
+	p.packets.close()
 	p.mu.Lock()
 	all := slices.Collect(maps.Values(p.resolvers))
 	p.mu.Unlock()
@@ -231,24 +222,32 @@ func (r *resolver) answer(ctx context.Context, queryName string, qtype uint16) d
 	policy := r.policy
 	r.mu.Unlock()
 	name, ok := netpolicy.ParseDomain(queryName) // also rejects escapes: a dot inside a label must not match a wildcard
-	if !ok || name.Wildcard() || !policy.Resolves(name) {
+	if !ok || name.Wildcard() {
+		return blocked
+	}
+	if !policy.Resolves(name) {
+		r.observeBlocked(name, false)
 		return blocked
 	}
 	if !slices.Contains(forwardedTypes, qtype) {
 		return dnsproxy.Answer{}
 	}
-	a, err := dnsproxy.Lookup(ctx, r.pool.upstream(policy), string(name), qtype)
+	a, err := dnsproxy.Lookup(ctx, r.pool.NameServers(policy), string(name), qtype)
 	ips := a.KeepAddresses(func(ip netip.Addr) bool { return r.pool.eligible(policy, ip) })
 	switch {
 	case err != nil:
 	case name.In(policy.AllowNames):
 		err = r.allow(name, ips, a.TTL)
 	case slices.ContainsFunc(a.Aliases(), func(alias string) bool { return policy.Denies(netpolicy.Domain(alias)) }):
+		r.observeBlocked(name, false)
 		return blocked
 	}
 	if err != nil {
 		r.logError(ctx, err)
 		return dnsproxy.Answer{Rcode: dns.RcodeServerFailure}
+	}
+	if r.answered.add(name, ips); a.Blocked != "" && len(ips) == 0 {
+		r.observeBlocked(name, true)
 	}
 	return a
 }
@@ -273,12 +272,15 @@ func (p *Pool) eligible(policy Policy, ip netip.Addr) bool {
 		return false
 	}
 	routes, err := netlink.RouteGet(ip.AsSlice())
+	if errors.Is(err, unix.ENETUNREACH) { // not the host's address, and an upstream proxy may have a route
+		return true
+	}
 	return err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_UNICAST
 }
 
-// upstream returns the name servers to query for a sandbox. The host's queries bypass the rules, so servers
+// NameServers returns the name servers to query for a sandbox. The host's queries bypass the rules, so servers
 // from the create request are validated here.
-func (p *Pool) upstream(policy Policy) []netip.Addr {
+func (p *Pool) NameServers(policy Policy) []netip.Addr {
 	servers := slices.Clone(policy.DNS.HostServers)
 	if len(policy.DNS.Servers) > 0 {
 		servers = slices.DeleteFunc(slices.Clone(policy.DNS.Servers), func(ip netip.Addr) bool { return !p.eligible(policy, ip) })

@@ -119,6 +119,9 @@ func (c *Checkpoints) startKeyLocked(e journal.Entry) (key startKey, ok bool) {
 	if e.Terms == nil && e.PreloadKey == "" && !c.allowed[e.TemplateID] || !c.Eligible(e.Spec) || e.Snapshot != "" {
 		return key, false
 	}
+	if e.Injects() && !c.preloadsLocked(e) { // a program reads its trusted certificates when it starts
+		return key, false
+	}
 	b, err := json.Marshal(c.AnonymousLocked(e))
 	return sha256.Sum256(b), err == nil
 }

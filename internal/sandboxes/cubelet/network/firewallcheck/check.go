@@ -22,7 +22,7 @@ import (
 type Path struct {
 	Link, Uplink             string // interface names
 	Sandbox, Gateway, Remote netip.Addr
-	ResolverPort             int
+	ResolverPort, ProxyPort  int
 }
 
 // Traffic is a kind of packets that sandboxes need.
@@ -32,6 +32,7 @@ type Traffic string
 const (
 	Egress  Traffic = "outgoing connections"
 	DNS     Traffic = "DNS queries"
+	Proxied Traffic = "connections to the egress proxy"
 	Replies Traffic = "replies to the cubelet"
 )
 
@@ -162,6 +163,7 @@ func samples(hook string, path Path) []sample {
 		return []sample{
 			{DNS, with(in, packet{"status": "dnat", "dport": resolver, "l4proto": "udp"})},
 			{DNS, with(in, packet{"status": "dnat", "dport": resolver})},
+			{Proxied, with(in, packet{"status": "dnat", "dport": strconv.Itoa(path.ProxyPort)})},
 			{Replies, with(in, packet{"state": "established", "sport": "49983", "dport": clientPort})},
 		}
 	}
@@ -181,7 +183,7 @@ func (t *table) blocks(name string, path Path) (blocks []Block) {
 			if t.legacy {
 				b.Chain = fmt.Sprintf("chain %s of legacy table %s", at, t.name)
 			}
-			b.Firewall, b.Commands = t.remedy(name, at, s.traffic, path.ResolverPort)
+			b.Firewall, b.Commands = t.remedy(name, at, s.traffic, s.packet["dport"])
 			blocks = append(blocks, b)
 		}
 	}

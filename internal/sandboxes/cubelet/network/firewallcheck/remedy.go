@@ -9,7 +9,7 @@ import (
 // remedy names the program that owns the base chain, and returns its commands
 // that accept the traffic, which is dropped in the chain named by at. They cover
 // the links of all cubelets and open nothing: Paddock's own rules still apply.
-func (t *table) remedy(base, at string, traffic Traffic, port int) (firewall string, commands []string) {
+func (t *table) remedy(base, at string, traffic Traffic, port string) (firewall string, commands []string) {
 	switch {
 	case t.name == "firewalld" || t.jumps(base, "FORWARD_ZONES", "FORWARD_IN_ZONES", "INPUT_ZONES") && at != "DOCKER-USER":
 		return "firewalld", []string{"firewall-cmd --permanent --zone=trusted --add-interface=pd+", "firewall-cmd --reload"}
@@ -18,8 +18,8 @@ func (t *table) remedy(base, at string, traffic Traffic, port int) (firewall str
 		if strings.HasPrefix(at, "ufw-user-") {
 			action = "prepend allow" // ahead of the operator's own deny rule
 		}
-		if traffic == DNS {
-			return "ufw", []string{fmt.Sprintf("ufw %s in on pd+ to any port %d", action, port)}
+		if traffic != Egress {
+			return "ufw", []string{fmt.Sprintf("ufw %s in on pd+ to any port %s", action, port)}
 		}
 		return "ufw", []string{"ufw route " + action + " in on pd+"} // ufw accepts the replies by itself
 	case (at == base || strings.HasPrefix(at, "DOCKER")) && t.reachesFirst(base, "DOCKER-USER"):
@@ -51,12 +51,13 @@ func (t *table) reachesFirst(from, target string) bool {
 }
 
 // accept returns the commands that accept the traffic at the top of a chain.
-func (t *table) accept(chain string, traffic Traffic, port int) (commands []string) {
+func (t *table) accept(chain string, traffic Traffic, port string) (commands []string) {
 	if t.program == "" {
 		// No double quotes: a log line would escape them, and nft needs none here.
 		for _, match := range map[Traffic][]string{
 			Egress:  {`iifname pd*`, `oifname pd*`},
-			DNS:     {fmt.Sprintf(`iifname pd* udp dport %d`, port), fmt.Sprintf(`iifname pd* tcp dport %d`, port)},
+			DNS:     {fmt.Sprintf(`iifname pd* udp dport %s`, port), fmt.Sprintf(`iifname pd* tcp dport %s`, port)},
+			Proxied: {`iifname pd* tcp dport ` + port},
 			Replies: {`iifname pd* ct state established,related`},
 		}[traffic] {
 			commands = append(commands, fmt.Sprintf("nft 'insert rule %s %s %s %s accept'", t.family, t.name, chain, match))
@@ -69,7 +70,8 @@ func (t *table) accept(chain string, traffic Traffic, port int) (commands []stri
 	}
 	for _, match := range map[Traffic][]string{
 		Egress:  {"-i pd+", "-o pd+"},
-		DNS:     {fmt.Sprintf("-i pd+ -p udp --dport %d", port), fmt.Sprintf("-i pd+ -p tcp --dport %d", port)},
+		DNS:     {fmt.Sprintf("-i pd+ -p udp --dport %s", port), fmt.Sprintf("-i pd+ -p tcp --dport %s", port)},
+		Proxied: {"-i pd+ -p tcp --dport " + port},
 		Replies: {"-i pd+ -m conntrack --ctstate ESTABLISHED,RELATED"},
 	}[traffic] {
 		commands = append(commands, fmt.Sprintf("%s -I %s %s -j ACCEPT", program, chain, match))

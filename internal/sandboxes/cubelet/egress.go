@@ -1,0 +1,130 @@
+package cubelet
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"os"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egress"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egressproxy"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/trust"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+)
+
+// trustTimeout bounds how long a guest that does not respond delays the operation that installs the CA.
+const trustTimeout = 30 * time.Second
+
+func (c *Cubelet) openEgress(subnet netip.Prefix, ports []uint16, plane []netip.AddrPort) (err error) {
+	o := egressproxy.Options{Subnet: subnet, ControlPorts: ports, Plane: plane, Upstream: c.cfg.Cubelet.EgressUpstream.Reveal(), Log: c.log}
+	if file := c.cfg.Cubelet.EgressCAFile; file != "" {
+		if o.ExtraRoots, err = os.ReadFile(file); err != nil {
+			return fault.Wrap(fault.BadConfig, err, "cubelet.egress_ca_file")
+		}
+	}
+	c.egress, err = egress.New(c.nets, o)
+	return err
+}
+
+// attach gives the egress proxy and the egress log the policy of e.
+func (c *Cubelet) attach(ctx context.Context, e journal.Entry) error {
+	return c.egress.Attach(ctx, egress.Sandbox{Network: e.Network, Dir: c.journal.Path(e.BoxID()), Policy: c.egressPolicies(e)[e.Network], Secrets: e.Secrets})
+}
+
+// permit opens the network of a sandbox that is starting.
+func (c *Cubelet) permit(ctx context.Context, e journal.Entry) error {
+	if err := c.attach(ctx, e); err != nil {
+		return err
+	}
+	return c.nets.Permit(ctx, c.egressPolicies(e))
+}
+
+// setSecrets replaces the secrets of a sandbox in any state, if they belong to its current policy. It
+// waits for no other operation, so a slow snapshot cannot delay a revocation.
+func (c *Cubelet) setSecrets(ctx context.Context, id string, revision int64, secrets *hostpb.EgressSecrets) error {
+	s, err := c.Find(id)
+	if err != nil || secrets == nil {
+		return err
+	}
+	if e, _, _ := c.observe(s); revision != e.NetworkRevision {
+		return nil
+	}
+	s.spec.Secrets.Offer(revision, secrets)
+	if err := c.egress.Refresh(ctx, s.spec.Secrets); err != nil {
+		return fault.Wrap(fault.RuntimeFailed, err, "secrets of sandbox %s", id)
+	}
+	return nil
+}
+
+// PrepareSecrets stores the secrets for the resume of a sandbox.
+func (c *Cubelet) PrepareSecrets(id string, secrets *hostpb.EgressSecrets) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s := c.sandboxes[id]; s != nil && s.state == paused {
+		s.spec.Secrets.Offer(s.status.NetworkRevision, secrets)
+	}
+}
+
+// heldSecretsLocked returns roleapi.HostStatusRequest.Secrets.
+func (c *Cubelet) heldSecretsLocked() map[string]int64 {
+	held := map[string]int64{}
+	for _, s := range c.sandboxes {
+		if s.state == running && s.status.Injects() {
+			held[s.id] = s.spec.Secrets.Current().GetVersion()
+		}
+	}
+	return held
+}
+
+// installCA makes the guest of s trust the tenant's CA, if the host has it. That is needed once in each
+// generation, because a guest then resets its variables. The caller holds s.opMu.
+func (c *Cubelet) installCA(ctx context.Context, s *Instance) error {
+	ca := s.spec.Secrets.Current().GetCaCert()
+	if len(ca) == 0 || s.trustsCA {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, trustTimeout)
+	defer cancel()
+	box := trust.Sandbox{Files: s.guest, Envs: s.spec.Envs}
+	for _, m := range s.spec.HostMounts {
+		box.Mounts = append(box.Mounts, m.Target)
+	}
+	for _, m := range s.spec.Volumes {
+		box.Mounts = append(box.Mounts, m.Target)
+	}
+	envs, err := box.Install(ctx, ca)
+	if err == nil {
+		err = s.guest.Init(ctx, guestclient.Settings{EnvVars: envs})
+	}
+	if s.trustsCA = err == nil; err != nil && !errors.Is(err, context.Canceled) {
+		c.log.WarnContext(ctx, "failed to install the egress proxy's CA in the sandbox", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+	}
+	return err
+}
+
+// trustAtStart is installCA for a sandbox that is starting. A failure ends a create, but must not keep
+// a user from the files of a paused sandbox.
+func (c *Cubelet) trustAtStart(ctx context.Context, s *Instance) error {
+	if !s.status.Injects() {
+		return nil
+	}
+	if err := c.timed(s, "trust", func() error { return c.installCA(ctx, s) }); err != nil && (s.source == nil || !s.source.Paused) {
+		return fault.Wrap(fault.RuntimeFailed, err, "installing the egress proxy's CA in sandbox %s", s.id)
+	}
+	return nil
+}
+
+// EgressLog returns the egress log of a sandbox in any state.
+func (c *Cubelet) EgressLog(ctx context.Context, id string) (*hostpb.GetEgressLogResponse, error) {
+	s, err := c.Find(id)
+	if err != nil {
+		return nil, err
+	}
+	e, _, _ := c.observe(s)
+	return c.egress.Log(ctx, e.Network, c.journal.Path(e.BoxID())), nil
+}

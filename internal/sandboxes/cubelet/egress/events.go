@@ -1,0 +1,73 @@
+package egress
+
+import (
+	"cmp"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egressproxy"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
+)
+
+const (
+	allowed = string(egressproxy.Allowed)
+	blocked = string(egressproxy.Blocked)
+)
+
+// observe records an event of the firewall or of a resolver.
+func (m *Manager) observe(e network.Event) {
+	if a := m.find(e.Sandbox.String()); a != nil {
+		a.log.add(time.Now(), entry{outcome: explain(e, *a.policy.Load()), Connections: 1})
+	}
+}
+
+// explain finds out why traffic was blocked, which the rules do not say.
+func explain(e network.Event, policy network.Policy) outcome {
+	ip, query := e.To.Addr(), !e.To.IsValid()
+	o := outcome{Name: cmp.Or(string(e.Name), ip.String()), Port: e.To.Port(), Protocol: e.Protocol, Verdict: blocked, Reason: egressproxy.ReasonPolicy}
+	switch {
+	case !e.Blocked:
+		o.Verdict, o.Reason = allowed, ""
+	case query && e.Unreachable:
+		o.Reason = "the name has only private or reserved addresses"
+	case query && strings.HasSuffix(o.Name, ".arpa"): // reverse lookups are never forwarded
+	case query && policy.AllowsByDefault() && !policy.UsesResolver():
+		o.Reason = "the sandbox has no name server at this address"
+	case query:
+		o.AllowOut = o.Name
+	case e.Unreachable:
+		o.Reason = "no policy can allow this address"
+	case network.Proxied(policy) && e.Protocol == "udp" && (o.Port == 80 || o.Port == 443):
+		o.Reason = "QUIC cannot pass the egress proxy"
+	case policy.Reaches(ip) && (policy.Allow.Contains(ip) || len(policy.DenyNames) == 0):
+		o.Reason = "a port of the control plane, or too many connections"
+	case policy.CheckNames && e.Name.In(policy.AllowNames):
+		o.Reason, o.AllowOut = "a domain allows only TCP ports 80 and 443", ip.String()
+	default:
+		o.AllowOut = ip.String()
+	}
+	return o
+}
+
+// record adds what the proxy reports about the sandbox with the address ip.
+func (m *Manager) record(ip string, entries []egressproxy.Entry) {
+	a := m.find(ip)
+	if a == nil {
+		return
+	}
+	for _, e := range entries {
+		o := outcome{Name: nameOrAddress(e.Name, e.Address), Port: e.Port, Protocol: "tcp", Verdict: string(e.Verdict), Reason: e.Reason}
+		if e.Reason == egressproxy.ReasonPolicy {
+			o.AllowOut = o.Name
+		}
+		a.log.add(e.Time, entry{outcome: o, Connections: e.Connections, Sent: e.Sent, Received: e.Received, Secrets: e.Secrets})
+	}
+}
+
+func nameOrAddress(name string, ip netip.Addr) string {
+	if name == "" && ip.IsValid() {
+		return ip.String()
+	}
+	return name
+}
