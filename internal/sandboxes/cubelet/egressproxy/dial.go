@@ -58,6 +58,9 @@ func (s *sandbox) dial(ctx context.Context, to target) (_ *serverConn, err error
 			}
 			continue
 		}
+		if s.dials.Wait(ctx) != nil {
+			return nil, errConnect
+		}
 		timeout := attemptTimeout
 		if i == len(ips)-1 {
 			timeout = dialTimeout

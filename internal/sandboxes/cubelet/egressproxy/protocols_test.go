@@ -1,9 +1,11 @@
 package egressproxy
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -184,5 +186,43 @@ func TestARelayKeepsAHalfCloseAndCountsEveryByte(t *testing.T) {
 	got, err := io.ReadAll(c)
 	if e := w.logged("", ""); err != nil || string(got) != data || e.Sent != int64(sent) || e.Received != int64(len(data)) {
 		t.Errorf("sent %d, received %d, %v; logged %+v", sent, len(got), err, e)
+	}
+}
+
+func TestAnAnswerBeforeTheUploadEndsAnnouncesTheClose(t *testing.T) {
+	w := newWorld(t)
+	w.mux.HandleFunc("/read", func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) })
+	b := w.sandbox(usualPolicy())
+	c := tls.Client(b.connect("api.test:443"), b.tls("api.test"))
+	responses := bufio.NewReader(c)
+	exchange := func(text string, status int, closes bool) {
+		t.Helper()
+		fmt.Fprint(c, text)
+		r, err := http.ReadResponse(responses, nil)
+		check(t, err)
+		defer r.Body.Close()
+		if _, err := io.ReadAll(r.Body); err != nil || r.StatusCode != status || r.Close != closes {
+			t.Fatalf("%q: %s, closes: %t, %v", text, r.Status, r.Close, err)
+		}
+	}
+	const header = " HTTP/1.1\r\nHost: api.test\r\nContent-Length: 4\r\n"
+	exchange("POST /read"+header+"Expect: 100-continue\r\n\r\n", http.StatusContinue, false)
+	exchange("body", http.StatusOK, false)
+	exchange("POST /ignore"+header+"\r\nbo", http.StatusOK, true)
+}
+
+func TestAServerCanEndAStreamThatTheClientKeepsOpen(t *testing.T) {
+	w := newWorld(t)
+	w.mux.HandleFunc("/reset", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	b := w.sandbox(usualPolicy())
+	for path, want := range map[string]string{"/": token, "/reset": errResponse.reason} {
+		body, sender := io.Pipe()
+		defer sender.Close()
+		r, err := b.http2.Post("https://api.test"+path, "", body)
+		check(t, err)
+		defer r.Body.Close()
+		if got, err := io.ReadAll(r.Body); err != nil || !strings.Contains(string(got), want) {
+			t.Errorf("%s: %q, %v", path, got, err)
+		}
 	}
 }

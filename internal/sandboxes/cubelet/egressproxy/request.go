@@ -3,7 +3,6 @@ package egressproxy
 import (
 	"cmp"
 	"context"
-	"io"
 	"net/http"
 	"net/http/httptrace"
 	"net/http/httputil"
@@ -21,20 +20,21 @@ type exchange struct {
 	name      netpolicy.Domain
 	to        target
 	injection injection
+	upload    upload
 }
 
 // serveRequest checks and forwards one request. It follows no redirect, and earlier requests on the
 // connection earn it nothing.
 func (c *client) serveRequest(w http.ResponseWriter, r *http.Request) {
-	x := &exchange{client: c, name: c.name}
+	x := &exchange{client: c, name: c.name, upload: upload{request: r}}
 	if err := x.check(r); err != nil {
-		x.refuse(w, r, err)
+		x.refuse(w, err)
 		return
 	}
 	// A WebSocket has a connection to itself on both sides, and those are limited.
 	if !isWebSocket(r) {
 		if !c.sandbox.requests.acquire() {
-			x.refuse(w, r, errLimit)
+			x.refuse(w, errLimit)
 			return
 		}
 		defer c.sandbox.requests.release()
@@ -52,9 +52,14 @@ func (c *client) serveRequest(w http.ResponseWriter, r *http.Request) {
 	proxy := httputil.ReverseProxy{
 		Transport: c.sandbox.transports, BufferPool: &buffers, Rewrite: x.rewrite,
 		ModifyResponse: func(response *http.Response) error {
+			if response.StatusCode == http.StatusSwitchingProtocols {
+				return nil
+			}
 			w.Header()["Content-Type"] = nil // so that net/http does not guess one
-			if response.ContentLength > 0 && response.StatusCode != http.StatusSwitchingProtocols {
-				response.Body = &flushingBody{ReadCloser: response.Body, to: controller, size: response.ContentLength}
+			body := &download{ReadCloser: response.Body, to: controller, size: response.ContentLength}
+			if response.Body = body; x.upload.holdsConnection() {
+				w.Header().Set("Connection", "close")
+				body.abandon = cancel
 			}
 			return nil
 		},
@@ -65,7 +70,7 @@ func (c *client) serveRequest(w http.ResponseWriter, r *http.Request) {
 			if ctx.Err() != nil {
 				err = errSecret
 			}
-			x.refuse(w, r, err)
+			x.refuse(w, err)
 		},
 	}
 	proxy.ServeHTTP(w, r.WithContext(ctx))
@@ -101,6 +106,9 @@ func (x *exchange) rewrite(p *httputil.ProxyRequest) {
 	if x.to.port == httpsPort {
 		out.URL.Scheme = "https"
 	}
+	if out.Body != nil {
+		x.upload.ReadCloser, out.Body = out.Body, &x.upload
+	}
 	out.Trailer = nil // ReverseProxy would announce a request's trailers, but not send them
 	// After an upgrade to h2c or TLS, requests for other hosts would pass unseen.
 	if !isWebSocket(in) {
@@ -112,9 +120,9 @@ func (x *exchange) rewrite(p *httputil.ProxyRequest) {
 	}
 }
 
-func (x *exchange) refuse(w http.ResponseWriter, r *http.Request, err error) {
+func (x *exchange) refuse(w http.ResponseWriter, err error) {
 	x.client.meter.note(x.name, err)
-	if r.ProtoMajor == 1 && r.ContentLength != 0 {
+	if x.upload.holdsConnection() {
 		w.Header().Set("Connection", "close") // instead of reading the body
 	}
 	why := refusalOf(err)
@@ -123,21 +131,4 @@ func (x *exchange) refuse(w http.ResponseWriter, r *http.Request, err error) {
 
 func isWebSocket(r *http.Request) bool {
 	return r.ProtoMajor == 1 && strings.EqualFold(r.Header.Get("Upgrade"), "websocket") && httpguts.HeaderValuesContainsToken(r.Header["Connection"], "upgrade")
-}
-
-// flushingBody passes on each part of a body of known size before it waits for the next. ReverseProxy
-// does that for other bodies. Its FlushInterval would also split a gRPC error, which must be a single frame.
-type flushingBody struct {
-	io.ReadCloser
-	to         *http.ResponseController
-	size, read int64
-}
-
-func (b *flushingBody) Read(p []byte) (int, error) {
-	if 0 < b.read && b.read < b.size {
-		_ = b.to.Flush() // the next write reports a failure
-	}
-	n, err := b.ReadCloser.Read(p)
-	b.read += int64(n)
-	return n, err
 }

@@ -18,6 +18,7 @@ import (
 
 const (
 	lookupsPerSecond, lookupBurst = 100, 300
+	lookupAttempts                = 3 // a lost datagram must not fail a connection
 	maxCachedNames                = 512
 	maxDeniedLookups              = 8 // concurrent, per connection
 )
@@ -62,6 +63,9 @@ func (r *resolver) query(name netpolicy.Domain) (answer, error) {
 		return answer{}, err
 	}
 	reply, err := dnsproxy.Lookup(r.ctx, r.servers, string(name), dns.TypeA)
+	for attempt := 1; attempt < lookupAttempts && err != nil && r.limiter.Allow(); attempt++ {
+		reply, err = dnsproxy.Lookup(r.ctx, r.servers, string(name), dns.TypeA)
+	}
 	if err != nil {
 		return answer{}, err
 	}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miekg/dns"
+
 	"github.com/paddock-dev/paddock/internal/platform/certs"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
@@ -133,4 +135,12 @@ func TestUpstreamProxy(t *testing.T) {
 			b.want("GET https://exempt.api.test", token)
 		})
 	}
+}
+
+func TestAFailedLookupIsRepeated(t *testing.T) {
+	w := newWorld(t)
+	w.dns.Before(func() int { w.dns.Before(nil); return dns.RcodeServerFailure })
+	b := w.sandbox(usualPolicy())
+	b.want("GET https://api.test", token)
+	b.want("GET https://missing.api.test", errLookup.reason)
 }

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
@@ -16,6 +18,9 @@ const (
 	maxConnections = 2048 // from the sandbox, and as many to servers
 	maxRequests    = 512  // in progress, without WebSockets
 	maxSplices     = 4    // in progress; further data is copied
+
+	// One connection's requests can cause many dials, and each takes an entry in the host's conntrack table.
+	dialsPerSecond, dialBurst = 200, 4096
 )
 
 // semaphore bounds the use of a resource. Nothing waits for it.
@@ -40,6 +45,7 @@ type sandbox struct {
 	config     atomic.Pointer[config]
 	ledger     ledger
 	transports transports
+	dials      *rate.Limiter
 
 	clients, servers, requests, splices semaphore
 
@@ -63,7 +69,7 @@ type lease struct {
 
 func newSandbox(server *server) *sandbox {
 	s := &sandbox{
-		server: server, leases: map[*lease]struct{}{},
+		server: server, leases: map[*lease]struct{}{}, dials: rate.NewLimiter(dialsPerSecond, dialBurst),
 		clients: make(semaphore, maxConnections), servers: make(semaphore, maxConnections),
 		requests: make(semaphore, maxRequests), splices: make(semaphore, maxSplices),
 	}
