@@ -25,6 +25,12 @@ func TestForksMatchTheirModels(t *testing.T) {
 	}
 }
 
+func TestForksSurviveKillsDuringOperations(t *testing.T) {
+	tier.Long(t)
+	h := &history{family: startFamily(t), random: rand.New(rand.NewPCG(tier.Seed(t), 1))}
+	h.run(5, slices.Repeat(h.interruptions(), 2)...)
+}
+
 // history is a random sequence of events among the descendants of one sandbox.
 type history struct {
 	family
@@ -33,9 +39,10 @@ type history struct {
 }
 
 // run has every kind of event in each round.
-func (h *history) run(rounds int) {
+func (h *history) run(rounds int, more ...func()) {
 	h.sandboxes = []*member{h.founder()}
 	events := []func(){h.clone, h.clone, h.snapshot, h.createFromSnapshot, h.rollback, h.pause, h.pause, h.deleteSnapshot, h.killCubelet}
+	events = append(events, more...)
 	for range rounds {
 		for _, i := range h.random.Perm(len(events)) {
 			events[i]()
@@ -115,11 +122,15 @@ func (h *history) rollback() {
 
 func (h *history) killCubelet() {
 	m := h.running()
+	h.restartCubelet()
+	h.await(m)
+}
+
+func (h *history) restartCubelet() {
 	h.t.Log("kill the cubelet")
 	h.Process("cubelet").Kill()
 	h.Spawn("cubelet", "cubelet")
 	h.WaitReady()
-	h.await(m)
 }
 
 // Each generation replaces one region, and passes the others on unread.
