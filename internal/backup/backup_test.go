@@ -17,6 +17,8 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/blob"
+	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
@@ -69,6 +71,7 @@ func list(t *testing.T, dir string) (names []string) {
 func TestHostState(t *testing.T) {
 	kept := []string{
 		"artifacts/.store-id", "artifacts/a.ext4", "artifacts/b.ext4.manifest", "artifacts/chunks/0/0a",
+		"saved-state/.store-id", "saved-state/chunks/0/0a", "saved-state/copy-1.manifest", "cubelet/volumes/free.generation",
 		"cubelet/images/a.ext4", "cubelet/quota.json", "cubelet/sandboxes/paused/kept-2/kept.json",
 		"cubelet/sandboxes/paused/kept-2/layer.tar", "cubelet/snapshots/s/kept.json", "cubelet/volumes/free.ext4", "objects/revisions/r/bundle", "secrets/tls/ca.key",
 	}
@@ -131,6 +134,22 @@ func TestHostState(t *testing.T) {
 	o.Strict = true
 	if _, err := Create(t.Context(), io.Discard, o); !errors.Is(err, fault.BackupFailed) {
 		t.Errorf("strict: %v", err)
+	}
+}
+
+func TestDurableCopyIsKeptDuringABackup(t *testing.T) {
+	o := options(t, newDir(t, "secrets/api-key"), "PADDOCK_STATE_DIR="+t.TempDir())
+	dir, err := blob.OpenDir(o.Config.ArtifactStore.StateDir, blob.Namespace{CheckKey: func(string) error { return nil }, Missing: func(string, string) error { return fault.NotFound }})
+	check(t, err)
+	copies, c := chunks.New(dir, chunks.Faults{Missing: fault.NotFound}), &creator{Options: o, pins: map[string]string{}}
+	check(t, copies.Put(t.Context(), "copy-1", strings.NewReader("data"), 4))
+	archiveOf(t, o) // must leave no pin
+	check(t, errors.Join(c.pinDurable(), copies.Remove(t.Context(), "copy-1")))
+	for want := range 2 {
+		if got, err := copies.Collect(t.Context()); err != nil || got.Chunks != want {
+			t.Errorf("collected %d chunks, want %d: %v", got.Chunks, want, err)
+		}
+		c.unpinDurable()
 	}
 }
 

@@ -33,6 +33,7 @@ type creator struct {
 	Options
 	*writer
 	manifest Manifest
+	pins     map[string]string // see pinDurable: the draft of each manifest
 }
 
 // Create writes an archive to out. The roles may be running.
@@ -55,16 +56,17 @@ func Create(ctx context.Context, out io.Writer, o Options) (Manifest, error) {
 	}
 	c := &creator{o, w, Manifest{
 		Format: format, Version: o.Version, CreatedAt: time.Now().UTC().Truncate(time.Second), DataDir: cfg.DataDir, NodeID: cfg.Cubelet.NodeID, Omitted: []string{},
-	}}
+	}, map[string]string{}}
+	defer c.unpinDurable()
 	// The cubelet may get its ID from a variable that this command does not have.
 	if id, err := os.ReadFile(c.local("cubelet/" + config.NodeIDFile)); err == nil && len(id) > 0 {
 		c.manifest.NodeID = string(id)
 	}
 	if s3 := cfg.ArtifactStore.S3; cfg.ArtifactStore.Backend == "s3" {
-		c.omit("the artifacts, Revisions and uploads in the S3 bucket %s: use the bucket's versioning or replication", s3.Bucket)
+		c.omit("the artifacts, durable state, Revisions and uploads in the S3 bucket %s: use the bucket's versioning or replication", s3.Bucket)
 	}
 	for _, step := range []func() error{
-		c.sandboxes, c.snapshots, c.volumes, c.database, c.hostFiles, c.settings,
+		c.sandboxes, c.snapshots, c.volumes, c.pinDurable, c.database, c.pinDurable, c.durable, c.hostFiles, c.settings,
 		func() error { return c.tree("secrets", secrets, complete) },
 		func() error { return c.tree("artifacts", cfg.ArtifactStore.Dir, stored) },
 		func() error { return c.tree("objects", cfg.Objects.Dir, complete) },

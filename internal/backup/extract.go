@@ -58,7 +58,7 @@ func extract(ctx context.Context, body io.Reader, dir string) error {
 // allowed reports whether name is a clean path in a part of the data directory that backups cover.
 func allowed(name string) bool {
 	top, _, nested := strings.Cut(name, "/")
-	return fs.ValidPath(name) && (name == databaseName || nested && slices.Contains([]string{metaDir, "secrets", "artifacts", "objects", "cubelet"}, top))
+	return fs.ValidPath(name) && (name == databaseName || nested && slices.Contains([]string{metaDir, durableDir, "secrets", "artifacts", "objects", "cubelet"}, top))
 }
 
 func extractEntry(root *os.Root, h *tar.Header, content io.Reader) (err error) {

@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 )
 
 // The cubelet's directories, relative to the data directory.
@@ -187,7 +188,8 @@ func (c *creator) volumes() error {
 			return err
 		}
 		c.manifest.Volumes++
-		return c.file(name, f)
+		generation := path.Join(volumesDir, id+volume.GenerationSuffix)
+		return errors.Join(c.path(generation, c.local(generation)), c.file(name, f))
 	})
 }
 

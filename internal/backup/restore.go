@@ -177,7 +177,7 @@ func relocate(values map[string]any, m Manifest, staging, dataDir string) {
 		old, _ := v.(string)
 		below, inside := strings.CutPrefix(old, m.DataDir+"/")
 		switch {
-		case key == "artifact_store.dir", key == "objects.dir", key == "database.dsn" && m.Database:
+		case key == "artifact_store.dir", key == "artifact_store.state_dir", key == "objects.dir", key == "database.dsn" && m.Database:
 			delete(values, key) // they are at their default places now
 		case namesFile(key) && exists(filepath.Join(staging, filesDir, key)) && (inside && !exists(filepath.Join(staging, below)) || !inside && !exists(old)):
 			values[key] = filepath.Join(dataDir, filesDir, key)

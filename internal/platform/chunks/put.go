@@ -26,9 +26,12 @@ func (s *Store) Put(ctx context.Context, name string, r io.ReaderAt, size int64)
 	return s.publish(ctx, name, m.encode(), func() error { return s.putChunks(ctx, r, m, replaces || s.local()) })
 }
 
+// DraftKey returns a new key at which a manifest protects its chunks from collectors for some hours.
+func DraftKey(name string) string { return pendingDir + "/" + name + "." + id.New("") + draftSuffix }
+
 // publish stores a manifest after putChunks, and protects its chunks from collectors meanwhile.
 func (s *Store) publish(ctx context.Context, name string, encoded []byte, putChunks func() error) error {
-	key, draft := name+ManifestSuffix, pendingDir+"/"+name+"."+id.New("")+draftSuffix
+	key, draft := name+ManifestSuffix, DraftKey(name)
 	if len(encoded) > maxManifest {
 		return fault.New(fault.InvalidInput, "%s has too many chunks", name)
 	}
