@@ -1432,6 +1432,30 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/snapshot/persist:
+    post:
+      operationId: postCubeSnapshotPersist
+      tags:
+        - lifecycle
+      summary: Copy a snapshot to the object store, and wait until it is durable.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SnapshotPersistRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SnapshotAnswer"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/snapshot/root:
     get:
       operationId: getCubeSnapshotRoot
@@ -2506,6 +2530,54 @@ paths:
           application/json:
             schema:
               $ref: "#/components/schemas/VolumeCreateRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/VolumeResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/volume/persist:
+    post:
+      operationId: postCubeVolumePersist
+      tags:
+        - volumes
+      summary: Copy a volume that no sandbox holds to the object store, and wait until it is durable.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/VolumeRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/VolumeResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/volume/restore:
+    post:
+      operationId: postCubeVolumeRestore
+      tags:
+        - volumes
+      summary: Make a lost volume available with the contents of its outdated durable copy.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/VolumeRequest"
       responses:
         "200":
           description: OK
@@ -7050,6 +7122,15 @@ components:
         - requestID
         - ret
         - data
+    SnapshotPersistRequest:
+      type: object
+      properties:
+        requestID:
+          type: string
+        snapshot_id:
+          type: string
+      required:
+        - snapshot_id
     SnapshotRequest:
       type: object
       properties:
@@ -8017,6 +8098,15 @@ components:
           type: string
         readonly:
           type: boolean
+    VolumeRequest:
+      type: object
+      properties:
+        requestID:
+          type: string
+        name:
+          type: string
+      required:
+        - name
     VolumeResponse:
       type: object
       properties:

@@ -33,6 +33,7 @@ var layers = map[string][][]string{
 		{"background", "httpapi", "masterdb", "spec", "sweep", "fleet"},
 		{"audit", "grants", "quota", "hostconn", "masterkey", "outbox", "retention"},
 		{"egress", "placement", "routing", "tenants", "transfer"},
+		{"durable"},
 		{"lifecycle", "templates", "volumes"},
 		{"access", "create", "hosts", "reconcile"},
 		{"builds", "overview"},

@@ -25,6 +25,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/master/builds"
 	"github.com/paddock-dev/paddock/internal/master/create"
+	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
@@ -41,6 +42,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/master/templates"
 	"github.com/paddock-dev/paddock/internal/master/tenants"
+	"github.com/paddock-dev/paddock/internal/master/transfer"
 	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
@@ -80,6 +82,9 @@ type Master struct {
 	placer      *placement.Placer
 	egress      *egress.Service
 	routing     *routing.Publisher
+	durable     *durable.Service
+	uploader    *durable.Uploader
+	stateGC     *durable.Collector
 	lifecycle   *lifecycle.Service
 	volumes     *volumes.Service
 	expirer     *lifecycle.Expirer
@@ -132,22 +137,30 @@ func New(d Deps) (m *Master, err error) {
 	m.routing = routing.New(m.db, m.outbox, c.Redis)
 	m.egress = &egress.Service{DB: m.db, Log: d.Log, Keys: m.keys, Tasks: m.tasks, CheckNames: c.Master.DomainFilter == client.DomainFilterNames}
 
+	fetcher := &templates.Fetcher{Tasks: m.tasks} // completed below: trials need creates, and creates need fetches
+	m.durable = durable.New(durable.Config{
+		DB: m.db, Log: d.Log, Failpoint: failpoint, Tasks: m.tasks, Hosts: m.hostConns, Fleet: m.fleet, Placer: m.placer, Routing: m.routing,
+		Transfer: transfer.New(transfer.Config{Store: c.ArtifactStore, Hosts: m.hostConns, Key: m.keys.Material}), Fetch: fetcher.FetchArtifact,
+		HostStaleAfter: c.Master.HostStaleAfter, Timeout: c.Master.DurableTimeout, Interval: max(c.Master.SweepInterval, time.Second),
+	})
+	m.uploader = &durable.Uploader{Service: m.durable, Mode: c.Master.DurableState}
+	m.stateGC = &durable.Collector{Service: m.durable}
 	m.lifecycle = lifecycle.New(lifecycle.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper,
 		Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing, Egress: m.egress,
 		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout,
-		TransitionTimeout: c.Master.TransitionTimeout, PauseAttempts: c.Master.PauseAttempts,
+		TransitionTimeout: c.Master.TransitionTimeout, PauseAttempts: c.Master.PauseAttempts, Durable: m.durable,
 	})
 	m.egress.Send = m.lifecycle.SendNetwork
-	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet})
+	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Durable: m.durable})
 	uptime := lifecycle.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
 	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Uptime: uptime}
-	fetcher := &templates.Fetcher{Tasks: m.tasks} // completed below: trials need creates, and creates need fetches
 	m.create = create.New(create.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns,
-		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Egress: m.egress, Lifecycle: m.lifecycle,
+		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Egress: m.egress, Lifecycle: m.lifecycle, Durable: m.durable,
 		CreateTimeout: c.Master.CreateTimeout, GuestsOpen: c.Auth.GuestsOpen(), Fetcher: fetcher, FetchTimeout: c.Master.FetchTimeout,
 	})
+	m.durable.Constraints, m.durable.SendNetwork = m.create.Constraints, m.lifecycle.SendNetwork
 	m.access = access.New(access.Config{
 		DB: m.db, Log: d.Log, Audit: m.audit, Hosts: m.hostConns, Lifecycle: m.lifecycle,
 		GuestsOpen: c.Auth.GuestsOpen(),
@@ -179,7 +192,7 @@ func New(d Deps) (m *Master, err error) {
 	m.templates = templates.New(templates.Config{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper, Outbox: m.outbox,
 		Hosts: m.hostConns, Center: center, CenterTLS: d.TLS.ClientTLS(), Progress: pulls, Sandboxes: m.lifecycle, Verifier: m.verifier,
-		Distributor: m.distributor, Cleaner: m.cleaner,
+		Distributor: m.distributor, Cleaner: m.cleaner, SnapshotHost: m.durable.SnapshotHost,
 		HostStaleAfter: c.Master.HostStaleAfter, BuiltStaleAfter: c.Master.BuiltStaleAfter,
 		SweepInterval: c.Master.SweepInterval, RunningStaleAfter: c.TemplateCenter.RunningStaleAfter,
 		CenterReconcileInterval: c.TemplateCenter.ReconcileInterval,
@@ -221,6 +234,8 @@ func (m *Master) Run(ctx context.Context) error {
 	loops.Go(func() { m.sweeper.Run(ctx, m.sweepSteps()) })
 	loops.Go(func() { m.expirer.Run(ctx) })
 	loops.Go(func() { m.repairer.Run(ctx) })
+	loops.Go(func() { m.uploader.Run(ctx) })
+	loops.Go(func() { m.stateGC.Run(ctx) })
 	loops.Go(func() { m.placer.Run(ctx) })
 	loops.Go(func() { m.audit.Run(ctx) })
 	loops.Wait()

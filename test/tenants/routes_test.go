@@ -164,6 +164,10 @@ var masterRoutes = map[string]probe{
 	"GET /cube/volume":    {read, "?name=VOLUME"},
 	"POST /cube/volume":   {writeOwn, `{"name":"another","size_bytes":16777216}`},
 	"DELETE /cube/volume": {write, `{"name":"VOLUME"}`},
+
+	"POST /cube/snapshot/persist": {write, `{"snapshot_id":"SNAPSHOT"}`},
+	"POST /cube/volume/persist":   {write, `{"name":"VOLUME"}`},
+	"POST /cube/volume/restore":   {write, `{"name":"VOLUME"}`},
 }
 
 var centerRoutes = map[string]probe{

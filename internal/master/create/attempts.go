@@ -104,9 +104,10 @@ func (svc *Service) reserve(ctx context.Context, p *plan, t *attempts) (host.Rec
 		if err := svc.Placer.Score(ctx, t.rules, &t.request); err != nil {
 			return host.Record{}, err
 		}
-		c := placement.Choice{Request: t.request, Attempt: t.chosen, PreviousErr: t.last, Tenant: p.queue}
+		c := placement.Choice{Attempt: t.chosen, PreviousErr: t.last, Tenant: p.queue}
 		var err error
-		if c.Decision, c.At, err = svc.Placer.Choose(ctx, t.rules, t.request); err != nil {
+		c.Decision, c.At, err = svc.choose(ctx, p, t)
+		if c.Request = t.request; err != nil {
 			if placement.IsNoFit(err) {
 				c.Rejection, p.rejected = err, &c
 			}
@@ -136,6 +137,9 @@ func (svc *Service) reserve(ctx context.Context, p *plan, t *attempts) (host.Rec
 		svc.Fleet.Invalidate()
 		svc.Placer.CountRejected(1)
 		t.last = fault.New(fault.NoHost, "host %s: %s", c.Decision.Host, unschedulable)
+		if wide, ok := p.elsewhere(t.request, t.last); ok {
+			t.request = wide
+		}
 		if t.oneHost() {
 			return f, t.last
 		}
@@ -172,12 +176,19 @@ func recheckHost(ctx context.Context, tx *store.Tx, id host.ID) (f host.Record, 
 // causes no duplicate.
 func (svc *Service) createOnHost(ctx context.Context, p *plan, f host.Record, t *attempts) (*hostpb.CreateSandboxResponse, scheduler.Verdict, error) {
 	for tries := 1; ; tries++ {
-		created, err := svc.fetchAndCreate(ctx, p, f)
+		var created *hostpb.CreateSandboxResponse
+		err := svc.provide(ctx, p, t)
+		if err == nil {
+			created, err = svc.fetchAndCreate(ctx, p, f)
+		}
 		if err == nil || ctx.Err() == nil {
 			svc.Placer.ReportAttempt(t.rules, f.ID, p.row.ID, err)
 		}
-		if err == nil || ctx.Err() != nil {
+		if err == nil || ctx.Err() != nil || placement.IsStateFailure(err) {
 			return created, scheduler.Verdict{}, err
+		}
+		if svc.leaveHost(ctx, p, t, err) {
+			return nil, scheduler.Verdict{Retry: true}, err
 		}
 		if errors.Is(err, fault.TemplateFetchFailed) && svc.heldElsewhere(p.artifact.ID, f.ID) {
 			t.request.OnDemand = false // the store may be down, so try a host that needs no fetch

@@ -244,7 +244,7 @@ func (svc *Service) mergeBatch(ctx context.Context, b *batch) (earlier []string,
 func (b *batch) mergeOne(ctx context.Context, tx *store.Tx, p *member, known map[string]*plan) (err error) {
 	name := cmp.Or(p.templateName(), p.req.SnapshotID)
 	if one := known[name]; one != nil {
-		p.template, p.artifact, p.from = one.template, one.artifact, one.from
+		p.template, p.artifact, p.from, p.portable = one.template, one.artifact, one.from, one.portable
 		if p.from.ID != "" {
 			if err := p.inherit(); err != nil {
 				return err

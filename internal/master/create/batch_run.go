@@ -121,7 +121,7 @@ func (svc *Service) excludeHosts(members []*member, unschedulable map[host.ID]st
 				p.attempts.request.Exclude = append(p.attempts.request.Exclude, id)
 			}
 		}
-		if p.attempts.request.Direct != "" {
+		if p.attempts.request.Direct != "" && p.from.ID == "" {
 			p.attempts.request.Scope = []host.ID{""} // no other host is allowed
 		}
 	}
@@ -155,7 +155,7 @@ func (svc *Service) chooseBatch(ctx context.Context, b *batch, members []*member
 	var at time.Time
 	svc.Fleet.WithView(func(v *scheduler.View, now time.Time) {
 		at = now
-		if slices.ContainsFunc(open, func(p *member) bool { return hasSpread(p.baseAffinity) }) {
+		if slices.ContainsFunc(open, func(p *member) bool { return hasSpread(p.baseAffinity) || p.portable != nil }) {
 			decisions, errs = svc.chooseSpread(v, b, open, now)
 			return
 		}
@@ -190,7 +190,8 @@ func (svc *Service) chooseBatch(ctx context.Context, b *batch, members []*member
 
 func hasSpread(a *scheduler.Affinity) bool { return a != nil && len(a.Spread) > 0 }
 
-// chooseSpread places members one at a time, so that spread constraints count the earlier ones.
+// chooseSpread places members one at a time, so that spread constraints count the earlier ones, and
+// forks fill the host of their snapshot before they use others.
 func (svc *Service) chooseSpread(v *scheduler.View, b *batch, members []*member, now time.Time) (decisions []scheduler.Decision, errs []error) {
 	decisions, errs = make([]scheduler.Decision, len(members)), make([]error, len(members))
 	at := map[*member]host.ID{} // hosts of the members placed so far
@@ -205,7 +206,7 @@ func (svc *Service) chooseSpread(v *scheduler.View, b *batch, members []*member,
 			r.Affinity, errs[i] = spreadWithin(p, at)
 		}
 		if errs[i] == nil {
-			decisions[i], errs[i] = b.rules.Scheduler.Choose(v, svc.Fleet.Ledger, *r, now)
+			decisions[i], errs[i] = svc.chooseMember(v, p, now)
 		}
 		if errs[i] == nil {
 			at[p] = decisions[i].Host

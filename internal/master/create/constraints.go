@@ -67,8 +67,11 @@ func (p *plan) schedulerRequest() (scheduler.Request, error) {
 		return r, fault.New(fault.InvalidInput, "ins_id and ins_ip select a host for debugging, and require the annotation %s: true", client.AnnotationDebug)
 	}
 	r.Direct = host.ID(p.req.InsID)
-	if p.from.ID != "" { // only this host has the snapshot
+	if p.from.ID != "" {
 		r.Direct = p.from.HostID
+		if p.portable != nil && p.portable.stored && (r.Direct == "" || len(r.Scope) > 0 || p.req.Affinity != nil) {
+			r = p.anyHost(r)
+		}
 	}
 	r.Force = debug && strings.EqualFold(p.annotations[client.AnnotationForce], "true")
 	var err error

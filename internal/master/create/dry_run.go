@@ -91,6 +91,9 @@ func (svc *Service) dryRun(r *http.Request, req client.SandboxCreateRequest, see
 			start := time.Now()
 			d.view, d.at = v, now
 			d.decision, d.rejection = p.rules.Scheduler.Decide(v, svc.Fleet.Ledger, d.request, now)
+			if wide, ok := p.elsewhere(d.request, d.rejection); ok {
+				d.decision, d.rejection = p.rules.Scheduler.Decide(v, svc.Fleet.Ledger, wide, now)
+			}
 			d.took = time.Since(start)
 		})
 		return d.decision, d.rejection

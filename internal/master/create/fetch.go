@@ -52,9 +52,12 @@ func (svc *Service) heldElsewhere(id template.ArtifactID, h host.ID) (held bool)
 	return held
 }
 
+// mayFetch reports whether the create may have to wait for its template or its saved state.
+func (p *plan) mayFetch() bool { return p.onDemand != nil || p.portable != nil }
+
 // fetchTime returns how long a create may still wait for fetches.
 func (svc *Service) fetchTime(p *plan) time.Duration {
-	if p.onDemand == nil {
+	if !p.mayFetch() {
 		return 0
 	}
 	return max(0, svc.FetchTimeout-p.fetched)
@@ -62,7 +65,7 @@ func (svc *Service) fetchTime(p *plan) time.Duration {
 
 // firstExpiry returns the expiry of a new row. A sandbox that may wait for a fetch has none until startTimer.
 func (p *plan) firstExpiry(now time.Time) time.Time {
-	if p.onDemand != nil {
+	if p.mayFetch() {
 		return time.Time{}
 	}
 	return spec.ExpiresAt(now, p.row.Lifecycle.Timeout)
@@ -70,7 +73,7 @@ func (p *plan) firstExpiry(now time.Time) time.Time {
 
 // startTimer sets the expiry that firstExpiry left open, so that the wait for a fetch is not idle time.
 func (p *plan) startTimer(waited time.Duration) {
-	if p.onDemand != nil {
+	if p.mayFetch() {
 		p.row.ExpiresAt = spec.ExpiresAt(p.row.CreatedAt.Add(waited.Truncate(time.Microsecond)), p.row.Lifecycle.Timeout)
 	}
 }

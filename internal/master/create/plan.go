@@ -58,6 +58,9 @@ type plan struct {
 
 	ownWritable int64 // of a build's sandbox; 0 means the template's
 
+	portable      *portable // nil unless its saved state can move between hosts
+	templateScope []string  // the hosts that may have the template; empty: all
+
 	from sandbox.Snapshot // zero unless created from a snapshot
 	// The snapshot's network, if the request gives none. Like an update, it replaces the template's.
 	policyFrom, portsFrom *spec.StoredNetwork
@@ -229,6 +232,7 @@ func (p *plan) merge() error {
 	// Start from scratch, because the transaction may be retried.
 	p.envs, p.ports, p.workingDir, p.user = make(map[string]string, len(p.req.Envs)), nil, image.WorkingDir, image.User
 	p.addedEnvs = nil
+	p.templateScope = t.DistributionScope
 
 	if p.onDemand = nil; spec.OnDemand(t.FromImageRequest) {
 		p.onDemand = new(t.FromImageRequest)
@@ -351,10 +355,4 @@ func hasVolumes(r client.SandboxCreateRequest) bool { return len(r.NamedVolumes)
 
 func (p *plan) volumes() volumes.Mounts {
 	return volumes.Mounts{Tenant: p.owner, List: p.req.NamedVolumes}
-}
-
-// require adds what the sandbox's volumes need to the scheduler's request.
-func (p *plan) require(n volumes.Needs) {
-	p.request.Volumes, p.request.Pin = hasVolumes(p.req), n.Host
-	p.request.Resources.DiskBytes += n.NewBytes
 }

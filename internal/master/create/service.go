@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
@@ -38,6 +39,7 @@ type Config struct {
 	Egress    *egress.Service
 	Lifecycle *lifecycle.Service
 	Fetcher   Fetcher
+	Durable   *durable.Service
 
 	CreateTimeout time.Duration
 	FetchTimeout  time.Duration

@@ -109,6 +109,11 @@ func (p *plan) store(ctx context.Context, tx *store.Tx) (err error) {
 	if err := account.Take(quota.ForCreate(p.row.Resources)); err != nil {
 		return err
 	}
+	needs, err := p.volumes().Acquire(ctx, tx, p.row.ID)
+	if err != nil {
+		return err
+	}
+	p.require(needs)
 	p.row.ExpiresAt = p.firstExpiry(tx.Now)
 	if p.row, err = sandboxdb.AddSandbox(ctx, tx, p.row); err != nil {
 		return err
@@ -116,11 +121,6 @@ func (p *plan) store(ctx context.Context, tx *store.Tx) (err error) {
 	if err := sandboxdb.LinkRequest(ctx, tx, p.row.ID, p.req.RequestID); err != nil {
 		return err
 	}
-	needs, err := p.volumes().Acquire(ctx, tx, p.row.ID)
-	if err != nil {
-		return err
-	}
-	p.require(needs)
 	return audit.RecordCreate(ctx, tx, p.row)
 }
 

@@ -36,8 +36,3 @@ func (svc *Service) checkPolicy(ctx context.Context, tx *store.Tx, s sandbox.San
 	}
 	return svc.Egress.Check(ctx, tx, s.Tenant, policy)
 }
-
-// SendNetwork sends a sandbox's policy and its current secrets to its host.
-func (svc *Service) SendNetwork(ctx context.Context, s sandbox.Sandbox) error {
-	return svc.sendNetwork(ctx, s)
-}

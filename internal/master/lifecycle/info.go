@@ -61,6 +61,9 @@ func (svc *Service) serveInfo(r *http.Request) (resp client.SandboxResponse, err
 		view = ViewWithTokens(s, tenant)
 	}
 	view.ShmBytes, view.E2B = shm, spec.E2B(s)
+	if view.Durable, err = svc.Durable.Describe(ctx, id); err != nil {
+		return resp, err
+	}
 	if exit != nil {
 		view.StartExit = &client.StartExit{Code: int(exit.GetExitCode()), Signal: exit.GetSignal()}
 		if at := exit.GetEndedAt(); at != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -98,6 +99,7 @@ func (svc *Service) serveList(r *http.Request) (client.SandboxListResponse, erro
 	}
 	f.Owners = svc.DB.Owners(r.URL.Query().Get("tenant"))
 	var page []sandbox.Sandbox
+	var copies map[string]sandbox.Copy
 	err = svc.DB.View(r.Context(), func(tx *store.Tx) (err error) {
 		var possible bool
 		if r.URL.Query().Get("count") == "true" {
@@ -107,6 +109,9 @@ func (svc *Service) serveList(r *http.Request) (client.SandboxListResponse, erro
 			return err
 		}
 		page, resp.Next, resp.Partial, err = svc.sandboxPage(r.Context(), tx, f)
+		if err == nil {
+			copies, err = durable.Copies(r.Context(), tx, page)
+		}
 		if err == nil && resp.Total != nil {
 			*resp.Total, err = sandboxdb.CountSandboxes(r.Context(), tx, f)
 		}
@@ -114,7 +119,9 @@ func (svc *Service) serveList(r *http.Request) (client.SandboxListResponse, erro
 	})
 	nameOf := svc.DB.TenantNamer(r.Context())
 	for _, s := range page {
-		resp.Data = append(resp.Data, sandboxView(s, nameOf(s.Tenant)))
+		view := sandboxView(s, nameOf(s.Tenant))
+		view.Durable = durable.View(copies[string(s.ID)])
+		resp.Data = append(resp.Data, view)
 	}
 	return resp, err
 }

@@ -20,10 +20,17 @@ func (svc *Service) servePause(r *http.Request, req client.PauseRequest) (resp c
 		return resp, err
 	}
 	s, already, err := svc.pause(r.Context(), id, req.Memory)
-	if already {
-		return svc.sandboxResponse(r, req.RequestID, s, err, alreadyDone+"the sandbox is paused")
+	var stored *client.Durability
+	var warnings []string
+	if err == nil && req.Durable {
+		stored, err = svc.Durable.Persist(r.Context(), s.Object())
+	} else if already {
+		warnings = append(warnings, alreadyDone+"the sandbox is paused")
 	}
-	return svc.sandboxResponse(r, req.RequestID, s, err)
+	if resp, err = svc.sandboxResponse(r, req.RequestID, s, err, warnings...); err == nil && req.Durable {
+		resp.Sandbox.Durable = stored // as of this pause, even if a resume has followed
+	}
+	return resp, err
 }
 
 // pause saves a sandbox on its host and returns when it is paused. It first waits for any

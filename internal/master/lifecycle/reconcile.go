@@ -47,11 +47,21 @@ func (svc *Service) ReconcileSandbox(ctx context.Context, row sandbox.Sandbox, r
 	default:
 		return nil
 	}
-	svc.Log.WarnContext(ctx, "sandbox terminated unexpectedly", slog.String("sandbox_id", string(row.ID)), slog.String("host_id", string(row.HostID)), slog.String("reason", reason))
+	var next sandbox.Sandbox
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		_, err := svc.TerminateTx(ctx, tx, row.ID, reason, 0)
+		s, err := sandboxdb.GetSandbox(ctx, tx, row.ID)
+		if err != nil || s.HostID != row.HostID || s.Lifecycle.Generation != row.Lifecycle.Generation {
+			return err // nil: the report may be about data that a move left behind
+		}
+		next, err = svc.endOrRelease(ctx, tx, s, reported, reason)
 		return err
 	})
+	if message := "sandbox terminated unexpectedly"; next.ID != "" {
+		if next.State == sandbox.Paused {
+			message = "a host lost a sandbox; its durable copy remains"
+		}
+		svc.Log.WarnContext(ctx, message, slog.String("sandbox_id", string(row.ID)), slog.String("host_id", string(row.HostID)), slog.String("reason", reason))
+	}
 	if err == nil {
 		svc.Outbox.Notify(outbox.TopicRoute, outbox.TopicSandboxDelete)
 	}
@@ -109,7 +119,7 @@ func (svc *Service) reconcileState(ctx context.Context, row sandbox.Sandbox, rep
 	svc.Log.WarnContext(ctx, "the host reports a different sandbox state than the database", slog.String("sandbox_id", string(row.ID)), slog.String("state", string(row.State)), slog.String("there", reported.GetState().String()))
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		s, err := sandboxdb.GetSandbox(ctx, tx, row.ID)
-		if err != nil || s.State != row.State || s.Lifecycle.Generation != row.Lifecycle.Generation {
+		if err != nil || s.State != row.State || s.HostID != row.HostID || s.Lifecycle.Generation != row.Lifecycle.Generation {
 			return err
 		}
 		_, err = svc.beginTransition(ctx, tx, s, on, 0)

@@ -39,9 +39,9 @@ func (svc *Service) serveResume(r *http.Request, req client.ResumeRequest) (resp
 	return svc.sandboxResponse(r, req.RequestID, s, err)
 }
 
-// Resume resumes a sandbox on the host that has its saved state, and returns when it is usable. It
+// resume resumes a sandbox on the host that has its saved state, and returns when it is usable. It
 // first waits for a pause in progress. Traffic resumes only sandboxes with auto_resume.
-func (svc *Service) Resume(parent context.Context, req client.ResumeRequest) (s sandbox.Sandbox, already bool, err error) {
+func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s sandbox.Sandbox, already bool, err error) {
 	id, timeout, traffic := sandbox.ID(req.SandboxID), req.Timeout, req.Reason == roleapi.ReasonTraffic
 	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
@@ -69,6 +69,9 @@ func (svc *Service) Resume(parent context.Context, req client.ResumeRequest) (s 
 			}
 			if err := admitResume(ctx, tx, *s, traffic); err != nil {
 				return err
+			}
+			if s.HostID == "" {
+				return StateError(*s)
 			}
 			timeout := timeout
 			if traffic && timeout == nil && s.Lifecycle.Timeout > 0 && s.Lifecycle.Timeout < minWakeSeconds*time.Second && spec.E2B(*s) != nil {
@@ -117,8 +120,7 @@ func admitResume(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, traffic b
 	return cmp.Or(err, rejection)
 }
 
-// capacityError reports a full host as no_capacity, as a create does: no other host can resume the
-// sandbox.
+// capacityError reports a full host as no_capacity, as a create does.
 func capacityError(s sandbox.Sandbox, err error) error {
 	if !errors.Is(err, fault.InsufficientCapacity) {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/grants"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 )
@@ -26,6 +27,9 @@ func (svc *Service) serveRollback(r *http.Request, req client.RollbackRequest) (
 // rollback restores a running sandbox to one of its snapshots, or to the snapshot that it was
 // created from.
 func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.SnapshotID) (s sandbox.Sandbox, err error) {
+	if err := svc.provideSnapshot(parent, id, to); err != nil {
+		return s, err
+	}
 	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
 	for {
@@ -41,7 +45,7 @@ func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.S
 			if err != nil {
 				return err
 			}
-			if n.SandboxID != id && s.Lifecycle.Snapshot != to || n.HostID != s.HostID {
+			if !mayRollBack(*s, n) {
 				return fault.New(fault.InvalidInput, "snapshot %s belongs to sandbox %s: a sandbox can roll back only to its own snapshots or to the one that it was created from", to, n.SandboxID)
 			}
 			if err := grants.CheckRestart(ctx, tx, *s, false); err != nil {
@@ -60,4 +64,21 @@ func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.S
 			return s, err
 		}
 	}
+}
+
+func mayRollBack(s sandbox.Sandbox, n sandbox.Snapshot) bool {
+	return n.SandboxID == s.ID || s.Lifecycle.Snapshot == n.ID
+}
+
+// provideSnapshot brings the snapshot of a valid rollback to the sandbox's host.
+func (svc *Service) provideSnapshot(ctx context.Context, id sandbox.ID, to sandbox.SnapshotID) error {
+	s, err := svc.DB.Sandbox(ctx, id)
+	if err != nil || !s.State.Runs() && s.State != sandbox.Resuming {
+		return err
+	}
+	n, err := svc.DB.Snapshot(ctx, to)
+	if err != nil || n.HostID == s.HostID || !mayRollBack(s, n) {
+		return ignore.Error(err, fault.SnapshotNotFound)
+	}
+	return svc.Durable.ProvideSnapshot(ctx, n.Object(), s.HostID)
 }

@@ -38,7 +38,7 @@ func (svc *Service) serveRotate(r *http.Request, req client.RotateTokensRequest)
 	if err != nil {
 		return resp, err
 	}
-	if err := svc.sendNetwork(ctx, s); err != nil {
+	if err := svc.SendNetwork(ctx, s); err != nil {
 		return resp, fmt.Errorf("sandbox %s has new tokens, but its guest may accept the old one until a retry succeeds: %w", s.ID, err)
 	}
 	if resp, err = svc.sandboxResponse(r, req.RequestID, s, backoff.Sleep(ctx, proxyDelay)); err == nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/internal/master/background"
+	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
@@ -34,6 +35,7 @@ type Config struct {
 	Fleet     *fleet.Cache
 	Routing   *routing.Publisher
 	Egress    *egress.Service
+	Durable   *durable.Service
 
 	HostStaleAfter    time.Duration
 	CreateTimeout     time.Duration
@@ -130,6 +132,8 @@ func (svc *Service) Routes() []httpapi.Route {
 				httpapi.Query("name_prefix", "filter by the start of the name"), httpapi.LimitParam, httpapi.NextParam),
 			httpapi.Read.Route("GET", roleapi.PathSnapshot, "Get a snapshot.", httpapi.NoBody(svc.serveSnapshotInfo),
 				httpapi.Required("snapshot_id")),
+			httpapi.Write.Route("POST", roleapi.PathSnapshotPersist, "Copy a snapshot to the object store, and wait until it is durable.",
+				httpapi.JSON(httpapi.Warn, svc.serveSnapshotPersist)),
 			httpapi.Write.Route("DELETE", roleapi.PathSnapshot, "Delete a snapshot. Sandboxes created from it are not affected.",
 				httpapi.JSON(httpapi.Lenient, svc.serveSnapshotDelete)),
 		),

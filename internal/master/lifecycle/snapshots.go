@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -50,7 +51,9 @@ func (svc *Service) snapshotResponse(r *http.Request, id string, n sandbox.Snaps
 	if err != nil {
 		return client.SnapshotResponse{}, err
 	}
-	return client.SnapshotResponse{Envelope: httpapi.OK(r, id), Snapshot: new(snapshotView(n, svc.DB.TenantNamer(r.Context())(n.Tenant)))}, nil
+	view := snapshotView(n, svc.DB.TenantNamer(r.Context())(n.Tenant))
+	view.Durable, err = svc.Durable.Describe(r.Context(), string(n.ID))
+	return client.SnapshotResponse{Envelope: httpapi.OK(r, id), Snapshot: &view}, err
 }
 
 func (svc *Service) serveSnapshot(r *http.Request, req client.SnapshotRequest) (resp client.SnapshotResponse, err error) {
@@ -61,6 +64,23 @@ func (svc *Service) serveSnapshot(r *http.Request, req client.SnapshotRequest) (
 		return resp, fault.New(fault.InvalidInput, "name %.64q: must be text of at most %d bytes", req.Name, maxSnapshotName)
 	}
 	n, err := svc.CreateSnapshot(r.Context(), req, 0)
+	if err == nil && req.Durable {
+		_, err = svc.Durable.Persist(r.Context(), n.Object())
+	}
+	if e, ok := errors.AsType[*fault.Error](err); ok && e.Code == fault.NotDurable {
+		e.Remedy = "the snapshot is usable; fix the cause and run `paddock snapshot persist " + string(n.ID) + "`"
+	}
+	return svc.snapshotResponse(r, req.RequestID, n, err)
+}
+
+func (svc *Service) serveSnapshotPersist(r *http.Request, req client.SnapshotPersistRequest) (resp client.SnapshotResponse, err error) {
+	if err := cmp.Or(spec.CheckSnapshotID(req.SnapshotID), spec.CheckRequestID(req.RequestID)); err != nil {
+		return resp, err
+	}
+	n, err := svc.DB.Snapshot(r.Context(), sandbox.SnapshotID(req.SnapshotID))
+	if err == nil {
+		_, err = svc.Durable.Persist(r.Context(), n.Object())
+	}
 	return svc.snapshotResponse(r, req.RequestID, n, err)
 }
 
@@ -73,6 +93,9 @@ func (svc *Service) CreateSnapshot(ctx context.Context, req client.SnapshotReque
 // CreateSnapshotForClones is like CreateSnapshot. If clones is positive, the host saves only what
 // creates need, and prepares for that many.
 func (svc *Service) CreateSnapshotForClones(parent context.Context, req client.SnapshotRequest, ttl time.Duration, clones int) (n sandbox.Snapshot, err error) {
+	if err := svc.ensureHost(parent, sandbox.ID(req.SandboxID)); err != nil {
+		return n, err
+	}
 	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
 	sub := store.Submission{Holder: masterdb.Holder(ctx, snapshotCreator), ID: req.RequestID}
@@ -200,13 +223,21 @@ func (svc *Service) serveSnapshots(r *http.Request) (client.SnapshotListResponse
 		return resp, httpapi.ErrCursor
 	}
 	f.Owners, f.Limit = svc.DB.ListedOwners(r.Context(), q), limit+1
-	list, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]sandbox.Snapshot, error) { return sandboxdb.ListSnapshots(r.Context(), tx, f) })
+	var copies map[string]sandbox.Copy
+	list, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (list []sandbox.Snapshot, err error) {
+		if list, err = sandboxdb.ListSnapshots(r.Context(), tx, f); err == nil {
+			copies, err = durable.Copies(r.Context(), tx, list)
+		}
+		return list, err
+	})
 	if len(list) > limit {
 		list, resp.Next = list[:limit], string(list[limit-1].ID)
 	}
 	nameOf := svc.DB.TenantNamer(r.Context())
 	for _, n := range list {
-		resp.Data = append(resp.Data, snapshotView(n, nameOf(n.Tenant)))
+		view := snapshotView(n, nameOf(n.Tenant))
+		view.Durable = durable.View(copies[string(n.ID)])
+		resp.Data = append(resp.Data, view)
 	}
 	return resp, err
 }

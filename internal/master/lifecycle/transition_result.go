@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
@@ -80,10 +81,10 @@ func (svc *Service) finishTransition(ctx context.Context, s sandbox.Sandbox, rep
 
 func (svc *Service) finishTransitionTx(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, reported *hostpb.Sandbox, cause error) (sandbox.Sandbox, error) {
 	if reported == nil {
-		return svc.TerminateTx(ctx, tx, s.ID, ReasonLost, 0)
+		return svc.endOrRelease(ctx, tx, s, nil, ReasonLost)
 	}
 	if reported.GetState() == hostpb.SandboxState_SANDBOX_STATE_EXITED {
-		return svc.TerminateTx(ctx, tx, s.ID, exitReason(reported, cause), 0)
+		return svc.endOrRelease(ctx, tx, s, reported, exitReason(reported, cause))
 	}
 	on, ok := resultEvent(s.State, reported.GetState(), cause)
 	if !ok {
@@ -151,6 +152,12 @@ func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, s sandbox.San
 	pending := s.Lifecycle.Pending
 	l := &s.Lifecycle
 	l.Pending, s.Reason = sandbox.Transition{}, ""
+	// After a lost response, the sandbox may have run and been paused again by its host.
+	if on == sandbox.OnResumeFailed && isDefinitive(cause) && reported.GetGeneration() <= int64(l.Generation) {
+		if err := durabledb.Carry(ctx, tx, s.ID, l.Generation-1, l.Generation); err != nil {
+			return s, err
+		}
+	}
 	l.Generation = max(l.Generation, sandbox.Generation(reported.GetGeneration()))
 	l.Driver = cmp.Or(reported.GetDriver(), l.Driver)
 	if what, failed := failureReasons[on]; failed && cause != nil {

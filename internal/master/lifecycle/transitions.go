@@ -94,6 +94,9 @@ func (svc *Service) awaitTransition(ctx context.Context, s sandbox.Sandbox, want
 	if err == nil && next.State == s.State && next.Lifecycle.Generation == s.Lifecycle.Generation {
 		next, err = svc.awaitStable(ctx, s.ID) // the host is still working on it
 	}
+	if next.State == sandbox.Paused && next.HostID == "" {
+		return next, StateError(next) // its host was lost meanwhile
+	}
 	if next.Lifecycle.Generation == s.Lifecycle.Generation {
 		switch next.State {
 		case want:

@@ -141,7 +141,7 @@ func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client
 	if err := svc.Failpoint("master.update.after_commit"); err != nil {
 		return s, nil, err
 	}
-	err = svc.sendNetwork(ctx, s)
+	err = svc.SendNetwork(ctx, s)
 	switch {
 	case err == nil:
 		return s, nil, nil
@@ -223,16 +223,20 @@ func (svc *Service) handleNetwork(ctx context.Context, msg store.Message) error 
 	if err != nil || !slices.Contains(stable, s.State) && !isTransitional(s.State) {
 		return err
 	}
-	return svc.sendNetwork(ctx, s)
+	return svc.SendNetwork(ctx, s)
 }
 
-func (svc *Service) sendNetwork(ctx context.Context, s sandbox.Sandbox) error {
+// SendNetwork is updateHost without the response.
+func (svc *Service) SendNetwork(ctx context.Context, s sandbox.Sandbox) error {
 	_, err := svc.updateHost(ctx, s)
 	return err
 }
 
 // updateHost sends a sandbox's network policy, ports and guest token to its host.
 func (svc *Service) updateHost(ctx context.Context, s sandbox.Sandbox) (*hostpb.UpdateSandboxResponse, error) {
+	if s.HostID == "" { // its next host gets them before it becomes the holder
+		return &hostpb.UpdateSandboxResponse{RotatesTokens: true}, nil
+	}
 	n, err := spec.DecodeNetwork(s)
 	if err != nil {
 		return nil, err

@@ -17,6 +17,9 @@ func (svc *Service) sandboxResponse(r *http.Request, id string, s sandbox.Sandbo
 		return client.SandboxResponse{}, err
 	}
 	view := sandboxView(s, svc.DB.TenantNamer(r.Context())(s.Tenant))
+	if view.Durable, err = svc.Durable.Describe(r.Context(), string(s.ID)); err != nil {
+		return client.SandboxResponse{}, err
+	}
 	return client.SandboxResponse{Envelope: httpapi.OK(r, id, warnings...), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), Sandbox: &view}, nil
 }
 

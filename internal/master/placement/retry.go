@@ -3,6 +3,7 @@ package placement
 import (
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -46,6 +47,12 @@ func RetryCode(err error) (ret int, transport bool) {
 	}
 }
 
+// IsStateFailure reports whether a create failed because its saved state could not be stored or read,
+// which would also happen on any other host.
+func IsStateFailure(err error) bool {
+	return slices.Contains([]*fault.Code{fault.NotDurable, fault.QuotaExceeded, fault.StoreUnavailable, fault.DurableCopyMissing, fault.DurableCopyDamaged}, fault.Of(err))
+}
+
 // ReportAttempt feeds a host call's result to the circuit breakers. Failures of the image's program
 // and invalid requests do not count against the host.
 func (pl *Placer) ReportAttempt(r *Rules, h host.ID, s sandbox.ID, err error) {
@@ -57,7 +64,7 @@ func (pl *Placer) ReportAttempt(r *Rules, h host.ID, s sandbox.ID, err error) {
 	switch {
 	case err == nil:
 		o = scheduler.Succeeded
-	case errors.Is(err, fault.TemplateFetchFailed): // an outage of the store must not exclude hosts
+	case errors.Is(err, fault.TemplateFetchFailed), IsStateFailure(err): // an outage of the store must not exclude hosts
 	case transport, r.Retry.Breaks(ret):
 		o = scheduler.TransportFailed
 	case r.Retry.Class(ret, false) == scheduler.RetryRuntime, errors.Is(err, fault.DataDirUnusable):

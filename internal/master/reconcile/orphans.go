@@ -28,6 +28,8 @@ type orphan struct {
 	// disposable is set if it holds no data, or its row shows that it was meant to go. Every other
 	// orphan is quarantined: only an operator deletes it.
 	disposable bool
+	// superseded is set for a sandbox whose row lives on without this host.
+	superseded bool
 }
 
 func (o orphan) key(f host.Record) string { return string(f.ID) + "/" + o.ID }
@@ -57,6 +59,10 @@ func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []
 		if err != nil {
 			return nil, err
 		}
+		spares, err := spareIDs(ctx, tx, f.ID)
+		if err != nil {
+			return nil, err
+		}
 		for _, o := range candidates {
 			var known bool
 			switch o.Kind {
@@ -66,6 +72,8 @@ func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []
 					return nil, err
 				}
 				known, o.disposable = row.HostID == f.ID && row.State != sandbox.Terminated, isDisposable(o.sandbox, row)
+				o.superseded = row.State == sandbox.Paused && row.HostID == ""
+				known = known || o.superseded && o.disposable // a delete would bar its copy from this host
 			case client.HostItemSnapshot:
 				row, err := sandboxdb.GetSnapshot(ctx, tx, sandbox.SnapshotID(o.ID))
 				if ignore.Error(err, fault.SnapshotNotFound) != nil {
@@ -76,7 +84,7 @@ func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []
 			default:
 				known = slices.ContainsFunc(volumes, func(v sandbox.Volume) bool { return string(v.ID) == o.ID })
 			}
-			if !known {
+			if !known && !spares[o.ID] {
 				orphans = append(orphans, o)
 			}
 		}
@@ -120,7 +128,7 @@ func (rc *Reconciler) handleOrphan(ctx context.Context, f host.Record, o orphan)
 	if sandbox.IsValidation(o.ID) { // never has a row, and may still be running its probe
 		grace = max(grace, rc.TrialGrace)
 	}
-	if time.Since(seen.since) < grace {
+	if time.Since(seen.since) < grace && (seen.audited || !o.superseded) {
 		return nil
 	}
 	ctx = audit.AsComponent(ctx, "reconciler")

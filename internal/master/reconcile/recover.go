@@ -90,8 +90,10 @@ func (rc *Reconciler) recoverOrphan(ctx context.Context, q quarantine, o orphan)
 		case client.HostItemSnapshot:
 			err = recoverSnapshot(ctx, tx, q.host.ID, o.snapshot, from)
 		default:
+			var v sandbox.Volume
 			items[0].Name = o.ID
-			_, err = recoverVolume(ctx, tx, q.host.ID, items[0])
+			v, err = recoverVolume(ctx, tx, q.host.ID, items[0])
+			items[0].Name, items[0].Tenant = v.Name, v.Tenant
 		}
 		if err != nil {
 			return err
@@ -153,6 +155,9 @@ func (rc *Reconciler) recoverSandbox(ctx context.Context, tx *store.Tx, q quaran
 	if err := sandboxdb.RecoverSandbox(ctx, tx, s); err != nil {
 		return nil, err
 	}
+	if err := reclaimSandbox(ctx, tx, s, b.GetVolumeIds()); err != nil {
+		return nil, err
+	}
 	if volumes, err = holdVolumes(ctx, tx, q, s, b.GetVolumeIds()); err != nil {
 		return nil, err
 	}
@@ -168,7 +173,7 @@ func holdVolumes(ctx context.Context, tx *store.Tx, q quarantine, s sandbox.Sand
 	mounts := spec.NamedVolumes(s) // in the order of ids
 	for i, volumeID := range ids {
 		o, missing := q.find(volumeID)
-		if missing != nil {
+		if missing != nil || slices.ContainsFunc(rows, func(v sandbox.Volume) bool { return string(v.ID) == volumeID }) {
 			continue
 		}
 		if o.Tenant, o.Name = s.Tenant, o.ID; i < len(mounts) {
@@ -193,6 +198,9 @@ func holdVolumes(ctx context.Context, tx *store.Tx, q quarantine, s sandbox.Sand
 
 // recoverVolume stores a ready volume. If its name is taken, it is named after its ID.
 func recoverVolume(ctx context.Context, tx *store.Tx, at host.ID, item client.HostItem) (v sandbox.Volume, err error) {
+	if v, found, err := reclaimVolume(ctx, tx, at, item.ID); found || err != nil {
+		return v, err
+	}
 	v = sandbox.Volume{Tenant: item.Tenant, Name: item.Name, ID: sandbox.VolumeID(item.ID), HostID: at, Bytes: item.SizeBytes}
 	if _, err := sandboxdb.GetVolume(ctx, tx, v.Tenant, v.Name); err == nil {
 		v.Name = item.ID

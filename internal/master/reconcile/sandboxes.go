@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
@@ -45,7 +46,7 @@ func (rc *Reconciler) reconcileHosts(ctx context.Context) error {
 	for i, f := range list {
 		for _, o := range orphans[i] {
 			present[o.key(f)] = true
-			errs = append(errs, rc.handleOrphan(ctx, f, o))
+			errs = append(errs, rc.distrustCopy(ctx, f, o), rc.handleOrphan(ctx, f, o))
 		}
 	}
 	maps.DeleteFunc(rc.seen, func(key string, _ *sighting) bool { return !present[key] })
@@ -59,10 +60,14 @@ func (rc *Reconciler) reconcileHost(ctx context.Context, f host.Record) ([]orpha
 	// which has a grace period; in the other order it would look lost.
 	var rows []sandbox.Sandbox
 	var volumes []sandbox.Volume
+	var spares map[string]bool
 	var now time.Time
 	err := rc.DB.View(ctx, func(tx *store.Tx) (err error) {
 		now = tx.Now
 		if volumes, err = sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{HostID: f.ID}); err != nil {
+			return err
+		}
+		if spares, err = spareIDs(ctx, tx, f.ID); err != nil {
 			return err
 		}
 		rows, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: f.ID, States: masterdb.LiveStates, Limit: masterdb.ListLimit})
@@ -92,14 +97,15 @@ func (rc *Reconciler) reconcileHost(ctx context.Context, f host.Record) ([]orpha
 	}
 	ofSnapshots, snapshotsErr := rc.reconcileSnapshots(ctx, f)
 	ofVolumes, volumesErr := rc.reconcileVolumes(ctx, volumes, resp.GetVolumes())
-	orphans, err = rc.classify(ctx, f, slices.Concat(orphans, ofSnapshots, ofVolumes))
+	// classify reads the spares again, but would miss those that were removed after the host's list.
+	orphans, err = rc.classify(ctx, f, slices.DeleteFunc(slices.Concat(orphans, ofSnapshots, ofVolumes), func(o orphan) bool { return spares[o.ID] }))
 	if err = errors.Join(err, snapshotsErr, volumesErr); err == nil {
 		err = rc.countQuarantined(ctx, f, len(quarantined(orphans)))
 	}
 	return orphans, errors.Join(append(errs, err)...)
 }
 
-// reconcileVolumes marks the volumes that the host lacks as lost, and returns the orphans. The rows
+// reconcileVolumes releases the volumes that the host lacks, and returns the orphans. The rows
 // were read before the host's list.
 func (rc *Reconciler) reconcileVolumes(ctx context.Context, rows []sandbox.Volume, list *hostpb.VolumeList) (orphans []orphan, err error) {
 	if list == nil {
@@ -109,7 +115,7 @@ func (rc *Reconciler) reconcileVolumes(ctx context.Context, rows []sandbox.Volum
 	for _, v := range rows {
 		if _, stored := sizes[string(v.ID)]; !stored && v.State == sandbox.VolumeReady {
 			failure := rc.DB.Update(ctx, func(tx *store.Tx) error {
-				_, err := sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeHostRemoved)
+				_, err := durable.ReleaseVolume(ctx, tx, v)
 				return err
 			})
 			err = errors.Join(err, ignore.Error(failure, fault.VersionConflict)) // it was deleted meanwhile

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -19,12 +20,16 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// reconcileSnapshots marks snapshots that the host lost as failed, and returns the orphans.
+// reconcileSnapshots marks snapshots that the host lost as failed, unless they are durable, and returns the orphans.
 func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Record) (orphans []orphan, err error) {
 	var rows []sandbox.Snapshot
 	var now time.Time
+	var spares map[string]bool
 	err = rc.DB.View(ctx, func(tx *store.Tx) (err error) {
 		now = tx.Now
+		if spares, err = spareIDs(ctx, tx, f.ID); err != nil {
+			return err
+		}
 		rows, err = sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: f.ID, States: masterdb.ListedSnapshotStates, Limit: masterdb.ListLimit})
 		return err
 	})
@@ -49,6 +54,7 @@ func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Record) (or
 			delete(onHost, string(n.ID))
 		}
 	}
+	maps.DeleteFunc(onHost, func(id string, _ *hostpb.Snapshot) bool { return spares[id] })
 	for _, id := range slices.Sorted(maps.Keys(onHost)) {
 		orphans = append(orphans, orphan{HostItem: client.HostItem{Kind: client.HostItemSnapshot, ID: id, SizeBytes: onHost[id].GetSizeBytes()}, snapshot: onHost[id]})
 	}
@@ -59,7 +65,10 @@ func (rc *Reconciler) markSnapshotLost(ctx context.Context, n sandbox.Snapshot) 
 	rc.Log.WarnContext(ctx, "a snapshot is missing from its host", slog.String("snapshot_id", string(n.ID)), slog.String("host_id", string(n.HostID)))
 	return rc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		now, err := sandboxdb.GetSnapshot(ctx, tx, n.ID)
-		if err != nil || now.State != sandbox.SnapReady {
+		if err != nil || now.Version != n.Version {
+			return err
+		}
+		if c, err := durable.ReleaseSnapshot(ctx, tx, now); err != nil || c.Manifest != "" {
 			return err
 		}
 		now.Error = lifecycle.ReasonLost

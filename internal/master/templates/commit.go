@@ -183,6 +183,9 @@ func (svc *Service) serveSnapshotRoot(w http.ResponseWriter, r *http.Request) er
 	if err != nil {
 		return err
 	}
+	if n.HostID, err = svc.SnapshotHost(ctx, n); err != nil {
+		return err
+	}
 	client, err := svc.Hosts.ClientByID(ctx, n.HostID)
 	if err != nil {
 		return err

@@ -53,6 +53,11 @@ func (ft *Fetcher) Fetch(ctx context.Context, req client.FromImageRequest, a tem
 	if !mayFetch(req, f) {
 		return fault.New(fault.ArtifactNotFound, "host %s neither has nor may fetch artifact %s", f.ID, a.ID)
 	}
+	return ft.FetchArtifact(ctx, a, f)
+}
+
+// FetchArtifact is Fetch for the artifact of any template, which saved state needs on its new host.
+func (ft *Fetcher) FetchArtifact(ctx context.Context, a template.Artifact, f host.Record) error {
 	key := fetchKey{a.ID, f.ID}
 	stored, joined := ft.fetches.LoadOrStore(key, &fetch{done: make(chan struct{})})
 	shared := stored.(*fetch) // the map has no other type

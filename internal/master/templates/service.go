@@ -41,6 +41,8 @@ type Config struct {
 	Verifier    *Verifier
 	Distributor *Distributor
 	Cleaner     *Cleaner
+	// SnapshotHost returns a host that has a snapshot.
+	SnapshotHost func(context.Context, sandbox.Snapshot) (host.ID, error)
 
 	HostStaleAfter          time.Duration
 	BuiltStaleAfter         time.Duration

@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -28,6 +29,10 @@ func (svc *Service) Routes() []httpapi.Route {
 		httpapi.Read.Route("GET", roleapi.PathVolume, "Get a volume.", httpapi.NoBody(svc.serveGet), httpapi.Required("name")),
 		httpapi.Read.Route("GET", roleapi.PathVolumes, "List volumes by tenant and name.", httpapi.NoBody(svc.serveList), httpapi.TenantParam,
 			httpapi.OwnParam, httpapi.LimitParam, httpapi.NextParam),
+		httpapi.Write.Route("POST", roleapi.PathVolumePersist, "Copy a volume that no sandbox holds to the object store, and wait until it is durable.",
+			httpapi.JSON(httpapi.Warn, svc.servePersist)),
+		httpapi.Write.Route("POST", roleapi.PathVolumeRestore, "Make a lost volume available with the contents of its outdated durable copy.",
+			httpapi.JSON(httpapi.Warn, svc.serveRestore)),
 		httpapi.Write.Route("DELETE", roleapi.PathVolume, "Delete a volume that no sandbox holds, and wait until its data is removed.",
 			httpapi.JSON(httpapi.Lenient, svc.serveDelete)),
 	)
@@ -49,8 +54,13 @@ func view(v sandbox.Volume, tenant string) client.NamedVolume {
 	return out
 }
 
-func response(r *http.Request, requestID string, v sandbox.Volume) client.VolumeResponse {
-	return client.VolumeResponse{Envelope: httpapi.OK(r, requestID), Volume: new(view(v, auth.PrincipalOf(r.Context()).TenantName))}
+// response is the response to a call about v, which may have failed with err.
+func (svc *Service) response(r *http.Request, requestID string, v sandbox.Volume, err error) (client.VolumeResponse, error) {
+	out := view(v, auth.PrincipalOf(r.Context()).TenantName)
+	if err == nil && v.Placed() {
+		out.Durable, err = svc.Durable.Describe(r.Context(), string(v.ID))
+	}
+	return client.VolumeResponse{Envelope: httpapi.OK(r, requestID), Volume: &out}, err
 }
 
 func (svc *Service) serveCreate(r *http.Request, req client.VolumeCreateRequest) (resp client.VolumeResponse, err error) {
@@ -58,7 +68,7 @@ func (svc *Service) serveCreate(r *http.Request, req client.VolumeCreateRequest)
 		return resp, err
 	}
 	v, err := svc.create(r.Context(), req.Name, req.SizeBytes)
-	return response(r, req.RequestID, v), err
+	return svc.response(r, req.RequestID, v, err)
 }
 
 // create stores a volume's row. No host is involved until a sandbox mounts the volume.
@@ -97,7 +107,7 @@ func (svc *Service) serveGet(r *http.Request) (resp client.VolumeResponse, err e
 		return resp, err
 	}
 	v, err := svc.get(r.Context(), auth.PrincipalOf(r.Context()).Tenant, name)
-	return response(r, "", v), err
+	return svc.response(r, "", v, err)
 }
 
 func (svc *Service) get(ctx context.Context, tenant, name string) (sandbox.Volume, error) {
@@ -115,13 +125,21 @@ func (svc *Service) serveList(r *http.Request) (client.VolumeListResponse, error
 	if err != nil {
 		return resp, err
 	}
-	list, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]sandbox.Volume, error) { return sandboxdb.ListVolumes(r.Context(), tx, f) })
+	var copies map[string]sandbox.Copy
+	list, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (list []sandbox.Volume, err error) {
+		if list, err = sandboxdb.ListVolumes(r.Context(), tx, f); err == nil {
+			copies, err = durable.Copies(r.Context(), tx, list)
+		}
+		return list, err
+	})
 	if len(list) > limit {
 		list, resp.Next = list[:limit], keyOf(list[limit-1])
 	}
 	nameOf := svc.DB.TenantNamer(r.Context())
 	for _, v := range list {
-		resp.Data = append(resp.Data, view(v, nameOf(v.Tenant)))
+		out := view(v, nameOf(v.Tenant))
+		out.Durable = durable.View(copies[string(v.ID)])
+		resp.Data = append(resp.Data, out)
 	}
 	return resp, err
 }

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path"
@@ -12,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
@@ -24,37 +26,43 @@ type Mounts struct {
 
 // Needs is what a sandbox's volumes require of its host.
 type Needs struct {
-	Host     host.ID // that has their data; empty: any
-	NewBytes int64   // of the volumes that the host must create
+	Host     host.ID          // that has the data of those that are not durable; empty: any
+	Durable  []sandbox.Volume // can move to any host
+	NewBytes int64            // of the volumes that the host must create
 }
 
 // Check returns what the volumes require, or why a new sandbox cannot mount them.
 func (ms Mounts) Check(ctx context.Context, tx *store.Tx) (Needs, error) {
-	return ms.resolve(ctx, tx, func(sandbox.Volume) error { return nil })
+	return ms.resolve(ctx, tx, func(sandbox.Volume, bool) error { return nil })
 }
 
 // Acquire is Check, and makes a new sandbox the holder of the volumes.
 func (ms Mounts) Acquire(ctx context.Context, tx *store.Tx, holder sandbox.ID) (Needs, error) {
-	return ms.resolve(ctx, tx, func(v sandbox.Volume) error { return sandboxdb.HoldVolume(ctx, tx, v, holder) })
+	return ms.resolve(ctx, tx, func(v sandbox.Volume, isDurable bool) error {
+		if err := sandboxdb.HoldVolume(ctx, tx, v, holder); err != nil || !isDurable {
+			return err
+		}
+		return durabledb.Stamp(ctx, tx, string(v.ID), holder, sandbox.AnyGeneration) // until durable.Service.ProvideVolumes
+	})
 }
 
-func (ms Mounts) resolve(ctx context.Context, tx *store.Tx, take func(sandbox.Volume) error) (n Needs, err error) {
+func (ms Mounts) resolve(ctx context.Context, tx *store.Tx, take func(v sandbox.Volume, isDurable bool) error) (n Needs, err error) {
 	for _, m := range ms.List {
-		v, err := sandboxdb.GetVolume(ctx, tx, ms.Tenant, m.Name)
-		if err == nil {
-			err = v.CheckMountable()
-		}
+		v, c, err := mountable(ctx, tx, ms.Tenant, m.Name)
+		isDurable := c.Durable() || c.Current && v.HostID == ""
 		switch {
 		case err != nil:
 			return n, err
 		case !v.Placed():
 			n.NewBytes += v.Bytes
+		case isDurable:
+			n.Durable = append(n.Durable, v)
 		case n.Host != "" && n.Host != v.HostID:
 			return n, fault.New(fault.InvalidInput, "volume %s is on host %s, but another volume of the sandbox is on host %s", v.Name, v.HostID, n.Host)
 		default:
 			n.Host = v.HostID
 		}
-		if err := take(v); err != nil {
+		if err := take(v, isDurable); err != nil {
 			return n, err
 		}
 	}
@@ -77,7 +85,9 @@ func (ms Mounts) Place(ctx context.Context, tx *store.Tx, at host.ID) (list []*h
 			return nil, err
 		}
 		if v.HostID != at {
-			return nil, fault.New(fault.NoHost, "volume %s is on host %s, not on %s", v.Name, v.HostID, at)
+			if c, err := durabledb.Get(ctx, tx, v.ID); !c.Current {
+				return nil, cmp.Or(err, fault.New(fault.NoHost, "volume %s is on host %s, not on %s", v.Name, v.HostID, at))
+			}
 		}
 		list = append(list, &hostpb.VolumeMount{VolumeId: string(v.ID), Target: path.Clean(m.Path), SizeBytes: v.Bytes, Create: !v.Placed()})
 	}

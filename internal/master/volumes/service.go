@@ -6,6 +6,7 @@
 package volumes
 
 import (
+	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -20,6 +21,7 @@ type Config struct {
 	Outbox    *outbox.Dispatcher
 	Hosts     *hostconn.Pool
 	Fleet     *fleet.Cache
+	Durable   *durable.Service
 }
 
 // Service serves the volume API and removes data from hosts.

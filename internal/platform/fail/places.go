@@ -71,6 +71,8 @@ var names = []string{
 	"master.create.after_row",
 	"master.delete.after_commit",
 	"master.dispatch.after_call",
+	"master.durable.after_install",
+	"master.durable.after_upload",
 	"master.gc.before_release",
 	"master.life.after_commit",
 	"master.life.after_host",

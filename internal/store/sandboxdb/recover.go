@@ -7,10 +7,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// RecoverSandbox stores a running or paused sandbox that its host already has, in place of its
-// terminated row, if any. s.Version is that row's. Otherwise it returns fault.AlreadyExists.
+// RecoverSandbox stores a running or paused sandbox that its host already has, in place of a row that
+// is terminated or on no host. s.Version is that row's. Otherwise it returns fault.AlreadyExists.
 func RecoverSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
-	if _, err := tx.Exec(ctx, `DELETE FROM sandbox WHERE id = ? AND state = ?`, string(s.ID), string(sandbox.Terminated)); err != nil {
+	if _, err := tx.Exec(ctx, `DELETE FROM sandbox WHERE id = ? AND (state = ? OR state = ? AND LENGTH(host_id) = 0)`, string(s.ID), string(sandbox.Terminated), string(sandbox.Paused)); err != nil {
 		return err
 	}
 	added, err := AddSandbox(ctx, tx, s)

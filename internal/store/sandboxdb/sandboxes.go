@@ -375,6 +375,10 @@ func PruneSandboxes(ctx context.Context, tx *store.Tx, before time.Time, limit i
 		if _, err := tx.Exec(ctx, `DELETE FROM sandbox WHERE id = ? AND state = ?`, string(s.ID), string(sandbox.Terminated)); err != nil {
 			return 0, err
 		}
+		// The copies of its volumes stay current without its row.
+		if _, err := tx.Exec(ctx, `UPDATE durable_copy SET generation = ? WHERE writer = ? AND generation = ?`, int64(sandbox.AnyGeneration), string(s.ID), int64(s.Lifecycle.Generation)); err != nil {
+			return 0, err
+		}
 		if _, err := tx.Exec(ctx, `DELETE FROM sandbox_request WHERE sandbox_id = ?`, string(s.ID)); err != nil {
 			return 0, err
 		}

@@ -95,6 +95,12 @@ func MoveSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, on sand
 	return s, nil
 }
 
+// SetSnapshotHost makes a host, or none, the holder of a snapshot. It returns fault.VersionConflict if s is stale.
+func SetSnapshotHost(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, to host.ID) error {
+	return tx.ExecVersioned(ctx, `UPDATE snapshot`+tx.ByKey()+` SET host_id = ?, version = version + 1, changed_us = ? WHERE id = ? AND version = ?`,
+		[]byte(to), tx.Now.UnixMicro(), string(s.ID), s.Version)
+}
+
 // CountSnapshots counts a host's snapshots, including those being created.
 func CountSnapshots(ctx context.Context, tx *store.Tx, id host.ID) (n int, err error) {
 	_, err = tx.Row(ctx, `SELECT COUNT(*) FROM snapshot WHERE host_id = ? AND state <> ?`, []any{[]byte(id), string(sandbox.SnapGone)}, &n)

@@ -55,6 +55,8 @@ type VolumeFilter struct {
 	Owners Owners
 	State  sandbox.VolumeState
 	HostID host.ID
+	ID     sandbox.VolumeID
+	Holder sandbox.ID
 	Named  bool // leave out the rows of abandoned placements
 	// AfterTenant and AfterName are the last volume of the previous page.
 	AfterTenant, AfterName string
@@ -66,6 +68,8 @@ func ListVolumes(ctx context.Context, tx *store.Tx, f VolumeFilter) ([]sandbox.V
 	w := f.Owners.where(ctx, "v.tenant")
 	w.AndIf(f.State != "", "v.state = ?", string(f.State))
 	w.AndIf(f.HostID != "", "v.host_id = ?", []byte(f.HostID))
+	w.AndIf(f.ID != "", "v.id = ?", string(f.ID))
+	w.AndIf(f.Holder != "", "v.sandbox_id = ?", string(f.Holder))
 	w.AndIf(f.Named, "v.name > ?", []byte(afterDiscarded))
 	w.AndIf(f.AfterName != "", "v.tenant >= ? AND (v.tenant > ? OR v.name > ?)", []byte(f.AfterTenant), []byte(f.AfterTenant), []byte(f.AfterName))
 	return store.Collect(ctx, tx, scanVolume, selectVolumes+w.SQL()+` ORDER BY v.tenant, v.name LIMIT ?`, append(w.Args, cmp.Or(f.Limit, 1<<31-1))...)

@@ -104,10 +104,10 @@ func RemoveArtifact(ctx context.Context, tx *store.Tx, a template.Artifact) erro
 	return err
 }
 
-// ArtifactReferences counts the users of an artifact: templates that are not being deleted, active jobs and
-// snapshots.
+// ArtifactReferences counts the users of an artifact: templates that are not being deleted, active jobs,
+// snapshots and durable sandboxes.
 func ArtifactReferences(ctx context.Context, tx *store.Tx, id template.ArtifactID) (int64, error) {
-	var definitions, jobs, snapshots int64
+	var definitions, jobs, snapshots, copies int64
 	_, err := tx.Row(ctx, `SELECT COUNT(*) FROM definition WHERE artifact_id = ? AND state NOT IN ('deleting', 'gone')`, []any{string(id)}, &definitions)
 	if err == nil {
 		_, err = tx.Row(ctx, `SELECT COUNT(*) FROM job WHERE artifact_id = ? AND state NOT IN ('ready', 'failed')`, []any{string(id)}, &jobs)
@@ -115,7 +115,10 @@ func ArtifactReferences(ctx context.Context, tx *store.Tx, id template.ArtifactI
 	if err == nil { // restoring a snapshot needs its base artifact
 		_, err = tx.Row(ctx, `SELECT COUNT(*) FROM snapshot WHERE artifact_id = ? AND state IN ('creating', 'ready')`, []any{string(id)}, &snapshots)
 	}
-	return definitions + jobs + snapshots, err
+	if err == nil {
+		_, err = tx.Row(ctx, `SELECT COUNT(*) `+sandboxCopiesOf+`?`, []any{string(id)}, &copies)
+	}
+	return definitions + jobs + snapshots + copies, err
 }
 
 // PutPlacement records that a host has an artifact. It refreshes the timestamp, because earlier reports may

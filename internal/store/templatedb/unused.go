@@ -8,8 +8,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
+// sandboxCopiesOf selects the durable copies of live sandboxes that need an artifact.
+const sandboxCopiesOf = `FROM durable_copy c JOIN sandbox b ON b.id = c.id AND b.state NOT IN ('terminating', 'terminated') WHERE c.artifact_id = `
+
 // UnusedArtifacts returns the ready or failed artifacts that last changed before the given time and that no
-// template, active job or snapshot refers to, oldest first. The query itself excludes referenced artifacts,
+// template, active job or saved state refers to, oldest first. The query itself excludes referenced artifacts,
 // so they cannot fill the page and hide unused ones.
 func UnusedArtifacts(ctx context.Context, tx *store.Tx, before time.Time, limit int) ([]template.Artifact, error) {
 	return store.Collect(ctx, tx, scanArtifact, `SELECT `+artifactColumns+` FROM artifact a
@@ -17,6 +20,7 @@ func UnusedArtifacts(ctx context.Context, tx *store.Tx, before time.Time, limit 
 		AND NOT EXISTS (SELECT 1 FROM definition d WHERE d.artifact_id = a.id AND d.state NOT IN ('deleting', 'gone'))
 		AND NOT EXISTS (SELECT 1 FROM job j WHERE j.artifact_id = a.id AND j.state NOT IN ('ready', 'failed'))
 		AND NOT EXISTS (SELECT 1 FROM snapshot s WHERE s.artifact_id = a.id AND s.state IN ('creating', 'ready'))
+		AND NOT EXISTS (SELECT 1 `+sandboxCopiesOf+`a.id)
 		ORDER BY changed_us, id LIMIT ?`, before.UnixMicro(), limitOf(limit))
 }
 

@@ -18,13 +18,14 @@ type Storage struct {
 	Templates    int64 // each artifact once
 	BuildUploads int64 // without cached steps
 	Objects      int64 // uploads and Revisions of the Workspace API
+	SavedState   int64 // durable copies, before compression
 
 	Limit int64 // 0: none
 	name  string
 }
 
 // Used returns what counts against the quota.
-func (s Storage) Used() int64 { return s.Templates + s.BuildUploads + s.Objects }
+func (s Storage) Used() int64 { return s.Templates + s.BuildUploads + s.Objects + s.SavedState }
 
 // StorageOf sums a tenant's use. owner names the tenant in the master's tables, and differs from id
 // only for the operator's tenant.
@@ -35,8 +36,9 @@ func StorageOf(ctx context.Context, tx *store.Tx, owner string, id tenant.ID) (s
 			SELECT artifact_id FROM definition WHERE tenant = ? AND image_ref <> ? AND state <> '`+string(template.Deleting)+`'
 			UNION SELECT artifact_id FROM job WHERE tenant = ? AND image_ref <> ? AND state IN ('built', 'distributing')) u ON u.artifact_id = a.id),
 		(SELECT COALESCE(SUM(size_bytes), 0) FROM template_upload WHERE tenant = ? AND used_us > 0 AND COALESCE(ref, '') NOT LIKE '`+template.StepPrefix+`%'),
-		(SELECT COALESCE(SUM(size_bytes), 0) FROM stored_object WHERE tenant_id = ?)`,
-		[]any{stored, temporary, stored, temporary, stored, id}, &s.Templates, &s.BuildUploads, &s.Objects)
+		(SELECT COALESCE(SUM(size_bytes), 0) FROM stored_object WHERE tenant_id = ?),
+		(SELECT COALESCE(SUM(size_bytes), 0) FROM durable_copy WHERE tenant = ?)`,
+		[]any{stored, temporary, stored, temporary, stored, id, stored}, &s.Templates, &s.BuildUploads, &s.Objects, &s.SavedState)
 	return s, err
 }
 
@@ -76,11 +78,14 @@ func CheckStorage(ctx context.Context, tx *store.Tx, id string) error {
 }
 
 func (s Storage) exceeded(why string) error {
+	if s.SavedState > 0 {
+		why = formatSize(s.SavedState) + " for durable sandboxes, snapshots and volumes; " + why
+	}
 	return &fault.Error{
 		Code: fault.QuotaExceeded,
 		Message: fmt.Sprintf(`tenant %s would exceed its quota "storage": the limit is %s, it uses %s for templates and %s for uploads and Revisions, and %s`,
 			s.name, formatSize(s.Limit), formatSize(s.Templates), formatSize(s.BuildUploads+s.Objects), why),
-		Remedy: "delete templates or runs, or ask the operator to raise the quota with `paddock tenant set --max-storage`",
+		Remedy: "delete templates, runs or saved state, or ask the operator to raise the quota with `paddock tenant set --max-storage`",
 	}
 }
 

@@ -1,0 +1,183 @@
+package create
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/master/volumes"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/templates/template"
+)
+
+// portable describes the snapshot or the durable volumes of a create, which let it leave their host.
+type portable struct {
+	needs   host.Needs
+	stored  bool // in the object store; otherwise the snapshot's host must upload it first
+	volumes []sandbox.Volume
+	bytes   int64 // of the volumes on the preferred host
+	fixed   bool  // another volume is not durable
+}
+
+// Constraints returns what an existing sandbox requires of a host that it moves to.
+func (svc *Service) Constraints(ctx context.Context, s sandbox.Sandbox) (r scheduler.Request, err error) {
+	p := &plan{owner: s.Tenant, rules: svc.Placer.Rules.Load()}
+	if err := json.Unmarshal(s.Request, &p.req); err != nil {
+		return r, fault.Wrap(fault.Internal, err, "stored request of sandbox %s", s.ID)
+	}
+	p.req.InsID, p.req.InsIP = "", "" // they chose its first host only
+	p.template, err = store.Read(ctx, svc.DB, func(tx *store.Tx) (template.Definition, error) {
+		return templatedb.GetDefinition(ctx, tx, s.TemplateID)
+	})
+	if err != nil {
+		return r, err
+	}
+	if err := p.merge(); err != nil {
+		return r, err
+	}
+	if len(p.mounts) > 0 {
+		return r, &fault.Error{Code: fault.Unsupported, Message: "sandbox " + string(s.ID) + " mounts a directory of its host", Remedy: "keep the data in a volume, which can move"}
+	}
+	n, err := spec.DecodeNetwork(s)
+	if err != nil {
+		return r, err
+	}
+	if p.egress, err = n.DecodeEgress(); err != nil {
+		return r, err
+	}
+	p.row.Resources, p.row.Metadata = cmp.Or(s.Resources, p.row.Resources), s.Metadata
+	if r, err = p.schedulerRequest(); err != nil {
+		return r, err
+	}
+	r.Driver, r.EgressProxy, r.Force, r.OnDemand, r.FetchScope = s.Lifecycle.Driver, netpolicy.NeedsProxy(p.egress), false, true, p.templateScope
+	if p.driver == "" {
+		r.Unfit = sameIsolation(r.Driver)
+	}
+	err = svc.resolveConstraints(ctx, p, &r)
+	return r, err
+}
+
+// sameIsolation keeps a sandbox that got another driver than runsc by default, and so without a grant,
+// on hosts with that default.
+func sameIsolation(driver string) func(*host.Record) string {
+	return func(f *host.Record) string {
+		if driver == host.DriverRunsc || driver == f.DefaultDriver {
+			return ""
+		}
+		return "its default driver is not " + driver
+	}
+}
+
+// anyHost returns r without its tie to the host of the saved state.
+func (p *plan) anyHost(r scheduler.Request) scheduler.Request {
+	r.Pin, r.Resources.DiskBytes = "", r.Resources.DiskBytes+p.portable.bytes
+	if p.from.ID != "" {
+		r.Direct, r.OnDemand, r.FetchScope, r.Unfit = "", true, p.templateScope, sameIsolation(p.from.Driver)
+	}
+	return durable.Requiring(r, p.portable.needs)
+}
+
+// elsewhere returns the request for other hosts after the host of the saved state was rejected for cause.
+func (p *plan) elsewhere(r scheduler.Request, cause error) (scheduler.Request, bool) {
+	tied := r.Pin != "" || p.from.ID != "" && r.Direct != ""
+	if !tied || p.portable == nil || p.portable.fixed || len(p.mounts) > 0 {
+		return r, false
+	}
+	switch fault.Of(cause) {
+	case fault.NoCapacity, fault.InsufficientCapacity:
+		return p.anyHost(r), true
+	case fault.NoHost, fault.HostUnreachable, fault.SnapshotNotFound:
+		return p.anyHost(r), p.portable.stored
+	}
+	return r, false
+}
+
+// choose is Placer.Choose, and tries other hosts if that of the saved state does not fit.
+func (svc *Service) choose(ctx context.Context, p *plan, t *attempts) (scheduler.Decision, time.Time, error) {
+	d, at, err := svc.Placer.Choose(ctx, t.rules, t.request)
+	if wide, ok := p.elsewhere(t.request, err); ok {
+		if d, at, err := svc.Placer.Choose(ctx, t.rules, wide); err == nil || p.portable.stored {
+			t.request = wide
+			return d, at, err
+		}
+	}
+	return d, at, err
+}
+
+// chooseMember is choose for a member of a batch.
+func (svc *Service) chooseMember(v *scheduler.View, p *member, now time.Time) (scheduler.Decision, error) {
+	t := p.attempts
+	d, err := t.rules.Scheduler.Choose(v, svc.Fleet.Ledger, t.request, now)
+	if wide, ok := p.elsewhere(t.request, err); ok {
+		if d, err := t.rules.Scheduler.Choose(v, svc.Fleet.Ledger, wide, now); err == nil || p.portable.stored {
+			t.request = wide
+			return d, err
+		}
+	}
+	return d, err
+}
+
+// leaveHost unties a create from the host of its saved state, where it failed, if another host fits.
+func (svc *Service) leaveHost(ctx context.Context, p *plan, t *attempts, cause error) bool {
+	wide, ok := p.elsewhere(t.request, cause)
+	if !ok {
+		return false
+	}
+	others := wide
+	others.Exclude = append(slices.Clone(wide.Exclude), p.row.HostID)
+	if ok = svc.Durable.Fits(ctx, others) == nil; ok {
+		t.request, t.last = wide, cause
+	}
+	return ok
+}
+
+// provide brings the snapshot or the durable volumes of a create to its host.
+func (svc *Service) provide(ctx context.Context, p *plan, t *attempts) error {
+	to := p.row.HostID
+	if p.portable == nil || p.from.HostID == to || p.from.ID == "" && len(p.portable.volumes) == 0 {
+		return nil
+	}
+	if p.leaveQueue != nil && t.request.Pin != to {
+		p.leaveQueue() // a slow transfer must not block other creates
+	}
+	start := time.Now()
+	defer func() { p.fetched += time.Since(start) }()
+	if p.from.ID != "" {
+		return svc.Durable.ProvideSnapshot(ctx, p.from.Object(), to)
+	}
+	err := svc.Durable.ProvideVolumes(ctx, p.row, p.portable.volumes)
+	if err == nil {
+		t.request.Pin, p.portable = to, &portable{fixed: true}
+	}
+	return err
+}
+
+// require adds what the sandbox's volumes need to the scheduler's request.
+func (p *plan) require(n volumes.Needs) {
+	if p.request.Volumes = hasVolumes(p.req); !p.request.Volumes {
+		return
+	}
+	p.request.Pin, p.portable = n.Host, nil
+	p.request.Resources.DiskBytes += n.NewBytes
+	if len(n.Durable) > 0 {
+		p.portable = &portable{stored: true, volumes: n.Durable, fixed: n.Host != ""}
+	}
+	for _, v := range n.Durable {
+		if p.request.Pin = cmp.Or(p.request.Pin, v.HostID); v.HostID != "" && v.HostID == p.request.Pin {
+			p.portable.bytes += v.Bytes
+		} else {
+			p.request.Resources.DiskBytes += v.Bytes
+			p.request = durable.Requiring(p.request, host.Needs{})
+		}
+	}
+}

@@ -1,0 +1,240 @@
+package durable
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/placement"
+	"github.com/paddock-dev/paddock/internal/master/transfer"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/templates/template"
+)
+
+// handover is one attempt to change an object's holder.
+type handover struct {
+	subject
+	opts   Options
+	choice placement.Choice
+	to     host.ID
+	epoch  int64 // the generation of its volumes or its snapshot on the target
+	spares []sandbox.Spare
+}
+
+// errPolicyChanged reports that a sandbox was updated after its policy was sent to the target.
+var errPolicyChanged = errors.New("the network policy changed")
+
+// handOver installs an object's copy on the chosen host, and then makes that host its holder. The caller
+// holds the object's moveLock.
+func (svc *Service) handOver(ctx context.Context, sub subject, c placement.Choice, opts Options) error {
+	h := &handover{opts: opts, choice: c, to: c.Decision.Host}
+	if len(sub.volumes) > 0 {
+		_ = svc.dropSpares(ctx, h.to) // an earlier sandbox may hold a volume there; the install reports that
+	}
+	if err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return h.begin(ctx, tx, sub) }); err != nil {
+		return err
+	}
+	req := transfer.Install{Generation: int64(h.generation()), VolumeGenerations: map[string]int64{}, FilesOnly: opts.FilesOnly}
+	for _, v := range h.volumes {
+		req.VolumeGenerations[string(v.ID)] = h.epoch
+	}
+	if err := svc.install(ctx, h.stored, h.to, req); err != nil {
+		return err
+	}
+	if err := svc.Failpoint("master.durable.after_install"); err != nil {
+		return err
+	}
+	for {
+		there := h.sandbox
+		if there.HostID = h.to; h.Kind == sandbox.KindSandbox {
+			if err := svc.SendNetwork(ctx, there); err != nil {
+				return err
+			}
+		}
+		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return svc.commit(ctx, tx, h, there.Lifecycle.Revision) })
+		if !errors.Is(err, errPolicyChanged) {
+			return err
+		}
+	}
+}
+
+// begin gives the attempt generations of its own, so that delayed calls of earlier attempts cannot affect
+// its data, and records what the target is about to have.
+func (h *handover) begin(ctx context.Context, tx *store.Tx, sub subject) (err error) {
+	if h.subject, err = sub.reload(ctx, tx); err != nil {
+		return err
+	}
+	if err := h.checkCopy(h.opts); err != nil {
+		return err
+	}
+	h.epoch, h.spares = tx.Now.UnixMicro(), nil
+	expect := func(o sandbox.Object, generation int64) {
+		h.spares = append(h.spares, sandbox.Spare{Kind: o.Kind, ID: o.ID, HostID: h.to, Generation: generation, Lock: moveLock(h.ID)})
+	}
+	switch h.Kind {
+	case sandbox.KindSandbox:
+		if err := advance(ctx, tx, &h.sandbox); err != nil {
+			return err
+		}
+		if err := sandboxdb.SetGeneration(ctx, tx, h.sandbox); err != nil {
+			return err
+		}
+		expect(h.Object, int64(h.generation()))
+	case sandbox.KindSnapshot:
+		expect(h.Object, 0)
+	}
+	for _, v := range h.volumes {
+		if v.HostID != h.to {
+			expect(v.Object(), h.epoch)
+		}
+	}
+	for _, p := range h.spares {
+		if err := durabledb.PutSpare(ctx, tx, p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// advance raises the generation of a sandbox without outdating its copies. The caller writes the row.
+func advance(ctx context.Context, tx *store.Tx, s *sandbox.Sandbox) error {
+	s.Lifecycle.Generation++
+	return durabledb.Carry(ctx, tx, s.ID, s.Lifecycle.Generation-1, s.Lifecycle.Generation)
+}
+
+// commit changes the holder, if the target has the sandbox's current network revision.
+func (svc *Service) commit(ctx context.Context, tx *store.Tx, h *handover, revision int64) error {
+	now, err := h.reload(ctx, tx)
+	if err != nil {
+		return err
+	}
+	if h.sandbox = now.sandbox; now.sandbox.Lifecycle.Revision != revision {
+		return errPolicyChanged
+	}
+	if err := now.checkCopy(h.opts); err != nil {
+		return err
+	}
+	if _, err := sandboxdb.GetHost(ctx, tx, h.to); err != nil {
+		return err
+	}
+	for _, p := range h.spares {
+		if ok, err := durabledb.TakeSpare(ctx, tx, p); !ok {
+			return cmp.Or(err, h.overtaken())
+		}
+	}
+	for _, v := range now.volumes {
+		if _, err := moveVolume(ctx, tx, v, h.to, h.epoch); err != nil {
+			return err
+		}
+	}
+	switch h.Kind {
+	case sandbox.KindSandbox:
+		err = svc.moveSandbox(ctx, tx, h)
+	case sandbox.KindSnapshot:
+		err = moveSnapshot(ctx, tx, now.snapshot, h.to)
+	}
+	if err != nil {
+		return err
+	}
+	return audit.Record(audit.For(ctx, h.Tenant), tx, audit.ActionStateMove, cmp.Or(h.Name, h.ID),
+		"kind", string(h.Kind), "from", string(h.holder), "to", string(h.to), "outdated", strconv.FormatBool(now.stored.Outdated()))
+}
+
+func (svc *Service) moveSandbox(ctx context.Context, tx *store.Tx, h *handover) error {
+	s := h.sandbox
+	if err := leaveBehind(ctx, tx, h.Object, s.HostID, int64(h.generation())-1); err != nil {
+		return err
+	}
+	s.HostID, s.Reason, s.Lifecycle.WithMemory = h.to, "", h.stored.WithMemory && !h.opts.FilesOnly
+	if _, err := sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnMoved); err != nil {
+		return err
+	}
+	for _, part := range h.parts("") { // an outdated copy is the latest state from now on
+		if err := durabledb.Stamp(ctx, tx, part.ID, s.ID, h.generation()); err != nil {
+			return err
+		}
+	}
+	earlier, err := sandboxdb.ListDecisions(ctx, tx, s.ID)
+	if err != nil {
+		return err
+	}
+	if h.choice.Attempt = 1; len(earlier) > 0 {
+		h.choice.Attempt += earlier[len(earlier)-1].Attempt
+	}
+	if err := placement.RecordChoice(ctx, tx, h.choice); err != nil {
+		return err
+	}
+	return svc.Routing.Enqueue(ctx, tx, s.ID)
+}
+
+// moveVolume makes a host, or none, the holder of a volume whose data has the generation epoch there.
+func moveVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, to host.ID, epoch int64) (sandbox.Volume, error) {
+	if v.HostID != to {
+		if err := leaveBehind(ctx, tx, v.Object(), v.HostID, epoch-1); err != nil {
+			return v, err
+		}
+	}
+	v.HostID = to
+	return sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeMoved)
+}
+
+func moveSnapshot(ctx context.Context, tx *store.Tx, n sandbox.Snapshot, to host.ID) error {
+	if err := leaveBehind(ctx, tx, n.Object(), n.HostID, 0); err != nil {
+		return err
+	}
+	return sandboxdb.SetSnapshotHost(ctx, tx, n, to)
+}
+
+// leaveBehind schedules the removal of an object's data, up to a generation, from its former holder.
+func leaveBehind(ctx context.Context, tx *store.Tx, o sandbox.Object, on host.ID, generation int64) error {
+	if on == "" {
+		return nil
+	}
+	return durabledb.PutSpare(ctx, tx, sandbox.Spare{Kind: o.Kind, ID: o.ID, HostID: on, Generation: generation})
+}
+
+func isDamage(err error) bool {
+	return errors.Is(err, fault.DurableCopyMissing) || errors.Is(err, fault.DurableCopyDamaged)
+}
+
+// install puts a copy and its template on a host, and records whether the copy was readable.
+func (svc *Service) install(ctx context.Context, c sandbox.Copy, to host.ID, req transfer.Install) error {
+	req.Tenant, req.Name = c.Tenant, c.Manifest
+	err := svc.whileRegistered(ctx, to, func(ctx context.Context, f host.Record) error {
+		for fetched := false; ; fetched = true {
+			usage, err := svc.Transfer.Install(ctx, f, req)
+			if svc.Fleet.ObserveUsage(to, usage); fetched || !errors.Is(err, fault.ArtifactNotFound) {
+				return err
+			}
+			a, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (template.Artifact, error) { return templatedb.GetArtifact(ctx, tx, c.ArtifactID) })
+			if err == nil {
+				err = svc.Fetch(ctx, a, f)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	})
+	if isDamage(err) {
+		err = errors.Join(err, svc.setDamage(ctx, c, err.Error()))
+	} else if err == nil && c.Damage != "" && c.Kind != sandbox.KindSnapshot && !req.FilesOnly { // those may not have read all of it
+		err = svc.setDamage(ctx, c, "")
+	}
+	if err != nil {
+		return fmt.Errorf("install %s on host %s: %w", c.Object, to, err)
+	}
+	return nil
+}
+
+func (svc *Service) setDamage(ctx context.Context, c sandbox.Copy, damage string) error {
+	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return durabledb.SetDamage(ctx, tx, c, damage) })
+}

@@ -1,0 +1,143 @@
+package durable
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
+)
+
+// maxTargets limits the hosts that one move tries.
+const maxTargets = 3
+
+// Options are a caller's choices for the move of a sandbox.
+type Options struct {
+	Run           bool // it will resume: its new host needs room for that, and keeps a reservation
+	FilesOnly     bool
+	AllowOutdated bool
+}
+
+// move is the request for a change of holder.
+type move struct {
+	Options
+	dryRun bool
+	failed []host.ID // targets that it has tried
+}
+
+func objectOf(item client.HostItem) sandbox.Object {
+	o := sandbox.Object{Kind: sandbox.Kind(item.Kind), ID: item.ID, Tenant: item.Tenant}
+	if o.Kind == sandbox.KindVolume {
+		o.Name = item.Name
+	}
+	return o
+}
+
+// CheckMove returns why an object cannot move to another host, even if it is a running sandbox. The
+// item's tenant is an ID.
+func (svc *Service) CheckMove(ctx context.Context, item client.HostItem) error {
+	sub, err := svc.read(ctx, objectOf(item))
+	if err != nil {
+		return err
+	}
+	runs := sub.sandbox.State.Runs() || sub.sandbox.Moving()
+	if driver := sub.sandbox.Lifecycle.Driver; runs && driver != host.DriverRunsc {
+		return fault.New(fault.Unsupported, "%s uses driver %s, which cannot move memory", sub.Object, driver)
+	}
+	_, err = svc.choose(ctx, sub, move{Options: Options{Run: runs}, dryRun: true})
+	return err
+}
+
+// Move takes a paused sandbox with its volumes, a snapshot or a free volume to another host, which it
+// returns. After an error, the object is still usable where it was.
+func (svc *Service) Move(ctx context.Context, item client.HostItem) (to host.ID, _ error) {
+	sub, err := svc.read(ctx, objectOf(item))
+	if err != nil {
+		return "", err
+	}
+	if _, err := svc.persist(ctx, sub.Object, upload{move: true}); err != nil {
+		return "", err
+	}
+	err = svc.withLock(ctx, svc.installs, moveLock(sub.ID), func(ctx context.Context) (err error) {
+		to, err = svc.leave(ctx, sub.Object, sub.holder, Options{Run: sub.sandbox.Moving()})
+		return err
+	})
+	if err == nil {
+		_ = svc.dropSpares(ctx, sub.holder) // the Collector retries
+	}
+	return to, err
+}
+
+// Stranded reports whether a paused sandbox must move before it can resume, and whether its copy would
+// let it. It asks the host first, because a resume without a response would outdate the copy.
+func (svc *Service) Stranded(ctx context.Context, s sandbox.Sandbox) (stranded, durable bool, _ error) {
+	c, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(ctx, tx, s.ID) })
+	if err != nil || s.HostID == "" || !c.Durable() {
+		return s.HostID == "", c.Durable(), err
+	}
+	reported, err := svc.inspect(ctx, s.HostID, s.ID)
+	if errors.Is(err, fault.HostUnreachable) || errors.Is(err, fault.HostUnknown) {
+		return true, true, nil
+	}
+	return false, reported.GetGeneration() <= int64(s.Lifecycle.Generation), err
+}
+
+// Relocate installs the copy of a paused sandbox or a snapshot on another host than from, unless it has
+// left that host already. A transfer that has begun continues if ctx ends.
+func (svc *Service) Relocate(ctx context.Context, o sandbox.Object, from host.ID, opts Options) (to host.ID, err error) {
+	err = svc.withLock(ctx, svc.installs, moveLock(o.ID), func(ctx context.Context) (err error) {
+		ctx, cancel := svc.Tasks.Detach(ctx, svc.Timeout)
+		defer cancel()
+		to, err = svc.leave(ctx, o, from, opts)
+		return err
+	})
+	return to, err
+}
+
+// leave tries other hosts until one holds the object. The caller holds its moveLock.
+func (svc *Service) leave(ctx context.Context, o sandbox.Object, from host.ID, opts Options) (host.ID, error) {
+	var last error
+	for m := (move{Options: opts}); len(m.failed) < maxTargets; {
+		sub, err := svc.read(ctx, o)
+		if err != nil || sub.holder != from && sub.holder != "" {
+			return sub.holder, err
+		}
+		if err := cmp.Or(sub.checkStopped(), sub.checkCopy(opts)); err != nil {
+			return "", err
+		}
+		c, err := svc.choose(ctx, sub, m)
+		if err != nil {
+			return "", cmp.Or(last, err)
+		}
+		c.PreviousErr = last
+		if last = svc.handOver(ctx, sub, c, opts); last != nil || !opts.Run {
+			svc.Fleet.Ledger.Release(c.Request.Sandbox)
+		}
+		if last == nil {
+			return c.Decision.Host, nil
+		}
+		if ctx.Err() != nil || isDamage(last) || errors.Is(last, fault.StoreUnavailable) {
+			break
+		}
+		m.failed = append(m.failed, c.Decision.Host)
+	}
+	return "", last
+}
+
+// checkCopy returns why the object's copy may not replace its data.
+func (sub subject) checkCopy(opts Options) error {
+	switch {
+	case sub.stored.Current:
+		return nil
+	case sub.holder != "" || sub.Kind != sandbox.KindSandbox:
+		return sub.overtaken()
+	case !opts.AllowOutdated:
+		return sub.outdatedError()
+	}
+	return nil
+}

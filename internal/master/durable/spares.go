@@ -1,0 +1,111 @@
+package durable
+
+import (
+	"context"
+	"errors"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
+)
+
+// How long a host keeps a cached snapshot after its last use, in units of Config.Interval.
+const (
+	cacheIntervals         = 720
+	cordonedCacheIntervals = 12
+)
+
+// dropSpares removes the data that a host does not hold and no longer needs.
+func (svc *Service) dropSpares(ctx context.Context, on host.ID) error {
+	f, err := svc.responsive(ctx, on)
+	if err != nil {
+		return ignore.Error(ignore.Error(err, fault.HostUnreachable), fault.HostUnknown)
+	}
+	spares, err := svc.unneeded(ctx, f)
+	for _, p := range spares {
+		failure := svc.dropSpare(ctx, f, p)
+		if err = errors.Join(err, failure); errors.Is(failure, fault.HostUnreachable) {
+			break
+		}
+	}
+	return err
+}
+
+// unneeded returns the spares of a host, except for the snapshots that it should keep cached.
+func (svc *Service) unneeded(ctx context.Context, f host.Record) ([]sandbox.Spare, error) {
+	keepFor := cacheIntervals * svc.Interval
+	if f.Cordoned {
+		keepFor = cordonedCacheIntervals * svc.Interval
+	}
+	return store.Read(ctx, svc.DB, func(tx *store.Tx) (due []sandbox.Spare, _ error) {
+		spares, err := durabledb.Spares(ctx, tx, f.ID)
+		for _, p := range spares {
+			if p.Kind == sandbox.KindSnapshot && p.Lock != "" && tx.Now.Sub(p.UsedAt) < keepFor {
+				c, err := durabledb.Get(ctx, tx, p.ID) // goes with the snapshot
+				if err != nil {
+					return nil, err
+				}
+				if c.Current {
+					continue
+				}
+			}
+			due = append(due, p)
+		}
+		return due, err
+	})
+}
+
+// dropSpare removes p unless a transfer is working on it.
+func (svc *Service) dropSpare(ctx context.Context, f host.Record, p sandbox.Spare) error {
+	locks := []string{p.Lock}
+	if p.Kind == sandbox.KindSnapshot { // no generation protects a later install
+		locks = []string{moveLock(p.ID), cacheLock(p.ID, f.ID)}
+	}
+	return svc.ifIdle(ctx, locks, func(ctx context.Context) error {
+		var unchanged bool
+		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+			unchanged, err = durabledb.AbandonSpare(ctx, tx, p)
+			return err
+		})
+		if err != nil || !unchanged || p.Lock != "" && p.Kind == sandbox.KindSandbox {
+			return err // the next pass decides whether the quarantine keeps the sandbox
+		}
+		if err := svc.removeFromHost(ctx, f, p); err != nil {
+			return ignore.Error(err, fault.VolumeInUse) // by a quarantined sandbox
+		}
+		p.Lock = ""
+		return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+			_, err := durabledb.TakeSpare(ctx, tx, p)
+			return err
+		})
+	})
+}
+
+func (svc *Service) removeFromHost(ctx context.Context, f host.Record, p sandbox.Spare) error {
+	if p.Kind == sandbox.KindSnapshot {
+		resp, err := hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.DeleteSnapshot, &hostpb.DeleteSnapshotRequest{SnapshotId: p.ID})
+		svc.Fleet.ObserveUsage(f.ID, resp.GetTruth())
+		return err
+	}
+	usage, err := svc.Transfer.Drop(ctx, f, p.ID, p.Generation)
+	svc.Fleet.ObserveUsage(f.ID, usage)
+	return ignore.Error(err, fault.StaleGeneration) // the host has newer data
+}
+
+// ifIdle runs do if it gets all of the locks at once. It skips empty names.
+func (svc *Service) ifIdle(ctx context.Context, locks []string, do func(context.Context) error) error {
+	if len(locks) == 0 {
+		return do(ctx)
+	}
+	rest := func(ctx context.Context) error { return svc.ifIdle(ctx, locks[1:], do) }
+	if locks[0] == "" {
+		return rest(ctx)
+	}
+	_, err := svc.DB.WithLock(ctx, locks[0], 0, rest)
+	return err
+}

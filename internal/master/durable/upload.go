@@ -1,0 +1,244 @@
+package durable
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/transfer"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/store/tenantdb"
+	"github.com/paddock-dev/paddock/internal/templates/template"
+)
+
+// maxRetryIntervals caps the backoff after failed uploads, in units of Config.Interval.
+const maxRetryIntervals = 60
+
+// upload is the request for one upload.
+type upload struct {
+	autosave bool       // of a running sandbox
+	mounter  sandbox.ID // holds the volume, and has not started
+	// move exempts the upload from the storage quota, which must not block a drain. It also repeats the
+	// upload of a volume: unlike a sandbox, a volume cannot show that it changed after a database backup.
+	move bool
+}
+
+// Persist returns when the object store has the latest state of a paused sandbox, a snapshot or a free
+// volume.
+func (svc *Service) Persist(ctx context.Context, o sandbox.Object) (*client.Durability, error) {
+	c, err := svc.persist(ctx, o, upload{})
+	if err != nil {
+		return nil, err
+	}
+	return View(c), svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		return audit.Record(audit.For(ctx, o.Tenant), tx, audit.ActionStatePersist, cmp.Or(o.Name, o.ID), "kind", string(o.Kind))
+	})
+}
+
+func (svc *Service) persist(ctx context.Context, o sandbox.Object, u upload) (c sandbox.Copy, err error) {
+	sub, needed, err := svc.planUpload(ctx, o, u)
+	if !needed {
+		return sub.stored, err
+	}
+	err = svc.withLock(ctx, svc.uploads, uploadLock(o.ID), func(ctx context.Context) (err error) {
+		sub, needed, err = svc.planUpload(ctx, o, u)
+		if c = sub.stored; !needed {
+			return err
+		}
+		if c, err = svc.upload(ctx, sub, u); err != nil {
+			return svc.uploadFailed(ctx, sub, err)
+		}
+		return nil
+	})
+	return c, err
+}
+
+func (svc *Service) planUpload(ctx context.Context, o sandbox.Object, u upload) (sub subject, needed bool, err error) {
+	if sub, err = svc.read(ctx, o); err != nil {
+		return sub, false, err
+	}
+	if u.autosave {
+		return sub, sub.sandbox.State == sandbox.Running, nil
+	}
+	if u.mounter == "" || sub.volumes[0].Holder != u.mounter {
+		if err := sub.checkStopped(); err != nil {
+			return sub, false, err
+		}
+	}
+	switch {
+	case sub.holder != "":
+		return sub, !sub.stored.Durable() || u.move && sub.Kind == sandbox.KindVolume, nil
+	case sub.stored.Outdated():
+		return sub, false, sub.outdatedError()
+	case sub.stored.Damage != "":
+		return sub, false, fault.New(fault.DurableCopyDamaged, "%s is on no host: %s", o, sub.stored.Damage)
+	}
+	return sub, false, nil
+}
+
+func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbox.Copy, err error) {
+	req := transfer.Upload{Tenant: sub.Tenant, Name: transfer.NewName(), Kind: transfer.Kind(sub.Kind), ID: sub.ID}
+	if u.autosave {
+		req.Kind = transfer.Autosave
+	}
+	if _, err := svc.constraints(ctx, sub); err != nil {
+		return c, err
+	}
+	if sub.Kind == sandbox.KindSandbox {
+		// The row is ahead of the host after a move or a resume that failed.
+		reported, err := svc.inspect(ctx, sub.holder, sub.sandbox.ID)
+		if err != nil {
+			return c, err
+		}
+		req.Generation = min(reported.GetGeneration(), int64(sub.generation()))
+	}
+	if err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return beginUpload(ctx, tx, sub, req.Name, u) }); err != nil {
+		return c, err
+	}
+	var sent transfer.Copy
+	err = svc.whileRegistered(ctx, sub.holder, func(ctx context.Context, f host.Record) (err error) {
+		sent, err = svc.Transfer.Upload(ctx, f, req)
+		return err
+	})
+	if err != nil {
+		return c, err
+	}
+	if err := svc.Failpoint("master.durable.after_upload"); err != nil {
+		return c, err
+	}
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		if err = publish(ctx, tx, sub, sent, u); err == nil {
+			c, err = durabledb.Get(ctx, tx, sub.ID)
+		}
+		return err
+	})
+	return c, err
+}
+
+// parts returns the objects that an upload of sub stores, by the names of their manifests.
+func (sub subject) parts(name string) map[string]sandbox.Object {
+	parts := map[string]sandbox.Object{name: sub.Object}
+	if sub.Kind == sandbox.KindSandbox {
+		for _, v := range sub.volumes {
+			parts[name+"-"+string(v.ID)] = v.Object()
+		}
+	}
+	return parts
+}
+
+func beginUpload(ctx context.Context, tx *store.Tx, sub subject, name string, u upload) error {
+	if !u.move && sub.stored.Manifest == "" { // a replacement may need no more room
+		if err := tenantdb.CheckStorage(ctx, tx, sub.Tenant); err != nil {
+			return err
+		}
+	}
+	for manifest := range sub.parts(name) {
+		if err := durabledb.AddManifest(ctx, tx, durabledb.Manifest{Name: manifest, Status: durabledb.Uploading, Lock: uploadLock(sub.ID)}); err != nil {
+			return err
+		}
+	}
+	return sub.track(ctx, tx)
+}
+
+// track gives an unchanged object a row that shows the status of its first upload.
+func (sub subject) track(ctx context.Context, tx *store.Tx) error {
+	now, err := sub.reload(ctx, tx)
+	if err != nil || now.stored.ID != "" {
+		return err
+	}
+	return durabledb.Put(ctx, tx, sandbox.Copy{Object: sub.Object, Writer: sub.sandbox.ID, Generation: sandbox.NoGeneration})
+}
+
+// publish makes an upload the copy of sub and of its volumes, unless sub has changed.
+func publish(ctx context.Context, tx *store.Tx, sub subject, sent transfer.Copy, u upload) error {
+	storage, err := tenantdb.LockStorage(ctx, tx, sub.Tenant)
+	if err != nil {
+		return err
+	}
+	if _, err := sub.reload(ctx, tx); err != nil {
+		return err
+	}
+	writer, generation := sub.sandbox.ID, sub.generation()
+	if u.autosave {
+		generation = sandbox.NoGeneration
+	}
+	if sub.Kind == sandbox.KindVolume {
+		writer, err = durabledb.LastWriter(ctx, tx, sub.Object)
+	} else {
+		err = checkArtifact(ctx, tx, template.ArtifactID(sent.ArtifactID))
+	}
+	if err != nil {
+		return err
+	}
+	parts := sub.parts(sent.Name)
+	if len(parts) != 1+len(sent.Volumes) {
+		return fault.New(fault.StateConflict, "host %s sent %d volumes, not %d", sub.holder, len(sent.Volumes), len(parts)-1)
+	}
+	var more int64
+	for _, part := range append([]transfer.Copy{sent}, sent.Volumes...) {
+		grown, err := publishPart(ctx, tx, sandbox.Copy{Object: parts[part.Name], Writer: writer, Generation: generation}, part)
+		if err != nil {
+			return err
+		}
+		more += grown
+	}
+	if u.move {
+		return nil
+	}
+	return storage.Fit(more)
+}
+
+// publishPart completes and stores c, and returns by how many bytes it exceeds the earlier copy.
+func publishPart(ctx context.Context, tx *store.Tx, c sandbox.Copy, part transfer.Copy) (int64, error) {
+	if ok, err := durabledb.MoveManifest(ctx, tx, part.Name, durabledb.Uploading, durabledb.Published); !ok {
+		return 0, cmp.Or(err, fault.New(fault.StateConflict, "the upload of %s was abandoned", part.ID))
+	}
+	earlier, err := durabledb.Get(ctx, tx, c.ID)
+	if err != nil {
+		return 0, err
+	}
+	c.Manifest, c.AsOf, c.Bytes, c.WithMemory, c.ArtifactID = part.Name, part.SavedAt, part.Bytes, part.WithMemory, template.ArtifactID(part.ArtifactID)
+	if c.Needs, err = json.Marshal(part.Needs); err != nil {
+		return 0, err
+	}
+	return c.Bytes - earlier.Bytes, durabledb.Put(ctx, tx, c)
+}
+
+// checkArtifact rejects state that no other host could restore, because its template's image is gone.
+func checkArtifact(ctx context.Context, tx *store.Tx, id template.ArtifactID) error {
+	a, err := templatedb.GetArtifact(ctx, tx, id)
+	if err == nil && a.State != template.ArtifactReady {
+		err = fault.New(fault.ArtifactNotFound, "its template's artifact %s is %s", id, a.State)
+	}
+	return err
+}
+
+// uploadFailed records the cause for the object's status, and returns the error for the caller.
+func (svc *Service) uploadFailed(ctx context.Context, sub subject, cause error) error {
+	ctx, cancel := svc.Tasks.Detach(ctx, hostconn.CallTimeout)
+	defer cancel()
+	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		if err := sub.track(ctx, tx); err != nil {
+			return err
+		}
+		return durabledb.RecordFailure(ctx, tx, sub.ID, cause.Error(), backoff.Delay(svc.Interval, maxRetryIntervals*svc.Interval, sub.stored.Failures))
+	})
+	if class := fault.Of(err).Class; err != nil && (class == fault.ClassConflict || class == fault.ClassNotFound) {
+		return errors.Join(err, svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return durabledb.DeletePending(ctx, tx, sub.ID) }))
+	}
+	if code := fault.Of(cause); code == fault.QuotaExceeded || code == fault.Unsupported { // a retry would not help
+		return fmt.Errorf("%s is saved on host %s, but is not durable: %w", sub.Object, sub.holder, cause)
+	}
+	return fault.Wrap(fault.NotDurable, errors.Join(cause, err), "%s is saved on host %s only", sub.Object, sub.holder)
+}

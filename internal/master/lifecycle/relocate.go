@@ -1,0 +1,112 @@
+package lifecycle
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/placement"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// reasonHostRestarted is what cubelets report of a sandbox that ran when their host lost power.
+const reasonHostRestarted = "exited: the host restarted without pausing the sandbox, and had no autosave of its files"
+
+// maxRelocations limits the moves of one resume, whose new host may turn out to be full.
+const maxRelocations = 3
+
+// Resume returns when a sandbox is usable. It prefers the host that has the saved state, and moves a
+// durable sandbox if that host is gone, unreachable, full or unable to restore its memory.
+func (svc *Service) Resume(ctx context.Context, req client.ResumeRequest) (s sandbox.Sandbox, already bool, err error) {
+	for range maxRelocations {
+		var stranded, isDurable bool
+		if s, stranded, isDurable, err = svc.locate(ctx, sandbox.ID(req.SandboxID)); err != nil {
+			return s, false, err
+		}
+		if !stranded {
+			s, already, err = svc.resume(ctx, req)
+			if !isDurable || s.State != sandbox.Paused || !errors.Is(err, fault.InsufficientCapacity) && !errors.Is(err, fault.MemoryIncompatible) {
+				return s, already, err
+			}
+		} else if s.HostID != "" {
+			err = fault.New(fault.HostUnreachable, "sandbox %s is paused on host %s", s.ID, s.HostID)
+		}
+		moveErr := svc.relocate(ctx, s, req)
+		if err != nil && placement.IsNoFit(moveErr) {
+			return s, false, fmt.Errorf("%w; no other host can take it: %w", err, moveErr)
+		}
+		if moveErr != nil && !errors.Is(moveErr, fault.SandboxNotReady) { // otherwise resume has the answer
+			return s, false, moveErr
+		}
+		if moveErr != nil {
+			break
+		}
+	}
+	return svc.resume(ctx, req)
+}
+
+// locate is durable.Service.Stranded for a sandbox in any state.
+func (svc *Service) locate(parent context.Context, id sandbox.ID) (s sandbox.Sandbox, stranded, isDurable bool, err error) {
+	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
+	defer cancel()
+	for {
+		if s, err = svc.awaitStable(ctx, id); err != nil || s.State != sandbox.Paused {
+			return s, false, false, err
+		}
+		if stranded, isDurable, err = svc.Durable.Stranded(ctx, s); !errors.Is(err, fault.SandboxNotFound) {
+			return s, stranded, isDurable, err
+		}
+		if err := svc.ReconcileSandbox(ctx, s, nil, s.ChangedAt); err != nil {
+			return s, false, false, err
+		}
+	}
+}
+
+// relocate moves a paused sandbox for a resume, unless that resume would be rejected.
+func (svc *Service) relocate(ctx context.Context, s sandbox.Sandbox, req client.ResumeRequest) error {
+	traffic := req.Reason == roleapi.ReasonTraffic
+	if traffic && !s.Lifecycle.AutoResume && !s.Moving() {
+		return StateError(s)
+	}
+	if !s.Moving() {
+		err := svc.DB.Update(ctx, func(tx *store.Tx) error { return cmp.Or(CheckNotBuilding(ctx, s), admitResume(ctx, tx, s, traffic)) })
+		if err != nil {
+			return ignore.Error(err, fault.VersionConflict)
+		}
+	}
+	_, err := svc.Durable.Relocate(ctx, s.Object(), s.HostID, durable.Options{Run: true, FilesOnly: req.FilesOnly, AllowOutdated: req.AllowOutdated && !traffic})
+	return err
+}
+
+// ensureHost installs a paused sandbox that is on no host. The caller reports a missing sandbox.
+func (svc *Service) ensureHost(ctx context.Context, id sandbox.ID) error {
+	s, err := svc.DB.Sandbox(ctx, id)
+	if err == nil && s.State == sandbox.Paused && s.HostID == "" {
+		_, err = svc.Durable.Relocate(ctx, s.Object(), "", durable.Options{})
+	}
+	return ignore.Error(err, fault.SandboxNotFound)
+}
+
+// endOrRelease handles a sandbox that is missing from its host, or has exited there. If the host is to
+// blame, a durable copy keeps it paused.
+func (svc *Service) endOrRelease(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, reported *hostpb.Sandbox, reason string) (sandbox.Sandbox, error) {
+	if reported == nil || reported.GetReason() == reasonHostRestarted {
+		c, err := svc.Durable.ReleaseSandbox(ctx, tx, s)
+		if err != nil {
+			return s, err
+		}
+		if c.Manifest != "" {
+			return sandboxdb.GetSandbox(ctx, tx, s.ID)
+		}
+	}
+	return svc.TerminateTx(ctx, tx, s.ID, reason, 0)
+}

@@ -1,0 +1,95 @@
+package reconcile
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// spareIDs returns the objects that a host may have without holding them. They are not orphans, because
+// durable.Collector removes them.
+func spareIDs(ctx context.Context, tx *store.Tx, on host.ID) (map[string]bool, error) {
+	spares, err := durabledb.Spares(ctx, tx, on)
+	ids := make(map[string]bool, len(spares))
+	for _, p := range spares {
+		ids[p.ID] = true
+	}
+	return ids, err
+}
+
+// distrustCopy outdates the copy of an object if an orphan may be a later state of it, as after the restore
+// of a database from before a move.
+func (rc *Reconciler) distrustCopy(ctx context.Context, f host.Record, o orphan) error {
+	if o.disposable || o.Kind == client.HostItemSnapshot {
+		return nil
+	}
+	return rc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		c, err := durabledb.Get(ctx, tx, o.ID)
+		if err != nil || !c.Current {
+			return err
+		}
+		if c.Kind == sandbox.KindSandbox {
+			if o.sandbox.GetGeneration() <= int64(c.Generation) {
+				return nil
+			}
+			return durabledb.Stamp(ctx, tx, c.ID, c.Writer, sandbox.NoGeneration)
+		}
+		spares, err := spareIDs(ctx, tx, f.ID)
+		if err != nil || spares[o.ID] {
+			return err
+		}
+		v, err := sandboxdb.GetVolume(ctx, tx, c.Tenant, c.Name)
+		if err != nil || v.HostID != "" || v.State != sandbox.VolumeReady {
+			return err
+		}
+		if _, err := sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeHostRemoved); err != nil {
+			return err
+		}
+		return durabledb.Stamp(ctx, tx, c.ID, c.Writer, sandbox.NoGeneration)
+	})
+}
+
+// reclaimVolume points a volume's row, if it has one, at the data on a host. It refuses a volume that has
+// continued from its durable copy.
+func reclaimVolume(ctx context.Context, tx *store.Tx, at host.ID, id string) (v sandbox.Volume, found bool, err error) {
+	rows, err := sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{ID: sandbox.VolumeID(id)})
+	if err != nil || len(rows) == 0 {
+		return v, false, err
+	}
+	if v = rows[0]; v.HostID == at {
+		return v, true, nil
+	}
+	c, err := durabledb.Get(ctx, tx, id)
+	if err != nil || c.Manifest == "" {
+		return v, false, err
+	}
+	spares, err := spareIDs(ctx, tx, at)
+	if err != nil || v.State != sandbox.VolumeLost || spares[id] {
+		return v, true, cmp.Or[error](err, &fault.Error{
+			Code: fault.StateConflict, Message: "volume " + v.Name + " has continued from its durable copy", Remedy: "delete the quarantined item",
+		})
+	}
+	v.HostID = at
+	v, err = sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeHostReturned)
+	return v, true, err
+}
+
+// reclaimSandbox makes the data on the host of a recovered sandbox its latest state.
+func reclaimSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, volumeIDs []string) error {
+	for _, id := range volumeIDs {
+		if _, _, err := reclaimVolume(ctx, tx, s.HostID, id); err != nil {
+			return err
+		}
+	}
+	if err := durabledb.ForgetSpare(ctx, tx, string(s.ID), s.HostID); err != nil {
+		return err
+	}
+	return durabledb.Outdate(ctx, tx, s.ID)
+}

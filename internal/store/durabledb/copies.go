@@ -1,0 +1,181 @@
+// Package durabledb stores the records of durable state: each object's copy, the manifests in the
+// object store, and the data that hosts have of objects that they do not hold.
+//
+// It does not check tenants. Callers first read the object itself with sandboxdb.
+package durabledb
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+const copyColumns = `id, kind, tenant, name, manifest, writer, generation, as_of_us, size_bytes, with_memory, artifact_id, needs, damage, error, failures, retry_us`
+
+// The conditions for sandbox.Copy.Current, given the copy c, its writer s and its volume v.
+const (
+	sandboxCurrent = `c.generation = s.generation`
+	volumeCurrent  = `c.writer = v.sandbox_id AND (c.generation = 0 OR ` + sandboxCurrent + `)`
+)
+
+const copiesFrom = ` FROM durable_copy c LEFT JOIN sandbox s ON s.id = c.writer LEFT JOIN volume v ON v.tenant = c.tenant AND v.name = c.name AND v.id = c.id`
+
+var selectCopies = `SELECT c.` + strings.ReplaceAll(copyColumns, ", ", ", c.") + `,
+	CASE WHEN c.manifest <> '' AND (c.kind = 'snapshot' OR c.kind = 'sandbox' AND ` + sandboxCurrent + ` OR ` + volumeCurrent + `) THEN 1 ELSE 0 END` + copiesFrom
+
+const (
+	maxText = 512 // the size of the columns damage and error
+	maxIDs  = 500 // in one query
+)
+
+func scanCopy(r store.Scanner) (c sandbox.Copy, err error) {
+	var asOf, retry int64
+	err = r.Scan(&c.ID, &c.Kind, &c.Tenant, &c.Name, &c.Manifest, &c.Writer, &c.Generation, &asOf, &c.Bytes, &c.WithMemory, &c.ArtifactID, &c.Needs,
+		&c.Damage, &c.Error, &c.Failures, &retry, &c.Current)
+	c.AsOf, c.RetryAt = time.UnixMicro(asOf), time.UnixMicro(retry)
+	return c, err
+}
+
+// Get returns the copy of an object, or the zero Copy.
+func Get[ID ~string](ctx context.Context, tx *store.Tx, id ID) (sandbox.Copy, error) {
+	c, _, err := store.First(ctx, tx, scanCopy, selectCopies+` WHERE c.id = ?`, string(id))
+	return c, err
+}
+
+// GetAll returns the copies that these objects have, by ID.
+func GetAll(ctx context.Context, tx *store.Tx, ids []string) (map[string]sandbox.Copy, error) {
+	copies := map[string]sandbox.Copy{}
+	for part := range slices.Chunk(ids, maxIDs) {
+		list, err := store.Collect(ctx, tx, scanCopy, selectCopies+` WHERE c.id IN (`+store.Placeholders(len(part))+`)`, store.Strings(part)...)
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range list {
+			copies[c.ID] = c
+		}
+	}
+	return copies, nil
+}
+
+// Stored returns the ID, the manifest and the damage of every copy that has a manifest.
+func Stored(ctx context.Context, tx *store.Tx) ([]sandbox.Copy, error) {
+	return store.Collect(ctx, tx, func(r store.Scanner) (c sandbox.Copy, err error) {
+		err = r.Scan(&c.ID, &c.Manifest, &c.Damage)
+		return c, err
+	}, `SELECT id, manifest, damage FROM durable_copy WHERE manifest <> ''`)
+}
+
+// Lock makes changes of an object's own row wait until tx ends.
+func Lock(ctx context.Context, tx *store.Tx, o sandbox.Object) error {
+	from, args := `sandbox WHERE id = ?`, []any{o.ID}
+	switch o.Kind {
+	case sandbox.KindSnapshot:
+		from = `snapshot WHERE id = ?`
+	case sandbox.KindVolume:
+		from, args = `volume WHERE tenant = ? AND name = ?`, []any{[]byte(o.Tenant), []byte(o.Name)}
+	}
+	_, err := tx.Row(ctx, `SELECT 1 FROM `+from+tx.ForUpdate(), args, new(int))
+	return err
+}
+
+// Put replaces the copy of an object that tx has locked.
+func Put(ctx context.Context, tx *store.Tx, c sandbox.Copy) error {
+	if err := Delete(ctx, tx, c.ID); err != nil {
+		return err
+	}
+	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO durable_copy (`+copyColumns+`) VALUES (`+store.Placeholders(12)+`, ?, ?, 0, 0)`,
+		c.ID, string(c.Kind), []byte(c.Tenant), []byte(c.Name), c.Manifest, string(c.Writer), int64(c.Generation), max(0, c.AsOf.UnixMicro()), c.Bytes,
+		c.WithMemory, string(c.ArtifactID), store.NotNull(c.Needs), []byte{}, []byte{})
+}
+
+// Delete removes the copy of an object, if it has one, and retires its manifest.
+func Delete(ctx context.Context, tx *store.Tx, id string) error {
+	var manifest string
+	if found, err := tx.Row(ctx, `SELECT manifest FROM durable_copy WHERE id = ?`+tx.ForUpdate(), []any{id}, &manifest); !found {
+		return err
+	}
+	if _, err := MoveManifest(ctx, tx, manifest, Published, Retired); err != nil {
+		return err
+	}
+	_, err := tx.Exec(ctx, `DELETE FROM durable_copy WHERE id = ?`, id)
+	return err
+}
+
+// RecordFailure stores why an upload failed, and delays the next one in the background.
+func RecordFailure(ctx context.Context, tx *store.Tx, id, reason string, delay time.Duration) error {
+	_, err := tx.Exec(ctx, `UPDATE durable_copy SET error = ?, failures = failures + 1, retry_us = ? WHERE id = ?`, []byte(fault.Clip(reason, maxText)), tx.Now.Add(delay).UnixMicro(), id)
+	return err
+}
+
+// SetDamage stores why c is unusable, or "", unless a newer copy has replaced it.
+func SetDamage(ctx context.Context, tx *store.Tx, c sandbox.Copy, damage string) error {
+	_, err := tx.Exec(ctx, `UPDATE durable_copy SET damage = ? WHERE id = ? AND manifest = ?`, []byte(fault.Clip(damage, maxText)), c.ID, c.Manifest)
+	return err
+}
+
+// Stamp sets the writer and the generation for which a copy is current.
+func Stamp(ctx context.Context, tx *store.Tx, id string, writer sandbox.ID, g sandbox.Generation) error {
+	_, err := tx.Exec(ctx, `UPDATE durable_copy SET writer = ?, generation = ? WHERE id = ?`, string(writer), int64(g), id)
+	return err
+}
+
+// Carry keeps the copies of a sandbox and its volumes current across a change of its generation in
+// which it did not run.
+func Carry(ctx context.Context, tx *store.Tx, writer sandbox.ID, from, to sandbox.Generation) error {
+	_, err := tx.Exec(ctx, `UPDATE durable_copy SET generation = ? WHERE writer = ? AND generation = ?`, int64(to), string(writer), int64(from))
+	return err
+}
+
+// Outdate marks the copies of a sandbox and its volumes as outdated.
+func Outdate(ctx context.Context, tx *store.Tx, writer sandbox.ID) error {
+	_, err := tx.Exec(ctx, `UPDATE durable_copy SET generation = ? WHERE writer = ?`, int64(sandbox.NoGeneration), string(writer))
+	return err
+}
+
+// LastWriter returns the last sandbox that held a volume, even if it has ended.
+func LastWriter(ctx context.Context, tx *store.Tx, volume sandbox.Object) (id sandbox.ID, err error) {
+	_, err = tx.Row(ctx, `SELECT sandbox_id FROM volume WHERE tenant = ? AND name = ?`, []any{[]byte(volume.Tenant), []byte(volume.Name)}, &id)
+	return id, err
+}
+
+// Ended returns the copies of objects that were deleted.
+func Ended(ctx context.Context, tx *store.Tx, limit int) ([]sandbox.Copy, error) {
+	return store.Collect(ctx, tx, scanCopy, selectCopies+` LEFT JOIN snapshot n ON n.id = c.id
+		WHERE c.kind = 'sandbox' AND COALESCE(s.state, 'terminated') IN ('terminating', 'terminated')
+		OR c.kind = 'snapshot' AND COALESCE(n.state, 'gone') <> 'ready'
+		OR c.kind = 'volume' AND COALESCE(v.state, 'deleting') = 'deleting' LIMIT ?`, limit)
+}
+
+// Due returns the paused sandboxes, lasting snapshots and free volumes of a host that are not durable,
+// at most limit of each kind.
+func Due(ctx context.Context, tx *store.Tx, on host.ID, limit int) (due []sandbox.Object, _ error) {
+	for _, q := range []struct{ objects, current string }{
+		{`'sandbox', s.id, s.tenant, '' FROM sandbox s LEFT JOIN durable_copy c ON c.id = s.id WHERE s.host_id = ? AND s.state = 'paused'`, sandboxCurrent},
+		{`'snapshot', n.id, n.tenant, '' FROM snapshot n LEFT JOIN durable_copy c ON c.id = n.id WHERE n.host_id = ? AND n.state = 'ready' AND n.expires_us = 0`, `1 = 1`},
+		{`'volume', v.id, v.tenant, v.name FROM volume v LEFT JOIN durable_copy c ON c.id = v.id LEFT JOIN sandbox s ON s.id = v.sandbox_id
+			WHERE v.host_id = ? AND v.state = 'ready' AND COALESCE(s.state, 'terminated') = 'terminated'`, volumeCurrent},
+	} {
+		list, err := store.Collect(ctx, tx, func(r store.Scanner) (o sandbox.Object, err error) {
+			err = r.Scan(&o.Kind, &o.ID, &o.Tenant, &o.Name)
+			return o, err
+		}, `SELECT `+q.objects+` AND COALESCE(c.retry_us, 0) <= ? AND (c.manifest <> '' AND LENGTH(c.damage) = 0 AND `+q.current+`) IS NOT TRUE
+			ORDER BY COALESCE(c.failures, 0), COALESCE(c.as_of_us, 0), 2 LIMIT ?`, []byte(on), tx.Now.UnixMicro(), limit)
+		if err != nil {
+			return nil, err
+		}
+		due = append(due, list...)
+	}
+	return due, nil
+}
+
+// DeletePending removes the row of an object whose first upload is no longer wanted.
+func DeletePending(ctx context.Context, tx *store.Tx, id string) error {
+	_, err := tx.Exec(ctx, `DELETE FROM durable_copy WHERE id = ? AND manifest = ''`, id)
+	return err
+}
