@@ -51,6 +51,8 @@ func (p *plan) inherit() error {
 	r := &p.req
 	if len(r.Containers) == 0 {
 		r.Containers = was.Containers
+	} else if len(r.Containers) == 1 && len(was.Containers) == 1 {
+		r.Containers = []client.Container{inheritContainer(r.Containers[0], was.Containers[0])}
 	}
 	if _, own := r.Annotations[client.AnnotationPorts]; !own && len(r.Ports) == 0 {
 		r.Ports, p.portsFrom = was.Ports, was.Current
@@ -69,6 +71,28 @@ func (p *plan) inherit() error {
 	r.Envs, r.Annotations = overlay(was.Envs, r.Envs), overlay(was.Annotations, r.Annotations)
 	delete(r.Annotations, client.AnnotationTemplate)
 	return nil
+}
+
+// inheritContainer fills in the program and size that c leaves unset. A request with its own
+// container gets only the privileges and mounts that it names.
+func inheritContainer(c, was client.Container) client.Container {
+	if len(c.Command) == 0 {
+		c.Command = was.Command
+		if len(c.Args) == 0 {
+			c.Args = was.Args
+		}
+	}
+	if len(c.Envs) == 0 {
+		c.Envs = was.Envs
+	}
+	c.WorkingDir, c.DNS, c.RLimit = cmp.Or(c.WorkingDir, was.WorkingDir), cmp.Or(c.DNS, was.DNS), cmp.Or(c.RLimit, was.RLimit)
+	switch own, old := c.Resources, was.Resources; {
+	case own == nil:
+		c.Resources = old
+	case old != nil && own.Limit == nil: // an inherited size could contradict the limit
+		c.Resources = &client.ResourceSpec{CPU: cmp.Or(own.CPU, old.CPU), Mem: cmp.Or(own.Mem, old.Mem), Shm: cmp.Or(own.Shm, old.Shm)}
+	}
+	return c
 }
 
 // inheritDisk rejects a disk size other than the snapshot's, because saved memory includes the
