@@ -89,8 +89,8 @@ func inheritContainer(c, was client.Container) client.Container {
 	switch own, old := c.Resources, was.Resources; {
 	case own == nil:
 		c.Resources = old
-	case old != nil && own.Limit == nil: // an inherited size could contradict the limit
-		c.Resources = &client.ResourceSpec{CPU: cmp.Or(own.CPU, old.CPU), Mem: cmp.Or(own.Mem, old.Mem), Shm: cmp.Or(own.Shm, old.Shm)}
+	case old != nil:
+		c.Resources = &client.ResourceSpec{CPU: cmp.Or(own.CPU, old.CPU), Mem: cmp.Or(own.Mem, old.Mem), Shm: cmp.Or(own.Shm, old.Shm), Limit: own.Limit}
 	}
 	return c
 }
