@@ -74,6 +74,19 @@ func CheckHost(h host.Record, e *hostpb.Egress) error {
 	return nil
 }
 
+// ResolveFilter replaces master.domain_filter: auto. An upgraded installation keeps filtering by
+// address, because its sandboxes may use other ports of their allowed domains.
+func ResolveFilter(ctx context.Context, db *store.Store, setting string) (string, error) {
+	if setting != "auto" {
+		return setting, nil
+	}
+	upgraded, err := db.UpgradedFrom(ctx, store.Format2)
+	if upgraded {
+		return client.DomainFilterAddresses, err
+	}
+	return client.DomainFilterNames, err
+}
+
 // WithFilter sets how e, which may be nil, enforces its domains, and returns it.
 func WithFilter(e *hostpb.Egress, checkNames bool) *hostpb.Egress {
 	if e != nil {

@@ -24,6 +24,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/frontends/cubecli"
 	"github.com/paddock-dev/paddock/internal/master"
+	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
@@ -291,6 +292,9 @@ func (p *process) openMaster(ctx context.Context, listeners map[string]net.Liste
 		return err
 	}
 	if err := p.resolveOpenGuests(ctx, db); err != nil {
+		return err
+	}
+	if p.cfg.Master.DomainFilter, err = egress.ResolveFilter(ctx, db, p.cfg.Master.DomainFilter); err != nil {
 		return err
 	}
 	d := master.Deps{Config: p.cfg, TLS: p.controlKeys, Store: db, Log: p.log.With("role", "master"), Metrics: p.metrics}
