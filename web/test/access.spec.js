@@ -50,7 +50,7 @@ spec('a tenant gets a quota and a key, which is shown once, audited and revoked'
   await login(secret);
   await open('/access/keys');
   await page.getByRole('group', { name: 'Memory now' }).getByText('of a quota of 1.5 GiB').waitFor();
-  assert.deepEqual(await tab(page).allTextContents(), ['Usage', 'Audit']);
+  assert.deepEqual(await tab(page).allTextContents(), ['Secrets', 'Usage', 'Audit']);
   await check('usage-member');
 
   await login(env.key);
@@ -81,6 +81,33 @@ spec('a tenant gets a quota and a key, which is shown once, audited and revoked'
 
   await tab(page, 'Tenants').click();
   await button(page, `Delete ${tenant}`).click();
+  await button(dialog, 'Delete').click();
+  await row.waitFor({ state: 'detached' });
+});
+
+spec('a secret is stored, rotated and deleted, and never shown', async ({ page, open, check, api }) => {
+  const name = unique('github');
+  const dialog = page.getByRole('dialog');
+  const row = page.getByRole('row').filter({ hasText: name });
+  const save = async (value) => {
+    await dialog.getByLabel('Value').fill(value);
+    await button(dialog, 'Save').click();
+    await dialog.waitFor({ state: 'detached' });
+  };
+
+  await open('/access/secrets');
+  await button(page, 'New secret').click();
+  await dialog.getByLabel('Name').fill(name);
+  await dialog.getByLabel('Domains').fill('api.example.com');
+  await save('hunter1');
+  await button(row, `Rotate ${name}`).click();
+  await save('hunter2');
+  await row.getByRole('cell', { name: '2', exact: true }).waitFor();
+  assert.deepEqual((await api('GET', `/cube/secret?name=${name}`)).secret.domains, ['api.example.com']);
+  assert.ok(!(await page.content()).includes('hunter'));
+  await check('secrets');
+
+  await button(row, `Delete ${name}`).click();
   await button(dialog, 'Delete').click();
   await row.waitFor({ state: 'detached' });
 });

@@ -93,11 +93,17 @@ spec('create a sandbox, and edit its timers and network', async ({ page, open, c
   const link = page.getByRole('link', { name: `3000-${id}` });
   assert.notEqual(new URL(await link.getAttribute('href')).hostname, new URL(env.url).hostname);
   assert.equal(await link.getAttribute('rel'), 'noopener noreferrer');
+  const inject = [{ domain: 'api.example.com', header: 'X-Key', value: 'literal' }];
+  await api('POST', '/cube/sandbox/update', { sandbox_id: id, cube_network_config: { inject } });
+  await page.getByText('X-Key: [hidden]').waitFor();
   await button(page, 'Edit policy').click();
   await dialog.getByLabel('Allowed destinations').fill('*.example.com\nexample.org');
   await submit(page, 'Save');
   await page.getByText('example.org').waitFor();
   assert.deepEqual((await info(id)).cube_network_config.allowOut, ['*.example.com', 'example.org']);
+  assert.equal((await info(id)).cube_network_config.inject.length, 1);
+  await shell(id, 'busybox nslookup blocked.test || true');
+  await page.getByText('--allow-out blocked.test', { exact: true }).waitFor();
   await check('sandbox-network');
 
   await button(page, 'Delete').click();

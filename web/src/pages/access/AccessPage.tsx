@@ -3,6 +3,7 @@ import { useSession } from '../../api';
 import { PageHeader, Tabs } from '../../components';
 import { Audit } from './Audit';
 import { Keys } from './Keys';
+import { Secrets } from './Secrets';
 import { Tenants } from './Tenants';
 import { Usage } from './Usage';
 import './access.css';
@@ -10,6 +11,7 @@ import './access.css';
 const sections = [
   { name: 'keys', label: 'Keys', View: Keys, operator: true },
   { name: 'tenants', label: 'Tenants and quotas', View: Tenants, operator: true },
+  { name: 'secrets', label: 'Secrets', View: Secrets, operator: false },
   { name: 'usage', label: 'Usage', View: Usage, operator: false },
   { name: 'audit', label: 'Audit', View: Audit, operator: false },
 ];
