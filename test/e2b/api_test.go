@@ -1,8 +1,10 @@
 package e2b
 
 import (
+	"fmt"
 	"maps"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/test/e2b/rig"
+	egress "github.com/paddock-dev/paddock/test/egress/rig"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
@@ -25,11 +28,15 @@ func TestAPI(t *testing.T) {
 	check(t, err)
 	defer taken.Close()
 	cert, key := certificate(t)
-	c := cluster.Start(t, cluster.Options{Env: []string{
+	internet := egress.NewInternet(t)
+	internet.Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintf(w, "<%s>", strings.ToUpper(r.Header.Get("X-Key")))
+	}))
+	c := cluster.Start(t, cluster.Options{Env: append([]string{
 		"PADDOCK_PROXY_LISTEN=127.0.0.1:443", "PADDOCK_PROXY_DOMAIN=" + domain, "PADDOCK_PROXY_TLS_CERT=" + cert, "PADDOCK_PROXY_TLS_KEY=" + key,
 		"PADDOCK_HOST_TOKEN=" + strings.Repeat("h", 32), "PADDOCK_E2B_VOLUME_SIZE_MIB=16", "PADDOCK_E2B_BUILD_DISK_MIB=48",
 		"PADDOCK_SWEEP_INTERVAL=1h", // deadlines must not depend on the sweep
-	}})
+	}, internet.Env...)})
 	rig.AddBase(t, c, "--memory", "128Mi", "--writable-layer-size", "32Mi")
 
 	byDomain := rig.Env(t, c)
@@ -87,6 +94,7 @@ func TestAPI(t *testing.T) {
 			{"2.62.1 by URLs", "e2b-next", "core.mjs", byURL},
 			{"builds with 2.62.1 by domain", "e2b-next", "builds.mjs", byDomain},
 			{"builds with 2.51.0 and the CLI by URLs", "e2b", "builds.mjs", byURL},
+			{"secrets", "e2b-next", "secrets.mjs", byDomain},
 			{"volumes", "e2b-next", "volumes.mjs", byDomain},
 			{"CLI and frameworks", "e2b", "tools.mjs", byDomain},
 		} {

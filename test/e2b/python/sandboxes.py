@@ -4,13 +4,13 @@ import io
 import os
 
 import e2b
-from support import ASYNC, PATIENCE, Case, Sandbox, Volume, do, pages, run, unique, until
+from support import ASYNC, PATIENCE, Case, Sandbox, Secret, Volume, do, pages, run, unique, until
 
 
 class Sandboxes(Case):
     async def test_guest(self):
         sandbox = await self.create(envs={"FROM": "create"})
-        for part in (self.commands, self.stdin_and_reconnect, self.files, self.watch, self.terminal, self.network):
+        for part in (self.commands, self.stdin_and_reconnect, self.files, self.watch, self.terminal, self.network, self.secrets):
             with self.subTest(part.__name__):
                 await part(sandbox)
 
@@ -97,6 +97,22 @@ class Sandboxes(Case):
             await do(sandbox.update_network(update))
             info = await do(sandbox.get_info())
             self.assertEqual((info.allow_internet_access, info.network.get("allow_out")), (internet, update.get("allow_out")))
+
+    async def secrets(self, sandbox):
+        host = "api.example.test"  # responds with X-Key in upper case
+        request = (
+            rf"printf 'GET / HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n' |"
+            f"openssl s_client -quiet -verify_return_error -connect {host}:443 2>&1 || true"
+        )
+        secret = await do(Secret.create(unique(), "first"))
+        self.assertIn(secret.name, [s.name for page in await pages(Secret.list()) for s in page])
+        rules = {"*.example.test": [{"transform": {"headers": {"X-Key": Secret.fill(secret)}}}]}
+        await do(sandbox.update_network({"allow_out": [host], "rules": rules}))
+        self.assertEqual((await do(sandbox.get_info())).network["rules"], rules)
+        self.assertIn("<FIRST>", await run(sandbox, request))
+        self.assertEqual((await do(Secret.update(secret.name, "second"))).version, 2)
+        self.assertIn("<SECOND>", await run(sandbox, request))
+        self.assertEqual([await do(Secret.destroy(secret.secret_id)), await do(Secret.exists(secret.name))], [True, False])
 
     async def test_pause_snapshot_and_list(self):
         group = {"group": unique()}

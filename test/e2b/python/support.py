@@ -14,6 +14,7 @@ PATIENCE = 300  # seconds, which a slow machine does not reach
 
 client = e2b.E2B(request_timeout=PATIENCE)
 Sandbox = client.AsyncSandbox if ASYNC else client.Sandbox
+Secret = client.AsyncSecret if ASYNC else client.Secret
 Template = client.AsyncTemplate if ASYNC else client.Template
 Volume = client.AsyncVolume if ASYNC else client.Volume
 
