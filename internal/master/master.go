@@ -47,6 +47,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/templates/progress"
@@ -92,6 +93,7 @@ type Master struct {
 	access      *access.Service
 	hosts       *hosts.Service
 	drainer     *hosts.Drainer
+	mover       *hosts.Mover
 	verifier    *templates.Verifier
 	distributor *templates.Distributor
 	cleaner     *templates.Cleaner
@@ -166,10 +168,11 @@ func New(d Deps) (m *Master, err error) {
 		GuestsOpen: c.Auth.GuestsOpen(),
 	})
 
+	m.mover = &hosts.Mover{DB: m.db, Log: d.Log, Interval: c.Master.SweepInterval, Wake: wake.New(), State: m.durable, Lifecycle: m.lifecycle}
 	m.hosts = &hosts.Service{
 		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Fleet: m.fleet, Routing: m.routing,
 		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates, Prefetch: fetcher.Prefetch, Egress: m.egress,
-		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr, Uptime: uptime,
+		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr, Uptime: uptime, StartMoves: m.mover.Wake.Fire, ReleaseHost: m.durable.ReleaseHost,
 		HostStaleAfter: c.Master.HostStaleAfter,
 	}
 	m.drainer = &hosts.Drainer{DB: m.db, Log: d.Log, Outbox: m.outbox, Lifecycle: m.lifecycle}
@@ -233,6 +236,7 @@ func (m *Master) Run(ctx context.Context) error {
 	loops.Go(func() { m.outbox.Run(ctx) })
 	loops.Go(func() { m.sweeper.Run(ctx, m.sweepSteps()) })
 	loops.Go(func() { m.expirer.Run(ctx) })
+	loops.Go(func() { m.mover.Run(ctx) })
 	loops.Go(func() { m.repairer.Run(ctx) })
 	loops.Go(func() { m.uploader.Run(ctx) })
 	loops.Go(func() { m.stateGC.Run(ctx) })

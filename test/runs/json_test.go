@@ -22,7 +22,7 @@ var withoutResult = regexp.MustCompile(`^(` + strings.Join([]string{
 	// These are servers, or their output is that of another program.
 	`up|master|templatecenter|cubelet|proxy|e2b|cloud|controller|mcp|sandbox port-forward|(run|workspace) shell|workspace exec`,
 	// These need a whole machine, a dead host, Debian's archive, an earlier runtime or the controller's lease.
-	`install|uninstall|host remove|tpl starter|runtime retire|ctl .*`,
+	`install|uninstall|host remove|volume restore|tpl starter|runtime retire|ctl .*`,
 }, "|") + `)$`)
 
 // changes has one command on each line. NAME=field in front saves a field of its result as $NAME,
@@ -34,6 +34,9 @@ KEY=id key create --tenant acme
 key revoke $KEY
 tenant delete acme
 volume create data --size 16Mi
+ID=sandbox_id sandbox create base --volume data:/data
+sandbox delete $ID
+volume persist data
 volume delete data
 ID=sandbox_id sandbox create base
 sandbox exec --detach $ID -- sh -c :
@@ -43,6 +46,7 @@ sandbox refresh $ID
 sandbox update $ID -l a=b
 sandbox rotate-tokens $ID
 SNAPSHOT=snapshot_id sandbox snapshot $ID
+snapshot persist $SNAPSHOT
 sandbox pause $ID
 sandbox resume $ID
 sandbox rollback $ID $SNAPSHOT

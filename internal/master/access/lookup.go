@@ -16,6 +16,9 @@ func (svc *Service) runningHost(ctx context.Context, id string) (hostpb.HostServ
 		return nil, sandbox.Sandbox{}, err
 	}
 	s, err := svc.DB.Sandbox(ctx, sandbox.ID(id))
+	if err == nil && s.Moving() {
+		s, err = svc.Lifecycle.AwaitMove(ctx, s.ID)
+	}
 	if err != nil {
 		return nil, s, err
 	}

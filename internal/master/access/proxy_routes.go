@@ -39,7 +39,7 @@ func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route roleapi
 		}
 		route = roleapi.Route{
 			SandboxID: string(s.ID), Status: roleapi.SandboxStatus.WireName(s.State), Reason: s.Reason, Generation: int64(s.Lifecycle.Generation), HostID: string(s.HostID), SandboxIP: s.IP,
-			AutoResume: s.Lifecycle.AutoResume,
+			AutoResume: s.Lifecycle.AutoResume || s.Moving(), // the proxy then holds requests until the sandbox runs
 		}
 		for _, p := range n.Ports {
 			if p != spec.GuestPort || len(n.Ports) == 1 { // an empty list would mean every port

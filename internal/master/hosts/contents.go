@@ -26,7 +26,7 @@ func contents(ctx context.Context, tx *store.Tx, id host.ID) ([]client.HostItem,
 	volumes, err := sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{HostID: id, State: sandbox.VolumeReady})
 	items := []client.HostItem{}
 	for _, s := range sandboxes {
-		items = append(items, client.HostItem{Kind: client.HostItemSandbox, ID: string(s.ID), Tenant: s.Tenant, State: string(s.State), SizeBytes: s.Lifecycle.SavedBytes})
+		items = append(items, sandboxItem(s))
 	}
 	for _, n := range snapshots {
 		items = append(items, client.HostItem{Kind: client.HostItemSnapshot, ID: string(n.ID), Name: n.Name, Tenant: n.Tenant, SizeBytes: n.Bytes})
@@ -35,6 +35,10 @@ func contents(ctx context.Context, tx *store.Tx, id host.ID) ([]client.HostItem,
 		items = append(items, client.HostItem{Kind: client.HostItemVolume, ID: string(v.ID), Name: v.Name, Tenant: v.Tenant, SizeBytes: v.Bytes})
 	}
 	return items, err
+}
+
+func sandboxItem(s sandbox.Sandbox) client.HostItem {
+	return client.HostItem{Kind: client.HostItemSandbox, ID: string(s.ID), Tenant: s.Tenant, State: string(s.State), SizeBytes: s.Lifecycle.SavedBytes}
 }
 
 // drainView returns the progress of a host's drain.
@@ -54,7 +58,13 @@ func drainView(ctx context.Context, tx *store.Tx, f host.Record) (*client.HostDr
 			}
 		}
 	}
-	state := d.State(tx.Now, len(items)+view.Quarantined)
+	left := len(items) + view.Quarantined
+	if err == nil && d.Move {
+		if view.Move, err = moveView(ctx, tx, f, items); err == nil {
+			left += view.Move.Pending // includes the sandboxes that have left, but do not run yet
+		}
+	}
+	state := d.State(tx.Now, left)
 	if state == host.Ending && view.Remaining == 0 {
 		state = host.Overdue // force deletes only sandboxes
 	}

@@ -2,8 +2,10 @@ package hosts
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/paddock-dev/paddock/client"
@@ -25,8 +27,8 @@ func (svc *Service) serveHostRemove(r *http.Request) (resp client.HostItemsRespo
 	if err != nil {
 		return resp, err
 	}
-	lost, err := svc.removeHost(r.Context(), host.ID(r.PathValue("node_id")), force)
-	return client.HostItemsResponse{Envelope: httpapi.OK(r, ""), Data: svc.DB.NameTenants(r.Context(), lost)}, err
+	kept, lost, err := svc.removeHost(r.Context(), host.ID(r.PathValue("node_id")), force)
+	return client.HostItemsResponse{Envelope: httpapi.OK(r, ""), Data: svc.DB.NameTenants(r.Context(), lost), Kept: svc.DB.NameTenants(r.Context(), kept)}, err
 }
 
 // checkRemovable rejects the removal of a host that is schedulable or not empty. With force the
@@ -58,9 +60,9 @@ func (svc *Service) checkRemovable(ctx context.Context, tx *store.Tx, f host.Rec
 	case left > 0:
 		return fault.New(fault.StateConflict, "host %s has %d sandboxes: drain it (`paddock host drain`), or use --force to give them up if the host will not return", f.ID, left)
 	case snapshots > 0:
-		return fault.New(fault.StateConflict, "host %s has %d snapshots: delete them (`paddock snapshot delete`), or use --force to give them up if the host will not return", f.ID, snapshots)
+		return fault.New(fault.StateConflict, "host %s has %d snapshots: delete them (`paddock snapshot delete`), move them (`paddock host drain --move`), or use --force to give them up if the host will not return", f.ID, snapshots)
 	case len(stored) > 0:
-		return fault.New(fault.StateConflict, "host %s has %d volumes: delete them (`paddock volume delete`), or use --force to give them up if the host will not return", f.ID, len(stored))
+		return fault.New(fault.StateConflict, "host %s has %d volumes: delete them (`paddock volume delete`), move them (`paddock host drain --move`), or use --force to give them up if the host will not return", f.ID, len(stored))
 	case f.Settings.Quarantined > 0:
 		return fault.New(fault.StateConflict, "host %s has %d quarantined items: see `paddock host quarantine list`", f.ID, f.Settings.Quarantined)
 	case !f.Cordoned:
@@ -69,9 +71,9 @@ func (svc *Service) checkRemovable(ctx context.Context, tx *store.Tx, f host.Rec
 	return nil
 }
 
-// removeHost deregisters a host, with its sandboxes, snapshots and replicas, and revokes it. If it
-// registers again, its volumes are usable and its sandboxes and snapshots are quarantined.
-func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) (lost []client.HostItem, err error) {
+// removeHost deregisters and revokes a host, and gives up what is not durable. If the host registers
+// again, its lost volumes are usable and its lost sandboxes and snapshots are quarantined.
+func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) (kept, lost []client.HostItem, err error) {
 	var ended []sandbox.Sandbox
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		f, err := sandboxdb.GetHost(ctx, tx, id)
@@ -85,6 +87,17 @@ func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) (los
 			return err
 		}
 		if lost, err = contents(ctx, tx, id); err != nil {
+			return err
+		}
+		if kept, err = svc.ReleaseHost(ctx, tx, id); err != nil {
+			return err
+		}
+		isKept := map[string]bool{}
+		for _, item := range kept {
+			isKept[item.ID] = true
+		}
+		lost = slices.DeleteFunc(lost, func(item client.HostItem) bool { return isKept[item.ID] })
+		if err := errors.Join(advise(ctx, tx, kept), advise(ctx, tx, lost)); err != nil {
 			return err
 		}
 		if ended, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: masterdb.LiveStates, Limit: masterdb.ListLimit}); err != nil {
@@ -110,7 +123,7 @@ func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) (los
 		return sandboxdb.DeleteHost(ctx, tx, id)
 	})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, s := range ended {
 		svc.Fleet.Ledger.Release(s.ID)
@@ -119,7 +132,32 @@ func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) (los
 	svc.Log.WarnContext(ctx, "host removed", slog.String("host_id", string(id)), slog.Int("sandboxes", len(ended)))
 	svc.Outbox.Notify(outbox.TopicRoute)
 	svc.Sweeper.Trigger() // unblock work that waited for the host
-	return lost, nil
+	return kept, lost, nil
+}
+
+// labelRun is the label with which a controller marks the sandbox of an agent run.
+const labelRun = "paddock.dev/run"
+
+// advise adds a reason to those items of a lost host whose owner must act.
+func advise(ctx context.Context, tx *store.Tx, items []client.HostItem) error {
+	for i, item := range items {
+		outdated := item.Durable != nil && item.Durable.Status != client.DurableStored
+		if item.Kind == client.HostItemVolume && outdated {
+			items[i].Reason = "later writes are lost; accept that with `paddock volume restore`, or by resuming its sandbox"
+		}
+		if item.Kind != client.HostItemSandbox {
+			continue
+		}
+		switch s, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(item.ID)); {
+		case err != nil:
+			return err
+		case s.Metadata[labelRun] != "" && (outdated || item.Durable == nil):
+			items[i].Reason = "run " + s.Metadata[labelRun] + " ends with its last saved work; continue it with `paddock run --resume`"
+		case outdated:
+			items[i].Reason = "later writes are lost; accept that with `paddock sandbox resume --allow-outdated`"
+		}
+	}
+	return nil
 }
 
 // markLost terminates a sandbox of a removed host.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -19,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -34,6 +36,9 @@ type Service struct {
 	Lifecycle            *lifecycle.Service
 	ResolveWarmTemplates func(ctx context.Context, names []string) ([]roleapi.WarmTemplate, error)
 	Prefetch             func(context.Context, template.ID, host.ID) // fetches an on-demand template in the background
+	StartMoves           func()
+	// ReleaseHost takes what is durable off a lost host, and returns it.
+	ReleaseHost func(context.Context, *store.Tx, host.ID) ([]client.HostItem, error)
 
 	TLS       *mtls.Keyring // nil: plain text, and hosts have no identities
 	TLSConfig config.TLS

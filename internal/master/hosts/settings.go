@@ -68,7 +68,7 @@ func (svc *Service) serveCordon(cordoned bool) func(*http.Request) (client.HostR
 		return svc.updateSettings(r, action, func(f *host.Record, _ *store.Tx) ([]string, error) {
 			f.Cordoned = cordoned
 			if !cordoned {
-				f.Settings.Drain = host.Drain{}
+				f.Settings.Drain, f.Settings.Moves = host.Drain{}, host.MoveReport{}
 			}
 			return nil, nil
 		})
@@ -195,26 +195,31 @@ func (svc *Service) serveHostDrain(r *http.Request, req client.HostDrainRequest)
 	if limit := int64(maxDrain / time.Second); req.DeadlineSeconds < 0 || req.DeadlineSeconds > limit {
 		return resp, fault.New(fault.InvalidInput, "deadline_seconds %d: must be 0 to %d", req.DeadlineSeconds, limit)
 	}
+	if req.Move && req.Force {
+		return resp, fault.New(fault.InvalidInput, "move and force exclude each other: move first, then drain with force to delete what remains")
+	}
 	var deletes []client.HostItem
 	_, err = svc.updateSettings(r, audit.ActionHostDrain, func(f *host.Record, tx *store.Tx) ([]string, error) {
-		d := host.Drain{RequestedAt: tx.Now, Force: req.Force}
+		d := host.Drain{RequestedAt: tx.Now, Force: req.Force, Move: req.Move}
 		if req.DeadlineSeconds > 0 {
 			d.Deadline = tx.Now.Add(time.Duration(req.DeadlineSeconds) * time.Second)
 		}
+		items, err := contents(r.Context(), tx, f.ID)
+		if err != nil {
+			return nil, err
+		}
+		f.Settings.Moves = host.MoveReport{Total: len(items)}
 		if req.Force {
-			items, err := contents(r.Context(), tx, f.ID)
-			if err != nil {
-				return nil, err
-			}
 			deletes = slices.DeleteFunc(items, func(item client.HostItem) bool { return item.Kind != client.HostItemSandbox })
 		}
 		f.Cordoned, f.Settings.Drain = true, d
-		return []string{"deadline_seconds", strconv.FormatInt(req.DeadlineSeconds, 10), "force", strconv.FormatBool(req.Force)}, nil
+		return []string{"deadline_seconds", strconv.FormatInt(req.DeadlineSeconds, 10), "force", strconv.FormatBool(req.Force), "move", strconv.FormatBool(req.Move)}, nil
 	})
 	if err != nil {
 		return resp, err
 	}
 	svc.Sweeper.Trigger()
+	svc.StartMoves()
 	if resp, err = svc.serveDrainState(r); err == nil {
 		resp.Data.Deletes = svc.DB.NameTenants(r.Context(), deletes)
 	}

@@ -44,7 +44,13 @@ func (svc *Service) pause(parent context.Context, id sandbox.ID, memory *bool) (
 		}
 		switch s.State {
 		case sandbox.Paused:
-			return s, true, nil
+			if !s.Moving() {
+				return s, true, nil
+			}
+			if s, err = svc.KeepPaused(ctx, id); err != nil || s.State == sandbox.Paused {
+				return s, false, err
+			}
+			continue
 		case sandbox.Running:
 		default:
 			return s, false, StateError(s)

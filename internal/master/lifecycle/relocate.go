@@ -29,7 +29,7 @@ const maxRelocations = 3
 func (svc *Service) Resume(ctx context.Context, req client.ResumeRequest) (s sandbox.Sandbox, already bool, err error) {
 	for range maxRelocations {
 		var stranded, isDurable bool
-		if s, stranded, isDurable, err = svc.locate(ctx, sandbox.ID(req.SandboxID)); err != nil {
+		if s, stranded, isDurable, err = svc.locate(ctx, req); err != nil {
 			return s, false, err
 		}
 		if !stranded {
@@ -54,12 +54,16 @@ func (svc *Service) Resume(ctx context.Context, req client.ResumeRequest) (s san
 	return svc.resume(ctx, req)
 }
 
-// locate is durable.Service.Stranded for a sandbox in any state.
-func (svc *Service) locate(parent context.Context, id sandbox.ID) (s sandbox.Sandbox, stranded, isDurable bool, err error) {
+// locate is durable.Service.Stranded for a sandbox in any state. A resume would abort the move of a
+// drain, so it waits for that drain's own.
+func (svc *Service) locate(parent context.Context, req client.ResumeRequest) (s sandbox.Sandbox, stranded, isDurable bool, err error) {
 	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
+	busy := func(s sandbox.Sandbox) bool {
+		return isTransitional(s.State) || s.Moving() && req.Reason != reasonDrain
+	}
 	for {
-		if s, err = svc.awaitStable(ctx, id); err != nil || s.State != sandbox.Paused {
+		if s, err = svc.awaitWhile(ctx, sandbox.ID(req.SandboxID), busy); err != nil || s.State != sandbox.Paused {
 			return s, false, false, err
 		}
 		if stranded, isDurable, err = svc.Durable.Stranded(ctx, s); !errors.Is(err, fault.SandboxNotFound) {

@@ -67,7 +67,11 @@ func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s 
 					return fault.New(fault.SandboxNotReady, "sandbox %s is paused and does not resume on traffic, because auto_resume is off", id)
 				}
 			}
-			if err := admitResume(ctx, tx, *s, traffic); err != nil {
+			if req.Reason == reasonDrain {
+				if by = reasonDrain; !s.Moving() {
+					return StateError(*s) // its user has paused it since
+				}
+			} else if err := admitResume(ctx, tx, *s, traffic); err != nil {
 				return err
 			}
 			if s.HostID == "" {

@@ -52,10 +52,11 @@ func parseSandboxID(id, alias string) (sandbox.ID, error) {
 	return sandbox.ID(id), err
 }
 
-// updateTimeout changes the timeout of a sandbox that has not terminated.
+// updateTimeout changes the timeout of a sandbox that has not terminated. It waits for a drain's move,
+// which would restore the earlier expiry.
 func (svc *Service) updateTimeout(ctx context.Context, id sandbox.ID, change func(tx *store.Tx, s *sandbox.Sandbox) error) (s sandbox.Sandbox, err error) {
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil {
+		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil || s.Moving() {
 			return err
 		}
 		if s.State == sandbox.Terminating || s.State == sandbox.Terminated {
@@ -70,6 +71,11 @@ func (svc *Service) updateTimeout(ctx context.Context, id sandbox.ID, change fun
 		s, err = sandboxdb.SetTimeout(ctx, tx, s)
 		return err
 	})
+	if err == nil && s.Moving() {
+		if s, err = svc.AwaitMove(ctx, id); err == nil {
+			return svc.updateTimeout(ctx, id, change)
+		}
+	}
 	return s, err
 }
 

@@ -168,9 +168,12 @@ func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, s sandbox.San
 	if on == sandbox.OnPaused || on == sandbox.OnResumeFailed || on == sandbox.OnRollbackPaused {
 		// A paused sandbox does not expire.
 		s.IP, s.ExpiresAt, l.SavedBytes, l.WithMemory = "", time.Time{}, reported.GetKeptBytes(), reported.GetWithMemory()
+		l.Pending.Move = pending.Move
 	} else {
 		s.IP, l.SavedBytes, l.WithMemory = reported.GetIp(), 0, false
-		s.ExpiresAt = spec.ExpiresAt(tx.Now, l.Timeout)
+		if s.ExpiresAt = spec.ExpiresAt(tx.Now, l.Timeout); pending.Move.From != "" {
+			s.ExpiresAt = spec.ExpiresAt(tx.Now, pending.Move.Remaining)
+		}
 	}
 	switch {
 	case on == sandbox.OnRolledBack, on == sandbox.OnRollbackPaused:

@@ -218,9 +218,13 @@ func pauseReason(s sandbox.Sandbox) string {
 
 // awaitStable waits until a sandbox is not in transition, and returns its row.
 func (svc *Service) awaitStable(ctx context.Context, id sandbox.ID) (sandbox.Sandbox, error) {
+	return svc.awaitWhile(ctx, id, func(s sandbox.Sandbox) bool { return isTransitional(s.State) })
+}
+
+func (svc *Service) awaitWhile(ctx context.Context, id sandbox.ID, busy func(sandbox.Sandbox) bool) (sandbox.Sandbox, error) {
 	for retry := backoff.New(masterdb.MinPollInterval, maxTransitionPoll); ; {
 		s, err := svc.DB.Sandbox(ctx, id)
-		if err != nil || !isTransitional(s.State) {
+		if err != nil || !busy(s) {
 			return s, err
 		}
 		if retry.Wait(ctx) != nil {

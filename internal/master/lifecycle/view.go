@@ -30,7 +30,7 @@ func sandboxView(s sandbox.Sandbox, tenant string) client.Sandbox {
 		EndAt: httpapi.OptionalTimestamp(s.ExpiresAt), SandboxID: string(s.ID), Tenant: tenant, Status: roleapi.SandboxStatus.WireName(s.State), HostID: string(s.HostID), TemplateID: string(s.TemplateID), SandboxIP: s.IP,
 		MilliCPU: s.Resources.MilliCPU, MemBytes: s.Resources.MemBytes, DiskBytes: s.Resources.DiskBytes, Labels: s.Metadata, Reason: s.Reason, CreatedAt: httpapi.Timestamp(s.CreatedAt),
 	}
-	view.NamedVolumes = spec.NamedVolumes(s)
+	view.NamedVolumes, view.Moving = spec.NamedVolumes(s), s.Moving()
 	if l.Timeout > 0 {
 		view.Timeout = int64(l.Timeout / time.Second)
 	}

@@ -35,8 +35,9 @@ type Host struct {
 }
 
 // initScript ends with its input, and the kernel then kills the host's other processes. While SIGCHLD
-// is ignored, the kernel reaps orphans.
+// is ignored, the kernel reaps orphans. A new boot ID tells the cubelet that its machine has restarted.
 const initScript = `mount --make-rprivate /; mount -t proc proc /proc; mount -t tmpfs -o mode=755 tmpfs /run; ip link set lo up
+cat /proc/sys/kernel/random/uuid >/run/boot_id; mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
 echo ready; exec env --ignore-signal=CHLD cat`
 
 func (c *Cluster) newHost(id string, i int) *Host {

@@ -7,9 +7,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"syscall"
 )
+
+// routine matches the lines of a log that do not help to explain a failure.
+var routine = regexp.MustCompile(`(?m)^(  |.* msg=configuration |.* route="GET ).*\n`)
 
 // Process is a role that can be killed and started again.
 type Process struct {
@@ -39,6 +43,7 @@ func (c *Cluster) newProcess(name, role string, env []string, launch func(*exec.
 	c.tb.Cleanup(func() {
 		p.Kill()
 		if text, err := os.ReadFile(p.Log); err == nil && c.tb.Failed() {
+			text = routine.ReplaceAll(text, nil)
 			c.tb.Logf("--- %s\n%s", name, text[max(0, len(text)-8000):])
 		}
 	})

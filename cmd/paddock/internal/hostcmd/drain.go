@@ -17,7 +17,7 @@ import (
 
 func drainCommand(a *cli.App) *cobra.Command {
 	var timeout time.Duration
-	var force, wait bool
+	var force, move, wait bool
 	c := &cobra.Command{
 		Use: "drain HOST...", Short: "Empty hosts for maintenance", Args: cli.Args(1, -1),
 		Long: `Empty hosts for maintenance: place nothing new on them, and wait for their sandboxes to
@@ -25,16 +25,30 @@ terminate. With --force, the master deletes the sandboxes that remain after --ti
 this command has exited. That includes paused ones, and the command lists them all. A host is
 drained only when it also has no snapshots, volumes or quarantined data, which no drain deletes.
 
+With --move, the master moves sandboxes, snapshots and volumes to other hosts instead. A running
+sandbox is paused with its memory, and resumed there. What cannot move is named and stays usable;
+--wait then fails, or with --timeout keeps waiting until that has passed.
+
 "paddock host info" shows the progress, and "paddock host uncordon" cancels the drain.`,
-		Example: "  paddock host drain $host --timeout 10m --force --wait",
+		Example: "  paddock host drain $host --move --wait\n  paddock host drain $host --timeout 10m --force --wait",
 		RunE: func(c *cobra.Command, args []string) error {
 			if timeout < 0 || timeout%time.Second != 0 {
 				return fault.New(fault.InvalidInput, "--timeout %s: must be whole seconds, such as 10m", timeout)
 			}
+			if move && force { // checked here too, because an older master would ignore --move and delete
+				return fault.New(fault.InvalidInput, "--move and --force exclude each other: move first, then drain with --force to delete what remains")
+			}
+			await := waitForDrain
+			if move {
+				await = waitForMove
+			}
 			return a.WithClient(func(api *client.Client) error {
 				var drains []*client.HostDrain
 				err := cli.ForEach(args, func(id string) error {
-					d, err := api.DrainHost(c.Context(), id, client.HostDrainRequest{DeadlineSeconds: int64(timeout / time.Second), Force: force})
+					d, err := api.DrainHost(c.Context(), id, client.HostDrainRequest{DeadlineSeconds: int64(timeout / time.Second), Force: force, Move: move})
+					if err == nil && move && d.Move == nil {
+						err = &fault.Error{Code: fault.Unsupported, Message: "host " + id + " is cordoned, but the master does not support --move", Remedy: "upgrade the master"}
+					}
 					if err == nil {
 						cli.Printf(a.Stderr, "host %s: %s\n", id, formatDrain(d))
 						reportItems(a, "  deletes", d.Deletes)
@@ -44,7 +58,7 @@ drained only when it also has no snapshots, volumes or quarantined data, which n
 				})
 				if err == nil && wait {
 					for _, d := range drains {
-						err = errors.Join(err, waitForDrain(c.Context(), a, api, d))
+						err = errors.Join(err, await(c.Context(), a, api, d))
 					}
 				}
 				if len(drains) == 0 {
@@ -54,8 +68,9 @@ drained only when it also has no snapshots, volumes or quarantined data, which n
 			})
 		},
 	}
-	c.Flags().DurationVar(&timeout, "timeout", 0, "how long to wait for sandboxes to terminate; 0 means no limit, or no wait with --force")
+	c.Flags().DurationVar(&timeout, "timeout", 0, "how long to wait for sandboxes to terminate or move; 0 means no limit, or no wait with --force")
 	c.Flags().BoolVar(&force, "force", false, "delete the sandboxes that remain after --timeout")
+	c.Flags().BoolVar(&move, "move", false, "move sandboxes, snapshots and volumes to other hosts")
 	c.Flags().BoolVar(&wait, "wait", false, "wait until the hosts are empty, or the drain is overdue or canceled")
 	return c
 }
@@ -79,7 +94,7 @@ func waitForDrain(ctx context.Context, a *cli.App, api *client.Client, d *client
 		case d.Remaining == 0 && (d.State == string(host.Overdue) || d.State != string(host.NoDrain) && d.DeadlineAt == ""):
 			return &fault.Error{
 				Code: fault.StateConflict, Message: "host " + id + " is not drained: " + d.Left(),
-				Remedy: "a drain deletes only sandboxes: the host can restart safely, but back up or delete the rest before you wipe it",
+				Remedy: "a drain deletes only sandboxes: the host can restart safely, but move the rest with --move, or delete it, before you wipe it",
 			}
 		case d.State == string(host.Overdue):
 			return fault.New(fault.StateConflict, "host %s still has %d sandboxes after the drain timeout: allow more time, or use --force", id, d.Remaining)

@@ -92,6 +92,14 @@ func printHost(w io.Writer, h *client.Host) {
 	line("cordoned", "%v", h.Cordoned)
 	if d := h.Drain; d != nil {
 		line("drain", "%s", formatDrain(d))
+		if d.Move != nil {
+			for _, item := range d.Move.Blocked {
+				line("cannot_move", "%s", formatItem(item))
+			}
+			for _, item := range d.Move.NotResumed {
+				line("not_resumed", "%s", formatItem(item))
+			}
+		}
 	}
 	cli.Field(w, "zone", h.Zone)
 	cli.Field(w, "cluster_label", h.ClusterLabel)
@@ -122,6 +130,9 @@ func printHost(w io.Writer, h *client.Host) {
 
 func formatDrain(d *client.HostDrain) string {
 	parts := d.State + ", " + d.Left()
+	if m := d.Move; m != nil {
+		parts += fmt.Sprintf(", %d of %d done", m.Total-d.Remaining-d.Snapshots-d.Volumes, m.Total)
+	}
 	if d.DeadlineAt != "" {
 		parts += ", until " + d.DeadlineAt
 	}

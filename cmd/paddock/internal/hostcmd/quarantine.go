@@ -5,7 +5,6 @@ import (
 	"context"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -73,18 +72,4 @@ func resolveCommand(a *cli.App, verb, done, short string, call func(*client.Clie
 	}
 	c.Flags().BoolVar(&all, "all", false, verb+" everything that is quarantined on the host")
 	return c
-}
-
-// reportItems prints a line for each item, such as "lost paused sandbox i1 of tenant a".
-func reportItems(a *cli.App, verb string, items []client.HostItem) {
-	for _, item := range items {
-		text := strings.TrimSpace(item.State + " " + item.Kind + " " + item.ID)
-		if item.Name != "" && item.Name != item.ID {
-			text += " (" + item.Name + ")"
-		}
-		if item.Tenant != "" {
-			text += " of tenant " + item.Tenant
-		}
-		cli.Printf(a.Stderr, "%s %s\n", verb, text)
-	}
 }

@@ -15,28 +15,30 @@ func removeCommand(a *cli.App) *cobra.Command {
   paddock host remove host-c --force`,
 		Long: `Deregister hosts. A host must be cordoned and empty (see "paddock host drain").
 
---force removes any host that has stopped reporting, so stop its cubelet first. Its sandboxes,
-snapshots and volumes are listed and marked lost, and its template replicas are dropped. If you have
-a backup of the host, restore that instead.
+--force removes any host that has stopped reporting, so stop its cubelet first. Its durable
+sandboxes, snapshots and volumes are kept for other hosts, and the rest is marked lost; the command
+lists both. If you have a backup of the host, restore that instead.
 
 With TLS, a removed host is also revoked (see "paddock host readmit"). Without it, a cubelet that
 is still running, or restarts, registers again without its cordon, labels and quota.`,
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			type removal struct {
 				cli.Change
+				Kept []client.HostItem `json:"kept,omitempty"`
 				Lost []client.HostItem `json:"lost,omitempty"`
 			}
 			return cli.ShowEach(a, args, func(id string) (removal, error) {
-				lost, err := api.DeregisterHost(c.Context(), id, force)
+				kept, lost, err := api.RemoveHostWithReport(c.Context(), id, force)
 				if err == nil {
 					cli.Printf(a.Stderr, "host removed: %s\n", id)
+					reportItems(a, "  kept", kept)
 					reportItems(a, "  lost", lost)
 				}
-				return removal{cli.Change{Kind: "host", ID: id, Result: "removed"}, lost}, err
+				return removal{cli.Change{Kind: "host", ID: id, Result: "removed"}, kept, lost}, err
 			})
 		}),
 	}
-	c.Flags().BoolVar(&force, "force", false, "remove a host that is permanently gone; its sandboxes are lost")
+	c.Flags().BoolVar(&force, "force", false, "remove a host that is permanently gone; whatever is not durable is lost")
 	return c
 }
 
@@ -44,7 +46,7 @@ func revokeCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "revoke HOST...", Short: "Stop trusting hosts", Args: cli.Args(1, -1),
 		Long: `Revoke the identity of hosts. Every master rejects their heartbeats and certificate renewals, and
-stops calling them. Their sandboxes become unreachable; "paddock host remove --force" marks them as lost.`,
+stops calling them. Their sandboxes become unreachable; "paddock host remove --force" gives up those that are not durable.`,
 		Example: "  paddock host revoke worker-3",
 		RunE:    a.RunForEach("host revoked", (*client.Client).RevokeHost),
 	}

@@ -29,6 +29,10 @@ func printSandbox(w io.Writer, s client.Sandbox) {
 	if s.SavedBytes > 0 {
 		cli.Printf(w, "kept:\t%d MiB, memory: %t\n", s.SavedBytes>>20, s.Memory)
 	}
+	printDurable(w, s.Durable)
+	if s.Moving {
+		cli.Field(w, "moving", "a drain has paused it, and will resume it")
+	}
 	cli.Field(w, "labels", cli.FormatLabels(s.Labels))
 	for _, v := range s.NamedVolumes {
 		cli.Printf(w, "volume:\t%s:%s\n", v.Name, v.Path)

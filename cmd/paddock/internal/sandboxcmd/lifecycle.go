@@ -26,36 +26,38 @@ func memoryFlag(c *cobra.Command) func() *bool {
 
 func pauseCommand(a *cli.App) *cobra.Command {
 	var memory func() *bool
+	var durable bool
 	c := &cobra.Command{
 		Use: "pause SANDBOX...", Short: "Save sandboxes to disk and free their CPU and memory", Args: cli.Args(1, -1),
-		Example: "  paddock sandbox pause $id",
+		Example: "  paddock sandbox pause $id\n  paddock sandbox pause $id --durable",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			return cli.ShowEach(a, args, func(id string) (*client.Sandbox, error) {
-				s, err := api.PauseSandbox(c.Context(), client.PauseRequest{SandboxID: id, Memory: memory()})
+				s, err := api.PauseSandbox(c.Context(), client.PauseRequest{SandboxID: id, Memory: memory(), Durable: durable})
 				if err != nil {
 					return nil, err
 				}
-				cli.Printf(a.Stderr, "sandbox paused: %s, %d MiB saved\n", id, s.SavedBytes>>20)
+				cli.Printf(a.Stderr, "sandbox paused: %s, %d MiB saved%s\n", id, s.SavedBytes>>20, durableNote(s.Durable))
 				if !s.Memory && memory() == nil {
 					a.Warnf("only the files of %s were saved; its processes were terminated", id)
 				}
-				return s, nil
+				return s, confirmDurable(durable, id, s.Durable)
 			})
 		}),
 	}
 	memory = memoryFlag(c)
+	c.Flags().BoolVar(&durable, "durable", false, durableUsage)
 	return c
 }
 
 func resumeCommand(a *cli.App) *cobra.Command {
 	var timeout cli.TimeoutFlag
-	var filesOnly bool
+	var filesOnly, allowOutdated bool
 	c := &cobra.Command{
 		Use: "resume SANDBOX...", Short: "Resume paused sandboxes", Args: cli.Args(1, -1),
 		Example: "  paddock sandbox resume $id --timeout 1h",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			return cli.ShowEach(a, args, func(id string) (*client.Sandbox, error) {
-				r := client.ResumeRequest{SandboxID: id, FilesOnly: filesOnly}
+				r := client.ResumeRequest{SandboxID: id, FilesOnly: filesOnly, AllowOutdated: allowOutdated}
 				if c.Flags().Changed("timeout") {
 					r.Timeout = new(a.Seconds(timeout.Duration))
 				}
@@ -68,6 +70,7 @@ func resumeCommand(a *cli.App) *cobra.Command {
 		}),
 	}
 	c.Flags().Var(&timeout, "timeout", "new idle timeout, such as 15m or 1d, or never (default: unchanged)")
+	c.Flags().BoolVar(&allowOutdated, "allow-outdated", false, "if the sandbox's host is lost, resume from an older durable copy and give up all later writes")
 	c.Flags().BoolVar(&filesOnly, "files-only", false, "start from the saved files and discard the saved memory, so that programs restart; use it when the memory image cannot be restored")
 	return c
 }

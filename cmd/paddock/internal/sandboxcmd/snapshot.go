@@ -22,14 +22,18 @@ func takeSnapshotCommand(a *cli.App) *cobra.Command {
 			}
 			return a.WithClient(func(api *client.Client) error {
 				s, err := api.CreateSnapshot(c.Context(), r)
+				if err == nil {
+					err = confirmDurable(r.Durable, s.SnapshotID, s.Durable)
+				}
 				return a.ShowResult(s, err, func(w io.Writer) {
 					cli.Printf(w, "%v\n", s.SnapshotID)
-					cli.Printf(a.Stderr, "saved on %s, %d MiB\n", s.HostID, s.SizeBytes>>20)
+					cli.Printf(a.Stderr, "saved on %s, %d MiB%s\n", s.HostID, s.SizeBytes>>20, durableNote(s.Durable))
 				})
 			})
 		},
 	}
 	c.Flags().StringVar(&r.Name, "name", "", "display name of the snapshot")
+	c.Flags().BoolVar(&r.Durable, "durable", false, durableUsage)
 	memory = memoryFlag(c)
 	return c
 }
@@ -70,16 +74,16 @@ func cloneCommand(a *cli.App) *cobra.Command {
 
 // SnapshotCommand returns `paddock snapshot`, which manages existing snapshots.
 func SnapshotCommand(a *cli.App) *cobra.Command {
-	c := &cobra.Command{Use: "snapshot", Short: "List and delete snapshots"}
+	c := &cobra.Command{Use: "snapshot", Short: "List, store and delete snapshots"}
 	var of string
 	list := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List snapshots", Args: cli.Args(0, 0),
 		Example: "  paddock snapshot list --sandbox $id",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
 			list, err := api.ListSnapshots(c.Context(), of)
-			const header = "SNAPSHOT_ID\tSTATUS\tNAME\tSANDBOX_ID\tTEMPLATE_ID\tHOST\tHAS_MEMORY\tSIZE_MIB\tCREATED_AT\tERROR"
+			const header = "SNAPSHOT_ID\tSTATUS\tNAME\tSANDBOX_ID\tTEMPLATE_ID\tHOST\tHAS_MEMORY\tSIZE_MIB\tCREATED_AT\tDURABLE\tERROR"
 			return a.ShowResult(list, err, tenantTable(header, list, func(s client.Snapshot) string { return s.Tenant }, func(w io.Writer, s client.Snapshot) {
-				cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%t\t%d\t%s\t%s", s.SnapshotID, s.Status, s.Name, s.SandboxID, s.TemplateID, s.HostID, s.Memory, s.SizeBytes>>20, s.CreatedAt, cli.OneLine(s.Error))
+				cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%t\t%d\t%s\t%s\t%s", s.SnapshotID, s.Status, s.Name, s.SandboxID, s.TemplateID, s.HostID, s.Memory, s.SizeBytes>>20, s.CreatedAt, durableCell(s.Durable), cli.OneLine(s.Error))
 			}))
 		}),
 	}
@@ -91,6 +95,7 @@ func SnapshotCommand(a *cli.App) *cobra.Command {
 			s, err := api.GetSnapshot(c.Context(), args[0])
 			return a.ShowResult(s, err, func(w io.Writer) {
 				cli.Printf(w, "snapshot_id:\t%s\nname:\t%s\nstatus:\t%s\nsandbox_id:\t%s\ntemplate_id:\t%s\nhost:\t%s\ndriver:\t%s\nmemory:\t%t\nsize:\t%d MiB\ncreated_at:\t%s\n", s.SnapshotID, s.Name, s.Status, s.SandboxID, s.TemplateID, s.HostID, s.Driver, s.Memory, s.SizeBytes>>20, s.CreatedAt)
+				printDurable(w, s.Durable)
 				cli.Field(w, "error", cli.OneLine(s.Error))
 			})
 		}),
@@ -101,6 +106,6 @@ func SnapshotCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock snapshot delete $snapshot",
 		RunE:    a.RunForEach("snapshot deleted", (*client.Client).DeleteSnapshot),
 	}
-	c.AddCommand(list, info, remove)
+	c.AddCommand(list, info, snapshotPersistCommand(a), remove)
 	return c
 }

@@ -16,7 +16,7 @@ import (
 // VolumeCommand returns `paddock volume`.
 func VolumeCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "volume", Short: "Manage disks that outlive sandboxes"}
-	c.AddCommand(volumeCreateCommand(a), volumeListCommand(a), volumeInfoCommand(a), volumeDeleteCommand(a))
+	c.AddCommand(volumeCreateCommand(a), volumeListCommand(a), volumeInfoCommand(a), volumePersistCommand(a), volumeRestoreCommand(a), volumeDeleteCommand(a))
 	return c
 }
 
@@ -48,9 +48,9 @@ func volumeListCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock volume list",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
 			list, err := api.ListVolumes(c.Context())
-			const header = "NAME\tSTATUS\tMIB\tHOST\tSANDBOX_ID\tCREATED_AT"
+			const header = "NAME\tSTATUS\tMIB\tHOST\tSANDBOX_ID\tCREATED_AT\tDURABLE"
 			return a.ShowResult(list, err, tenantTable(header, list, func(v client.NamedVolume) string { return v.Tenant }, func(w io.Writer, v client.NamedVolume) {
-				cli.Printf(w, "%s\t%s\t%d\t%s\t%s\t%s", v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.SandboxID), v.CreatedAt)
+				cli.Printf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s", v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.SandboxID), v.CreatedAt, durableCell(v.Durable))
 			}))
 		}),
 	}
@@ -65,6 +65,7 @@ func volumeInfoCommand(a *cli.App) *cobra.Command {
 			return a.ShowResult(v, err, func(w io.Writer) {
 				cli.Printf(w, "name:\t%s\nstatus:\t%s\nsize:\t%d MiB\nhost:\t%s\nvolume_id:\t%s\nsandbox_id:\t%s\ncreated_at:\t%s\n",
 					v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.VolumeID), cli.OrDash(v.SandboxID), v.CreatedAt)
+				printDurable(w, v.Durable)
 			})
 		}),
 	}

@@ -1,0 +1,262 @@
+package hosts
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+const (
+	parallelMoves = 4
+	// maxMoveBackoff caps the delay after a move that failed halfway, and may have paused a sandbox in vain.
+	maxMoveBackoff = 30 * time.Minute
+	// resumePatience is how long a drain retries a resume before it leaves the sandbox paused.
+	resumePatience = 2 * time.Minute
+	// idleScanInterval separates searches for marked sandboxes while no host drains. They find what
+	// another master left of a canceled drain.
+	idleScanInterval = time.Minute
+)
+
+// Mover empties the hosts whose drain moves their contents. The drain is on the host's row, and the
+// duty to resume a sandbox on that sandbox's, so any master can continue the work.
+type Mover struct {
+	DB       *masterdb.DB
+	Log      *slog.Logger
+	Interval time.Duration // between rounds
+	Wake     wake.Signal   // starts a round
+	State    interface {
+		CheckMove(context.Context, client.HostItem) error
+		Move(context.Context, client.HostItem) (host.ID, error)
+	}
+	Lifecycle interface {
+		PauseForMove(context.Context, sandbox.ID) (sandbox.Sandbox, error)
+		ResumeAfterMove(context.Context, sandbox.ID) error
+		KeepPaused(context.Context, sandbox.ID) (sandbox.Sandbox, error)
+	}
+
+	moves    map[moveKey]*move // those of the last round
+	nextScan time.Time
+}
+
+type moveKey struct {
+	id    string
+	from  host.ID
+	drain int64 // the time of the request, so that a new drain retries everything; 0 if canceled
+}
+
+func drainKey(f host.Record) int64 {
+	if !f.Settings.Drain.Move {
+		return 0
+	}
+	return f.Settings.Drain.RequestedAt.UnixMicro()
+}
+
+// move is one item of a drain, with the outcome of the attempts so far.
+type move struct {
+	moveKey
+	item client.HostItem
+
+	err      error // of the last attempt
+	failures int   // consecutive
+	aborts   int   // the failures that followed a successful check
+	retryAt  time.Time
+	resumeBy time.Time // set by the first failed resume
+}
+
+// Run moves until ctx ends.
+func (mv *Mover) Run(ctx context.Context) {
+	ctx = audit.AsComponent(ctx, "drain")
+	for {
+		if err := mv.round(ctx); err != nil && ctx.Err() == nil {
+			mv.Log.WarnContext(ctx, "failed to continue a drain", slog.String("error", err.Error()))
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-mv.Wake:
+		case <-time.After(mv.Interval):
+		}
+	}
+}
+
+func (mv *Mover) round(ctx context.Context) error {
+	moves, err := store.Read(ctx, mv.DB, func(tx *store.Tx) ([]*move, error) { return mv.plan(ctx, tx) })
+	if err != nil {
+		return err
+	}
+	mv.moves = map[moveKey]*move{}
+	byHost := map[host.ID][]*move{}
+	for _, m := range moves {
+		mv.moves[m.moveKey], byHost[m.from] = m, append(byHost[m.from], m)
+	}
+	if len(moves) == 0 {
+		return nil
+	}
+	mv.nextScan = time.Time{}
+	_, err = mv.DB.WithLock(ctx, "paddock_master_moves", 0, func(ctx context.Context) error {
+		errs := make([]error, len(moves))
+		hostconn.Each(moves, parallelMoves, func(i int, m *move) { errs[i] = mv.advance(ctx, m) })
+		for _, ofHost := range byHost {
+			errs = append(errs, mv.reportBlocked(ctx, ofHost))
+		}
+		return errors.Join(errs...)
+	})
+	return err
+}
+
+// plan lists the work of a round. Sandboxes that are waiting to be resumed come first.
+func (mv *Mover) plan(ctx context.Context, tx *store.Tx) (moves []*move, _ error) {
+	hosts, err := sandboxdb.ListHosts(ctx, tx)
+	hosts = slices.DeleteFunc(hosts, func(f host.Record) bool { return !f.Settings.Drain.Move })
+	if err != nil || len(hosts) == 0 && time.Now().Before(mv.nextScan) {
+		return nil, err
+	}
+	marked, err := sandboxdb.ListMoving(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	mv.nextScan = time.Now().Add(idleScanInterval)
+	drains, skip := map[host.ID]int64{}, map[string]bool{}
+	for _, f := range hosts {
+		drains[f.ID] = drainKey(f)
+	}
+	add := func(from host.ID, item client.HostItem) {
+		key := moveKey{item.ID, from, drains[from]}
+		m := mv.moves[key]
+		if m == nil {
+			m = &move{moveKey: key, item: item}
+		}
+		moves, skip[item.ID] = append(moves, m), true
+	}
+	for _, s := range marked {
+		add(host.ID(s.Lifecycle.Pending.Move.From), sandboxItem(s))
+	}
+	for _, f := range hosts {
+		items, err := contents(ctx, tx, f.ID)
+		if err != nil {
+			return nil, err
+		}
+		held, err := holders(ctx, tx, f.ID)
+		if err != nil {
+			return nil, err
+		}
+		for _, item := range items {
+			if !skip[item.ID] && held[item.ID] == "" { // a volume moves with its holder
+				add(f.ID, item)
+			}
+		}
+	}
+	return moves, nil
+}
+
+// advance moves an item unless its drain was canceled. It then resumes a sandbox that a drain has
+// paused, on whichever host has it.
+func (mv *Mover) advance(ctx context.Context, m *move) error {
+	f, err := mv.DB.Host(ctx, m.from)
+	if ignore.Error(err, fault.HostUnknown) != nil {
+		return err
+	}
+	if f.Settings.Drain.Move && !time.Now().Before(m.retryAt) {
+		if m.err = mv.attempt(ctx, m); m.err == nil {
+			m.failures = 0
+		} else {
+			m.failures++
+		}
+	}
+	if m.item.Kind != client.HostItemSandbox {
+		return nil
+	}
+	return mv.resume(ctx, m)
+}
+
+// attempt moves one item. It leaves one that is changing its state to a later round.
+func (mv *Mover) attempt(ctx context.Context, m *move) error {
+	stable, running, err := mv.inspect(ctx, m)
+	if err != nil || !stable {
+		return err
+	}
+	if err := mv.State.CheckMove(ctx, m.item); err != nil {
+		return err
+	}
+	if running {
+		_, err = mv.Lifecycle.PauseForMove(ctx, sandbox.ID(m.id))
+	}
+	var to host.ID
+	if err == nil {
+		to, err = mv.State.Move(ctx, m.item)
+	}
+	log := mv.Log.With(slog.String("kind", m.item.Kind), slog.String("id", m.id), slog.String("host_id", string(m.from)))
+	if err != nil {
+		m.retryAt = time.Now().Add(backoff.Delay(mv.Interval, maxMoveBackoff, m.aborts))
+		m.aborts++
+		log.WarnContext(ctx, "failed to move an item off a draining host; will retry", slog.String("error", err.Error()))
+		return err
+	}
+	log.InfoContext(ctx, "moved an item off a draining host", slog.String("to", string(to)))
+	return nil
+}
+
+// inspect reports whether an item is still on the draining host, in a state that allows a move.
+func (mv *Mover) inspect(ctx context.Context, m *move) (stable, running bool, _ error) {
+	switch m.item.Kind {
+	case client.HostItemSandbox:
+		s, err := mv.DB.Sandbox(ctx, sandbox.ID(m.id))
+		if err == nil && s.State == sandbox.Running {
+			err = checkInterruptible(s)
+		}
+		return s.HostID == m.from && (s.State == sandbox.Running || s.State == sandbox.Paused), s.State == sandbox.Running, err
+	case client.HostItemSnapshot:
+		n, err := store.Read(ctx, mv.DB, func(tx *store.Tx) (sandbox.Snapshot, error) {
+			return sandboxdb.GetSnapshot(ctx, tx, sandbox.SnapshotID(m.id))
+		})
+		return n.HostID == m.from && n.State == sandbox.SnapReady, false, err
+	}
+	return true, false, nil
+}
+
+// checkInterruptible rejects the sandbox of a build, which a pause would fail.
+func checkInterruptible(s sandbox.Sandbox) error {
+	if s.Metadata[spec.LabelBuildRunning] == "" {
+		return nil
+	}
+	return fault.New(fault.StateConflict, "the build of job %.100s is using it, and will delete it", s.Metadata[spec.LabelBuildJob])
+}
+
+func (mv *Mover) resume(ctx context.Context, m *move) error {
+	s, err := mv.DB.Sandbox(ctx, sandbox.ID(m.id))
+	if err != nil || s.State != sandbox.Paused || !s.Moving() {
+		return err
+	}
+	cause := mv.Lifecycle.ResumeAfterMove(ctx, s.ID)
+	switch {
+	case cause == nil:
+		m.resumeBy = time.Time{}
+		return nil
+	case m.resumeBy.IsZero():
+		m.resumeBy = time.Now().Add(resumePatience)
+	}
+	if time.Now().Before(m.resumeBy) && !errors.Is(cause, fault.CopyOutdated) {
+		return cause
+	}
+	// The report comes first: without the mark, the drain may look complete.
+	if err = mv.reportNotResumed(ctx, m, cause); err == nil {
+		_, err = mv.Lifecycle.KeepPaused(ctx, s.ID)
+	}
+	return errors.Join(cause, err)
+}
