@@ -1197,6 +1197,35 @@ paths:
       security:
         - user: []
         - user2: []
+  /api/v1/tenants/{tenant}/runs/{run}/egress:
+    get:
+      operationId: getApiV1TenantsTenantRunsRunEgress
+      tags:
+        - files
+      summary: Get the log of a run's outbound traffic, which outlives its sandbox
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: run
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/EgressLog"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
   /api/v1/tenants/{tenant}/runs/{run}/revision/bundle:
     get:
       operationId: getApiV1TenantsTenantRunsRunRevisionBundle
@@ -2556,6 +2585,10 @@ components:
           type: string
         revision:
           $ref: "#/components/schemas/Revision"
+        autosavedAt:
+          type: string
+        autosaveError:
+          type: string
       required:
         - state
         - attempts
@@ -2618,6 +2651,68 @@ components:
       required:
         - url
         - sha256
+    EgressEntry:
+      type: object
+      properties:
+        name:
+          type: string
+        port:
+          type: integer
+        protocol:
+          type: string
+        verdict:
+          type: string
+        reason:
+          type: string
+        allow_out:
+          type: string
+        count:
+          type: integer
+          format: int64
+        sent_bytes:
+          type: integer
+          format: int64
+        received_bytes:
+          type: integer
+          format: int64
+        secrets:
+          type: array
+          items:
+            type: string
+        first_at:
+          type: string
+        last_at:
+          type: string
+      required:
+        - name
+        - port
+        - protocol
+        - verdict
+        - count
+        - sent_bytes
+        - received_bytes
+        - first_at
+        - last_at
+    EgressLog:
+      type: object
+      properties:
+        entries:
+          type: array
+          items:
+            $ref: "#/components/schemas/EgressEntry"
+        dropped:
+          type: integer
+          format: int64
+      required:
+        - entries
+        - dropped
+    EgressSummary:
+      type: object
+      properties:
+        blocked:
+          type: array
+          items:
+            type: string
     EmptyRequest:
       type: object
       properties: {}
@@ -3147,6 +3242,8 @@ components:
           $ref: "#/components/schemas/StoredObject"
         history:
           $ref: "#/components/schemas/StoredObject"
+        autosavedAt:
+          type: string
       required:
         - id
         - baseCommitId
@@ -3273,6 +3370,8 @@ components:
           $ref: "#/components/schemas/Failure"
         setupStatus:
           type: string
+        egress:
+          $ref: "#/components/schemas/EgressSummary"
       required:
         - id
         - projectId

@@ -17,7 +17,10 @@ type Delivery struct {
 	State     string    `json:"state"` // pending, saved, unchanged, failed or skipped
 	Attempts  int       `json:"attempts"`
 	ErrorCode string    `json:"errorCode,omitempty"` // of the latest attempt
-	Revision  *Revision `json:"revision,omitempty"`
+	Revision  *Revision `json:"revision,omitempty"`  // in the state failed, the latest autosave, if there is one
+	// AutosavedAt is the time as of which the work of a run in progress is saved.
+	AutosavedAt   string `json:"autosavedAt,omitempty"`
+	AutosaveError string `json:"autosaveError,omitempty"` // why its last autosave failed
 }
 
 // Revision is the saved work of a run.
@@ -31,6 +34,9 @@ type Revision struct {
 	Bundle *StoredObject `json:"bundle,omitempty"`
 	// History has all records of the session, one JSON object per line.
 	History StoredObject `json:"history"`
+	// AutosavedAt is set if the run could not deliver, for example because its host
+	// was lost. The Revision has the work as of that time, and may lack later work.
+	AutosavedAt string `json:"autosavedAt,omitempty"`
 }
 
 // StoredObject describes a file of a Revision.

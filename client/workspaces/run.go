@@ -75,6 +75,8 @@ type Run struct {
 	// SetupStatus is running, succeeded, cached or failed; unavailable if the template's guest is too
 	// old to run a setup; and empty if the run has none.
 	SetupStatus string `json:"setupStatus,omitempty"`
+	// Egress is nil if the run's egress log is empty; see [Client.RunEgress].
+	Egress *EgressSummary `json:"egress,omitempty"`
 
 	ProjectID    string `json:"projectId"`
 	Kind         string `json:"kind"`
@@ -85,6 +87,12 @@ type Run struct {
 	AgentVersion string `json:"agentVersion,omitempty"`
 	Version      int64  `json:"version"`
 	CreatedAt    string `json:"createdAt"`
+}
+
+// EgressSummary describes a run's egress log.
+type EgressSummary struct {
+	// Blocked has up to 10 entries of allowOut that would have allowed traffic that was blocked.
+	Blocked []string `json:"blocked,omitempty"`
 }
 
 // RunError explains the failure of a run.
@@ -116,6 +124,12 @@ func (c *Client) CreateRun(ctx context.Context, r RunRequest) (Run, error) {
 // GetRun returns a run.
 func (c *Client) GetRun(ctx context.Context, id string) (Run, error) {
 	return callFor[Run](ctx, c, http.MethodGet, apiPath("runs", id), nil)
+}
+
+// RunEgress returns the log of a run's outbound traffic, also after its sandbox is
+// gone. For a run in progress, it lacks the last few seconds.
+func (c *Client) RunEgress(ctx context.Context, id string) (client.EgressLog, error) {
+	return callFor[client.EgressLog](ctx, c, http.MethodGet, apiPath("runs", id, "egress"), nil)
 }
 
 // Runs iterates over the tenant's runs, newest first. An error ends the iteration.

@@ -4,6 +4,8 @@ import (
 	"crypto/rand"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -43,7 +45,13 @@ sudo sh -c 'echo system >/etc/installed; rm /usr/bin/uname'`)
 	awaitCheckpoints(1, strings.Fields(c.Detach(hold, "--repo", r.dir, "--no-setup", "-n", "2"))...)
 	r.want("", origin("/workspace/.paddock/plugins/*/files/padding")+"ls work.txt 2>/dev/null", "preloaded", "--no-setup")
 
-	awaitCheckpoints(2, c.Detach(hold, "--repo", r.dir, "--template", "serving"))
+	// Of the first attempts with a setup, one runs it, and the other starts from the checkpoint.
+	var starts []string
+	for id := range strings.FieldsSeq(c.Detach("run echo work >work.txt; echo from-$("+origin("deps/large")+")", "--repo", r.dir, "--template", "serving", "-n", "2")) {
+		starts = append(starts, c.WaitDone(id).SetupStatus+" "+regexp.MustCompile(`from-\w+`).FindString(c.Output(id)))
+	}
+	slices.Sort(starts)
+	wantEqual(t, "the attempts", strings.Join(starts, ", "), "cached from-preloaded, succeeded from-own")
 	r.commit("code.txt", "second\n")
 	id := r.want("cached", origin("deps/large")+`git hash-object deps/large | grep -qxf deps/sum && echo intact; cat /etc/installed code.txt; ls work.txt /usr/bin/uname 2>/dev/null; git status --short; `+
 		`until [ -s /tmp/started ]; do sleep 0.1; done; [ "$(cat /tmp/started)" = $HOSTNAME ] && echo started; echo new >new.txt`,

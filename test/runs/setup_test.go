@@ -15,6 +15,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/client/workspaces"
+	"github.com/paddock-dev/paddock/test/egress/rig"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
@@ -51,12 +52,14 @@ func listenAsMirror(t *testing.T) {
 
 func TestSetup(t *testing.T) {
 	t.Parallel()
-	c := cluster.New(t, cluster.Options{Roles: cluster.SplitRoles})
+	internet := rig.NewInternet(t)
+	c := cluster.New(t, cluster.Options{Roles: cluster.SplitRoles, Env: internet.Env})
 	listenAsMirror(t)
 	setupOutlivesController(t, c)
 	scenarios{
 		"cache": setupIsCached, "own commit": cachedSetupKeepsCommit, "resume": resumedSetup, "failure": setupFails,
 		"sudo": setupHasSudo, "cancel": setupIsCancelled, "bad input": badSetups, "blocked": blockedSetupRunsAgain,
+		"inject": injectedSecrets(internet),
 	}.runOn(t, c)
 }
 

@@ -325,6 +325,7 @@ var workspaceRoutes = map[string]probe{
 	"GET ~/runs/{run}/thread/events":    {read, ""},
 	"POST ~/runs/{run}/thread/messages": {write, `{"content":[{"type":"text","text":"t"}]}`},
 	"POST ~/runs/{run}/thread/end":      {write, "{}"},
+	"GET ~/runs/{run}/egress":           {read, ""},
 	"GET ~/runs/{run}/revision/diff":    {read, ""},
 	"GET ~/runs/{run}/revision/history": {read, ""},
 	"GET ~/runs/{run}/revision/bundle":  {write, ""},

@@ -52,7 +52,7 @@ func (s *Store) resumeWindow() time.Duration {
 	return cmp.Or(s.CallTimeout, defaultCallTimeout) + time.Second
 }
 
-// Collect removes the objects of deleted runs that no other run needs, and unreferenced uploads whose grace
+// Collect removes the objects of deleted runs that no other run needs, superseded autosaves, and unreferenced uploads whose grace
 // period has expired. It ignores objects whose run or tenant is not in the database.
 func (s *Store) Collect(ctx context.Context) (failed error) {
 	if s.Files.Store == nil {
@@ -72,6 +72,8 @@ type references struct {
 	deleted map[workspace.RunID]bool // runs whose objects can be removed
 	bundles map[string]bool          // keys of the Revisions that other runs resumed
 	urls    map[string]bool          // repository and plugin URLs
+
+	autosaved map[workspace.RunID]*workspace.Run // runs that have begun an autosave
 }
 
 func (r references) addPlugin(p *workspace.Plugin) {
@@ -87,7 +89,7 @@ func (r references) addPlugin(p *workspace.Plugin) {
 }
 
 func (s *Store) references(ctx context.Context, tenant workspace.TenantID) (references, error) {
-	refs := references{map[workspace.RunID]bool{}, map[string]bool{}, map[string]bool{}}
+	refs := references{map[workspace.RunID]bool{}, map[string]bool{}, map[string]bool{}, map[workspace.RunID]*workspace.Run{}}
 	var deletedBy time.Time
 	err := s.transact(ctx, false, func(_ context.Context, t *txn) error {
 		deletedBy = t.Now.Add(-s.resumeWindow())
@@ -101,6 +103,9 @@ func (s *Store) references(ctx context.Context, tenant workspace.TenantID) (refe
 			if r.Discarded(deletedBy) && (r.PluginVersion != "" || !s.Files.KeepPluginRuns) {
 				refs.deleted[r.ID] = true
 				return
+			}
+			if r.Autosaves.Number > 0 {
+				refs.autosaved[r.ID] = r
 			}
 			if refs.urls[r.Options.Repository] = true; r.Prior != nil { // an unchanged Revision shares this bundle too
 				refs.bundles[r.Prior.Bundle.Key] = true
@@ -185,13 +190,14 @@ func (s *Store) collectUploads(ctx context.Context, tenant workspace.TenantID, r
 }
 
 func (s *Store) collectRevisions(ctx context.Context, tenant workspace.TenantID, refs references) error {
-	if len(refs.deleted) == 0 {
+	if len(refs.deleted)+len(refs.autosaved) == 0 {
 		return nil
 	}
 	dir := "revisions/" + string(tenant)
 	return s.Files.Store.List(ctx, dir, func(key string, _ blob.Info) error {
 		run, _, _ := strings.Cut(strings.TrimPrefix(key, dir+"/"), "/")
-		if !refs.deleted[workspace.RunID(run)] || refs.bundles[key] {
+		r := refs.autosaved[workspace.RunID(run)]
+		if unused := refs.deleted[workspace.RunID(run)] || r != nil && r.SupersededAutosave(key); !unused || refs.bundles[key] {
 			return nil
 		}
 		return s.remove(ctx, key)

@@ -25,7 +25,7 @@ type Envelope struct {
 const controlNamespace = "control"
 
 // class selects the pipeline stages that apply to a call.
-type class struct{ writes, fenced, replayed bool }
+type class struct{ writes, fenced, replayed, trims bool }
 
 var (
 	classLease    = class{writes: true} // checks and changes the lease itself
@@ -33,6 +33,7 @@ var (
 	classRead     = class{fenced: true} // includes permits, which a replay must never revive
 	classClaim    = class{writes: true, fenced: true}
 	classWrite    = class{writes: true, fenced: true, replayed: true}
+	classAutosave = class{writes: true, fenced: true, trims: true} // may supersede an autosave, as a verified delivery does
 )
 
 // Call is a controller call with response type A.
@@ -73,8 +74,9 @@ func Do[A any](ctx context.Context, s *Store, from Envelope, call Call[A]) (A, e
 // validated again and committed. Grants are signed after the transaction.
 func (s *Store) Control(ctx context.Context, req ControlRequest) error {
 	verdict := workspace.NotVerified
+	var last *txn
 	attempt := func(ctx context.Context, t *txn) error {
-		t.from, t.verdict = req.Envelope, verdict
+		t.from, t.verdict, last = req.Envelope, verdict, t
 		return t.pipeline(ctx, req)
 	}
 	err := s.groupOrRunAlone(ctx, req, func(ctx context.Context) error { return s.transact(ctx, req.class.writes, attempt) })
@@ -88,6 +90,9 @@ func (s *Store) Control(ctx context.Context, req ControlRequest) error {
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", req.Action, err)
+	}
+	if req.class.trims || verdict == workspace.ObjectsMatch {
+		s.trimAutosaves(ctx, last)
 	}
 	if req.class.writes {
 		return fail.Point("control.committed")

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
@@ -20,5 +21,20 @@ func (s *Store) PreloadKey(ctx context.Context, w WorkspaceSpec) string {
 			repository = m.Keys[0]
 		}
 	}
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %t", w.Tenant, repository, w.AgentSHA256, w.Setup.Command, w.Setup.Disabled)))
+	key := fmt.Appendf(nil, "%q %q %q %q %t", w.Tenant, repository, w.AgentSHA256, w.Setup.Command, w.Setup.Disabled)
+	for _, text := range []string{w.Network, w.Setup.Network} {
+		if policy, _ := netpolicy.Decode(text); policy != nil && len(policy.Inject) > 0 { // Encode wrote it
+			key = fmt.Appendf(key, " %q", policy.Inject)
+		}
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(key))
+}
+
+// taskKey returns a key that the attempts of one `paddock run -n` have in common, or "" if r has no use for
+// another attempt's setup.
+func taskKey(r *workspace.Run) string {
+	if r.Kind != workspace.StandaloneRun || r.Options.Setup.NoCache {
+		return ""
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %q %q %#v", r.Tenant, r.Actor, r.Title, r.Ref, r.Plugin, r.PluginVersion, r.Options)))
 }

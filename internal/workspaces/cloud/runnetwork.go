@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
+	"github.com/paddock-dev/paddock/internal/store/secretdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 	"github.com/paddock-dev/paddock/internal/tenant"
@@ -36,7 +37,10 @@ func (c *StartRun) authorizeNetworks(ctx context.Context, t *txn) (err error) {
 // authorizeNetwork checks the policy in one field. flag is a way to avoid inheriting it.
 func (c *StartRun) authorizeNetwork(ctx context.Context, t *txn, text, field, flag string) (private bool, _ error) {
 	policy, err := netpolicy.Decode(text)
-	if err != nil || !netpolicy.OpensPrivate(policy) {
+	if err != nil {
+		return false, err
+	}
+	if err := c.checkInjection(ctx, t, policy, field); err != nil || !netpolicy.OpensPrivate(policy) {
 		return false, err
 	}
 	p, err := c.principal(ctx, t)
@@ -56,6 +60,34 @@ func (c *StartRun) authorizeNetwork(ctx context.Context, t *txn, text, field, fl
 		err = FieldError{denied, field}
 	}
 	return true, err
+}
+
+// checkInjection rejects the rules that the master would reject once the run has started. It also rejects
+// literal values, because a run's policy is stored unencrypted and shown to its tenant.
+func (c *StartRun) checkInjection(ctx context.Context, t *txn, policy *client.NetworkConfig, field string) error {
+	if policy == nil || len(policy.Inject) == 0 {
+		return nil
+	}
+	for _, rule := range policy.Inject {
+		if netpolicy.HasLiteral(rule) || len(netpolicy.SecretNames(rule)) == 0 {
+			return FieldError{&fault.Error{
+				Code: fault.InvalidInput, Message: "the injection rule for " + rule.Domain + " has a literal value, which a run cannot keep secret",
+				Remedy: "store it with `paddock secret set NAME --value-stdin`, and write ${secrets.NAME}",
+			}, field}
+		}
+	}
+	owner := string(t.caller.Tenant)
+	if c.InOperatorTenant {
+		owner = tenant.OperatorOwner
+	}
+	bindings, err := secretdb.Bindings(ctx, t.tx, owner, netpolicy.SecretNames(policy.Inject...))
+	if err != nil {
+		return err
+	}
+	if err := netpolicy.CheckSecrets(policy.Inject, bindings); err != nil {
+		return FieldError{err, field}
+	}
+	return nil
 }
 
 // principal returns the caller with the grants that the master gives its key.

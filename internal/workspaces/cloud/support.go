@@ -29,6 +29,7 @@ type WorkspaceSpec struct {
 	workspace.RunOptions
 
 	AgentSHA256 string // of the package of its run's added agent
+	TaskKey     string // see taskKey
 }
 
 func (GetWorkspaceSpec) class() class { return classRead }
@@ -41,6 +42,7 @@ func (c GetWorkspaceSpec) run(ctx context.Context, t *txn) (WorkspaceSpec, error
 	spec := WorkspaceSpec{Tenant: a.W.Tenant, Run: a.W.Run}
 	if a.Run != nil {
 		spec.RunOptions = a.Run.Options
+		spec.TaskKey = taskKey(a.Run)
 	}
 	if agent := a.W.Agent; agent != nil && agent.Universal != nil {
 		spec.AgentSHA256 = agent.Universal.SHA256

@@ -16,10 +16,13 @@ func (s *server) GetSessionOptions(ctx context.Context, r *supportpb.GetSessionO
 		return nil, err
 	}
 	o := run.Options.Setup
-	return &supportpb.GetSessionOptionsResponse{TenantId: string(run.Tenant), SilenceTimeoutSeconds: run.Options.SilenceSeconds, Setup: &supportpb.Setup{
+	setup := &supportpb.Setup{
 		Command: o.Command, Disabled: o.Disabled, NoCache: o.NoCache, Network: o.Network, NetworkInherited: o.NetworkInherited,
 		CacheBytes: s.Store.SetupCacheBytes, Status: string(run.Setup.Status), AgentNetwork: run.Setup.AgentNetwork,
-	}}, nil
+	}
+	return &supportpb.GetSessionOptionsResponse{
+		TenantId: string(run.Tenant), SilenceTimeoutSeconds: run.Options.SilenceSeconds, Setup: setup, Autosaves: s.Store.Objects != nil, KeepOpen: run.KeepsOpen(),
+	}, nil
 }
 
 func (s *server) RecordSetup(ctx context.Context, r *supportpb.RecordSetupRequest) (*supportpb.RecordSetupResponse, error) {

@@ -1,8 +1,12 @@
 package controlgrpc
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
 	"github.com/paddock-dev/paddock/internal/workspaces/supportpb"
 	ws "github.com/paddock-dev/paddock/internal/workspaces/workspace"
@@ -19,7 +23,7 @@ func (s *server) GetWorkspaceSpec(ctx context.Context, r *supportpb.GetWorkspace
 	w, err := do(ctx, s, r, cloud.GetWorkspaceSpec{Workspace: ws.ID(r.WorkspaceId)})
 	return &supportpb.GetWorkspaceSpecResponse{
 		TenantId: string(w.Tenant), RunId: string(w.Run), Template: w.Template, CpuMillis: w.CPUMillis, MemoryBytes: w.MemoryBytes, Network: w.Network,
-		DiskBytes: w.DiskBytes, AgentSha256: w.AgentSHA256, PreloadKey: s.Store.PreloadKey(ctx, w),
+		DiskBytes: w.DiskBytes, AgentSha256: w.AgentSHA256, PreloadKey: s.Store.PreloadKey(ctx, w), TaskKey: w.TaskKey,
 	}, err
 }
 
@@ -63,4 +67,16 @@ func (s *server) ReportFailure(ctx context.Context, r *supportpb.ReportFailureRe
 		Failure: ws.Failure{Code: r.Code, Message: r.Message, Remedy: r.Remedy}, Permanent: r.Permanent, LostSandbox: ws.SandboxID(r.LostSandboxId),
 	}})
 	return &supportpb.ReportFailureResponse{}, err
+}
+
+func (s *server) RecordEgress(ctx context.Context, r *supportpb.RecordEgressRequest) (*supportpb.RecordEgressResponse, error) {
+	from, err := s.envelope(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	var log client.EgressLog
+	if err := json.Unmarshal([]byte(cmp.Or(r.Log, "{}")), &log); err != nil {
+		return nil, fault.Wrap(fault.InvalidInput, err, "the egress log")
+	}
+	return &supportpb.RecordEgressResponse{}, s.Store.RecordEgress(ctx, from, ws.ID(r.WorkspaceId), log)
 }

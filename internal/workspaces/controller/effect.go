@@ -105,6 +105,11 @@ func (o *operation) ensure(ctx context.Context, w *pb.OperationWorkspace) error 
 	if err != nil {
 		return err
 	}
+	var first *firstAttempt
+	if !repeated {
+		first = o.firstAttempts.admit(ctx, spec)
+	}
+	defer func() { first.end(false) }()
 	if err := o.creates.Acquire(ctx, 1); err != nil { // before the permit, which must be fresh
 		return err
 	}
@@ -130,7 +135,10 @@ func (o *operation) ensure(ctx context.Context, w *pb.OperationWorkspace) error 
 		}}},
 	})
 	if err == nil {
-		o.openNode(box, nil, token) // the Node starts while the operation advances
+		n := o.openNode(box, nil, token) // the Node starts while the operation advances
+		n.first.Store(first)
+		first = nil
+		context.AfterFunc(n.ctx, func() { n.first.Load().end(false) })
 	}
 	return err
 }
@@ -207,6 +215,9 @@ func (t *term) forceStop(ctx context.Context, plan *pb.RuntimeForceStopPlan) err
 		return err
 	}
 	for _, e := range plan.GetEffects() {
+		if n := t.findNode(e.GetRequest().GetSandboxTerminate().GetSandboxInstanceId()); n != nil {
+			n.copyEgress(ctx, forcedEgressTimeout)
+		}
 		err := t.withPermit(ctx, e.GetId(), plan.GetId(), func(ctx context.Context, p *pb.RuntimeEffectPermit) error {
 			t.closeNode(p.GetSandboxId())
 			return t.substrate.Terminate(ctx, p.GetTenantId(), p.GetSandboxId())

@@ -106,6 +106,7 @@ func (n *node) takeOverRecords(ctx context.Context, record *pb.ExecutionRecord, 
 		event := &pb.ThreadEvent{Sequence: e.Sequence, Record: e.Record, Truncated: e.Truncated}
 		if e.TurnID != "" {
 			event.TurnId = &e.TurnID
+			n.first.Load().end(true) // the agent has started, perhaps without a model
 		}
 		request.Events = append(request.Events, event)
 	}
@@ -122,6 +123,7 @@ func (n *node) takeOverResult(ctx context.Context, record *pb.ExecutionRecord, e
 	}
 	o := &outcome{ExecutionResult: decodeResult(record, e.Result), failure: failure{Code: fault.NodeFailed.Name, Message: "the Node reported " + printable(e.Result.Reason)}}
 	upstream := n.gateway.Finish(record.GetExecutionId())
+	n.copyEgress(ctx, egressTimeout) // before the run settles, so that its summary is complete
 	// The explanation is stored first: once the result is, Cloud may remove the sandbox that has it.
 	if cause := explanation(e.Result); cause != nil && record.GetResult() == nil {
 		if o.failure = nodeFailure(cause); upstream != nil && e.Result.Reason != "interrupted" {

@@ -32,6 +32,9 @@ type outcome struct {
 
 // track schedules a pending execution to start on the Node, unless it is already tracked.
 func (n *node) track(record *pb.ExecutionRecord) (x *execution) {
+	if in := record.GetInput(); in.GetAgentSession() != nil || in.GetDeliverRevision() != nil {
+		n.servesRun.Store(true)
+	}
 	n.update(func() {
 		if x = n.executions[record.GetExecutionId()]; x == nil {
 			x = &execution{record: record}

@@ -7,9 +7,11 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	pb "github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -48,6 +50,11 @@ type node struct {
 	pastSetup string     // a session whose setup is known to be over
 
 	preloadOnce sync.Once
+	first       atomic.Pointer[firstAttempt] // nil unless other runs may wait for this one
+
+	servesRun     atomic.Bool         // it has had a session or a delivery
+	copyingEgress *semaphore.Weighted // guards copiedEgress
+	copiedEgress  [32]byte            // digest of the log that Cloud has
 
 	mu         sync.Mutex
 	changed    chan struct{} // closed and replaced at each update
@@ -203,6 +210,7 @@ func (n *node) connectAndServe(ctx context.Context) (linked time.Time, err error
 	g.Go(func() error { return n.applyBindings(ctx, l) })
 	g.Go(func() error { return n.startExecutions(ctx, l) })
 	g.Go(func() error { return n.sendHeartbeats(ctx, l) })
+	g.Go(func() error { return n.followEgress(ctx) })
 	g.Go(func() error {
 		nodelink.Serve(ctx, gatewayConn, n.gateway.Handler(gateway.Scope{
 			Epoch: n.epoch, WorkspaceID: n.box.GetWorkspaceId(), Execution: n.gatewayExecution,

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"maps"
 
+	"golang.org/x/sync/semaphore"
+
 	pb "github.com/paddock-dev/paddock/control/controlpb"
 )
 
@@ -26,7 +28,7 @@ func (t *term) openNode(box *pb.SandboxRecord, records []*pb.NodeRecord, token s
 	n := &node{
 		term: t, id: nodeID(box.GetId()), box: box, token: token, ctx: executions, stop: cancel, record: liveRecord(box, records),
 		log:     t.log.With(slog.String("workspace", box.GetWorkspaceId()), slog.String("sandbox_id", box.GetSubstrateSandboxId())),
-		changed: make(chan struct{}), executions: map[string]*execution{},
+		changed: make(chan struct{}), executions: map[string]*execution{}, copyingEgress: semaphore.NewWeighted(1),
 	}
 	t.nodes[box.GetId()] = n
 	t.workers.Go(func() {

@@ -17,14 +17,20 @@ const maxPreloads = 4
 type preload struct {
 	gateway.Preload
 	sandbox string
+	first   *firstAttempt
+	wanted  bool // even if the host has no second run of this kind
 }
 
 // queuePreload accepts one request from a Node. If the queue is full, a later run asks again.
 func (n *node) queuePreload(p gateway.Preload) {
 	n.preloadOnce.Do(func() {
+		first := n.first.Load()
+		// An agent alone is worth a checkpoint only to those who start several runs at once.
+		wanted := first.beginCheckpoint() || p.HasSetup()
 		select {
-		case n.preloads <- preload{p, n.box.GetSubstrateSandboxId()}:
+		case n.preloads <- preload{p, n.box.GetSubstrateSandboxId(), first, wanted}:
 		default:
+			first.endCheckpoint(false)
 		}
 	})
 }
@@ -38,6 +44,7 @@ func (t *term) servePreloads() {
 			if err := t.sendPreload(t.ctx, p); err != nil && t.ctx.Err() == nil {
 				t.log.InfoContext(t.ctx, "the host took no checkpoint for later runs", slog.String("sandbox_id", p.sandbox), logs.Err(err))
 			}
+			p.first.endCheckpoint(p.wanted) // after a failure, the host would not try again soon
 		}
 	}
 }
@@ -50,6 +57,5 @@ func (t *term) sendPreload(ctx context.Context, p preload) error {
 	r, w := io.Pipe()
 	defer r.Close()
 	writing.Go(func() { w.CloseWithError(p.WriteArchive(ctx, w)) })
-	// An agent alone is worth a checkpoint only to those who start several runs at once.
-	return t.substrate.Master.Preload(ctx, p.sandbox, r, !p.HasSetup())
+	return t.substrate.Master.Preload(ctx, p.sandbox, r, !p.wanted)
 }

@@ -9,6 +9,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
@@ -39,14 +40,20 @@ func (n *node) addOptions(ctx context.Context, l *link, session string, in *node
 		return n.setSetupStatus(ctx, session, workspace.SetupUnavailable)
 	}
 	seconds := func(d time.Duration) int64 { return int64(math.Ceil(d.Seconds())) }
+	if interval := n.config.AutosaveInterval; interval > 0 && options.GetAutosaves() { // a Node before revision 2 ignores it
+		in.Autosave = &nodelink.Autosave{IntervalSeconds: seconds(interval), KeepOpen: options.GetKeepOpen()}
+	}
 	if in.SilenceSeconds = cmp.Or(options.GetSilenceTimeoutSeconds(), seconds(n.config.SilenceTimeout)); setup.GetDisabled() {
 		return nil
 	}
 	policy, err := netpolicy.Decode(setup.GetNetwork())
+	if injects(policy) && l.revision < 2 { // the script would not trust the proxy
+		return n.substrate.OutdatedGuest(ctx, n.box.GetSubstrateSandboxId(), "inject headers for a setup")
+	}
 	in.Setup = &nodelink.Setup{
 		Command: setup.GetCommand(), TimeoutSeconds: seconds(n.config.SetupTimeout), CacheBytes: setup.GetCacheBytes(), NoCache: setup.GetNoCache(),
-		// An agent could use a script or a package's hook to reach the internet in the next run.
-		BaseOnly:  setup.GetNetworkInherited() && netpolicy.HasInternet(policy),
+		// An agent could use a script or a package's hook to reach the internet, or to use a secret, in the next run.
+		BaseOnly:  setup.GetNetworkInherited() && (netpolicy.HasInternet(policy) || injects(policy)),
 		NewScript: !setup.GetNetworkInherited() && setup.GetNetwork() != "",
 	}
 	return err
@@ -87,24 +94,34 @@ func (n *node) runSetup(ctx context.Context, session string, options *supportpb.
 		return access, err
 	}
 	record := &supportpb.RecordSetupRequest{Epoch: n.epoch, ExecutionId: session, Status: step.Status, AgentNetwork: cmp.Or(setup.GetAgentNetwork(), string(encoded))}
-	if step.Inputs != "" {
-		record.CacheKey = fmt.Sprintf("%x", sha256.Sum256([]byte(template+"\n"+step.Inputs)))
-	}
-	access.Internet, access.Policy = netpolicy.HasInternet(current), fmt.Sprintf("%x", sha256.Sum256([]byte(record.GetAgentNetwork()+setup.GetNetwork())))
-	if _, err := n.cloud.RecordSetup(ctx, record); err != nil || !step.Network || setup.GetNetwork() == "" {
-		return access, err
-	}
 	policy, agentErr := netpolicy.Decode(record.GetAgentNetwork())
 	own, ownErr := netpolicy.Decode(setup.GetNetwork())
 	if err := cmp.Or(agentErr, ownErr); err != nil {
 		return access, err
 	}
-	policy = netpolicy.ForSetup(policy, own)
+	if policy = netpolicy.ForSetup(policy, own); step.Inputs != "" {
+		record.CacheKey = cacheKey(template, step.Inputs, policy)
+	}
+	access.Internet, access.Policy = netpolicy.HasInternet(current), fmt.Sprintf("%x", sha256.Sum256([]byte(record.GetAgentNetwork()+setup.GetNetwork())))
+	if _, err := n.cloud.RecordSetup(ctx, record); err != nil || !step.Network || setup.GetNetwork() == "" {
+		return access, err
+	}
 	// If the Node could cancel the update, it might be applied after the one that closes the network.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), nodeTimeout)
 	defer cancel()
 	access.Internet = netpolicy.HasInternet(policy)
 	return access, n.substrate.SetNetwork(ctx, options.GetTenantId(), box, policy)
+}
+
+func injects(policy *client.NetworkConfig) bool { return len(netpolicy.Injections(policy)) > 0 }
+
+// cacheKey names a cached setup. What a script downloaded with a secret goes only to runs with the same rules.
+func cacheKey(template, inputs string, policy *client.NetworkConfig) string {
+	var rules []byte
+	if injects(policy) {
+		rules, _ = json.Marshal(policy.Inject) // cannot fail
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%s%s\n%s", template, rules, inputs)))
 }
 
 // admitModel fails while a session's setup is running. After it has succeeded, no setup can start.
@@ -124,6 +141,7 @@ func (n *node) admitModel(ctx context.Context, session string) error {
 	}
 	if err == nil {
 		n.pastSetup = session
+		n.first.Load().end(true)
 	}
 	return err
 }

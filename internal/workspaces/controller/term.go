@@ -45,6 +45,7 @@ type term struct {
 	creates                                *semaphore.Weighted
 	attempts                               attempts
 	preloads                               chan preload
+	firstAttempts                          *firstAttempts
 
 	mu    sync.Mutex
 	nodes map[string]*node // by sandbox instance id
@@ -55,6 +56,7 @@ func newTerm(ctx context.Context, c *Controller, epoch int64, lose context.Cance
 		Controller: c, ctx: ctx, epoch: epoch, lose: lose, cloud: newCloud(c.conn, lose),
 		bindings: wake.New(), sandboxes: wake.New(), nodes: map[string]*node{},
 		creates: semaphore.NewWeighted(int64(c.config.MaxCreates)), preloads: make(chan preload, maxPreloads),
+		firstAttempts: newFirstAttempts(c.config.AttemptWait, c.config.MaxOperations/2),
 	}
 	t.operations = newPool(t, "operation", c.config.MaxOperations)
 	t.work = newPool(t, "run", maxSkip)

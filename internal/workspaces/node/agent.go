@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/workspaces/agentpkg"
 	"github.com/paddock-dev/paddock/internal/workspaces/node/journal"
 	"github.com/paddock-dev/paddock/internal/workspaces/node/session"
@@ -35,6 +36,9 @@ type agentSession struct {
 	setup     context.Context // an end command cancels the preparation
 	stopSetup context.CancelCauseFunc
 	ending    bool // an end command was accepted; guarded by the Node's lock
+
+	autosaveDue   wake.Signal
+	stopAutosaves context.CancelFunc // set before the session runs
 }
 
 // endRequested is the cause of a cancelled preparation.
@@ -43,11 +47,11 @@ type endRequested struct{ reason string }
 func (e endRequested) Error() string { return "the session was ended: " + e.reason }
 
 func (n *Node) newAgentSession(e *execution) *agentSession {
-	a := &agentSession{node: n, execution: e, input: *e.input.Session}
+	a := &agentSession{node: n, execution: e, input: *e.input.Session, autosaveDue: wake.New()}
 	a.setup, a.stopSetup = context.WithCancelCause(n.ctx)
 	a.session = session.New(session.Config{
 		SessionID: e.id, AgentRef: a.input.PluginID, Dir: n.dirs.checkout(), Start: a.startProcess, Record: a.record,
-		SilenceTimeout: time.Duration(a.input.SilenceSeconds) * time.Second,
+		SilenceTimeout: time.Duration(a.input.SilenceSeconds) * time.Second, TurnEnded: a.turnEnded,
 	})
 	a.session.Submit(a.input.Turn)
 	return a
@@ -133,6 +137,8 @@ func (a *agentSession) run() nodelink.Result {
 		return a.failed("agent_start_failed", fault.AgentStartFailed, "prepare the agent", err)
 	}
 	n.reserve.grow(reserveSize)
+	defer a.startAutosaves()()
+	defer a.stopAutosaves()
 	return a.session.Run(n.ctx)
 }
 
@@ -170,20 +176,21 @@ func (a *agentSession) startProcess(stdin, stdout, stderr *os.File) (session.Pro
 	}
 	// Linux should kill the agent before the Node. gVisor ignores the setting.
 	_ = os.WriteFile("/proc/"+strconv.Itoa(cmd.Process.Pid)+"/oom_score_adj", []byte("500"), 0)
-	return &agentProcess{Cmd: cmd, node: a.node}, nil
+	return &agentProcess{Cmd: cmd, agent: a}, nil
 }
 
 type agentProcess struct {
 	*exec.Cmd
-	node *Node
-	once sync.Once
+	agent *agentSession
+	once  sync.Once
 }
 
 // Kill kills all processes of the user, so that none changes the checkout during the delivery.
 func (p *agentProcess) Kill() {
 	p.once.Do(func() {
 		_ = p.Process.Signal(syscall.SIGKILL) // it may have exited
-		p.node.killUser()
+		p.agent.stopAutosaves()
+		p.agent.node.killUser()
 	})
 }
 

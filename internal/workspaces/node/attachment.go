@@ -23,7 +23,8 @@ type attachment struct {
 // attachedFile is the file at Path, or else a pack of Revisions.
 type attachedFile struct {
 	Size      int64       `json:"size"`
-	Path      []byte      `json:"path,omitempty"` // it may not be UTF-8
+	Path      []byte      `json:"path,omitempty"`   // it may not be UTF-8
+	SHA256    string      `json:"sha256,omitempty"` // of the file at Path
 	Store     objectStore `json:"store,omitzero"`
 	Revisions []string    `json:"revisions,omitempty"`
 }
@@ -170,7 +171,13 @@ func (d *delivery) writeAttached(ctx context.Context, w io.Writer, f attachedFil
 		return err
 	}
 	defer file.Close()
-	_, err = io.Copy(w, file)
+	copied, err := measure("", w, func(w io.Writer) error {
+		_, err := io.Copy(w, file)
+		return err
+	})
+	if err == nil && copied.SHA256 != f.SHA256 {
+		return fmt.Errorf("%q changed while it was being saved", f.Path)
+	}
 	return err
 }
 

@@ -45,6 +45,11 @@ type delivery struct {
 	node    *Node
 	session *execution
 	dir     string // scratch
+
+	// These are set for an autosave.
+	live                bool // the agent is running
+	dates, earlierDates commitDates
+	journalSize         int64 // the history has the records up to this offset
 }
 
 func (n *Node) deliver(ctx context.Context, e, session *execution) nodelink.Result {
@@ -72,12 +77,13 @@ func (d *delivery) run(ctx context.Context, e *execution) (reason string, err er
 	}
 	var uploads sync.WaitGroup
 	var bundleErr error
+	route := nodelink.GatewayObject + e.id + "/"
 	if d.Bundle != nil {
 		uploads.Go(func() {
-			bundleErr = d.node.gateway.upload(ctx, e.id, *d.Bundle, func(w io.Writer) error { return d.writeBundle(ctx, w) })
+			bundleErr = d.node.gateway.upload(ctx, route, *d.Bundle, func(w io.Writer) error { return d.writeBundle(ctx, w) })
 		})
 	}
-	err = d.node.gateway.upload(ctx, e.id, d.History, d.writeHistory)
+	err = d.node.gateway.upload(ctx, route, d.History, d.writeHistory)
 	uploads.Wait()
 	return "upload_failed", errors.Join(bundleErr, err)
 }
@@ -99,6 +105,15 @@ func (d *delivery) freeze(ctx context.Context) (reason string, err error) {
 	s, err := d.snapshot(ctx)
 	if err != nil {
 		return "snapshot_failed", err
+	}
+	return d.measureObjects(ctx, s)
+}
+
+func (d *delivery) measureObjects(ctx context.Context, s snapshot) (reason string, err error) {
+	if d.live {
+		if d.journalSize, err = d.session.file.Sync(); err != nil {
+			return "history_unavailable", err
+		}
 	}
 	d.Commit, d.Exclude, d.Attached = s.commit, s.exclude, s.attachment != nil
 	var sum *summary
@@ -122,10 +137,18 @@ func (d *delivery) freeze(ctx context.Context) (reason string, err error) {
 func (d *delivery) bundlePath() string { return filepath.Join(d.dir, "revision.bundle") }
 
 func (d *delivery) freezeBundle(ctx context.Context) error {
+	create := func(w io.Writer) error { return d.createBundle(ctx, w) }
+	if d.live { // the disk is the agent's, and the reserve is the delivery's
+		if err := d.setRef(d.Commit); err != nil {
+			return err
+		}
+		bundle, err := measure(d.BundleKey, io.Discard, create)
+		d.Bundle = &bundle
+		return err
+	}
 	if err := d.node.reserve.retry(keepForResults, func() error { return d.setRef(d.Commit) }); err != nil {
 		return err
 	}
-	create := func(w io.Writer) error { return d.createBundle(ctx, w) }
 	var bundle nodelink.Object
 	file, err := os.OpenFile(d.bundlePath(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err == nil {
@@ -162,7 +185,7 @@ func (d *delivery) createBundle(ctx context.Context, w io.Writer) error {
 }
 
 func (d *delivery) writeBundle(ctx context.Context, w io.Writer) error {
-	if d.Streamed {
+	if d.Streamed || d.live {
 		return d.createBundle(ctx, w)
 	}
 	return copyFileTo(w, d.bundlePath())
@@ -170,7 +193,7 @@ func (d *delivery) writeBundle(ctx context.Context, w io.Writer) error {
 
 func (d *delivery) writeHistory(w io.Writer) error {
 	buffered := bufio.NewWriterSize(w, 64<<10)
-	if err := d.session.writeHistory(buffered); err != nil {
+	if err := d.session.writeHistory(buffered, d.journalSize); err != nil {
 		return err
 	}
 	if d.Patches {

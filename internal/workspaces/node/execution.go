@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -117,15 +118,19 @@ func (e *execution) acknowledge(through uint64) error {
 	return nil
 }
 
-// writeHistory writes a session's history file: its thread records, with none truncated.
-func (e *execution) writeHistory(w io.Writer) error {
+// writeHistory writes a session's history file: its thread records, with none truncated. If the
+// session has not ended, upTo is a size that its journal has had.
+func (e *execution) writeHistory(w io.Writer, upTo int64) error {
 	size, err := e.file.Sync()
 	if err != nil {
 		return err
 	}
 	var whole []byte
 	for r := e.file.NewReader(); ; {
-		entry, err := r.Next(size)
+		entry, err := r.Next(cmp.Or(upTo, size))
+		if upTo > 0 && errors.Is(err, io.EOF) {
+			return nil
+		}
 		if err != nil {
 			return err
 		}

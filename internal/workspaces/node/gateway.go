@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -175,6 +176,35 @@ func retryTransfer(ctx context.Context, transfer func() error) error {
 	}
 }
 
+// call sends a request, and decodes its response into out unless that is nil.
+func (g *gateway) call(ctx context.Context, r gatewayRequest, out any) error {
+	return retryTransfer(ctx, func() error {
+		response, err := g.do(ctx, r)
+		if err != nil {
+			return err
+		}
+		defer response.Body.Close()
+		switch {
+		case response.StatusCode != http.StatusOK:
+			return rejection(response)
+		case out == nil:
+			return nil
+		}
+		return json.NewDecoder(response.Body).Decode(out)
+	})
+}
+
+// post is call with a JSON body.
+func (g *gateway) post(ctx context.Context, path string, in, out any) error {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return err
+	}
+	return g.call(ctx, gatewayRequest{
+		method: http.MethodPost, path: path, size: int64(len(body)), body: func() io.ReadCloser { return io.NopCloser(bytes.NewReader(body)) },
+	}, out)
+}
+
 // rejection reads the error in a response of the gateway.
 func rejection(response *http.Response) error {
 	var e nodelink.Error
@@ -218,13 +248,13 @@ func (g *gateway) download(ctx context.Context, path, digest string, limit int64
 }
 
 // upload stores an object, whose bytes write produces, possibly more than once.
-func (g *gateway) upload(ctx context.Context, execution string, object nodelink.Object, write func(io.Writer) error) error {
+func (g *gateway) upload(ctx context.Context, route string, object nodelink.Object, write func(io.Writer) error) error {
 	var writers sync.WaitGroup
 	defer writers.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	request := gatewayRequest{
-		method: http.MethodPut, path: nodelink.GatewayObject + execution + "/" + object.Key,
+		method: http.MethodPut, path: route + object.Key,
 		header: http.Header{nodelink.HeaderSHA256: {object.SHA256}}, size: int64(object.Size),
 		body: func() io.ReadCloser {
 			r, w := io.Pipe()

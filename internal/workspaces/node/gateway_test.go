@@ -29,6 +29,8 @@ type fakeGateway struct {
 	git    http.Handler
 	model  http.Handler
 
+	tickets chan nodelink.AutosaveTicket // an autosave waits for one
+
 	mu      sync.Mutex
 	link    net.Conn
 	objects map[string][]byte // packages by digest, Revision objects by key, and "bundle"
@@ -44,7 +46,7 @@ type hook struct {
 func newFakeGateway(t *testing.T) *fakeGateway {
 	git, err := exec.LookPath("git")
 	check(t, err)
-	g := &fakeGateway{origin: t.TempDir(), objects: map[string][]byte{}, model: mockmodel.New("key")}
+	g := &fakeGateway{origin: t.TempDir(), objects: map[string][]byte{}, model: mockmodel.New("key"), tickets: make(chan nodelink.AutosaveTicket, 1)}
 	g.git = &cgi.Handler{Path: git, Args: []string{"http-backend"}, Stderr: io.Discard, Env: []string{"GIT_PROJECT_ROOT=" + g.origin, "GIT_HTTP_EXPORT_ALL=1"}}
 	service.Git(t, g.origin, "init", "--quiet", "--initial-branch=main")
 	return g
@@ -153,6 +155,12 @@ func (g *fakeGateway) serve(w http.ResponseWriter, r *http.Request) {
 	case route == nodelink.GatewayGit && rest != "bundle":
 		r.URL.Path = "/.git/" + rest
 		g.git.ServeHTTP(w, r)
+	case route == nodelink.GatewayAutosave && rest == nodelink.AutosaveBegin:
+		select {
+		case ticket := <-g.tickets:
+			_ = json.NewEncoder(w).Encode(ticket)
+		case <-r.Context().Done():
+		}
 	case r.Method == http.MethodPut:
 		data, err := io.ReadAll(r.Body)
 		switch {

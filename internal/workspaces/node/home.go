@@ -84,8 +84,20 @@ func (a *agentSession) userVariables() []string {
 	}
 	users, _ := passwd.Files{Passwd: open("/etc/passwd"), Group: open("/etc/group")}.Names()
 	name := cmp.Or(users[n.user.uid], "agent")
-	return append(identityEnv(a.input.GitName, a.input.GitEmail),
+	return append(append(n.trustVariables(), identityEnv(a.input.GitName, a.input.GitEmail)...),
 		"HOME="+n.dirs.home(), "PATH="+path+cmp.Or(getenv(n.user.environ, "PATH"), defaultPath), "USER="+name, "LOGNAME="+name, "GIT_TERMINAL_PROMPT=0")
+}
+
+// trustVariables returns the variables with which programs trust the egress proxy. The host writes them to
+// /.paddock/trust/env when the sandbox gets injection rules, which for a setup is after the Node has started.
+func (n *Node) trustVariables() (variables []string) {
+	text, _ := readUserFile(filepath.Join(filepath.Dir(n.dirs.state), "trust"), "env", maxExports) // most sandboxes have none
+	for line := range strings.SplitSeq(text, "\n") {
+		if match := assignment.FindStringSubmatch(line); match != nil {
+			variables = append(variables, match[1]+"="+match[2])
+		}
+	}
+	return variables
 }
 
 var assignment = lazyregexp.New(`^(?:export +)?([A-Za-z_][A-Za-z0-9_]*)=([^\x00]*)$`)

@@ -105,6 +105,9 @@ func (w *workTree) stageFiles(ctx context.Context) error {
 	if err := w.stageLFSFiles(ctx, files, l); err != nil {
 		return err
 	}
+	if err := w.saver.checkRoom(files); err != nil {
+		return err
+	}
 	return w.addFiles(ctx, w.filesThatFit(files))
 }
 

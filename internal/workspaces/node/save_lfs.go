@@ -83,7 +83,7 @@ func (r *savedRepository) attachLFS(ctx context.Context, a *attachment) error {
 		}
 		for _, path := range places {
 			if found, size, _ := s.node.user.digestFile(path); found == digest {
-				a.Files[file] = attachedFile{Size: size, Path: []byte(path)}
+				a.Files[file] = attachedFile{Size: size, Path: []byte(path), SHA256: digest}
 				break
 			}
 		}

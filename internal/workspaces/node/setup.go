@@ -1,14 +1,10 @@
 package node
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"runtime/debug"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -106,7 +102,7 @@ func (s *setup) atPrior(ctx context.Context) error {
 		return nil
 	case s.BaseOnly || p.script != s.base.script && !s.NewScript:
 		return s.session.Note("The resumed work has another setup script or other lock files. Setup did not run again, because it would run an agent's changes " +
-			"with sudo and its network. To allow that, pass --setup-internet or --setup-allow-out with --resume.")
+			"with sudo and its network. To allow that, pass --setup-internet or --setup-allow-out with --resume, and repeat any --setup-inject.")
 	default:
 		p.title += " (again, for the resumed work)"
 		if err = s.run(ctx, p, "", false); err != nil {
@@ -168,31 +164,7 @@ func (s *setup) newStep(title string) func(status, output string, exit int) erro
 	}
 }
 
-func (s *setup) advance(ctx context.Context, step nodelink.SetupProgress) (access nodelink.SetupAccess, _ error) {
-	body, err := json.Marshal(step)
-	if err != nil {
-		return access, err
-	}
-	err = s.call(ctx, gatewayRequest{
-		method: http.MethodPost, path: s.route, size: int64(len(body)), body: func() io.ReadCloser { return io.NopCloser(bytes.NewReader(body)) },
-	}, &access)
+func (s *setup) advance(ctx context.Context, step nodelink.SetupProgress) (access nodelink.SetupAccess, err error) {
+	err = s.node.gateway.post(ctx, s.route, step, &access)
 	return access, err
-}
-
-// call sends a request to the gateway, and decodes its response into out unless that is nil.
-func (s *setup) call(ctx context.Context, r gatewayRequest, out any) error {
-	return retryTransfer(ctx, func() error {
-		response, err := s.node.gateway.do(ctx, r)
-		if err != nil {
-			return err
-		}
-		defer response.Body.Close()
-		switch {
-		case response.StatusCode != http.StatusOK:
-			return rejection(response)
-		case out == nil:
-			return nil
-		}
-		return json.NewDecoder(response.Body).Decode(out)
-	})
 }

@@ -162,11 +162,11 @@ func (s *setup) store(ctx context.Context, p setupPlan, root *buildfs.Root, repl
 			return err
 		}
 	}
-	return s.call(ctx, gatewayRequest{
+	return s.node.gateway.call(ctx, gatewayRequest{
 		method: http.MethodPut, path: s.route + "/cache", header: http.Header{nodelink.HeaderSHA256: {hex.EncodeToString(sum.Sum(nil))}}, size: size, body: entry,
 	}, nil)
 }
 
 func (s *setup) removeCached(ctx context.Context) error {
-	return s.call(ctx, gatewayRequest{method: http.MethodDelete, path: s.route + "/cache"}, nil)
+	return s.node.gateway.call(ctx, gatewayRequest{method: http.MethodDelete, path: s.route + "/cache"}, nil)
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -54,7 +55,11 @@ func (d *delivery) scratchGit(store objectStore) git {
 		alternates = append(alternates, `"`+strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(dir)+`/objects"`)
 	}
 	identity := d.session.input.Session
-	return d.node.git("").at(d.node.dirs.checkout()).withIdentity(identity.GitName, identity.GitEmail).with(
+	g := d.node.git("")
+	if d.live { // git shares the sandbox's memory with the agent
+		g = g.withConfig("core.bigFileThreshold=8m").withConfig("pack.windowMemory=16m").withConfig("pack.deltaCacheSize=16m").withConfig("core.deltaBaseCacheLimit=16m")
+	}
+	return g.at(d.node.dirs.checkout()).withIdentity(identity.GitName, identity.GitEmail).with(
 		"GIT_DIR="+d.scratchRepository(store.Format), "GIT_ALTERNATE_OBJECT_DIRECTORIES="+strings.Join(alternates, ":"),
 		"GIT_SHALLOW_FILE="+cmp.Or(store.Shallow, filepath.Join(store.GitDirs[0], "shallow")),
 	)
@@ -140,6 +145,9 @@ func (d *delivery) snapshot(ctx context.Context) (snapshot, error) {
 		return s.saveCheckout(ctx)
 	}
 	s, err := attempt(false)
+	if d.live { // a part of the work must not replace a complete autosave
+		return s, err
+	}
 	if isDiskFull(err) {
 		d.node.removeAll(d.node.dirs.scratch(d.session.id))
 		d.node.reserve.release(reserveSize, keepForResults)
@@ -230,6 +238,10 @@ func (s *saver) commit(ctx context.Context, g git, tree, parent, note string) (i
 		args := []string{"commit-tree", "-m", taskSubject(session.Turn.Text), "-m", note, "-m", "Paddock-Run: " + session.RunID, tree}
 		if parent != "" {
 			args = append(args, "-p", parent)
+		}
+		if s.live {
+			s.dates[key] = cmp.Or(s.earlierDates[key], fmt.Sprintf("@%d +0000", time.Now().Unix()))
+			g = g.with("GIT_AUTHOR_DATE="+s.dates[key], "GIT_COMMITTER_DATE="+s.dates[key])
 		}
 		if id, err = g.output(ctx, args...); err != nil {
 			return "", err

@@ -35,8 +35,9 @@ type Session struct {
 	Prior         *Prior `json:"prior,omitempty"`
 	Model         bool   `json:"model,omitempty"` // the gateway serves a model for this session
 
-	Setup          *Setup `json:"setup,omitempty"`          // nil: none
-	SilenceSeconds int64  `json:"silenceSeconds,omitempty"` // that a turn may be silent; 0: no limit
+	Setup          *Setup    `json:"setup,omitempty"`          // nil: none
+	SilenceSeconds int64     `json:"silenceSeconds,omitempty"` // that a turn may be silent; 0: no limit
+	Autosave       *Autosave `json:"autosave,omitempty"`       // nil: none
 }
 
 // Turn is one message from the user.

@@ -17,7 +17,8 @@ package nodelink
 const Version = 1
 
 // Revision counts the compatible additions to [Version]. Revision 1 has setup and the silence limit.
-const Revision = 1
+// Revision 2 has autosaves, and trusts the egress proxy even if the rules arrive after its start.
+const Revision = 2
 
 // The upgrade request on the guest's port.
 const (

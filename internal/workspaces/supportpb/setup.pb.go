@@ -81,8 +81,12 @@ type GetSessionOptionsResponse struct {
 	// 0 means the controller's default.
 	SilenceTimeoutSeconds int64  `protobuf:"varint,2,opt,name=silence_timeout_seconds,json=silenceTimeoutSeconds,proto3" json:"silence_timeout_seconds,omitempty"`
 	Setup                 *Setup `protobuf:"bytes,3,opt,name=setup,proto3" json:"setup,omitempty"`
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// The cloud role accepts autosaves of the session.
+	Autosaves bool `protobuf:"varint,4,opt,name=autosaves,proto3" json:"autosaves,omitempty"`
+	// The session waits for messages after its turns.
+	KeepOpen      bool `protobuf:"varint,5,opt,name=keep_open,json=keepOpen,proto3" json:"keep_open,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetSessionOptionsResponse) Reset() {
@@ -134,6 +138,20 @@ func (x *GetSessionOptionsResponse) GetSetup() *Setup {
 		return x.Setup
 	}
 	return nil
+}
+
+func (x *GetSessionOptionsResponse) GetAutosaves() bool {
+	if x != nil {
+		return x.Autosaves
+	}
+	return false
+}
+
+func (x *GetSessionOptionsResponse) GetKeepOpen() bool {
+	if x != nil {
+		return x.KeepOpen
+	}
+	return false
 }
 
 type Setup struct {
@@ -574,11 +592,13 @@ const file_paddock_cloud_v1_setup_proto_rawDesc = "" +
 	"\x1cpaddock/cloud/v1/setup.proto\x12\x10paddock.cloud.v1\"S\n" +
 	"\x18GetSessionOptionsRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
-	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\"\x9f\x01\n" +
+	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\"\xda\x01\n" +
 	"\x19GetSessionOptionsResponse\x12\x1b\n" +
 	"\ttenant_id\x18\x01 \x01(\tR\btenantId\x126\n" +
 	"\x17silence_timeout_seconds\x18\x02 \x01(\x03R\x15silenceTimeoutSeconds\x12-\n" +
-	"\x05setup\x18\x03 \x01(\v2\x17.paddock.cloud.v1.SetupR\x05setup\"\xfd\x01\n" +
+	"\x05setup\x18\x03 \x01(\v2\x17.paddock.cloud.v1.SetupR\x05setup\x12\x1c\n" +
+	"\tautosaves\x18\x04 \x01(\bR\tautosaves\x12\x1b\n" +
+	"\tkeep_open\x18\x05 \x01(\bR\bkeepOpen\"\xfd\x01\n" +
 	"\x05Setup\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\tR\acommand\x12\x1a\n" +
 	"\bdisabled\x18\x02 \x01(\bR\bdisabled\x12\x19\n" +

@@ -171,7 +171,9 @@ type GetWorkspaceSpecResponse struct {
 	// The digest of the package of the run's added agent, if it has one.
 	AgentSha256 string `protobuf:"bytes,8,opt,name=agent_sha256,json=agentSha256,proto3" json:"agent_sha256,omitempty"`
 	// Equal for runs that probably need the same agent package and cached setup.
-	PreloadKey    string `protobuf:"bytes,9,opt,name=preload_key,json=preloadKey,proto3" json:"preload_key,omitempty"`
+	PreloadKey string `protobuf:"bytes,9,opt,name=preload_key,json=preloadKey,proto3" json:"preload_key,omitempty"`
+	// Equal for attempts at the same task that can share a setup, or empty.
+	TaskKey       string `protobuf:"bytes,10,opt,name=task_key,json=taskKey,proto3" json:"task_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -265,6 +267,13 @@ func (x *GetWorkspaceSpecResponse) GetAgentSha256() string {
 func (x *GetWorkspaceSpecResponse) GetPreloadKey() string {
 	if x != nil {
 		return x.PreloadKey
+	}
+	return ""
+}
+
+func (x *GetWorkspaceSpecResponse) GetTaskKey() string {
+	if x != nil {
+		return x.TaskKey
 	}
 	return ""
 }
@@ -970,6 +979,544 @@ func (*ReportFailureResponse) Descriptor() ([]byte, []int) {
 	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{13}
 }
 
+type BeginAutosaveRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Epoch         int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	ExecutionId   string                 `protobuf:"bytes,2,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginAutosaveRequest) Reset() {
+	*x = BeginAutosaveRequest{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginAutosaveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginAutosaveRequest) ProtoMessage() {}
+
+func (x *BeginAutosaveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginAutosaveRequest.ProtoReflect.Descriptor instead.
+func (*BeginAutosaveRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *BeginAutosaveRequest) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *BeginAutosaveRequest) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
+// Except for the number, the fields are those of a delivery.
+type BeginAutosaveResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        int64                  `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	BaseCommit    string                 `protobuf:"bytes,2,opt,name=base_commit,json=baseCommit,proto3" json:"base_commit,omitempty"`
+	Ref           string                 `protobuf:"bytes,3,opt,name=ref,proto3" json:"ref,omitempty"`
+	BundleKey     string                 `protobuf:"bytes,4,opt,name=bundle_key,json=bundleKey,proto3" json:"bundle_key,omitempty"`
+	HistoryKey    string                 `protobuf:"bytes,5,opt,name=history_key,json=historyKey,proto3" json:"history_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginAutosaveResponse) Reset() {
+	*x = BeginAutosaveResponse{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginAutosaveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginAutosaveResponse) ProtoMessage() {}
+
+func (x *BeginAutosaveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginAutosaveResponse.ProtoReflect.Descriptor instead.
+func (*BeginAutosaveResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *BeginAutosaveResponse) GetNumber() int64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *BeginAutosaveResponse) GetBaseCommit() string {
+	if x != nil {
+		return x.BaseCommit
+	}
+	return ""
+}
+
+func (x *BeginAutosaveResponse) GetRef() string {
+	if x != nil {
+		return x.Ref
+	}
+	return ""
+}
+
+func (x *BeginAutosaveResponse) GetBundleKey() string {
+	if x != nil {
+		return x.BundleKey
+	}
+	return ""
+}
+
+func (x *BeginAutosaveResponse) GetHistoryKey() string {
+	if x != nil {
+		return x.HistoryKey
+	}
+	return ""
+}
+
+type GrantAutosaveRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Epoch         int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	ExecutionId   string                 `protobuf:"bytes,2,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	Key           string                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	Sha256        string                 `protobuf:"bytes,4,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GrantAutosaveRequest) Reset() {
+	*x = GrantAutosaveRequest{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GrantAutosaveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GrantAutosaveRequest) ProtoMessage() {}
+
+func (x *GrantAutosaveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GrantAutosaveRequest.ProtoReflect.Descriptor instead.
+func (*GrantAutosaveRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *GrantAutosaveRequest) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *GrantAutosaveRequest) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
+func (x *GrantAutosaveRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *GrantAutosaveRequest) GetSha256() string {
+	if x != nil {
+		return x.Sha256
+	}
+	return ""
+}
+
+// A presigned PUT request. It is a credential: do not log or store it.
+type GrantAutosaveResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	Headers       map[string]string      `protobuf:"bytes,2,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GrantAutosaveResponse) Reset() {
+	*x = GrantAutosaveResponse{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GrantAutosaveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GrantAutosaveResponse) ProtoMessage() {}
+
+func (x *GrantAutosaveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GrantAutosaveResponse.ProtoReflect.Descriptor instead.
+func (*GrantAutosaveResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *GrantAutosaveResponse) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *GrantAutosaveResponse) GetHeaders() map[string]string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
+}
+
+type FinishAutosaveRequest struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Epoch       int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	ExecutionId string                 `protobuf:"bytes,2,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	Number      int64                  `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	// Why the work could not be saved.
+	Failure string `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
+	// Empty if the work is that of the previous autosave.
+	FinalCommit string `protobuf:"bytes,5,opt,name=final_commit,json=finalCommit,proto3" json:"final_commit,omitempty"`
+	// Unset if the work is that with which the session started.
+	Bundle        *AutosavedObject `protobuf:"bytes,6,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	History       *AutosavedObject `protobuf:"bytes,7,opt,name=history,proto3" json:"history,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinishAutosaveRequest) Reset() {
+	*x = FinishAutosaveRequest{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinishAutosaveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinishAutosaveRequest) ProtoMessage() {}
+
+func (x *FinishAutosaveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinishAutosaveRequest.ProtoReflect.Descriptor instead.
+func (*FinishAutosaveRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *FinishAutosaveRequest) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *FinishAutosaveRequest) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
+func (x *FinishAutosaveRequest) GetNumber() int64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *FinishAutosaveRequest) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+func (x *FinishAutosaveRequest) GetFinalCommit() string {
+	if x != nil {
+		return x.FinalCommit
+	}
+	return ""
+}
+
+func (x *FinishAutosaveRequest) GetBundle() *AutosavedObject {
+	if x != nil {
+		return x.Bundle
+	}
+	return nil
+}
+
+func (x *FinishAutosaveRequest) GetHistory() *AutosavedObject {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+type AutosavedObject struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Size          uint64                 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	Sha256        string                 `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AutosavedObject) Reset() {
+	*x = AutosavedObject{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AutosavedObject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AutosavedObject) ProtoMessage() {}
+
+func (x *AutosavedObject) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AutosavedObject.ProtoReflect.Descriptor instead.
+func (*AutosavedObject) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *AutosavedObject) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *AutosavedObject) GetSize() uint64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *AutosavedObject) GetSha256() string {
+	if x != nil {
+		return x.Sha256
+	}
+	return ""
+}
+
+type FinishAutosaveResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinishAutosaveResponse) Reset() {
+	*x = FinishAutosaveResponse{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinishAutosaveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinishAutosaveResponse) ProtoMessage() {}
+
+func (x *FinishAutosaveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinishAutosaveResponse.ProtoReflect.Descriptor instead.
+func (*FinishAutosaveResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{20}
+}
+
+type RecordEgressRequest struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Epoch       int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	WorkspaceId string                 `protobuf:"bytes,2,opt,name=workspace_id,json=workspaceId,proto3" json:"workspace_id,omitempty"`
+	// An egress log of the sandbox API, as JSON.
+	Log           string `protobuf:"bytes,3,opt,name=log,proto3" json:"log,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordEgressRequest) Reset() {
+	*x = RecordEgressRequest{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordEgressRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordEgressRequest) ProtoMessage() {}
+
+func (x *RecordEgressRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordEgressRequest.ProtoReflect.Descriptor instead.
+func (*RecordEgressRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *RecordEgressRequest) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *RecordEgressRequest) GetWorkspaceId() string {
+	if x != nil {
+		return x.WorkspaceId
+	}
+	return ""
+}
+
+func (x *RecordEgressRequest) GetLog() string {
+	if x != nil {
+		return x.Log
+	}
+	return ""
+}
+
+type RecordEgressResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordEgressResponse) Reset() {
+	*x = RecordEgressResponse{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordEgressResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordEgressResponse) ProtoMessage() {}
+
+func (x *RecordEgressResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordEgressResponse.ProtoReflect.Descriptor instead.
+func (*RecordEgressResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{22}
+}
+
 var File_paddock_cloud_v1_support_proto protoreflect.FileDescriptor
 
 const file_paddock_cloud_v1_support_proto_rawDesc = "" +
@@ -981,7 +1528,7 @@ const file_paddock_cloud_v1_support_proto_rawDesc = "" +
 	"agentAdded\"R\n" +
 	"\x17GetWorkspaceSpecRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
-	"\fworkspace_id\x18\x02 \x01(\tR\vworkspaceId\"\xa9\x02\n" +
+	"\fworkspace_id\x18\x02 \x01(\tR\vworkspaceId\"\xc4\x02\n" +
 	"\x18GetWorkspaceSpecResponse\x12\x1b\n" +
 	"\ttenant_id\x18\x01 \x01(\tR\btenantId\x12\x15\n" +
 	"\x06run_id\x18\x02 \x01(\tR\x05runId\x12\x1a\n" +
@@ -994,7 +1541,9 @@ const file_paddock_cloud_v1_support_proto_rawDesc = "" +
 	"disk_bytes\x18\a \x01(\x03R\tdiskBytes\x12!\n" +
 	"\fagent_sha256\x18\b \x01(\tR\vagentSha256\x12\x1f\n" +
 	"\vpreload_key\x18\t \x01(\tR\n" +
-	"preloadKey\"O\n" +
+	"preloadKey\x12\x19\n" +
+	"\btask_key\x18\n" +
+	" \x01(\tR\ataskKey\"O\n" +
 	"\x14GetRepositoryRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fworkspace_id\x18\x02 \x01(\tR\vworkspaceId\"a\n" +
@@ -1052,7 +1601,48 @@ const file_paddock_cloud_v1_support_proto_rawDesc = "" +
 	"\tpermanent\x18\x05 \x01(\bR\tpermanent\x12&\n" +
 	"\x0flost_sandbox_id\x18\x06 \x01(\tR\rlostSandboxId\x12\x16\n" +
 	"\x06remedy\x18\a \x01(\tR\x06remedy\"\x17\n" +
-	"\x15ReportFailureResponse2\xc1\x05\n" +
+	"\x15ReportFailureResponse\"O\n" +
+	"\x14BeginAutosaveRequest\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
+	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\"\xa2\x01\n" +
+	"\x15BeginAutosaveResponse\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x1f\n" +
+	"\vbase_commit\x18\x02 \x01(\tR\n" +
+	"baseCommit\x12\x10\n" +
+	"\x03ref\x18\x03 \x01(\tR\x03ref\x12\x1d\n" +
+	"\n" +
+	"bundle_key\x18\x04 \x01(\tR\tbundleKey\x12\x1f\n" +
+	"\vhistory_key\x18\x05 \x01(\tR\n" +
+	"historyKey\"y\n" +
+	"\x14GrantAutosaveRequest\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
+	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\x12\x16\n" +
+	"\x06sha256\x18\x04 \x01(\tR\x06sha256\"\xb5\x01\n" +
+	"\x15GrantAutosaveResponse\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12N\n" +
+	"\aheaders\x18\x02 \x03(\v24.paddock.cloud.v1.GrantAutosaveResponse.HeadersEntryR\aheaders\x1a:\n" +
+	"\fHeadersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9d\x02\n" +
+	"\x15FinishAutosaveRequest\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
+	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x03R\x06number\x12\x18\n" +
+	"\afailure\x18\x04 \x01(\tR\afailure\x12!\n" +
+	"\ffinal_commit\x18\x05 \x01(\tR\vfinalCommit\x129\n" +
+	"\x06bundle\x18\x06 \x01(\v2!.paddock.cloud.v1.AutosavedObjectR\x06bundle\x12;\n" +
+	"\ahistory\x18\a \x01(\v2!.paddock.cloud.v1.AutosavedObjectR\ahistory\"O\n" +
+	"\x0fAutosavedObject\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x16\n" +
+	"\x06sha256\x18\x03 \x01(\tR\x06sha256\"\x18\n" +
+	"\x16FinishAutosaveResponse\"`\n" +
+	"\x13RecordEgressRequest\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
+	"\fworkspace_id\x18\x02 \x01(\tR\vworkspaceId\x12\x10\n" +
+	"\x03log\x18\x03 \x01(\tR\x03log\"\x16\n" +
+	"\x14RecordEgressResponse2\xc9\b\n" +
 	"\x0eSupportService\x12T\n" +
 	"\tGetDemand\x12\".paddock.cloud.v1.GetDemandRequest\x1a#.paddock.cloud.v1.GetDemandResponse\x12i\n" +
 	"\x10GetWorkspaceSpec\x12).paddock.cloud.v1.GetWorkspaceSpecRequest\x1a*.paddock.cloud.v1.GetWorkspaceSpecResponse\x12`\n" +
@@ -1060,7 +1650,11 @@ const file_paddock_cloud_v1_support_proto_rawDesc = "" +
 	"\x11GrantUploadedFile\x12*.paddock.cloud.v1.GrantUploadedFileRequest\x1a+.paddock.cloud.v1.GrantUploadedFileResponse\x12Q\n" +
 	"\bGetModel\x12!.paddock.cloud.v1.GetModelRequest\x1a\".paddock.cloud.v1.GetModelResponse\x12i\n" +
 	"\x10RecordModelUsage\x12).paddock.cloud.v1.RecordModelUsageRequest\x1a*.paddock.cloud.v1.RecordModelUsageResponse\x12`\n" +
-	"\rReportFailure\x12&.paddock.cloud.v1.ReportFailureRequest\x1a'.paddock.cloud.v1.ReportFailureResponseB>Z<github.com/paddock-dev/paddock/internal/workspaces/supportpbb\x06proto3"
+	"\rReportFailure\x12&.paddock.cloud.v1.ReportFailureRequest\x1a'.paddock.cloud.v1.ReportFailureResponse\x12`\n" +
+	"\rBeginAutosave\x12&.paddock.cloud.v1.BeginAutosaveRequest\x1a'.paddock.cloud.v1.BeginAutosaveResponse\x12`\n" +
+	"\rGrantAutosave\x12&.paddock.cloud.v1.GrantAutosaveRequest\x1a'.paddock.cloud.v1.GrantAutosaveResponse\x12c\n" +
+	"\x0eFinishAutosave\x12'.paddock.cloud.v1.FinishAutosaveRequest\x1a(.paddock.cloud.v1.FinishAutosaveResponse\x12]\n" +
+	"\fRecordEgress\x12%.paddock.cloud.v1.RecordEgressRequest\x1a&.paddock.cloud.v1.RecordEgressResponseB>Z<github.com/paddock-dev/paddock/internal/workspaces/supportpbb\x06proto3"
 
 var (
 	file_paddock_cloud_v1_support_proto_rawDescOnce sync.Once
@@ -1074,7 +1668,7 @@ func file_paddock_cloud_v1_support_proto_rawDescGZIP() []byte {
 	return file_paddock_cloud_v1_support_proto_rawDescData
 }
 
-var file_paddock_cloud_v1_support_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_paddock_cloud_v1_support_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_paddock_cloud_v1_support_proto_goTypes = []any{
 	(*GetDemandRequest)(nil),          // 0: paddock.cloud.v1.GetDemandRequest
 	(*GetDemandResponse)(nil),         // 1: paddock.cloud.v1.GetDemandResponse
@@ -1090,29 +1684,50 @@ var file_paddock_cloud_v1_support_proto_goTypes = []any{
 	(*RecordModelUsageResponse)(nil),  // 11: paddock.cloud.v1.RecordModelUsageResponse
 	(*ReportFailureRequest)(nil),      // 12: paddock.cloud.v1.ReportFailureRequest
 	(*ReportFailureResponse)(nil),     // 13: paddock.cloud.v1.ReportFailureResponse
-	nil,                               // 14: paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
+	(*BeginAutosaveRequest)(nil),      // 14: paddock.cloud.v1.BeginAutosaveRequest
+	(*BeginAutosaveResponse)(nil),     // 15: paddock.cloud.v1.BeginAutosaveResponse
+	(*GrantAutosaveRequest)(nil),      // 16: paddock.cloud.v1.GrantAutosaveRequest
+	(*GrantAutosaveResponse)(nil),     // 17: paddock.cloud.v1.GrantAutosaveResponse
+	(*FinishAutosaveRequest)(nil),     // 18: paddock.cloud.v1.FinishAutosaveRequest
+	(*AutosavedObject)(nil),           // 19: paddock.cloud.v1.AutosavedObject
+	(*FinishAutosaveResponse)(nil),    // 20: paddock.cloud.v1.FinishAutosaveResponse
+	(*RecordEgressRequest)(nil),       // 21: paddock.cloud.v1.RecordEgressRequest
+	(*RecordEgressResponse)(nil),      // 22: paddock.cloud.v1.RecordEgressResponse
+	nil,                               // 23: paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
+	nil,                               // 24: paddock.cloud.v1.GrantAutosaveResponse.HeadersEntry
 }
 var file_paddock_cloud_v1_support_proto_depIdxs = []int32{
-	14, // 0: paddock.cloud.v1.GrantUploadedFileResponse.headers:type_name -> paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
-	0,  // 1: paddock.cloud.v1.SupportService.GetDemand:input_type -> paddock.cloud.v1.GetDemandRequest
-	2,  // 2: paddock.cloud.v1.SupportService.GetWorkspaceSpec:input_type -> paddock.cloud.v1.GetWorkspaceSpecRequest
-	4,  // 3: paddock.cloud.v1.SupportService.GetRepository:input_type -> paddock.cloud.v1.GetRepositoryRequest
-	6,  // 4: paddock.cloud.v1.SupportService.GrantUploadedFile:input_type -> paddock.cloud.v1.GrantUploadedFileRequest
-	8,  // 5: paddock.cloud.v1.SupportService.GetModel:input_type -> paddock.cloud.v1.GetModelRequest
-	10, // 6: paddock.cloud.v1.SupportService.RecordModelUsage:input_type -> paddock.cloud.v1.RecordModelUsageRequest
-	12, // 7: paddock.cloud.v1.SupportService.ReportFailure:input_type -> paddock.cloud.v1.ReportFailureRequest
-	1,  // 8: paddock.cloud.v1.SupportService.GetDemand:output_type -> paddock.cloud.v1.GetDemandResponse
-	3,  // 9: paddock.cloud.v1.SupportService.GetWorkspaceSpec:output_type -> paddock.cloud.v1.GetWorkspaceSpecResponse
-	5,  // 10: paddock.cloud.v1.SupportService.GetRepository:output_type -> paddock.cloud.v1.GetRepositoryResponse
-	7,  // 11: paddock.cloud.v1.SupportService.GrantUploadedFile:output_type -> paddock.cloud.v1.GrantUploadedFileResponse
-	9,  // 12: paddock.cloud.v1.SupportService.GetModel:output_type -> paddock.cloud.v1.GetModelResponse
-	11, // 13: paddock.cloud.v1.SupportService.RecordModelUsage:output_type -> paddock.cloud.v1.RecordModelUsageResponse
-	13, // 14: paddock.cloud.v1.SupportService.ReportFailure:output_type -> paddock.cloud.v1.ReportFailureResponse
-	8,  // [8:15] is the sub-list for method output_type
-	1,  // [1:8] is the sub-list for method input_type
-	1,  // [1:1] is the sub-list for extension type_name
-	1,  // [1:1] is the sub-list for extension extendee
-	0,  // [0:1] is the sub-list for field type_name
+	23, // 0: paddock.cloud.v1.GrantUploadedFileResponse.headers:type_name -> paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
+	24, // 1: paddock.cloud.v1.GrantAutosaveResponse.headers:type_name -> paddock.cloud.v1.GrantAutosaveResponse.HeadersEntry
+	19, // 2: paddock.cloud.v1.FinishAutosaveRequest.bundle:type_name -> paddock.cloud.v1.AutosavedObject
+	19, // 3: paddock.cloud.v1.FinishAutosaveRequest.history:type_name -> paddock.cloud.v1.AutosavedObject
+	0,  // 4: paddock.cloud.v1.SupportService.GetDemand:input_type -> paddock.cloud.v1.GetDemandRequest
+	2,  // 5: paddock.cloud.v1.SupportService.GetWorkspaceSpec:input_type -> paddock.cloud.v1.GetWorkspaceSpecRequest
+	4,  // 6: paddock.cloud.v1.SupportService.GetRepository:input_type -> paddock.cloud.v1.GetRepositoryRequest
+	6,  // 7: paddock.cloud.v1.SupportService.GrantUploadedFile:input_type -> paddock.cloud.v1.GrantUploadedFileRequest
+	8,  // 8: paddock.cloud.v1.SupportService.GetModel:input_type -> paddock.cloud.v1.GetModelRequest
+	10, // 9: paddock.cloud.v1.SupportService.RecordModelUsage:input_type -> paddock.cloud.v1.RecordModelUsageRequest
+	12, // 10: paddock.cloud.v1.SupportService.ReportFailure:input_type -> paddock.cloud.v1.ReportFailureRequest
+	14, // 11: paddock.cloud.v1.SupportService.BeginAutosave:input_type -> paddock.cloud.v1.BeginAutosaveRequest
+	16, // 12: paddock.cloud.v1.SupportService.GrantAutosave:input_type -> paddock.cloud.v1.GrantAutosaveRequest
+	18, // 13: paddock.cloud.v1.SupportService.FinishAutosave:input_type -> paddock.cloud.v1.FinishAutosaveRequest
+	21, // 14: paddock.cloud.v1.SupportService.RecordEgress:input_type -> paddock.cloud.v1.RecordEgressRequest
+	1,  // 15: paddock.cloud.v1.SupportService.GetDemand:output_type -> paddock.cloud.v1.GetDemandResponse
+	3,  // 16: paddock.cloud.v1.SupportService.GetWorkspaceSpec:output_type -> paddock.cloud.v1.GetWorkspaceSpecResponse
+	5,  // 17: paddock.cloud.v1.SupportService.GetRepository:output_type -> paddock.cloud.v1.GetRepositoryResponse
+	7,  // 18: paddock.cloud.v1.SupportService.GrantUploadedFile:output_type -> paddock.cloud.v1.GrantUploadedFileResponse
+	9,  // 19: paddock.cloud.v1.SupportService.GetModel:output_type -> paddock.cloud.v1.GetModelResponse
+	11, // 20: paddock.cloud.v1.SupportService.RecordModelUsage:output_type -> paddock.cloud.v1.RecordModelUsageResponse
+	13, // 21: paddock.cloud.v1.SupportService.ReportFailure:output_type -> paddock.cloud.v1.ReportFailureResponse
+	15, // 22: paddock.cloud.v1.SupportService.BeginAutosave:output_type -> paddock.cloud.v1.BeginAutosaveResponse
+	17, // 23: paddock.cloud.v1.SupportService.GrantAutosave:output_type -> paddock.cloud.v1.GrantAutosaveResponse
+	20, // 24: paddock.cloud.v1.SupportService.FinishAutosave:output_type -> paddock.cloud.v1.FinishAutosaveResponse
+	22, // 25: paddock.cloud.v1.SupportService.RecordEgress:output_type -> paddock.cloud.v1.RecordEgressResponse
+	15, // [15:26] is the sub-list for method output_type
+	4,  // [4:15] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_paddock_cloud_v1_support_proto_init() }
@@ -1126,7 +1741,7 @@ func file_paddock_cloud_v1_support_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_cloud_v1_support_proto_rawDesc), len(file_paddock_cloud_v1_support_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -28,6 +28,10 @@ const (
 	SupportService_GetModel_FullMethodName          = "/paddock.cloud.v1.SupportService/GetModel"
 	SupportService_RecordModelUsage_FullMethodName  = "/paddock.cloud.v1.SupportService/RecordModelUsage"
 	SupportService_ReportFailure_FullMethodName     = "/paddock.cloud.v1.SupportService/ReportFailure"
+	SupportService_BeginAutosave_FullMethodName     = "/paddock.cloud.v1.SupportService/BeginAutosave"
+	SupportService_GrantAutosave_FullMethodName     = "/paddock.cloud.v1.SupportService/GrantAutosave"
+	SupportService_FinishAutosave_FullMethodName    = "/paddock.cloud.v1.SupportService/FinishAutosave"
+	SupportService_RecordEgress_FullMethodName      = "/paddock.cloud.v1.SupportService/RecordEgress"
 )
 
 // SupportServiceClient is the client API for SupportService service.
@@ -51,6 +55,14 @@ type SupportServiceClient interface {
 	RecordModelUsage(ctx context.Context, in *RecordModelUsageRequest, opts ...grpc.CallOption) (*RecordModelUsageResponse, error)
 	// Stores a failure for users to read, with the Workspace and its run.
 	ReportFailure(ctx context.Context, in *ReportFailureRequest, opts ...grpc.CallOption) (*ReportFailureResponse, error)
+	// Starts an autosave of a pending session's work, and abandons an unfinished one.
+	BeginAutosave(ctx context.Context, in *BeginAutosaveRequest, opts ...grpc.CallOption) (*BeginAutosaveResponse, error)
+	// Presigns the upload of an object of the autosave in progress.
+	GrantAutosave(ctx context.Context, in *GrantAutosaveRequest, opts ...grpc.CallOption) (*GrantAutosaveResponse, error)
+	// Ends the autosave in progress. Once its objects are verified, it replaces the previous one.
+	FinishAutosave(ctx context.Context, in *FinishAutosaveRequest, opts ...grpc.CallOption) (*FinishAutosaveResponse, error)
+	// Adds the egress log of a Workspace's sandbox to that of its run. Repeating a call changes nothing.
+	RecordEgress(ctx context.Context, in *RecordEgressRequest, opts ...grpc.CallOption) (*RecordEgressResponse, error)
 }
 
 type supportServiceClient struct {
@@ -131,6 +143,46 @@ func (c *supportServiceClient) ReportFailure(ctx context.Context, in *ReportFail
 	return out, nil
 }
 
+func (c *supportServiceClient) BeginAutosave(ctx context.Context, in *BeginAutosaveRequest, opts ...grpc.CallOption) (*BeginAutosaveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BeginAutosaveResponse)
+	err := c.cc.Invoke(ctx, SupportService_BeginAutosave_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *supportServiceClient) GrantAutosave(ctx context.Context, in *GrantAutosaveRequest, opts ...grpc.CallOption) (*GrantAutosaveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GrantAutosaveResponse)
+	err := c.cc.Invoke(ctx, SupportService_GrantAutosave_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *supportServiceClient) FinishAutosave(ctx context.Context, in *FinishAutosaveRequest, opts ...grpc.CallOption) (*FinishAutosaveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FinishAutosaveResponse)
+	err := c.cc.Invoke(ctx, SupportService_FinishAutosave_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *supportServiceClient) RecordEgress(ctx context.Context, in *RecordEgressRequest, opts ...grpc.CallOption) (*RecordEgressResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecordEgressResponse)
+	err := c.cc.Invoke(ctx, SupportService_RecordEgress_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SupportServiceServer is the server API for SupportService service.
 // All implementations must embed UnimplementedSupportServiceServer
 // for forward compatibility.
@@ -152,6 +204,14 @@ type SupportServiceServer interface {
 	RecordModelUsage(context.Context, *RecordModelUsageRequest) (*RecordModelUsageResponse, error)
 	// Stores a failure for users to read, with the Workspace and its run.
 	ReportFailure(context.Context, *ReportFailureRequest) (*ReportFailureResponse, error)
+	// Starts an autosave of a pending session's work, and abandons an unfinished one.
+	BeginAutosave(context.Context, *BeginAutosaveRequest) (*BeginAutosaveResponse, error)
+	// Presigns the upload of an object of the autosave in progress.
+	GrantAutosave(context.Context, *GrantAutosaveRequest) (*GrantAutosaveResponse, error)
+	// Ends the autosave in progress. Once its objects are verified, it replaces the previous one.
+	FinishAutosave(context.Context, *FinishAutosaveRequest) (*FinishAutosaveResponse, error)
+	// Adds the egress log of a Workspace's sandbox to that of its run. Repeating a call changes nothing.
+	RecordEgress(context.Context, *RecordEgressRequest) (*RecordEgressResponse, error)
 	mustEmbedUnimplementedSupportServiceServer()
 }
 
@@ -182,6 +242,18 @@ func (UnimplementedSupportServiceServer) RecordModelUsage(context.Context, *Reco
 }
 func (UnimplementedSupportServiceServer) ReportFailure(context.Context, *ReportFailureRequest) (*ReportFailureResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportFailure not implemented")
+}
+func (UnimplementedSupportServiceServer) BeginAutosave(context.Context, *BeginAutosaveRequest) (*BeginAutosaveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method BeginAutosave not implemented")
+}
+func (UnimplementedSupportServiceServer) GrantAutosave(context.Context, *GrantAutosaveRequest) (*GrantAutosaveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GrantAutosave not implemented")
+}
+func (UnimplementedSupportServiceServer) FinishAutosave(context.Context, *FinishAutosaveRequest) (*FinishAutosaveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FinishAutosave not implemented")
+}
+func (UnimplementedSupportServiceServer) RecordEgress(context.Context, *RecordEgressRequest) (*RecordEgressResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecordEgress not implemented")
 }
 func (UnimplementedSupportServiceServer) mustEmbedUnimplementedSupportServiceServer() {}
 func (UnimplementedSupportServiceServer) testEmbeddedByValue()                        {}
@@ -330,6 +402,78 @@ func _SupportService_ReportFailure_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SupportService_BeginAutosave_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BeginAutosaveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SupportServiceServer).BeginAutosave(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SupportService_BeginAutosave_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SupportServiceServer).BeginAutosave(ctx, req.(*BeginAutosaveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SupportService_GrantAutosave_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GrantAutosaveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SupportServiceServer).GrantAutosave(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SupportService_GrantAutosave_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SupportServiceServer).GrantAutosave(ctx, req.(*GrantAutosaveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SupportService_FinishAutosave_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FinishAutosaveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SupportServiceServer).FinishAutosave(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SupportService_FinishAutosave_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SupportServiceServer).FinishAutosave(ctx, req.(*FinishAutosaveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SupportService_RecordEgress_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecordEgressRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SupportServiceServer).RecordEgress(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SupportService_RecordEgress_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SupportServiceServer).RecordEgress(ctx, req.(*RecordEgressRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SupportService_ServiceDesc is the grpc.ServiceDesc for SupportService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -364,6 +508,22 @@ var SupportService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReportFailure",
 			Handler:    _SupportService_ReportFailure_Handler,
+		},
+		{
+			MethodName: "BeginAutosave",
+			Handler:    _SupportService_BeginAutosave_Handler,
+		},
+		{
+			MethodName: "GrantAutosave",
+			Handler:    _SupportService_GrantAutosave_Handler,
+		},
+		{
+			MethodName: "FinishAutosave",
+			Handler:    _SupportService_FinishAutosave_Handler,
+		},
+		{
+			MethodName: "RecordEgress",
+			Handler:    _SupportService_RecordEgress_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -125,6 +126,15 @@ func (r *Run) Warning() *Failure {
 
 // Explanation returns why the run, its delivery or the latest attempt to deliver failed, or nil.
 func (r *Run) Explanation() *Failure {
+	f := r.cause()
+	if f == nil || !r.endsWithAutosave() {
+		return f
+	}
+	at := r.Delivery.Revision.AutosavedAt.UTC().Format(time.RFC3339)
+	return &Failure{f.Code, f.Message + "; the Revision is an autosave with the work as of " + at, f.Remedy}
+}
+
+func (r *Run) cause() *Failure {
 	of := func(c *fault.Code, message string) *Failure { return &Failure{c.Name, message, c.Remedy} }
 	switch failed := r.Settled() && !r.endedNormally() && r.End != Cancelled; {
 	case failed && r.End == ReasonTimedOut:

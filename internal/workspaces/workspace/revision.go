@@ -2,7 +2,6 @@ package workspace
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -63,6 +62,7 @@ type Declaration struct {
 type Revision struct {
 	ID RevisionID
 	Declaration
+	AutosavedAt time.Time `json:",omitzero"` // set for an autosave, which may lack later work
 }
 
 // DeliveryState is the state of a Revision's delivery.
@@ -105,9 +105,9 @@ var Deliveries = fsm.Must(fsm.Spec[DeliveryState, DeliveryEvent, fsm.None]{
 type Delivery struct {
 	State    DeliveryState
 	Attempts int
-	Failure  Reason // why the latest attempt failed
-	Revision *Revision
-	Error    *Failure `json:",omitzero"` // reported by the controller
+	Failure  Reason    // why the latest attempt failed
+	Revision *Revision // in DeliveryFailed, the latest autosave or nil
+	Error    *Failure  `json:",omitzero"` // reported by the controller
 }
 
 // Verdict is the result of verifying declared objects.
@@ -166,20 +166,40 @@ func (a *Aggregate) deliver() {
 		a.release()
 		return
 	}
-	dir := fmt.Sprintf("revisions/%s/%s/%s/", r.Tenant, r.ID, a.NewID())
-	spec := &DeliverySpec{
-		Session: r.Session, Checkout: a.W.Checkout, BaseCommit: a.W.BaseCommit, Ref: "refs/ora/revisions/" + string(r.ID),
-		BundleKey: dir + "revision.bundle", HistoryKey: dir + "session.jsonl",
-	}
-	if r.Prior != nil {
-		spec.Prior = &PriorRevision{ID: r.Prior.ID, FinalCommit: r.Prior.FinalCommit}
-	}
+	spec := a.deliverySpec(r.ObjectDir() + "/" + a.NewID() + "/")
 	var wait time.Duration
 	if n := r.Delivery.Attempts; n > 0 {
 		wait = min(maxDeliveryBackoff, minDeliveryBackoff<<min(n-1, 10))
 	}
 	r.Delivery.Attempts++
 	a.scheduleWork(Input{Kind: DeliverRevision, Delivery: spec}, wait)
+}
+
+// deliverySpec describes a Revision whose object keys begin with prefix.
+func (a *Aggregate) deliverySpec(prefix string) *DeliverySpec {
+	r := a.Run
+	spec := &DeliverySpec{
+		Session: r.Session, Checkout: a.W.Checkout, BaseCommit: a.W.BaseCommit, Ref: "refs/ora/revisions/" + string(r.ID),
+		BundleKey: prefix + "revision.bundle", HistoryKey: prefix + "session.jsonl",
+	}
+	if r.Prior != nil {
+		spec.Prior = &PriorRevision{ID: r.Prior.ID, FinalCommit: r.Prior.FinalCommit}
+	}
+	return spec
+}
+
+// newRevision returns the Revision for a valid declaration, or *UnverifiedError.
+func (a *Aggregate) newRevision(d Declaration, v Verdict) (*Revision, error) {
+	objects := []StoredObject{d.History}
+	if d.Bundle.Key != "" {
+		objects = append(objects, d.Bundle)
+	} else if a.Run.Prior.endsAt(d.FinalCommit) {
+		d.Bundle = a.Run.Prior.Bundle
+	}
+	if v == NotVerified {
+		return nil, &UnverifiedError{Objects: objects}
+	}
+	return &Revision{ID: RevisionID(a.NewID()), Declaration: d}, nil
 }
 
 func (a *Aggregate) deliveryEnded(res *Result, v Verdict) error {
@@ -197,17 +217,15 @@ func (a *Aggregate) deliveryEnded(res *Result, v Verdict) error {
 		a.deliver()
 		return nil
 	}
-	d, on := *res.Revision, OnDeliveryFoundUnchanged
-	objects := []StoredObject{d.History}
+	revision, err := a.newRevision(*res.Revision, v)
+	if err != nil {
+		return err
+	}
+	on := OnDeliveryFoundUnchanged
 	if res.Outcome == RevisionDelivered {
-		objects, on = append(objects, d.Bundle), OnDeliveryVerified
-	} else if r.Prior.endsAt(d.FinalCommit) {
-		d.Bundle = r.Prior.Bundle
+		on = OnDeliveryVerified
 	}
-	if v == NotVerified {
-		return &UnverifiedError{Objects: objects}
-	}
-	r.Delivery.Revision, r.Delivery.Failure = &Revision{ID: RevisionID(a.NewID()), Declaration: d}, ""
+	r.Delivery.Revision, r.Delivery.Failure = revision, ""
 	a.transitionDelivery(on)
 	a.release()
 	return nil

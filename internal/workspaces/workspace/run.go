@@ -143,6 +143,8 @@ type Run struct {
 	Error         *Failure  `json:",omitzero"` // reported by the controller; see Explanation
 	Deadline      time.Time // session deadline, or zero
 	Setup         Setup     `json:",omitzero"`
+	Autosaves     Autosaves `json:",omitzero"`
+	Egress        Egress    `json:",omitzero"`
 
 	State    RunState
 	Since    time.Time // when State last changed
@@ -170,7 +172,7 @@ type Run struct {
 // Status returns r's user-facing status.
 func (r *Run) Status() RunStatus {
 	switch {
-	case r.Settled() && r.endedNormally() && (r.Kind != StandaloneRun || r.Delivery.State != DeliveryFailed):
+	case r.Settled() && r.endedNormally() && !r.endsWithAutosave() && (r.Kind != StandaloneRun || r.Delivery.State != DeliveryFailed):
 		return StatusCompleted
 	case r.Settled() && r.End == Cancelled:
 		return StatusCancelled
@@ -322,9 +324,11 @@ func (a *Aggregate) settle() {
 	case r.Delivery.State != DeliveryPending:
 	case r.Session != "" && a.delivers() && !r.Deleted:
 		a.transitionDelivery(OnDeliveryAborted)
+		r.Delivery.Revision = r.Autosaves.Latest
 	default:
 		a.transitionDelivery(OnDeliverySkipped)
 	}
+	r.Autosaves = Autosaves{Number: r.Autosaves.Number}
 }
 
 // release settles a run that has no pending execution and starts deleting its Workspace.
@@ -392,6 +396,7 @@ func (a *Aggregate) CancelRun(by Member, force bool) error {
 	r.End = cmp.Or(r.End, Cancelled)
 	switch {
 	case force || r.State == RunProvisioning:
+		r.Autosaves.Latest = nil
 		a.abandon(by.User, Cancelled)
 	case r.Session == "":
 		a.release()

@@ -151,6 +151,9 @@ func (a *Aggregate) NewStandaloneRun(k Task, agent *Agent, model *Model, prior *
 // AgentName returns the name of the run's agent, or its plugin ID if it is not an added agent.
 func (r *Run) AgentName() string { return strings.TrimPrefix(r.Plugin, AgentNamespace) }
 
+// KeepsOpen reports whether the run's session waits for messages after its turns.
+func (r *Run) KeepsOpen() bool { return r.Kind != StandaloneRun || r.Options.KeepOpen }
+
 // NextTick returns when Tick next has work for r, or zero.
 func (r *Run) NextTick() time.Time {
 	if r.hasDeadline() && r.Deadline.Before(r.TickAt) {

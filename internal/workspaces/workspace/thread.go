@@ -306,7 +306,7 @@ func (a *Aggregate) applyRecord(v SessionEvent) {
 	case !t.open():
 	case kind == "turnEnded" && len(t.Queued) == 0:
 		a.transitionThread(OnThreadTurnEnded)
-		if a.Run.Kind == StandaloneRun && !a.Run.Options.KeepOpen {
+		if !a.Run.KeepsOpen() {
 			a.EndThread(UserEnded)
 		}
 	case kind == "update" || t.State == ThreadPending: // bookkeeping does not wake an idle thread

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
@@ -39,6 +40,7 @@ func fileRoutes() []route {
 		rawRoute(http.MethodGet, runPath+"/revision/history", "Download a Revision's session history; supports Range",
 			openapi.Bytes(mediaHistory), getRevision(cloud.RevisionHistory, mediaHistory)),
 		rawRoute(http.MethodGet, runPath+"/revision/diff", "Get a Revision's changes as its sandbox reported them", openapi.JSON(Diff{}), getDiff),
+		rawRoute(http.MethodGet, runPath+"/egress", "Get the log of a run's outbound traffic, which outlives its sandbox", openapi.JSON(client.EgressLog{}), getEgress),
 	}
 }
 
@@ -107,4 +109,12 @@ func getRevision(part cloud.RevisionPart, media string) rawFunc {
 		serve.Download(w, r.Request, media, content)
 		return nil
 	}
+}
+
+func getEgress(w http.ResponseWriter, r *request, h handler) error {
+	log, err := h.store.RunEgress(r.Context(), r.caller, r.run())
+	if err == nil {
+		serve.WriteJSON(w, http.StatusOK, log)
+	}
+	return err
 }

@@ -43,7 +43,14 @@ type Run struct {
 	Warning      *Failure `json:"warning,omitempty"` // while the run is in progress and its model requests fail
 	// SetupStatus is running, succeeded, cached or failed; unavailable if the template's guest is too
 	// old to run a setup; and empty if the run has none.
-	SetupStatus string `json:"setupStatus,omitempty"`
+	SetupStatus string         `json:"setupStatus,omitempty"`
+	Egress      *EgressSummary `json:"egress,omitempty"` // absent if its egress log is empty
+}
+
+// EgressSummary describes a run's egress log.
+type EgressSummary struct {
+	// Blocked has up to 10 entries of allowOut that would have allowed traffic that was blocked.
+	Blocked []string `json:"blocked,omitempty"`
 }
 
 // Delivery is the progress of saving a run's work.
@@ -51,7 +58,10 @@ type Delivery struct {
 	State     workspace.DeliveryState `json:"state"`
 	Attempts  int                     `json:"attempts"`
 	ErrorCode workspace.Reason        `json:"errorCode,omitempty"`
-	Revision  *Revision               `json:"revision,omitempty"`
+	Revision  *Revision               `json:"revision,omitempty"` // in the state failed, the latest autosave, if there is one
+	// AutosavedAt is the time as of which the work of a run in progress is saved.
+	AutosavedAt   string `json:"autosavedAt,omitempty"`
+	AutosaveError string `json:"autosaveError,omitempty"` // why its last autosave failed
 }
 
 // Revision is the verified work of a run.
@@ -62,6 +72,8 @@ type Revision struct {
 	Ref           string               `json:"ref"`
 	Bundle        *StoredObject        `json:"bundle,omitempty"` // omitted if nothing changed
 	History       StoredObject         `json:"history"`
+	// AutosavedAt is set if the run could not deliver. The Revision has its work as of that time.
+	AutosavedAt string `json:"autosavedAt,omitempty"`
 }
 
 // StoredObject is an object in the operator's store.
@@ -81,16 +93,33 @@ func showRun(_ *request, r *workspace.Run) Run {
 		ExecutorID: r.Plugin, BaseRef: r.Ref, Status: r.Status(), Phase: r.State, ThreadState: r.Thread.State,
 		EndReason: r.End, ErrorCode: r.Failure, Residual: r.Residual, Version: r.Version, CreatedAt: showTime(r.Created),
 		RunSettings: showSettings(r), AgentVersion: r.PluginVersion, SandboxID: r.SubstrateID, Usage: Usage(r.Usage), Error: (*Failure)(r.Explanation()),
-		Delivery: Delivery{State: d.State, Attempts: d.Attempts, ErrorCode: d.Failure, Revision: showRevision(d.Revision)},
-		Warning:  (*Failure)(r.Warning()), BaseCommitID: r.BaseCommit, SetupStatus: string(r.SetupStatus()),
+		Delivery: Delivery{
+			State: d.State, Attempts: d.Attempts, ErrorCode: d.Failure, Revision: showRevision(d.Revision),
+			AutosavedAt: showAutosaveTime(r.Autosaves.Latest), AutosaveError: r.Autosaves.Failure,
+		},
+		Warning: (*Failure)(r.Warning()), BaseCommitID: r.BaseCommit, SetupStatus: string(r.SetupStatus()), Egress: showEgress(r.Egress),
 	}
+}
+
+func showEgress(e workspace.Egress) *EgressSummary {
+	if e.Key == "" {
+		return nil
+	}
+	return &EgressSummary{Blocked: e.Blocked}
+}
+
+func showAutosaveTime(v *workspace.Revision) string {
+	if v == nil || v.AutosavedAt.IsZero() {
+		return ""
+	}
+	return showTime(v.AutosavedAt)
 }
 
 func showRevision(v *workspace.Revision) *Revision {
 	if v == nil {
 		return nil
 	}
-	out := &Revision{ID: v.ID, BaseCommitID: v.BaseCommit, FinalCommitID: v.FinalCommit, Ref: v.Ref, History: StoredObject(v.History)}
+	out := &Revision{ID: v.ID, BaseCommitID: v.BaseCommit, FinalCommitID: v.FinalCommit, Ref: v.Ref, History: StoredObject(v.History), AutosavedAt: showAutosaveTime(v)}
 	if v.Bundle.Key != "" {
 		out.Bundle = new(StoredObject(v.Bundle))
 	}

@@ -50,7 +50,7 @@ func showSettings(r *workspace.Run) RunSettings {
 	out := RunSettings{
 		Prompt: r.Title, Repository: o.Repository, Ref: r.Ref, Credential: o.Credential, Agent: r.AgentName(), Model: r.ModelBinding,
 		Template: o.Template, CPUMillis: o.CPUMillis, MemoryBytes: o.MemoryBytes, TokenBudget: r.Budget, Resume: r.Resumes,
-		KeepOpen: o.KeepOpen || r.Kind != workspace.StandaloneRun, TimeoutSeconds: o.TimeoutSeconds, GitName: r.Git.Name, GitEmail: r.Git.Email,
+		KeepOpen: r.KeepsOpen(), TimeoutSeconds: o.TimeoutSeconds, GitName: r.Git.Name, GitEmail: r.Git.Email,
 		DiskBytes: o.DiskBytes, SilenceTimeoutSeconds: o.SilenceSeconds,
 	}
 	out.Network, _ = netpolicy.Decode(o.Network) // Encode wrote it

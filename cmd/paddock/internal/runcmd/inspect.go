@@ -38,7 +38,7 @@ func listCommand(a *cli.App) *cobra.Command {
 					runs = append(runs, run)
 				}
 				return a.Show(runs, cli.Table("RUN_ID\tSTATUS\tREVISION\tAGENT\tTOKENS\tCREATED_AT\tPROMPT", runs, func(w io.Writer, r workspaces.Run) {
-					cli.Printf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\n", r.ID, formatStatus(r), r.Delivery.State, cmp.Or(r.Agent, r.ExecutorID),
+					cli.Printf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\n", r.ID, formatStatus(r), formatDelivery(r.Delivery), cmp.Or(r.Agent, r.ExecutorID),
 						r.Usage.InputTokens+r.Usage.OutputTokens, r.CreatedAt, abbreviate(cli.OneLine(r.Prompt), 50))
 				}))
 			})
@@ -57,6 +57,13 @@ func formatStatus(r workspaces.Run) string {
 		return r.ThreadState
 	}
 	return r.Status
+}
+
+func formatDelivery(d workspaces.Delivery) string {
+	if d.Revision != nil && d.Revision.AutosavedAt != "" {
+		return "autosave"
+	}
+	return d.State
 }
 
 func infoCommand(a *cli.App) *cobra.Command {
@@ -116,11 +123,18 @@ func printRun(w io.Writer, r workspaces.Run) {
 		}
 		cli.Field(w, "Allow out", strings.Join(n.AllowOut, ", "))
 		cli.Field(w, "Deny out", strings.Join(n.DenyOut, ", "))
+		printRules(w, "Inject", n.Inject)
+	}
+	if r.Egress != nil {
+		cli.Field(w, "Blocked", strings.Join(r.Egress.Blocked, ", "))
 	}
 	printSetup(w, r)
 	cli.Field(w, "Sandbox", r.SandboxID)
-	cli.Field(w, "Revision", r.Delivery.State)
+	cli.Field(w, "Revision", formatDelivery(r.Delivery))
+	cli.Field(w, "Autosaved", r.Delivery.AutosavedAt)
+	cli.Field(w, "Autosave error", cli.OneLine(r.Delivery.AutosaveError))
 	if v := r.Delivery.Revision; v != nil {
+		cli.Field(w, "Work as of", v.AutosavedAt)
 		cli.Field(w, "Base commit", v.BaseCommitID)
 		cli.Field(w, "Final commit", v.FinalCommitID)
 	}

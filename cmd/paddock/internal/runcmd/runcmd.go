@@ -20,7 +20,7 @@ func Command(a *cli.App) *cobra.Command {
 	c := startCommand(a)
 	a.AddWorkspaceFlags(c)
 	c.AddCommand(listCommand(a), infoCommand(a), logsCommand(a), sendCommand(a), waitCommand(a), endCommand(a), cancelCommand(a), deleteCommand(a))
-	c.AddCommand(diffCommand(a), fetchCommand(a), shellCommand(a))
+	c.AddCommand(diffCommand(a), fetchCommand(a), shellCommand(a), egressCommand(a))
 	return c
 }
 

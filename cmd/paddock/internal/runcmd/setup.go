@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/client/workspaces"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
 // setupFlags are the flags of a run's setup.
@@ -16,6 +17,7 @@ type setupFlags struct {
 	setup    workspaces.RunSetup
 	allow    []string
 	internet bool
+	inject   cli.InjectFlag
 }
 
 func (s *setupFlags) addTo(c *cobra.Command) {
@@ -23,6 +25,7 @@ func (s *setupFlags) addTo(c *cobra.Command) {
 	f.StringVar(&s.setup.Command, "setup", "", "shell command to run in the checkout before the agent, with sudo; its files are cached (default: the repository's .paddock/setup.sh)")
 	f.StringSliceVar(&s.allow, "setup-allow-out", nil, "let setup, but not the agent, connect to a domain, address or CIDR network")
 	f.BoolVar(&s.internet, "setup-internet", false, "let setup, but not the agent, connect to all public addresses")
+	s.inject.AddTo(c, "setup-inject", "like --inject, but the `RULE` ends before the agent starts")
 	f.BoolVar(&s.setup.NoCache, "no-setup-cache", false, "run setup even if it is cached, and replace its cached files")
 	f.BoolVar(&s.setup.Disabled, "no-setup", false, "run no setup")
 }
@@ -30,8 +33,8 @@ func (s *setupFlags) addTo(c *cobra.Command) {
 // request returns the setup that the flags ask for, or nil.
 func (s *setupFlags) request(c *cobra.Command) *workspaces.RunSetup {
 	setup := s.setup
-	if given := c.Flags().Changed("setup-internet"); given || len(s.allow) > 0 {
-		if setup.Network = (&client.NetworkConfig{AllowOut: s.allow}); given {
+	if given := c.Flags().Changed("setup-internet"); given || len(s.allow)+len(s.inject.Rules) > 0 {
+		if setup.Network = (&client.NetworkConfig{AllowOut: s.allow, Inject: s.inject.Rules}); given {
 			setup.Network.AllowInternetAccess = &s.internet
 		}
 	}
@@ -51,5 +54,12 @@ func printSetup(w io.Writer, r workspaces.Run) {
 			cli.Field(w, "Setup internet", "allowed")
 		}
 		cli.Field(w, "Setup allow out", strings.Join(n.AllowOut, ", "))
+		printRules(w, "Setup inject", n.Inject)
+	}
+}
+
+func printRules(w io.Writer, label string, rules []client.InjectRule) {
+	for _, r := range rules {
+		cli.Field(w, label, netpolicy.FormatInject(r))
 	}
 }

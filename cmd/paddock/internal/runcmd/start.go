@@ -81,6 +81,7 @@ The subcommands accept a run's ID, or a unique part of its beginning or end.`,
 	f.IntVarP(&flags.attempts, "attempts", "n", 1, "number of independent runs to start side by side")
 	addVerboseFlag(c, &flags.verbose)
 	flags.network.AddTo(c)
+	flags.network.AddInjectTo(c)
 	flags.setup.addTo(c)
 	return c
 }
@@ -161,6 +162,7 @@ func (s session) chooseSource(ctx context.Context, r *workspaces.RunRequest) err
 			return err
 		}
 		r.Resume = prior.ID
+		s.warnOfAutosave(prior)
 	}
 	// Without --repo, a resumed run inherits its repository.
 	if !isURL(r.Repository) && (r.Repository != "" || r.Resume == "") {

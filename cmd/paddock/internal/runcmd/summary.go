@@ -31,12 +31,14 @@ func (s session) summarize(ctx context.Context, run workspaces.Run, label string
 			cli.Printf(w, " (%s)", formatUsage(run.Usage))
 		}
 		switch {
-		case revision == nil || revision.Bundle == nil && changes.Warning != "":
+		case revision == nil || revision.Bundle == nil && (changes.Warning != "" || revision.AutosavedAt != ""):
 			fmt.Fprintln(w, "; no work was saved.")
 		case revision.Bundle == nil:
 			fmt.Fprintln(w, "; it changed nothing.")
 		default:
-			if !run.Succeeded() {
+			if revision.AutosavedAt != "" {
+				cli.Printf(w, "; its work as of %s is saved", revision.AutosavedAt)
+			} else if !run.Succeeded() {
 				fmt.Fprint(w, "; its work so far is saved")
 			}
 			fmt.Fprintln(w, ".")
@@ -44,6 +46,7 @@ func (s session) summarize(ctx context.Context, run workspaces.Run, label string
 			printOtherRefs(w, changes)
 			cli.Printf(w, "Review:  paddock run diff %[1]s\nFetch:   paddock run fetch %[1]s --branch %[2]s\n", run.ID, defaultBranch(run))
 		}
+		printBlocked(w, run)
 	})
 }
 
@@ -56,7 +59,14 @@ func (s session) getChanges(ctx context.Context, run workspaces.Run) workspaces.
 	for _, warning := range changeWarnings(changes) {
 		s.Warnf("run %s: %s", run.ID, warning)
 	}
+	s.warnOfAutosave(run)
 	return changes
+}
+
+func (s session) warnOfAutosave(run workspaces.Run) {
+	if v := run.Delivery.Revision; v != nil && v.AutosavedAt != "" {
+		s.Warnf("run %s: its Revision is an autosave with the work as of %s; any later work was lost", run.ID, v.AutosavedAt)
+	}
 }
 
 func changeWarnings(c workspaces.Changes) (warnings []string) {

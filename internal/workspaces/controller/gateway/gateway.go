@@ -119,11 +119,12 @@ var errAborted = errors.New("response aborted")
 // Handler returns the handler of one Node's gateway link.
 func (g *Gateway) Handler(s Scope) http.Handler {
 	routes := map[string]func(*request) error{
-		nodelink.GatewayModel:   afterSetup(g.serveModel),
-		nodelink.GatewaySetup:   g.serveSetup,
-		nodelink.GatewayGit:     g.serveGit,
-		nodelink.GatewayPackage: g.servePackage,
-		nodelink.GatewayObject:  g.serveObject,
+		nodelink.GatewayModel:    afterSetup(g.serveModel),
+		nodelink.GatewaySetup:    g.serveSetup,
+		nodelink.GatewayGit:      g.serveGit,
+		nodelink.GatewayPackage:  g.servePackage,
+		nodelink.GatewayObject:   g.serveObject,
+		nodelink.GatewayAutosave: g.serveAutosave,
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		route, rest, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")

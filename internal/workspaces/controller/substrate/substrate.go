@@ -203,7 +203,7 @@ func (s *Substrate) DeleteData(ctx context.Context, tenant, workspaceID string) 
 }
 
 // AccessToken returns the token of a sandbox's guest. It fails with fault.SandboxGone only if the
-// master says that the sandbox will never run again; an unreachable host proves nothing.
+// master says that the sandbox cannot continue from its latest state; an unreachable host proves nothing.
 func (s *Substrate) AccessToken(ctx context.Context, id string) (string, error) {
 	const remedy = "start a new run, or start the Workspace again; `paddock audit` shows who deleted a sandbox"
 	box, err := s.Master.GetSandboxWithTokens(ctx, id)
@@ -216,6 +216,9 @@ func (s *Substrate) AccessToken(ctx context.Context, id string) (string, error) 
 		return "", fault.New(fault.PeerUnavailable, "the master's response has no sandbox %s", id)
 	case box.Status == client.SandboxTerminating || box.Status == client.SandboxTerminated:
 		return "", &fault.Error{Code: fault.SandboxGone, Message: fmt.Sprintf("sandbox %s was deleted or lost while it was in use (reason: %s)", id, box.Reason), Remedy: remedy}
+	case box.Status == client.SandboxPaused && box.HostID == "" && box.Durable != nil && box.Durable.Status == client.DurableOutdated:
+		// The Node in that copy would repeat a part of its session.
+		return "", &fault.Error{Code: fault.SandboxGone, Message: "sandbox " + id + " was lost with its host while it was in use", Remedy: "start a new run, or start the Workspace again"}
 	}
 	return box.AccessToken, nil
 }

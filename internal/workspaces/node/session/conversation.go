@@ -232,6 +232,9 @@ func (c *conversation) turnEnded(stopReason string, err *rpcError) {
 	switch {
 	case err == nil:
 		c.history.endTurn(cmp.Or(stopReason, "end_turn"))
+		if c.config.TurnEnded != nil {
+			c.config.TurnEnded(c.hasQueued())
+		}
 	case c.cancelled: // some agents answer a cancel with an error
 		c.history.endTurn(stopCancelled)
 	default:

@@ -50,6 +50,8 @@ type Config struct {
 	// Record stores a record. While it blocks, the agent's output is not read.
 	// An error ends the session.
 	Record func(Record) error
+	// TurnEnded, if set, is called after the last record of a turn. more is true if another is queued.
+	TurnEnded func(more bool)
 
 	// SilenceTimeout fails a turn in which the agent sends nothing and awaits no model for this long.
 	// Zero means no limit.
@@ -135,6 +137,12 @@ func (s *Session) endReason() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.ending
+}
+
+func (s *Session) hasQueued() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.queue) > 0
 }
 
 func (s *Session) nextTurn() (turn nodelink.Turn, ok bool) {

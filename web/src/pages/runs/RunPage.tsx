@@ -36,6 +36,7 @@ function Summary({ run }: { run: Run }) {
       sandboxId && run.phase !== 'done' && (isOperator || grants.sandboxes) && <Id id={sandboxId} short href={`/sandboxes/${sandboxId}`} />,
     ],
     ['Started', <RelativeTime at={run.createdAt} />],
+    ['Autosaved', run.delivery.autosavedAt && <RelativeTime at={run.delivery.autosavedAt} />],
   ];
   return (
     <dl className="run-facts">
@@ -68,6 +69,11 @@ function RunView({ run }: { run: Run }) {
       {run.setupStatus === 'unavailable' && (
         <Notice tone="warn">
           <b>The template is from an older release.</b> It runs no setup and saves only the branch that is checked out. Build it again.
+        </Notice>
+      )}
+      {run.delivery.autosaveError && (
+        <Notice tone="warn">
+          <b>The last autosave failed.</b> {capitalize(run.delivery.autosaveError)}
         </Notice>
       )}
       {run.warning && (

@@ -23,7 +23,7 @@ const columns: Column<Run>[] = [
     ),
   },
   { header: 'Status', cell: (run) => <RunStatus run={run} /> },
-  { header: 'Result', optional: true, cell: (run) => results[run.delivery.state] },
+  { header: 'Result', optional: true, cell: (run) => (run.delivery.revision?.autosavedAt ? 'Autosave only' : results[run.delivery.state]) },
   { header: 'Agent', optional: true, cell: (run) => [run.agent ?? run.executorId, run.model].filter(Boolean).join(' · ') },
   { header: 'Tokens', optional: true, align: 'right', cell: ({ usage }) => formatNumber(usage.inputTokens + usage.outputTokens) },
   { header: 'Started', align: 'right', cell: (run) => <RelativeTime at={run.createdAt} /> },
