@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/bench/workload"
 	"github.com/paddock-dev/paddock/client"
 )
 
@@ -86,7 +87,7 @@ func (r *rig) withContainerd(ctx context.Context, do func(containerd)) {
 	c := containerd{r.options, filepath.Join(r.dir, "containerd")}
 	config := fmt.Sprintf("version = 2\nroot = %q\nstate = %q\ndisabled_plugins = [%q, %q]\n[grpc]\naddress = %q\n",
 		c.path("root"), c.path("state"), "io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt", c.path("socket"))
-	unpack(ctx, busybox, c.path("rootfs"))
+	unpack(ctx, workload.Busybox, c.path("rootfs"))
 	bench.Check(os.WriteFile(c.path("config"), []byte(config), 0o600))
 	// Shims put their sockets into /run, whatever the configuration says.
 	server := exec.CommandContext(context.WithoutCancel(ctx), "unshare", "--mount", "sh", "-c", `mount -t tmpfs run /run && exec containerd -c "$0"`, c.path("config"))

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/bench/workload"
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
@@ -52,7 +53,7 @@ func withRig(ctx context.Context, o options, roles, env []string, do func(*rig))
 	images := httptest.NewServer(registry.New(registry.Logger(stdlog.New(io.Discard, "", 0))))
 	defer images.Close()
 	r.image = strings.TrimPrefix(images.URL, "http://") + "/bench:1"
-	push(ctx, r.image, busybox)
+	push(ctx, r.image, workload.Busybox)
 	r.configure(ctx, env)
 	for _, role := range roles {
 		r.start(role)
