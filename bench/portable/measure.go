@@ -22,7 +22,7 @@ const (
 	(dd if=/dev/urandom bs=64M count=1 iflag=fullblock | (head -c 1; touch /full$i; sleep 100000)) </dev/null >/dev/null 2>&1 &
 	until [ -e /full$i ]; do sleep 0.1; done
 done`
-	writeFiles = `mkdir -p /data; cd /data; dd if=/dev/urandom bs=1M count=%d iflag=fullblock 2>/dev/null | split -b 1m -a 4`
+	writeFiles = `mkdir -p /data; cd /data; for i in $(seq %d); do dd if=/dev/urandom of=$i bs=1M count=1 iflag=fullblock 2>/dev/null; done`
 	// changeFiles overwrites a quarter of every 25th file.
 	changeFiles = `cd /data; for f in $(ls | awk 'NR % 25 == 1'); do dd if=/dev/urandom of=$f bs=256k seek=1 count=1 iflag=fullblock conv=notrunc 2>/dev/null; done`
 	digest      = `cd /data; ls | awk 'NR % 25 < 2' | xargs md5sum; pidof dd | wc -w`

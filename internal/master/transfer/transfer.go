@@ -124,7 +124,11 @@ func (s *Service) withLink(ctx context.Context, h host.Record, slots chan struct
 		return hostconn.Error(ctx, err, h.ID)
 	}
 	link, linked := statelink.New(call, hostStream{stream, func(err error) error { return hostconn.Error(ctx, err, h.ID) }})
-	return link.Close(do(linked, link))
+	err = link.Close(do(linked, link))
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		return fault.New(fault.StoreUnavailable, "the store of saved state did not respond in time: %v", err)
+	}
+	return err
 }
 
 // hostStream gives the errors of a stream their fault codes.

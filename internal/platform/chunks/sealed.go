@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/secrets"
@@ -18,6 +19,9 @@ import (
 // the metadata and then the index. A field begins with its length. A stored chunk is its packed form,
 // encrypted and bound to its name.
 const sealedMagic = "paddock sealed 1"
+
+// chunkTimeout keeps a connection that stalls in the middle of a chunk from holding up a transfer.
+const chunkTimeout = 2 * time.Minute
 
 // Sealed is an encrypted file. It is written once, under a name that is never reused.
 type Sealed struct {
@@ -75,7 +79,9 @@ func (s *Store) PutSealed(ctx context.Context, key *secrets.Key, f Sealed, parts
 		buf := buffers.Get().(*buffer)
 		defer buffers.Put(buf)
 		added.Add(int64(len(packed) + secrets.Overhead))
-		return s.blobs.Set(ctx, sum(r.Name).key(), key.SealBytes(buf[:0], packed, r.Name[:]))
+		return bounded(ctx, func(ctx context.Context) error {
+			return s.blobs.Set(ctx, sum(r.Name).key(), key.SealBytes(buf[:0], packed, r.Name[:]))
+		})
 	}
 	err := s.publish(ctx, f.Name, f.encode(key, distinct), func() error {
 		if err := each(ctx, len(distinct), putChunk); err != nil {
@@ -92,6 +98,12 @@ func (s *Store) PutSealed(ctx context.Context, key *secrets.Key, f Sealed, parts
 		return nil
 	})
 	return added.Load(), err
+}
+
+func bounded(ctx context.Context, request func(context.Context) error) error {
+	limited, cancel := context.WithTimeout(ctx, chunkTimeout)
+	defer cancel()
+	return request(limited)
 }
 
 // keyOfEachDir returns enough of the keys of x for a Sync, which works on directories.
@@ -138,10 +150,13 @@ func (s *Store) CheckSealed(ctx context.Context, x Index) error {
 func (s *Store) ReadSealed(ctx context.Context, key *secrets.Key, r Ref, use func(packed []byte) error) error {
 	buf := buffers.Get().(*buffer)
 	defer buffers.Put(buf)
-	packed, err := s.loadSealed(ctx, key, r, buf)
-	if errors.Is(err, errDamaged) {
-		packed, err = s.loadSealed(ctx, key, r, buf)
-	}
+	var packed []byte
+	err := bounded(ctx, func(ctx context.Context) (err error) {
+		if packed, err = s.loadSealed(ctx, key, r, buf); errors.Is(err, errDamaged) {
+			packed, err = s.loadSealed(ctx, key, r, buf)
+		}
+		return err
+	})
 	switch {
 	case errors.Is(err, errDamaged):
 		_ = s.blobs.Remove(ctx, sum(r.Name).key()) // the next read tries again

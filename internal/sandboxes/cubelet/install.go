@@ -9,7 +9,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
-	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statefiles"
@@ -170,10 +169,7 @@ func (in *install) commitSandbox(ctx context.Context, e journal.Entry) error {
 	path := savedstate.Path(box, e.Generation)
 	e.Saved.Dir = filepath.Base(path)
 	for _, step := range []func() error{
-		func() error { return os.Mkdir(box, 0o700) },
-		func() error {
-			return ignore.NotExist(os.Rename(filepath.Join(in.stateDraft(), logFile), filepath.Join(box, logFile)))
-		},
+		func() error { return os.MkdirAll(box, 0o700) },
 		func() error { return savedstate.Commit(e.Saved, in.stateDraft(), path, e.Saved) },
 		func() error { return staged.Put(e) },
 		func() error { return c.dropSandbox(ctx, e.ID, e.Generation) },

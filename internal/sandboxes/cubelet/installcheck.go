@@ -103,9 +103,11 @@ func (in *install) parseFiles(volumes []string) error {
 			return in.errInvalid("the request has no generation for volume " + id)
 		case id != "":
 			found, in.paths[f] = append(found, id), in.c.volumes.DraftPath()
-		case !savedstate.IsData(path) && path != logFile:
+		case in.sandbox != nil && slices.Contains(logFiles, path):
+			in.paths[f] = filepath.Join(in.draft, in.sandbox.ID, path)
+		case !savedstate.IsData(path):
 			return in.errInvalid("it has an unknown file")
-		case in.withMemory || path == savedstate.LayerFile || path == logFile:
+		case in.withMemory || path == savedstate.LayerFile:
 			in.paths[f] = filepath.Join(in.stateDraft(), path)
 		}
 	}

@@ -113,6 +113,7 @@ func TestSandboxMovesWithItsVolumeAndReturns(t *testing.T) {
 	_, err := store.tryUpload(a, transfer.Sandbox, box, 1)
 	wantFault(t, "an upload of a running sandbox", err, fault.StateConflict)
 	check(t, a.pause(box, 2, true))
+	check(t, os.WriteFile(a.path("sandboxes", box, "log"), []byte("output on a"), 0o600))
 	first := store.upload(a, transfer.Sandbox, box, 2)
 	if !first.WithMemory || first.Needs.Runtime == "" || len(first.Needs.CPUFeatures) == 0 || len(first.Volumes) != 1 || first.SentBytes >= first.Bytes {
 		t.Fatalf("%+v", first)
@@ -121,6 +122,9 @@ func TestSandboxMovesWithItsVolumeAndReturns(t *testing.T) {
 	wantFault(t, "an install without the template", store.install(b, first, 2), fault.ArtifactNotFound)
 	check(t, store.install(b.withImage(), first, 2))
 	check(t, store.install(b, first, 2))
+	if log, err := os.ReadFile(b.path("sandboxes", box, "log")); string(log) != "output on a" {
+		t.Errorf("its log: %q, %v", log, err)
+	}
 	var image syscall.Stat_t
 	if check(t, syscall.Stat(b.path("volumes", volume+".ext4"), &image)); image.Size != volumeBytes || image.Blocks*512 > volumeBytes/2 {
 		t.Errorf("the volume has %d bytes in %d blocks", image.Size, image.Blocks)

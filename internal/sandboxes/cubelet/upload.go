@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egress"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
@@ -20,8 +21,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
 )
 
-// logFile is the name of a paused sandbox's output, in its box and in a transfer.
-const logFile = "log"
+// logFiles are the files in a paused sandbox's box that move with it.
+var logFiles = []string{"log", egress.LogFile}
 
 // upload collects the files and the description of saved state.
 type upload struct {
@@ -118,8 +119,10 @@ func (u *upload) addPaused(ctx context.Context, _ *Instance, e journal.Entry) er
 			return err
 		}
 	}
-	if err := ignore.NotExist(u.Add(&hostpb.StateFile{Path: logFile}, filepath.Join(u.c.journal.Path(e.BoxID()), logFile))); err != nil {
-		return err
+	for _, logFile := range logFiles {
+		if err := ignore.NotExist(u.Add(&hostpb.StateFile{Path: logFile}, filepath.Join(u.c.journal.Path(e.BoxID()), logFile))); err != nil {
+			return err
+		}
 	}
 	return u.describeSandbox(e, source)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	logFile        = "egress.json"
+	LogFile        = "egress.json" // in the directory of a box
 	maxEntries     = 1000
 	maxSecretNames = 64 // per entry
 )
@@ -42,7 +42,7 @@ type entry struct {
 	Last        time.Time `json:"last"`
 }
 
-// storedLog is the content of logFile.
+// storedLog is the content of LogFile.
 type storedLog struct {
 	Entries []*entry `json:"entries"`
 	Dropped int64    `json:"dropped,omitempty"`
@@ -69,7 +69,7 @@ func (l *sandboxLog) loadLocked() {
 	}
 	l.entries = map[outcome]*entry{}
 	var stored storedLog
-	if b, err := os.ReadFile(filepath.Join(l.dir, logFile)); err != nil || json.Unmarshal(b, &stored) != nil {
+	if b, err := os.ReadFile(filepath.Join(l.dir, LogFile)); err != nil || json.Unmarshal(b, &stored) != nil {
 		return
 	}
 	l.dropped = stored.Dropped
@@ -153,7 +153,7 @@ func (l *sandboxLog) save(last bool) error {
 	if b == nil {
 		return err
 	}
-	path := filepath.Join(l.dir, logFile)
+	path := filepath.Join(l.dir, LogFile)
 	if err = os.WriteFile(path+".new", b, 0o600); err == nil {
 		err = os.Rename(path+".new", path)
 	}
