@@ -59,7 +59,7 @@ func (p *plan) schedulerRequest() (scheduler.Request, error) {
 	if t := p.onDemand; t != nil {
 		r.OnDemand, r.FetchScope = len(t.DistributionScope) > 0 || r.InstanceType == t.InstanceType, t.DistributionScope
 	}
-	for _, s := range p.req.Scope {
+	for _, s := range p.confined().Scope {
 		r.Scope = append(r.Scope, host.ID(s))
 	}
 	debug := strings.EqualFold(p.annotations[client.AnnotationDebug], "true")
@@ -69,7 +69,7 @@ func (p *plan) schedulerRequest() (scheduler.Request, error) {
 	r.Direct = host.ID(p.req.InsID)
 	if p.from.ID != "" {
 		r.Direct = p.from.HostID
-		if p.portable != nil && p.portable.stored && (r.Direct == "" || len(r.Scope) > 0 || p.req.Affinity != nil) {
+		if p.portable != nil && p.portable.stored && (r.Direct == "" || len(p.req.Scope) > 0 || p.req.Affinity != nil) {
 			r = p.anyHost(r)
 		}
 	}
@@ -83,7 +83,7 @@ func (p *plan) schedulerRequest() (scheduler.Request, error) {
 // satisfies all three.
 func (p *plan) affinity() (*scheduler.Affinity, error) {
 	base, err := p.rules.Affinity.Affinity(p.instanceType(), p.row.Resources, p.annotations)
-	own := p.req.Affinity
+	own := p.confined().Affinity
 	if err != nil || own == nil {
 		return base, err
 	}

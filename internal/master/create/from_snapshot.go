@@ -65,6 +65,9 @@ func (p *plan) inherit() error {
 	} else if was.Network != nil && r.Network.AllowPublicTraffic == nil { // a private sandbox's copies stay private by default
 		r.Network = netpolicy.Merge(r.Network, &client.NetworkConfig{AllowPublicTraffic: was.Network.AllowPublicTraffic})
 	}
+	if p.scopeFrom = was.Scope; was.Affinity != nil && len(was.Affinity.Required) > 0 {
+		p.affinityFrom = &client.Affinity{Required: was.Affinity.Required}
+	}
 	r.Timeout = cmp.Or(r.Timeout, was.Timeout)
 	r.OnTimeout, r.Driver, r.InstanceType = cmp.Or(r.OnTimeout, was.OnTimeout), cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType)
 	r.AutoResume, r.Secure = r.AutoResume || was.AutoResume, cmp.Or(r.Secure, was.Secure)
@@ -93,6 +96,19 @@ func inheritContainer(c, was client.Container) client.Container {
 		c.Resources = &client.ResourceSpec{CPU: cmp.Or(own.CPU, old.CPU), Mem: cmp.Or(own.Mem, old.Mem), Shm: cmp.Or(own.Shm, old.Shm), Limit: own.Limit}
 	}
 	return c
+}
+
+// confined returns the request with the limits on hosts that it inherits from a snapshot.
+func (p *plan) confined() client.SandboxCreateRequest {
+	r := p.req
+	if len(r.Scope) == 0 {
+		r.Scope = p.scopeFrom
+	}
+	if p.affinityFrom != nil && (r.Affinity == nil || len(r.Affinity.Required) == 0) {
+		r.Affinity = new(*cmp.Or(r.Affinity, p.affinityFrom))
+		r.Affinity.Required = p.affinityFrom.Required
+	}
+	return r
 }
 
 // inheritDisk rejects a disk size other than the snapshot's, because saved memory includes the

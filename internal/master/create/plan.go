@@ -64,6 +64,9 @@ type plan struct {
 	from sandbox.Snapshot // zero unless created from a snapshot
 	// The snapshot's network, if the request gives none. Like an update, it replaces the template's.
 	policyFrom, portsFrom *spec.StoredNetwork
+	// The hosts that the snapshot's sandbox was confined to, if the request names none. They need no grant.
+	scopeFrom    []string
+	affinityFrom *client.Affinity
 
 	driver           string // empty for the host's default
 	workingDir, user string
@@ -296,7 +299,7 @@ func (p *plan) merge() error {
 	if p.shmBytes, err = spec.ShmSize(t.Overrides, p.req.Containers); err != nil {
 		return err
 	}
-	stored, err := json.Marshal(p.req)
+	stored, err := json.Marshal(p.confined())
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
-	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -59,7 +58,7 @@ func (svc *Service) Constraints(ctx context.Context, s sandbox.Sandbox) (r sched
 	if r, err = p.schedulerRequest(); err != nil {
 		return r, err
 	}
-	r.Driver, r.EgressProxy, r.Force, r.OnDemand, r.FetchScope = s.Lifecycle.Driver, netpolicy.NeedsProxy(p.egress), false, true, p.templateScope
+	r.Driver, r.Force, r.OnDemand, r.FetchScope = s.Lifecycle.Driver, false, true, p.templateScope
 	if p.driver == "" {
 		r.Unfit = sameIsolation(r.Driver)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -113,17 +114,17 @@ func (gc *Collector) collect(ctx context.Context) error {
 			deleted = append(deleted, m.Name)
 		case durabledb.Retired:
 			if err = svc.Transfer.Delete(ctx, m.Name); err == nil {
-				err = gc.setStatus(ctx, m, durabledb.Deleted)
+				err = gc.markDeleted(ctx, m)
 			}
 		default:
-			err = svc.ifIdle(ctx, []string{m.Lock}, func(ctx context.Context) error { return gc.setStatus(ctx, m, durabledb.Retired) })
+			err = svc.ifIdle(ctx, []string{m.Lock}, func(ctx context.Context) error { return gc.retire(ctx, m) })
 		}
 		if err != nil {
 			return err
 		}
 	}
 	// A later pass frees the chunks that an upload in progress protected.
-	since := time.Since(gc.collectedAt) / svc.Interval
+	since := int64(time.Since(gc.collectedAt) / svc.Interval)
 	if since < chunkIntervals || len(deleted) == 0 && (gc.collectedAt.IsZero() || since < auditIntervals) {
 		return err
 	}
@@ -134,9 +135,23 @@ func (gc *Collector) collect(ctx context.Context) error {
 	return inBatches(ctx, svc.DB, deleted, func(tx *store.Tx, name string) error { return durabledb.ForgetManifest(ctx, tx, name) })
 }
 
-func (gc *Collector) setStatus(ctx context.Context, m durabledb.Manifest, to durabledb.Status) error {
+// retire gives up a manifest that was never published. The caller holds its lock.
+func (gc *Collector) retire(ctx context.Context, m durabledb.Manifest) error {
 	return gc.Service.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		_, err := durabledb.MoveManifest(ctx, tx, m.Name, m.Status, to)
+		if ok, err := durabledb.MoveManifest(ctx, tx, m.Name, m.Status, durabledb.Retired); !ok {
+			return err
+		}
+		c, err := durabledb.Get(ctx, tx, strings.TrimPrefix(m.Lock, uploadLock("")))
+		if err != nil || c.Manifest != "" || c.Error != "" {
+			return err
+		}
+		return durabledb.RecordFailure(ctx, tx, c.ID, "the upload was interrupted", 0)
+	})
+}
+
+func (gc *Collector) markDeleted(ctx context.Context, m durabledb.Manifest) error {
+	return gc.Service.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		_, err := durabledb.MoveManifest(ctx, tx, m.Name, m.Status, durabledb.Deleted)
 		return err
 	})
 }

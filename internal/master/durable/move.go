@@ -80,6 +80,10 @@ func (svc *Service) Stranded(ctx context.Context, s sandbox.Sandbox) (stranded, 
 	if err != nil || s.HostID == "" || !c.Durable() {
 		return s.HostID == "", c.Durable(), err
 	}
+	// A resume would cancel a move in progress. This needs no slot, so it brings its own.
+	if err := svc.withLock(ctx, make(chan struct{}, 1), moveLock(c.ID), func(context.Context) error { return nil }); err != nil {
+		return false, false, err
+	}
 	reported, err := svc.inspect(ctx, s.HostID, s.ID)
 	if errors.Is(err, fault.HostUnreachable) || errors.Is(err, fault.HostUnknown) {
 		return true, true, nil
@@ -102,7 +106,8 @@ func (svc *Service) Relocate(ctx context.Context, o sandbox.Object, from host.ID
 // leave tries other hosts until one holds the object. The caller holds its moveLock.
 func (svc *Service) leave(ctx context.Context, o sandbox.Object, from host.ID, opts Options) (host.ID, error) {
 	var last error
-	for m := (move{Options: opts}); len(m.failed) < maxTargets; {
+	m := move{Options: opts}
+	for range maxTargets {
 		sub, err := svc.read(ctx, o)
 		if err != nil || sub.holder != from && sub.holder != "" {
 			return sub.holder, err
@@ -124,7 +129,9 @@ func (svc *Service) leave(ctx context.Context, o sandbox.Object, from host.ID, o
 		if ctx.Err() != nil || isDamage(last) || errors.Is(last, fault.StoreUnavailable) {
 			break
 		}
-		m.failed = append(m.failed, c.Decision.Host)
+		if !errors.Is(last, fault.StateConflict) { // which is not the target's failure
+			m.failed = append(m.failed, c.Decision.Host)
+		}
 	}
 	return "", last
 }

@@ -25,45 +25,65 @@ const reasonHostRestarted = "exited: the host restarted without pausing the sand
 const maxRelocations = 3
 
 // Resume returns when a sandbox is usable. It prefers the host that has the saved state, and moves a
-// durable sandbox if that host is gone, unreachable, full or unable to restore its memory.
-func (svc *Service) Resume(ctx context.Context, req client.ResumeRequest) (s sandbox.Sandbox, already bool, err error) {
-	for range maxRelocations {
-		var stranded, isDurable bool
-		if s, stranded, isDurable, err = svc.locate(ctx, req); err != nil {
+// durable sandbox if that host is gone, unreachable, full or unable to restore it.
+func (svc *Service) Resume(ctx context.Context, req client.ResumeRequest) (sandbox.Sandbox, bool, error) {
+	id := sandbox.ID(req.SandboxID)
+	for {
+		s, stranded, isDurable, err := svc.locate(ctx, req)
+		if err != nil {
 			return s, false, err
 		}
-		if !stranded {
-			s, already, err = svc.resume(ctx, req)
-			if !isDurable || s.State != sandbox.Paused || !errors.Is(err, fault.InsufficientCapacity) && !errors.Is(err, fault.MemoryIncompatible) {
-				return s, already, err
-			}
-		} else if s.HostID != "" {
-			err = fault.New(fault.HostUnreachable, "sandbox %s is paused on host %s", s.ID, s.HostID)
+		if !stranded && !isDurable {
+			return svc.resume(ctx, req)
 		}
-		moveErr := svc.relocate(ctx, s, req)
-		if err != nil && placement.IsNoFit(moveErr) {
-			return s, false, fmt.Errorf("%w; no other host can take it: %w", err, moveErr)
+		// One request at a time, because each attempt on the old host would cancel the move of another.
+		done := make(chan struct{})
+		other, busy := svc.resuming.LoadOrStore(id, done)
+		if !busy {
+			s, already, err := svc.resumeAnywhere(ctx, s, stranded, req)
+			svc.resuming.Delete(id)
+			close(done)
+			return s, already, err
 		}
-		if moveErr != nil && !errors.Is(moveErr, fault.SandboxNotReady) { // otherwise resume has the answer
-			return s, false, moveErr
-		}
-		if moveErr != nil {
-			break
+		select {
+		case <-other.(chan struct{}): // the map has no other type
+		case <-ctx.Done():
+			return s, false, ctx.Err()
 		}
 	}
-	return svc.resume(ctx, req)
+}
+
+func (svc *Service) resumeAnywhere(ctx context.Context, s sandbox.Sandbox, stranded bool, req client.ResumeRequest) (_ sandbox.Sandbox, already bool, err error) {
+	if stranded && s.HostID != "" {
+		err = fault.New(fault.HostUnreachable, "sandbox %s is paused on host %s", s.ID, s.HostID)
+	}
+	for moves := 0; ; moves++ {
+		if moves > 0 || !stranded {
+			s, already, err = svc.resume(ctx, req)
+			mayMove := errors.Is(err, fault.InsufficientCapacity) || moves == 0 && errors.Is(err, fault.ResumeFailed)
+			if !mayMove || s.State != sandbox.Paused || moves == maxRelocations {
+				return s, already, err
+			}
+		}
+		switch moveErr := svc.relocate(ctx, s, req); {
+		case err != nil && placement.IsNoFit(moveErr):
+			return s, false, fmt.Errorf("%w; no other host can take it: %w", err, moveErr)
+		case moveErr != nil && !errors.Is(moveErr, fault.SandboxNotReady): // otherwise resume has the answer
+			return s, false, moveErr
+		}
+	}
 }
 
 // locate is durable.Service.Stranded for a sandbox in any state. A resume would abort the move of a
 // drain, so it waits for that drain's own.
-func (svc *Service) locate(parent context.Context, req client.ResumeRequest) (s sandbox.Sandbox, stranded, isDurable bool, err error) {
-	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
-	defer cancel()
+func (svc *Service) locate(ctx context.Context, req client.ResumeRequest) (s sandbox.Sandbox, stranded, isDurable bool, err error) {
 	busy := func(s sandbox.Sandbox) bool {
 		return isTransitional(s.State) || s.Moving() && req.Reason != reasonDrain
 	}
 	for {
-		if s, err = svc.awaitWhile(ctx, sandbox.ID(req.SandboxID), busy); err != nil || s.State != sandbox.Paused {
+		bounded, cancel := context.WithTimeout(ctx, svc.TransitionTimeout)
+		s, err = svc.awaitWhile(bounded, sandbox.ID(req.SandboxID), busy)
+		if cancel(); err != nil || s.State != sandbox.Paused {
 			return s, false, false, err
 		}
 		if stranded, isDurable, err = svc.Durable.Stranded(ctx, s); !errors.Is(err, fault.SandboxNotFound) {

@@ -5,6 +5,7 @@ package lifecycle
 import (
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -59,6 +60,7 @@ type Service struct {
 	Timings Timings
 
 	pauseFailures *prometheus.CounterVec
+	resuming      sync.Map // sandbox.ID to a channel that closes when its resumeAnywhere ends
 }
 
 // New returns a Service and registers its metrics and outbox handlers.

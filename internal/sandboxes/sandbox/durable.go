@@ -62,6 +62,8 @@ type Copy struct {
 	Writer     ID
 	Generation Generation
 	Current    bool
+	// HostGeneration is the sandbox's generation at the upload. A host with a lower one has older data.
+	HostGeneration Generation
 
 	AsOf       time.Time // when the state was saved, by its host's clock
 	Bytes      int64
@@ -93,3 +95,10 @@ type Spare struct {
 	Lock   string
 	UsedAt time.Time
 }
+
+// The reasons with which a cubelet reports an exit that its host caused. Masters compare them, and keep
+// the sandbox's durable copy.
+const (
+	ExitHostRestarted = "exited: the host restarted without pausing the sandbox, and had no autosave of its files"
+	ExitImageDamaged  = "memory_image_damaged: the memory image that the sandbox started from is corrupt or unreadable"
+)

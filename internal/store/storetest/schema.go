@@ -51,6 +51,7 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{23, `DROP INDEX definition_eager`},
 		{23, `ALTER TABLE definition DROP COLUMN on_demand`},
 		{24, `ALTER TABLE definition DROP COLUMN superseded_us`},
+		{27, `ALTER TABLE durable_copy DROP COLUMN host_generation`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {

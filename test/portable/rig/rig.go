@@ -52,6 +52,7 @@ type Cluster struct {
 	Dir      string // has the logs and the data directories
 	StoreDir string // has the objects of the store, on S3 too
 	API      *client.Client
+	URL      string // of the master
 	Master   *Process
 	Center   *Process
 	Hosts    []*Host
@@ -87,6 +88,7 @@ func New(tb testing.TB, o Options) *Cluster {
 
 	master, control := net.JoinHostPort(ip, "8089"), filepath.Join(c.Dir, "control")
 	c.API, c.StoreDir = client.New("http://"+master, apiKey), filepath.Join(control, "artifacts")
+	c.URL = "http://" + master
 	c.env = append(os.Environ(),
 		"PADDOCK_DATA_DIR="+control, "PADDOCK_API_KEY="+apiKey, "PADDOCK_HOST_TOKEN="+HostToken, "CUBE_TEMPLATE_CALLBACK_TOKEN="+strings.Repeat("cd", 32),
 		"PADDOCK_MASTER_LISTEN="+master, "CUBE_MASTER_ADDR=http://"+master, "PADDOCK_ADDRESS=http://"+master, "CUBE_TEMPLATE_CENTER_LISTEN="+ip+":8090",

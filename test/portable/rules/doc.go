@@ -1,0 +1,2 @@
+// Package rules tests when saved state is durable and where it can be used, with real hosts.
+package rules
