@@ -229,3 +229,15 @@ provide_kubernetes() {
 provide_containerd() {
 	[ -x "$TOOLS/debian/containerd/usr/bin/containerd" ] || extract "$TOOLS/debian/containerd" containerd containernetworking-plugins
 }
+
+# provide_mitmproxy puts Debian's mitmdump into .tools/peers. The Python packages that this machine lacks
+# are unpacked with it, and need PYTHONPATH.
+provide_mitmproxy() {
+	local missing
+	! has "$TOOLS/peers/mitmdump" || return 0
+	provide_pip
+	update_lists mitmproxy
+	mapfile -t missing < <(apt_install --simulate mitmproxy | awk '$1 == "Inst" && $2 != "mitmproxy" { print $2 }')
+	extract "$TOOLS/debian/mitmproxy" mitmproxy "${missing[@]}"
+	launcher peers/mitmdump mitmproxy usr/bin/mitmdump
+}

@@ -45,6 +45,8 @@ harnesses)
 	;;
 everyday)
 	"$0" run
+	provide_pip
+	provide_node22
 	quiet "Go modules" go -C "$ROOT" mod download
 	quiet "image with everyday tools" "$ROOT/scripts/everyday-image.sh"
 	exit
@@ -143,6 +145,7 @@ if [ "$level" = bench ]; then # the peers of bench/sandbox
 fi
 
 [ "$level" != bench ] || provide_browser # for bench/console
+[ "$level" != bench ] || provide_mitmproxy # for bench/egress
 [ "$level" = run ] || modules test/e2b e2b
 [ "$level" = run ] || provide_python_sdk
 [ "$level" = run ] || provide_node22

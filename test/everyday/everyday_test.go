@@ -16,6 +16,7 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
+	"github.com/paddock-dev/paddock/test/egress/rig"
 	"github.com/paddock-dev/paddock/test/ociimage"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
@@ -26,7 +27,8 @@ func TestEverydayTools(t *testing.T) {
 		t.Skip("needs the image with the tools: run make test-real")
 	}
 	service.ServeOutside(t, http.NotFoundHandler())
-	c := cluster.Start(t, cluster.Options{Defaults: true, Env: []string{"PADDOCK_CAPABILITIES_ALLOWED=CAP_SYS_ADMIN,CAP_NET_RAW"}})
+	internet := rig.NewInternet(t)
+	c := cluster.Start(t, cluster.Options{Defaults: true, Env: append(internet.Env, "PADDOCK_CAPABILITIES_ALLOWED=CAP_SYS_ADMIN,CAP_NET_RAW")})
 	image := c.Registry + "/tools:latest"
 	config := v1.Config{Env: []string{"PATH=/usr/sbin:/usr/bin", "OUTSIDE=" + service.OutsideAddress}}
 	c.Check(ociimage.Push(t.Context(), image, ociimage.File(service.Downloaded(t, "everyday-image.sh")), gzip.NoCompression, config))
@@ -44,6 +46,7 @@ func TestEverydayTools(t *testing.T) {
 		s.pauseAndResume()
 		s.want("ok", "cat /b/f")
 	})
+	t.Run("egress", func(t *testing.T) { egress(t, c.For(t), internet) })
 	t.Run("sizes", func(t *testing.T) { sizes(t, c) })
 	t.Run("files", func(t *testing.T) { files(t, c) })
 }
