@@ -1,6 +1,7 @@
 package egressproxy
 
 import (
+	"errors"
 	"io"
 	"net/http"
 	"sync/atomic"
@@ -59,4 +60,26 @@ func (d *download) Close() error {
 		d.abandon()
 	}
 	return d.ReadCloser.Close()
+}
+
+// upgraded is the server's side of a WebSocket. Its methods replace ReverseProxy's two copies, whose large
+// buffers would otherwise stay allocated while the connection is idle.
+type upgraded struct{ io.ReadWriteCloser }
+
+func (u upgraded) WriteTo(w io.Writer) (int64, error)  { return copySparingly(w, u.ReadWriteCloser) }
+func (u upgraded) ReadFrom(r io.Reader) (int64, error) { return copySparingly(u.ReadWriteCloser, r) }
+
+// copySparingly is io.Copy with a small buffer. It borrows a large one for the read after each full one.
+func copySparingly(to io.Writer, from io.Reader) (_ int64, err error) {
+	var count atomic.Int64
+	for small := make([]byte, 2000); err == nil; { // not a common size of messages
+		before := count.Load()
+		if err = copyWith(small, to, from, &count); err == nil && count.Load()-before == int64(len(small)) {
+			err = copyOnce(to, from, &count)
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return count.Load(), err
 }

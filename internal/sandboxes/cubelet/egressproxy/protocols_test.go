@@ -103,7 +103,7 @@ func (b *box) webSocket(url string) func() string {
 	check(b.w.t, err)
 	b.w.t.Cleanup(func() { _ = c.CloseNow() })
 	return func() string {
-		_ = c.Write(ctx, websocket.MessageText, []byte("ping"))
+		_ = c.Write(ctx, websocket.MessageText, bytes.Repeat([]byte("ping"), 5000))
 		if _, text, err := c.Read(ctx); err == nil {
 			return string(text)
 		}

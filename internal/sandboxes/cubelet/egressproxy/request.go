@@ -3,6 +3,7 @@ package egressproxy
 import (
 	"cmp"
 	"context"
+	"io"
 	"net/http"
 	"net/http/httptrace"
 	"net/http/httputil"
@@ -52,7 +53,8 @@ func (c *client) serveRequest(w http.ResponseWriter, r *http.Request) {
 	proxy := httputil.ReverseProxy{
 		Transport: c.sandbox.transports, BufferPool: &buffers, Rewrite: x.rewrite,
 		ModifyResponse: func(response *http.Response) error {
-			if response.StatusCode == http.StatusSwitchingProtocols {
+			if conn, ok := response.Body.(io.ReadWriteCloser); ok { // status 101
+				response.Body = upgraded{conn}
 				return nil
 			}
 			w.Header()["Content-Type"] = nil // so that net/http does not guess one
