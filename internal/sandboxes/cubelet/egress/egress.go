@@ -140,7 +140,7 @@ func (m *Manager) Detach(ctx context.Context, n network.Network) error {
 	return nil
 }
 
-// Log returns the log in dir. n is the sandbox's current or last network.
+// Log saves and returns the log in dir. n is the sandbox's current or last network.
 func (m *Manager) Log(ctx context.Context, n network.Network, dir string) *hostpb.GetEgressLogResponse {
 	a := m.find(n.IP)
 	if a == nil || a.log.dir != dir {
