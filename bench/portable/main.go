@@ -45,12 +45,17 @@ func run(ctx context.Context) error {
 	if err := errors.Join(err, r.close()); err != nil {
 		return err
 	}
-	mb := func(kib int64) float64 { return float64(kib<<10) / 1e6 }
-	note := fmt.Sprintf("peak RSS of the whole process, with -mib %d", o.mib)
-	return bench.Print(os.Stdout, *asJSON, append(figures,
-		bench.Figure{Name: "portable.master_memory", Value: mb(r.peakKiB["master"]), Unit: "MB", N: 1, Note: note},
-		bench.Figure{Name: "portable.host_memory", Value: mb(max(r.peakKiB[hosts[0]], r.peakKiB[hosts[1]])), Unit: "MB", N: 1, Note: note},
-	)...)
+	return bench.Print(os.Stdout, *asJSON, append(figures, r.memory("portable.master_memory", "master"), r.memory("portable.host_memory", hosts...))...)
+}
+
+// memory reports the growth of processes that have ended.
+func (r *rig) memory(figure string, names ...string) bench.Figure {
+	var peak int64
+	for _, name := range names {
+		peak = max(peak, r.peakKiB[name]<<10)
+	}
+	idle := r.idleKiB[names[0]] << 10
+	return bench.Figure{Name: figure, Value: float64(peak-idle) / 1e6, Unit: "MB", N: 1, Note: fmt.Sprintf("peak RSS beyond the %d MB of the idle process, with -mib %d", idle/1e6, r.mib)}
 }
 
 type samples []time.Duration

@@ -47,12 +47,13 @@ type rig struct {
 	api       *client.Client
 	processes map[string]*exec.Cmd
 	peakKiB   map[string]int64 // of the processes that have ended, by name
+	idleKiB   map[string]int64 // after the first start
 }
 
 func newRig(ctx context.Context, o options) *rig {
 	dir, key := bench.Must(os.MkdirTemp("", "paddock-bench-")), id.New("e2b_")
 	return &rig{
-		options: o, ctx: ctx, dir: dir, api: client.New("http://"+master, key), processes: map[string]*exec.Cmd{}, peakKiB: map[string]int64{},
+		options: o, ctx: ctx, dir: dir, api: client.New("http://"+master, key), processes: map[string]*exec.Cmd{}, peakKiB: map[string]int64{}, idleKiB: map[string]int64{},
 		env: append(os.Environ(),
 			"PADDOCK_DATA_DIR="+filepath.Join(dir, "master"), "PADDOCK_MASTER_LISTEN="+master, "PADDOCK_API_KEY="+key,
 			"PADDOCK_HOST_TOKEN="+id.New("host-token-"), "CUBE_TEMPLATE_CALLBACK_TOKEN="+id.New("callback-"),
@@ -65,6 +66,9 @@ func (r *rig) open() {
 	r.startMaster("off")
 	r.start("templatecenter", "templatecenter")
 	r.startHosts()
+	for name, c := range r.processes {
+		r.idleKiB[name] = bench.Must(bench.PeakKiB(c.Process.Pid))
+	}
 	images := httptest.NewServer(registry.New(registry.Logger(stdlog.New(io.Discard, "", 0))))
 	defer images.Close()
 	image := strings.TrimPrefix(images.URL, "http://") + "/bench:1"

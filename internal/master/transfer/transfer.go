@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
@@ -78,7 +79,9 @@ func (s *Service) Install(ctx context.Context, to host.Record, i Install) (truth
 			return err
 		}
 		link.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Install{Install: install}})
+		limiter := chunks.NewLimiter()
 		truth, err = link.Offer(state, statelink.Window, func(position int, use func([]byte) error) error {
+			defer limiter.Enter()()
 			return v.ReadSealed(ctx, v.key, state.Index[position], use)
 		})
 		return err

@@ -124,9 +124,10 @@ func (x Index) AppendEncoded(b []byte) (_ Index, ok bool) {
 // Pack reads the chunk at offset, and lends its packed form to use: an S2 block if that saves a
 // sixteenth, and otherwise the data itself.
 func (r Ref) Pack(from io.ReaderAt, offset int64, use func(packed []byte) error) error {
-	in, out := buffers.Get().(*buffer), buffers.Get().(*buffer)
-	defer buffers.Put(in)
-	defer buffers.Put(out)
+	in, releaseIn := borrow(int(r.Size))
+	defer releaseIn()
+	out, releaseOut := borrow(int(r.Size))
+	defer releaseOut()
 	data := in[:r.Size]
 	if err := readAt(from, data, offset); err != nil {
 		return err
@@ -134,7 +135,7 @@ func (r Ref) Pack(from io.ReaderAt, offset int64, use func(packed []byte) error)
 	if checksum(data) != r.CRC {
 		return ErrMismatch
 	}
-	if packed := s2.Encode(out[:], data); len(packed) < len(data)*15/16 {
+	if packed := s2.Encode(out, data); len(packed) < len(data)*15/16 {
 		data = packed
 	}
 	return use(data)
@@ -147,9 +148,9 @@ func (r Ref) Unpack(data []byte, use func(data []byte) error) error {
 		if err != nil || size != int(r.Size) {
 			return ErrMismatch
 		}
-		buf := buffers.Get().(*buffer)
-		defer buffers.Put(buf)
-		if data, err = s2.Decode(buf[:], data); err != nil {
+		buf, release := borrow(size)
+		defer release()
+		if data, err = s2.Decode(buf, data); err != nil {
 			return ErrMismatch
 		}
 	}

@@ -63,12 +63,13 @@ func splitSealed(b []byte) (names, ciphertext []byte, ok bool) {
 // chunks of f. After an error, any of the manifests may exist.
 func (s *Store) PutSealed(ctx context.Context, key *secrets.Key, f Sealed, parts []Sealed, fetch func(position int) ([]byte, error)) (int64, error) {
 	var added atomic.Int64
-	distinct := f.Index.Distinct()
+	distinct, limiter := f.Index.Distinct(), NewLimiter()
 	putChunk := func(i int) error {
 		r := f.Index[distinct[i][0]]
 		if has, err := s.blobs.Has(ctx, sum(r.Name).key()); has || err != nil {
 			return err
 		}
+		defer limiter.Enter()()
 		packed, err := fetch(int(distinct[i][0]))
 		if err != nil {
 			return err
@@ -76,8 +77,8 @@ func (s *Store) PutSealed(ctx context.Context, key *secrets.Key, f Sealed, parts
 		if len(packed) > int(r.Size) || r.Unpack(packed, func([]byte) error { return nil }) != nil {
 			return fault.New(s.faults.Unavailable, "%s: a chunk was damaged on its way to the store", f.Name)
 		}
-		buf := buffers.Get().(*buffer)
-		defer buffers.Put(buf)
+		buf, release := borrow(len(packed))
+		defer release()
 		added.Add(int64(len(packed) + secrets.Overhead))
 		return bounded(ctx, func(ctx context.Context) error {
 			return s.blobs.Set(ctx, sum(r.Name).key(), key.SealBytes(buf[:0], packed, r.Name[:]))
@@ -148,8 +149,8 @@ func (s *Store) CheckSealed(ctx context.Context, x Index) error {
 // ReadSealed lends the packed form of a chunk to use. key must have opened its manifest. A chunk that is
 // damaged in two reads is removed, so that the next PutSealed stores it again.
 func (s *Store) ReadSealed(ctx context.Context, key *secrets.Key, r Ref, use func(packed []byte) error) error {
-	buf := buffers.Get().(*buffer)
-	defer buffers.Put(buf)
+	buf, release := borrow(int(r.Size))
+	defer release()
 	var packed []byte
 	err := bounded(ctx, func(ctx context.Context) (err error) {
 		if packed, err = s.loadSealed(ctx, key, r, buf); errors.Is(err, errDamaged) {
@@ -169,7 +170,7 @@ func (s *Store) ReadSealed(ctx context.Context, key *secrets.Key, r Ref, use fun
 	return use(packed)
 }
 
-func (s *Store) loadSealed(ctx context.Context, key *secrets.Key, r Ref, buf *buffer) ([]byte, error) {
+func (s *Store) loadSealed(ctx context.Context, key *secrets.Key, r Ref, buf []byte) ([]byte, error) {
 	data, size, err := s.blobs.Get(ctx, sum(r.Name).key())
 	if err != nil {
 		return nil, err

@@ -21,8 +21,7 @@ const (
 	readStep = minChunk
 )
 
-// buffer has room for a chunk and what its encoding adds.
-type buffer = [maxChunk + 64]byte
+type buffer = [maxChunk]byte
 
 var (
 	buffers   = sync.Pool{New: func() any { return new(buffer) }}
