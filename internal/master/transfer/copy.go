@@ -113,7 +113,7 @@ func (v vault) read(ctx context.Context, name string) (statelink.State, error) {
 }
 
 // write stores state and its volumes. After an error, it tries to leave no manifest.
-func (v vault) write(ctx context.Context, name string, state statelink.State, fetch func(int) ([]byte, error)) (c Copy, err error) {
+func (v vault) write(ctx context.Context, name string, state statelink.State, from chunks.Source) (c Copy, err error) {
 	c = describe(name, state)
 	copies, files := append([]Copy{c}, c.Volumes...), []chunks.Sealed(nil)
 	for i, s := range append([]statelink.State{state}, volumesOf(state)...) {
@@ -123,7 +123,7 @@ func (v vault) write(ctx context.Context, name string, state statelink.State, fe
 		}
 		files = append(files, chunks.Sealed{Name: copies[i].Name, Metadata: metadata, Index: s.Index})
 	}
-	if c.SentBytes, err = v.PutSealed(ctx, v.key, files[0], files[1:], fetch); err == nil {
+	if c.SentBytes, err = v.PutSealed(ctx, v.key, files[0], files[1:], from); err == nil {
 		return c, nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)

@@ -4,6 +4,8 @@ package transfer
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"path"
 	"path/filepath"
 	"strings"
@@ -130,5 +132,9 @@ func (s *Service) Collect(ctx context.Context) (chunks.Collected, error) {
 	if err != nil {
 		return chunks.Collected{}, err
 	}
-	return store.Collect(ctx)
+	removed, err := store.Collect(ctx)
+	if errors.Is(err, fault.DurableCopyDamaged) {
+		err = fmt.Errorf("%w; no space is freed until you restore or remove that object", err)
+	}
+	return removed, err
 }

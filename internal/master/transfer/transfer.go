@@ -26,6 +26,7 @@ type Upload struct {
 	Kind       Kind
 	ID         string
 	Generation int64 // that a sandbox must have on the host
+	Verify     bool  // an earlier copy was damaged: read the chunks that exist
 }
 
 // Upload stores state of a host, and returns when the copy is durable. It fails with
@@ -34,6 +35,11 @@ func (s *Service) Upload(ctx context.Context, from host.Record, u Upload) (c Cop
 	v, err := s.vault(ctx, u.Tenant)
 	if err != nil {
 		return c, err
+	}
+	if u.Kind == Autosave { // do not freeze a sandbox for a store that is down
+		if _, err := s.Identity(ctx); err != nil {
+			return c, err
+		}
 	}
 	naming, err := s.cfg.Key(ctx, namingPurpose, u.Tenant)
 	if err != nil {
@@ -49,7 +55,7 @@ func (s *Service) Upload(ctx context.Context, from host.Record, u Upload) (c Cop
 		if state.GetKind() != export.GetKind() || state.GetId() != u.ID {
 			return fault.New(fault.StateConflict, "host %s sent other state than %s %s", from.ID, u.Kind, u.ID)
 		}
-		if c, err = v.write(ctx, u.Name, state, link.Fetch); err == nil {
+		if c, err = v.write(ctx, u.Name, state, chunks.Source{Fetch: link.Fetch, Repair: u.Verify}); err == nil {
 			link.Done(nil)
 			_, _ = link.Next() // waits for the end of the call, so that the host has released the state
 		}

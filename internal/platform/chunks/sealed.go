@@ -58,19 +58,32 @@ func splitSealed(b []byte) (names, ciphertext []byte, ok bool) {
 	return names, ciphertext, ok && len(names)%len(Name{}) == 0
 }
 
-// PutSealed stores f durably, and returns the size of the chunks that it added. It calls fetch, concurrently,
-// for the packed form of those that the store lacks. It also stores parts, which are files that use only
-// chunks of f. After an error, any of the manifests may exist.
-func (s *Store) PutSealed(ctx context.Context, key *secrets.Key, f Sealed, parts []Sealed, fetch func(position int) ([]byte, error)) (int64, error) {
+// Source supplies the chunks of a sealed file.
+type Source struct {
+	// Fetch returns the packed form of a chunk that the store lacks. Calls are concurrent.
+	Fetch func(position int) ([]byte, error)
+	// Repair reads the chunks that the store has, and also fetches the damaged ones.
+	Repair bool
+}
+
+// PutSealed stores f durably, and returns the size of the chunks that it added. It also stores parts, which
+// are files that use only chunks of f. After an error, any of the manifests may exist.
+func (s *Store) PutSealed(ctx context.Context, key *secrets.Key, f Sealed, parts []Sealed, from Source) (int64, error) {
 	var added atomic.Int64
 	distinct, limiter := f.Index.Distinct(), NewLimiter()
 	putChunk := func(i int) error {
 		r := f.Index[distinct[i][0]]
-		if has, err := s.blobs.Has(ctx, sum(r.Name).key()); has || err != nil {
+		has, err := s.blobs.Has(ctx, sum(r.Name).key())
+		if has && !from.Repair || err != nil {
 			return err
 		}
 		defer limiter.Enter()()
-		packed, err := fetch(int(distinct[i][0]))
+		if has {
+			if err := s.ReadSealed(ctx, key, r, func([]byte) error { return nil }); !errors.Is(err, s.faults.Corrupt) {
+				return err
+			}
+		}
+		packed, err := from.Fetch(int(distinct[i][0]))
 		if err != nil {
 			return err
 		}

@@ -23,12 +23,12 @@ func (f fixture) putSealed(key *secrets.Key, name string, data []byte) (added in
 	check(f.t, err)
 	index, err := chunks.Index(nil).AppendData(f.t.Context(), bytes.NewReader(data), 0, int64(len(data)), fingerprint)
 	check(f.t, err)
-	added, err = f.PutSealed(f.t.Context(), key, chunks.Sealed{Name: name, Metadata: []byte("private"), Index: index}, nil, func(position int) (packed []byte, err error) {
+	added, err = f.PutSealed(f.t.Context(), key, chunks.Sealed{Name: name, Metadata: []byte("private"), Index: index}, nil, chunks.Source{Repair: name == "repair", Fetch: func(position int) (packed []byte, err error) {
 		f.collect() // must spare the chunks of this write
 		offset, _ := index[:position].Size()
 		err = index[position].Pack(bytes.NewReader(data), offset, func(b []byte) error { packed = bytes.Clone(b); return nil })
 		return packed, err
-	})
+	}})
 	check(f.t, err)
 	return added
 }
@@ -84,6 +84,9 @@ func TestMisplacedSealedChunkIsDetectedAndStoredAgain(t *testing.T) {
 		t.Error(err)
 	}
 	f.putSealed(key, "b", data)
+	_, err := f.readSealed(key, "a")
+	check(t, errors.Join(err, os.Truncate(files[0], 100), os.Truncate(files[1], 0))) // which no read has noticed
+	f.putSealed(key, "repair", data)
 	if got, err := f.readSealed(key, "a"); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("read %d of %d bytes, or other data: %v", len(got), len(data), err)
 	}

@@ -198,6 +198,9 @@ func TestAutosaveIncludesVolumesAndSurvivesFailedInstalls(t *testing.T) {
 	check(t, os.Rename(store.dir, store.dir+".away"))
 	_, err = store.tryUpload(a, transfer.Autosave, box, 3)
 	wantFault(t, "an upload without the store", err, fault.StoreUnavailable)
+	if got, err := a.get(box); err != nil || !got.GetAutosavedAt().AsTime().Equal(saved.SavedAt) {
+		t.Errorf("the sandbox was frozen in vain: %v, %v", got, err)
+	}
 	check(t, os.Rename(store.dir+".away", store.dir))
 	a.mustRead(box, "/work/space/note", "later")
 
