@@ -168,7 +168,10 @@ func New(d Deps) (m *Master, err error) {
 		GuestsOpen: c.Auth.GuestsOpen(),
 	})
 
-	m.mover = &hosts.Mover{DB: m.db, Log: d.Log, Interval: c.Master.SweepInterval, Wake: wake.New(), State: m.durable, Lifecycle: m.lifecycle}
+	m.mover = &hosts.Mover{
+		DB: m.db, Log: d.Log, Wake: wake.New(), State: m.durable, Lifecycle: m.lifecycle,
+		Interval: c.Master.SweepInterval, HostStaleAfter: c.Master.HostStaleAfter,
+	}
 	m.hosts = &hosts.Service{
 		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Fleet: m.fleet, Routing: m.routing,
 		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates, Prefetch: fetcher.Prefetch, Egress: m.egress,

@@ -43,17 +43,17 @@ func (mv *Mover) updateReport(ctx context.Context, key moveKey, change func(*hos
 
 // reportBlocked stores which moves of one host keep failing.
 func (mv *Mover) reportBlocked(ctx context.Context, moves []*move) error {
-	blocked, unlisted := map[string]string{}, 0
-	for _, m := range moves {
-		switch {
-		case m.failures < blockedAfter:
-		case len(blocked) < drainListed:
-			blocked[m.id] = fault.Clip(m.err.Error(), maxMoveReason)
-		default:
-			unlisted++
-		}
-	}
 	return mv.updateReport(ctx, moves[0].moveKey, func(r *host.MoveReport) bool {
+		blocked, unlisted := map[string]string{}, 0
+		for _, m := range moves {
+			switch {
+			case m.err == nil, m.failures < blockedAfter && r.Blocked[m.id] == "": // another master may have reported it
+			case len(blocked) < drainListed:
+				blocked[m.id] = fault.Clip(m.err.Error(), maxMoveReason)
+			default:
+				unlisted++
+			}
+		}
 		changed := !maps.Equal(r.Blocked, blocked) || r.Unlisted != unlisted
 		r.Blocked, r.Unlisted = blocked, unlisted
 		return changed
@@ -75,7 +75,7 @@ func moveView(ctx context.Context, tx *store.Tx, f host.Record, items []client.H
 	if err != nil {
 		return nil, err
 	}
-	// A sandbox that moves between the reads of items and marks is counted twice, and never missed.
+	// A sandbox that moves between the reads of items and marks is in at least one of them.
 	marked, err := sandboxdb.ListMoving(ctx, tx)
 	if err != nil {
 		return nil, err
@@ -89,8 +89,9 @@ func moveView(ctx context.Context, tx *store.Tx, f host.Record, items []client.H
 		}
 	}
 	for _, item := range items {
+		delete(moving, item.ID)
 		switch reason := report.Blocked[item.ID]; {
-		case moving[item.ID], held[item.ID] != "":
+		case held[item.ID] != "":
 		case reason == "":
 			view.Pending++
 		default:

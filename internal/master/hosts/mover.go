@@ -3,6 +3,7 @@ package hosts
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -24,6 +25,8 @@ import (
 
 const (
 	parallelMoves = 4
+	// After roundLength a round starts no more moves, so that the next one can include new drains.
+	roundLength = time.Minute
 	// maxMoveBackoff caps the delay after a move that failed halfway, and may have paused a sandbox in vain.
 	maxMoveBackoff = 30 * time.Minute
 	// resumePatience is how long a drain retries a resume before it leaves the sandbox paused.
@@ -40,7 +43,10 @@ type Mover struct {
 	Log      *slog.Logger
 	Interval time.Duration // between rounds
 	Wake     wake.Signal   // starts a round
-	State    interface {
+
+	HostStaleAfter time.Duration
+
+	State interface {
 		CheckMove(context.Context, client.HostItem) error
 		Move(context.Context, client.HostItem) (host.ID, error)
 	}
@@ -71,12 +77,12 @@ func drainKey(f host.Record) int64 {
 type move struct {
 	moveKey
 	item client.HostItem
+	turn int // its position among the moves of its host
 
 	err      error // of the last attempt
 	failures int   // consecutive
 	aborts   int   // the failures that followed a successful check
 	retryAt  time.Time
-	resumeBy time.Time // set by the first failed resume
 }
 
 // Run moves until ctx ends.
@@ -103,15 +109,21 @@ func (mv *Mover) round(ctx context.Context) error {
 	mv.moves = map[moveKey]*move{}
 	byHost := map[host.ID][]*move{}
 	for _, m := range moves {
+		m.turn = len(byHost[m.from])
 		mv.moves[m.moveKey], byHost[m.from] = m, append(byHost[m.from], m)
 	}
 	if len(moves) == 0 {
 		return nil
 	}
 	mv.nextScan = time.Time{}
+	slices.SortStableFunc(moves, func(a, b *move) int { return a.turn - b.turn })
 	_, err = mv.DB.WithLock(ctx, "paddock_master_moves", 0, func(ctx context.Context) error {
-		errs := make([]error, len(moves))
-		hostconn.Each(moves, parallelMoves, func(i int, m *move) { errs[i] = mv.advance(ctx, m) })
+		errs, began := make([]error, len(moves)), time.Now()
+		hostconn.Each(moves, parallelMoves, func(i int, m *move) {
+			if time.Since(began) < roundLength {
+				errs[i] = mv.advance(ctx, m)
+			}
+		})
 		for _, ofHost := range byHost {
 			errs = append(errs, mv.reportBlocked(ctx, ofHost))
 		}
@@ -168,12 +180,17 @@ func (mv *Mover) plan(ctx context.Context, tx *store.Tx) (moves []*move, _ error
 // advance moves an item unless its drain was canceled. It then resumes a sandbox that a drain has
 // paused, on whichever host has it.
 func (mv *Mover) advance(ctx context.Context, m *move) error {
-	f, err := mv.DB.Host(ctx, m.from)
+	var silent bool
+	f, err := store.Read(ctx, mv.DB, func(tx *store.Tx) (host.Record, error) {
+		f, err := sandboxdb.GetHost(ctx, tx, m.from)
+		silent = host.HealthOf(f, tx.Now, mv.HostStaleAfter) == host.Unknown
+		return f, err
+	})
 	if ignore.Error(err, fault.HostUnknown) != nil {
 		return err
 	}
 	if f.Settings.Drain.Move && !time.Now().Before(m.retryAt) {
-		if m.err = mv.attempt(ctx, m); m.err == nil {
+		if m.err = mv.attempt(ctx, m, silent); m.err == nil {
 			m.failures = 0
 		} else {
 			m.failures++
@@ -185,9 +202,13 @@ func (mv *Mover) advance(ctx context.Context, m *move) error {
 	return mv.resume(ctx, m)
 }
 
-// attempt moves one item. It leaves one that is changing its state to a later round.
-func (mv *Mover) attempt(ctx context.Context, m *move) error {
+// attempt moves one item. It leaves one that is changing its state to a later round. A silent
+// host cannot pause a sandbox, but what is durable can leave it.
+func (mv *Mover) attempt(ctx context.Context, m *move, silent bool) error {
 	stable, running, err := mv.inspect(ctx, m)
+	if silent && (running || !stable) {
+		return fault.New(fault.HostUnreachable, "host %s sends no heartbeats", m.from)
+	}
 	if err != nil || !stable {
 		return err
 	}
@@ -227,7 +248,10 @@ func (mv *Mover) inspect(ctx context.Context, m *move) (stable, running bool, _ 
 		})
 		return n.HostID == m.from && n.State == sandbox.SnapReady, false, err
 	}
-	return true, false, nil
+	v, err := store.Read(ctx, mv.DB, func(tx *store.Tx) (sandbox.Volume, error) {
+		return sandboxdb.GetVolume(ctx, tx, m.item.Tenant, m.item.Name)
+	})
+	return v.HostID == m.from && v.Holder == "", false, err
 }
 
 // checkInterruptible rejects the sandbox of a build, which a pause would fail.
@@ -238,25 +262,30 @@ func checkInterruptible(s sandbox.Sandbox) error {
 	return fault.New(fault.StateConflict, "the build of job %.100s is using it, and will delete it", s.Metadata[spec.LabelBuildJob])
 }
 
+// resume continues a sandbox that a drain has paused. If that fails, it leaves the sandbox to its user.
 func (mv *Mover) resume(ctx context.Context, m *move) error {
-	s, err := mv.DB.Sandbox(ctx, sandbox.ID(m.id))
-	if err != nil || s.State != sandbox.Paused || !s.Moving() {
-		return err
-	}
-	cause := mv.Lifecycle.ResumeAfterMove(ctx, s.ID)
-	switch {
-	case cause == nil:
-		m.resumeBy = time.Time{}
-		return nil
-	case m.resumeBy.IsZero():
-		m.resumeBy = time.Now().Add(resumePatience)
-	}
-	if time.Now().Before(m.resumeBy) && !errors.Is(cause, fault.CopyOutdated) {
-		return cause
+	id, began := sandbox.ID(m.id), time.Now()
+	var cause error
+	for retry := backoff.New(mv.Interval/10, mv.Interval); ; {
+		s, err := mv.DB.Sandbox(ctx, id)
+		if err != nil || s.State != sandbox.Paused || !s.Moving() {
+			return err
+		}
+		if !s.Lifecycle.WithMemory { // its memory image was damaged, or its host restarted with an autosave
+			cause = errors.New("only its files were saved, so a resume restarts its programs")
+			break
+		}
+		if cause != nil && time.Since(began) > resumePatience {
+			break
+		}
+		if cause = mv.Lifecycle.ResumeAfterMove(ctx, id); cause == nil || retry.Wait(ctx) != nil {
+			return cause
+		}
 	}
 	// The report comes first: without the mark, the drain may look complete.
-	if err = mv.reportNotResumed(ctx, m, cause); err == nil {
-		_, err = mv.Lifecycle.KeepPaused(ctx, s.ID)
+	err := mv.reportNotResumed(ctx, m, cause)
+	if err == nil {
+		_, err = mv.Lifecycle.KeepPaused(ctx, id)
 	}
-	return errors.Join(cause, err)
+	return errors.Join(fmt.Errorf("sandbox %s stays paused: %w", id, cause), err)
 }

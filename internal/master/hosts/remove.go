@@ -141,6 +141,10 @@ const labelRun = "paddock.dev/run"
 // advise adds a reason to those items of a lost host whose owner must act.
 func advise(ctx context.Context, tx *store.Tx, items []client.HostItem) error {
 	for i, item := range items {
+		if item.Durable != nil && item.Durable.Status == client.DurableFailed {
+			items[i].Reason = "its copy is unusable, so keep the host's disk or repair the object store: " + item.Durable.Reason
+			continue
+		}
 		outdated := item.Durable != nil && item.Durable.Status != client.DurableStored
 		if item.Kind == client.HostItemVolume && outdated {
 			items[i].Reason = "later writes are lost; accept that with `paddock volume restore`, or by resuming its sandbox"
