@@ -66,7 +66,8 @@ func (d *download) Close() error {
 // buffers would otherwise stay allocated while the connection is idle.
 type upgraded struct{ io.ReadWriteCloser }
 
-func (u upgraded) WriteTo(w io.Writer) (int64, error)  { return copySparingly(w, u.ReadWriteCloser) }
+func (u upgraded) WriteTo(w io.Writer) (int64, error) { return copySparingly(w, u.ReadWriteCloser) }
+
 func (u upgraded) ReadFrom(r io.Reader) (int64, error) { return copySparingly(u.ReadWriteCloser, r) }
 
 // copySparingly is io.Copy with a small buffer. It borrows a large one for the read after each full one.

@@ -36,6 +36,7 @@ type client struct {
 	meter   *meter
 
 	releaseLease func()
+	writing      sync.Mutex
 	closeOnce    sync.Once
 }
 
@@ -77,7 +78,15 @@ func (c *client) Read(p []byte) (n int, err error) {
 
 func (c *client) Write(p []byte) (int, error) {
 	c.meter.received.Add(int64(len(p))) // first, so that the log has whatever the sandbox has seen
+	c.writing.Lock()
+	defer c.writing.Unlock()
 	return c.tcp.Write(p)
+}
+
+// awaitWrite waits while a Write is blocked.
+func (c *client) awaitWrite() {
+	c.writing.Lock()
+	defer c.writing.Unlock()
 }
 
 func (c *client) CloseWrite() error { return c.tcp.CloseWrite() }

@@ -2,6 +2,7 @@ package egressproxy
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -77,17 +78,32 @@ func (s *sandbox) dial(ctx context.Context, to target) (_ *serverConn, err error
 
 // candidates returns the addresses of a target, and a test of whether this or a later configuration allows one.
 func (c *config) candidates(ctx context.Context, to target) (ips []netip.Addr, allows func(*config, netip.Addr) bool, err error) {
-	if !to.ip.IsValid() {
-		a, err := c.resolver.lookup(to.name)
-		return a.ips, func(next *config, ip netip.Addr) bool { return next.reachesResolved(to.name, a.aliases, ip) }, err
+	byName, a := !to.ip.IsValid(), answer{ips: []netip.Addr{to.ip}}
+	if byName {
+		if a, err = c.resolver.lookup(to.name); err != nil {
+			return nil, nil, err
+		}
 	}
-	if c.allowsAnyName(to.ip) {
-		return []netip.Addr{to.ip}, (*config).allowsAnyName, nil
+	// exempt reports whether ip may be an address of a denied domain.
+	exempt := func(c *config, ip netip.Addr) bool {
+		return c.allowsAnyName(ip) || byName && (c.Policy.CheckNames || to.name.In(c.Policy.AllowNames))
+	}
+	var cleared []netip.Addr
+	for _, ip := range a.ips {
+		if exempt(c, ip) {
+			continue
+		}
+		if err := c.checkDenied(ctx, ip); err == nil {
+			cleared = append(cleared, ip)
+		} else if !errors.Is(err, errPolicy) {
+			return nil, nil, err
+		}
 	}
 	allowed, denied := c.Policy.AllowNames, c.Policy.DenyNames
-	return []netip.Addr{to.ip}, func(next *config, ip netip.Addr) bool {
-		return next.Policy.Reaches(ip) && slices.Equal(next.Policy.AllowNames, allowed) && slices.Equal(next.Policy.DenyNames, denied)
-	}, c.checkDenied(ctx, to.ip)
+	return a.ips, func(next *config, ip netip.Addr) bool {
+		return next.reachesResolved(to.name, a.aliases, ip) && (exempt(next, ip) ||
+			slices.Contains(cleared, ip) && slices.Equal(next.Policy.AllowNames, allowed) && slices.Equal(next.Policy.DenyNames, denied))
+	}, nil
 }
 
 // connect applies the host's fixed rules, and connects directly or through the upstream proxy.

@@ -52,12 +52,15 @@ func parseName(s string) netpolicy.Domain {
 	return ""
 }
 
-// hostName returns the domain of a Host header, or "" if it has none or names another port.
+// hostName returns the domain of a Host header, or "" if it has none. On HTTPS it must not name another port.
 func hostName(host string, port uint16) netpolicy.Domain {
 	if port == httpsPort {
 		return parseName(strings.TrimSuffix(host, ":443"))
 	}
-	return parseName(strings.TrimSuffix(host, ":80"))
+	if name, digits, _ := strings.Cut(host, ":"); strings.Trim(digits, "0123456789") == "" {
+		host = name // servers ignore the port, so it must not hide a denied name
+	}
+	return parseName(host)
 }
 
 // readOnlyConn has the two methods that crypto/tls needs to parse a ClientHello.

@@ -33,28 +33,34 @@ func (c *config) injectionFor(name netpolicy.Domain, r *http.Request) (injection
 			in.path = ""
 		}
 	}
-	in.rules = c.Policy.Inject.Match(name, in.method, in.path)
+	in.rules = c.rules.Match(name, in.method, in.path)
 	for _, rule := range in.rules {
-		value, ok := c.Secrets[rule.Key()]
+		value, ok := c.Secrets[rule.Value]
 		if !ok {
 			return injection{}, errSecret
 		}
-		in.values, in.secrets = append(in.values, value), append(in.secrets, rule.Secrets()...)
+		in.values, in.secrets = append(in.values, value), append(in.secrets, c.secretNames[rule.Value]...)
 	}
 	return in, nil
 }
 
-// validUnder reports whether c would still set the same headers. So a stream outlives the rotation of
-// its secret, but not the deletion of the secret or the rule.
+// validUnder reports whether c would still apply the same rules. So a stream outlives the rotation of
+// its secret, but not the deletion of the secret or a change of the rule.
 func (in *injection) validUnder(c *config) bool {
-	current := c.Policy.Inject.Match(in.name, in.method, in.path)
+	current := c.rules.Match(in.name, in.method, in.path)
 	for _, used := range in.rules {
-		if !slices.ContainsFunc(current, func(r netpolicy.Rule) bool {
-			_, ok := c.Secrets[r.Key()]
-			return ok && strings.EqualFold(r.Header, used.Header)
-		}) {
+		if _, ok := c.Secrets[used.Value]; !ok || !slices.ContainsFunc(current, func(r netpolicy.Rule) bool { return r.Value == used.Value }) {
 			return false
 		}
 	}
 	return true
+}
+
+// indexRules hashes and parses the rules once, instead of for each request.
+func (c *config) indexRules() {
+	c.rules, c.secretNames = slices.Clone(c.Policy.Inject), map[string][]string{}
+	for i, r := range c.Policy.Inject {
+		key := r.Key()
+		c.rules[i].Value, c.secretNames[key] = key, r.Secrets()
+	}
 }

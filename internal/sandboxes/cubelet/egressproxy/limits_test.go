@@ -38,19 +38,23 @@ func TestStalledConnectionsOfOneSandboxLeaveOthersAlone(t *testing.T) {
 
 func TestStalledRequestsOfOneSandboxLeaveOthersAlone(t *testing.T) {
 	w := newWorld(t)
-	w.mux.HandleFunc("/stall", func(w http.ResponseWriter, r *http.Request) {
-		_ = http.NewResponseController(w).Flush()
-		<-r.Context().Done()
-	})
 	slow, other := w.sandbox(usualPolicy()), w.sandbox(usualPolicy())
+	slow.http2.Transport.(*http.Transport).HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: 1}
 	var last io.Closer
-	for range maxRequests {
-		r, err := slow.http2.Get("https://api.test/stall")
+	for i := range maxRequests { // responses and refusals that wait for flow control
+		request, err := http.NewRequest(http.MethodGet, "https://api.test/", nil)
+		check(t, err)
+		request.Host = []string{"api.test", "neighbor.test"}[i%2]
+		r, err := slow.http2.Do(request)
 		check(t, err)
 		defer r.Body.Close()
 		last = r.Body
 	}
-	slow.want("GET https://api.test/", errLimit.reason)
+	for c, want := range map[*http.Client]string{slow.http1: errLimit.reason, slow.http2: "stream error"} {
+		if got := fetch(c, "GET https://api.test/"); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 	other.want("GET https://api.test/", token)
 	check(t, last.Close())
 	eventually(t, "a free request", func() bool { return strings.HasSuffix(fetch(slow.http1, "GET https://api.test/"), token) })

@@ -21,6 +21,7 @@ type exchange struct {
 	name      netpolicy.Domain
 	to        target
 	injection injection
+	hasBody   bool // the response
 	upload    upload
 }
 
@@ -28,18 +29,33 @@ type exchange struct {
 // connection earn it nothing.
 func (c *client) serveRequest(w http.ResponseWriter, r *http.Request) {
 	x := &exchange{client: c, name: c.name, upload: upload{request: r}}
-	if err := x.check(r); err != nil {
-		x.refuse(w, err)
-		return
-	}
 	// A WebSocket has a connection to itself on both sides, and those are limited.
 	if !isWebSocket(r) {
 		if !c.sandbox.requests.acquire() {
-			x.refuse(w, errLimit)
+			if x.refuse(w, errLimit); r.ProtoMajor == 2 {
+				panic(http.ErrAbortHandler) // unlike a response, a reset does not wait for the client
+			}
 			return
 		}
 		defer c.sandbox.requests.release()
 	}
+	if err := x.check(r); err != nil {
+		x.refuse(w, err)
+	} else {
+		x.forward(w, r)
+	}
+	// The request counts until the client takes the response. Otherwise the streams of a client that
+	// does not read would pile up.
+	if r.ProtoMajor == 2 {
+		if x.hasBody {
+			_ = http.NewResponseController(w).Flush() // fails only if the stream is gone
+		}
+		c.awaitWrite()
+	}
+}
+
+func (x *exchange) forward(w http.ResponseWriter, r *http.Request) {
+	c := x.client
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	if len(x.injection.rules) > 0 {
@@ -58,6 +74,7 @@ func (c *client) serveRequest(w http.ResponseWriter, r *http.Request) {
 				return nil
 			}
 			w.Header()["Content-Type"] = nil // so that net/http does not guess one
+			x.hasBody = response.ContentLength != 0
 			body := &download{ReadCloser: response.Body, to: controller, size: response.ContentLength}
 			if response.Body = body; x.upload.holdsConnection() {
 				w.Header().Set("Connection", "close")
@@ -127,6 +144,7 @@ func (x *exchange) refuse(w http.ResponseWriter, err error) {
 	if x.upload.holdsConnection() {
 		w.Header().Set("Connection", "close") // instead of reading the body
 	}
+	x.hasBody = true
 	why := refusalOf(err)
 	http.Error(w, "Paddock's egress proxy: "+cmp.Or(string(x.name), x.client.dialed.Addr().String())+": "+why.reason, why.status)
 }

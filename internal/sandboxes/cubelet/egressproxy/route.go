@@ -57,7 +57,7 @@ func (c *config) ignoresNames(dialed netip.AddrPort) bool {
 	return c.allowsAnyName(dialed.Addr()) && (dialed.Port() == httpPort || len(c.Policy.Inject) == 0)
 }
 
-// reachesResolved reports whether the policy allows ip, to which name resolved through aliases.
+// reachesResolved reports whether the policy allows ip, to which name, if any, resolved through aliases.
 func (c *config) reachesResolved(name netpolicy.Domain, aliases []netpolicy.Domain, ip netip.Addr) bool {
 	p := &c.Policy
 	if name.In(p.AllowNames) {

@@ -41,13 +41,16 @@ func TestAnAllowedNameDoesNotAdmitItsNeighbors(t *testing.T) {
 func TestDenyListsAndAddressRules(t *testing.T) {
 	w := newWorld(t)
 	w.dns.Set("alias.test", "@ 60 CNAME neighbor.test.", "neighbor.test. 60 A "+publicIP)
-	b := w.sandbox(netpolicy.Policy{Internet: true, DenyNames: []netpolicy.Domain{"neighbor.test"}})
+	b := w.sandbox(netpolicy.Policy{Internet: true, CheckNames: true, DenyNames: []netpolicy.Domain{"neighbor.test"}})
+	b.want("GET http://"+otherIP+" Host neighbor.test:81", ReasonPolicy)
 	b.want("GET https://cdn.test/", "cdn.test/")
 	b.want("GET http://"+otherIP, otherIP+"/")
 	for _, host := range []string{"neighbor.test", "alias.test", publicIP, privateIP} {
 		b.want("GET http://"+host, ReasonPolicy)
 		b.want("GET https://"+host, "access denied")
 	}
+	b.Policy.CheckNames = false // then a denied domain closes its addresses to all names
+	w.sandbox(b.Policy).want("GET http://cdn.test/", ReasonPolicy)
 	b = w.sandbox(netpolicy.Policy{Internet: true, Deny: networks(publicIP + "/32"), Inject: usualPolicy().Inject})
 	b.dials = otherIP
 	b.want("GET https://unregistered.test/", otherIP+":443 unregistered.test/") // as with an entry in /etc/hosts

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
 // The limits of one sandbox. The firewall limits the rate of its new connections.
@@ -59,6 +60,9 @@ type config struct {
 	issuer   *issuer // nil until the CA arrives
 	resolver *resolver
 	replaced chan struct{}
+
+	rules       netpolicy.Rules     // the policy's, each with its Key as its Value
+	secretNames map[string][]string // by that key
 }
 
 // lease ties a connection or a request to the configurations that allow it.
@@ -84,6 +88,7 @@ func (s *sandbox) configure(next Sandbox) error {
 		return err
 	}
 	c := &config{Sandbox: next, issuer: issuer, resolver: newResolver(s.ctx, next.NameServers), replaced: make(chan struct{})}
+	c.indexRules()
 	if old := s.config.Swap(c); old != nil {
 		_ = old.Listener.Close() // only our descriptor: waiting connections stay queued
 		close(old.replaced)

@@ -118,3 +118,14 @@ func TestPolicyChangesCloseOnlyWhatTheyAffect(t *testing.T) {
 		t.Error("a connection outlived its sandbox")
 	}
 }
+
+func TestAStreamEndsWhenAnotherRuleTakesOverItsHeader(t *testing.T) {
+	w := newWorld(t)
+	w.mux.HandleFunc("/ws", serveWebSocket)
+	b := w.sandbox(usualPolicy())
+	ping := b.webSocket("wss://api.test/ws")
+	b.Policy = usualPolicy()
+	b.Policy.Inject[0].Value = "${secrets.weaker}"
+	b.set("weaker")
+	eventually(t, "the end of the stream", func() bool { return ping() == "closed" })
+}
