@@ -17,6 +17,8 @@ func TestSecretCommands(t *testing.T) {
 		{args: "secret set key --value-stdin --domain=", stdin: "hunter2", code: 2, printed: "empty"},
 		{args: "secret set key hunter2", code: 2, printed: "arguments"},
 		{args: "secret set key=hunter2", code: 2, printed: "name"},
+		{args: "secret set key --value-stdin -o json", stdin: "hunter2", response: `{"secret":{"version":2}}`, printed: `"version": 2`},
+		{args: "secret delete key -o json", response: `{}`, sent: `{"name":"key"}`, printed: `"key"`},
 		{args: "secret list", response: `{"data":[{"name":"key"}]}`, printed: "(any)"},
 		{args: "sandbox create t --inject a.example:Host=hunter2", code: 2, printed: "--inject"},
 		{

@@ -8,14 +8,18 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
-// recordSecrets keeps the secrets of the latest call that can carry them, for each sandbox.
+// recordSecrets keeps the newest secrets of each sandbox.
 func (h *fakeHost) recordSecrets(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	resp, err := next(ctx, req)
 	if q, ok := req.(interface {
 		GetSandboxId() string
 		GetSecrets() *hostpb.EgressSecrets
 	}); ok && err == nil {
-		h.secrets.Store(q.GetSandboxId(), q.GetSecrets())
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if q.GetSecrets().GetVersion() >= h.secretsOf(q.GetSandboxId()).GetVersion() {
+			h.secrets.Store(q.GetSandboxId(), q.GetSecrets())
+		}
 	}
 	return resp, err
 }

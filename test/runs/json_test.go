@@ -38,6 +38,8 @@ ID=sandbox_id sandbox create base --volume data:/data
 sandbox delete $ID
 volume persist data
 volume delete data
+secret set key --value-stdin
+secret delete key
 ID=sandbox_id sandbox create base
 sandbox exec --detach $ID -- sh -c :
 sandbox cp Dockerfile $ID:/tmp/
