@@ -6916,6 +6916,10 @@ components:
           type: array
           items:
             type: string
+        headers:
+          type: array
+          items:
+            type: string
         metadata:
           type: object
           additionalProperties:
@@ -6986,6 +6990,10 @@ components:
         value:
           type: string
         domains:
+          type: array
+          items:
+            type: string
+        headers:
           type: array
           items:
             type: string

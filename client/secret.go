@@ -11,6 +11,7 @@ type Secret struct {
 	Name      string            `json:"name"`
 	Version   int64             `json:"version"`           // counts its values, from 1
 	Domains   []string          `json:"domains,omitempty"` // where it may be sent; none: anywhere
+	Headers   []string          `json:"headers,omitempty"` // in which it may be sent; none: any
 	Metadata  map[string]string `json:"metadata,omitempty"`
 	CreatedAt string            `json:"created_at"`
 	UpdatedAt string            `json:"updated_at"`
@@ -24,7 +25,10 @@ type SecretSetRequest struct {
 	Value string `json:"value" api:"required"` // up to 64 KiB, without line breaks
 	// Domains binds the value to domains such as example.com or *.example.com. It is
 	// required if the current value is bound.
-	Domains  []string           `json:"domains,omitempty"`
+	Domains []string `json:"domains,omitempty"`
+	// Headers are those in which a value with Domains may be sent, because servers echo some.
+	// The default is Authorization and X-Api-Key.
+	Headers  []string           `json:"headers,omitempty"`
 	Metadata *map[string]string `json:"metadata,omitempty"` // nil keeps the current entries
 	// Exists, if set, requires that the secret exists already, or that it does not.
 	Exists *bool `json:"exists,omitempty"`

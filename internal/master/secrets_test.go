@@ -42,7 +42,7 @@ func (u tenantUser) setSecret(name, value string, domains ...string) error {
 func injecting(domain string, values ...string) client.SandboxCreateRequest {
 	policy := &client.NetworkConfig{AllowOut: []string{domain}}
 	for i, v := range values {
-		policy.Inject = append(policy.Inject, client.InjectRule{Domain: domain, Header: fmt.Sprint("X-", i), Value: v})
+		policy.Inject = append(policy.Inject, client.InjectRule{Domain: domain, Header: []string{"Authorization", "X-Api-Key", "Origin"}[i], Value: v})
 	}
 	return client.SandboxCreateRequest{TemplateID: "app", Network: policy}
 }
@@ -133,10 +133,14 @@ func TestSecretsFollowTheirSandboxes(t *testing.T) {
 
 		must(t, u.setSecret("key", "hunter-3", "b.example")) // existing rules do not get around a new binding
 		h.expectValues(id, "hunter-literal")
+		must(t, errOf(u.SetSecret(ctx, client.SecretSetRequest{Name: "key", Value: "hunter-3", Domains: []string{"a.example"}, Headers: []string{"private-token"}})))
+		h.expectValues(id, "hunter-literal")
 		must(t, u.setSecret("key", "hunter-4", "a.example"))
 		h.expectValues(id, "Bearer hunter-4|hunter-literal")
 		must(t, u.DeleteSecret(ctx, list[0].SecretID))
 		h.expectValues(id, "hunter-literal")
+		shown.Network.AllowOut = nil // its rule for the deleted secret does not prevent that
+		must(t, errOf(u.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: plain, Network: shown.Network})))
 
 		log, err := u.SandboxEgress(ctx, id)
 		must(t, err)
@@ -179,6 +183,7 @@ func TestSecretsStayWithinTheirBounds(t *testing.T) {
 		refused(t, errOf(u.CreateSandboxes(ctx, client.SandboxBatchRequest{Requests: []client.SandboxCreateRequest{q, bad}})), code)
 		refused(t, errOf(u.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: id, Network: bad.Network})), code)
 	}
+	refused(t, errOf(u.CreateSandbox(ctx, injecting("a.example", "a", "b", "${secrets.key}"))), fault.SecretBound)
 	refused(t, errOf(r.api.CreateSandbox(ctx, injecting("a.example", sealed))), fault.InvalidInput)
 	refused(t, errOf(u.CreateTemplateFromImage(ctx, image(func(i *client.FromImageRequest) { i.Network = q.Network }))), fault.Unsupported)
 	if rows := r.sandboxes(); len(rows) != 1 || rows[0].Lifecycle.Revision != 1 {
@@ -279,4 +284,19 @@ func TestOnlyNewInstallationsCheckNamesByDefault(t *testing.T) {
 	}))
 	expect(config.Default().Master.DomainFilter, client.DomainFilterAddresses)
 	expect(client.DomainFilterNames, client.DomainFilterNames)
+}
+
+func TestRecoveredOrphanGetsNoSecrets(t *testing.T) {
+	t.Parallel()
+	r, h, u := secretsRig(t, sqlite(t))
+	must(t, u.setSecret("key", "acme's"))
+	must(t, tenantUser{Client: r.api, t: t}.setSecret("key", "the operator's"))
+	id, ctx := u.sandbox(injecting("a.example", "${secrets.key}")), t.Context()
+	r.execSQL(`DELETE FROM sandbox`)
+	must(t, r.api.DeleteTenant(ctx, u.name))
+	eventually(t, "the orphan is quarantined", func() bool { return h.stateOf(id) == boxPaused && r.hostNow(h).Quarantined == 1 })
+	h.secrets.Clear()
+	must(t, errOf(r.api.RecoverQuarantined(ctx, string(h.id), id)))
+	must(t, errOf(r.api.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: id})))
+	h.expectValues(id, "")
 }

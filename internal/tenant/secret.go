@@ -25,6 +25,7 @@ type Secret struct {
 	Owner, ID, Name      string
 	Version              int64
 	Domains              []string // where the value may be sent; none: anywhere
+	Headers              []string // in which; none: any
 	Metadata             map[string]string
 	Sealed               []byte
 	CreatedAt, UpdatedAt time.Time

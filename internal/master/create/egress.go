@@ -5,11 +5,9 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/egress"
-	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
-	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
 // prepare validates a request and encrypts its literal header values, before any of it is stored.
@@ -19,15 +17,6 @@ func (svc *Service) prepare(ctx context.Context, r *client.SandboxCreateRequest)
 	}
 	r.Network, err = svc.Egress.Seal(ctx, auth.PrincipalOf(ctx).Tenant, r.Network)
 	return err
-}
-
-// dropInjections removes the injection rules of another tenant's snapshot, which would send the new
-// owner's secrets to domains that the other tenant chose.
-func dropInjections(was *spec.StoredSnapshot) {
-	was.Network = netpolicy.WithoutInjections(was.Network)
-	if was.Current != nil {
-		was.Current.Config = netpolicy.WithoutInjections(was.Current.Config)
-	}
 }
 
 // requestWithSecrets returns the call that creates the sandbox on f.

@@ -46,7 +46,7 @@ func (p *plan) inherit() error {
 		return err
 	}
 	if p.from.Tenant != p.owner {
-		dropInjections(&was)
+		was.DropInjections()
 	}
 	r := &p.req
 	if len(r.Containers) == 0 {

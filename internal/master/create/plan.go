@@ -137,7 +137,7 @@ func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 // checkGrants rejects a merged plan that asks for more than the caller's tenant was granted, or
 // for a secret that it cannot use.
 func (p *plan) checkGrants(ctx context.Context, tx *store.Tx) error {
-	if err := p.secrets.Check(ctx, tx, p.owner, p.policy); err != nil {
+	if err := p.secrets.Check(ctx, tx, p.owner, netpolicy.Injections(p.policy)); err != nil {
 		return err
 	}
 	return grants.CheckCreate(ctx, tx, p.req, p.template, p.from.HostID, p.egress)
@@ -324,7 +324,7 @@ func (p *plan) setLifecycle(t spec.StoredTemplate) (err error) {
 		if p.egress, err = p.policyFrom.DecodeEgress(); err != nil {
 			return err
 		}
-		if p.egress != nil && len(netpolicy.Injections(policy)) == 0 { // see dropInjections
+		if p.egress != nil && len(netpolicy.Injections(policy)) == 0 { // see DropInjections
 			p.egress.Inject = nil
 		}
 	}

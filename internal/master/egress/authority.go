@@ -21,7 +21,7 @@ import (
 const keyPurpose, authorityBinding = "paddock egress secrets", "authority"
 
 func secretBinding(s tenant.Secret) string {
-	return "secret " + s.Name + " " + strings.Join(s.Domains, " ")
+	return "secret " + s.Name + " " + strings.Join(s.Domains, " ") + ":" + strings.Join(s.Headers, " ")
 }
 
 func literalBinding(r client.InjectRule) string { return "literal " + netpolicy.Rule(r).Scope() }

@@ -24,6 +24,7 @@ import (
 const (
 	pageSize     = 1000 // sandboxes
 	hostsAtOnce  = 16
+	callsPerHost = 8
 	untilRefresh = "; they get the change with their host's next heartbeat"
 )
 
@@ -61,17 +62,18 @@ func (svc *Service) push(ctx context.Context, changed tenant.Secret) []string {
 	return slices.DeleteFunc(warnings, func(w string) bool { return w == "" })
 }
 
-// sendAll updates sandboxes of one host and returns the first error.
-func (svc *Service) sendAll(ctx context.Context, list []sandbox.Sandbox) (first error) {
-	for _, s := range list {
-		switch err := svc.Send(ctx, s); {
-		case errors.Is(err, fault.HostUnreachable):
-			return err
-		case !errors.Is(err, fault.SandboxNotFound) && !errors.Is(err, fault.HostUnknown):
-			first = cmp.Or(first, err)
+// sendAll updates sandboxes of one host and returns the first error. A slow one does not delay the
+// others, and a dead host takes no longer than two calls.
+func (svc *Service) sendAll(ctx context.Context, list []sandbox.Sandbox) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*hostconn.CallTimeout)
+	defer cancel()
+	errs := make([]error, len(list))
+	hostconn.Each(list, callsPerHost, func(i int, s sandbox.Sandbox) {
+		if err := svc.Send(ctx, s); !errors.Is(err, fault.SandboxNotFound) && !errors.Is(err, fault.HostUnknown) {
+			errs[i] = err
 		}
-	}
-	return first
+	})
+	return cmp.Or(errs...)
 }
 
 // Refresh updates, in the background, the sandboxes for which a heartbeat reports outdated secrets

@@ -50,9 +50,8 @@ func openLiteral(key *secrets.Key, r client.InjectRule, p netpolicy.ValuePart) (
 	return text, ok && err == nil
 }
 
-// Check rejects a policy with a rule whose value this master would not deliver for owner.
-func (svc *Service) Check(ctx context.Context, tx *store.Tx, owner string, c *client.NetworkConfig) error {
-	rules := netpolicy.Injections(c)
+// Check rejects rules whose values this master would not deliver for owner.
+func (svc *Service) Check(ctx context.Context, tx *store.Tx, owner string, rules []client.InjectRule) error {
 	if len(rules) == 0 {
 		return nil
 	}

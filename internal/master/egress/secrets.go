@@ -22,11 +22,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
-const maxDomains = 32 // of one secret
+const maxBindings = 32 // domains, and headers, of one secret
 
 func view(s tenant.Secret) client.Secret {
 	return client.Secret{
-		SecretID: s.ID, Name: s.Name, Version: s.Version, Domains: s.Domains, Metadata: s.Metadata,
+		SecretID: s.ID, Name: s.Name, Version: s.Version, Domains: s.Domains, Headers: s.Headers, Metadata: s.Metadata,
 		CreatedAt: httpapi.Timestamp(s.CreatedAt), UpdatedAt: httpapi.Timestamp(s.UpdatedAt),
 	}
 }
@@ -50,7 +50,7 @@ func (svc *Service) serveSet(r *http.Request, req client.SecretSetRequest) (resp
 		if err := secretdb.Put(ctx, tx, s); err != nil {
 			return err
 		}
-		return audit.Record(ctx, tx, audit.ActionSecretSet, s.Name, "version", strconv.FormatInt(s.Version, 10), "domains", strings.Join(s.Domains, ","))
+		return audit.Record(ctx, tx, audit.ActionSecretSet, s.Name, "version", strconv.FormatInt(s.Version, 10), "domains", strings.Join(s.Domains, ","), "headers", strings.Join(s.Headers, ","))
 	})
 	if err != nil {
 		return resp, err
@@ -62,8 +62,19 @@ func normalizeSet(req *client.SecretSetRequest) (err error) {
 	if req.Name, err = tenant.ParseSecretRef(req.Name); err != nil {
 		return err
 	}
-	if len(req.Domains) > maxDomains {
-		return fault.New(fault.InvalidInput, "domains has %d entries; the limit is %d", len(req.Domains), maxDomains)
+	switch {
+	case max(len(req.Domains), len(req.Headers)) > maxBindings:
+		return fault.New(fault.InvalidInput, "a secret has at most %d domains, and as many headers", maxBindings)
+	case len(req.Domains) == 0 && len(req.Headers) > 0:
+		return fault.New(fault.InvalidInput, "a secret with headers needs domains too")
+	case len(req.Domains) > 0 && len(req.Headers) == 0: // a member could pick one that the server echoes, such as Origin
+		req.Headers = []string{"Authorization", "X-Api-Key"}
+	}
+	for i, s := range req.Headers {
+		var ok bool
+		if req.Headers[i], ok = netpolicy.ParseHeader(s); !ok {
+			return fault.New(fault.InvalidInput, "headers must be names, such as X-Api-Key")
+		}
 	}
 	for i, s := range req.Domains {
 		d, ok := netpolicy.ParseDomain(s)
@@ -105,7 +116,7 @@ func nextVersion(ctx context.Context, tx *store.Tx, owner string, req client.Sec
 			Remedy: "pass --domain to `paddock secret set`, or delete the secret first",
 		}
 	}
-	if s.Version, s.Domains, s.UpdatedAt = s.Version+1, req.Domains, now; req.Metadata != nil {
+	if s.Version, s.Domains, s.Headers, s.UpdatedAt = s.Version+1, req.Domains, req.Headers, now; req.Metadata != nil {
 		s.Metadata = *req.Metadata
 	}
 	return s, err

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/secretdb"
+	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
 // maxValueBytes bounds the header values of one sandbox, so that they fit a call to its host.
@@ -68,14 +69,14 @@ func (svc *Service) SecretsFor(ctx context.Context, s sandbox.Sandbox) (*hostpb.
 
 // openedSecrets are decrypted secrets of one tenant, by name.
 type openedSecrets struct {
-	key     *secrets.Key
-	values  map[string]string
-	domains map[string][]string
-	skipped int
+	key      *secrets.Key
+	values   map[string]string
+	bindings map[string]tenant.Secret
+	skipped  int
 }
 
 func openSecrets(ctx context.Context, tx *store.Tx, key *secrets.Key, owner string, names []string) (openedSecrets, error) {
-	o := openedSecrets{key: key, values: map[string]string{}, domains: map[string][]string{}}
+	o := openedSecrets{key: key, values: map[string]string{}, bindings: map[string]tenant.Secret{}}
 	list, err := secretdb.Named(ctx, tx, owner, names)
 	room := maxValueBytes
 	for _, s := range list {
@@ -84,7 +85,7 @@ func openSecrets(ctx context.Context, tx *store.Tx, key *secrets.Key, owner stri
 			return o, err
 		}
 		if value, ok := key.Open(sealed, secretBinding(s)); ok && len(value) <= room {
-			o.values[s.Name], o.domains[s.Name], room = value, s.Domains, room-len(value)
+			o.values[s.Name], o.bindings[s.Name], room = value, s, room-len(value)
 		} else {
 			o.skipped++
 		}
@@ -94,7 +95,7 @@ func openSecrets(ctx context.Context, tx *store.Tx, key *secrets.Key, owner stri
 
 // render returns a rule's header value, if all its parts are available for its domain.
 func (o openedSecrets) render(r client.InjectRule) (string, bool) {
-	if netpolicy.CheckSecrets([]client.InjectRule{r}, o.domains) != nil {
+	if netpolicy.CheckSecrets([]client.InjectRule{r}, o.bindings) != nil {
 		return "", false
 	}
 	var value strings.Builder

@@ -2,9 +2,12 @@ package lifecycle
 
 import (
 	"context"
+	"reflect"
+	"slices"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/egress"
+	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -23,7 +26,8 @@ func (svc *Service) sealPolicy(ctx context.Context, id sandbox.ID, policy *clien
 	return svc.Egress.Seal(ctx, s.Tenant, policy)
 }
 
-// checkPolicy rejects a new policy of s whose secrets are unusable, or that its host cannot enforce.
+// checkPolicy rejects the next policy of s if its host cannot enforce it, or a new rule cannot use its
+// secrets. Existing rules pass, so that a policy can still be narrowed after a secret is deleted.
 func (svc *Service) checkPolicy(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, policy *client.NetworkConfig) error {
 	if e := egress.WithFilter(netpolicy.ToProto(policy), svc.Egress.CheckNames); netpolicy.NeedsProxy(e) && s.HostID != "" {
 		h, err := sandboxdb.GetHost(ctx, tx, s.HostID)
@@ -34,5 +38,12 @@ func (svc *Service) checkPolicy(ctx context.Context, tx *store.Tx, s sandbox.San
 			return err
 		}
 	}
-	return svc.Egress.Check(ctx, tx, s.Tenant, policy)
+	current, err := spec.DecodeNetwork(s)
+	if err != nil {
+		return err
+	}
+	added := slices.DeleteFunc(slices.Clone(policy.Inject), func(r client.InjectRule) bool {
+		return slices.ContainsFunc(netpolicy.Injections(current.Config), func(old client.InjectRule) bool { return reflect.DeepEqual(old, r) })
+	})
+	return svc.Egress.Check(ctx, tx, s.Tenant, added)
 }

@@ -107,15 +107,17 @@ func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client
 		if err := CheckNotBuilding(ctx, s); err != nil {
 			return err
 		}
+		if req.Network != nil {
+			if err := svc.checkPolicy(ctx, tx, s, req.Network); err != nil {
+				return err
+			}
+		}
 		if before = s.Lifecycle.Network; networkChanged {
 			if err := svc.changeNetwork(&s, req); err != nil {
 				return err
 			}
 		}
 		if req.Network != nil {
-			if err := svc.checkPolicy(ctx, tx, s, req.Network); err != nil {
-				return err
-			}
 			if err := grants.CheckNetwork(ctx, tx, s); err != nil {
 				return err
 			}

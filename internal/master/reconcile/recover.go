@@ -43,6 +43,7 @@ func (rc *Reconciler) originOf(ctx context.Context, f host.Record, o orphan) (fr
 	if len(stored.GetRecord()) > 0 && json.Unmarshal(stored.GetRecord(), &from.Record) != nil {
 		from.Record = spec.Record{}
 	}
+	from.DropInjections() // a host does not decide which secrets it gets
 	from.row.Metadata, from.ports = stored.GetMetadata(), stored.GetExposedPorts()
 	err = rc.DB.View(ctx, func(tx *store.Tx) error {
 		if s, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(o.ID)); err == nil {
@@ -61,6 +62,7 @@ func (rc *Reconciler) originOf(ctx context.Context, f host.Record, o orphan) (fr
 		t, err := tenantdb.OfOwner(ctx, tx, from.Tenant)
 		if t.Deleted || errors.Is(err, fault.TenantNotFound) {
 			from.Tenant, err = tenant.OperatorOwner, nil
+			from.DropInjections()
 		}
 		return err
 	})

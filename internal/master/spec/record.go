@@ -3,6 +3,7 @@ package spec
 import (
 	"encoding/json"
 
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
@@ -28,6 +29,19 @@ func SandboxRecord(s sandbox.Sandbox) Record {
 // SnapshotRecord returns the record of a snapshot.
 func SnapshotRecord(n sandbox.Snapshot) Record {
 	return Record{Tenant: n.Tenant, Name: n.Name, Request: n.Request}
+}
+
+// DropInjections removes the injection rules from the request, and forgets a policy that has any.
+func (r *Record) DropInjections() {
+	var request StoredSnapshot // includes a sandbox's request
+	if json.Unmarshal(r.Request, &request) == nil {
+		request.DropInjections()
+		r.Request, _ = json.Marshal(request) // it came from JSON
+	}
+	var n StoredNetwork
+	if len(r.Network) > 0 && (json.Unmarshal(r.Network, &n) != nil || len(netpolicy.Injections(n.Config)) > 0) {
+		r.Network, r.Revision = nil, 0
+	}
 }
 
 // Encode returns the stored form of r. Of a very large record it keeps the owner and the name.

@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
@@ -60,6 +61,15 @@ func (n StoredNetwork) DecodeEgress() (*hostpb.Egress, error) {
 type StoredSnapshot struct {
 	client.SandboxCreateRequest
 	Current *StoredNetwork `json:"current_network,omitempty"`
+}
+
+// DropInjections removes the injection rules. For a new owner, they would send its secrets to
+// domains that another tenant chose.
+func (s *StoredSnapshot) DropInjections() {
+	s.Network = netpolicy.WithoutInjections(s.Network)
+	if s.Current != nil {
+		s.Current.Config = netpolicy.WithoutInjections(s.Current.Config)
+	}
 }
 
 // DecodeSnapshot returns what a snapshot stores of its sandbox.

@@ -8,6 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
 const (
@@ -67,9 +68,10 @@ func normalizeInject(r client.InjectRule) (client.InjectRule, error) {
 		return client.InjectRule{}, fault.New(fault.InvalidInput, "an injection rule needs a domain such as example.com or *.example.com, without a port")
 	}
 	parts, problem := parseValue(r.Value)
-	out := client.InjectRule{Domain: string(domain), Header: textproto.CanonicalMIMEHeaderKey(r.Header), Value: JoinValue(parts), Paths: r.Paths}
+	header, ok := ParseHeader(r.Header)
+	out := client.InjectRule{Domain: string(domain), Header: header, Value: JoinValue(parts), Paths: r.Paths}
 	switch {
-	case !injectHeader.MatchString(r.Header):
+	case !ok:
 		problem = "the header's name must be an HTTP token of at most 64 characters"
 	case slices.Contains(framingHeaders, out.Header):
 		problem = "the header " + out.Header + " cannot be set"
@@ -87,6 +89,11 @@ func normalizeInject(r client.InjectRule) (client.InjectRule, error) {
 		out.Methods = append(out.Methods, strings.ToUpper(m))
 	}
 	return out, nil
+}
+
+// ParseHeader returns the canonical form of a header's name.
+func ParseHeader(s string) (name string, ok bool) {
+	return textproto.CanonicalMIMEHeaderKey(s), injectHeader.MatchString(s)
 }
 
 // badInjectMethod also rejects TRACE, whose response repeats the request's headers.
@@ -117,16 +124,18 @@ func WithoutInjections(c *client.NetworkConfig) *client.NetworkConfig {
 }
 
 // CheckSecrets rejects normalized rules that use a missing secret, or would send one outside its
-// domains. bindings has the domains of each existing secret by name.
-func CheckSecrets(rules []client.InjectRule, bindings map[string][]string) error {
+// domains and headers. existing has the secrets by name.
+func CheckSecrets(rules []client.InjectRule, existing map[string]tenant.Secret) error {
 	for _, r := range rules {
 		covers := func(d string) bool { return Domain(r.Domain).In([]Domain{Domain(d)}) }
 		for _, name := range SecretNames(r) {
-			switch domains, exists := bindings[name]; {
+			switch s, exists := existing[name]; {
 			case !exists:
 				return fault.New(fault.SecretNotFound, "the injection rule for %s uses secret %s, which does not exist", r.Domain, name)
-			case len(domains) > 0 && !slices.ContainsFunc(domains, covers):
-				return fault.New(fault.SecretBound, "secret %s cannot be sent to %s: it is bound to %.300s", name, r.Domain, strings.Join(domains, ", "))
+			case len(s.Domains) > 0 && !slices.ContainsFunc(s.Domains, covers):
+				return fault.New(fault.SecretBound, "secret %s cannot be sent to %s: it is bound to %.300s", name, r.Domain, strings.Join(s.Domains, ", "))
+			case len(s.Headers) > 0 && !slices.Contains(s.Headers, r.Header):
+				return fault.New(fault.SecretBound, "secret %s cannot be sent in the header %s: it is bound to %.300s", name, r.Header, strings.Join(s.Headers, ", "))
 			}
 		}
 	}

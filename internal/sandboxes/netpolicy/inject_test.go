@@ -9,6 +9,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
 var validInjects = map[string]client.InjectRule{
@@ -76,7 +77,7 @@ func TestOnlySchemesAndSeparatorsStayPlain(t *testing.T) {
 }
 
 func TestBindingMustCoverTheWholeRule(t *testing.T) {
-	bindings := map[string][]string{"free": nil, "bound": {"a.example", "*.b.example"}}
+	bindings := map[string]tenant.Secret{"free": {}, "bound": {Domains: []string{"a.example", "*.b.example"}}}
 	for domain, allowed := range map[string]bool{
 		"a.example": true, "x.b.example": true, "*.b.example": true, "*.x.b.example": true,
 		"x.a.example": false, "*.a.example": false, "*.example": false, "b.example": false, "xb.example": false, "a.example.test": false,

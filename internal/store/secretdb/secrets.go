@@ -13,16 +13,17 @@ import (
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
-const selectSecrets = `SELECT tenant_id, name, id, version, domains, metadata, created_us, updated_us FROM tenant_secret WHERE tenant_id = ? AND `
+const selectSecrets = `SELECT tenant_id, name, id, version, domains, headers, metadata, created_us, updated_us FROM tenant_secret WHERE tenant_id = ? AND `
 
 func scan(r store.Scanner) (s tenant.Secret, err error) {
-	var domains string
+	var domains, headers string
 	var metadata []byte
 	var created, updated int64
-	if err := r.Scan(&s.Owner, &s.Name, &s.ID, &s.Version, &domains, &metadata, &created, &updated); err != nil {
+	if err := r.Scan(&s.Owner, &s.Name, &s.ID, &s.Version, &domains, &headers, &metadata, &created, &updated); err != nil {
 		return s, err
 	}
 	s.Domains, s.CreatedAt, s.UpdatedAt = strings.Fields(domains), time.UnixMicro(created), time.UnixMicro(updated)
+	s.Headers = strings.Fields(headers)
 	err = json.Unmarshal(metadata, &s.Metadata)
 	return s, err
 }
@@ -62,12 +63,12 @@ func Named(ctx context.Context, tx *store.Tx, owner string, names []string) ([]t
 	return store.Collect(ctx, tx, scan, selectSecrets+`name IN (`+store.Placeholders(len(names))+`)`, append([]any{owner}, store.Strings(names)...)...)
 }
 
-// Bindings returns the domains of those of the named secrets that exist.
-func Bindings(ctx context.Context, tx *store.Tx, owner string, names []string) (map[string][]string, error) {
+// Bindings is Named by name.
+func Bindings(ctx context.Context, tx *store.Tx, owner string, names []string) (map[string]tenant.Secret, error) {
 	list, err := Named(ctx, tx, owner, names)
-	bindings := map[string][]string{}
+	bindings := map[string]tenant.Secret{}
 	for _, s := range list {
-		bindings[s.Name] = s.Domains
+		bindings[s.Name] = s
 	}
 	return bindings, err
 }
@@ -84,11 +85,11 @@ func Put(ctx context.Context, tx *store.Tx, s tenant.Secret) error {
 	if err != nil {
 		return err
 	}
-	args := []any{s.Version, strings.Join(s.Domains, " "), metadata, s.Sealed, s.UpdatedAt.UnixMicro(), s.Owner, s.Name}
+	args := []any{s.Version, strings.Join(s.Domains, " "), strings.Join(s.Headers, " "), metadata, s.Sealed, s.UpdatedAt.UnixMicro(), s.Owner, s.Name}
 	if s.Version > 1 {
-		return tx.ExecVersioned(ctx, `UPDATE tenant_secret SET version = ?, domains = ?, metadata = ?, sealed = ?, updated_us = ? WHERE tenant_id = ? AND name = ? AND version = ?`, append(args, s.Version-1)...)
+		return tx.ExecVersioned(ctx, `UPDATE tenant_secret SET version = ?, domains = ?, headers = ?, metadata = ?, sealed = ?, updated_us = ? WHERE tenant_id = ? AND name = ? AND version = ?`, append(args, s.Version-1)...)
 	}
-	return tx.Insert(ctx, fault.VersionConflict, `INSERT INTO tenant_secret (version, domains, metadata, sealed, updated_us, tenant_id, name, id, created_us) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)`, append(args, s.ID, s.CreatedAt.UnixMicro())...)
+	return tx.Insert(ctx, fault.VersionConflict, `INSERT INTO tenant_secret (version, domains, headers, metadata, sealed, updated_us, tenant_id, name, id, created_us) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`, append(args, s.ID, s.CreatedAt.UnixMicro())...)
 }
 
 // Delete removes a secret. Call Advance first.

@@ -1,7 +1,9 @@
 package sandboxcmd
 
 import (
+	"cmp"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -43,22 +45,18 @@ be read back. Without --domain, any member of the tenant can have it sent to any
 				s, err := api.SetSecret(c.Context(), r)
 				return a.ShowResult(s, err, func(w io.Writer) {
 					cli.Printf(w, "%s\n", s.Name)
-					cli.Printf(a.Stderr, "stored version %d; domains: %s\n", s.Version, domainsOf(*s))
+					cli.Printf(a.Stderr, "stored version %d; domains: %s; headers: %s\n", s.Version, orAny(s.Domains), orAny(s.Headers))
 				})
 			})
 		},
 	}
 	c.Flags().BoolVar(&stdin, "value-stdin", false, "read the value from standard input; a terminal does not show it")
 	c.Flags().StringSliceVar(&r.Domains, "domain", nil, "send the value only to this domain (also *.example.com); required again with each new value")
+	c.Flags().StringSliceVar(&r.Headers, "header", nil, "with --domain, send the value only in this header (default Authorization,X-Api-Key)")
 	return c
 }
 
-func domainsOf(s client.Secret) string {
-	if len(s.Domains) == 0 {
-		return "(any)"
-	}
-	return cli.JoinOrDash(s.Domains)
-}
+func orAny(list []string) string { return cmp.Or(strings.Join(list, ","), "(any)") }
 
 func secretListCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
@@ -66,8 +64,8 @@ func secretListCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock secret list",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
 			list, err := api.ListSecrets(c.Context())
-			return a.ShowResult(list, err, cli.Table("NAME\tVERSION\tDOMAINS\tUPDATED_AT", list, func(w io.Writer, s client.Secret) {
-				cli.Printf(w, "%s\t%d\t%s\t%s\n", s.Name, s.Version, domainsOf(s), s.UpdatedAt)
+			return a.ShowResult(list, err, cli.Table("NAME\tVERSION\tDOMAINS\tHEADERS\tUPDATED_AT", list, func(w io.Writer, s client.Secret) {
+				cli.Printf(w, "%s\t%d\t%s\t%s\t%s\n", s.Name, s.Version, orAny(s.Domains), orAny(s.Headers), s.UpdatedAt)
 			}))
 		}),
 	}

@@ -24,10 +24,19 @@ const outcome = (done: string, warnings: string[] = []) => [done, ...warnings].j
 
 /** Stores a new secret, or a new value of the given one. */
 function SecretDialog({ secret, onClose }: { secret?: Secret; onClose: () => void }) {
-  const [{ name, value, domains }, bind] = useFields({ name: secret?.name ?? '', value: '', domains: secret?.domains?.join('\n') ?? '' });
+  const [{ name, value, domains, headers }, bind] = useFields({
+    name: secret?.name ?? '',
+    value: '',
+    domains: secret?.domains?.join('\n') ?? '',
+    headers: secret?.headers?.join(', ') ?? '',
+  });
   const save = useAction(
     () =>
-      body(master.POST('/cube/secret', { body: { name: name.trim(), value: value.trim(), domains: parseList(domains), exists: Boolean(secret) } })),
+      body(
+        master.POST('/cube/secret', {
+          body: { name: name.trim(), value: value.trim(), domains: parseList(domains), headers: parseList(headers), exists: Boolean(secret) },
+        }),
+      ),
     { inline: true, done: ({ warnings }) => outcome(`Stored ${name}`, warnings), onSuccess: onClose },
   );
   return (
@@ -49,6 +58,7 @@ function SecretDialog({ secret, onClose }: { secret?: Secret; onClose: () => voi
           hint="One on each line. Without any, a member can send the secret anywhere."
           {...bind('domains')}
         />
+        <TextField label="Headers" placeholder="Authorization, X-Api-Key" hint="A bound secret is sent only in these." {...bind('headers')} />
       </Form>
     </Dialog>
   );
@@ -89,6 +99,7 @@ export function Secrets() {
   const columns: Column<Secret>[] = [
     { header: 'Name', cell: ({ name }) => <span className="wrap">{name}</span> },
     { header: 'Domains', cell: ({ domains }) => (domains ? <span className="wrap">{domains.join(', ')}</span> : <Badge tone="warn">Any</Badge>) },
+    { header: 'Headers', optional: true, cell: ({ headers }) => <span className="wrap">{headers?.join(', ') ?? 'Any'}</span> },
     { header: 'Version', optional: true, align: 'right', cell: ({ version }) => version },
     { header: 'Updated', optional: true, align: 'right', cell: ({ updated_at }) => <RelativeTime at={updated_at} /> },
     { header: 'Actions', hideHeader: true, align: 'right', cell: (secret) => canWrite && actions(secret) },
