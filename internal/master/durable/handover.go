@@ -97,8 +97,8 @@ func (h *handover) begin(ctx context.Context, tx *store.Tx, sub subject) (err er
 			expect(v.Object(), h.epoch)
 		}
 	}
-	for _, p := range h.spares {
-		if err := durabledb.PutSpare(ctx, tx, p); err != nil {
+	for i, p := range h.spares {
+		if h.spares[i], err = expectData(ctx, tx, p); err != nil {
 			return err
 		}
 	}

@@ -88,6 +88,9 @@ func (svc *Service) Stranded(ctx context.Context, s sandbox.Sandbox) (stranded, 
 	if errors.Is(err, fault.HostUnreachable) || errors.Is(err, fault.HostUnknown) {
 		return true, true, nil
 	}
+	if err == nil && reported.GetGeneration() < int64(c.HostGeneration) {
+		err = fault.New(fault.SandboxNotFound, "host %s has an older state of sandbox %s", s.HostID, s.ID)
+	}
 	return false, reported.GetGeneration() <= int64(s.Lifecycle.Generation), err
 }
 

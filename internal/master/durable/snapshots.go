@@ -78,7 +78,8 @@ func (svc *Service) cacheSnapshot(ctx context.Context, o sandbox.Object, to host
 				return err
 			}
 			if !installed || sub.holder != "" {
-				return durabledb.PutSpare(ctx, tx, sandbox.Spare{Kind: o.Kind, ID: o.ID, HostID: to, Lock: moveLock(o.ID)})
+				_, err := expectData(ctx, tx, sandbox.Spare{Kind: o.Kind, ID: o.ID, HostID: to, Lock: moveLock(o.ID)})
+				return err
 			}
 			if err := durabledb.ForgetSpare(ctx, tx, o.ID, to); err != nil {
 				return err

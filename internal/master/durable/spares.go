@@ -3,6 +3,7 @@ package durable
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
@@ -19,6 +20,19 @@ const (
 	cacheIntervals         = 720
 	cordonedCacheIntervals = 12
 )
+
+// expectData records that an install is about to write p. Where it would replace the last data on any host,
+// the row remains that of a former holder, so that a failed install does not cause its removal.
+func expectData(ctx context.Context, tx *store.Tx, p sandbox.Spare) (sandbox.Spare, error) {
+	isLast, err := durabledb.IsLastLocal(ctx, tx, p.ID, p.HostID)
+	if err != nil {
+		return p, err
+	}
+	if isLast {
+		p.Lock = ""
+	}
+	return p, durabledb.PutSpare(ctx, tx, p)
+}
 
 // dropSpares removes the data that a host does not hold and no longer needs.
 func (svc *Service) dropSpares(ctx context.Context, on host.ID) error {
@@ -45,7 +59,7 @@ func (svc *Service) unneeded(ctx context.Context, f host.Record) ([]sandbox.Spar
 	return store.Read(ctx, svc.DB, func(tx *store.Tx) (due []sandbox.Spare, _ error) {
 		spares, err := durabledb.Spares(ctx, tx, f.ID)
 		for _, p := range spares {
-			if p.Kind == sandbox.KindSnapshot && p.Lock != "" && tx.Now.Sub(p.UsedAt) < keepFor {
+			if p.Kind == sandbox.KindSnapshot && p.Lock == moveLock(p.ID) && tx.Now.Sub(p.UsedAt) < keepFor {
 				c, err := durabledb.Get(ctx, tx, p.ID) // goes with the snapshot
 				if err != nil {
 					return nil, err
@@ -60,27 +74,48 @@ func (svc *Service) unneeded(ctx context.Context, f host.Record) ([]sandbox.Spar
 	})
 }
 
-// dropSpare removes p unless a transfer is working on it.
+// dropSpare removes p unless a transfer is working on it, or its object's only other data is a damaged copy.
 func (svc *Service) dropSpare(ctx context.Context, f host.Record, p sandbox.Spare) error {
+	var last sandbox.Copy // of an object that is on no other host
+	err := svc.DB.View(ctx, func(tx *store.Tx) error {
+		isLast, err := durabledb.IsLastLocal(ctx, tx, p.ID, f.ID)
+		if isLast {
+			last, err = durabledb.Get(ctx, tx, p.ID)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	locks := []string{p.Lock}
-	if p.Kind == sandbox.KindSnapshot { // no generation protects a later install
+	switch {
+	case p.Kind == sandbox.KindSnapshot: // no generation protects a later install
 		locks = []string{moveLock(p.ID), cacheLock(p.ID, f.ID)}
+	case last.ID != "": // see expectData
+		locks = slices.Compact([]string{moveLock(p.ID), moveLock(string(last.Writer))})
 	}
 	return svc.ifIdle(ctx, locks, func(ctx context.Context) error {
+		if last.ID != "" {
+			if _, err := svc.Transfer.Describe(ctx, last.Tenant, last.Manifest); isDamage(err) {
+				return svc.setDamage(ctx, last, err.Error())
+			} else if err != nil || !last.Durable() {
+				return err
+			}
+		}
+		var claimed sandbox.Spare
 		var unchanged bool
 		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-			unchanged, err = durabledb.AbandonSpare(ctx, tx, p)
+			claimed, unchanged, err = durabledb.AbandonSpare(ctx, tx, p)
 			return err
 		})
-		if err != nil || !unchanged || p.Lock != "" && p.Kind == sandbox.KindSandbox {
-			return err // the next pass decides whether the quarantine keeps the sandbox
+		if err != nil || !unchanged {
+			return err
 		}
 		if err := svc.removeFromHost(ctx, f, p); err != nil {
 			return ignore.Error(err, fault.VolumeInUse) // by a quarantined sandbox
 		}
-		p.Lock = ""
 		return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-			_, err := durabledb.TakeSpare(ctx, tx, p)
+			_, err := durabledb.TakeSpare(ctx, tx, claimed)
 			return err
 		})
 	})
@@ -97,13 +132,13 @@ func (svc *Service) removeFromHost(ctx context.Context, f host.Record, p sandbox
 	return ignore.Error(err, fault.StaleGeneration) // the host has newer data
 }
 
-// ifIdle runs do if it gets all of the locks at once. It skips empty names.
+// ifIdle runs do if it gets all of the locks at once.
 func (svc *Service) ifIdle(ctx context.Context, locks []string, do func(context.Context) error) error {
 	if len(locks) == 0 {
 		return do(ctx)
 	}
 	rest := func(ctx context.Context) error { return svc.ifIdle(ctx, locks[1:], do) }
-	if locks[0] == "" {
+	if locks[0] == "" || locks[0] == durabledb.Abandoned {
 		return rest(ctx)
 	}
 	_, err := svc.DB.WithLock(ctx, locks[0], 0, rest)

@@ -209,6 +209,7 @@ func publishPart(ctx context.Context, tx *store.Tx, c sandbox.Copy, part transfe
 		return 0, err
 	}
 	c.Manifest, c.AsOf, c.Bytes, c.WithMemory, c.ArtifactID = part.Name, part.SavedAt, part.Bytes, part.WithMemory, template.ArtifactID(part.ArtifactID)
+	c.HostGeneration = sandbox.Generation(part.Generation)
 	if c.Needs, err = json.Marshal(part.Needs); err != nil {
 		return 0, err
 	}

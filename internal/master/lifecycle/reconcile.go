@@ -13,12 +13,22 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
 // ReconcileSandbox corrects a row from its host's report, which is nil if the host does not have
 // the sandbox.
 func (svc *Service) ReconcileSandbox(ctx context.Context, row sandbox.Sandbox, reported *hostpb.Sandbox, now time.Time) error {
+	if reported != nil && slices.Contains(stable, row.State) && reported.GetGeneration() < int64(row.Lifecycle.Generation) {
+		c, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(ctx, tx, row.ID) })
+		if err != nil {
+			return err
+		}
+		if c.Damage == "" && reported.GetGeneration() < int64(c.HostGeneration) {
+			reported = nil // the host was restored from a backup that is older than the copy
+		}
+	}
 	var reason string
 	switch {
 	case row.State == sandbox.Terminating && now.Sub(row.ChangedAt) > svc.MaxCreateDuration():

@@ -18,9 +18,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// reasonHostRestarted is what cubelets report of a sandbox that ran when their host lost power.
-const reasonHostRestarted = "exited: the host restarted without pausing the sandbox, and had no autosave of its files"
-
 // maxRelocations limits the moves of one resume, whose new host may turn out to be full.
 const maxRelocations = 3
 
@@ -123,7 +120,7 @@ func (svc *Service) ensureHost(ctx context.Context, id sandbox.ID) error {
 // endOrRelease handles a sandbox that is missing from its host, or has exited there. If the host is to
 // blame, a durable copy keeps it paused.
 func (svc *Service) endOrRelease(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, reported *hostpb.Sandbox, reason string) (sandbox.Sandbox, error) {
-	if reported == nil || reported.GetReason() == reasonHostRestarted {
+	if reported == nil || reported.GetReason() == sandbox.ExitHostRestarted || reported.GetReason() == sandbox.ExitImageDamaged {
 		c, err := svc.Durable.ReleaseSandbox(ctx, tx, s)
 		if err != nil {
 			return s, err

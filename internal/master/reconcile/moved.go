@@ -32,7 +32,7 @@ func (rc *Reconciler) distrustCopy(ctx context.Context, f host.Record, o orphan)
 	}
 	return rc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		c, err := durabledb.Get(ctx, tx, o.ID)
-		if err != nil || !c.Current {
+		if err != nil || !c.Durable() {
 			return err
 		}
 		if c.Kind == sandbox.KindSandbox {
@@ -57,8 +57,8 @@ func (rc *Reconciler) distrustCopy(ctx context.Context, f host.Record, o orphan)
 }
 
 // reclaimVolume points a volume's row, if it has one, at the data on a host. It refuses a volume that has
-// continued from its durable copy.
-func reclaimVolume(ctx context.Context, tx *store.Tx, at host.ID, id string) (v sandbox.Volume, found bool, err error) {
+// continued from its durable copy. holder is the sandbox that is recovered with it, if any.
+func reclaimVolume(ctx context.Context, tx *store.Tx, at host.ID, id string, holder sandbox.ID) (v sandbox.Volume, found bool, err error) {
 	rows, err := sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{ID: sandbox.VolumeID(id)})
 	if err != nil || len(rows) == 0 {
 		return v, false, err
@@ -71,20 +71,24 @@ func reclaimVolume(ctx context.Context, tx *store.Tx, at host.ID, id string) (v 
 		return v, false, err
 	}
 	spares, err := spareIDs(ctx, tx, at)
-	if err != nil || v.State != sandbox.VolumeLost || spares[id] {
+	untouched := v.HostID == "" && holder != "" && v.Holder == holder
+	if err != nil || !untouched && (spares[id] || v.State != sandbox.VolumeLost && (v.HostID != "" || c.Damage == "")) {
 		return v, true, cmp.Or[error](err, &fault.Error{
 			Code: fault.StateConflict, Message: "volume " + v.Name + " has continued from its durable copy", Remedy: "delete the quarantined item",
 		})
 	}
+	if err := durabledb.ForgetSpare(ctx, tx, id, at); err != nil {
+		return v, true, err
+	}
 	v.HostID = at
-	v, err = sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeHostReturned)
+	v, err = sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeMoved)
 	return v, true, err
 }
 
 // reclaimSandbox makes the data on the host of a recovered sandbox its latest state.
 func reclaimSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, volumeIDs []string) error {
 	for _, id := range volumeIDs {
-		if _, _, err := reclaimVolume(ctx, tx, s.HostID, id); err != nil {
+		if _, _, err := reclaimVolume(ctx, tx, s.HostID, id, s.ID); err != nil {
 			return err
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
@@ -121,6 +122,9 @@ func recoverSnapshot(ctx context.Context, tx *store.Tx, at host.ID, k *hostpb.Sn
 	if err != nil {
 		return err
 	}
+	if err := durabledb.ForgetSpare(ctx, tx, k.GetSnapshotId(), at); err != nil {
+		return err
+	}
 	return sandboxdb.RecoverSnapshot(ctx, tx, sandbox.Snapshot{
 		ID: sandbox.SnapshotID(k.GetSnapshotId()), Tenant: from.Tenant, Name: from.Name, SandboxID: sandbox.ID(k.GetSandboxId()), HostID: at, Request: request,
 		TemplateID: template.ID(k.GetTemplateId()), ArtifactID: template.ArtifactID(k.GetArtifactId()), Driver: k.GetDriver(), WithMemory: k.GetWithMemory(), Bytes: k.GetSizeBytes(),
@@ -200,7 +204,7 @@ func holdVolumes(ctx context.Context, tx *store.Tx, q quarantine, s sandbox.Sand
 
 // recoverVolume stores a ready volume. If its name is taken, it is named after its ID.
 func recoverVolume(ctx context.Context, tx *store.Tx, at host.ID, item client.HostItem) (v sandbox.Volume, err error) {
-	if v, found, err := reclaimVolume(ctx, tx, at, item.ID); found || err != nil {
+	if v, found, err := reclaimVolume(ctx, tx, at, item.ID, ""); found || err != nil {
 		return v, err
 	}
 	v = sandbox.Volume{Tenant: item.Tenant, Name: item.Name, ID: sandbox.VolumeID(item.ID), HostID: at, Bytes: item.SizeBytes}

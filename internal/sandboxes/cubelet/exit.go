@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // watch calls handleExit when the kernel of s exits, unless the cubelet stops first. The caller
@@ -28,7 +30,7 @@ func (c *Cubelet) handleExit(s *Instance) {
 	c.mu.Unlock()
 	cause, reason := exitCause(s, memBytes)
 	if rebooted {
-		reason = "exited: the host restarted without pausing the sandbox, and had no autosave of its files"
+		reason = sandbox.ExitHostRestarted
 	}
 	if !c.markExited(s, reason) {
 		return // the cubelet stopped it
@@ -73,7 +75,7 @@ func exitCause(s *Instance, memBytes int64) (cause, reason string) {
 	case s.group.PIDLimitHits() > 0:
 		return "pids", fmt.Sprintf("pids: the sandbox exceeded its limit of %d host processes", maxPIDs)
 	case s.endedOnDamage():
-		return "memory_image_damaged", damagedReason
+		return "memory_image_damaged", sandbox.ExitImageDamaged
 	}
 	return "exited", "exited: the sandbox's init process ended"
 }

@@ -10,9 +10,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
-// damagedReason is why a sandbox exited if endedOnDamage.
-const damagedReason = "memory_image_damaged: the memory image that the sandbox started from is corrupt or unreadable"
-
 // mayShare reports whether s may use the pages of its memory image without copying them. Shared
 // pages are a timing channel, so they stay within a tenant. A resume is the only user of its image, and
 // must free its disk space.

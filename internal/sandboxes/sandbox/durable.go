@@ -91,7 +91,7 @@ type Spare struct {
 	HostID host.ID
 	// Generation fences the removal: the host keeps data with a higher one, which a later move installed.
 	Generation int64
-	// Lock is held by the transfer that installs the data. It is empty once the data is due for removal.
+	// Lock is held by the transfer that installs the data. It is empty on a former holder.
 	Lock   string
 	UsedAt time.Time
 }

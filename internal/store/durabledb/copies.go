@@ -16,7 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-const copyColumns = `id, kind, tenant, name, manifest, writer, generation, as_of_us, size_bytes, with_memory, artifact_id, needs, damage, error, failures, retry_us`
+const copyColumns = `id, kind, tenant, name, manifest, writer, generation, host_generation, as_of_us, size_bytes, with_memory, artifact_id, needs, damage, error, failures, retry_us`
 
 // The conditions for sandbox.Copy.Current, given the copy c, its writer s and its volume v.
 const (
@@ -36,7 +36,7 @@ const (
 
 func scanCopy(r store.Scanner) (c sandbox.Copy, err error) {
 	var asOf, retry int64
-	err = r.Scan(&c.ID, &c.Kind, &c.Tenant, &c.Name, &c.Manifest, &c.Writer, &c.Generation, &asOf, &c.Bytes, &c.WithMemory, &c.ArtifactID, &c.Needs,
+	err = r.Scan(&c.ID, &c.Kind, &c.Tenant, &c.Name, &c.Manifest, &c.Writer, &c.Generation, &c.HostGeneration, &asOf, &c.Bytes, &c.WithMemory, &c.ArtifactID, &c.Needs,
 		&c.Damage, &c.Error, &c.Failures, &retry, &c.Current)
 	c.AsOf, c.RetryAt = time.UnixMicro(asOf), time.UnixMicro(retry)
 	return c, err
@@ -89,8 +89,8 @@ func Put(ctx context.Context, tx *store.Tx, c sandbox.Copy) error {
 	if err := Delete(ctx, tx, c.ID); err != nil {
 		return err
 	}
-	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO durable_copy (`+copyColumns+`) VALUES (`+store.Placeholders(12)+`, ?, ?, 0, 0)`,
-		c.ID, string(c.Kind), []byte(c.Tenant), []byte(c.Name), c.Manifest, string(c.Writer), int64(c.Generation), max(0, c.AsOf.UnixMicro()), c.Bytes,
+	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO durable_copy (`+copyColumns+`) VALUES (`+store.Placeholders(13)+`, ?, ?, 0, 0)`,
+		c.ID, string(c.Kind), []byte(c.Tenant), []byte(c.Name), c.Manifest, string(c.Writer), int64(c.Generation), int64(c.HostGeneration), max(0, c.AsOf.UnixMicro()), c.Bytes,
 		c.WithMemory, string(c.ArtifactID), store.NotNull(c.Needs), []byte{}, []byte{})
 }
 

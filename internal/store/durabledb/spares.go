@@ -9,10 +9,23 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// selectSpares leaves out the data of a sandbox that has only an outdated copy. That data is newer, so
-// it stays in its host's quarantine until the user resumes or deletes the sandbox.
-const selectSpares = `SELECT p.kind, p.id, p.host_id, p.generation, p.lock_name, p.used_us FROM durable_spare p WHERE (p.lock_name <> '' OR NOT EXISTS (
-	SELECT 1 FROM sandbox s JOIN durable_copy c ON c.id = s.id WHERE s.id = p.id AND s.state = 'paused' AND LENGTH(s.host_id) = 0 AND NOT (` + sandboxCurrent + `)))`
+// Abandoned replaces the Lock of a spare whose transfer has ended. It names no lock.
+const Abandoned = "-"
+
+// onNoHost selects the copy of the spare p if its object exists only in the object store.
+const onNoHost = `SELECT 1` + copiesFrom + ` LEFT JOIN snapshot n ON n.id = c.id WHERE c.id = p.id AND (
+	c.kind = 'sandbox' AND s.state = 'paused' AND LENGTH(s.host_id) = 0 OR n.state = 'ready' AND LENGTH(n.host_id) = 0 OR LENGTH(v.host_id) = 0)`
+
+// withheld matches the data on a former holder while it is better than the copy, which is damaged or
+// outdated. It stays in that host's quarantine until the object has a holder again or is deleted.
+const withheld = `p.lock_name = '' AND EXISTS (` + onNoHost + ` AND (LENGTH(c.damage) > 0 OR c.kind = 'sandbox' AND NOT (` + sandboxCurrent + `)))`
+
+const selectSpares = `SELECT p.kind, p.id, p.host_id, p.generation, p.lock_name, p.used_us FROM durable_spare p WHERE NOT (` + withheld + `)`
+
+// IsLastLocal reports whether a former holder has the data of an object that no host holds.
+func IsLastLocal(ctx context.Context, tx *store.Tx, id string, on host.ID) (bool, error) {
+	return tx.Row(ctx, `SELECT 1 FROM durable_spare p WHERE p.id = ? AND p.host_id = ? AND p.lock_name = '' AND EXISTS (`+onNoHost+`)`, []any{id, []byte(on)}, new(int))
+}
 
 func scanSpare(r store.Scanner) (p sandbox.Spare, err error) {
 	var used int64
@@ -56,9 +69,11 @@ func TakeSpare(ctx context.Context, tx *store.Tx, p sandbox.Spare) (bool, error)
 
 // AbandonSpare makes p due for removal, so that its transfer can no longer make its host the holder.
 // It reports whether the row was unchanged.
-func AbandonSpare(ctx context.Context, tx *store.Tx, p sandbox.Spare) (bool, error) {
-	n, err := tx.Exec(ctx, `UPDATE durable_spare SET lock_name = ''`+sameSpare, p.ID, []byte(p.HostID), p.Generation, p.Lock)
-	return n > 0, err
+func AbandonSpare(ctx context.Context, tx *store.Tx, p sandbox.Spare) (sandbox.Spare, bool, error) {
+	was := p.Lock
+	p.Lock = Abandoned
+	n, err := tx.Exec(ctx, `UPDATE durable_spare SET lock_name = ?`+sameSpare, p.Lock, p.ID, []byte(p.HostID), p.Generation, was)
+	return p, n > 0, err
 }
 
 // PruneSpares forgets old spares of removed hosts. If such a host returns, they are quarantined.

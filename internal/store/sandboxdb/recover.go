@@ -22,9 +22,9 @@ func RecoverSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error 
 		string(s.State), s.Version+1, s.CreatedAt.UnixMicro(), micros(runningSinceAfter(tx, added, s.State)), string(s.ID))
 }
 
-// RecoverSnapshot stores a ready snapshot, in place of its failed or deleted row, if any.
+// RecoverSnapshot stores a ready snapshot, in place of a row that is failed, deleted or on no host.
 func RecoverSnapshot(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) error {
-	if _, err := tx.Exec(ctx, `DELETE FROM snapshot WHERE id = ? AND state IN (?, ?)`, string(n.ID), string(sandbox.SnapFailed), string(sandbox.SnapGone)); err != nil {
+	if _, err := tx.Exec(ctx, `DELETE FROM snapshot WHERE id = ? AND (state IN (?, ?) OR LENGTH(host_id) = 0)`, string(n.ID), string(sandbox.SnapFailed), string(sandbox.SnapGone)); err != nil {
 		return err
 	}
 	n, err := AddSnapshot(ctx, tx, n)

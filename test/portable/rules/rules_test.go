@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -32,7 +33,7 @@ func TestPlacementAndLimits(t *testing.T) {
 
 func TestFailures(t *testing.T) {
 	tier.Long(t)
-	play(t, masterCrashes, wipedHost, returningHost, restoredDatabase)
+	play(t, masterCrashes, wipedHost, returningHost, damagedCopies, restoredHost, restoredDatabase)
 }
 
 func unavailableStore(c *cluster) {
@@ -219,15 +220,59 @@ func returningHost(c *cluster) {
 	c.Check(c.pauseDurably(id))
 	c.Must("sandbox", "resume", id)
 	c.shell(id, "echo later >/data/file", "")
-	c.Hosts[0].Cubelet.Kill()
-	c.Master.Start(rig.Impatient)
-	c.soon("host", "remove", "--force", "host0")
-	c.Master.Start()
+	c.removeFirst()
 	c.Check(c.is(id, "PAUSED nowhere OUTDATED"))
 	c.Hosts[0].Cubelet.Start()
 	c.recoverPaused("host0", id)
 	c.shell(id, "cat /data/file", "later")
 	c.Check(c.volumeIs("data", "IN_USE host0 OUTDATED"))
+}
+
+func (c *cluster) removeFirst() {
+	c.Hosts[0].Cubelet.Kill()
+	c.Master.Start(rig.Impatient)
+	c.soon("host", "remove", "--force", "host0")
+	c.Master.Start()
+}
+
+// The store has lost its chunks, so the data of a returning host is all that is left.
+func damagedCopies(c *cluster) {
+	c.Must("volume", "create", "data", "--size", "16Mi")
+	id := c.createOnFirst(rig.Template, "--volume", "data:/data")
+	c.shell(id, "echo kept >/data/file", "")
+	c.Check(c.pauseDurably(id))
+	other := c.createOnFirst(rig.Template)
+	snapshot := c.Must("sandbox", "snapshot", "--durable", other)
+	c.Must("sandbox", "delete", other)
+	c.removeFirst()
+	c.Check(os.RemoveAll(filepath.Join(c.stateDir(), "chunks")))
+	c.Hosts[0].Cubelet.Start()
+	c.await(id, "PAUSED nowhere FAILED")
+	c.failsWith(c.resume(client.ResumeRequest{SandboxID: id}), "durable_copy_damaged")
+	c.recoverPaused("host0", id)
+	c.shell(id, "cat /data/file", "kept")
+	c.soon("host", "quarantine", "recover", "host0", snapshot)
+	c.soon("sandbox", "create", snapshot)
+}
+
+// A host's disk returns to a time before the last durable pause.
+func restoredHost(c *cluster) {
+	h := c.Hosts[0]
+	whileOff := func(script string) {
+		h.PowerOff()
+		c.Check(exec.Command("sh", "-ec", script, h.DataDir).Run())
+		h.Boot()
+	}
+	id := c.createOnFirst(rig.Template)
+	c.Must("sandbox", "pause", id)
+	whileOff(`cp -a $0 $0.backup`)
+	c.soon("sandbox", "resume", id)
+	c.shell(id, "echo later >/root/file", "")
+	c.Check(c.pauseDurably(id))
+	whileOff(`rm -r $0; mv $0.backup $0`)
+	c.await(id, "PAUSED nowhere DURABLE")
+	c.soon("sandbox", "resume", id)
+	c.shell(id, "cat /root/file", "later")
 }
 
 // recoverPaused waits until a host's quarantine has paused a sandbox, and then recovers and resumes it.
