@@ -33,6 +33,11 @@ spec('a host shows its sandboxes, is cordoned and drained, and both placements a
   await check('host-drain');
   await button(page.getByRole('dialog'), 'Drain').click();
   await page.getByText(/The drain is waiting for \d+ sandbox.*Nothing is deleted/).waitFor();
+  await button(page, 'Drain').click();
+  await page.getByLabel('Move sandboxes').check();
+  await button(page.getByRole('dialog'), 'Drain').click();
+  await page.getByRole('table', { name: 'Cannot move' }).locator(`a[href$='${sandbox_id}']`).waitFor();
+  await check('host-blocked');
   await button(page, 'Uncordon').click();
   await page.locator('.page-header').getByText('Healthy').waitFor();
 

@@ -215,15 +215,26 @@ spec('follow logs, pause, resume, snapshot and fork', async ({ page, open, check
 
   await button(page, 'Pause').click();
   await state(page, 'Paused');
+  await button(page, 'Make durable').click();
+  await tab(page, 'Overview');
+  await page.getByText('stored as of').waitFor();
   await tab(page, 'Files');
   await page.getByText('Resume it to browse its files.').waitFor();
+  // The only host cannot be lost here, so the test supplies the master's rejection.
+  const error = { code: 'copy_outdated', message: 'its copy is older', cause: '', remedy: '', retryable: false };
+  await page.route('**/cube/sandbox/resume', (route) =>
+    route.request().postDataJSON().allow_outdated ? route.fallback() : route.fulfill({ status: 409, json: { error } }),
+  );
   await button(page, 'Resume').click();
+  await submit(page, 'Resume');
   await page.getByRole('link', { name: 'root', exact: true }).waitFor();
 
   await tab(page, 'Snapshots');
   await button(page, 'Take snapshot').click();
   await page.getByRole('dialog').getByLabel('Name').fill('before-upgrade');
+  await page.getByRole('dialog').getByLabel('Durable').check();
   await submit(page, 'Take snapshot');
+  await page.getByRole('cell', { name: 'Durable stored as of' }).waitFor();
   await page.getByRole('cell', { name: 'before-upgrade' }).waitFor();
   await check('sandbox-snapshots');
   await shell(id, 'echo after >/root/file');

@@ -31,6 +31,7 @@ export class Server {
     this.#settings = {
       PADDOCK_DATA_DIR: this.env.dataDir,
       PADDOCK_NODE_ID: 'host-1',
+      PADDOCK_DURABLE_STATE: 'off', // the simulated hosts of one test would turn it on for the others
       CLOUD_CONTROL_HTTP_ADDR: new URL(this.env.cloudUrl).host,
       ...settings,
     };

@@ -6,11 +6,16 @@ import type { Host } from './parts';
 
 function DrainDialog({ host, onClose }: { host: Host; onClose: () => void }) {
   const [minutes, setMinutes] = useState('30');
-  const [force, setForce] = useState(false);
+  const [move, setMove] = useState(false);
+  const [deleting, setDeleting] = useState(false);
+  const force = deleting && !move;
   const seconds = Math.round(Number(minutes) * 60);
   const drain = useAction(
     () =>
-      master.PUT('/internal/meta/nodes/{node_id}/drain', { params: { path: { node_id: host.node_id } }, body: { deadline_seconds: seconds, force } }),
+      master.PUT('/internal/meta/nodes/{node_id}/drain', {
+        params: { path: { node_id: host.node_id } },
+        body: { deadline_seconds: seconds, force, move },
+      }),
     {
       inline: true,
       done: `Draining ${host.node_id}`,
@@ -20,9 +25,17 @@ function DrainDialog({ host, onClose }: { host: Host; onClose: () => void }) {
   return (
     <Dialog title={`Drain ${host.node_id}?`} onClose={onClose}>
       <Form submit={force ? 'Drain and delete' : 'Drain'} danger={force} action={drain} onSubmit={() => drain.mutate()} onCancel={onClose}>
-        <p>The host gets no new sandboxes, and the drain waits for the others to end. It has {plural(host.sandboxes, 'sandbox', 'sandboxes')} now.</p>
+        <p>
+          The host gets no new sandboxes, and the drain {move ? 'moves the others' : 'waits for the others to end'}. It has{' '}
+          {plural(host.sandboxes, 'sandbox', 'sandboxes')} now.
+        </p>
         <TextField label="Deadline (minutes)" type="number" min={0} required={force} placeholder="None" value={minutes} onChange={setMinutes} />
-        <Checkbox label="Delete the sandboxes that remain at the deadline" checked={force} onChange={setForce} />
+        <Checkbox label="Move sandboxes, snapshots and volumes to other hosts" checked={move} onChange={setMove} />
+        {move ? (
+          <p className="muted small">Running sandboxes pause for the move, and then continue. What cannot move stays usable here.</p>
+        ) : (
+          <Checkbox label="Delete the sandboxes that remain at the deadline" checked={force} onChange={setDeleting} />
+        )}
         {force && (
           <Notice tone="warn">
             {seconds > 0

@@ -15,6 +15,7 @@ import {
   RelativeTime,
   Stat,
   StatusBadge,
+  Table,
   usePaged,
   type Column,
 } from '../../components';
@@ -28,6 +29,26 @@ const resources = [
   ['Disk allocated', 'disk_bytes', formatBytes],
   ['Sandbox slots', 'slots', formatNumber],
 ] as const;
+
+const problemColumns: Column<Master['HostItem']>[] = [
+  { header: 'Kind', optional: true, cell: ({ kind }) => capitalize(kind) },
+  {
+    header: 'Item',
+    cell: ({ kind, id, name }) =>
+      name ? <bdi className="wrap">{name}</bdi> : <Id id={id} short href={kind === 'sandbox' ? `/sandboxes/${id}` : undefined} />,
+  },
+  { header: 'Reason', cell: ({ reason }) => <span className="wrap">{reason}</span> },
+];
+
+function MoveProblems({ title, items }: { title: string; items?: Master['HostItem'][] }) {
+  if (!items?.length) return null;
+  return (
+    <>
+      <h2>{title}</h2>
+      <Table label={title} columns={problemColumns} rows={items} rowKey={({ id }) => id} />
+    </>
+  );
+}
 
 function Condition({ host: { health, reason, cordoned, drain, heartbeat_at } }: { host: Host }) {
   const left = [
@@ -50,7 +71,7 @@ function Condition({ host: { health, reason, cordoned, drain, heartbeat_at } }: 
       {drain?.state === 'drained' && <Notice tone="ok">The drain is complete. You can stop the cubelet, or uncordon the host.</Notice>}
       {drain?.state && drain.state !== 'drained' && (
         <Notice tone={drain.state === 'overdue' ? 'bad' : 'warn'}>
-          The drain is waiting for {left}.{' '}
+          The drain is {drain.move ? 'moving' : 'waiting for'} {left || 'its last sandboxes'}.{' '}
           {drain.deadline_at && (
             <>
               Deadline: <RelativeTime at={drain.deadline_at} />. {drain.force ? 'Sandboxes are deleted then.' : 'Nothing is deleted.'}
@@ -59,6 +80,8 @@ function Condition({ host: { health, reason, cordoned, drain, heartbeat_at } }: 
           Uncordon the host to cancel it.
         </Notice>
       )}
+      <MoveProblems title="Cannot move" items={drain?.move?.blocked} />
+      <MoveProblems title="Not resumed" items={drain?.move?.not_resumed} />
     </>
   );
 }

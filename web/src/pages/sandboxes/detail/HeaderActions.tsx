@@ -3,6 +3,7 @@ import { useLocation } from 'wouter';
 import { body, master, useAction, useSession } from '../../../api';
 import { Button, Dialog, Form, LinkButton, TextField } from '../../../components';
 import { plural } from '../../../lib/format';
+import { isDurable } from '../Durability';
 import { createdIds, hasEnded, isPaused, isRunning, sandboxHref, type Sandbox } from '../sandbox';
 import { useSandboxActions } from '../useSandboxActions';
 import { FilesOnly } from './FilesOnly';
@@ -27,7 +28,7 @@ function ForkDialog({ sandboxId, onClose }: { sandboxId: string; onClose: () => 
   return (
     <Dialog title="Fork this sandbox" onClose={onClose}>
       <Form submit="Fork" action={fork} onSubmit={() => fork.mutate(undefined, { onSuccess: show })} onCancel={onClose}>
-        <p>Each fork is an independent copy on the same host. This sandbox keeps running.</p>
+        <p>Each fork is an independent copy. This sandbox keeps running.</p>
         <TextField label="Count" type="number" required min={1} max={100} value={count} onChange={setCount} />
         <FilesOnly checked={filesOnly} onChange={setFilesOnly} />
       </Form>
@@ -41,6 +42,9 @@ export function HeaderActions({ sandbox }: { sandbox: Sandbox }) {
   const [, navigate] = useLocation();
   const [forking, setForking] = useState(false);
   const { pause, resume, remove } = useSandboxActions(id, () => navigate('/sandboxes'));
+  const persist = useAction(() => body(master.POST('/cube/sandbox/pause', { body: { sandbox_id: id, durable: true } })), {
+    done: 'Saved state stored',
+  });
   const paused = isPaused(sandbox) || sandbox.status === 'RESUMING';
   return (
     <>
@@ -52,6 +56,11 @@ export function HeaderActions({ sandbox }: { sandbox: Sandbox }) {
           <Button icon={paused ? 'play' : 'pause'} {...(paused ? resume : pause)}>
             {paused ? 'Resume' : 'Pause'}
           </Button>
+          {isPaused(sandbox) && sandbox.host_id && !sandbox.moving && !isDurable(sandbox.durable) && (
+            <Button busy={persist.isPending} onClick={() => persist.mutate()}>
+              Make durable
+            </Button>
+          )}
           <Button icon="copy" disabled={!isRunning(sandbox)} onClick={() => setForking(true)}>
             Fork
           </Button>

@@ -2,8 +2,9 @@ import { useSession, type Master } from '../../../api';
 import { Card, Facts, Id, RelativeTime } from '../../../components';
 import { formatBytes, formatCpu } from '../../../lib/format';
 import { TemplateLink } from '../../templates/TemplateLink';
+import { Durability } from '../Durability';
 import { Labels } from '../Labels';
-import { isPaused, isRunning, type Sandbox } from '../sandbox';
+import { hasEnded, isPaused, isRunning, type Sandbox } from '../sandbox';
 import { TimersCard } from './TimersCard';
 import { UsageCharts } from './UsageCharts';
 import type { UsageQuery } from './useUsage';
@@ -39,6 +40,8 @@ export function OverviewTab({ sandbox, usage }: { sandbox: Sandbox; usage: Usage
               ['Driver', sandbox.driver],
               ['Size', `${formatCpu(sandbox.milli_cpu)} · ${formatBytes(sandbox.mem_bytes)} memory · ${formatBytes(sandbox.disk_bytes)} disk`],
               ['Saved state', isPaused(sandbox) && `${formatBytes(sandbox.kept_bytes ?? 0)}, ${sandbox.memory ? 'files and memory' : 'files only'}`],
+              ['Durability', !hasEnded(sandbox) && <Durability copy={sandbox.durable} />],
+              ['Drain', sandbox.moving && 'Moving to another host, where it will continue'],
               ['Start command', sandbox.start_exit && <StartExit exit={sandbox.start_exit} />],
               ['Volumes', sandbox.named_volumes?.map(({ name, path }) => `${name} at ${path}`).join(', ')],
               ['Labels', Object.keys(labels).length > 0 && <Labels labels={labels} />],

@@ -3,6 +3,7 @@ import { useLocation } from 'wouter';
 import { body, master, useAction, useSession, type Master } from '../../../api';
 import {
   Button,
+  Checkbox,
   confirmAction,
   Dialog,
   Empty,
@@ -16,6 +17,7 @@ import {
   type Column,
 } from '../../../components';
 import { formatBytes } from '../../../lib/format';
+import { Durability } from '../Durability';
 import { hasEnded, isRunning, sandboxHref, type Sandbox } from '../sandbox';
 import { FilesOnly } from './FilesOnly';
 
@@ -24,8 +26,12 @@ type Snapshot = Master['Snapshot'];
 function SnapshotDialog({ sandboxId, onClose }: { sandboxId: string; onClose: () => void }) {
   const [name, setName] = useState('');
   const [filesOnly, setFilesOnly] = useState(false);
+  const [durable, setDurable] = useState(false);
   const take = useAction(
-    () => body(master.POST('/cube/sandbox/snapshot', { body: { sandbox_id: sandboxId, name: name.trim(), memory: filesOnly ? false : undefined } })),
+    () =>
+      body(
+        master.POST('/cube/sandbox/snapshot', { body: { sandbox_id: sandboxId, name: name.trim(), memory: filesOnly ? false : undefined, durable } }),
+      ),
     {
       inline: true,
       done: 'Snapshot saved',
@@ -37,6 +43,7 @@ function SnapshotDialog({ sandboxId, onClose }: { sandboxId: string; onClose: ()
       <Form submit="Take snapshot" action={take} onSubmit={() => take.mutate()} onCancel={onClose}>
         <TextField label="Name" placeholder="Optional" value={name} onChange={setName} />
         <FilesOnly checked={filesOnly} onChange={setFilesOnly} />
+        <Checkbox label="Durable: keep it even if its host is lost" checked={durable} onChange={setDurable} />
       </Form>
     </Dialog>
   );
@@ -100,6 +107,7 @@ const columns: Column<Snapshot>[] = [
     ),
   },
   { header: 'Contents', optional: true, cell: ({ memory }) => (memory ? 'Files and memory' : 'Files') },
+  { header: 'Durability', optional: true, cell: ({ durable }) => <Durability copy={durable} /> },
   { header: 'Size', optional: true, align: 'right', cell: ({ size_bytes }) => formatBytes(size_bytes) },
   { header: 'Taken', optional: true, cell: ({ created_at }) => <RelativeTime at={created_at} /> },
 ];

@@ -2,6 +2,7 @@ import { useLocation } from 'wouter';
 import { useSession } from '../../../api';
 import { Badge, Button, Id, RelativeTime, StatusBadge, type Column } from '../../../components';
 import { TemplateLink } from '../../templates/TemplateLink';
+import { isDurable } from '../Durability';
 import { Labels } from '../Labels';
 import { hasEnded, isPaused, isRunning, sandboxHref, type Sandbox } from '../sandbox';
 import { useSandboxActions } from '../useSandboxActions';
@@ -16,9 +17,9 @@ export const columns: Column<Sandbox>[] = [
   { header: 'Sandbox', cell: ({ sandbox_id }) => <Id id={sandbox_id} href={sandboxHref(sandbox_id)} /> },
   {
     header: 'State',
-    cell: ({ status, reason }) => (
+    cell: ({ status, reason, durable }) => (
       <span title={reason}>
-        <StatusBadge status={status} />
+        <StatusBadge status={status} /> {isDurable(durable) && <Badge>Durable</Badge>}
       </span>
     ),
   },
