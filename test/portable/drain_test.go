@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/test/portable/rig"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func contains(t *testing.T, text string, parts ...string) {
@@ -133,4 +135,50 @@ func TestDrainAndRemove(t *testing.T) {
 	contains(t, shell(paused, "cat /root/file"), "in the root")
 	contains(t, shell(c.Must("sandbox", "create", snapshot), "cat /root/file"), "in the root")
 	contains(t, shell(create("--volume", "free:/data"), "cat /data/file"), "in the volume")
+}
+
+func TestDrainThatFailsLeavesSandboxesRunning(t *testing.T) {
+	tier.Long(t)
+	c := rig.New(t, rig.Options{Hosts: 2, Shared: true})
+	created, err := c.API.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: rig.Template, Containers: small})
+	c.Check(err)
+	id, home := created.SandboxID, c.Host(created.HostID)
+	c.Must("sandbox", "exec", id, "--", "httpd", "-p", "8080")
+	await := func(what string, ok func(client.Sandbox) bool) {
+		t.Helper()
+		c.Eventually(what, func() error {
+			all, err := c.API.ListSandboxes(t.Context(), client.SandboxQuery{})
+			if err == nil && !slices.ContainsFunc(all, ok) {
+				err = fmt.Errorf("%+v", all)
+			}
+			return err
+		})
+	}
+	blockedBy := func(reason string) {
+		t.Helper()
+		_, report, _ := c.Try("host", "drain", home.ID, "--move", "--wait")
+		contains(t, report, "cannot move", id, reason, "not drained")
+		c.Must("host", "uncordon", home.ID)
+		await("a sandbox that runs where it was", func(s client.Sandbox) bool { return s.Status == client.SandboxRunning && s.HostID == home.ID })
+	}
+
+	c.Master.Start(rig.Impatient)
+	home.Partition()
+	home.Await("unknown")
+	blockedBy("no heartbeats")
+	home.Heal()
+	c.Master.Start()
+
+	c.S3.Partition()
+	blockedBy("store_unavailable")
+
+	// A user's pause overrides the drain's duty to resume.
+	c.Must("host", "drain", home.ID, "--move")
+	await("a move", func(s client.Sandbox) bool { return s.Moving })
+	c.Must("sandbox", "pause", id)
+	c.S3.Heal()
+	c.Must("host", "drain", home.ID, "--move", "--wait", "--timeout", "4m")
+	await("a paused sandbox on the other host", func(s client.Sandbox) bool { return s.Status == client.SandboxPaused && s.HostID != home.ID })
+	c.Must("sandbox", "resume", id)
+	c.Must("sandbox", "exec", id, "--", "pidof", "httpd")
 }
