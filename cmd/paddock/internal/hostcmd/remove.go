@@ -17,7 +17,7 @@ func removeCommand(a *cli.App) *cobra.Command {
 
 --force removes any host that has stopped reporting, so stop its cubelet first. Its durable
 sandboxes, snapshots and volumes are kept for other hosts, and the rest is marked lost; the command
-lists both. If you have a backup of the host, restore that instead.
+lists both. If you then restore a backup of the host, you can recover the rest from its quarantine.
 
 With TLS, a removed host is also revoked (see "paddock host readmit"). Without it, a cubelet that
 is still running, or restarts, registers again without its cordon, labels and quota.`,
