@@ -57,16 +57,23 @@ func newCluster(t *testing.T) *cluster {
 	c := &cluster{t: t, root: t.TempDir(), registry: service.Registry(t), began: time.Now()}
 	c.pushTestImages()
 	c.installCLI(files)
-	c.boot(service.Tool()+":/tools", files+":/root/dist", render.Source("deploy")+":/root/deploy")
+	c.boot("testdata/node.sh", outsideIP, service.Tool()+":/tools", files+":/root/dist", render.Source("deploy")+":/root/deploy")
+	t.Cleanup(func() {
+		if t.Failed() {
+			c.describe()
+		}
+	})
+	ip(t, "route add 10.96.0.0/24 via "+nodeIP)
+	ip(t, "route add 10.244.0.0/24 via "+nodeIP)
 	c.expose(c.registry, 5000)
 	c.awaitNode()
 	return c
 }
 
-// boot starts the node, and connects it to this process's network.
-func (c *cluster) boot(mounts ...string) {
+// boot starts the node, and connects it to this process's network, which gets the address gateway.
+func (c *cluster) boot(initScript, gateway string, mounts ...string) (powerOff func()) {
 	t, link := c.t, fmt.Sprintf("node%d", time.Now().UnixMilli()%1e9)
-	script, err := os.ReadFile("testdata/node.sh")
+	script, err := os.ReadFile(initScript)
 	must(t, err)
 	c.write("/node.sh", string(script))
 	c.write("/environment", environment)
@@ -80,27 +87,26 @@ func (c *cluster) boot(mounts ...string) {
 	stdout, err := node.StdoutPipe()
 	must(t, err)
 	must(t, node.Start())
-	t.Cleanup(func() {
-		if t.Failed() {
-			c.describe()
-		}
+	powerOff = sync.OnceFunc(func() {
 		_ = exec.Command("ip", "link", "delete", link).Run() // the test's context has ended; the link is missing after a failed start
 		_ = stdin.Close()                                    // the timeout may have closed it
 		if err := node.Wait(); err != nil {
 			t.Errorf("node: %v\n%s", err, &stderr)
 		}
 	})
+	t.Cleanup(powerOff)
 	timeout := time.AfterFunc(patience, func() { _ = stdin.Close() })
 	defer timeout.Stop()
 	if line, err := bufio.NewReader(stdout).ReadString('\n'); line != "started\n" {
+		c.describe()
 		t.Fatalf("the node did not start: %q, %v", line, err)
 	}
 	pid, err := os.ReadFile(filepath.Join(c.root, "pid"))
 	must(t, err)
 	c.pid = strings.TrimSpace(string(pid))
-	for _, args := range []string{"address add " + outsideIP + "/24 dev " + link, "link set " + link + " up", "route add 10.96.0.0/24 via " + nodeIP, "route add 10.244.0.0/24 via " + nodeIP} {
-		ip(t, args)
-	}
+	ip(t, "address add "+gateway+"/24 dev "+link)
+	ip(t, "link set "+link+" up")
+	return powerOff
 }
 
 func ip(t *testing.T, args string) {
