@@ -32,10 +32,12 @@ func TestRunOutlivesItsHosts(t *testing.T) {
 		return err == nil && host.Health == "healthy"
 	})
 
-	c.Must("host", "cordon", "spare") // MOVE1
+	c.Must("host", "cordon", "doomed") // MOVE1
 	id := c.Detach("write first.txt one\ncommit First\nsay ready\nawait /tmp/go\nmodel hello", "--keep-open", "--setup", "echo installed >~/tool")
 	box := c.WaitOutput(id, "ready").SandboxID
 	// MOVE2
+	c.Must("host", "uncordon", "doomed")
+	c.Must("host", "drain", "spare", "--move", "--wait", "--timeout", "3m")
 	c.Must("host", "uncordon", "spare")
 
 	var savedAt string

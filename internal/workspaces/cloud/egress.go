@@ -98,7 +98,7 @@ func mergeEgress(stored, current client.EgressLog) client.EgressLog {
 }
 
 func blockedIn(log client.EgressLog) (destinations []string) {
-	for _, e := range log.Entries {
+	for _, e := range slices.Backward(log.Entries) {
 		if len(destinations) < maxBlocked && netpolicy.IsDestination(e.AllowOut) && !slices.Contains(destinations, e.AllowOut) {
 			destinations = append(destinations, e.AllowOut)
 		}

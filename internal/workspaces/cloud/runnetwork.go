@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -68,8 +69,9 @@ func (c *StartRun) checkInjection(ctx context.Context, t *txn, policy *client.Ne
 	if policy == nil || len(policy.Inject) == 0 {
 		return nil
 	}
+	isSealed := func(p netpolicy.ValuePart) bool { return p.Kind == netpolicy.PartSealed }
 	for _, rule := range policy.Inject {
-		if netpolicy.HasLiteral(rule) || len(netpolicy.SecretNames(rule)) == 0 {
+		if netpolicy.HasLiteral(rule) || slices.ContainsFunc(netpolicy.ValueParts(rule.Value), isSealed) {
 			return FieldError{&fault.Error{
 				Code: fault.InvalidInput, Message: "the injection rule for " + rule.Domain + " has a literal value, which a run cannot keep secret",
 				Remedy: "store it with `paddock secret set NAME --value-stdin`, and write ${secrets.NAME}",

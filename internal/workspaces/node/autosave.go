@@ -22,7 +22,7 @@ const (
 	// restFactor keeps the periodic autosaves of a large checkout to a small share of the sandbox's
 	// time. It stretches their interval by at most the same factor.
 	restFactor = 10
-	// maxRereads limits how often a snapshot is taken again because the agent changed a ref meanwhile.
+	// maxRereads limits how often a snapshot is taken again because of what the agent did meanwhile.
 	maxRereads = 2
 )
 
@@ -30,10 +30,11 @@ const (
 // scratch repository.
 type autosaver struct {
 	*agentSession
-	route string
-	saved string        // identifies the work that is stored; empty for the work that the session started with
-	dates commitDates   // of the last snapshot
-	took  time.Duration // by the last snapshot
+	route   string
+	saved   string        // identifies the work that is stored; empty for the work that the session started with
+	dates   commitDates   // of the last snapshot
+	warning string        // of the last snapshot
+	took    time.Duration // by the last snapshot
 }
 
 // commitDates has the dates of automatic commits, by tree and parent. With the same date, the same work
@@ -108,12 +109,12 @@ func (s *autosaver) store(ctx context.Context, number int64, d *delivery) error 
 	ctx, cancel := context.WithTimeout(ctx, freezeTimeout)
 	defer cancel()
 	began := time.Now()
-	shot, err := d.steadySnapshot(ctx)
+	shot, err := d.steadySnapshot(ctx, s.warning)
 	if s.took = time.Since(began); err != nil {
 		return err
 	}
 	var work string
-	if s.dates = d.dates; shot.changed {
+	if s.dates, s.warning = d.dates, shot.warning; shot.changed {
 		work = shot.commit + shot.attachment.manifest().Digest() + shot.warning
 	}
 	if work == s.saved {
@@ -139,8 +140,9 @@ func (s *autosaver) store(ctx context.Context, number int64, d *delivery) error 
 }
 
 // steadySnapshot takes a snapshot during which no ref changed, if it can. Otherwise a command such as
-// `git stash` could move work from files that are yet to be read to a ref that already was.
-func (d *delivery) steadySnapshot(ctx context.Context) (snapshot, error) {
+// `git stash` could move work from files that are yet to be read to a ref that already was. A warning
+// other than the known one must repeat, because the agent may only have been writing the part that failed.
+func (d *delivery) steadySnapshot(ctx context.Context, known string) (snapshot, error) {
 	refs := func() map[string]string {
 		dir, _ := d.node.gitDirOf(d.node.dirs.checkout())
 		all, _ := dir.refs(ctx) // the snapshot reports a failure
@@ -149,9 +151,11 @@ func (d *delivery) steadySnapshot(ctx context.Context) (snapshot, error) {
 	}
 	for rereads := 0; ; rereads++ {
 		before := refs()
-		if shot, err := d.snapshot(ctx); rereads == maxRereads || maps.Equal(before, refs()) {
+		shot, err := d.snapshot(ctx)
+		if rereads == maxRereads || maps.Equal(before, refs()) && (shot.warning == "" || shot.warning == known) {
 			return shot, err
 		}
+		known = shot.warning
 	}
 }
 

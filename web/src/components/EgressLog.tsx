@@ -36,7 +36,7 @@ export function EgressLog({ entries, dropped }: { entries: Entry[]; dropped: num
         label="Egress log"
         columns={columns}
         rows={[...entries].reverse()}
-        rowKey={(e) => [e.name, e.port, e.protocol, e.verdict, e.reason, e.allow_out].join(' ')}
+        rowKey={(e) => [e.name, e.port, e.protocol, e.verdict, e.reason, e.allow_out, e.first_at].join(' ')}
       />
       {dropped > 0 && <p className="muted small">The log is full, and lacks {plural(dropped, 'event')}.</p>}
     </>

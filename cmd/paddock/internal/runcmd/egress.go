@@ -37,4 +37,7 @@ func printBlocked(w io.Writer, run workspaces.Run) {
 		flag = "--setup-allow-out"
 	}
 	cli.Printf(w, "Blocked: to allow those that you trust, pass %s %s\n", flag, strings.Join(run.Egress.Blocked, ","))
+	if run.SetupStatus == "succeeded" {
+		cli.Printf(w, "         For those that only setup needs, use --setup-allow-out instead.\n")
+	}
 }

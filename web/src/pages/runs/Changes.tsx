@@ -119,6 +119,7 @@ export function Changes({ run, thread: { transcript, loaded } }: { run: Run; thr
   const shown = saved || live || (!isSettled(run) && query.data !== undefined && !query.isError);
   const diff = shown ? query.data : undefined;
 
+  const savedBadge = delivery.revision?.autosavedAt ? <Badge tone="warn">Autosave</Badge> : <Badge tone="ok">Saved</Badge>;
   const unchanged = saved ? (
     <Empty icon="check" title={delivery.revision?.bundle ? 'No file differs from the base commit' : 'The run changed nothing'} />
   ) : (
@@ -142,7 +143,7 @@ export function Changes({ run, thread: { transcript, loaded } }: { run: Run; thr
             <>
               <span className="muted">{plural(diff.filesChanged, 'file')}</span>
               <Counts insertions={diff.insertions} deletions={diff.deletions} />
-              {saved && !query.isPlaceholderData ? <Badge tone="ok">Saved</Badge> : <Badge tone="warn">Not saved yet</Badge>}
+              {saved && !query.isPlaceholderData ? savedBadge : <Badge tone="warn">Not saved yet</Badge>}
             </>
           )}
         </div>

@@ -7,6 +7,7 @@ import { capitalize, formatNumber } from '../../lib/format';
 import { getRun, runKey, shortId, sourceOf, titleOf, useRunPath, type Run } from './api';
 import { Changes } from './Changes';
 import { RunActions } from './RunActions';
+import { RunEgress } from './RunEgress';
 import './runs.css';
 import { RunStatus } from './RunStatus';
 import { NeedsCloud } from './Setup';
@@ -37,6 +38,7 @@ function Summary({ run }: { run: Run }) {
     ],
     ['Started', <RelativeTime at={run.createdAt} />],
     ['Autosaved', run.delivery.autosavedAt && <RelativeTime at={run.delivery.autosavedAt} />],
+    ['Network', run.egress && <RunEgress run={run} />],
   ];
   return (
     <dl className="run-facts">
