@@ -73,7 +73,7 @@ func (r *rig) resumeElsewhere(s *samples, box, host, want string) {
 
 func (r *rig) measureSandbox() []bench.Figure {
 	var pauses, backgroundPauses, durablePauses, resumes, moves, copies samples
-	var shares []float64
+	var shares, stored []float64
 	for range r.rounds {
 		box := r.create(2*r.mib + 512)
 		r.shell(box, fmt.Sprintf(holdMemory, r.mib/blockMiB))
@@ -90,7 +90,7 @@ func (r *rig) measureSandbox() []bench.Figure {
 		r.shell(box, changeFiles)
 		want = r.shell(box, digest)
 		_, second := r.pause(new(samples), durable)
-		shares = append(shares, second/first)
+		shares, stored = append(shares, second/first), append(stored, first/(1<<20))
 		r.startMaster("on")
 		r.resume(new(samples), box, want)
 		r.pause(&backgroundPauses, local)
@@ -101,7 +101,7 @@ func (r *rig) measureSandbox() []bench.Figure {
 		ratio("portable.durable_vs_copy", "a local pause, and a synced copy of its files over TCP", durablePauses, pauses, copies),
 		ratio("portable.resume_vs_copy", "a local resume, and the same copy", moves, resumes, copies),
 		ratio("portable.local_pause", "with background uploads on and off", backgroundPauses, pauses),
-		{Name: "portable.second_pause_share", Value: bench.Median(shares), Unit: "x", N: r.rounds, Note: "stored bytes over those of the first pause, after a move and a change of 1% of the files' data"},
+		{Name: "portable.second_pause_share", Value: bench.Median(shares), Unit: "x", N: r.rounds, Note: fmt.Sprintf("stored bytes over the first pause's %.0f MiB, after a move and a change of 1%% of the files' data", bench.Median(stored))},
 	}
 }
 

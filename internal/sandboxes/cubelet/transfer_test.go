@@ -3,6 +3,7 @@ package cubelet_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -42,10 +43,10 @@ func newStateStore(t *testing.T) stateStore {
 	return stateStore{transfer.New(transfer.Config{Store: config.ArtifactStore{StateDir: dir}, Hosts: pool, Key: key}), t, dir}
 }
 
-// record gives each call a new ID, and so a new connection: a restarted cubelet may reuse a port.
+// record gives each start of a cubelet its own ID, and so its own connection: it may reuse a port.
 func (f *fixture) record() host.Record {
 	port := netip.MustParseAddrPort(f.address).Port()
-	return host.Record{Registration: host.Registration{ID: host.ID(id.New("h")), IP: "127.0.0.1", GRPCPort: int(port), Restore: &host.Restore{}}}
+	return host.Record{Registration: host.Registration{ID: host.ID(fmt.Sprintf("%p", f.host)), IP: "127.0.0.1", GRPCPort: int(port), Restore: &host.Restore{}}}
 }
 
 func (s stateStore) tryUpload(f *fixture, kind transfer.Kind, id string, generation int64) (transfer.Copy, error) {
