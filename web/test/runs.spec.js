@@ -165,8 +165,11 @@ spec('the diff reveals hidden characters and work outside the branch', async ({ 
   const start = async (script) =>
     open(`/runs/${(await cli('run', '--detach', '--agent', agent, '--template', env.template, script, { cwd })).trim()}`);
 
-  await start('run rm TODO; git stash');
+  await start('run rm TODO; git stash; bash -c ": </dev/tcp/blocked.example.test/80"');
   await changes.getByText('stash/0').waitFor();
+  await button(page, 'Egress log').click();
+  await page.getByRole('dialog').getByText('--allow-out blocked.example.test', { exact: true }).waitFor();
+  await check('run-egress');
 
   await start(String.raw`run printf 'a /* \342\200\256 } \033 \r */\r\n' >b.js; git tag v1; git bisect start`);
   await changes.getByText('tags/v1').waitFor();
@@ -174,6 +177,17 @@ spec('the diff reveals hidden characters and work outside the branch', async ({ 
   await changes.getByText('Hidden characters').waitFor();
   assert.equal((await changes.locator('.diff-code-insert').textContent()).trim(), 'a /* <U+202E> } <U+001B> <U+000D> */');
   await check('run-other-work');
+});
+
+spec('a run that loses its sandbox shows its autosave', async ({ page, open, api, env, t }) => {
+  const { cwd } = await repository(t);
+  const id = (await cli('run', '--detach', '--keep-open', '--agent', agent, '--template', env.template, 'write kept.txt work', { cwd })).trim();
+  await open(`/runs/${id}`);
+  await page.getByText('Autosaved', { exact: true }).waitFor();
+  await cli('sandbox', 'delete', (await api('GET', `/api/v1/tenants/default/runs/${id}`)).sandboxId);
+  await page.getByRole('alert').getByText('autosave with the work as of').waitFor();
+  await page.getByText('Autosave', { exact: true }).waitFor();
+  await page.getByRole('region', { name: 'Changed files' }).getByText('kept.txt').waitFor();
 });
 
 spec('a run that fails shows the cause and the remedy', async ({ page, open, check, t }) => {
