@@ -94,6 +94,15 @@ func openBlobs(c config.ArtifactStore) (blob.Store, error) {
 	return dir, atomicfile.SyncDir(filepath.Dir(filepath.Clean(c.StateDir)))
 }
 
+// Identity returns a name that distinguishes the store from all others.
+func (s *Service) Identity(ctx context.Context) (string, error) {
+	blobs, _, err := s.open()
+	if err != nil {
+		return "", err
+	}
+	return blobs.Identity(ctx)
+}
+
 // Delete removes a copy if it exists. Collect frees its chunks.
 func (s *Service) Delete(ctx context.Context, name string) error {
 	_, store, err := s.open()
