@@ -41,10 +41,10 @@ func TestMove(t *testing.T) {
 		c.Check(h.InNetwork(func() error { return routeFrom(h.IP) }))
 	}
 
-	c.Must("tpl", "create-from-image", "--image", service.GitImage(t, service.Registry(t), in.Files()...), "--alias", template, "--writable-layer-size", "64Mi")
+	c.Must("tpl", "create-from-image", "--image", service.GitImage(t, service.Registry(t), in.Files()...), "--alias", template, "--dns", rig.Address, "--writable-layer-size", "64Mi")
 	_, err := c.API.SetSecret(t.Context(), client.SecretSetRequest{Name: "key", Value: "moves along"})
 	c.Check(err)
-	id := c.Must(inject("key", "sandbox", "create", template, "--dns", rig.Address, "--timeout", "1h")...)
+	id := c.Must(inject("key", "sandbox", "create", template, "--timeout", "1h")...)
 	call := func(script string) (host string) {
 		t.Helper()
 		got, shellErr := c.Shell(t.Context(), id, script)

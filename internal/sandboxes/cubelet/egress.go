@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egress"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egressproxy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
@@ -46,19 +47,20 @@ func (c *Cubelet) permit(ctx context.Context, e journal.Entry) error {
 
 // setSecrets replaces the secrets of a sandbox in any state, if they belong to its current policy. It
 // waits for no other operation, so a slow snapshot cannot delay a revocation.
-func (c *Cubelet) setSecrets(ctx context.Context, id string, revision int64, secrets *hostpb.EgressSecrets) error {
+func (c *Cubelet) setSecrets(ctx context.Context, id string, revision int64, secrets *hostpb.EgressSecrets) (done bool, _ error) {
 	s, err := c.Find(id)
 	if err != nil || secrets == nil {
-		return err
+		return false, err
 	}
 	if e, _, _ := c.observe(s); revision != e.NetworkRevision {
-		return nil
+		return false, nil
 	}
 	s.spec.Secrets.Offer(revision, secrets)
 	if err := c.egress.Refresh(ctx, s.spec.Secrets); err != nil {
-		return fault.Wrap(fault.RuntimeFailed, err, "secrets of sandbox %s", id)
+		return false, fault.Wrap(fault.RuntimeFailed, err, "secrets of sandbox %s", id)
 	}
-	return nil
+	c.trustSoon(s) // it may have started without them
+	return true, nil
 }
 
 // PrepareSecrets stores the secrets for the resume of a sandbox.
@@ -113,10 +115,43 @@ func (c *Cubelet) trustAtStart(ctx context.Context, s *Instance) error {
 	if !s.status.Injects() {
 		return nil
 	}
-	if err := c.timed(s, "trust", func() error { return c.installCA(ctx, s) }); err != nil && (s.source == nil || !s.source.Paused) {
-		return fault.Wrap(fault.RuntimeFailed, err, "installing the egress proxy's CA in sandbox %s", s.id)
+	if err := c.timed(s, "trust", func() error { return c.installCA(ctx, s) }); err != nil {
+		if s.source == nil || !s.source.Paused {
+			return fault.Wrap(fault.RuntimeFailed, err, "installing the egress proxy's CA in sandbox %s", s.id)
+		}
+		c.trustSoon(s)
 	}
 	return nil
+}
+
+// trustSoon repeats installCA in the background, until it succeeds or s stops.
+func (c *Cubelet) trustSoon(s *Instance) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closing || s.trusting {
+		return
+	}
+	s.trusting = true
+	try := func(ctx context.Context) (finished bool) {
+		s.opMu.Lock()
+		defer s.opMu.Unlock()
+		_, current, _ := c.observe(s)
+		finished = current == paused || current == running && c.installCA(ctx, s) == nil
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		s.trusting = !finished
+		return finished
+	}
+	c.wg.Go(func() {
+		ctx, cancel := context.WithCancel(s.alive)
+		defer cancel()
+		defer context.AfterFunc(c.baseCtx, cancel)()
+		for delays := backoff.New(time.Second, 10*time.Minute); !try(ctx); {
+			if delays.Wait(ctx) != nil {
+				return
+			}
+		}
+	})
 }
 
 // EgressLog returns the egress log of a sandbox in any state.

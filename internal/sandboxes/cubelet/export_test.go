@@ -157,3 +157,10 @@ func (c *Cubelet) FromCheckpoint(id string) bool {
 
 // StartCheckpoints returns the number of checkpoints available to creates.
 func (c *Cubelet) StartCheckpoints() int { return int(c.startCheckpoints()) }
+
+// HoldOperations makes the operations on a sandbox wait, as a slow snapshot does.
+func (c *Cubelet) HoldOperations(id string) (release func()) {
+	s, _ := c.Find(id)
+	s.opMu.Lock()
+	return s.opMu.Unlock
+}

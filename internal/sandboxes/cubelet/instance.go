@@ -89,6 +89,7 @@ type guarded struct {
 	removing   bool      // terminate has been called
 	reserved   bool      // spec.Resources counts against the host's capacity
 	guestReady bool      // the boot has finished
+	trusting   bool      // trustSoon is at work
 	next       *Instance // the generation that replaced this one
 }
 

@@ -15,6 +15,11 @@ const rotateTimeout = 10 * time.Second
 // paused guest gets it when it resumes. After a crash between the guest's change and the journal's,
 // the master repeats the call, which the guest accepts because it names its current token.
 func (c *Cubelet) RotateToken(ctx context.Context, id string, revision int64, token string) error {
+	if s, err := c.Find(id); err == nil {
+		if e, _, _ := c.observe(s); token == e.AccessToken {
+			return nil // a delivery of secrets repeats the token, and must not wait for other operations
+		}
+	}
 	return c.reconfigure(id, func(s *Instance) error {
 		e, current, replaced := c.observe(s)
 		switch {

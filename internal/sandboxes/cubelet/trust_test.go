@@ -31,6 +31,7 @@ func TestSandboxWithRulesGetsTheCABeforeItsStartCommand(t *testing.T) {
 	f.awaitWarm(1)
 
 	r := server()
+	r.AccessToken = "token"
 	r.Egress = &hostpb.Egress{AllowNames: []string{"one.test"}, Inject: []*hostpb.InjectRule{{Domain: "one.test", Header: "Authorization", Value: "${secrets.key}"}}}
 	r.Secrets = &hostpb.EgressSecrets{Version: 1, CaCert: certificate, CaKey: key}
 	s, id := f.create(r), r.GetSandboxId()
@@ -43,6 +44,13 @@ func TestSandboxWithRulesGetsTheCABeforeItsStartCommand(t *testing.T) {
 	}
 	if env := f.exec(id, "probe", "env").out; !strings.Contains(env, "NODE_EXTRA_CA_CERTS="+path) {
 		t.Errorf("environment: %s", env)
+	}
+
+	release := f.cube.HoldOperations(id)
+	r.Secrets.Version++
+	_, err = f.host.UpdateSandbox(f.ctx(), &hostpb.UpdateSandboxRequest{SandboxId: id, Egress: r.GetEgress(), Secrets: r.GetSecrets(), AccessToken: r.GetAccessToken()})
+	if release(); err != nil {
+		t.Errorf("a rotation during another operation: %v", err)
 	}
 	f.delete(id)
 }

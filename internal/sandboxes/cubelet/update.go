@@ -19,7 +19,7 @@ import (
 // the rules before the journal: after a crash in between, recovery restores and reports the old
 // revision, and the master repeats the update.
 func (c *Cubelet) Update(ctx context.Context, id string, revision int64, egress *network.Policy, ports []int32, secrets *hostpb.EgressSecrets) error {
-	if err := c.setSecrets(ctx, id, revision, secrets); err != nil {
+	if done, err := c.setSecrets(ctx, id, revision, secrets); done || err != nil {
 		return err
 	}
 	return c.reconfigure(id, func(s *Instance) error {
@@ -29,29 +29,25 @@ func (c *Cubelet) Update(ctx context.Context, id string, revision int64, egress 
 			return fault.New(fault.SandboxGone, "sandbox %s is %s or has moved to a newer generation", s.id, current)
 		case current != running && current != paused:
 			return fault.New(fault.SandboxNotReady, "sandbox %s is %s", s.id, current)
-		case revision > e.NetworkRevision:
-			s.spec.Secrets.Offer(revision, secrets)
-			next := e
-			next.Egress, next.Ports, next.NetworkRevision = egress, ports, revision
-			if current == running {
-				if err := c.applyEgress(ctx, s, e, next); errors.Is(err, network.ErrRulesLost) {
-					return fault.Wrap(fault.NetworkRulesLost, err, "network of sandbox %s", s.id)
-				} else if err != nil {
-					return fault.Wrap(fault.RuntimeFailed, err, "network of sandbox %s", s.id)
-				}
-			}
-			if err := c.updateStatus(s, func(e *journal.Status) { e.Egress, e.Ports, e.NetworkRevision = egress, ports, revision }); err != nil {
-				return err
-			}
-		default: // a concurrent update may have brought this revision with older secrets
-			if err := c.setSecrets(ctx, id, revision, secrets); err != nil {
-				return err
-			}
+		case revision <= e.NetworkRevision: // a concurrent update may have brought this revision with older secrets
+			_, err := c.setSecrets(ctx, id, revision, secrets)
+			return err
 		}
+		s.spec.Secrets.Offer(revision, secrets)
+		next := e
+		next.Egress, next.Ports, next.NetworkRevision = egress, ports, revision
 		if current == running {
-			_ = c.installCA(s.alive, s) // logged; the rules apply even if the guest does not respond
+			if err := c.applyEgress(ctx, s, e, next); errors.Is(err, network.ErrRulesLost) {
+				return fault.Wrap(fault.NetworkRulesLost, err, "network of sandbox %s", s.id)
+			} else if err != nil {
+				return fault.Wrap(fault.RuntimeFailed, err, "network of sandbox %s", s.id)
+			}
+			// This precedes the new revision, so that a repeated call waits for it too.
+			if c.installCA(s.alive, s) != nil {
+				c.trustSoon(s) // the rules apply even if the guest does not respond
+			}
 		}
-		return nil
+		return c.updateStatus(s, func(e *journal.Status) { e.Egress, e.Ports, e.NetworkRevision = egress, ports, revision })
 	})
 }
 

@@ -14,9 +14,9 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
-)
 
-const nobody = 65534 // the process's user and group
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
+)
 
 // The proxy starts here and not in a main function, so that tests and benchmarks that embed a cubelet have it too.
 func init() {
@@ -107,8 +107,8 @@ func (s *server) start(o Options) (err error) {
 	}
 	s.roots.AppendCertsFromPEM(o.ExtraRoots)
 	_ = os.WriteFile("/proc/self/comm", []byte(programName), 0) // only for ps and top
-	if err := cmp.Or(syscall.Setgroups(nil), syscall.Setgid(nobody), syscall.Setuid(nobody)); err != nil {
-		return fmt.Errorf("change to user %d: %w", nobody, err)
+	if err := cmp.Or(syscall.Setgroups(nil), syscall.Setgid(network.ProxyGID), syscall.Setuid(network.ProxyUID)); err != nil {
+		return fmt.Errorf("change to user %d: %w", network.ProxyUID, err)
 	}
 	// No core dump, and no access to this memory by other processes of the user. Setuid resets the flag.
 	return errors.Join(unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{}), unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0))

@@ -30,7 +30,7 @@ func TestTheProcessStartsOnDemandWithoutPrivileges(t *testing.T) {
 		check(t, err)
 		all += strings.Join(strings.Fields(string(text)), " ")
 	}
-	for _, want := range []string{"Uid: 65534 65534 65534 65534", "Gid: 65534 65534 65534 65534", "CapPrm: 0000000000000000", "NoNewPrivs: 1", "core file size 0 0"} {
+	for _, want := range []string{"Uid: 65534 65534 65534 65534", "Gid: 65532 65532 65532 65532", "CapPrm: 0000000000000000", "NoNewPrivs: 1", "core file size 0 0"} {
 		if !strings.Contains(all, want) {
 			t.Errorf("no %q in %s", want, all)
 		}

@@ -30,6 +30,10 @@ const admit = "meta pkttype set host accept"
 // Emptying any chain or set must not open anything. So a packet passes the
 // barrier only by the rule that accepts it, and what is forbidden is listed in
 // the rules themselves, not in named sets.
+//
+// The egress proxy checks the addresses that it dials, but cannot see where the
+// host's DNAT then sends them. The chain "translated" checks that. Each port has
+// its own jump, because nft 1.0.6 lists a set of them in a form that it cannot load.
 var rules = template.Must(template.New("nft").Parse(`
 table inet {{.Table}}
 delete table inet {{.Table}}
@@ -87,6 +91,18 @@ table inet {{.Table}} {
 		iifname @open accept
 		iifname "{{.Links}}*" drop
 	}
+	chain proxy {
+		type filter hook output priority 10; policy accept;
+		ct state new ct status dnat {{.ProxyOwner}} meta l4proto tcp ct original proto-dst 80 jump translated
+		ct state new ct status dnat {{.ProxyOwner}} meta l4proto tcp ct original proto-dst 443 jump translated
+	}
+	chain translated {
+		ip daddr { {{.Never}} } reject with tcp reset
+		fib daddr type != unicast reject with tcp reset
+		ip daddr { {{.Private}} } ct original ip daddr != { {{.Private}} } reject with tcp reset
+		{{with .Plane}}ip daddr . tcp dport { {{.}} } reject with tcp reset{{end}}
+		{{with .Control}}ip daddr { {{$.Private}} } tcp dport { {{.}} } reject with tcp reset{{end}}
+	}
 	chain out {
 		type nat hook postrouting priority srcnat; policy accept;
 		ip saddr @away oifname != "{{.Links}}*" masquerade
@@ -112,6 +128,7 @@ func (p *Pool) Open(ctx context.Context, plane ...netip.AddrPort) error {
 	params := map[string]string{"Table": p.table(), "Links": p.prefix(), "Never": formatSet(append(slices.Clone(outbound.Blocked), p.subnet)), "Private": formatSet(outbound.Intranets), "Control": strings.Join(ports, ", "), "Plane": strings.Join(endpoints, ", ")}
 	params["Resolver"], params["Port"], params["ProxyPort"] = ResolverIP, strconv.Itoa(resolverPort), strconv.Itoa(proxyPort)
 	params["Gateway"], params["Admitted"] = p.Gateway().String(), fmt.Sprintf("%x:%x", admittedPriority>>16, admittedPriority&0xffff)
+	params["ProxyOwner"] = fmt.Sprintf("meta skuid %d meta skgid %d", ProxyUID, ProxyGID)
 	if err := rules.Execute(&script, params); err != nil {
 		return err
 	}

@@ -14,6 +14,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
+// ProxyUID and ProxyGID identify the egress proxy's sockets to the rules. The user is nobody; the group
+// is one that distributions leave unused.
+const ProxyUID, ProxyGID = 65534, 65532
+
 const (
 	// proxyPort is the port that the rules redirect HTTP and HTTPS to. See resolverPort for why it is fixed.
 	proxyPort = 20080

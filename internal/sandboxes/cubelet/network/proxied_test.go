@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os/exec"
 	"slices"
 	"sync"
 	"syscall"
@@ -89,6 +90,31 @@ func TestEvents(t *testing.T) {
 			shut.IP + " dns a.test 0 true false",
 		}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
+// The proxy judges an address before the host translates it, as kube-proxy does for a Service.
+func TestProxyCannotFollowDNATToForbiddenAddresses(t *testing.T) {
+	withFixture(t, "f0f3", func(*fixture) {
+		for _, c := range []struct {
+			dialed, translated string
+			gid                uint32
+			connects           bool
+		}{
+			{other, public + ":7000", network.ProxyGID, true},
+			{other, lan + ":7000", network.ProxyGID, false},
+			{other, uplink + ":7000", network.ProxyGID, false},
+			{lanToo, lan + ":7000", network.ProxyGID, true},
+			{lanToo, lan + ":8089", network.ProxyGID, false},
+			{other, lan + ":7000", network.ProxyUID, true}, // another program of the same user
+		} {
+			nft(t, fmt.Sprintf("table ip services\nflush table ip services\ntable ip services { chain out { type nat hook output priority -100; tcp dport 443 dnat to %s; }; }", c.translated))
+			cmd := exec.CommandContext(t.Context(), "bash", "-c", "cat </dev/tcp/"+c.dialed+"/443")
+			cmd.Dir, cmd.SysProcAttr = "/", &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: network.ProxyUID, Gid: c.gid}}
+			if out, err := cmd.CombinedOutput(); (err == nil) != c.connects {
+				t.Errorf("%+v: %v: %s", c, err, out)
+			}
 		}
 	})
 }
