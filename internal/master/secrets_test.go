@@ -135,6 +135,8 @@ func TestSecretsFollowTheirSandboxes(t *testing.T) {
 		h.expectValues(id, "hunter-literal")
 		must(t, errOf(u.SetSecret(ctx, client.SecretSetRequest{Name: "key", Value: "hunter-3", Domains: []string{"a.example"}, Headers: []string{"private-token"}})))
 		h.expectValues(id, "hunter-literal")
+		refused(t, u.setSecret("key", "hunter-4", "a.example"), fault.SecretBound)
+		must(t, errOf(u.SetSecret(ctx, client.SecretSetRequest{Name: "key", Value: "hunter-4", Domains: []string{"a.example"}, Headers: []string{"x-api-key", "authorization"}})))
 		must(t, u.setSecret("key", "hunter-4", "a.example"))
 		h.expectValues(id, "Bearer hunter-4|hunter-literal")
 		must(t, u.DeleteSecret(ctx, list[0].SecretID))

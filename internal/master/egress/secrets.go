@@ -24,6 +24,9 @@ import (
 
 const maxBindings = 32 // domains, and headers, of one secret
 
+// defaultHeaders limit a bound secret, because a member could pick a header that the server echoes, such as Origin.
+var defaultHeaders = []string{"Authorization", "X-Api-Key"} // sorted
+
 func view(s tenant.Secret) client.Secret {
 	return client.Secret{
 		SecretID: s.ID, Name: s.Name, Version: s.Version, Domains: s.Domains, Headers: s.Headers, Metadata: s.Metadata,
@@ -67,8 +70,6 @@ func normalizeSet(req *client.SecretSetRequest) (err error) {
 		return fault.New(fault.InvalidInput, "a secret has at most %d domains, and as many headers", maxBindings)
 	case len(req.Domains) == 0 && len(req.Headers) > 0:
 		return fault.New(fault.InvalidInput, "a secret with headers needs domains too")
-	case len(req.Domains) > 0 && len(req.Headers) == 0: // a member could pick one that the server echoes, such as Origin
-		req.Headers = []string{"Authorization", "X-Api-Key"}
 	}
 	for i, s := range req.Headers {
 		var ok bool
@@ -115,6 +116,14 @@ func nextVersion(ctx context.Context, tx *store.Tx, owner string, req client.Sec
 			Code: fault.SecretBound, Message: "secret " + s.Name + " is bound to " + strings.Join(s.Domains, ", ") + ", so its new value needs domains too",
 			Remedy: "pass --domain to `paddock secret set`, or delete the secret first",
 		}
+	case len(s.Headers) > 0 && len(req.Headers) == 0 && !slices.Equal(slices.Sorted(slices.Values(s.Headers)), defaultHeaders):
+		err = &fault.Error{
+			Code: fault.SecretBound, Message: "secret " + s.Name + " is bound to the headers " + strings.Join(s.Headers, ", ") + ", so its new value needs headers too",
+			Remedy: "pass --header to `paddock secret set`, or delete the secret first",
+		}
+	}
+	if len(req.Domains) > 0 && len(req.Headers) == 0 {
+		req.Headers = defaultHeaders
 	}
 	if s.Version, s.Domains, s.Headers, s.UpdatedAt = s.Version+1, req.Domains, req.Headers, now; req.Metadata != nil {
 		s.Metadata = *req.Metadata

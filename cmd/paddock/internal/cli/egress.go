@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
@@ -23,7 +25,7 @@ func (f *InjectFlag) AddTo(c *cobra.Command, name, usage string) {
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		f.Rules = make([]client.InjectRule, len(*given))
 		for i, s := range *given {
-			if f.Rules[i], err = netpolicy.ParseInject(s); err != nil {
+			if f.Rules[i], err = parseInject(s); err != nil {
 				return fmt.Errorf("--%s: %w", name, err)
 			}
 		}
@@ -31,7 +33,28 @@ func (f *InjectFlag) AddTo(c *cobra.Command, name, usage string) {
 	}
 }
 
-// PrintEgress writes an egress log as a table, and then the flag that would allow what was blocked.
+var (
+	spacedMethods = lazyregexp.New(`^[A-Za-z,]+ +[A-Za-z,]+ `)
+	// brokenPlaceholder matches $secrets.NAME, {secrets.NAME}, and what a shell leaves of an unset variable.
+	brokenPlaceholder = lazyregexp.New(`(?i)(\$|(^|[^$])\{ *)secrets?\.|(^|[ =])\.[\w-]+$|^(bearer|basic|[\w-]* +)$`)
+)
+
+// parseInject adds checks for typing and quoting mistakes to netpolicy.ParseInject.
+func parseInject(s string) (client.InjectRule, error) {
+	r, err := netpolicy.ParseInject(s)
+	switch {
+	case spacedMethods.MatchString(s):
+		err = fault.New(fault.InvalidInput, "separate methods with commas and no spaces, as in 'GET,POST example.com:HEADER=VALUE'")
+	case err == nil && brokenPlaceholder.MatchString(r.Value):
+		err = &fault.Error{
+			Code: fault.InvalidInput, Message: "the value for " + r.Domain + " looks like a mistyped placeholder, or one that the shell expanded",
+			Remedy: "write ${secrets.NAME} and put the rule in single quotes; if you mean this text, store it with `paddock secret set`",
+		}
+	}
+	return r, err
+}
+
+// PrintEgress writes an egress log as a table.
 func PrintEgress(w io.Writer, log client.EgressLog) {
 	Printf(w, "NAME\tPORT\tPROTOCOL\tVERDICT\tCOUNT\tSENT\tRECEIVED\tSECRETS\tREASON\n")
 	for _, e := range log.Entries {
@@ -44,13 +67,23 @@ func PrintEgress(w io.Writer, log client.EgressLog) {
 	if log.Dropped > 0 {
 		Printf(w, "\nThe log is full; events not shown: %d\n", log.Dropped)
 	}
-	var blocked []string
+}
+
+// BlockedDestinations returns the entries of an allow list for what was blocked and not reached since.
+func BlockedDestinations(log client.EgressLog) (blocked []string) {
 	for _, e := range log.Entries {
-		if netpolicy.IsDestination(e.AllowOut) && !slices.Contains(blocked, e.AllowOut) {
+		if e.Verdict == client.EgressAllowed {
+			blocked = slices.DeleteFunc(blocked, func(name string) bool { return name == e.Name })
+		} else if netpolicy.IsDestination(e.AllowOut) && !slices.Contains(blocked, e.AllowOut) {
 			blocked = append(blocked, e.AllowOut)
 		}
 	}
+	return blocked
+}
+
+// PrintAllowAdvice writes the flag or command that allows the blocked destinations, if there are any.
+func PrintAllowAdvice(w io.Writer, how string, blocked []string) {
 	if len(blocked) > 0 {
-		Printf(w, "\nTo allow blocked destinations that you trust: --allow-out %s\n", strings.Join(blocked, ","))
+		Printf(w, "\nTo allow blocked destinations that you trust: %s %s\n", how, strings.Join(blocked, ","))
 	}
 }

@@ -42,10 +42,10 @@ func (n *NetworkFlags) Config(a *App, c *cobra.Command) *client.NetworkConfig {
 		return nil
 	}
 	for _, entry := range allow {
-		a.warnHostBits("--allow-out", entry)
+		a.WarnHostBits("--allow-out", entry)
 	}
 	for _, entry := range deny {
-		a.warnHostBits("--deny-out", entry)
+		a.WarnHostBits("--deny-out", entry)
 	}
 	config := &client.NetworkConfig{AllowOut: allow, DenyOut: deny}
 	config.Inject = append(config.Inject, n.inject.Rules...)
@@ -58,9 +58,9 @@ func (n *NetworkFlags) Config(a *App, c *cobra.Command) *client.NetworkConfig {
 	return config
 }
 
-// warnHostBits reports a network such as 192.0.2.7/24, which covers more than the
+// WarnHostBits reports a network such as 192.0.2.7/24, which covers more than the
 // address in it.
-func (a *App) warnHostBits(where, entry string) {
+func (a *App) WarnHostBits(where, entry string) {
 	if p, err := netip.ParsePrefix(entry); err == nil && p != p.Masked() {
 		a.Warnf("%s: %s means the whole network %s; for that one address write %s", where, entry, p.Masked(), p.Addr())
 	}

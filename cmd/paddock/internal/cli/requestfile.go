@@ -221,7 +221,7 @@ func (f *RequestFile) check(n *input.Node, path, field string) {
 	switch {
 	case field == "allowOut" || field == "denyOut":
 		for _, item := range n.Items {
-			f.app.warnHostBits(f.position(item.Line, path), item.Value)
+			f.app.WarnHostBits(f.position(item.Line, path), item.Value)
 		}
 	case n.Form != input.Text || n.Value == "":
 	case field == "cpu":

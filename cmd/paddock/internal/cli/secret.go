@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"unicode/utf8"
 
 	"golang.org/x/term"
 
@@ -41,6 +42,8 @@ func (a *App) ReadSecret(ctx context.Context, what string) (string, error) {
 	switch {
 	case secret == "":
 		return "", &fault.Error{Code: fault.InvalidInput, Message: "standard input has no " + what, Remedy: "pipe the " + what + " to the command"}
+	case !utf8.ValidString(secret):
+		return "", &fault.Error{Code: fault.InvalidInput, Message: "the " + what + " is not UTF-8 text", Remedy: "convert it to UTF-8, or encode binary data as its server expects, such as in base64"}
 	case Escape(secret, "") != secret:
 		return "", &fault.Error{Code: fault.InvalidInput, Message: "the " + what + " contains a line break or another control character", Remedy: "pass the " + what + " alone, on one line"}
 	}

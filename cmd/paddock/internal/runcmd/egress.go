@@ -22,7 +22,10 @@ progress, the log is updated every 15 seconds. It omits the requests to the run'
 			if err != nil {
 				return err
 			}
-			return a.Show(log, func(w io.Writer) { cli.PrintEgress(w, log) })
+			return a.Show(log, func(w io.Writer) {
+				cli.PrintEgress(w, log)
+				cli.PrintAllowAdvice(w, "--allow-out", cli.BlockedDestinations(log))
+			})
 		}),
 	}
 }

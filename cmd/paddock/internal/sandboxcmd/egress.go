@@ -1,7 +1,10 @@
 package sandboxcmd
 
 import (
+	"context"
 	"io"
+	"net/netip"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -17,7 +20,14 @@ func egressCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock sandbox egress $id",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			log, err := api.SandboxEgress(c.Context(), args[0])
-			return a.ShowResult(log, err, func(w io.Writer) { cli.PrintEgress(w, *log) })
+			return a.ShowResult(log, err, func(w io.Writer) {
+				cli.PrintEgress(w, *log)
+				blocked := cli.BlockedDestinations(*log)
+				if s, err := api.GetSandbox(c.Context(), args[0]); err == nil { // otherwise the advice is only longer
+					blocked = withoutAllowed(blocked, s.Network)
+				}
+				cli.PrintAllowAdvice(w, "paddock sandbox update "+args[0]+" --add-allow-out", blocked)
+			})
 		}),
 	}
 }
@@ -31,4 +41,49 @@ func warnUnreachable(a *cli.App, s *client.Sandbox) {
 			warned[r.Domain] = true
 		}
 	}
+}
+
+// withoutAllowed removes the destinations that a policy's allow list covers.
+func withoutAllowed(destinations []string, c *client.NetworkConfig) []string {
+	p, err := netpolicy.FromProto(netpolicy.ToProto(c))
+	if err != nil || p == nil {
+		return destinations
+	}
+	return slices.DeleteFunc(destinations, func(s string) bool {
+		if ip, err := netip.ParseAddr(s); err == nil {
+			return p.Allow.Contains(ip) && p.Reaches(ip)
+		}
+		return netpolicy.Domain(s).In(p.AllowNames)
+	})
+}
+
+// updateSandbox sends an update, and reports the injection rules that it removed. With add, the new
+// policy is the current one with those destinations allowed too.
+func updateSandbox(ctx context.Context, a *cli.App, api *client.Client, r client.SandboxUpdateRequest, add []string) (*client.Sandbox, error) {
+	if r.Network == nil && len(add) == 0 {
+		return api.UpdateSandbox(ctx, r)
+	}
+	before, err := api.GetSandbox(ctx, r.SandboxID)
+	if err != nil {
+		return nil, err
+	}
+	if len(add) > 0 {
+		for _, entry := range add {
+			a.WarnHostBits("--add-allow-out", entry)
+		}
+		r.Network = netpolicy.Merge(before.Network, &client.NetworkConfig{AllowOut: withoutAllowed(add, before.Network)})
+		r.Network.AllowPublicTraffic = nil // fixed at creation
+	}
+	s, err := api.UpdateSandbox(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	for _, old := range netpolicy.Injections(before.Network) {
+		replaces := func(rule client.InjectRule) bool { return netpolicy.Rule(rule).Scope() == netpolicy.Rule(old).Scope() }
+		if !slices.ContainsFunc(r.Network.Inject, replaces) {
+			a.Warnf("the new policy drops --inject '%s'; to keep a rule, repeat it or use --add-allow-out", netpolicy.FormatInject(old))
+		}
+	}
+	warnUnreachable(a, s)
+	return s, nil
 }

@@ -124,12 +124,13 @@ func refreshCommand(a *cli.App) *cobra.Command {
 
 func updateCommand(a *cli.App) *cobra.Command {
 	var network cli.NetworkFlags
+	var add []string
 	var ports []int32
 	var labels map[string]string
 	c := &cobra.Command{
 		Use: "update SANDBOX", Short: "Change a sandbox's network policy, ports or labels", Args: cli.Args(1, 1),
 		Long: `Change a sandbox's network policy, exposed ports or labels. Each of the three, if given,
-replaces its previous value entirely.`,
+replaces its previous value entirely. The policy includes the injection rules; --add-allow-out keeps it.`,
 		Example: `  paddock sandbox update $id --port 8080 -l team=ml
   paddock sandbox update $id --allow-out '*.example.com'`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -140,18 +141,19 @@ replaces its previous value entirely.`,
 			if labels != nil {
 				r.Labels = &labels
 			}
-			if r.Network == nil && r.Ports == nil && r.Labels == nil {
+			if r.Network != nil && len(add) > 0 {
+				return fault.New(fault.InvalidInput, "--add-allow-out keeps the policy, and the other network flags replace it: use one or the other")
+			}
+			if r.Network == nil && len(add) == 0 && r.Ports == nil && r.Labels == nil {
 				return fault.New(fault.InvalidInput, "nothing to change: pass at least one flag")
 			}
 			return a.WithClient(func(api *client.Client) error {
-				s, err := api.UpdateSandbox(c.Context(), r)
-				if s != nil && r.Network != nil {
-					warnUnreachable(a, s)
-				}
+				s, err := updateSandbox(c.Context(), a, api, r, add)
 				return a.ShowResult(s, err, func(w io.Writer) { printSandbox(w, *s) })
 			})
 		},
 	}
+	c.Flags().StringSliceVar(&add, "add-allow-out", nil, "like --allow-out, but keep the rest of the current policy")
 	c.Flags().Int32SliceVar(&ports, "port", nil, "port to expose")
 	a.PairFlags(c.Flags(), &labels, "label", "l", "label")
 	network.AddTo(c)

@@ -2,11 +2,13 @@ package egress
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
@@ -46,5 +48,12 @@ func TestDelayedSecretsDoNotReplaceNewerOnes(t *testing.T) {
 		if s.Offer(c.revision, &hostpb.EgressSecrets{Version: c.version}); s.Current().GetVersion() != c.want {
 			t.Errorf("%+v: got version %d", c, s.Current().GetVersion())
 		}
+	}
+}
+
+func TestNameWithPrivateAddressGetsAdvice(t *testing.T) {
+	o := explain(network.Event{Name: "db.example", Blocked: true, Unreachable: true}, network.Policy{})
+	if o.AllowOut != "" || !strings.Contains(o.Reason, "allow the address") {
+		t.Errorf("got %+v", o)
 	}
 }

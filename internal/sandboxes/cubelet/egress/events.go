@@ -30,7 +30,7 @@ func explain(e network.Event, policy network.Policy) outcome {
 	case !e.Blocked:
 		o.Verdict, o.Reason = allowed, ""
 	case query && e.Unreachable:
-		o.Reason = "the name has only private or reserved addresses"
+		o.Reason = "the name has only private or reserved addresses; to reach a private one, allow the address as well as the name"
 	case query && strings.HasSuffix(o.Name, ".arpa"): // reverse lookups are never forwarded
 	case query && policy.AllowsByDefault() && !policy.UsesResolver():
 		o.Reason = "the sandbox has no name server at this address"

@@ -24,7 +24,7 @@ var (
 	errAddress     = &refusal{Blocked, http.StatusForbidden, "the address is private or always blocked"}
 	errHost        = &refusal{Blocked, http.StatusMisdirectedRequest, "the Host header differs from the TLS server name"}
 	errTarget      = &refusal{Blocked, http.StatusBadRequest, "the request's target is not a path"}
-	errSecret      = &refusal{Blocked, http.StatusForbidden, "the rule's secret was deleted or is bound to other domains"}
+	errSecret      = &refusal{Blocked, http.StatusForbidden, "the rule's secret was deleted or is bound to other domains or headers"}
 	errLimit       = &refusal{Blocked, http.StatusServiceUnavailable, "too many open connections or requests"}
 	errNoAuthority = &refusal{Failed, http.StatusServiceUnavailable, "the host has no valid certificate authority for this sandbox"}
 	errHandshake   = &refusal{Failed, http.StatusBadRequest, "the TLS handshake failed; the program may not trust the sandbox's certificate authority"}
