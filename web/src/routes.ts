@@ -8,6 +8,7 @@ export const routes = [
 
   // Sandboxes
   page('/sandboxes', () => import('./pages/sandboxes/SandboxesPage')),
+  page('/sandboxes/volumes', () => import('./pages/sandboxes/VolumesPage')),
   page('/sandboxes/:id/:tab?', () => import('./pages/sandboxes/SandboxPage')),
 
   // Templates

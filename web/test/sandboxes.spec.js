@@ -204,6 +204,21 @@ spec('browse, upload, preview and download files', async ({ page, open, check })
   await page.getByRole('alert').getByText('file_not_found', { exact: true }).waitFor();
 });
 
+spec('see whether a volume is durable', async ({ page, open, check }) => {
+  const name = unique('data');
+  const shows = (text) => page.getByRole('row', { name }).getByRole('cell', { name: text }).waitFor();
+  await cli('volume', 'create', name, '--size', '16Mi');
+  await open('/sandboxes');
+  await page.getByRole('link', { name: 'Volumes' }).click();
+  await shows('No data yet');
+  await cli('sandbox', 'delete', await create({ named_volumes: [{ name, path: '/data' }] }));
+  await shows('On its host only');
+  await cli('volume', 'persist', name);
+  await shows('Durable stored as of');
+  await check('volumes');
+  await cli('volume', 'delete', name);
+});
+
 spec('follow logs, pause, resume, snapshot and fork', async ({ page, open, check }) => {
   const id = await create({ containers: [{ command: ['sh', '-c', `echo '${markup}'; touch /tmp/log; exec tail -f /tmp/log`] }] });
   await open(`/sandboxes/${id}/logs`);

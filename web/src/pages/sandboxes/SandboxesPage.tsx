@@ -55,7 +55,15 @@ export default function SandboxesPage() {
 
   return (
     <>
-      <PageHeader title="Sandboxes" actions={createButton} />
+      <PageHeader
+        title="Sandboxes"
+        actions={
+          <>
+            <LinkButton href="/sandboxes/volumes">Volumes</LinkButton>
+            {createButton}
+          </>
+        }
+      />
       <FilterBar />
       {page?.partial && (
         <Notice tone="warn">
