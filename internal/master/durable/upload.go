@@ -95,6 +95,12 @@ func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbo
 	if _, err := svc.constraints(ctx, sub); err != nil {
 		return c, err
 	}
+	if err := svc.Transfer.Check(ctx); err != nil {
+		return c, err
+	}
+	if sub.Kind == sandbox.KindVolume {
+		req.MinVersion = int64(sub.stored.HostGeneration)
+	}
 	if sub.Kind == sandbox.KindSandbox {
 		// The row is ahead of the host after a move or a resume that failed.
 		reported, err := svc.inspect(ctx, sub.holder, sub.sandbox.ID)
@@ -227,6 +233,9 @@ func checkArtifact(ctx context.Context, tx *store.Tx, id template.ArtifactID) er
 
 // uploadFailed records the cause for the object's status, and returns the error for the caller.
 func (svc *Service) uploadFailed(ctx context.Context, sub subject, cause error) error {
+	if errors.Is(cause, errOtherStore) { // a record would delay the uploads of the other masters
+		return fault.Wrap(fault.NotDurable, cause, "%s is saved on host %s only", sub.Object, sub.holder)
+	}
 	ctx, cancel := svc.Tasks.Detach(ctx, hostconn.CallTimeout)
 	defer cancel()
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {

@@ -109,7 +109,7 @@ func (u *Uploader) uploadFrom(ctx context.Context, f host.Record) error {
 	return svc.ifIdle(ctx, []string{"paddock_uploader_" + string(f.ID)}, func(ctx context.Context) error {
 		for i, o := range slices.Concat(stopped, running) {
 			_, err := svc.persist(ctx, o, upload{autosave: i >= len(stopped)})
-			if errors.Is(err, fault.HostUnreachable) || ctx.Err() != nil {
+			if errors.Is(err, fault.HostUnreachable) || errors.Is(err, errOtherStore) || ctx.Err() != nil {
 				return err
 			}
 			u.report(ctx, err)

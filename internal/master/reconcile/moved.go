@@ -80,6 +80,9 @@ func reclaimVolume(ctx context.Context, tx *store.Tx, at host.ID, id string, hol
 	if err := durabledb.ForgetSpare(ctx, tx, id, at); err != nil {
 		return v, true, err
 	}
+	if err := durabledb.AcceptOlder(ctx, tx, id); err != nil {
+		return v, true, err
+	}
 	v.HostID = at
 	v, err = sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeMoved)
 	return v, true, err

@@ -60,11 +60,15 @@ func (rc *Reconciler) reconcileHost(ctx context.Context, f host.Record) ([]orpha
 	// which has a grace period; in the other order it would look lost.
 	var rows []sandbox.Sandbox
 	var volumes []sandbox.Volume
+	var copies map[string]sandbox.Copy
 	var spares map[string]bool
 	var now time.Time
 	err := rc.DB.View(ctx, func(tx *store.Tx) (err error) {
 		now = tx.Now
 		if volumes, err = sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{HostID: f.ID}); err != nil {
+			return err
+		}
+		if copies, err = durable.Copies(ctx, tx, volumes); err != nil {
 			return err
 		}
 		if spares, err = spareIDs(ctx, tx, f.ID); err != nil {
@@ -96,7 +100,7 @@ func (rc *Reconciler) reconcileHost(ctx context.Context, f host.Record) ([]orpha
 		orphans = append(orphans, orphan{HostItem: client.HostItem{Kind: client.HostItemSandbox, ID: id, State: state, SizeBytes: s.GetKeptBytes()}, sandbox: s})
 	}
 	ofSnapshots, snapshotsErr := rc.reconcileSnapshots(ctx, f)
-	ofVolumes, volumesErr := rc.reconcileVolumes(ctx, volumes, resp.GetVolumes())
+	ofVolumes, volumesErr := rc.reconcileVolumes(ctx, volumes, copies, resp.GetVolumes())
 	// classify reads the spares again, but would miss those that were removed after the host's list.
 	orphans, err = rc.classify(ctx, f, slices.DeleteFunc(slices.Concat(orphans, ofSnapshots, ofVolumes), func(o orphan) bool { return spares[o.ID] }))
 	if err = errors.Join(err, snapshotsErr, volumesErr); err == nil {
@@ -105,15 +109,17 @@ func (rc *Reconciler) reconcileHost(ctx context.Context, f host.Record) ([]orpha
 	return orphans, errors.Join(append(errs, err)...)
 }
 
-// reconcileVolumes releases the volumes that the host lacks, and returns the orphans. The rows
-// were read before the host's list.
-func (rc *Reconciler) reconcileVolumes(ctx context.Context, rows []sandbox.Volume, list *hostpb.VolumeList) (orphans []orphan, err error) {
+// reconcileVolumes releases the volumes that the host lacks, or has in an older state than their copy, and
+// returns the orphans. The rows and copies were read before the host's list.
+func (rc *Reconciler) reconcileVolumes(ctx context.Context, rows []sandbox.Volume, copies map[string]sandbox.Copy, list *hostpb.VolumeList) (orphans []orphan, err error) {
 	if list == nil {
 		return nil, nil
 	}
 	sizes := list.GetSizes()
 	for _, v := range rows {
-		if _, stored := sizes[string(v.ID)]; !stored && v.State == sandbox.VolumeReady {
+		version, known := list.GetVersions()[string(v.ID)]
+		older := known && v.Holder == "" && version < int64(copies[string(v.ID)].HostGeneration)
+		if _, stored := sizes[string(v.ID)]; (!stored || older) && v.State == sandbox.VolumeReady {
 			failure := rc.DB.Update(ctx, func(tx *store.Tx) error {
 				_, err := durable.ReleaseVolume(ctx, tx, v)
 				return err

@@ -41,7 +41,7 @@ type Copy struct {
 	Name            string     `json:"name"`
 	Kind            Kind       `json:"kind"`
 	ID              string     `json:"id"`
-	Generation      int64      `json:"generation,omitempty"`
+	Generation      int64      `json:"generation,omitempty"` // of a volume: its version
 	NetworkRevision int64      `json:"network_revision,omitempty"`
 	SavedAt         time.Time  `json:"saved_at"` // by the host's clock
 	TemplateID      string     `json:"template_id,omitempty"`
@@ -65,6 +65,9 @@ func describe(name string, s statelink.State) Copy {
 		if number == s.GetKind() {
 			c.Kind = kind
 		}
+	}
+	if files := s.GetFiles(); c.Kind == Volume && len(files) == 1 {
+		c.Generation = files[0].GetVolumeVersion()
 	}
 	_, c.Bytes = s.Index.Size()
 	for _, v := range volumesOf(s) {
@@ -99,7 +102,7 @@ func (s *Service) vault(ctx context.Context, tenant string) (v vault, _ error) {
 	if v.key, err = secrets.Derive(secret, sealingPurpose); err != nil {
 		return v, err
 	}
-	_, v.Store, err = s.open()
+	_, v.Store, err = s.open(ctx)
 	return v, err
 }
 

@@ -46,6 +46,8 @@ type Config struct {
 	Hosts *hostconn.Pool
 	// Key returns a secret that is independent for each purpose and tenant.
 	Key func(ctx context.Context, purpose, tenant string) (config.Secret, error)
+	// CheckIdentity, if set, may reject the store before each operation.
+	CheckIdentity func(ctx context.Context, identity string) error
 }
 
 // Service is safe for concurrent use, also by several masters that share the store.
@@ -66,20 +68,35 @@ func New(c Config) *Service {
 // NewName returns a name for one upload.
 func NewName() string { return id.New("copy-") }
 
-func (s *Service) open() (blob.Store, *chunks.Store, error) {
+func (s *Service) connect(ctx context.Context) (blob.Store, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.blobs == nil {
-		blobs, err := openBlobs(s.cfg.Store)
+		blobs, err := openBlobs(ctx, s.cfg.Store)
 		if err != nil {
-			return nil, nil, fault.Wrap(fault.StoreUnavailable, err, "the store of saved state")
+			return nil, fault.Wrap(fault.StoreUnavailable, err, "the store of saved state")
 		}
 		s.blobs = blobs
 	}
-	return s.blobs, chunks.New(s.blobs, chunks.Faults{Missing: fault.DurableCopyMissing, Corrupt: fault.DurableCopyDamaged, Unavailable: fault.StoreUnavailable}), nil
+	return s.blobs, nil
 }
 
-func openBlobs(c config.ArtifactStore) (blob.Store, error) {
+func (s *Service) open(ctx context.Context) (blob.Store, *chunks.Store, error) {
+	blobs, err := s.connect(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	identity, err := blobs.Identity(ctx)
+	if err == nil && s.cfg.CheckIdentity != nil {
+		err = s.cfg.CheckIdentity(ctx, identity)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	return blobs, chunks.New(blobs, chunks.Faults{Missing: fault.DurableCopyMissing, Corrupt: fault.DurableCopyDamaged, Unavailable: fault.StoreUnavailable}), nil
+}
+
+func openBlobs(ctx context.Context, c config.ArtifactStore) (blob.Store, error) {
 	if c.Backend == "s3" {
 		c.S3.Prefix = path.Join(c.S3.Prefix, s3Prefix)
 		return blob.NewS3(c.S3, namespace)
@@ -91,21 +108,21 @@ func openBlobs(c config.ArtifactStore) (blob.Store, error) {
 	if err := dir.EnsureIdentity(); err != nil {
 		return nil, err
 	}
+	if _, err := dir.Identity(ctx); err != nil { // the disk is full, so try again at the next use
+		return nil, err
+	}
 	return dir, atomicfile.SyncDir(filepath.Dir(filepath.Clean(c.StateDir)))
 }
 
-// Identity returns a name that distinguishes the store from all others.
-func (s *Service) Identity(ctx context.Context) (string, error) {
-	blobs, _, err := s.open()
-	if err != nil {
-		return "", err
-	}
-	return blobs.Identity(ctx)
+// Check returns an error if the store is unreachable, or Config.CheckIdentity rejects it.
+func (s *Service) Check(ctx context.Context) error {
+	_, _, err := s.open(ctx)
+	return err
 }
 
 // Delete removes a copy if it exists. Collect frees its chunks.
 func (s *Service) Delete(ctx context.Context, name string) error {
-	_, store, err := s.open()
+	_, store, err := s.open(ctx)
 	if err != nil {
 		return err
 	}
@@ -114,7 +131,7 @@ func (s *Service) Delete(ctx context.Context, name string) error {
 
 // List calls each for every copy.
 func (s *Service) List(ctx context.Context, each func(name string, stored time.Time) error) error {
-	blobs, _, err := s.open()
+	blobs, _, err := s.open(ctx)
 	if err != nil {
 		return err
 	}
@@ -128,7 +145,7 @@ func (s *Service) List(ctx context.Context, each func(name string, stored time.T
 
 // Collect removes the chunks that no copy and no upload needs.
 func (s *Service) Collect(ctx context.Context) (chunks.Collected, error) {
-	_, store, err := s.open()
+	_, store, err := s.open(ctx)
 	if err != nil {
 		return chunks.Collected{}, err
 	}

@@ -26,6 +26,7 @@ type Upload struct {
 	Kind       Kind
 	ID         string
 	Generation int64 // that a sandbox must have on the host
+	MinVersion int64 // that a volume must have there
 	Verify     bool  // an earlier copy was damaged: read the chunks that exist
 }
 
@@ -36,16 +37,11 @@ func (s *Service) Upload(ctx context.Context, from host.Record, u Upload) (c Cop
 	if err != nil {
 		return c, err
 	}
-	if u.Kind == Autosave { // do not freeze a sandbox for a store that is down
-		if _, err := s.Identity(ctx); err != nil {
-			return c, err
-		}
-	}
 	naming, err := s.cfg.Key(ctx, namingPurpose, u.Tenant)
 	if err != nil {
 		return c, err
 	}
-	export := &hostpb.StateExport{Kind: protoKinds[u.Kind], Id: u.ID, Generation: u.Generation, NamingKey: naming.Reveal()}
+	export := &hostpb.StateExport{Kind: protoKinds[u.Kind], Id: u.ID, Generation: u.Generation, MinVersion: u.MinVersion, NamingKey: naming.Reveal()}
 	err = s.withLink(ctx, from, s.uploads, func(ctx context.Context, link *statelink.Link) error {
 		link.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Export{Export: export}})
 		state, err := link.Accept()

@@ -84,12 +84,11 @@ func (ms Mounts) Place(ctx context.Context, tx *store.Tx, at host.ID) (list []*h
 		if err != nil {
 			return nil, err
 		}
-		if v.HostID != at {
-			if c, err := durabledb.Get(ctx, tx, v.ID); !c.Current {
-				return nil, cmp.Or(err, fault.New(fault.NoHost, "volume %s is on host %s, not on %s", v.Name, v.HostID, at))
-			}
+		c, err := durabledb.Get(ctx, tx, v.ID)
+		if err != nil || v.HostID != at && !c.Current {
+			return nil, cmp.Or(err, fault.New(fault.NoHost, "volume %s is on host %s, not on %s", v.Name, v.HostID, at))
 		}
-		list = append(list, &hostpb.VolumeMount{VolumeId: string(v.ID), Target: path.Clean(m.Path), SizeBytes: v.Bytes, Create: !v.Placed()})
+		list = append(list, &hostpb.VolumeMount{VolumeId: string(v.ID), Target: path.Clean(m.Path), SizeBytes: v.Bytes, Create: !v.Placed(), MinVersion: int64(c.HostGeneration)})
 	}
 	return list, nil
 }

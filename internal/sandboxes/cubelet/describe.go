@@ -152,8 +152,14 @@ func protoResources(r host.Resources) *hostpb.Resources {
 // Volumes describes all volumes of the host.
 func (c *Cubelet) Volumes() *hostpb.VolumeList {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	return &hostpb.VolumeList{Sizes: maps.Clone(c.volumeSizes)}
+	list := &hostpb.VolumeList{Sizes: maps.Clone(c.volumeSizes), Versions: map[string]int64{}}
+	c.mu.Unlock()
+	for id := range list.GetSizes() {
+		if version, err := c.volumes.Version(id); err == nil {
+			list.Versions[id] = version
+		}
+	}
+	return list
 }
 
 // Record returns what a master needs to recover the row of a sandbox or snapshot.

@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statefiles"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
@@ -60,7 +61,7 @@ func (u *upload) selectLocked(ctx context.Context, r *hostpb.StateExport) (open 
 		if _, exists := c.volumeSizes[id]; !exists || c.tombstones.has(id) {
 			return nil, fault.New(fault.VolumeLost, "host %s does not have volume %.128q", node, id)
 		}
-		return func() error { return u.addVolume(ctx, id) }, c.checkVolumeFreeLocked(id)
+		return func() error { return u.addVolume(ctx, id, r.GetMinVersion()) }, c.checkVolumeFreeLocked(id)
 	case hostpb.StateKind_STATE_KIND_SNAPSHOT:
 		if snap, ok := c.snapshots.GetLocked(id); !ok || !snap.ReadyLocked() {
 			return nil, fault.New(fault.SnapshotNotFound, "snapshot %.128q on host %s", id, node)
@@ -88,12 +89,23 @@ func (u *upload) selectLocked(ctx context.Context, r *hostpb.StateExport) (open 
 	return func() error { return add(ctx, s, e) }, nil
 }
 
-func (u *upload) addVolume(ctx context.Context, id string) error {
+func (u *upload) addVolume(ctx context.Context, id string, minVersion int64) error {
+	if err := u.c.volumes.CheckVersion(ctx, id, minVersion); err != nil {
+		return err
+	}
 	image, err := u.c.volumes.AwaitDetached(ctx, id)
 	if err != nil {
 		return err
 	}
-	return u.Add(&hostpb.StateFile{VolumeId: id}, image)
+	return u.addImage(id, image)
+}
+
+func (u *upload) addImage(id, image string) error {
+	version, err := volume.ImageVersion(image)
+	if err != nil {
+		return err
+	}
+	return u.Add(&hostpb.StateFile{VolumeId: id, VolumeVersion: version}, image)
 }
 
 func (u *upload) addSnapshot(snap *statestore.Snapshot) error {
@@ -115,7 +127,7 @@ func (u *upload) addPaused(ctx context.Context, _ *Instance, e journal.Entry) er
 		return err
 	}
 	for _, m := range e.Volumes {
-		if err := u.addVolume(ctx, m.ID); err != nil {
+		if err := u.addVolume(ctx, m.ID, 0); err != nil {
 			return err
 		}
 	}
@@ -155,7 +167,7 @@ func (u *upload) addAttachedVolumes(ctx context.Context, s *Instance) error {
 		draft := c.volumes.DraftPath()
 		err := c.volumes.CopyAttached(ctx, m.ID, c.roots.VolumePath(s.box.ID, m.ID), draft, func(bytes int64) error { return c.makeSpare(ctx, s, bytes) })
 		if err == nil {
-			err = u.Add(&hostpb.StateFile{VolumeId: m.ID}, draft)
+			err = u.addImage(m.ID, draft)
 		}
 		if removeDraft(draft); err != nil {
 			return err

@@ -73,6 +73,9 @@ func (c *Cubelet) attachVolumes(ctx context.Context, s *Instance) error {
 			}
 			c.measureVolumes()
 		}
+		if err := c.volumes.CheckVersion(ctx, m.ID, m.MinVersion); err != nil {
+			return err
+		}
 		if err := c.roots.AttachVolume(ctx, &s.box, c.volumes, m); err != nil {
 			return err
 		}

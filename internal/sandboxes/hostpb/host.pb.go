@@ -1164,7 +1164,9 @@ type VolumeMount struct {
 	Target    string                 `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
 	SizeBytes int64                  `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	// Create the volume if the host does not have it. Otherwise that is an error.
-	Create        bool `protobuf:"varint,4,opt,name=create,proto3" json:"create,omitempty"`
+	Create bool `protobuf:"varint,4,opt,name=create,proto3" json:"create,omitempty"`
+	// Fail with volume_lost if the volume has a lower version; see VolumeList.
+	MinVersion    int64 `protobuf:"varint,5,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1225,6 +1227,13 @@ func (x *VolumeMount) GetCreate() bool {
 		return x.Create
 	}
 	return false
+}
+
+func (x *VolumeMount) GetMinVersion() int64 {
+	if x != nil {
+		return x.MinVersion
+	}
+	return 0
 }
 
 type DeleteVolumeRequest struct {
@@ -2789,7 +2798,10 @@ func (x *ListSandboxesResponse) GetVolumes() *VolumeList {
 type VolumeList struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The size of each volume in bytes, by ID.
-	Sizes         map[string]int64 `protobuf:"bytes,1,rep,name=sizes,proto3" json:"sizes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Sizes map[string]int64 `protobuf:"bytes,1,rep,name=sizes,proto3" json:"sizes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The version of each volume that is not mounted, by ID. It is part of the data, and
+	// grows with each unmount.
+	Versions      map[string]int64 `protobuf:"bytes,2,rep,name=versions,proto3" json:"versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2827,6 +2839,13 @@ func (*VolumeList) Descriptor() ([]byte, []int) {
 func (x *VolumeList) GetSizes() map[string]int64 {
 	if x != nil {
 		return x.Sizes
+	}
+	return nil
+}
+
+func (x *VolumeList) GetVersions() map[string]int64 {
+	if x != nil {
+		return x.Versions
 	}
 	return nil
 }
@@ -4527,7 +4546,9 @@ type StateExport struct {
 	// The generation that a sandbox must have.
 	Generation int64 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	// The secret from which chunk names are derived. It decrypts nothing.
-	NamingKey     string `protobuf:"bytes,4,opt,name=naming_key,json=namingKey,proto3" json:"naming_key,omitempty"`
+	NamingKey string `protobuf:"bytes,4,opt,name=naming_key,json=namingKey,proto3" json:"naming_key,omitempty"`
+	// For STATE_KIND_VOLUME, as in VolumeMount.
+	MinVersion    int64 `protobuf:"varint,5,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4588,6 +4609,13 @@ func (x *StateExport) GetNamingKey() string {
 		return x.NamingKey
 	}
 	return ""
+}
+
+func (x *StateExport) GetMinVersion() int64 {
+	if x != nil {
+		return x.MinVersion
+	}
+	return 0
 }
 
 type StateInstall struct {
@@ -4837,8 +4865,10 @@ type StateFile struct {
 	Path     string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	VolumeId string `protobuf:"bytes,2,opt,name=volume_id,json=volumeId,proto3" json:"volume_id,omitempty"`
 	// The number of its references in the index.
-	Chunks        uint32                 `protobuf:"varint,3,opt,name=chunks,proto3" json:"chunks,omitempty"`
-	ModifiedAt    *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=modified_at,json=modifiedAt,proto3" json:"modified_at,omitempty"`
+	Chunks     uint32                 `protobuf:"varint,3,opt,name=chunks,proto3" json:"chunks,omitempty"`
+	ModifiedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=modified_at,json=modifiedAt,proto3" json:"modified_at,omitempty"`
+	// See VolumeList.
+	VolumeVersion int64 `protobuf:"varint,5,opt,name=volume_version,json=volumeVersion,proto3" json:"volume_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4899,6 +4929,13 @@ func (x *StateFile) GetModifiedAt() *timestamppb.Timestamp {
 		return x.ModifiedAt
 	}
 	return nil
+}
+
+func (x *StateFile) GetVolumeVersion() int64 {
+	if x != nil {
+		return x.VolumeVersion
+	}
+	return 0
 }
 
 type StateChunk struct {
@@ -6980,13 +7017,15 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x04data\x18\x03 \x01(\fR\x04data\"\x11\n" +
 	"\x0fPreloadResponse\".\n" +
 	"\x0fCheckpointTerms\x12\x1b\n" +
-	"\tlate_envs\x18\x01 \x03(\tR\blateEnvs\"y\n" +
+	"\tlate_envs\x18\x01 \x03(\tR\blateEnvs\"\x9a\x01\n" +
 	"\vVolumeMount\x12\x1b\n" +
 	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x03 \x01(\x03R\tsizeBytes\x12\x16\n" +
-	"\x06create\x18\x04 \x01(\bR\x06create\"2\n" +
+	"\x06create\x18\x04 \x01(\bR\x06create\x12\x1f\n" +
+	"\vmin_version\x18\x05 \x01(\x03R\n" +
+	"minVersion\"2\n" +
 	"\x13DeleteVolumeRequest\x12\x1b\n" +
 	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\"H\n" +
 	"\x14DeleteVolumeResponse\x120\n" +
@@ -7105,12 +7144,16 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x15ListSandboxesResponse\x126\n" +
 	"\tsandboxes\x18\x01 \x03(\v2\x18.paddock.host.v1.SandboxR\tsandboxes\x125\n" +
 	"\avolumes\x18\n" +
-	" \x01(\v2\x1b.paddock.host.v1.VolumeListR\avolumes\"\x84\x01\n" +
+	" \x01(\v2\x1b.paddock.host.v1.VolumeListR\avolumes\"\x88\x02\n" +
 	"\n" +
 	"VolumeList\x12<\n" +
-	"\x05sizes\x18\x01 \x03(\v2&.paddock.host.v1.VolumeList.SizesEntryR\x05sizes\x1a8\n" +
+	"\x05sizes\x18\x01 \x03(\v2&.paddock.host.v1.VolumeList.SizesEntryR\x05sizes\x12E\n" +
+	"\bversions\x18\x02 \x03(\v2).paddock.host.v1.VolumeList.VersionsEntryR\bversions\x1a8\n" +
 	"\n" +
 	"SizesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a;\n" +
+	"\rVersionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\"\n" +
 	"\x10GetRecordRequest\x12\x0e\n" +
@@ -7278,7 +7321,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x04want\x18\x05 \x01(\rH\x00R\x04want\x123\n" +
 	"\x05chunk\x18\x06 \x01(\v2\x1b.paddock.host.v1.StateChunkH\x00R\x05chunk\x120\n" +
 	"\x04done\x18\a \x01(\v2\x1a.paddock.host.v1.StateDoneH\x00R\x04doneB\t\n" +
-	"\amessage\"\x8c\x01\n" +
+	"\amessage\"\xad\x01\n" +
 	"\vStateExport\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.paddock.host.v1.StateKindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1e\n" +
@@ -7286,7 +7329,9 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"generation\x18\x03 \x01(\x03R\n" +
 	"generation\x12\x1d\n" +
 	"\n" +
-	"naming_key\x18\x04 \x01(\tR\tnamingKey\"\x8c\x02\n" +
+	"naming_key\x18\x04 \x01(\tR\tnamingKey\x12\x1f\n" +
+	"\vmin_version\x18\x05 \x01(\x03R\n" +
+	"minVersion\"\x8c\x02\n" +
 	"\fStateInstall\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -7322,13 +7367,14 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\aruntime\x18\r \x01(\tR\aruntime\x12!\n" +
 	"\fcpu_features\x18\x0e \x03(\tR\vcpuFeatures\x12\x16\n" +
 	"\x06record\x18\x0f \x01(\fR\x06record\x120\n" +
-	"\x05files\x18\x10 \x03(\v2\x1a.paddock.host.v1.StateFileR\x05files\"\x91\x01\n" +
+	"\x05files\x18\x10 \x03(\v2\x1a.paddock.host.v1.StateFileR\x05files\"\xb8\x01\n" +
 	"\tStateFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1b\n" +
 	"\tvolume_id\x18\x02 \x01(\tR\bvolumeId\x12\x16\n" +
 	"\x06chunks\x18\x03 \x01(\rR\x06chunks\x12;\n" +
 	"\vmodified_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"modifiedAt\"<\n" +
+	"modifiedAt\x12%\n" +
+	"\x0evolume_version\x18\x05 \x01(\x03R\rvolumeVersion\"<\n" +
 	"\n" +
 	"StateChunk\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x12\n" +
@@ -7536,7 +7582,7 @@ func file_paddock_host_v1_host_proto_rawDescGZIP() []byte {
 }
 
 var file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 103)
+var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 104)
 var file_paddock_host_v1_host_proto_goTypes = []any{
 	(SandboxState)(0),               // 0: paddock.host.v1.SandboxState
 	(StateKind)(0),                  // 1: paddock.host.v1.StateKind
@@ -7639,11 +7685,12 @@ var file_paddock_host_v1_host_proto_goTypes = []any{
 	nil,                             // 98: paddock.host.v1.CreateSandboxRequest.MetadataEntry
 	nil,                             // 99: paddock.host.v1.EgressSecrets.ValuesEntry
 	nil,                             // 100: paddock.host.v1.VolumeList.SizesEntry
-	nil,                             // 101: paddock.host.v1.GetRecordResponse.MetadataEntry
-	nil,                             // 102: paddock.host.v1.Sandbox.StepUsEntry
-	nil,                             // 103: paddock.host.v1.StateInstall.VolumeGenerationsEntry
-	nil,                             // 104: paddock.host.v1.ExecStart.EnvsEntry
-	(*timestamppb.Timestamp)(nil),   // 105: google.protobuf.Timestamp
+	nil,                             // 101: paddock.host.v1.VolumeList.VersionsEntry
+	nil,                             // 102: paddock.host.v1.GetRecordResponse.MetadataEntry
+	nil,                             // 103: paddock.host.v1.Sandbox.StepUsEntry
+	nil,                             // 104: paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	nil,                             // 105: paddock.host.v1.ExecStart.EnvsEntry
+	(*timestamppb.Timestamp)(nil),   // 106: google.protobuf.Timestamp
 }
 var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	3,   // 0: paddock.host.v1.CreateSandboxRequest.resources:type_name -> paddock.host.v1.Resources
@@ -7661,8 +7708,8 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	20,  // 12: paddock.host.v1.Egress.inject:type_name -> paddock.host.v1.InjectRule
 	99,  // 13: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
 	24,  // 14: paddock.host.v1.GetEgressLogResponse.entries:type_name -> paddock.host.v1.EgressLogEntry
-	105, // 15: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
-	105, // 16: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
+	106, // 15: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
+	106, // 16: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
 	27,  // 17: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
 	29,  // 18: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
 	30,  // 19: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
@@ -7676,121 +7723,122 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	42,  // 27: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
 	39,  // 28: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
 	100, // 29: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
-	101, // 30: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
-	0,   // 31: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
-	3,   // 32: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
-	105, // 33: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
-	102, // 34: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
-	43,  // 35: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
-	105, // 36: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
-	105, // 37: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
-	46,  // 38: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
-	105, // 39: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
-	42,  // 40: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	32,  // 41: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	21,  // 42: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
-	42,  // 43: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	32,  // 44: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	19,  // 45: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
-	21,  // 46: paddock.host.v1.UpdateSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
-	42,  // 47: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	55,  // 48: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
-	32,  // 49: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	105, // 50: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	3,   // 51: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
-	32,  // 52: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	55,  // 53: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
-	42,  // 54: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	32,  // 55: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	63,  // 56: paddock.host.v1.StateFrame.export:type_name -> paddock.host.v1.StateExport
-	64,  // 57: paddock.host.v1.StateFrame.install:type_name -> paddock.host.v1.StateInstall
-	65,  // 58: paddock.host.v1.StateFrame.state:type_name -> paddock.host.v1.SavedState
-	67,  // 59: paddock.host.v1.StateFrame.chunk:type_name -> paddock.host.v1.StateChunk
-	68,  // 60: paddock.host.v1.StateFrame.done:type_name -> paddock.host.v1.StateDone
-	1,   // 61: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
-	103, // 62: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
-	1,   // 63: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
-	105, // 64: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
-	66,  // 65: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
-	105, // 66: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
-	32,  // 67: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
-	32,  // 68: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
-	77,  // 69: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
-	104, // 70: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
-	76,  // 71: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
-	79,  // 72: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
-	80,  // 73: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
-	76,  // 74: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
-	89,  // 75: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
-	105, // 76: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
-	91,  // 77: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
-	94,  // 78: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
-	96,  // 79: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
-	4,   // 80: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
-	6,   // 81: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
-	8,   // 82: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
-	10,  // 83: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
-	33,  // 84: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
-	35,  // 85: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
-	37,  // 86: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
-	44,  // 87: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
-	47,  // 88: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
-	49,  // 89: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
-	51,  // 90: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
-	22,  // 91: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
-	53,  // 92: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
-	56,  // 93: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
-	58,  // 94: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
-	40,  // 95: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
-	15,  // 96: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
-	60,  // 97: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
-	62,  // 98: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
-	69,  // 99: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
-	71,  // 100: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
-	73,  // 101: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
-	75,  // 102: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
-	81,  // 103: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
-	83,  // 104: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
-	11,  // 105: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
-	85,  // 106: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
-	90,  // 107: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
-	87,  // 108: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
-	93,  // 109: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
-	5,   // 110: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
-	7,   // 111: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
-	9,   // 112: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
-	31,  // 113: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
-	34,  // 114: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
-	36,  // 115: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
-	38,  // 116: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
-	45,  // 117: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
-	48,  // 118: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
-	50,  // 119: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
-	52,  // 120: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
-	23,  // 121: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
-	54,  // 122: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
-	57,  // 123: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
-	59,  // 124: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
-	41,  // 125: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
-	16,  // 126: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
-	61,  // 127: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
-	62,  // 128: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
-	70,  // 129: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
-	72,  // 130: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
-	74,  // 131: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
-	78,  // 132: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
-	82,  // 133: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
-	84,  // 134: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
-	12,  // 135: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
-	86,  // 136: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
-	92,  // 137: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
-	88,  // 138: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
-	95,  // 139: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
-	110, // [110:140] is the sub-list for method output_type
-	80,  // [80:110] is the sub-list for method input_type
-	80,  // [80:80] is the sub-list for extension type_name
-	80,  // [80:80] is the sub-list for extension extendee
-	0,   // [0:80] is the sub-list for field type_name
+	101, // 30: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
+	102, // 31: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
+	0,   // 32: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
+	3,   // 33: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
+	106, // 34: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
+	103, // 35: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
+	43,  // 36: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
+	106, // 37: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
+	106, // 38: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
+	46,  // 39: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
+	106, // 40: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
+	42,  // 41: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	32,  // 42: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	21,  // 43: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
+	42,  // 44: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	32,  // 45: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	19,  // 46: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
+	21,  // 47: paddock.host.v1.UpdateSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
+	42,  // 48: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	55,  // 49: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
+	32,  // 50: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	106, // 51: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	3,   // 52: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
+	32,  // 53: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	55,  // 54: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
+	42,  // 55: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	32,  // 56: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	63,  // 57: paddock.host.v1.StateFrame.export:type_name -> paddock.host.v1.StateExport
+	64,  // 58: paddock.host.v1.StateFrame.install:type_name -> paddock.host.v1.StateInstall
+	65,  // 59: paddock.host.v1.StateFrame.state:type_name -> paddock.host.v1.SavedState
+	67,  // 60: paddock.host.v1.StateFrame.chunk:type_name -> paddock.host.v1.StateChunk
+	68,  // 61: paddock.host.v1.StateFrame.done:type_name -> paddock.host.v1.StateDone
+	1,   // 62: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
+	104, // 63: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	1,   // 64: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
+	106, // 65: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
+	66,  // 66: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
+	106, // 67: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
+	32,  // 68: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
+	32,  // 69: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
+	77,  // 70: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
+	105, // 71: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
+	76,  // 72: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
+	79,  // 73: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
+	80,  // 74: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
+	76,  // 75: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
+	89,  // 76: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
+	106, // 77: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
+	91,  // 78: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
+	94,  // 79: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
+	96,  // 80: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
+	4,   // 81: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
+	6,   // 82: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
+	8,   // 83: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
+	10,  // 84: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
+	33,  // 85: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
+	35,  // 86: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
+	37,  // 87: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
+	44,  // 88: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
+	47,  // 89: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
+	49,  // 90: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
+	51,  // 91: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
+	22,  // 92: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
+	53,  // 93: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
+	56,  // 94: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
+	58,  // 95: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
+	40,  // 96: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
+	15,  // 97: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
+	60,  // 98: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
+	62,  // 99: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
+	69,  // 100: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
+	71,  // 101: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
+	73,  // 102: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
+	75,  // 103: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
+	81,  // 104: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
+	83,  // 105: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
+	11,  // 106: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
+	85,  // 107: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
+	90,  // 108: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
+	87,  // 109: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
+	93,  // 110: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
+	5,   // 111: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
+	7,   // 112: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
+	9,   // 113: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
+	31,  // 114: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
+	34,  // 115: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
+	36,  // 116: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
+	38,  // 117: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
+	45,  // 118: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
+	48,  // 119: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
+	50,  // 120: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
+	52,  // 121: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
+	23,  // 122: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
+	54,  // 123: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
+	57,  // 124: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
+	59,  // 125: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
+	41,  // 126: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
+	16,  // 127: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
+	61,  // 128: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
+	62,  // 129: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
+	70,  // 130: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
+	72,  // 131: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
+	74,  // 132: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
+	78,  // 133: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
+	82,  // 134: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
+	84,  // 135: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
+	12,  // 136: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
+	86,  // 137: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
+	92,  // 138: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
+	88,  // 139: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
+	95,  // 140: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
+	111, // [111:141] is the sub-list for method output_type
+	81,  // [81:111] is the sub-list for method input_type
+	81,  // [81:81] is the sub-list for extension type_name
+	81,  // [81:81] is the sub-list for extension extendee
+	0,   // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_paddock_host_v1_host_proto_init() }
@@ -7845,7 +7893,7 @@ func file_paddock_host_v1_host_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_host_v1_host_proto_rawDesc), len(file_paddock_host_v1_host_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   103,
+			NumMessages:   104,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

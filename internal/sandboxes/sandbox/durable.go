@@ -62,7 +62,7 @@ type Copy struct {
 	Writer     ID
 	Generation Generation
 	Current    bool
-	// HostGeneration is the sandbox's generation at the upload. A host with a lower one has older data.
+	// HostGeneration is the sandbox's generation or the volume's version at the upload. A host with a lower one has older data.
 	HostGeneration Generation
 
 	AsOf       time.Time // when the state was saved, by its host's clock

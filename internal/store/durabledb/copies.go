@@ -179,3 +179,9 @@ func DeletePending(ctx context.Context, tx *store.Tx, id string) error {
 	_, err := tx.Exec(ctx, `DELETE FROM durable_copy WHERE id = ? AND manifest = ''`, id)
 	return err
 }
+
+// AcceptOlder lets a host's data count as an object's latest state even if its copy is newer.
+func AcceptOlder(ctx context.Context, tx *store.Tx, id string) error {
+	_, err := tx.Exec(ctx, `UPDATE durable_copy SET host_generation = 0 WHERE id = ?`, id)
+	return err
+}

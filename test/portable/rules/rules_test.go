@@ -255,21 +255,23 @@ func damagedCopies(c *cluster) {
 	c.soon("sandbox", "create", snapshot)
 }
 
+// whileOff runs a script on the data directory of host0, which is $0.
+func (c *cluster) whileOff(script string) {
+	h := c.Hosts[0]
+	h.PowerOff()
+	c.Check(exec.Command("sh", "-ec", script, h.DataDir).Run())
+	h.Boot()
+}
+
 // A host's disk returns to a time before the last durable pause.
 func restoredHost(c *cluster) {
-	h := c.Hosts[0]
-	whileOff := func(script string) {
-		h.PowerOff()
-		c.Check(exec.Command("sh", "-ec", script, h.DataDir).Run())
-		h.Boot()
-	}
 	id := c.createOnFirst(rig.Template)
 	c.Must("sandbox", "pause", id)
-	whileOff(`cp -a $0 $0.backup`)
+	c.whileOff(`cp -a $0 $0.backup`)
 	c.soon("sandbox", "resume", id)
 	c.shell(id, "echo later >/root/file", "")
 	c.Check(c.pauseDurably(id))
-	whileOff(`rm -r $0; mv $0.backup $0`)
+	c.whileOff(`rm -r $0; mv $0.backup $0`)
 	c.await(id, "PAUSED nowhere DURABLE")
 	c.soon("sandbox", "resume", id)
 	c.shell(id, "cat /root/file", "later")

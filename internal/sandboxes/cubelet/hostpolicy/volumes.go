@@ -21,7 +21,7 @@ func ParseVolumes(list []*hostpb.VolumeMount, hostMounts []HostMount) (parsed []
 		taken = append(taken, m.Target)
 	}
 	for _, v := range list {
-		m := volume.Mount{ID: v.GetVolumeId(), Target: path.Clean(v.GetTarget()), Bytes: v.GetSizeBytes(), Create: v.GetCreate()}
+		m := volume.Mount{ID: v.GetVolumeId(), Target: path.Clean(v.GetTarget()), Bytes: v.GetSizeBytes(), Create: v.GetCreate(), MinVersion: v.GetMinVersion()}
 		if err := cmp.Or(sandbox.CheckVolumeID(m.ID), sandbox.CheckVolumeSize(m.Bytes), sandbox.CheckVolumePath(m.Target, taken)); err != nil {
 			return nil, err
 		}

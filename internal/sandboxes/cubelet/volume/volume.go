@@ -40,6 +40,8 @@ type Mount struct {
 	Bytes  int64  `json:"bytes"`
 	// Create allows the sandbox's create to make the volume. Otherwise a missing one is an error.
 	Create bool `json:"create,omitempty"`
+	// MinVersion is the version of its durable copy at the create; see ImageVersion.
+	MinVersion int64 `json:"min_version,omitempty"`
 }
 
 // Store is the directory of a host's volumes. Calls for one volume must not overlap.
