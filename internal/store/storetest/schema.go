@@ -52,6 +52,7 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{23, `ALTER TABLE definition DROP COLUMN on_demand`},
 		{24, `ALTER TABLE definition DROP COLUMN superseded_us`},
 		{27, `ALTER TABLE durable_copy DROP COLUMN host_generation`},
+		{28, `ALTER TABLE tenant_secret DROP COLUMN headers`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {
