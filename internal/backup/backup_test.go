@@ -137,12 +137,40 @@ func TestHostState(t *testing.T) {
 	}
 }
 
-func TestDurableCopyIsKeptDuringABackup(t *testing.T) {
+func withDurableCopy(t *testing.T) (Options, *chunks.Store) {
 	o := options(t, newDir(t, "secrets/api-key"), "PADDOCK_STATE_DIR="+t.TempDir())
 	dir, err := blob.OpenDir(o.Config.ArtifactStore.StateDir, blob.Namespace{CheckKey: func(string) error { return nil }, Missing: func(string, string) error { return fault.NotFound }})
 	check(t, err)
-	copies, c := chunks.New(dir, chunks.Faults{Missing: fault.NotFound}), &creator{Options: o, pins: map[string]string{}}
+	copies := chunks.New(dir, chunks.Faults{Missing: fault.NotFound})
 	check(t, copies.Put(t.Context(), "copy-1", strings.NewReader("data"), 4))
+	return o, copies
+}
+
+func TestDurableStoreThatAcceptsNoPin(t *testing.T) {
+	o, _ := withDurableCopy(t)
+	from, to := o.Config.ArtifactStore.StateDir, t.TempDir()
+	drafts := filepath.Dir(filepath.Join(from, chunks.DraftKey("any")))
+	check(t, errors.Join(os.RemoveAll(drafts), os.WriteFile(drafts, nil, 0o600)))
+	before := list(t, from)
+	m, err := restore(t, archiveOf(t, o), to)
+	check(t, err)
+	if saved, left := list(t, filepath.Join(to, durableDir)), list(t, from); m.DurableCopies != 1 || !slices.Equal(saved, before) || !slices.Equal(left, before) {
+		t.Errorf("%+v: saved %q and left %q, want %q", m, saved, left, before)
+	}
+}
+
+func TestDurableCopyWithAMissingChunk(t *testing.T) {
+	o, _ := withDurableCopy(t)
+	check(t, os.RemoveAll(filepath.Join(o.Config.ArtifactStore.StateDir, "chunks")))
+	m, err := Create(t.Context(), io.Discard, o)
+	if err != nil || m.DurableCopies != 0 || !strings.Contains(strings.Join(m.Omitted, "\n"), "a part of the durable copy copy-1") {
+		t.Errorf("%+v, %v", m, err)
+	}
+}
+
+func TestDurableCopyIsKeptDuringABackup(t *testing.T) {
+	o, copies := withDurableCopy(t)
+	c := &creator{Options: o, pins: map[string]pin{}}
 	archiveOf(t, o) // must leave no pin
 	check(t, errors.Join(c.pinDurable(), copies.Remove(t.Context(), "copy-1")))
 	for want := range 2 {

@@ -33,7 +33,7 @@ type creator struct {
 	Options
 	*writer
 	manifest Manifest
-	pins     map[string]string // see pinDurable: the draft of each manifest
+	pins     map[string]pin // by the name of the manifest
 }
 
 // Create writes an archive to out. The roles may be running.
@@ -56,7 +56,7 @@ func Create(ctx context.Context, out io.Writer, o Options) (Manifest, error) {
 	}
 	c := &creator{o, w, Manifest{
 		Format: format, Version: o.Version, CreatedAt: time.Now().UTC().Truncate(time.Second), DataDir: cfg.DataDir, NodeID: cfg.Cubelet.NodeID, Omitted: []string{},
-	}, map[string]string{}}
+	}, map[string]pin{}}
 	defer c.unpinDurable()
 	// The cubelet may get its ID from a variable that this command does not have.
 	if id, err := os.ReadFile(c.local("cubelet/" + config.NodeIDFile)); err == nil && len(id) > 0 {

@@ -49,6 +49,8 @@ type Manifest struct {
 	Sandboxes int       `json:"sandboxes"`
 	Snapshots int       `json:"snapshots"`
 	Volumes   int       `json:"volumes"`
+	// DurableCopies counts the copies that have all of their chunks.
+	DurableCopies int `json:"durable_copies"`
 	// Omitted says what the backup lacks, and what to do about it.
 	Omitted []string `json:"omitted"`
 }

@@ -59,11 +59,16 @@ func (w *writer) finish() error {
 
 func (w *writer) json(name string, v any) error {
 	text, err := json.Marshal(v)
-	if err == nil {
-		err = w.tar.WriteHeader(&tar.Header{Name: name, Mode: 0o600, Size: int64(len(text)), ModTime: time.Now()})
+	if err != nil {
+		return err
 	}
+	return w.data(name, text)
+}
+
+func (w *writer) data(name string, content []byte) error {
+	err := w.tar.WriteHeader(&tar.Header{Name: name, Mode: 0o600, Size: int64(len(content)), ModTime: time.Now()})
 	if err == nil {
-		_, err = w.tar.Write(text)
+		_, err = w.tar.Write(content)
 	}
 	return err
 }

@@ -56,7 +56,11 @@ func TestDrainAndRemove(t *testing.T) {
 	for _, name := range []string{"held", "free"} {
 		c.Must("volume", "create", name, "--size", "16Mi")
 	}
+	_, notice, err := c.Try("volume", "persist", "free")
+	c.Check(err)
+	contains(t, notice, "no data to store yet")
 	running, paused := create("--volume", "held:/data", "--timeout", "30m"), create()
+	contains(t, rejected("volume", "persist", "held"), "pause --durable "+running)
 	pinned := create("--volume", "free:/data", "--mount", mounted+":/mnt:ro")
 	shell(running, "echo served >/data/index.html; httpd -p 8080 -h /data")
 	shell(paused, "echo in the root >/root/file")
@@ -119,9 +123,10 @@ func TestDrainAndRemove(t *testing.T) {
 	c.Hosts[1].Wipe()
 	c.Master.Start(rig.Impatient)
 	c.Hosts[1].Await("unknown")
+	contains(t, rejected("sandbox", "resume", "--allow-outdated", running), "host remove --force host1")
 	_, report, err := c.Try("host", "remove", "--force", "host1")
 	c.Check(err)
-	contains(t, report, "kept paused sandbox "+paused, "kept paused sandbox "+running, "--allow-outdated", "kept snapshot "+snapshot, "(free)", "lost running sandbox "+local)
+	contains(t, report, "kept paused sandbox "+paused, "kept paused sandbox "+running, "--allow-outdated "+running, "kept snapshot "+snapshot, "(free)", "lost running sandbox "+local)
 	if strings.Count(report, "  lost ") != 1 {
 		t.Errorf("more than one item is lost:\n%s", report)
 	}
@@ -129,6 +134,9 @@ func TestDrainAndRemove(t *testing.T) {
 	c.Must("host", "uncordon", "host0")
 	c.Hosts[0].Await("healthy")
 	contains(t, rejected("sandbox", "resume", running), "--allow-outdated")
+	for _, verb := range []string{"restore", "persist"} {
+		contains(t, rejected("volume", verb, "held"), "resume --allow-outdated "+running)
+	}
 	c.Must("sandbox", "resume", "--allow-outdated", running)
 	c.Must("sandbox", "resume", paused)
 	contains(t, shell(running, "pidof httpd; cat /data/index.html"), "served")

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -82,7 +83,8 @@ func (svc *Service) planUpload(ctx context.Context, o sandbox.Object, u upload) 
 	case sub.stored.Outdated():
 		return sub, false, sub.outdatedError()
 	case sub.stored.Damage != "":
-		return sub, false, fault.New(fault.DurableCopyDamaged, "%s is on no host: %s", o, sub.stored.Damage)
+		damage := strings.ReplaceAll(sub.stored.Damage, ": "+fault.DurableCopyDamaged.Name, "") // the new error names the code
+		return sub, false, fault.New(fault.DurableCopyDamaged, "%s is on no host: %s", o, damage)
 	}
 	return sub, false, nil
 }

@@ -147,7 +147,11 @@ func advise(ctx context.Context, tx *store.Tx, items []client.HostItem) error {
 		}
 		outdated := item.Durable != nil && item.Durable.Status != client.DurableStored
 		if item.Kind == client.HostItemVolume && outdated {
-			items[i].Reason = "later writes are lost; accept that with `paddock volume restore`, or by resuming its sandbox"
+			command, err := restoreCommand(ctx, tx, sandbox.VolumeID(item.ID))
+			if err != nil {
+				return err
+			}
+			items[i].Reason = "later writes are lost; accept that with " + command
 		}
 		if item.Kind != client.HostItemSandbox {
 			continue
@@ -162,6 +166,14 @@ func advise(ctx context.Context, tx *store.Tx, items []client.HostItem) error {
 		}
 	}
 	return nil
+}
+
+func restoreCommand(ctx context.Context, tx *store.Tx, id sandbox.VolumeID) (command string, _ error) {
+	rows, err := sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{ID: id})
+	if err == nil && len(rows) > 0 {
+		command, _, err = volumes.RestoreCommand(ctx, tx, rows[0])
+	}
+	return command, err
 }
 
 // markLost terminates a sandbox of a removed host.

@@ -11,9 +11,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/grants"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -51,7 +54,10 @@ func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s 
 		}
 		switch s.State {
 		case sandbox.Running:
-			if timeout != nil {
+			if req.AllowOutdated {
+				err = svc.checkHostResponds(ctx, s)
+			}
+			if err == nil && timeout != nil {
 				s, err = svc.extendTimeout(ctx, id, *timeout)
 			}
 			return s, true, err
@@ -99,6 +105,30 @@ func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s 
 		if err != nil || !raced {
 			return s, false, capacityError(s, err)
 		}
+	}
+}
+
+// checkHostResponds keeps a request for the outdated copy of a running sandbox from succeeding, with no
+// effect, while its lost host is still registered.
+func (svc *Service) checkHostResponds(ctx context.Context, s sandbox.Sandbox) error {
+	var silent bool
+	f, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (host.Record, error) {
+		f, err := sandboxdb.GetHost(ctx, tx, s.HostID)
+		silent = host.HealthOf(f, tx.Now, svc.HostStaleAfter) == host.Unknown
+		return f, err
+	})
+	if err != nil {
+		return err
+	}
+	if !silent {
+		_, err = hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
+		if !errors.Is(err, fault.HostUnreachable) {
+			return err
+		}
+	}
+	return &fault.Error{
+		Code: fault.HostUnreachable, Message: "sandbox " + string(s.ID) + " may still be running on host " + string(f.ID),
+		Remedy: "bring the host back; if it is lost for good, run `paddock host remove --force " + string(f.ID) + "` as an operator, and resume again",
 	}
 }
 

@@ -109,17 +109,33 @@ func (s *Store) readSums(ctx context.Context, key string) (sums []byte, _ error)
 	if err != nil {
 		return nil, err
 	}
-	if names, _, ok := splitSealed(b); ok {
-		return names, nil
-	}
-	m, ok := decodeManifest(b)
+	sums, ok := decodeSums(b)
 	if !ok {
 		return nil, s.errManifest(key)
 	}
+	return sums, nil
+}
+
+func decodeSums(b []byte) (sums []byte, _ bool) {
+	if names, _, ok := splitSealed(b); ok {
+		return names, true
+	}
+	m, ok := decodeManifest(b)
 	for _, c := range m {
 		sums = append(sums, c.sum[:]...)
 	}
-	return sums, nil
+	return sums, ok
+}
+
+// KeysOf returns the keys of the chunks that a manifest of either kind uses, or false if it is damaged.
+func KeysOf(encoded []byte) (keys []string, ok bool) {
+	sums, ok := decodeSums(encoded)
+	for used := range slices.Chunk(sums, len(sum{})) {
+		if c := (chunk{sum: sum(used)}); !c.hole() {
+			keys = append(keys, c.sum.key())
+		}
+	}
+	return keys, ok
 }
 
 func (s *Store) readEncoded(ctx context.Context, key string) ([]byte, error) {

@@ -96,7 +96,7 @@ func contents(m backup.Manifest) string {
 	if m.Database {
 		what = "the database and files"
 	}
-	return fmt.Sprintf("%s (sandboxes: %d, snapshots: %d, volumes: %d)", what, m.Sandboxes, m.Snapshots, m.Volumes)
+	return fmt.Sprintf("%s (sandboxes: %d, snapshots: %d, volumes: %d, durable copies: %d)", what, m.Sandboxes, m.Snapshots, m.Volumes, m.DurableCopies)
 }
 
 func warnOmitted(a *cli.App, m backup.Manifest) {

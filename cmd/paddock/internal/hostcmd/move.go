@@ -55,7 +55,7 @@ func moveOutcome(a *cli.App, d *client.HostDrain) error {
 	if d.State != string(host.Drained) {
 		return &fault.Error{
 			Code: fault.StateConflict, Message: "host " + d.NodeID + " is not drained: " + d.Left(),
-			Remedy: "the drain continues, and `paddock host info` shows what blocks it: add a suitable host, or delete what cannot move",
+			Remedy: "the drain continues, and `paddock host info` shows what blocks it: remove that cause, such as a full object store or the lack of a suitable host, and repeat the command",
 		}
 	}
 	cli.Printf(a.Stderr, "host drained: %s\n", d.NodeID)

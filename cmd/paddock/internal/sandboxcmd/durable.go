@@ -58,7 +58,9 @@ func runForEach[T any](a *cli.App, done string, change func(*client.Client, cont
 	return a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 		return cli.ShowEach(a, args, func(id string) (T, error) {
 			object, err := change(api, c.Context(), id)
-			if err == nil {
+			if err == nil && copyOf(object) == nil {
+				cli.Printf(a.Stderr, "no data to store yet: %s\n", id)
+			} else if err == nil {
 				cli.Printf(a.Stderr, "%s: %s%s\n", done, id, durableNote(copyOf(object)))
 			}
 			return object, err
@@ -90,7 +92,8 @@ func volumeRestoreCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "restore NAME...", Short: "Make lost volumes usable again from an outdated copy", Args: cli.Args(1, -1),
 		Long: `Make lost volumes usable again from their copy in the object store, and give up all later writes.
-"paddock volume info" shows the time of the copy.`,
+"paddock volume info" shows the time of the copy. If the lost host returns, the sandbox that held
+a restored volume can no longer be recovered from quarantine.`,
 		Example: "  paddock volume restore data",
 		RunE:    runForEach(a, "volume restored", (*client.Client).RestoreVolume, volumeCopy),
 	}
