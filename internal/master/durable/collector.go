@@ -75,7 +75,7 @@ func (gc *Collector) cleanHosts(ctx context.Context) error {
 	}
 	errs := make([]error, len(hosts))
 	hostconn.Each(hosts, 2, func(i int, id host.ID) { errs[i] = svc.dropSpares(ctx, id) })
-	return errors.Join(append(errs, err)...)
+	return errors.Join(errors.Join(errs...), err)
 }
 
 func inBatches[T any](ctx context.Context, db *masterdb.DB, items []T, write func(*store.Tx, T) error) error {

@@ -124,10 +124,11 @@ func (mv *Mover) round(ctx context.Context) error {
 				errs[i] = mv.advance(ctx, m)
 			}
 		})
+		err := errors.Join(errs...)
 		for _, ofHost := range byHost {
-			errs = append(errs, mv.reportBlocked(ctx, ofHost))
+			err = errors.Join(err, mv.reportBlocked(ctx, ofHost))
 		}
-		return errors.Join(errs...)
+		return err
 	})
 	return err
 }

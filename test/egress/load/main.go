@@ -70,7 +70,10 @@ func main() {
 
 func get(client *http.Client, url string) int64 {
 	response, err := client.Get(url)
-	if must(response, err).StatusCode != http.StatusOK {
+	if err != nil {
+		log.Fatal(err)
+	}
+	if response.StatusCode != http.StatusOK {
 		log.Fatalf("%s: %s", response.Status, must(io.ReadAll(response.Body)))
 	}
 	defer response.Body.Close()
