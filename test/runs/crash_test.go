@@ -311,10 +311,15 @@ func (k *killer) checkNoLeaks() {
 		known[revision.Bundle.Key], known[revision.History.Key] = true, true
 	}
 	objects := filepath.Join(c.DataDir, "objects") + "/"
-	must(t, filepath.WalkDir(objects, func(path string, entry fs.DirEntry, err error) error {
-		if key := strings.TrimPrefix(path, objects); err == nil && !entry.IsDir() && !known[key] && !strings.HasPrefix(key, "uploads/") {
-			t.Errorf("the object %s belongs to no Revision", key)
-		}
-		return err
-	}))
+	k.restart("cloud") // its collector removes an autosave that arrived after the delivery
+	c.Eventually("a store with only Revisions", func() bool {
+		left = nil
+		err := filepath.WalkDir(objects, func(path string, entry fs.DirEntry, err error) error {
+			if key := strings.TrimPrefix(path, objects); err == nil && !entry.IsDir() && !known[key] && !strings.HasPrefix(key, "uploads/") {
+				left = append(left, path)
+			}
+			return err
+		})
+		return err == nil && len(left) == 0
+	})
 }

@@ -337,7 +337,7 @@ spec('a read-only key is offered no changes', async ({ page, open, login }) => {
     ['snapshots', 'No snapshots'],
   ]) {
     await open(`/sandboxes/${id}/${name}`);
-    await page.getByText(text).waitFor();
+    await page.getByText(text).first().waitFor();
     assert.equal(await changes.or(page.getByRole('link', { name: /Terminal|Files/ })).count(), 0);
   }
   await open(`/sandboxes/i${'0'.repeat(24)}`);
