@@ -119,10 +119,15 @@ func (c *Cluster) Spawn(name, role string, env ...string) *Process {
 	return p
 }
 
-// Stop sends SIGTERM to a process, and fails the test unless it exits with status 0.
+// Stop sends SIGTERM to a process, and fails the test unless it exits with status 0. It lets a new
+// process finish its start, which the signal would abort.
 func (c *Cluster) Stop(name string) {
 	c.tb.Helper()
 	p := c.Process(name)
+	if !c.pastStart(p) {
+		p.Signal(syscall.SIGCONT)
+		c.poll(func() bool { return c.pastStart(p) })
+	}
 	p.Signal(syscall.SIGTERM)
 	p.Signal(syscall.SIGCONT)
 	late := time.AfterFunc(Patience, func() { p.Signal(syscall.SIGQUIT) })
@@ -133,16 +138,19 @@ func (c *Cluster) Stop(name string) {
 	}
 }
 
+// pastStart reports whether a process has printed its banner, or has ended.
+func (c *Cluster) pastStart(p *Process) bool {
+	text, err := os.ReadFile(filepath.Join(c.Dir, p.Name+".log"))
+	return !p.Running() || err == nil && strings.Contains(string(text[p.logFrom:]), ", data in ")
+}
+
 // WaitReady waits until the Workspace API responds and the master has a healthy host. A
 // restarted host still looks healthy until it registers again, so WaitReady waits for that too.
 // It also waits for each process's banner, which follows the files that the CLI reads.
 func (c *Cluster) WaitReady() {
 	c.tb.Helper()
 	for _, p := range c.processes.all() {
-		c.Eventually("the banner of "+p.Name, func() bool {
-			text, err := os.ReadFile(filepath.Join(c.Dir, p.Name+".log"))
-			return !p.Running() || err == nil && strings.Contains(string(text[p.logFrom:]), ", data in ")
-		})
+		c.Eventually("the banner of "+p.Name, func() bool { return c.pastStart(p) })
 	}
 	cubelet := cmp.Or(c.Process("cubelet"), c.Process("up"), &Process{})
 	c.Eventually("a healthy host and the Workspace API", func() bool {
