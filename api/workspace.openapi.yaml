@@ -2441,6 +2441,29 @@ components:
       properties:
         force:
           type: boolean
+    CheckResult:
+      type: object
+      properties:
+        state:
+          type: string
+          enum:
+            - running
+            - passed
+            - failed
+            - timed_out
+            - not_run
+        exitCode:
+          type: integer
+        milliseconds:
+          type: integer
+          format: int64
+        output:
+          type: string
+      required:
+        - state
+        - exitCode
+        - milliseconds
+        - output
     ContentBlock:
       type: object
       properties:
@@ -3312,6 +3335,8 @@ components:
           format: int64
         createdAt:
           type: string
+        checkResult:
+          $ref: "#/components/schemas/CheckResult"
         prompt:
           type: string
         repository:
@@ -3348,6 +3373,11 @@ components:
           type: string
         gitEmail:
           type: string
+        check:
+          type: string
+        checkTimeoutSeconds:
+          type: integer
+          format: int64
         diskBytes:
           type: integer
           format: int64
@@ -3508,6 +3538,11 @@ components:
           type: string
         gitEmail:
           type: string
+        check:
+          type: string
+        checkTimeoutSeconds:
+          type: integer
+          format: int64
         diskBytes:
           type: integer
           format: int64

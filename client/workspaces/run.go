@@ -35,6 +35,11 @@ type RunRequest struct {
 	GitName  string `json:"gitName,omitempty"` // the author of the agent's commits
 	GitEmail string `json:"gitEmail,omitempty"`
 
+	// Check is a shell command that runs in the checkout once the agent has completed
+	// and its work is saved; see [Run.CheckResult].
+	Check               string `json:"check,omitempty"`
+	CheckTimeoutSeconds int64  `json:"checkTimeoutSeconds,omitempty"` // default 900, at most 3600
+
 	DiskBytes int64 `json:"diskBytes,omitempty"` // size of the sandbox's writable layer
 	// SilenceTimeoutSeconds is how long the agent may be silent in a turn. The run
 	// then fails and saves its work.
@@ -72,6 +77,8 @@ type Run struct {
 	Delivery    Delivery  `json:"delivery"`
 	Usage       RunUsage  `json:"usage"`
 	SandboxID   string    `json:"sandboxId,omitempty"`
+	// CheckResult is nil until the run's check starts, or the run settles without running it.
+	CheckResult *CheckResult `json:"checkResult,omitempty"`
 	// SetupStatus is running, succeeded, cached or failed; unavailable if the template's guest is too
 	// old to run a setup; and empty if the run has none.
 	SetupStatus string `json:"setupStatus,omitempty"`

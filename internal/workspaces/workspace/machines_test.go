@@ -26,6 +26,7 @@ func TestDiagrams(t *testing.T) {
 	diagram(t, workspace.ForceStops)
 	diagram(t, workspace.Runs)
 	diagram(t, workspace.Setups)
+	diagram(t, workspace.Checks)
 	diagram(t, workspace.Threads)
 	diagram(t, workspace.Commands)
 	diagram(t, workspace.Deliveries)

@@ -207,6 +207,10 @@ func (a *Aggregate) deliveryEnded(res *Result, v Verdict) error {
 	if r.Settled() { // accept the event so that the Node can discard it; the run's outcome is final
 		return nil
 	}
+	if r.Delivery.State != DeliveryPending { // BeginCheck saved the Revision
+		a.release()
+		return nil
+	}
 	if res.Outcome == RevisionFailed || v == ObjectsDiffer {
 		r.Delivery.Failure = cmp.Or(res.Reason, VerificationFailed)
 		a.transitionDelivery(OnDeliveryAttemptFailed)
@@ -217,17 +221,25 @@ func (a *Aggregate) deliveryEnded(res *Result, v Verdict) error {
 		a.deliver()
 		return nil
 	}
-	revision, err := a.newRevision(*res.Revision, v)
+	if err := a.saveRevision(res.Outcome, *res.Revision, v); err != nil {
+		return err
+	}
+	a.release()
+	return nil
+}
+
+// saveRevision ends the delivery with a valid declaration, or fails with *UnverifiedError.
+func (a *Aggregate) saveRevision(o Outcome, d Declaration, v Verdict) error {
+	revision, err := a.newRevision(d, v)
 	if err != nil {
 		return err
 	}
 	on := OnDeliveryFoundUnchanged
-	if res.Outcome == RevisionDelivered {
+	if o == RevisionDelivered {
 		on = OnDeliveryVerified
 	}
-	r.Delivery.Revision, r.Delivery.Failure = revision, ""
+	a.Run.Delivery.Revision, a.Run.Delivery.Failure = revision, ""
 	a.transitionDelivery(on)
-	a.release()
 	return nil
 }
 

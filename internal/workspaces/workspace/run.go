@@ -146,6 +146,8 @@ type Run struct {
 	Autosaves     Autosaves `json:",omitzero"`
 	Egress        Egress    `json:",omitzero"`
 
+	CheckResult CheckResult `json:",omitzero"`
+
 	State    RunState
 	Since    time.Time // when State last changed
 	Target   Target    // only Workspace is set until provisioning completes
@@ -329,6 +331,7 @@ func (a *Aggregate) settle() {
 		a.transitionDelivery(OnDeliverySkipped)
 	}
 	r.Autosaves = Autosaves{Number: r.Autosaves.Number}
+	a.abortCheck(r.missedCheck())
 }
 
 // release settles a run that has no pending execution and starts deleting its Workspace.
@@ -394,7 +397,13 @@ func (a *Aggregate) CancelRun(by Member, force bool) error {
 		return nil
 	}
 	r.End = cmp.Or(r.End, Cancelled)
+	checking := r.CheckResult.State == CheckRunning
+	if r.State == RunDelivering {
+		a.abortCheck("the run was cancelled")
+	}
 	switch {
+	case checking: // the work is saved
+		a.abandon(by.User, Cancelled)
 	case force || r.State == RunProvisioning:
 		r.Autosaves.Latest = nil
 		a.abandon(by.User, Cancelled)

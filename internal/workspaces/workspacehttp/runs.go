@@ -34,6 +34,7 @@ type Run struct {
 	Delivery     Delivery              `json:"delivery"`
 	Version      int64                 `json:"version"`
 	CreatedAt    string                `json:"createdAt"`
+	CheckResult  *CheckResult          `json:"checkResult,omitempty"` // absent until the check starts or the run settles
 	RunSettings
 	AgentVersion string   `json:"agentVersion,omitempty"`
 	SandboxID    string   `json:"sandboxId,omitempty"`    // in the sandbox API; it stays after the sandbox has ended
@@ -93,6 +94,7 @@ func showRun(_ *request, r *workspace.Run) Run {
 		ExecutorID: r.Plugin, BaseRef: r.Ref, Status: r.Status(), Phase: r.State, ThreadState: r.Thread.State,
 		EndReason: r.End, ErrorCode: r.Failure, Residual: r.Residual, Version: r.Version, CreatedAt: showTime(r.Created),
 		RunSettings: showSettings(r), AgentVersion: r.PluginVersion, SandboxID: r.SubstrateID, Usage: Usage(r.Usage), Error: (*Failure)(r.Explanation()),
+		CheckResult: showCheck(r.CheckResult),
 		Delivery: Delivery{
 			State: d.State, Attempts: d.Attempts, ErrorCode: d.Failure, Revision: showRevision(d.Revision),
 			AutosavedAt: showAutosaveTime(r.Autosaves.Latest), AutosaveError: r.Autosaves.Failure,

@@ -29,6 +29,9 @@ type RunSettings struct {
 	GitName        string                `json:"gitName,omitempty"`
 	GitEmail       string                `json:"gitEmail,omitempty"`
 
+	Check               string `json:"check,omitempty"`               // a shell command that runs on the saved work; see checkResult
+	CheckTimeoutSeconds int64  `json:"checkTimeoutSeconds,omitempty"` // default 900, at most 3600
+
 	DiskBytes             int64     `json:"diskBytes,omitempty"`             // default: the template's
 	SilenceTimeoutSeconds int64     `json:"silenceTimeoutSeconds,omitempty"` // default: controller.silence_timeout
 	Setup                 *RunSetup `json:"setup,omitempty"`
@@ -53,6 +56,7 @@ func showSettings(r *workspace.Run) RunSettings {
 		KeepOpen: r.KeepsOpen(), TimeoutSeconds: o.TimeoutSeconds, GitName: r.Git.Name, GitEmail: r.Git.Email,
 		DiskBytes: o.DiskBytes, SilenceTimeoutSeconds: o.SilenceSeconds,
 	}
+	out.Check, out.CheckTimeoutSeconds = o.CheckOptions.Command, o.CheckOptions.TimeoutSeconds
 	out.Network, _ = netpolicy.Decode(o.Network) // Encode wrote it
 	if s := o.Setup; s != (workspace.SetupOptions{}) {
 		out.Setup = &RunSetup{Command: s.Command, NoCache: s.NoCache, Disabled: s.Disabled}
@@ -77,6 +81,8 @@ func startRun(r *request, in StartRunRequest) cloud.StartRun {
 		Operator: r.principal.operator,
 		Prompt:   in.Prompt, Ref: in.Ref, Agent: in.Agent, Model: in.Model, Git: workspace.GitIdentity{Name: in.GitName, Email: in.GitEmail},
 		RunOptions: workspace.RunOptions{
+			CheckOptions: workspace.CheckOptions{Command: in.Check, TimeoutSeconds: in.CheckTimeoutSeconds},
+
 			Repository: in.Repository, Credential: in.Credential, Template: in.Template, CPUMillis: in.CPUMillis, MemoryBytes: in.MemoryBytes,
 			Network: network, TokenBudget: in.TokenBudget, TimeoutSeconds: in.TimeoutSeconds, KeepOpen: in.KeepOpen,
 			DiskBytes: in.DiskBytes, SilenceSeconds: in.SilenceTimeoutSeconds, Setup: setup,
