@@ -45,8 +45,9 @@ test-ui: build ## Test the web console in Chromium [SPEC=area]
 	@scripts/setup.sh ui
 	@scripts/test-ui.sh $(SPEC)
 
-test-real: build ## Let OpenCode and Codex fix published projects, and run Python harnesses and everyday tools [ONLY=node-codex] [ONLY=harnesses] [ONLY=everyday]
-	@[[ '$(ONLY)' = harnesses* || '$(ONLY)' = everyday* ]] || scripts/setup.sh real
+test-real: build ## Let OpenCode and Codex fix published projects, and test Python harnesses, everyday tools and Gitea [ONLY=node-codex] [ONLY=harnesses] [ONLY=everyday] [ONLY=forge]
+	@[[ '$(ONLY)' = harnesses* || '$(ONLY)' = everyday* || '$(ONLY)' = forge ]] || scripts/setup.sh real
+	@[[ '$(or $(ONLY),forge)' != forge ]] || scripts/setup.sh forge
 	@[[ '$(or $(ONLY),everyday)' != everyday* ]] || scripts/setup.sh everyday
 	@[[ '$(or $(ONLY),harnesses)' != harnesses* ]] || scripts/setup.sh harnesses
 	@scripts/test-real.sh '$(ONLY)'

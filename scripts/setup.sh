@@ -3,12 +3,13 @@
 # It names each package first, removes none, and enables or starts no service.
 # Everything that the tests need is downloaded here, because they have no network.
 # It can be run again at any time; when all is there it takes a moment.
-# usage: setup.sh run|microvm|ui|real|harnesses|everyday|test|bench|check|chart|package|deploy
+# usage: setup.sh run|microvm|ui|real|harnesses|everyday|forge|test|bench|check|chart|package|deploy
 #   microvm: run, with QEMU and a kernel; chart: only Helm and OpenTofu
 #   ui: run, with Chromium and what else the console's tests need
 #   real: run, with the agents, projects and packages of test/real
 #   harnesses: run, with the Python packages and the image of test/harnesses
 #   everyday: run, with the image of test/everyday
+#   forge: run, with Gitea
 #   package: run, with nfpm; deploy: test, package and chart, with Kubernetes
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
@@ -51,6 +52,12 @@ everyday)
 	quiet "image with everyday tools" "$ROOT/scripts/everyday-image.sh"
 	exit
 	;;
+forge)
+	"$0" run
+	from_conda gitea gitea=1.25.5
+	quiet "Go modules" go -C "$ROOT" mod download
+	exit
+	;;
 deploy)
 	"$0" test
 	"$0" package
@@ -60,7 +67,7 @@ deploy)
 	provide_kubernetes
 	exit
 	;;
-*) die "usage: setup.sh run|microvm|ui|real|harnesses|everyday|test|bench|check|chart|package|deploy" ;;
+*) die "usage: setup.sh run|microvm|ui|real|harnesses|everyday|forge|test|bench|check|chart|package|deploy" ;;
 esac
 GO_NEEDED=go$(sed -n 's/^go //p' "$(dirname "$0")/../tools/nfpm/go.mod") # gVisor has its own: see gvisor_go
 

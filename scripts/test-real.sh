@@ -1,10 +1,14 @@
 #!/usr/bin/env bash
-# Lets OpenCode and Codex fix published projects, and runs the Python harnesses and everyday tools.
-# usage: test-real.sh [PATTERN | harnesses[/NAME] | everyday[/NAME]]; PATTERN selects PROJECT-AGENT pairs, such as node-codex
+# Lets OpenCode and Codex fix published projects, and runs the Python harnesses, everyday tools and the tests with Gitea.
+# usage: test-real.sh [PATTERN | harnesses[/NAME] | everyday[/NAME] | forge]; PATTERN selects PROJECT-AGENT pairs, such as node-codex
 . "$(dirname "$0")/lib.sh"
 isolate_tests "$@"
 only=${1:-}
 export TEST_REAL=1 CGO_ENABLED=0
-[[ $only = harnesses* || $only = everyday* ]] || go_test -v -timeout 60m ./test/real -run "/(${only:-.})"
+[[ $only = harnesses* || $only = everyday* || $only = forge ]] || go_test -v -timeout 60m ./test/real -run "/(${only:-.})"
 [[ ${only:-harnesses} != harnesses* ]] || go_test -v -timeout 60m ./test/harnesses -run "TestHarnesses${only#harnesses}"
 [[ ${only:-everyday} != everyday* ]] || go_test -v -timeout 60m ./test/everyday -run "TestEverydayTools${only#everyday}"
+if [ "${only:-forge}" = forge ]; then
+	mapfile -t packages < <(grep -rl --include='*_test.go' 'service\.NewGitea' ./test ./internal | xargs dirname | sort -u)
+	go_test -v -timeout 30m "${packages[@]}" -run Gitea
+fi
