@@ -1226,6 +1226,47 @@ paths:
       security:
         - user: []
         - user2: []
+  /api/v1/tenants/{tenant}/runs/{run}/publish:
+    post:
+      operationId: postApiV1TenantsTenantRunsRunPublish
+      tags:
+        - runs
+      summary: Push a run's Revision and open or update its draft pull request
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: run
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; repeating a key replays the first response
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/PublishRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Run"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
   /api/v1/tenants/{tenant}/runs/{run}/revision/bundle:
     get:
       operationId: getApiV1TenantsTenantRunsRunRevisionBundle
@@ -2560,12 +2601,17 @@ components:
           type: string
         username:
           type: string
+        forge:
+          type: string
+        allowPush:
+          type: boolean
         updatedAt:
           type: string
       required:
         - name
         - host
         - username
+        - allowPush
         - updatedAt
     CredentialList:
       type: object
@@ -2588,6 +2634,10 @@ components:
           type: string
         password:
           type: string
+        forge:
+          type: string
+        allowPush:
+          type: boolean
       required:
         - host
         - password
@@ -3232,6 +3282,38 @@ components:
       required:
         - items
         - nextCursor
+    Publication:
+      type: object
+      properties:
+        state:
+          type: string
+          enum:
+            - pending
+            - published
+            - failed
+        branch:
+          type: string
+        url:
+          type: string
+        number:
+          type: integer
+          format: int64
+        commitId:
+          type: string
+        error:
+          $ref: "#/components/schemas/Failure"
+      required:
+        - state
+        - branch
+    PublishRequest:
+      type: object
+      properties:
+        allowCiChanges:
+          type: boolean
+        newBranch:
+          type: boolean
+        credential:
+          type: string
     Refusal:
       type: object
       properties:
@@ -3330,6 +3412,8 @@ components:
           type: boolean
         delivery:
           $ref: "#/components/schemas/Delivery"
+        publication:
+          $ref: "#/components/schemas/Publication"
         version:
           type: integer
           format: int64
@@ -3369,6 +3453,8 @@ components:
         timeoutSeconds:
           type: integer
           format: int64
+        publish:
+          $ref: "#/components/schemas/RunPublish"
         gitName:
           type: string
         gitEmail:
@@ -3451,6 +3537,13 @@ components:
       required:
         - items
         - nextCursor
+    RunPublish:
+      type: object
+      properties:
+        allowCiChanges:
+          type: boolean
+        disabled:
+          type: boolean
     RunSetup:
       type: object
       properties:
@@ -3534,6 +3627,8 @@ components:
         timeoutSeconds:
           type: integer
           format: int64
+        publish:
+          $ref: "#/components/schemas/RunPublish"
         gitName:
           type: string
         gitEmail:

@@ -39,8 +39,8 @@ type Event struct {
 }
 
 // Follow iterates over the entries of a run's thread whose Seq is greater than
-// after, and over changes to the run, until the run's phase is done. An error
-// ends the iteration.
+// after, and over changes to the run, until the run's phase is done and its
+// publication, if any, has a result. An error ends the iteration.
 //
 // If the connection is lost, Follow reconnects until ctx ends, regardless of
 // [WithRetryTime]. It yields each entry once and in order.

@@ -87,6 +87,11 @@ type CredentialRequest struct {
 	// Password is a password or an access token. It is stored encrypted and added to
 	// requests outside the sandbox.
 	Password string `json:"password"`
+	// Forge is the kind of server: github, gitlab, gitea or forgejo.
+	Forge string `json:"forge,omitempty"`
+	// AllowPush lets publishing push branches and open pull requests with the
+	// credential. It needs Forge. A sandbox can only ever fetch.
+	AllowPush bool `json:"allowPush,omitempty"`
 }
 
 // Credential is a stored login for a Git server. Its password is never returned.
@@ -94,6 +99,8 @@ type Credential struct {
 	Name      string `json:"name"`
 	Host      string `json:"host"`
 	Username  string `json:"username"`
+	Forge     string `json:"forge,omitempty"`
+	AllowPush bool   `json:"allowPush"`
 	UpdatedAt string `json:"updatedAt"`
 }
 

@@ -32,6 +32,9 @@ type RunRequest struct {
 	// Otherwise it ends when the agent has answered all messages.
 	KeepOpen bool `json:"keepOpen,omitempty"`
 
+	// Publish opens or updates a draft pull request when the run completes.
+	Publish *RunPublish `json:"publish,omitempty"`
+
 	GitName  string `json:"gitName,omitempty"` // the author of the agent's commits
 	GitEmail string `json:"gitEmail,omitempty"`
 
@@ -84,6 +87,8 @@ type Run struct {
 	SetupStatus string `json:"setupStatus,omitempty"`
 	// Egress is nil if the run's egress log is empty; see [Client.RunEgress].
 	Egress *EgressSummary `json:"egress,omitempty"`
+	// Publication is nil unless publishing was requested.
+	Publication *Publication `json:"publication,omitempty"`
 
 	ProjectID    string `json:"projectId"`
 	Kind         string `json:"kind"`

@@ -320,6 +320,7 @@ var workspaceRoutes = map[string]probe{
 	"POST ~/workflows/{workflow}/runs":  {write, issueRunBody},
 	"GET ~/runs/{run}":                  {read, ""},
 	"DELETE ~/runs/{run}":               {write, versionBody},
+	"POST ~/runs/{run}/publish":         {write, "{}"},
 	"POST ~/runs/{run}/cancel":          {write, "{}"},
 	"GET ~/runs/{run}/thread":           {read, ""},
 	"GET ~/runs/{run}/thread/events":    {read, ""},

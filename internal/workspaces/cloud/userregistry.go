@@ -133,6 +133,8 @@ func (c DeleteModel) run(ctx context.Context, t *txn) (*workspace.Model, error) 
 type PutCredential struct {
 	Name, Host, Username string
 	Password             config.Secret
+	Forge                string `json:",omitzero"`
+	AllowPush            bool   `json:",omitzero"`
 }
 
 func (PutCredential) access() access          { return accessAdmin }
@@ -140,6 +142,9 @@ func (c PutCredential) secret() config.Secret { return c.Password }
 
 func (c PutCredential) run(ctx context.Context, t *txn) (*workspace.Credential, error) {
 	k, err := workspace.NewCredential(t.newEntry(c.Name), c.Host, c.Username, c.Password.Reveal())
+	if err == nil {
+		err = k.SetForge(c.Forge, c.AllowPush)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -35,6 +35,10 @@ func (c StartRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 	if err != nil {
 		return nil, err
 	}
+	publisher, err := c.choosePublisher(ctx, t)
+	if err != nil {
+		return nil, err
+	}
 	repo, err := t.repository(ctx, t.caller.Tenant, c.Repository, c.Credential)
 	if err != nil {
 		return nil, err
@@ -54,6 +58,13 @@ func (c StartRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 	r, err := a.NewStandaloneRun(c.Task, agent, model, prior)
 	if err != nil {
 		return nil, err
+	}
+	if publisher != "" {
+		earlier, err := t.lineage(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		r.PlanPublication(earlier, publisher, c.Publish.AllowCIChanges)
 	}
 	return r.Summary(), nil
 }

@@ -30,4 +30,5 @@ func TestDiagrams(t *testing.T) {
 	diagram(t, workspace.Threads)
 	diagram(t, workspace.Commands)
 	diagram(t, workspace.Deliveries)
+	diagram(t, workspace.Publications)
 }

@@ -57,6 +57,9 @@ type Credential struct {
 	Host     string // lowercase, with a port unless that is 443
 	Username string
 	Password Sealed
+
+	Forge     string `json:",omitzero"` // github, gitlab, gitea or empty
+	AllowPush bool   `json:",omitzero"` // publishing may use it; a sandbox can only ever fetch
 }
 
 // NewCredential validates a Git credential and normalizes its host. The caller seals the password.

@@ -167,6 +167,8 @@ type Run struct {
 	Version  int64
 	Created  time.Time
 
+	Publication *Publication `json:",omitzero"`
+
 	WantsDelivery bool      // an added agent existed when the run was created; see Change.OnDemand
 	DeletedAt     time.Time // zero if an older release deleted it, which retained its objects
 }
@@ -332,6 +334,7 @@ func (a *Aggregate) settle() {
 	}
 	r.Autosaves = Autosaves{Number: r.Autosaves.Number}
 	a.abortCheck(r.missedCheck())
+	a.startPublication()
 }
 
 // release settles a run that has no pending execution and starts deleting its Workspace.

@@ -45,6 +45,8 @@ type RunOptions struct {
 	TimeoutSeconds int64 // from the dispatch of the session
 	KeepOpen       bool  // the session waits for messages after its turn
 
+	Publish *PublishOptions `json:",omitzero"`
+
 	DiskBytes      int64        `json:",omitzero"`
 	SilenceSeconds int64        `json:",omitzero"` // maximum time that a turn may produce no output
 	Setup          SetupOptions `json:",omitzero"`
@@ -82,6 +84,9 @@ func (k *Task) Inherit(prior *Run, project *Project) error {
 		return &fault.Error{
 			Code: fault.InvalidInput, Message: fmt.Sprintf("run %s worked on %s", prior.ID, project.Repository), Remedy: "resume it without --repo",
 		}
+	}
+	if k.Publish == nil && prev.Publish != nil && !isUpload(k.Repository) {
+		k.Publish = &PublishOptions{}
 	}
 	k.Network = cmp.Or(k.Network, prev.Network)
 	k.Agent, k.Model = cmp.Or(k.Agent, prior.AgentName()), cmp.Or(k.Model, prior.ModelBinding)
@@ -157,8 +162,11 @@ func (r *Run) AgentName() string { return strings.TrimPrefix(r.Plugin, AgentName
 // KeepsOpen reports whether the run's session waits for messages after its turns.
 func (r *Run) KeepsOpen() bool { return r.Kind != StandaloneRun || r.Options.KeepOpen }
 
-// NextTick returns when Tick next has work for r, or zero.
+// NextTick returns when Tick or a publisher next has work for r, or zero.
 func (r *Run) NextTick() time.Time {
+	if p := r.Publication; p.Pending() && !p.Due.IsZero() && (r.TickAt.IsZero() || p.Due.Before(r.TickAt)) {
+		return p.Due
+	}
 	if r.hasDeadline() && r.Deadline.Before(r.TickAt) {
 		return r.Deadline
 	}

@@ -78,7 +78,7 @@ func (f *follower) read() (cloud.RunProgress, error) {
 	return cloud.DoRequest(f.r.Context(), f.store, f.r.caller, cloud.FollowRun{Run: f.r.run(), After: f.after})
 }
 
-// follow streams until the run is done, the client disconnects or the server stops. It returns only errors
+// follow streams until the run and its publication are done, the client disconnects or the server stops. It returns only errors
 // that should be sent to the client.
 func (f *follower) follow(p cloud.RunProgress) (err error) {
 	poll, keepAlive := time.NewTicker(f.streams.Poll), time.NewTicker(f.streams.KeepAlive)
@@ -90,7 +90,7 @@ func (f *follower) follow(p cloud.RunProgress) (err error) {
 		more := f.changed
 		if caughtUp := f.send(p); !caughtUp {
 			more = backlog
-		} else if p.Run.State == workspace.RunDone {
+		} else if p.Run.State == workspace.RunDone && !p.Run.Publication.Pending() {
 			f.event("end", struct{}{})
 			return nil
 		}

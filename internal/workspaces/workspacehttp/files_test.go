@@ -129,6 +129,7 @@ func exerciseFiles(r *rig, project string) {
 	if events := u.raw("GET", run+"/thread/events", 200).Body.String(); !strings.HasSuffix(events, "event: end\ndata: {}\n\n") {
 		r.t.Errorf("the events of a run that is done: %s", events)
 	}
+	exercisePublish(r, run, project)
 }
 
 func TestUploads(t *testing.T) {

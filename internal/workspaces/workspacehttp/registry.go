@@ -86,6 +86,8 @@ type Credential struct {
 	Name      string `json:"name"`
 	Host      string `json:"host"`
 	Username  string `json:"username"`
+	Forge     string `json:"forge,omitempty"`
+	AllowPush bool   `json:"allowPush"`
 	UpdatedAt string `json:"updatedAt"`
 }
 
@@ -93,7 +95,7 @@ type Credential struct {
 type CredentialList page[Credential]
 
 func showCredential(_ *request, c *workspace.Credential) Credential {
-	return Credential{Name: c.Name, Host: c.Host, Username: c.Username, UpdatedAt: showTime(c.Updated)}
+	return Credential{Name: c.Name, Host: c.Host, Username: c.Username, Forge: c.Forge, AllowPush: c.AllowPush, UpdatedAt: showTime(c.Updated)}
 }
 
 // CredentialRequest replaces a Git credential.
@@ -101,10 +103,13 @@ type CredentialRequest struct {
 	Host     string `json:"host" api:"required"` // with an optional port
 	Username string `json:"username"`            // empty: git
 	Password string `json:"password" api:"required"`
+	// Forge is the kind of server: github, gitlab, or gitea, for which forgejo is also accepted.
+	Forge     string `json:"forge"`
+	AllowPush bool   `json:"allowPush"` // publishing may push and open pull requests with it; needs forge
 }
 
 func putCredential(r *request, in CredentialRequest) cloud.PutCredential {
-	return cloud.PutCredential{Name: r.name(), Host: in.Host, Username: in.Username, Password: config.Secret(in.Password)}
+	return cloud.PutCredential{Name: r.name(), Host: in.Host, Username: in.Username, Password: config.Secret(in.Password), Forge: in.Forge, AllowPush: in.AllowPush}
 }
 
 func listCredentials(r *request) cloud.ListCredentials { return cloud.ListCredentials{Page: r.page()} }

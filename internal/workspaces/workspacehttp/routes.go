@@ -95,6 +95,7 @@ func routes() []route {
 			read(tenantPath+"/workflows/{workflow}/runs", "List a workflow's runs", listRuns, showPage[RunList](showRun)).paged(),
 			read(runPath, "Get a run", getRun, showRun),
 			write(post, runPath+"/cancel", accepted, "Cancel a run", cancelRun, showRun),
+			write(post, runPath+"/publish", accepted, "Push a run's Revision and open or update its draft pull request", publishRun, showRun),
 			write(del, runPath, accepted, "Delete a run", deleteRun, showRun),
 			read(runPath+"/thread", "Read a thread; the cursor is the seq of an entry", readThread, showThread).paged(),
 			write(post, runPath+"/thread/messages", accepted, "Queue a message for the agent", sendMessage, showThread).withPrompt(),

@@ -32,6 +32,7 @@ type Run struct {
 	ErrorCode    workspace.Reason      `json:"errorCode,omitempty"`
 	Residual     bool                  `json:"residual"` // the sandbox may still be running
 	Delivery     Delivery              `json:"delivery"`
+	Publication  *Publication          `json:"publication,omitempty"`
 	Version      int64                 `json:"version"`
 	CreatedAt    string                `json:"createdAt"`
 	CheckResult  *CheckResult          `json:"checkResult,omitempty"` // absent until the check starts or the run settles
@@ -95,6 +96,7 @@ func showRun(_ *request, r *workspace.Run) Run {
 		EndReason: r.End, ErrorCode: r.Failure, Residual: r.Residual, Version: r.Version, CreatedAt: showTime(r.Created),
 		RunSettings: showSettings(r), AgentVersion: r.PluginVersion, SandboxID: r.SubstrateID, Usage: Usage(r.Usage), Error: (*Failure)(r.Explanation()),
 		CheckResult: showCheck(r.CheckResult),
+		Publication: showPublication(r.Publication),
 		Delivery: Delivery{
 			State: d.State, Attempts: d.Attempts, ErrorCode: d.Failure, Revision: showRevision(d.Revision),
 			AutosavedAt: showAutosaveTime(r.Autosaves.Latest), AutosaveError: r.Autosaves.Failure,

@@ -26,6 +26,7 @@ type RunSettings struct {
 	Resume         workspace.RunID       `json:"resume,omitempty"` // supplies every unset field except prompt and keepOpen
 	KeepOpen       bool                  `json:"keepOpen,omitempty"`
 	TimeoutSeconds int64                 `json:"timeoutSeconds,omitempty"` // from the start of the session
+	Publish        *RunPublish           `json:"publish,omitempty"`
 	GitName        string                `json:"gitName,omitempty"`
 	GitEmail       string                `json:"gitEmail,omitempty"`
 
@@ -57,6 +58,7 @@ func showSettings(r *workspace.Run) RunSettings {
 		DiskBytes: o.DiskBytes, SilenceTimeoutSeconds: o.SilenceSeconds,
 	}
 	out.Check, out.CheckTimeoutSeconds = o.CheckOptions.Command, o.CheckOptions.TimeoutSeconds
+	out.Publish = (*RunPublish)(o.Publish)
 	out.Network, _ = netpolicy.Decode(o.Network) // Encode wrote it
 	if s := o.Setup; s != (workspace.SetupOptions{}) {
 		out.Setup = &RunSetup{Command: s.Command, NoCache: s.NoCache, Disabled: s.Disabled}
@@ -83,6 +85,7 @@ func startRun(r *request, in StartRunRequest) cloud.StartRun {
 		RunOptions: workspace.RunOptions{
 			CheckOptions: workspace.CheckOptions{Command: in.Check, TimeoutSeconds: in.CheckTimeoutSeconds},
 
+			Publish:    (*workspace.PublishOptions)(in.Publish),
 			Repository: in.Repository, Credential: in.Credential, Template: in.Template, CPUMillis: in.CPUMillis, MemoryBytes: in.MemoryBytes,
 			Network: network, TokenBudget: in.TokenBudget, TimeoutSeconds: in.TimeoutSeconds, KeepOpen: in.KeepOpen,
 			DiskBytes: in.DiskBytes, SilenceSeconds: in.SilenceTimeoutSeconds, Setup: setup,

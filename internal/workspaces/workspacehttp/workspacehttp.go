@@ -90,6 +90,7 @@ func Document() ([]byte, error) {
 			openapi.EnumOf(workspace.Projects.States()...), openapi.EnumOf(workspace.Workspaces.States()...), openapi.EnumOf(workspace.DesiredStates.States()...),
 			openapi.EnumOf(workspace.Operations.States()...), openapi.EnumOf(workspace.Controls.States()...), openapi.EnumOf(workspace.ForceStops.States()...),
 			openapi.EnumOf(workspace.Runs.States()...), openapi.EnumOf(workspace.Threads.States()...), openapi.EnumOf(workspace.Deliveries.States()...),
+			openapi.EnumOf(workspace.Publications.States()...),
 			openapi.EnumOf(workspace.StatusQueued, workspace.StatusDispatched, workspace.StatusRunning, workspace.StatusCompleted, workspace.StatusFailed, workspace.StatusCancelled),
 			openapi.EnumOf(workspace.Main, workspace.Isolated), openapi.EnumOf(workspace.IssueRun, workspace.WorkflowRun, workspace.StandaloneRun),
 			openapi.EnumOf(workspace.OpenAI, workspace.Anthropic),

@@ -1,0 +1,282 @@
+package workspace
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/fsm"
+)
+
+const (
+	// maxPublishAttempts bounds the attempts of one request, including those that a crash ended.
+	maxPublishAttempts = 4
+	minPublishBackoff  = 2 * time.Second
+)
+
+// PublicationState is the state of a run's publication.
+type PublicationState string
+
+// PublicationEvent triggers a transition of Publications.
+type PublicationEvent string
+
+// The states and events of Publications.
+const (
+	PublicationPending   PublicationState = "pending"
+	PublicationPublished PublicationState = "published"
+	PublicationFailed    PublicationState = "failed"
+
+	OnPublicationSucceeded PublicationEvent = "succeeded"
+	OnPublicationFailed    PublicationEvent = "attempts_ended"
+	OnPublicationRepeated  PublicationEvent = "repeated"
+)
+
+// Publications is the state machine of pushing a run's Revision and opening its pull request.
+var Publications = fsm.Must(fsm.Spec[PublicationState, PublicationEvent, fsm.None]{
+	Name:    "publication",
+	Initial: PublicationPending,
+	States:  []PublicationState{PublicationPending, PublicationPublished, PublicationFailed},
+	Final:   []PublicationState{PublicationPublished},
+	Rules: []fsm.Rule[PublicationState, PublicationEvent]{
+		{On: OnPublicationSucceeded, From: []PublicationState{PublicationPending}, To: PublicationPublished},
+		{On: OnPublicationFailed, From: []PublicationState{PublicationPending}, To: PublicationFailed, Why: "the Revision stays"},
+		{On: OnPublicationRepeated, From: []PublicationState{PublicationFailed}, To: PublicationPending, Why: "a user's request"},
+	},
+})
+
+// PublishOptions are a user's choices for a publication.
+type PublishOptions struct {
+	AllowCIChanges bool `json:",omitzero"`
+	Disabled       bool `json:",omitzero"` // a resumed run does not inherit publishing
+}
+
+// Publication is the progress of publishing a run's Revision.
+type Publication struct {
+	State          PublicationState
+	Branch         string // shared with the runs that this one resumes, once one of them has it
+	Credential     string
+	AllowCIChanges bool
+	// Due is when the next attempt may start, which for an attempt in progress is when its claim
+	// expires. It is zero until the run has settled.
+	Due      time.Time
+	Claim    int // counts all attempts; only the latest may record a result
+	Attempts int // of the latest request
+	// Keep is the newest commit on the branch that someone else pushed. Every later push must contain it.
+	Keep string
+
+	URL    string
+	Number int64
+	Commit string
+	Error  *Failure `json:",omitzero"`
+}
+
+// Pending reports whether p, which may be nil, has no result yet.
+func (p *Publication) Pending() bool { return p != nil && p.State == PublicationPending }
+
+// IsDue reports whether an attempt at p, which may be nil, may start.
+func (p *Publication) IsDue(now time.Time) bool {
+	return p.Pending() && !p.Due.IsZero() && !p.Due.After(now)
+}
+
+// SetForge validates and sets the kind of the credential's server, and whether publishing may use it.
+func (c *Credential) SetForge(forge string, allowPush bool) error {
+	if forge == "forgejo" {
+		forge = "gitea"
+	}
+	switch {
+	case forge != "" && !slices.Contains([]string{"github", "gitlab", "gitea"}, forge):
+		return fault.New(fault.InvalidInput, "forge %.64q must be github, gitlab, gitea or forgejo", forge)
+	case allowPush && forge == "":
+		return &fault.Error{Code: fault.InvalidInput, Message: "a credential that allows pushing must name its forge", Remedy: "pass --forge github, gitlab, gitea or forgejo"}
+	}
+	c.Forge, c.AllowPush = forge, allowPush
+	return nil
+}
+
+// ChoosePushCredential returns the credential that publishes to a repository: the named one, or
+// else preferred if it allows pushing, or else the only one for the repository's host that does.
+func ChoosePushCredential(all []*Credential, name, preferred, repository string) (*Credential, error) {
+	host := httpsHost(repository)
+	if host == "" {
+		return nil, &fault.Error{
+			Code: fault.InvalidInput, Message: "a pull request needs a repository with an https:// URL, not an upload",
+			Remedy: "use `paddock run --pr --repo URL`, with --resume RUN to continue a run's work; or push the branch from `paddock run fetch` yourself",
+		}
+	}
+	pushing := slices.DeleteFunc(slices.Clone(all), func(c *Credential) bool { return !c.AllowPush || c.Host != host })
+	if name == "" && slices.ContainsFunc(pushing, func(c *Credential) bool { return c.Name == preferred }) {
+		name = preferred
+	}
+	if name == "" {
+		all = pushing
+	}
+	c, err := ChooseCredential(all, name, repository)
+	if err != nil || c != nil && c.AllowPush {
+		return c, err
+	}
+	message := "no credential for " + host + " allows pushing"
+	if c != nil {
+		message = "credential " + c.Name + " does not allow pushing"
+	}
+	return nil, &fault.Error{
+		Code: fault.PushNotAllowed, Message: message,
+		Remedy: fmt.Sprintf("store a token with write access: `paddock credential add %s --host %s --forge KIND --allow-push --password-stdin`", cmp.Or(name, "NAME"), host),
+	}
+}
+
+// Lineage is the runs that a run resumes, directly or not, nearest first.
+type Lineage []*Run
+
+// Last returns the nearest publication, or nil.
+func (l Lineage) Last() *Publication {
+	for _, r := range l {
+		if r.Publication != nil {
+			return r.Publication
+		}
+	}
+	return nil
+}
+
+// On returns the runs that publish to a branch.
+func (l Lineage) On(branch string) Lineage {
+	return slices.DeleteFunc(slices.Clone(l), func(r *Run) bool { return r.Publication == nil || r.Publication.Branch != branch })
+}
+
+func (r *Run) ownBranch() string { return "paddock/" + string(r.ID[max(0, len(r.ID)-8):]) }
+
+// PlanPublication makes the run publish its Revision if it completes.
+func (r *Run) PlanPublication(earlier Lineage, credential string, allowCIChanges bool) {
+	r.Publication = &Publication{State: Publications.Initial(), Branch: r.ownBranch(), Credential: credential, AllowCIChanges: allowCIChanges}
+	if last := earlier.Last(); last != nil {
+		r.Publication.Branch = last.Branch
+	}
+}
+
+// CheckPublishable returns an error unless the run has ended with a change.
+func (r *Run) CheckPublishable() error {
+	switch v := r.Delivery.Revision; {
+	case !r.Settled():
+		return &fault.Error{Code: fault.StateConflict, Message: "run " + string(r.ID) + " is in progress", Remedy: "wait for it with `paddock run wait " + string(r.ID) + "`"}
+	case v == nil:
+		return fault.New(fault.NothingToPublish, "run %s saved no work", r.ID)
+	case v.Bundle.Key == "":
+		return fault.New(fault.NothingToPublish, "run %s changed nothing", r.ID)
+	}
+	return nil
+}
+
+// Publish starts the publication of a run that passed CheckPublishable, or repeats one that failed.
+// newBranch leaves the branch that the run would otherwise use. Publish does not change a
+// publication that is pending or has succeeded, so repeating a request has no further effect.
+func (a *Aggregate) Publish(earlier Lineage, credential string, allowCIChanges, newBranch bool) {
+	r := a.Run
+	switch p := r.Publication; {
+	case p == nil:
+		r.PlanPublication(earlier, credential, allowCIChanges)
+	case p.State != PublicationFailed:
+		return
+	default:
+		transition(a.Change, Publications, r.ID, &p.State, OnPublicationRepeated)
+		p.Credential, p.AllowCIChanges = credential, p.AllowCIChanges || allowCIChanges
+	}
+	p := r.Publication
+	// After any other failure, the run's own branch may have a pull request that was not recorded.
+	unusable := p.Error != nil && (p.Error.Code == fault.BranchDiverged.Name || p.Error.Code == fault.PullRequestClosed.Name)
+	switch own := strings.HasPrefix(p.Branch, r.ownBranch()); {
+	case newBranch && !own:
+		p.Branch, p.Keep = r.ownBranch(), ""
+	case newBranch && unusable:
+		p.Branch, p.Keep = fmt.Sprintf("%s-%d", r.ownBranch(), p.Claim+1), ""
+	}
+	p.Due, p.Attempts, p.Error = a.Now, 0, nil
+	r.Version++
+}
+
+// startPublication makes the planned publication of a run that has just settled due, or fails it.
+func (a *Aggregate) startPublication() {
+	r := a.Run
+	if !r.Publication.Pending() {
+		return
+	}
+	err := r.CheckPublishable()
+	if err == nil && r.Status() != StatusCompleted {
+		err = &fault.Error{
+			Code: fault.StateConflict, Message: "run " + string(r.ID) + " did not complete, so its work was not published",
+			Remedy: "to publish it as it is, use `paddock run publish " + string(r.ID) + "`",
+		}
+	}
+	if r.Publication.Due = a.Now; err != nil {
+		a.failPublication(err)
+	}
+}
+
+func (a *Aggregate) failPublication(err error) {
+	r, d := a.Run, fault.Describe(err)
+	transition(a.Change, Publications, r.ID, &r.Publication.State, OnPublicationFailed)
+	message := strings.Replace(d.Message, ": "+d.Code, "", 1)
+	remedy := strings.NewReplacer(" RUN ", " "+string(r.ID)+" ", " RUN`", " "+string(r.ID)+"`").Replace(d.Remedy)
+	r.Publication.Due, r.Publication.Error = time.Time{}, FailureReport{Failure: Failure{d.Code, message, remedy}}.failure()
+	r.Version++
+}
+
+// ClaimPublication starts an attempt at a due publication, which expires after ttl unless it is
+// renewed. It reports whether the caller should make the attempt.
+func (a *Aggregate) ClaimPublication(earlier Lineage, ttl time.Duration) bool {
+	p := a.Run.Publication
+	switch {
+	case !p.IsDue(a.Now):
+	case a.Run.Deleted:
+		a.failPublication(fault.New(fault.Cancelled, "the run was deleted"))
+	case slices.ContainsFunc(earlier.On(p.Branch), func(r *Run) bool { return r.Publication.Pending() }):
+		p.Due = a.Now.Add(minPublishBackoff) // the branch's commits go in order
+	case p.Attempts >= maxPublishAttempts:
+		a.failPublication(&fault.Error{Code: fault.PeerUnavailable, Message: "every attempt to publish was interrupted", Remedy: "repeat `paddock run publish RUN`"})
+	default:
+		p.Claim, p.Attempts, p.Due = p.Claim+1, p.Attempts+1, a.Now.Add(ttl)
+		return true
+	}
+	return false
+}
+
+func (a *Aggregate) claimedPublication(claim int) (*Publication, error) {
+	if p := a.Run.Publication; p.Pending() && p.Claim == claim {
+		return p, nil
+	}
+	return nil, fault.New(fault.StateConflict, "attempt %d to publish run %s was superseded", claim, a.Run.ID)
+}
+
+// RenewPublication extends a claim. If keep is not empty, it becomes the publication's Keep.
+func (a *Aggregate) RenewPublication(claim int, ttl time.Duration, keep string) error {
+	p, err := a.claimedPublication(claim)
+	if err == nil {
+		p.Due, p.Keep = a.Now.Add(ttl), cmp.Or(keep, p.Keep)
+	}
+	return err
+}
+
+// PullRequest identifies a pull request on a forge.
+type PullRequest struct {
+	URL    string
+	Number int64
+}
+
+// EndPublication records the result of an attempt. After an outage it schedules another.
+func (a *Aggregate) EndPublication(claim int, pr PullRequest, failure error) error {
+	p, err := a.claimedPublication(claim)
+	switch {
+	case err != nil:
+		return err
+	case failure == nil:
+		transition(a.Change, Publications, a.Run.ID, &p.State, OnPublicationSucceeded)
+		p.Due, p.URL, p.Number, p.Commit = time.Time{}, pr.URL, pr.Number, a.Run.Delivery.Revision.FinalCommit
+		a.Run.Version++
+	case fault.Of(failure).Class == fault.ClassUnavailable && p.Attempts < maxPublishAttempts:
+		p.Due = a.Now.Add(minPublishBackoff << (p.Attempts - 1))
+	default:
+		a.failPublication(failure)
+	}
+	return nil
+}

@@ -1,0 +1,40 @@
+package workspacehttp
+
+import (
+	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
+	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
+)
+
+// RunPublish makes a run open or update a draft pull request when it completes.
+type RunPublish struct {
+	AllowCIChanges bool `json:"allowCiChanges,omitempty"` // a resumed run does not inherit it
+	Disabled       bool `json:"disabled,omitempty"`       // do not publish, although the resumed run did
+}
+
+// PublishRequest publishes a run that has ended. It has no effect if the publication is pending or published.
+type PublishRequest struct {
+	AllowCIChanges bool   `json:"allowCiChanges"`
+	NewBranch      bool   `json:"newBranch"`  // leave a branch that has diverged, or whose pull request is closed
+	Credential     string `json:"credential"` // default: the run's, or the only one for the host that allows pushing
+}
+
+// Publication is the progress of pushing a run's Revision and opening its pull request.
+type Publication struct {
+	State    workspace.PublicationState `json:"state"` // pending, published or failed
+	Branch   string                     `json:"branch"`
+	URL      string                     `json:"url,omitempty"` // of the pull request
+	Number   int64                      `json:"number,omitempty"`
+	CommitID string                     `json:"commitId,omitempty"`
+	Error    *Failure                   `json:"error,omitempty"`
+}
+
+func showPublication(p *workspace.Publication) *Publication {
+	if p == nil {
+		return nil
+	}
+	return &Publication{State: p.State, Branch: p.Branch, URL: p.URL, Number: p.Number, CommitID: p.Commit, Error: (*Failure)(p.Error)}
+}
+
+func publishRun(r *request, in PublishRequest) cloud.PublishRun {
+	return cloud.PublishRun{Run: r.run(), Credential: in.Credential, AllowCIChanges: in.AllowCIChanges, NewBranch: in.NewBranch}
+}
