@@ -1036,7 +1036,13 @@ paths:
             type: string
         - name: show
           in: query
-          description: active, finished, or all (default)
+          description: active, finished, failed, or all (default)
+          required: false
+          schema:
+            type: string
+        - name: q
+          in: query
+          description: words that must each occur in the ID, the start of the prompt, the repository or its name, the branch, the agent or the model, in any case
           required: false
           schema:
             type: string
@@ -2482,6 +2488,19 @@ components:
       properties:
         force:
           type: boolean
+    ChangeCounts:
+      type: object
+      properties:
+        filesChanged:
+          type: integer
+        insertions:
+          type: integer
+        deletions:
+          type: integer
+      required:
+        - filesChanged
+        - insertions
+        - deletions
     CheckResult:
       type: object
       properties:
@@ -3347,6 +3366,8 @@ components:
           $ref: "#/components/schemas/StoredObject"
         history:
           $ref: "#/components/schemas/StoredObject"
+        changes:
+          $ref: "#/components/schemas/ChangeCounts"
         autosavedAt:
           type: string
       required:
@@ -3421,9 +3442,13 @@ components:
           type: string
         checkResult:
           $ref: "#/components/schemas/CheckResult"
+        endedAt:
+          type: string
         prompt:
           type: string
         repository:
+          type: string
+        repositoryName:
           type: string
         ref:
           type: string
@@ -3598,6 +3623,8 @@ components:
         prompt:
           type: string
         repository:
+          type: string
+        repositoryName:
           type: string
         ref:
           type: string

@@ -26,6 +26,13 @@ type Changes struct {
 	Unfinished    string   `json:"unfinished,omitempty"` // a Git operation that the agent left in progress, such as rebase
 }
 
+// ChangeCounts is the size of a Revision's diff, as the sandbox reported it.
+type ChangeCounts struct {
+	FilesChanged int `json:"filesChanged"`
+	Insertions   int `json:"insertions"`
+	Deletions    int `json:"deletions"`
+}
+
 // ChangedFile is a file that a run added, changed or deleted.
 type ChangedFile struct {
 	Path       string `json:"path"`

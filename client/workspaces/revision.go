@@ -34,6 +34,8 @@ type Revision struct {
 	Bundle *StoredObject `json:"bundle,omitempty"`
 	// History has all records of the session, one JSON object per line.
 	History StoredObject `json:"history"`
+	// Changes has the totals of [Client.GetChanges]. It is nil for an autosave, and if the sandbox reported none.
+	Changes *ChangeCounts `json:"changes,omitempty"`
 	// AutosavedAt is set if the run could not deliver, for example because its host
 	// was lost. The Revision has the work as of that time, and may lack later work.
 	AutosavedAt string `json:"autosavedAt,omitempty"`

@@ -12,11 +12,13 @@ import (
 type RunRequest struct {
 	// Repository is an https URL, or the URL of an uploaded Git bundle (see [Client.Upload]).
 	Repository string `json:"repository,omitempty"`
-	Ref        string `json:"ref,omitempty"`        // the branch to start from
-	Credential string `json:"credential,omitempty"` // name of a [Credential]
-	Agent      string `json:"agent,omitempty"`      // name of an [Agent]
-	Model      string `json:"model,omitempty"`      // name of a [Model]
-	Prompt     string `json:"prompt"`
+	// RepositoryName is shown instead of the URL, which for an upload has only a digest.
+	RepositoryName string `json:"repositoryName,omitempty"`
+	Ref            string `json:"ref,omitempty"`        // the branch to start from
+	Credential     string `json:"credential,omitempty"` // name of a [Credential]
+	Agent          string `json:"agent,omitempty"`      // name of an [Agent]
+	Model          string `json:"model,omitempty"`      // name of a [Model]
+	Prompt         string `json:"prompt"`
 
 	Template    string                `json:"template,omitempty"`
 	CPUMillis   int64                 `json:"cpuMillis,omitempty"`
@@ -99,6 +101,7 @@ type Run struct {
 	AgentVersion string `json:"agentVersion,omitempty"`
 	Version      int64  `json:"version"`
 	CreatedAt    string `json:"createdAt"`
+	EndedAt      string `json:"endedAt,omitempty"` // set once the run is settled
 }
 
 // EgressSummary describes a run's egress log.

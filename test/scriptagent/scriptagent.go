@@ -3,6 +3,7 @@
 // Each line of a prompt is a step. A line that is not a step is answered with "echo: LINE".
 //
 //	say TEXT         send a message
+//	update JSON      send this ACP session update
 //	write PATH TEXT  write TEXT and a newline to a file, as a tool call
 //	run COMMAND      run a shell command as a tool call, and send its output as a message
 //	commit MESSAGE   commit all changes

@@ -95,6 +95,9 @@ func (a assets) serveFile(w http.ResponseWriter, r *http.Request, name string, h
 	if hashed {
 		h.Set("Cache-Control", "public, max-age=31536000, immutable")
 	}
+	if hashed && path.Ext(name) == ".js" {
+		h.Set("Content-Security-Policy", workerPolicy)
+	}
 	h.Set("Content-Type", "application/octet-stream")
 	if kind := mime.TypeByExtension(path.Ext(name)); kind != "" {
 		h.Set("Content-Type", kind)

@@ -12,6 +12,10 @@ import (
 // inertPolicy keeps a response from running or loading anything if a browser opens it as a page.
 const inertPolicy = "sandbox; default-src 'none'; frame-ancestors 'none'"
 
+// workerPolicy is for the application's scripts. A worker runs under the policy of its own script,
+// and a browser may refuse to start one whose policy has the directive sandbox.
+const workerPolicy = "default-src 'none'; frame-ancestors 'none'"
+
 // pagePolicy is the content security policy of the application. xterm.js adds style elements, which
 // get the nonce, and sets the style attribute of coloured cells.
 func pagePolicy(nonce string) string {

@@ -79,17 +79,6 @@ func (u *Unit) Runs(ctx context.Context, t workspace.TenantID, kind workspace.Ru
 	return Runs.page(ctx, u, p, `tenant_id = ? AND subject = ? AND kind = ? AND deleted = 0`, t, bounded(subject), kind)
 }
 
-// TenantRuns lists a tenant's runs that are not deleted, newest first. If settled is not nil, it
-// lists only those for which Run.Settled has that value.
-func (u *Unit) TenantRuns(ctx context.Context, t workspace.TenantID, settled *bool, p Page) (List[*workspace.Run], error) {
-	const afterEveryID = "g"
-	where, args := `tenant_id = ? AND deleted = 0 AND id < ?`, []any{t, bounded(cmp.Or(p.After, afterEveryID))}
-	if settled != nil {
-		where, args = where+` AND (state IN (?, ?)) = ?`, append(args, workspace.RunReleasing, workspace.RunDone, *settled)
-	}
-	return Runs.ordered(ctx, u, p.Limit, "id", where+` ORDER BY id DESC`, args...)
-}
-
 // entryBytes limits the stored size of a thread page, which stays in memory until the client has read it.
 const entryBytes = 1 << 20
 

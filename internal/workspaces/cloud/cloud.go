@@ -93,10 +93,11 @@ type txn struct {
 	u          *workspacedb.Unit
 	aggregates map[workspace.ID]*workspace.Aggregate
 
-	from    Envelope          // set for controller calls
-	lease   lease.Lease       // the controller's lease, once checked
-	verdict workspace.Verdict // result of verifying the call's Revision
-	caller  workspace.Member  // set for user requests
+	from    Envelope                // set for controller calls
+	lease   lease.Lease             // the controller's lease, once checked
+	verdict workspace.Verdict       // result of verifying the call's Revision
+	changes *workspace.ChangeCounts // from the history of that Revision
+	caller  workspace.Member        // set for user requests
 }
 
 func (s *Store) logDamage(ctx context.Context, err error) {

@@ -75,13 +75,17 @@ func Do[A any](ctx context.Context, s *Store, from Envelope, call Call[A]) (A, e
 func (s *Store) Control(ctx context.Context, req ControlRequest) error {
 	verdict := workspace.NotVerified
 	var last *txn
+	var changes *workspace.ChangeCounts
 	attempt := func(ctx context.Context, t *txn) error {
-		t.from, t.verdict, last = req.Envelope, verdict, t
+		t.from, t.verdict, t.changes, last = req.Envelope, verdict, changes, t
 		return t.pipeline(ctx, req)
 	}
 	err := s.groupOrRunAlone(ctx, req, func(ctx context.Context) error { return s.transact(ctx, req.class.writes, attempt) })
 	if unverified, ok := errors.AsType[*workspace.UnverifiedError](err); ok && s.Objects != nil {
 		if verdict, err = s.verify(ctx, unverified.Objects); err == nil {
+			if verdict == workspace.ObjectsMatch && req.class != classAutosave {
+				changes = s.countChanges(ctx, unverified.Objects[0])
+			}
 			err = s.transact(ctx, req.class.writes, attempt)
 		}
 	}

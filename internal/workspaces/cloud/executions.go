@@ -139,7 +139,11 @@ func (c TakeOverNodeEvent) run(ctx context.Context, t *txn) (*workspace.Executio
 	if err != nil {
 		return nil, err
 	}
-	return e, a.TakeOver(e, c.TerminalEvent, stored, t.verdict)
+	if err := a.TakeOver(e, c.TerminalEvent, stored, t.verdict); err != nil {
+		return e, err
+	}
+	a.RecordChanges(t.changes)
+	return e, nil
 }
 
 // RecordQueriedResult records a result that the caller queried from a Node. It does not permit

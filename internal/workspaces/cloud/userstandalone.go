@@ -123,13 +123,15 @@ func (t *txn) addedAgent(ctx context.Context, tenant *workspace.Tenant, plugin s
 // ListTenantRuns lists the tenant's runs of every kind, newest first.
 type ListTenantRuns struct {
 	Page    Page
-	Settled *bool // if not nil, filters by Run.Settled
+	Settled *bool    // if not nil, filters by Run.Settled
+	Failed  bool     // only runs with StatusFailed
+	Words   []string // see Run.Matches
 }
 
 func (ListTenantRuns) access() access { return accessRead }
 
 func (c ListTenantRuns) run(ctx context.Context, t *txn) (List[*workspace.Run], error) {
 	return paged(ctx, t.caller.Tenant, c.Page, func(ctx context.Context, tenant workspace.TenantID, p Page) (List[*workspace.Run], error) {
-		return t.u.TenantRuns(ctx, tenant, c.Settled, p)
+		return t.u.TenantRuns(ctx, tenant, workspacedb.RunFilter{Settled: c.Settled, Failed: c.Failed, Words: c.Words}, p)
 	})
 }

@@ -62,7 +62,8 @@ type Declaration struct {
 type Revision struct {
 	ID RevisionID
 	Declaration
-	AutosavedAt time.Time `json:",omitzero"` // set for an autosave, which may lack later work
+	AutosavedAt time.Time     `json:",omitzero"` // set for an autosave, which may lack later work
+	Changes     *ChangeCounts `json:",omitzero"` // nil if the history has no summary
 }
 
 // DeliveryState is the state of a Revision's delivery.
@@ -121,7 +122,7 @@ const (
 )
 
 // UnverifiedError indicates that the caller must verify Objects outside the transaction and retry with a
-// Verdict.
+// Verdict. The first object is the history.
 type UnverifiedError struct{ Objects []StoredObject }
 
 func (e *UnverifiedError) Error() string { return "the Revision's objects are not verified" }

@@ -166,6 +166,7 @@ type Run struct {
 	TickAt   time.Time // next timeout check, or zero if none is needed
 	Version  int64
 	Created  time.Time
+	Ended    time.Time `json:",omitzero"` // when it settled; see EndedAt
 
 	Publication *Publication `json:",omitzero"`
 
@@ -320,6 +321,7 @@ func (a *Aggregate) sessionEnded(reason Reason) {
 func (a *Aggregate) settle() {
 	r := a.Run
 	a.transitionRun(OnRunSettled)
+	r.Ended = a.Now
 	a.endThread()
 	if r.HasWork() {
 		r.Work = nil

@@ -35,6 +35,7 @@ func isUpload(address string) bool {
 // RunOptions are the settings of a standalone run. Zero values are defaults.
 type RunOptions struct {
 	Repository     string
+	RepositoryName string `json:",omitzero"` // for display, since an upload's URL has only a digest
 	Credential     string
 	Template       string
 	CPUMillis      int64
@@ -80,6 +81,7 @@ func (k *Task) Inherit(prior *Run, project *Project) error {
 	switch k.Repository = cmp.Or(k.Repository, project.Repository); {
 	case k.Repository == project.Repository:
 		k.Ref, k.Credential = cmp.Or(k.Ref, prior.Ref), cmp.Or(k.Credential, prev.Credential, project.CredentialRef)
+		k.RepositoryName = cmp.Or(k.RepositoryName, prev.RepositoryName)
 	case !isUpload(k.Repository) && !isUpload(project.Repository): // a bundle's URL does not identify its repository
 		return &fault.Error{
 			Code: fault.InvalidInput, Message: fmt.Sprintf("run %s worked on %s", prior.ID, project.Repository), Remedy: "resume it without --repo",
@@ -121,6 +123,7 @@ func (k *Task) Check() error {
 		return fault.New(fault.InvalidInput, "a disk of %d bytes: must be between 16Mi and 16Ti", o.DiskBytes)
 	}
 	return cmp.Or(o.Setup.check(), o.CheckOptions.validate(), CheckRepository(o.Repository), checkName("the template", cmp.Or(o.Template, "default")),
+		checkName("repositoryName", cmp.Or(o.RepositoryName, "default")),
 		checkAmount("cpuMillis", o.CPUMillis), checkAmount("memoryBytes", o.MemoryBytes), checkAmount("tokenBudget", o.TokenBudget))
 }
 

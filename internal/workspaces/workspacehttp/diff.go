@@ -1,21 +1,20 @@
 package workspacehttp
 
 import (
-	"bytes"
 	"encoding/json"
 	"io"
 	"net/http"
 
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
+	"github.com/paddock-dev/paddock/internal/workspaces/savedwork"
 )
 
 // Bounds of a history's last two lines, which come from a sandbox.
 const (
-	maxSummaryLine = 256 << 10
-	maxPatchLine   = 8 << 20
-	maxDiffFiles   = 200
-	maxOtherRefs   = 20
+	maxPatchLine = 8 << 20
+	maxDiffFiles = 200
+	maxOtherRefs = 20
 )
 
 // Diff is what a run changed, as its sandbox reported it. The Revision's bundle is authoritative.
@@ -57,15 +56,10 @@ func getDiff(w http.ResponseWriter, r *request, h handler) error {
 // well-formed summary has an empty diff.
 func readDiff(history io.ReadSeeker) (Diff, error) {
 	empty := Diff{Files: []FileDiff{}}
-	size, err := history.Seek(0, io.SeekEnd)
+	last, end, err := savedwork.LastLine(history)
 	if err != nil {
 		return empty, err
 	}
-	tail, err := readBefore(history, size, min(size, maxSummaryLine))
-	if err != nil {
-		return empty, err
-	}
-	last := tail[bytes.LastIndexByte(bytes.TrimSuffix(tail, []byte("\n")), '\n')+1:]
 	summary := struct {
 		Diff
 		Type       string `json:"type"`
@@ -74,13 +68,13 @@ func readDiff(history io.ReadSeeker) (Diff, error) {
 	if wellFormed := json.Unmarshal(last, &summary) == nil; !wellFormed || summary.Type != "changes" || summary.Files == nil {
 		return empty, nil
 	}
-	diff, end := summary.Diff, size-int64(len(last))
+	diff := summary.Diff
 	diff.Files = diff.Files[:min(len(diff.Files), maxDiffFiles)]
 	diff.OtherRefs = diff.OtherRefs[:min(len(diff.OtherRefs), maxOtherRefs)]
 	if summary.PatchBytes <= 0 || summary.PatchBytes > min(end, maxPatchLine) {
 		return diff, nil
 	}
-	line, err := readBefore(history, end, summary.PatchBytes)
+	line, err := savedwork.ReadBefore(history, end, summary.PatchBytes)
 	var record struct {
 		Patches [maxDiffFiles]string `json:"patches"` // an array, so that the decoder skips any more
 	}
@@ -89,17 +83,4 @@ func readDiff(history io.ReadSeeker) (Diff, error) {
 		diff.Files[i].Patch = record.Patches[i]
 	}
 	return diff, err
-}
-
-// readBefore returns the n bytes that precede offset end.
-func readBefore(r io.ReadSeeker, end, n int64) ([]byte, error) {
-	if n == 0 {
-		return nil, nil
-	}
-	if _, err := r.Seek(end-n, io.SeekStart); err != nil {
-		return nil, err
-	}
-	data := make([]byte, n)
-	_, err := io.ReadFull(r, data)
-	return data, err
 }

@@ -88,7 +88,8 @@ func routes() []route {
 		tagged("runs",
 			write(post, tenantPath+"/runs", accepted, "Run an agent on a repository", startRun, showRun).withPrompt(),
 			read(tenantPath+"/runs", "List all runs, newest first", listTenantRuns, showPage[RunList](showRun)).paged().
-				withParam("show", "active, finished, or all (default)"),
+				withParam("show", "active, finished, failed, or all (default)").
+				withParam("q", "words that must each occur in the ID, the start of the prompt, the repository or its name, the branch, the agent or the model, in any case"),
 			write(post, tenantPath+"/issues/{issue}/runs", accepted, "Run an agent on an issue", createRun, showRun).withPrompt(),
 			write(post, tenantPath+"/workflows/{workflow}/runs", accepted, "Run an agent for a workflow", createRun, showRun).withPrompt(),
 			read(tenantPath+"/issues/{issue}/runs", "List an issue's runs", listRuns, showPage[RunList](showRun)).paged(),

@@ -36,6 +36,7 @@ type Run struct {
 	Version      int64                 `json:"version"`
 	CreatedAt    string                `json:"createdAt"`
 	CheckResult  *CheckResult          `json:"checkResult,omitempty"` // absent until the check starts or the run settles
+	EndedAt      string                `json:"endedAt,omitempty"`     // when its outcome became final
 	RunSettings
 	AgentVersion string   `json:"agentVersion,omitempty"`
 	SandboxID    string   `json:"sandboxId,omitempty"`    // in the sandbox API; it stays after the sandbox has ended
@@ -74,6 +75,7 @@ type Revision struct {
 	Ref           string               `json:"ref"`
 	Bundle        *StoredObject        `json:"bundle,omitempty"` // omitted if nothing changed
 	History       StoredObject         `json:"history"`
+	Changes       *ChangeCounts        `json:"changes,omitempty"` // absent for an autosave, and if the sandbox reported none
 	// AutosavedAt is set if the run could not deliver. The Revision has its work as of that time.
 	AutosavedAt string `json:"autosavedAt,omitempty"`
 }
@@ -94,6 +96,7 @@ func showRun(_ *request, r *workspace.Run) Run {
 		ID: r.ID, ProjectID: r.Project, Kind: r.Kind, SubjectID: r.Subject, ActorUserID: r.Actor, ExecutorType: executorAgent,
 		ExecutorID: r.Plugin, BaseRef: r.Ref, Status: r.Status(), Phase: r.State, ThreadState: r.Thread.State,
 		EndReason: r.End, ErrorCode: r.Failure, Residual: r.Residual, Version: r.Version, CreatedAt: showTime(r.Created),
+		EndedAt:     showEnd(r),
 		RunSettings: showSettings(r), AgentVersion: r.PluginVersion, SandboxID: r.SubstrateID, Usage: Usage(r.Usage), Error: (*Failure)(r.Explanation()),
 		CheckResult: showCheck(r.CheckResult),
 		Publication: showPublication(r.Publication),
@@ -124,6 +127,7 @@ func showRevision(v *workspace.Revision) *Revision {
 		return nil
 	}
 	out := &Revision{ID: v.ID, BaseCommitID: v.BaseCommit, FinalCommitID: v.FinalCommit, Ref: v.Ref, History: StoredObject(v.History), AutosavedAt: showAutosaveTime(v)}
+	out.Changes = (*ChangeCounts)(v.Changes)
 	if v.Bundle.Key != "" {
 		out.Bundle = new(StoredObject(v.Bundle))
 	}

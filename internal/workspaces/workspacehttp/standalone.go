@@ -1,8 +1,6 @@
 package workspacehttp
 
 import (
-	"cmp"
-
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
@@ -13,11 +11,12 @@ import (
 type RunSettings struct {
 	// Prompt is shortened to 200 bytes in a Run. The thread's first entry has all of it.
 	Prompt         string                `json:"prompt,omitempty"`
-	Repository     string                `json:"repository,omitempty"` // https://... or paddock-upload://SHA256
-	Ref            string                `json:"ref,omitempty"`        // a branch; default HEAD
-	Credential     string                `json:"credential,omitempty"` // default: the one for the repository's host
-	Agent          string                `json:"agent,omitempty"`      // default: the only one
-	Model          string                `json:"model,omitempty"`      // default: the only one that the agent supports
+	Repository     string                `json:"repository,omitempty"`     // https://... or paddock-upload://SHA256
+	RepositoryName string                `json:"repositoryName,omitempty"` // shown instead of the URL, such as an upload's directory
+	Ref            string                `json:"ref,omitempty"`            // a branch; default HEAD
+	Credential     string                `json:"credential,omitempty"`     // default: the one for the repository's host
+	Agent          string                `json:"agent,omitempty"`          // default: the only one
+	Model          string                `json:"model,omitempty"`          // default: the only one that the agent supports
 	Template       string                `json:"template,omitempty"`
 	CPUMillis      int64                 `json:"cpuMillis,omitempty"`
 	MemoryBytes    int64                 `json:"memoryBytes,omitempty"`
@@ -59,6 +58,7 @@ func showSettings(r *workspace.Run) RunSettings {
 	}
 	out.Check, out.CheckTimeoutSeconds = o.CheckOptions.Command, o.CheckOptions.TimeoutSeconds
 	out.Publish = (*RunPublish)(o.Publish)
+	out.RepositoryName = o.RepositoryName
 	out.Network, _ = netpolicy.Decode(o.Network) // Encode wrote it
 	if s := o.Setup; s != (workspace.SetupOptions{}) {
 		out.Setup = &RunSetup{Command: s.Command, NoCache: s.NoCache, Disabled: s.Disabled}
@@ -87,19 +87,12 @@ func startRun(r *request, in StartRunRequest) cloud.StartRun {
 
 			Publish:    (*workspace.PublishOptions)(in.Publish),
 			Repository: in.Repository, Credential: in.Credential, Template: in.Template, CPUMillis: in.CPUMillis, MemoryBytes: in.MemoryBytes,
-			Network: network, TokenBudget: in.TokenBudget, TimeoutSeconds: in.TimeoutSeconds, KeepOpen: in.KeepOpen,
+			RepositoryName: in.RepositoryName,
+			Network:        network, TokenBudget: in.TokenBudget, TimeoutSeconds: in.TimeoutSeconds, KeepOpen: in.KeepOpen,
 			DiskBytes: in.DiskBytes, SilenceSeconds: in.SilenceTimeoutSeconds, Setup: setup,
 			PrivateNetwork: network != "" && netpolicy.OpensPrivate(in.Network), // part of stored idempotency fingerprints
 		},
 	}}
-}
-
-func listTenantRuns(r *request) cloud.ListTenantRuns {
-	list := cloud.ListTenantRuns{Page: r.idPage()}
-	if show := r.oneOf("show", cmp.Or(r.URL.Query().Get("show"), "all"), "active", "finished", "all"); show != "all" {
-		list.Settled = new(show == "finished")
-	}
-	return list
 }
 
 // Usage is a run's cumulative model usage.

@@ -91,7 +91,9 @@ func printRun(w io.Writer, r workspaces.Run) {
 	}
 	cli.Field(w, "Prompt", cli.OneLine(r.Prompt))
 	cli.Field(w, "Created", r.CreatedAt+" by "+r.ActorUserID)
+	cli.Field(w, "Ended", r.EndedAt)
 	cli.Field(w, "Repository", r.Repository)
+	cli.Field(w, "Repository name", r.RepositoryName)
 	cli.Field(w, "Branch", r.BaseRef)
 	cli.Field(w, "Credential", r.Credential)
 	cli.Field(w, "Resumes", r.Resume)

@@ -173,6 +173,7 @@ func (s session) chooseSource(ctx context.Context, r *workspaces.RunRequest) err
 		if r.Repository, r.Ref, err = s.uploadBranch(ctx, dir, *r); err != nil {
 			return err
 		}
+		r.RepositoryName = gitrepo.Name(ctx, dir)
 	}
 	r.GitName, r.GitEmail = gitrepo.Config(ctx, dir, "user.name"), gitrepo.Config(ctx, dir, "user.email")
 	return nil
@@ -188,6 +189,10 @@ func (s session) create(ctx context.Context, r workspaces.RunRequest, n int) ([]
 		var run workspaces.Run
 		err := ctx.Err()
 		if err == nil {
+			run, err = s.api.CreateRun(uninterrupted, r)
+		}
+		if errors.Is(err, fault.UnknownField) && r.RepositoryName != "" { // an older server
+			r.RepositoryName = ""
 			run, err = s.api.CreateRun(uninterrupted, r)
 		}
 		if err != nil {

@@ -52,6 +52,12 @@ func runStep(ctx context.Context, line, prompt string) error {
 	switch verb, arg, _ := strings.Cut(line, " "); verb {
 	case "say":
 		say(arg)
+	case "update":
+		var u object
+		if err := json.Unmarshal([]byte(arg), &u); err != nil {
+			return err
+		}
+		update(u)
 	case "write":
 		path, text, _ := strings.Cut(arg, " ")
 		return toolCall("edit", "write "+path, func() error {
