@@ -38,6 +38,9 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == lfsfilter.Mode {
 		os.Exit(lfsfilter.Main(context.Background(), os.Args[2:]))
 	}
+	if len(os.Args) > 1 && os.Args[1] == guest.SSHFlag {
+		os.Exit(serveSSH(os.Args[2:]))
+	}
 	ctx, stop := untilStopped()
 	defer stop()
 	log := slog.New(slog.NewJSONHandler(os.Stderr, nil))

@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/runcmd"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/sandboxcmd"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/schedulecmd"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/sshcmd"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/templatecmd"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/tenantcmd"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/workspacecmd"
@@ -64,8 +65,10 @@ var serverCommandNames = []string{
 
 // commandTree returns the root command, with the client's commands and those in s.
 func commandTree(a *cli.App, s serverCommands) *cobra.Command {
+	sandbox := sandboxcmd.Command(a)
+	sandbox.AddCommand(sshcmd.Commands(a)...) // they also reach runs, which sandboxcmd cannot import
 	return a.Root(
-		cli.Group{Title: "Work with sandboxes", Commands: []*cobra.Command{sandboxcmd.Command(a), sandboxcmd.SnapshotCommand(a), sandboxcmd.VolumeCommand(a), sandboxcmd.SecretCommand(a)}},
+		cli.Group{Title: "Work with sandboxes", Commands: []*cobra.Command{sandbox, sandboxcmd.SnapshotCommand(a), sandboxcmd.VolumeCommand(a), sandboxcmd.SecretCommand(a)}},
 		cli.Group{Title: "Connect to a server", Commands: []*cobra.Command{connectcmd.LoginCommand(a), connectcmd.LogoutCommand(a), connectcmd.UICommand(a), connectcmd.EnvCommand(a), mcpcmd.Command(a)}},
 		cli.Group{Title: "Run agents", Commands: []*cobra.Command{runcmd.Command(a), agentcmd.AgentCommand(a), agentcmd.ModelCommand(a), agentcmd.CredentialCommand(a), workspacecmd.Command(a)}},
 		cli.Group{Title: "Build templates and images", Commands: append(s.build, templatecmd.Command(a))},

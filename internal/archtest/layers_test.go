@@ -27,6 +27,7 @@ var layers = map[string][][]string{
 		{"internal/templatecmd", "internal/agentcmd", "internal/installcmd"},
 		{"internal/sandboxcmd"},
 		{"internal/runcmd", "internal/workspacecmd"},
+		{"internal/sshcmd"},
 		{"."},
 	},
 	"internal/master": {

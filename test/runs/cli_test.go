@@ -26,7 +26,7 @@ func TestCommandLine(t *testing.T) {
 	c := cluster.New(t, cluster.Options{})
 	for name, test := range map[string]func(*testing.T, *cluster.Cluster){
 		"interactive": testInteractive, "attempts": testAttempts, "open run": testOpenRun,
-		"interrupt": testInterrupt, "local repository": testLocalRepository, "Go example": testGoExample,
+		"interrupt": testInterrupt, "local repository": testLocalRepository, "Go example": testGoExample, "ssh": testSSH,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -37,6 +37,7 @@ type Account struct {
 	UID, GID uint32
 	Groups   []uint32 // GID first, then the supplementary groups
 	Home     string
+	Shell    string // empty if /etc/passwd names none
 }
 
 // Find resolves "user" or "user:group", each a name or a number. An empty user
@@ -85,6 +86,9 @@ func (f Files) user(user string) (a Account, listed bool) {
 		a, listed = Account{Name: fields[0], UID: uid, GID: gid, Home: "/"}, true
 		if len(fields) > 5 && path.IsAbs(fields[5]) {
 			a.Home = path.Clean(fields[5])
+		}
+		if len(fields) > 6 {
+			a.Shell = fields[6]
 		}
 		return true
 	})

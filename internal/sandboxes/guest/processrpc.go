@@ -82,6 +82,9 @@ func (a *processAPI) Start(ctx context.Context, r *connect.Request[envdpb.StartR
 		return err
 	}
 	defer p.unsubscribe(sub)
+	if p.in != nil && servesSSH(p.config) {
+		defer p.in.close() // ends the connection's sessions in a resumed or cloned sandbox, too
+	}
 	if at, ok := ctx.Deadline(); ok {
 		a.g.killAt(p, at)
 	}

@@ -1,58 +1,34 @@
 package guest
 
 import (
+	"math"
 	"os"
-	"strconv"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/guest/pty"
 )
 
-// openTerminal opens a pseudoterminal of the given size. ptmx is the guest's end, which supports deadlines,
-// and tty is the child's.
+// openTerminal is pty.Open for a size from a request.
 func openTerminal(size *envdpb.PTY_Size) (ptmx *os.File, tty int, err error) {
-	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+	rows, cols, err := terminalSize(size)
 	if err != nil {
 		return nil, -1, err
 	}
-	ptmx = os.NewFile(uintptr(fd), "ptmx")
-	defer func() {
-		if err != nil {
-			_ = ptmx.Close() // keep the original error
-		}
-	}()
-	if err := unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0); err != nil {
-		return ptmx, -1, err
-	}
-	number, err := unix.IoctlGetUint32(fd, unix.TIOCGPTN)
-	if err != nil {
-		return ptmx, -1, err
-	}
-	if err := resize(ptmx, size); err != nil {
-		return ptmx, -1, err
-	}
-	tty, err = unix.Open("/dev/pts/"+strconv.FormatUint(uint64(number), 10), unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
-	return ptmx, tty, err
+	return pty.Open(rows, cols)
 }
 
-// resize sets the terminal's size, which sends SIGWINCH to its foreground processes.
+// resize is pty.Resize for a size from a request.
 func resize(ptmx *os.File, size *envdpb.PTY_Size) error {
-	const maxSize = 1<<16 - 1
-	rows, cols := size.GetRows(), size.GetCols()
-	if rows > maxSize || cols > maxSize {
-		return badInput("a terminal of %d rows and %d columns is too large", rows, cols)
-	}
-	raw, err := ptmx.SyscallConn()
+	rows, cols, err := terminalSize(size)
 	if err != nil {
 		return err
 	}
-	var ioctlErr error
-	err = raw.Control(func(fd uintptr) {
-		ioctlErr = unix.IoctlSetWinsize(int(fd), unix.TIOCSWINSZ, &unix.Winsize{Row: uint16(rows), Col: uint16(cols)})
-	})
-	if err != nil {
-		return err
+	return pty.Resize(ptmx, rows, cols)
+}
+
+func terminalSize(size *envdpb.PTY_Size) (rows, cols uint16, err error) {
+	if size.GetRows() > math.MaxUint16 || size.GetCols() > math.MaxUint16 {
+		return 0, 0, badInput("a terminal of %d rows and %d columns is too large", size.GetRows(), size.GetCols())
 	}
-	return ioctlErr
+	return uint16(size.GetRows()), uint16(size.GetCols()), nil
 }

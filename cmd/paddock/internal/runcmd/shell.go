@@ -36,23 +36,41 @@ the master's address and API key.`,
 			if err := cli.RequireUTF8("the command or an argument", command...); err != nil {
 				return err
 			}
-			return onRun(a, func(ctx context.Context, s session, run workspaces.Run) error {
-				// A resumed run's work is restored only when its session starts, and changes during setup would be cached.
-				run, err := s.await(ctx, run, func(r workspaces.Run) bool {
-					return r.Phase != "provisioning" && r.Phase != "starting" && r.SetupStatus != "running"
-				})
-				if err != nil {
-					return err
-				}
-				if run.Phase != "running" && !repairable(run) {
-					return &fault.Error{Code: fault.ExecutionClosed, Message: "run " + run.ID + " has ended", Remedy: "get its work with `paddock run fetch`, or start a run with --resume and --keep-open"}
-				}
-				request := client.ExecRequest{
-					SandboxID: run.SandboxID, Command: slices.Concat(withProfile, command), Cwd: nodelink.CheckoutDir,
-					User: fmt.Sprintf("%d:%d", nodelink.AgentUID, nodelink.AgentGID), Envs: map[string]string{"HOME": "/tmp"},
-				}
-				return sandboxcmd.Attach(ctx, a, request, cli.IsTerminal(a.Stdin) && cli.IsTerminal(a.Stdout))
-			})(c, args)
+			request, err := ShellRequest(c.Context(), a, args[0], command)
+			if err != nil {
+				return err
+			}
+			return sandboxcmd.Attach(c.Context(), a, request, cli.IsTerminal(a.Stdin) && cli.IsTerminal(a.Stdout))
 		},
 	}
+}
+
+// IsID reports whether name has the form of a run's ID, or of an abbreviation of one.
+func IsID(name string) bool { return idPart.MatchString(name) }
+
+// ShellRequest waits until the named run has its checkout, and returns the request that runs a command
+// there as the agent's user.
+func ShellRequest(ctx context.Context, a *cli.App, name string, command []string) (request client.ExecRequest, err error) {
+	err = withSession(a, func(s session) error {
+		run, err := s.findRun(ctx, name)
+		if err != nil {
+			return err
+		}
+		// A resumed run's work is restored only when its session starts, and changes during setup would be cached.
+		run, err = s.await(ctx, run, func(r workspaces.Run) bool {
+			return r.Phase != "provisioning" && r.Phase != "starting" && r.SetupStatus != "running"
+		})
+		if err != nil {
+			return err
+		}
+		if run.Phase != "running" && !repairable(run) {
+			return &fault.Error{Code: fault.ExecutionClosed, Message: "run " + run.ID + " has ended", Remedy: "get its work with `paddock run fetch`, or start a run with --resume and --keep-open"}
+		}
+		request = client.ExecRequest{
+			SandboxID: run.SandboxID, Command: slices.Concat(withProfile, command), Cwd: nodelink.CheckoutDir,
+			User: fmt.Sprintf("%d:%d", nodelink.AgentUID, nodelink.AgentGID), Envs: map[string]string{"HOME": "/tmp"},
+		}
+		return nil
+	})
+	return request, err
 }

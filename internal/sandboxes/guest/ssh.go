@@ -1,0 +1,14 @@
+package guest
+
+import (
+	"slices"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
+)
+
+// SSHFlag is the argument with which the guest's program serves SSH on its standard streams. It is a
+// flag so that older guests reject it.
+const SSHFlag = "--serve-ssh"
+
+// servesSSH reports whether a command is that server, or a wrapper of it.
+func servesSSH(c *envdpb.ProcessConfig) bool { return slices.Contains(c.GetArgs(), SSHFlag) }
