@@ -23,6 +23,7 @@ var withoutResult = regexp.MustCompile(`^(` + strings.Join([]string{
 	`up|master|templatecenter|cubelet|proxy|e2b|cloud|controller|mcp|sandbox (port-forward|ssh)|(run|workspace) shell|workspace exec`,
 	// These need a whole machine, a dead host, Debian's archive, an earlier runtime or the controller's lease.
 	`install|uninstall|host remove|volume restore|tpl starter|runtime retire|ctl .*`,
+	`run publish`, // needs a forge; TestPublish checks its JSON
 }, "|") + `)$`)
 
 // changes has one command on each line. NAME=field in front saves a field of its result as $NAME,

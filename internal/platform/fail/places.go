@@ -97,6 +97,8 @@ var names = []string{
 	"master.update.after_commit",
 	"master.volume_delete.after_commit",
 	"master.volume_delete.after_host",
+	"publish.opened",
+	"publish.pushed",
 	"rootfs.before_finish",
 	"rootfs.before_rename",
 	"rootfs.compact",

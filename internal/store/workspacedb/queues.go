@@ -82,3 +82,11 @@ func (u *Unit) QueuedCommands(ctx context.Context, skip []workspace.RunID, limit
 			WHERE r.listens = 1 AND w.sandbox_id IS NOT NULL`+skipped+`) q
 		ORDER BY cut_off, turn, id LIMIT ?`, append(args, limit)...)
 }
+
+// SettledAndDue returns the settled runs whose next tick is due, longest due first. They include every run
+// whose publication is due.
+func (u *Unit) SettledAndDue(ctx context.Context, skip []workspace.TenantID) ([]workspace.RunID, error) {
+	skipped, args := without("tenant_id", skip, u.tx.Now.UnixMicro(), workspace.RunReleasing, workspace.RunDone)
+	return ids[workspace.RunID](ctx, u, `SELECT id FROM run WHERE tick_us <= ? AND state IN (?, ?)`+skipped+` ORDER BY tick_us, id LIMIT ?`,
+		append(args, maxCandidates)...)
+}

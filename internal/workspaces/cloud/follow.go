@@ -51,6 +51,9 @@ func (t *txn) wakeRuns() {
 		if a.Run == nil {
 			continue
 		}
+		if a.Run.Publication.IsDue(t.Now) {
+			t.s.wakers.Fire(publicationDue)
+		}
 		if t.s.wakers.Fire(a.Run.ID); a.Run.Deleted && a.Run.Settled() {
 			t.s.wakers.Fire(runDeleted)
 		}

@@ -70,7 +70,8 @@ func waitCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "wait RUN...", Short: "Wait until runs have delivered their work", Args: cli.Args(1, -1),
 		Long: `Wait until each run has ended and its Revision is delivered, and print a summary. The exit status is 0
-only if all of them completed. A run that failed, timed out or was cancelled still saves its work.`,
+only if all of them completed. A run that failed, timed out or was cancelled still saves its work. A run that is being published is waited for until
+it has its pull request; the status is not 0 if that fails.`,
 		Example: `  paddock run wait $id && paddock run fetch $id --branch fix
   paddock run wait --idle $id && paddock run end $id`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -106,9 +107,9 @@ only if all of them completed. A run that failed, timed out or was cancelled sti
 	return c
 }
 
-// await returns the run once it is settled or reached returns true.
+// await returns the run once it is finished or reached returns true.
 func (s session) await(ctx context.Context, run workspaces.Run, reached func(workspaces.Run) bool) (workspaces.Run, error) {
-	if run.Settled() || reached(run) {
+	if finished(run) || reached(run) {
 		return run, nil
 	}
 	warned := ""
@@ -117,7 +118,7 @@ func (s session) await(ctx context.Context, run workspaces.Run, reached func(wor
 			return run, err
 		}
 		if r := event.Run; r != nil {
-			if r.Settled() || reached(*r) {
+			if finished(*r) || reached(*r) {
 				return *r, nil
 			}
 			warned = s.warnOfModel(*r, "", warned)
@@ -139,7 +140,7 @@ func (s session) reportOutcome(ctx context.Context, run workspaces.Run) error {
 	if err := s.summarize(ctx, run, ""); err != nil {
 		return err
 	}
-	return failure(run)
+	return errors.Join(failure(run), publicationFailure(run))
 }
 
 func endCommand(a *cli.App) *cobra.Command {

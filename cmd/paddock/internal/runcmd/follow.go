@@ -74,7 +74,7 @@ func (f *follower) follow(ctx context.Context, after int64, visit func(workspace
 				return err
 			}
 			f.reportProgress(*event.Run)
-			if f.run = *event.Run; f.run.Settled() {
+			if f.run = *event.Run; finished(f.run) {
 				return nil
 			}
 		}
@@ -138,7 +138,7 @@ func (s session) attach(ctx context.Context, runs []workspaces.Run, verbose bool
 	for i, f := range followers {
 		if errs[i] == nil {
 			if errs[i] = s.summarize(ctx, f.run, f.transcript.label); errs[i] == nil {
-				errs[i] = failure(f.run)
+				errs[i] = errors.Join(failure(f.run), s.reportPublication(f.run))
 			}
 		} else if !repairable(f.run) {
 			f.explainDetached()

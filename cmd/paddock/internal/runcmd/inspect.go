@@ -140,6 +140,7 @@ func printRun(w io.Writer, r workspaces.Run) {
 		cli.Field(w, "Base commit", v.BaseCommitID)
 		cli.Field(w, "Final commit", v.FinalCommitID)
 	}
+	printPublication(w, r.Publication)
 }
 
 func logsCommand(a *cli.App) *cobra.Command {

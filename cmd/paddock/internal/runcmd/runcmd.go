@@ -21,6 +21,7 @@ func Command(a *cli.App) *cobra.Command {
 	a.AddWorkspaceFlags(c)
 	c.AddCommand(listCommand(a), infoCommand(a), logsCommand(a), sendCommand(a), waitCommand(a), endCommand(a), cancelCommand(a), deleteCommand(a))
 	c.AddCommand(diffCommand(a), fetchCommand(a), shellCommand(a), egressCommand(a))
+	c.AddCommand(publishCommand(a))
 	return c
 }
 

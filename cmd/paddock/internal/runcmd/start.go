@@ -23,6 +23,7 @@ type startFlags struct {
 	request             workspaces.RunRequest
 	cpu, memory, disk   string
 	setup               setupFlags
+	publish             publishFlags
 	network             cli.NetworkFlags
 	timeout, silence    time.Duration
 	attempts            int
@@ -46,6 +47,7 @@ The subcommands accept a run's ID, or a unique part of its beginning or end.`,
 		Example: `  paddock run --agent opencode --model m --template base 'Fix the footer'
   paddock run --repo https://github.com/acme/site --ref dev -n 3 'Speed up the build'
   paddock run --setup 'npm ci' --setup-internet 'Fix the failing test'
+  paddock run --repo https://github.com/acme/site --pr 'Fix the footer'
   id=$(paddock run --detach --timeout 30m < task.md)
   paddock run --resume $id -i 'Now add a test'`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -83,6 +85,7 @@ The subcommands accept a run's ID, or a unique part of its beginning or end.`,
 	flags.network.AddTo(c)
 	flags.network.AddInjectTo(c)
 	flags.setup.addTo(c)
+	flags.publish.addTo(c)
 	return c
 }
 
@@ -106,6 +109,9 @@ func (f *startFlags) apply(a *cli.App, c *cobra.Command) (err error) {
 		if flag := c.Flag(name); flag.Changed && flag.Value.String() == "" {
 			return fault.New(fault.InvalidInput, "--%s is empty", name)
 		}
+	}
+	if r.Publish, err = f.publish.request(c, f.attempts); err != nil {
+		return err
 	}
 	if f.cpu != "" {
 		if r.CPUMillis, err = sandbox.MilliCPU(f.cpu); err != nil {
@@ -170,7 +176,12 @@ func (s session) chooseSource(ctx context.Context, r *workspaces.RunRequest) err
 		if dir, err = localPath(r.Repository); err != nil {
 			return err
 		}
-		if r.Repository, r.Ref, err = s.uploadBranch(ctx, dir, *r); err != nil {
+		if r.Publish != nil && !r.Publish.Disabled {
+			err = s.useOrigin(ctx, dir, r)
+		} else {
+			r.Repository, r.Ref, err = s.uploadBranch(ctx, dir, *r)
+		}
+		if err != nil {
 			return err
 		}
 		r.RepositoryName = gitrepo.Name(ctx, dir)

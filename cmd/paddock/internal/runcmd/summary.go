@@ -46,6 +46,7 @@ func (s session) summarize(ctx context.Context, run workspaces.Run, label string
 			printOtherRefs(w, changes)
 			cli.Printf(w, "Review:  paddock run diff %[1]s\nFetch:   paddock run fetch %[1]s --branch %[2]s\n", run.ID, defaultBranch(run))
 		}
+		printPullRequest(w, run)
 		printBlocked(w, run)
 	})
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/platform/outbound"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
@@ -27,6 +28,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspaces/controlgrpc"
 	"github.com/paddock-dev/paddock/internal/workspaces/controller/gateway"
 	"github.com/paddock-dev/paddock/internal/workspaces/objects"
+	"github.com/paddock-dev/paddock/internal/workspaces/publish"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspacehttp"
 )
 
@@ -64,6 +66,9 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 		guard := gateway.Options{AllowedAddresses: p.cfg.Controller.AllowedAddresses, CAFile: p.cfg.Controller.UpstreamCAFile}
 		return gateway.TryModel(ctx, guard, controlgrpc.EncodeModel(m))
 	}
+	publisher := &publish.Publisher{Store: s, Log: log, OpenTransport: func() (*outbound.Transport, error) {
+		return gateway.UserTransport(gateway.Options{AllowedAddresses: p.cfg.Controller.AllowedAddresses, CAFile: p.cfg.Controller.UpstreamCAFile})
+	}}
 	endStreams := serve.Func(func(ctx context.Context) error {
 		<-ctx.Done()
 		close(shutdown)
@@ -78,6 +83,7 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 		serve.Named{Name: "cloud.signals", Service: hub},
 		serve.Named{Name: "cloud", Service: s},
 		serve.Named{Name: "cloud.objects", Service: serve.Func(s.RunCollector)},
+		serve.Named{Name: "cloud.publisher", Service: publisher},
 		serve.Named{Name: "cloud.servers", Service: drainThenStop(hub, endStreams, serve.GRPCOn(control, contract), serve.HTTPOn(web, log, handler))},
 	)
 	return nil

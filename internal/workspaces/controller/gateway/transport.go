@@ -38,6 +38,16 @@ func newTransports(allowed []string, caFiles ...string) (*transports, error) {
 	return &transports{guarded, direct}, nil
 }
 
+// UserTransport returns a transport with the gateway's rules for URLs that users choose. Of the options
+// it needs only AllowedAddresses and CAFile.
+func UserTransport(o Options) (*outbound.Transport, error) {
+	t, err := newTransports(o.AllowedAddresses, o.CAFile)
+	if err != nil {
+		return nil, err
+	}
+	return t.Transport, nil
+}
+
 // addressForbidden omits the resolved address, which would map the operator's network for the user.
 func addressForbidden(address string, _ netip.Addr) error {
 	return fault.New(fault.AddressForbidden, "%.300q is a loopback or private address", address)
