@@ -3489,6 +3489,8 @@ components:
         checkTimeoutSeconds:
           type: integer
           format: int64
+        noConversation:
+          type: boolean
         diskBytes:
           type: integer
           format: int64
@@ -3665,6 +3667,8 @@ components:
         checkTimeoutSeconds:
           type: integer
           format: int64
+        noConversation:
+          type: boolean
         diskBytes:
           type: integer
           format: int64

@@ -30,6 +30,9 @@ type RunRequest struct {
 	// Resume is the ID of a run whose Revision this run continues from. That run also
 	// supplies the fields that are not set here, except KeepOpen.
 	Resume string `json:"resume,omitempty"`
+	// NoConversation withholds the earlier conversation from the agent of a resumed run.
+	// It is not inherited.
+	NoConversation bool `json:"noConversation,omitempty"`
 	// KeepOpen makes the run wait for messages until [Client.EndRun] is called.
 	// Otherwise it ends when the agent has answered all messages.
 	KeepOpen bool `json:"keepOpen,omitempty"`

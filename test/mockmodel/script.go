@@ -78,6 +78,7 @@ func (s *Server) decide(body requestBody) step {
 	var all []string
 	for _, m := range messages {
 		text, results := m.read()
+		text, _, _ = strings.Cut(text, "<earlier-conversation>") // a resumed run quotes its earlier scripts
 		done, all = done+len(results), append(all, results...)
 		if steps := stepPattern.FindAllStringSubmatch(text, -1); m.Role == "user" && len(results) == 0 && steps != nil {
 			script, done = steps, 0

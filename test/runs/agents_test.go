@@ -49,6 +49,9 @@ func TestKnownAgents(t *testing.T) {
 			if !slices.ContainsFunc(c.Mock.Requests(), func(r mockmodel.Request) bool { return r.Path == run.path && r.Key == c.ModelKey }) {
 				t.Errorf("the model got no request to %s with its key", run.path)
 			}
+			if run.path == "/v1/chat/completions" {
+				modelGetsConversation(t, c, id)
+			}
 		})
 	}
 	for _, agent := range []string{"codex", "opencode"}[:tier.Size(1, 1, 2)] {

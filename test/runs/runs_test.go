@@ -54,6 +54,10 @@ func TestRuns(t *testing.T) {
 		"full disk":      fullDisk,
 		"unprivileged":   agentIsUnprivileged,
 		"redelivery":     redelivery,
+		"check":          checkJudgesSavedWork,
+		"check attempts": checkComparesAttempts,
+		"check limits":   checkIsBounded,
+		"conversation":   resumeRecallsConversation,
 	}.runOn(t, c)
 	checkNoSecretOnServer(t, c)
 }

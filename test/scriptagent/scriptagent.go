@@ -1,6 +1,7 @@
 // Package scriptagent builds a small static ACP agent whose prompt is its script.
 //
 // Each line of a prompt is a step. A line that is not a step is answered with "echo: LINE".
+// The earlier conversation of a resumed run is not a part of the script.
 //
 //	say TEXT         send a message
 //	update JSON      send this ACP session update

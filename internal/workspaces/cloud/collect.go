@@ -104,6 +104,9 @@ func (s *Store) references(ctx context.Context, tenant workspace.TenantID) (refe
 				refs.deleted[r.ID] = true
 				return
 			}
+			if key := r.Earlier.HistoryKey; key != "" {
+				refs.bundles[key] = true
+			}
 			if r.Autosaves.Number > 0 {
 				refs.autosaved[r.ID] = r
 			}

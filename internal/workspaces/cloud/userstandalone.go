@@ -56,6 +56,9 @@ func (c StartRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 		return nil, err
 	}
 	r, err := a.NewStandaloneRun(c.Task, agent, model, prior)
+	if err == nil {
+		err = t.describeEarlier(ctx, r, prior)
+	}
 	if err != nil {
 		return nil, err
 	}

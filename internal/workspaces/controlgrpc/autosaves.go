@@ -22,13 +22,14 @@ func (s *server) GrantAutosave(ctx context.Context, r *supportpb.GrantAutosaveRe
 }
 
 func (s *server) FinishAutosave(ctx context.Context, r *supportpb.FinishAutosaveRequest) (*supportpb.FinishAutosaveResponse, error) {
-	object := func(o *supportpb.AutosavedObject) ws.StoredObject {
-		return ws.StoredObject{Key: o.GetKey(), Size: o.GetSize(), SHA256: o.GetSha256()}
-	}
 	result := ws.AutosaveResult{Number: r.Number, Failure: r.Failure}
 	if r.FinalCommit != "" {
-		result.Work = &ws.Declaration{FinalCommit: r.FinalCommit, Bundle: object(r.Bundle), History: object(r.History)}
+		result.Work = &ws.Declaration{FinalCommit: r.FinalCommit, Bundle: decodeSaved(r.Bundle), History: decodeSaved(r.History)}
 	}
 	_, err := do(ctx, s, r, cloud.FinishAutosave{Execution: ws.ExecutionID(r.ExecutionId), AutosaveResult: result})
 	return &supportpb.FinishAutosaveResponse{}, err
+}
+
+func decodeSaved(o *supportpb.AutosavedObject) ws.StoredObject {
+	return ws.StoredObject{Key: o.GetKey(), Size: o.GetSize(), SHA256: o.GetSha256()}
 }

@@ -133,6 +133,9 @@ func (n *node) takeOverResult(ctx context.Context, record *pb.ExecutionRecord, e
 			return err
 		}
 	}
+	if err := n.finishCheck(ctx, record.GetExecutionId(), e.Result.Check); err != nil {
+		return err
+	}
 	raw, err := json.Marshal(e)
 	if err != nil {
 		return err

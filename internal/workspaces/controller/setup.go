@@ -39,6 +39,13 @@ func (n *node) addOptions(ctx context.Context, l *link, session string, in *node
 		}
 		return n.setSetupStatus(ctx, session, workspace.SetupUnavailable)
 	}
+	// A Node that is too old for these ignores them, and Cloud then reports that the check did not run.
+	if c := options.GetCheck(); c != nil {
+		in.Check = &nodelink.Check{Command: c.GetCommand(), TimeoutSeconds: c.GetTimeoutSeconds()}
+	}
+	if e := options.GetEarlier(); e != nil {
+		in.Earlier = &nodelink.Earlier{Task: e.GetTask(), Outcome: e.GetOutcome()}
+	}
 	seconds := func(d time.Duration) int64 { return int64(math.Ceil(d.Seconds())) }
 	if interval := n.config.AutosaveInterval; interval > 0 && options.GetAutosaves() { // a Node before revision 2 ignores it
 		in.Autosave = &nodelink.Autosave{IntervalSeconds: seconds(interval), KeepOpen: options.GetKeepOpen()}

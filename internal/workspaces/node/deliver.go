@@ -36,6 +36,8 @@ type frozenDelivery struct {
 	Summary string `json:"summary,omitempty"`
 	// Patches: the line before it is in the file at patchPath.
 	Patches bool `json:"patches,omitempty"`
+	// Incomplete: the checkout has files that could not be saved.
+	Incomplete bool `json:"incomplete,omitempty"`
 }
 
 // delivery saves the work and the history of a session.
@@ -54,10 +56,22 @@ type delivery struct {
 
 func (n *Node) deliver(ctx context.Context, e, session *execution) nodelink.Result {
 	d := &delivery{Deliver: *e.input.Deliver, node: n, session: session, dir: n.dirs.scratch(e.id)}
+	if e.checking && e.frozen != nil { // the Revision is saved, and the check may have changed the checkout
+		d.frozenDelivery = *e.frozen
+		result := d.result()
+		result.Check = notRun("the Node restarted during the check, perhaps for lack of memory (--memory)")
+		return result
+	}
 	reason, err := d.run(ctx, e)
 	if err != nil {
 		return nodelink.Result{Reason: reason, Error: explain(err, fault.DeliveryFailed, "deliver the Revision")}
 	}
+	result := d.result()
+	result.Check = d.check(ctx, e)
+	return result
+}
+
+func (d *delivery) result() nodelink.Result {
 	return nodelink.Result{Commit: d.Commit, Bundle: d.Bundle, History: &d.History}
 }
 
@@ -115,7 +129,7 @@ func (d *delivery) measureObjects(ctx context.Context, s snapshot) (reason strin
 			return "history_unavailable", err
 		}
 	}
-	d.Commit, d.Exclude, d.Attached = s.commit, s.exclude, s.attachment != nil
+	d.Commit, d.Exclude, d.Attached, d.Incomplete = s.commit, s.exclude, s.attachment != nil, s.incomplete
 	var sum *summary
 	var summarizing sync.WaitGroup
 	summarizing.Go(func() { sum = d.summarize(ctx, s) })

@@ -22,6 +22,10 @@ const (
 	kindFrozen  = 'F' // what a delivery uploads
 	kindResult  = 'R' // the nodelink.Event with the result, as it is sent
 	kindAck     = 'A' // the highest acknowledged sequence
+
+	kindEarlier  = 'P' // the history line with the conversation before a resumed session
+	kindCheckEnv = 'V' // the checkEnvironment of a session
+	kindChecking = 'K' // a delivery has started the check
 )
 
 // execution is one task of the Node, with its journal file.
@@ -33,6 +37,9 @@ type execution struct {
 	commands map[string]bool // accepted; guarded by the Node's lock
 	agent    *agentSession   // nil unless this process started the execution as a session
 	frozen   *frozenDelivery // as the journal had it at start-up
+
+	checkEnv *checkEnvironment // of a session; read once that has ended
+	checking bool              // the journal had kindChecking at start-up
 
 	mu sync.Mutex
 	p  progress
@@ -65,6 +72,10 @@ func openExecution(path, id string) (e *execution, started bool, err error) {
 			e.p.completed = entry.Kind == kindResult
 		case kindFrozen:
 			err = json.Unmarshal(entry.Value, &e.frozen)
+		case kindCheckEnv:
+			err = json.Unmarshal(entry.Value, &e.checkEnv)
+		case kindChecking:
+			e.checking = true
 		case kindAck:
 			err = json.Unmarshal(entry.Value, &e.p.acked)
 		}
@@ -137,6 +148,10 @@ func (e *execution) writeHistory(w io.Writer, upTo int64) error {
 		switch entry.Kind {
 		case kindResult:
 			return nil
+		case kindEarlier:
+			if _, err := w.Write(append(entry.Value, '\n')); err != nil {
+				return err
+			}
 		case kindWhole:
 			whole = entry.Value
 		case kindRecord:

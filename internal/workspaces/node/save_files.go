@@ -43,7 +43,7 @@ func (w *workTree) reporting() (g git, report func()) {
 	return g, func() {
 		for line := range strings.SplitSeq(messages.String(), "\n") {
 			if strings.Contains(line, "could not open directory") || strings.HasPrefix(line, "Ignoring path") {
-				w.saver.warn("Some files in %q were not saved: %s.", w.Path, strings.TrimPrefix(line, "warning: "))
+				w.saver.warnOfFiles("Some files in %q were not saved: %s.", w.Path, strings.TrimPrefix(line, "warning: "))
 			}
 		}
 	}
@@ -97,7 +97,7 @@ func (w *workTree) stageFiles(ctx context.Context) error {
 		}
 	}
 	if len(unreadable) > 0 {
-		w.saver.warn("%d unreadable files in %q were not saved. The first is %q.", len(unreadable), w.Path, unreadable[0])
+		w.saver.warnOfFiles("%d unreadable files in %q were not saved. The first is %q.", len(unreadable), w.Path, unreadable[0])
 	}
 	if err := w.removeFiles(ctx, deleted); err != nil {
 		return err
@@ -147,7 +147,7 @@ func (w *workTree) filesThatFit(files map[string]fs.FileInfo) []string {
 	for i, name := range names {
 		size := files[name].Size() + fileOverhead
 		if s.used+size > smallFilesBudget {
-			s.warn("The disk was full, so %d uncommitted files were not saved. The largest is %q.", len(names)-i, filepath.Join(w.Path, names[len(names)-1]))
+			s.warnOfFiles("The disk was full, so %d uncommitted files were not saved. The largest is %q.", len(names)-i, filepath.Join(w.Path, names[len(names)-1]))
 			return names[:i]
 		}
 		s.used += size

@@ -46,14 +46,16 @@ type setupPlan struct {
 	tree   map[string]string // the commit's paths, each with "MODE TYPE ID"
 }
 
+// shell returns the template's bash, or else its sh.
+func (n *Node) shell() string {
+	path, _ := lookPath("bash", n.user.environ) // it need not have one
+	return cmp.Or(path, "/bin/sh")
+}
+
 // planSetup returns the plan for a command or else for the repository's script. Without either, it
 // has no argv. commit must have the files of the work tree.
 func (n *Node) planSetup(ctx context.Context, command, commit string) (p setupPlan, err error) {
-	shell, err := lookPath("bash", n.user.environ)
-	if err != nil {
-		shell = "/bin/sh"
-	}
-	text := command
+	shell, text := n.shell(), command
 	if p.title = cmp.Or(command, setupScript); command != "" {
 		p.argv = []string{shell, "-e", "-c", command, "setup"}
 	} else {

@@ -26,6 +26,7 @@ type snapshot struct {
 	store      objectStore // of the commit
 	unfinished string      // the operation that the checkout is in, such as "rebase"
 	warning    string      // what was not saved
+	incomplete bool        // the checkout has files that the snapshot lacks
 }
 
 // objectStore says where a repository's objects are.
@@ -121,6 +122,7 @@ type saver struct {
 	lfsFiles     map[string]string // paths in work trees, by digest
 	tempFiles    int
 	warnings     []string
+	lostFiles    bool // a warning is about files of a work tree
 }
 
 // snapshot saves the checkout. On a full disk it frees what it can, and as a last resort leaves
@@ -182,7 +184,7 @@ func (s *saver) saveCheckout(ctx context.Context) (shot snapshot, err error) {
 	if shot.attachment, err = s.attach(ctx); err != nil {
 		return shot, err
 	}
-	shot.commit, shot.store, shot.unfinished = w.Files, root.store, w.unfinished
+	shot.commit, shot.store, shot.unfinished, shot.incomplete = w.Files, root.store, w.unfinished, s.lostFiles
 	shot.exclude = distinct([]string{shot.base}, slices.DeleteFunc(dir.shallowCommits(), func(id string) bool { return !slices.Contains(root.start.Upstream, id) }))
 	shot.warning = failure(fault.DeliveryFailed, "%s", strings.Join(slices.Concat(s.resumed.Warnings, s.warnings), " ")).Message
 	if err := s.chooseFinalCommit(ctx, root.git(), &shot); err != nil || shot.attachment == nil {
@@ -277,11 +279,17 @@ func (s *saver) warn(format string, args ...any) {
 	}
 }
 
+// warnOfFiles is warn for files that are in a work tree, but not in the snapshot.
+func (s *saver) warnOfFiles(format string, args ...any) {
+	s.lostFiles = true
+	s.warn(format, args...)
+}
+
 // tolerate turns the failure to save one part into a warning, unless another attempt may save it.
 func (s *saver) tolerate(ctx context.Context, part string, err error) error {
 	if err == nil || ctx.Err() != nil || isDiskFull(err) && !s.diskFull || exitedWith(err, -1) { // -1: git was killed
 		return err
 	}
-	s.warn("%s was not saved: %v.", part, err)
+	s.warnOfFiles("%s was not saved: %v.", part, err)
 	return nil
 }

@@ -35,6 +35,9 @@ type Session struct {
 	Prior         *Prior `json:"prior,omitempty"`
 	Model         bool   `json:"model,omitempty"` // the gateway serves a model for this session
 
+	Check   *Check   `json:"check,omitempty"`   // nil: none
+	Earlier *Earlier `json:"earlier,omitempty"` // nil: the agent gets no earlier conversation
+
 	Setup          *Setup    `json:"setup,omitempty"`          // nil: none
 	SilenceSeconds int64     `json:"silenceSeconds,omitempty"` // that a turn may be silent; 0: no limit
 	Autosave       *Autosave `json:"autosave,omitempty"`       // nil: none
@@ -85,6 +88,7 @@ type Result struct {
 	Plugins []PluginResult `json:"plugins,omitempty"`
 	Bundle  *Object        `json:"bundle,omitempty"` // nil if a delivery found no changes
 	History *Object        `json:"history,omitempty"`
+	Check   *CheckResult   `json:"check,omitempty"` // of a delivery
 }
 
 // PluginResult is the outcome for one plugin.

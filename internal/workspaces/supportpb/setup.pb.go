@@ -78,6 +78,10 @@ func (x *GetSessionOptionsRequest) GetExecutionId() string {
 type GetSessionOptionsResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	TenantId string                 `protobuf:"bytes,1,opt,name=tenant_id,json=tenantId,proto3" json:"tenant_id,omitempty"`
+	// Unset if the run has no check.
+	Check *Check `protobuf:"bytes,10,opt,name=check,proto3" json:"check,omitempty"`
+	// Set if the agent gets the conversation of the run that this one resumes.
+	Earlier *Earlier `protobuf:"bytes,11,opt,name=earlier,proto3" json:"earlier,omitempty"`
 	// 0 means the controller's default.
 	SilenceTimeoutSeconds int64  `protobuf:"varint,2,opt,name=silence_timeout_seconds,json=silenceTimeoutSeconds,proto3" json:"silence_timeout_seconds,omitempty"`
 	Setup                 *Setup `protobuf:"bytes,3,opt,name=setup,proto3" json:"setup,omitempty"`
@@ -124,6 +128,20 @@ func (x *GetSessionOptionsResponse) GetTenantId() string {
 		return x.TenantId
 	}
 	return ""
+}
+
+func (x *GetSessionOptionsResponse) GetCheck() *Check {
+	if x != nil {
+		return x.Check
+	}
+	return nil
+}
+
+func (x *GetSessionOptionsResponse) GetEarlier() *Earlier {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
 }
 
 func (x *GetSessionOptionsResponse) GetSilenceTimeoutSeconds() int64 {
@@ -259,6 +277,112 @@ func (x *Setup) GetAgentNetwork() string {
 	return ""
 }
 
+type Check struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Command        string                 `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
+	TimeoutSeconds int64                  `protobuf:"varint,2,opt,name=timeout_seconds,json=timeoutSeconds,proto3" json:"timeout_seconds,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *Check) Reset() {
+	*x = Check{}
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Check) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Check) ProtoMessage() {}
+
+func (x *Check) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Check.ProtoReflect.Descriptor instead.
+func (*Check) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Check) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+func (x *Check) GetTimeoutSeconds() int64 {
+	if x != nil {
+		return x.TimeoutSeconds
+	}
+	return 0
+}
+
+type Earlier struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The resumed run's prompt, if its history may lack that.
+	Task string `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	// How the resumed run ended.
+	Outcome       string `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Earlier) Reset() {
+	*x = Earlier{}
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Earlier) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Earlier) ProtoMessage() {}
+
+func (x *Earlier) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Earlier.ProtoReflect.Descriptor instead.
+func (*Earlier) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Earlier) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *Earlier) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
+}
+
 type RecordSetupRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Epoch       int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -276,7 +400,7 @@ type RecordSetupRequest struct {
 
 func (x *RecordSetupRequest) Reset() {
 	*x = RecordSetupRequest{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[3]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -288,7 +412,7 @@ func (x *RecordSetupRequest) String() string {
 func (*RecordSetupRequest) ProtoMessage() {}
 
 func (x *RecordSetupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[3]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -301,7 +425,7 @@ func (x *RecordSetupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordSetupRequest.ProtoReflect.Descriptor instead.
 func (*RecordSetupRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{3}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RecordSetupRequest) GetEpoch() int64 {
@@ -347,7 +471,7 @@ type RecordSetupResponse struct {
 
 func (x *RecordSetupResponse) Reset() {
 	*x = RecordSetupResponse{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[4]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -359,7 +483,7 @@ func (x *RecordSetupResponse) String() string {
 func (*RecordSetupResponse) ProtoMessage() {}
 
 func (x *RecordSetupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[4]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -372,7 +496,7 @@ func (x *RecordSetupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordSetupResponse.ProtoReflect.Descriptor instead.
 func (*RecordSetupResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{4}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{6}
 }
 
 type GrantSetupCacheRequest struct {
@@ -388,7 +512,7 @@ type GrantSetupCacheRequest struct {
 
 func (x *GrantSetupCacheRequest) Reset() {
 	*x = GrantSetupCacheRequest{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[5]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -400,7 +524,7 @@ func (x *GrantSetupCacheRequest) String() string {
 func (*GrantSetupCacheRequest) ProtoMessage() {}
 
 func (x *GrantSetupCacheRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[5]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -413,7 +537,7 @@ func (x *GrantSetupCacheRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSetupCacheRequest.ProtoReflect.Descriptor instead.
 func (*GrantSetupCacheRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{5}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GrantSetupCacheRequest) GetEpoch() int64 {
@@ -455,7 +579,7 @@ type GrantSetupCacheResponse struct {
 
 func (x *GrantSetupCacheResponse) Reset() {
 	*x = GrantSetupCacheResponse{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[6]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -467,7 +591,7 @@ func (x *GrantSetupCacheResponse) String() string {
 func (*GrantSetupCacheResponse) ProtoMessage() {}
 
 func (x *GrantSetupCacheResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[6]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -480,7 +604,7 @@ func (x *GrantSetupCacheResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSetupCacheResponse.ProtoReflect.Descriptor instead.
 func (*GrantSetupCacheResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{6}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GrantSetupCacheResponse) GetUrl() string {
@@ -507,7 +631,7 @@ type RemoveSetupCacheRequest struct {
 
 func (x *RemoveSetupCacheRequest) Reset() {
 	*x = RemoveSetupCacheRequest{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[7]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -519,7 +643,7 @@ func (x *RemoveSetupCacheRequest) String() string {
 func (*RemoveSetupCacheRequest) ProtoMessage() {}
 
 func (x *RemoveSetupCacheRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[7]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -532,7 +656,7 @@ func (x *RemoveSetupCacheRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSetupCacheRequest.ProtoReflect.Descriptor instead.
 func (*RemoveSetupCacheRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{7}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RemoveSetupCacheRequest) GetEpoch() int64 {
@@ -557,7 +681,7 @@ type RemoveSetupCacheResponse struct {
 
 func (x *RemoveSetupCacheResponse) Reset() {
 	*x = RemoveSetupCacheResponse{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[8]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -569,7 +693,7 @@ func (x *RemoveSetupCacheResponse) String() string {
 func (*RemoveSetupCacheResponse) ProtoMessage() {}
 
 func (x *RemoveSetupCacheResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[8]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -582,7 +706,7 @@ func (x *RemoveSetupCacheResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSetupCacheResponse.ProtoReflect.Descriptor instead.
 func (*RemoveSetupCacheResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{8}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{10}
 }
 
 var File_paddock_cloud_v1_setup_proto protoreflect.FileDescriptor
@@ -592,9 +716,12 @@ const file_paddock_cloud_v1_setup_proto_rawDesc = "" +
 	"\x1cpaddock/cloud/v1/setup.proto\x12\x10paddock.cloud.v1\"S\n" +
 	"\x18GetSessionOptionsRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
-	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\"\xda\x01\n" +
+	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\"\xbe\x02\n" +
 	"\x19GetSessionOptionsResponse\x12\x1b\n" +
-	"\ttenant_id\x18\x01 \x01(\tR\btenantId\x126\n" +
+	"\ttenant_id\x18\x01 \x01(\tR\btenantId\x12-\n" +
+	"\x05check\x18\n" +
+	" \x01(\v2\x17.paddock.cloud.v1.CheckR\x05check\x123\n" +
+	"\aearlier\x18\v \x01(\v2\x19.paddock.cloud.v1.EarlierR\aearlier\x126\n" +
 	"\x17silence_timeout_seconds\x18\x02 \x01(\x03R\x15silenceTimeoutSeconds\x12-\n" +
 	"\x05setup\x18\x03 \x01(\v2\x17.paddock.cloud.v1.SetupR\x05setup\x12\x1c\n" +
 	"\tautosaves\x18\x04 \x01(\bR\tautosaves\x12\x1b\n" +
@@ -608,7 +735,13 @@ const file_paddock_cloud_v1_setup_proto_rawDesc = "" +
 	"\vcache_bytes\x18\x06 \x01(\x03R\n" +
 	"cacheBytes\x12\x16\n" +
 	"\x06status\x18\a \x01(\tR\x06status\x12#\n" +
-	"\ragent_network\x18\b \x01(\tR\fagentNetwork\"\xa7\x01\n" +
+	"\ragent_network\x18\b \x01(\tR\fagentNetwork\"J\n" +
+	"\x05Check\x12\x18\n" +
+	"\acommand\x18\x01 \x01(\tR\acommand\x12'\n" +
+	"\x0ftimeout_seconds\x18\x02 \x01(\x03R\x0etimeoutSeconds\"7\n" +
+	"\aEarlier\x12\x12\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
+	"\aoutcome\x18\x02 \x01(\tR\aoutcome\"\xa7\x01\n" +
 	"\x12RecordSetupRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\x12\x16\n" +
@@ -649,35 +782,39 @@ func file_paddock_cloud_v1_setup_proto_rawDescGZIP() []byte {
 	return file_paddock_cloud_v1_setup_proto_rawDescData
 }
 
-var file_paddock_cloud_v1_setup_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_paddock_cloud_v1_setup_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_paddock_cloud_v1_setup_proto_goTypes = []any{
 	(*GetSessionOptionsRequest)(nil),  // 0: paddock.cloud.v1.GetSessionOptionsRequest
 	(*GetSessionOptionsResponse)(nil), // 1: paddock.cloud.v1.GetSessionOptionsResponse
 	(*Setup)(nil),                     // 2: paddock.cloud.v1.Setup
-	(*RecordSetupRequest)(nil),        // 3: paddock.cloud.v1.RecordSetupRequest
-	(*RecordSetupResponse)(nil),       // 4: paddock.cloud.v1.RecordSetupResponse
-	(*GrantSetupCacheRequest)(nil),    // 5: paddock.cloud.v1.GrantSetupCacheRequest
-	(*GrantSetupCacheResponse)(nil),   // 6: paddock.cloud.v1.GrantSetupCacheResponse
-	(*RemoveSetupCacheRequest)(nil),   // 7: paddock.cloud.v1.RemoveSetupCacheRequest
-	(*RemoveSetupCacheResponse)(nil),  // 8: paddock.cloud.v1.RemoveSetupCacheResponse
-	nil,                               // 9: paddock.cloud.v1.GrantSetupCacheResponse.HeadersEntry
+	(*Check)(nil),                     // 3: paddock.cloud.v1.Check
+	(*Earlier)(nil),                   // 4: paddock.cloud.v1.Earlier
+	(*RecordSetupRequest)(nil),        // 5: paddock.cloud.v1.RecordSetupRequest
+	(*RecordSetupResponse)(nil),       // 6: paddock.cloud.v1.RecordSetupResponse
+	(*GrantSetupCacheRequest)(nil),    // 7: paddock.cloud.v1.GrantSetupCacheRequest
+	(*GrantSetupCacheResponse)(nil),   // 8: paddock.cloud.v1.GrantSetupCacheResponse
+	(*RemoveSetupCacheRequest)(nil),   // 9: paddock.cloud.v1.RemoveSetupCacheRequest
+	(*RemoveSetupCacheResponse)(nil),  // 10: paddock.cloud.v1.RemoveSetupCacheResponse
+	nil,                               // 11: paddock.cloud.v1.GrantSetupCacheResponse.HeadersEntry
 }
 var file_paddock_cloud_v1_setup_proto_depIdxs = []int32{
-	2, // 0: paddock.cloud.v1.GetSessionOptionsResponse.setup:type_name -> paddock.cloud.v1.Setup
-	9, // 1: paddock.cloud.v1.GrantSetupCacheResponse.headers:type_name -> paddock.cloud.v1.GrantSetupCacheResponse.HeadersEntry
-	0, // 2: paddock.cloud.v1.SetupService.GetSessionOptions:input_type -> paddock.cloud.v1.GetSessionOptionsRequest
-	3, // 3: paddock.cloud.v1.SetupService.RecordSetup:input_type -> paddock.cloud.v1.RecordSetupRequest
-	5, // 4: paddock.cloud.v1.SetupService.GrantSetupCache:input_type -> paddock.cloud.v1.GrantSetupCacheRequest
-	7, // 5: paddock.cloud.v1.SetupService.RemoveSetupCache:input_type -> paddock.cloud.v1.RemoveSetupCacheRequest
-	1, // 6: paddock.cloud.v1.SetupService.GetSessionOptions:output_type -> paddock.cloud.v1.GetSessionOptionsResponse
-	4, // 7: paddock.cloud.v1.SetupService.RecordSetup:output_type -> paddock.cloud.v1.RecordSetupResponse
-	6, // 8: paddock.cloud.v1.SetupService.GrantSetupCache:output_type -> paddock.cloud.v1.GrantSetupCacheResponse
-	8, // 9: paddock.cloud.v1.SetupService.RemoveSetupCache:output_type -> paddock.cloud.v1.RemoveSetupCacheResponse
-	6, // [6:10] is the sub-list for method output_type
-	2, // [2:6] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	3,  // 0: paddock.cloud.v1.GetSessionOptionsResponse.check:type_name -> paddock.cloud.v1.Check
+	4,  // 1: paddock.cloud.v1.GetSessionOptionsResponse.earlier:type_name -> paddock.cloud.v1.Earlier
+	2,  // 2: paddock.cloud.v1.GetSessionOptionsResponse.setup:type_name -> paddock.cloud.v1.Setup
+	11, // 3: paddock.cloud.v1.GrantSetupCacheResponse.headers:type_name -> paddock.cloud.v1.GrantSetupCacheResponse.HeadersEntry
+	0,  // 4: paddock.cloud.v1.SetupService.GetSessionOptions:input_type -> paddock.cloud.v1.GetSessionOptionsRequest
+	5,  // 5: paddock.cloud.v1.SetupService.RecordSetup:input_type -> paddock.cloud.v1.RecordSetupRequest
+	7,  // 6: paddock.cloud.v1.SetupService.GrantSetupCache:input_type -> paddock.cloud.v1.GrantSetupCacheRequest
+	9,  // 7: paddock.cloud.v1.SetupService.RemoveSetupCache:input_type -> paddock.cloud.v1.RemoveSetupCacheRequest
+	1,  // 8: paddock.cloud.v1.SetupService.GetSessionOptions:output_type -> paddock.cloud.v1.GetSessionOptionsResponse
+	6,  // 9: paddock.cloud.v1.SetupService.RecordSetup:output_type -> paddock.cloud.v1.RecordSetupResponse
+	8,  // 10: paddock.cloud.v1.SetupService.GrantSetupCache:output_type -> paddock.cloud.v1.GrantSetupCacheResponse
+	10, // 11: paddock.cloud.v1.SetupService.RemoveSetupCache:output_type -> paddock.cloud.v1.RemoveSetupCacheResponse
+	8,  // [8:12] is the sub-list for method output_type
+	4,  // [4:8] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_paddock_cloud_v1_setup_proto_init() }
@@ -691,7 +828,7 @@ func file_paddock_cloud_v1_setup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_cloud_v1_setup_proto_rawDesc), len(file_paddock_cloud_v1_setup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

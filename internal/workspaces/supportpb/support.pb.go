@@ -1420,6 +1420,363 @@ func (*FinishAutosaveResponse) Descriptor() ([]byte, []int) {
 	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{20}
 }
 
+type BeginCheckRequest struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Epoch       int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	ExecutionId string                 `protobuf:"bytes,2,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	FinalCommit string                 `protobuf:"bytes,3,opt,name=final_commit,json=finalCommit,proto3" json:"final_commit,omitempty"`
+	// Unset if the session changed nothing.
+	Bundle        *AutosavedObject `protobuf:"bytes,4,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	History       *AutosavedObject `protobuf:"bytes,5,opt,name=history,proto3" json:"history,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginCheckRequest) Reset() {
+	*x = BeginCheckRequest{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginCheckRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginCheckRequest) ProtoMessage() {}
+
+func (x *BeginCheckRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginCheckRequest.ProtoReflect.Descriptor instead.
+func (*BeginCheckRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *BeginCheckRequest) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *BeginCheckRequest) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
+func (x *BeginCheckRequest) GetFinalCommit() string {
+	if x != nil {
+		return x.FinalCommit
+	}
+	return ""
+}
+
+func (x *BeginCheckRequest) GetBundle() *AutosavedObject {
+	if x != nil {
+		return x.Bundle
+	}
+	return nil
+}
+
+func (x *BeginCheckRequest) GetHistory() *AutosavedObject {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+type BeginCheckResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// False if the run gets no check. The delivery's result then saves the Revision as usual.
+	Run           bool `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginCheckResponse) Reset() {
+	*x = BeginCheckResponse{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginCheckResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginCheckResponse) ProtoMessage() {}
+
+func (x *BeginCheckResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginCheckResponse.ProtoReflect.Descriptor instead.
+func (*BeginCheckResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *BeginCheckResponse) GetRun() bool {
+	if x != nil {
+		return x.Run
+	}
+	return false
+}
+
+type FinishCheckRequest struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Epoch       int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	ExecutionId string                 `protobuf:"bytes,2,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	// passed, failed, timed_out or not_run.
+	State         string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	ExitCode      int32  `protobuf:"varint,4,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	Milliseconds  int64  `protobuf:"varint,5,opt,name=milliseconds,proto3" json:"milliseconds,omitempty"`
+	Output        string `protobuf:"bytes,6,opt,name=output,proto3" json:"output,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinishCheckRequest) Reset() {
+	*x = FinishCheckRequest{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinishCheckRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinishCheckRequest) ProtoMessage() {}
+
+func (x *FinishCheckRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinishCheckRequest.ProtoReflect.Descriptor instead.
+func (*FinishCheckRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *FinishCheckRequest) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *FinishCheckRequest) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
+func (x *FinishCheckRequest) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *FinishCheckRequest) GetExitCode() int32 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
+func (x *FinishCheckRequest) GetMilliseconds() int64 {
+	if x != nil {
+		return x.Milliseconds
+	}
+	return 0
+}
+
+func (x *FinishCheckRequest) GetOutput() string {
+	if x != nil {
+		return x.Output
+	}
+	return ""
+}
+
+type FinishCheckResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinishCheckResponse) Reset() {
+	*x = FinishCheckResponse{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinishCheckResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinishCheckResponse) ProtoMessage() {}
+
+func (x *FinishCheckResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinishCheckResponse.ProtoReflect.Descriptor instead.
+func (*FinishCheckResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{24}
+}
+
+type GrantHistoryRequest struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Epoch       int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	ExecutionId string                 `protobuf:"bytes,2,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	// 0 is the resumed run, and higher numbers are its ancestors. Beyond the last, the call fails with not_found.
+	Index         int64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GrantHistoryRequest) Reset() {
+	*x = GrantHistoryRequest{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GrantHistoryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GrantHistoryRequest) ProtoMessage() {}
+
+func (x *GrantHistoryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GrantHistoryRequest.ProtoReflect.Descriptor instead.
+func (*GrantHistoryRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *GrantHistoryRequest) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *GrantHistoryRequest) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
+func (x *GrantHistoryRequest) GetIndex() int64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+// A presigned GET request. It is a credential: do not log or store it.
+type GrantHistoryResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	Headers       map[string]string      `protobuf:"bytes,2,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GrantHistoryResponse) Reset() {
+	*x = GrantHistoryResponse{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GrantHistoryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GrantHistoryResponse) ProtoMessage() {}
+
+func (x *GrantHistoryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GrantHistoryResponse.ProtoReflect.Descriptor instead.
+func (*GrantHistoryResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *GrantHistoryResponse) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *GrantHistoryResponse) GetHeaders() map[string]string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
+}
+
 type RecordEgressRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Epoch       int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -1432,7 +1789,7 @@ type RecordEgressRequest struct {
 
 func (x *RecordEgressRequest) Reset() {
 	*x = RecordEgressRequest{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[21]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1801,7 @@ func (x *RecordEgressRequest) String() string {
 func (*RecordEgressRequest) ProtoMessage() {}
 
 func (x *RecordEgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[21]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1814,7 @@ func (x *RecordEgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEgressRequest.ProtoReflect.Descriptor instead.
 func (*RecordEgressRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{21}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RecordEgressRequest) GetEpoch() int64 {
@@ -1489,7 +1846,7 @@ type RecordEgressResponse struct {
 
 func (x *RecordEgressResponse) Reset() {
 	*x = RecordEgressResponse{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[22]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1501,7 +1858,7 @@ func (x *RecordEgressResponse) String() string {
 func (*RecordEgressResponse) ProtoMessage() {}
 
 func (x *RecordEgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[22]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1514,7 +1871,7 @@ func (x *RecordEgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEgressResponse.ProtoReflect.Descriptor instead.
 func (*RecordEgressResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{22}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{28}
 }
 
 var File_paddock_cloud_v1_support_proto protoreflect.FileDescriptor
@@ -1637,12 +1994,39 @@ const file_paddock_cloud_v1_support_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x16\n" +
 	"\x06sha256\x18\x03 \x01(\tR\x06sha256\"\x18\n" +
-	"\x16FinishAutosaveResponse\"`\n" +
+	"\x16FinishAutosaveResponse\"\xe7\x01\n" +
+	"\x11BeginCheckRequest\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
+	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\x12!\n" +
+	"\ffinal_commit\x18\x03 \x01(\tR\vfinalCommit\x129\n" +
+	"\x06bundle\x18\x04 \x01(\v2!.paddock.cloud.v1.AutosavedObjectR\x06bundle\x12;\n" +
+	"\ahistory\x18\x05 \x01(\v2!.paddock.cloud.v1.AutosavedObjectR\ahistory\"&\n" +
+	"\x12BeginCheckResponse\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\bR\x03run\"\xbc\x01\n" +
+	"\x12FinishCheckRequest\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
+	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\x12\x1b\n" +
+	"\texit_code\x18\x04 \x01(\x05R\bexitCode\x12\"\n" +
+	"\fmilliseconds\x18\x05 \x01(\x03R\fmilliseconds\x12\x16\n" +
+	"\x06output\x18\x06 \x01(\tR\x06output\"\x15\n" +
+	"\x13FinishCheckResponse\"d\n" +
+	"\x13GrantHistoryRequest\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
+	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x03R\x05index\"\xb3\x01\n" +
+	"\x14GrantHistoryResponse\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12M\n" +
+	"\aheaders\x18\x02 \x03(\v23.paddock.cloud.v1.GrantHistoryResponse.HeadersEntryR\aheaders\x1a:\n" +
+	"\fHeadersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"`\n" +
 	"\x13RecordEgressRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fworkspace_id\x18\x02 \x01(\tR\vworkspaceId\x12\x10\n" +
 	"\x03log\x18\x03 \x01(\tR\x03log\"\x16\n" +
-	"\x14RecordEgressResponse2\xc9\b\n" +
+	"\x14RecordEgressResponse2\xdd\n" +
+	"\n" +
 	"\x0eSupportService\x12T\n" +
 	"\tGetDemand\x12\".paddock.cloud.v1.GetDemandRequest\x1a#.paddock.cloud.v1.GetDemandResponse\x12i\n" +
 	"\x10GetWorkspaceSpec\x12).paddock.cloud.v1.GetWorkspaceSpecRequest\x1a*.paddock.cloud.v1.GetWorkspaceSpecResponse\x12`\n" +
@@ -1653,7 +2037,11 @@ const file_paddock_cloud_v1_support_proto_rawDesc = "" +
 	"\rReportFailure\x12&.paddock.cloud.v1.ReportFailureRequest\x1a'.paddock.cloud.v1.ReportFailureResponse\x12`\n" +
 	"\rBeginAutosave\x12&.paddock.cloud.v1.BeginAutosaveRequest\x1a'.paddock.cloud.v1.BeginAutosaveResponse\x12`\n" +
 	"\rGrantAutosave\x12&.paddock.cloud.v1.GrantAutosaveRequest\x1a'.paddock.cloud.v1.GrantAutosaveResponse\x12c\n" +
-	"\x0eFinishAutosave\x12'.paddock.cloud.v1.FinishAutosaveRequest\x1a(.paddock.cloud.v1.FinishAutosaveResponse\x12]\n" +
+	"\x0eFinishAutosave\x12'.paddock.cloud.v1.FinishAutosaveRequest\x1a(.paddock.cloud.v1.FinishAutosaveResponse\x12W\n" +
+	"\n" +
+	"BeginCheck\x12#.paddock.cloud.v1.BeginCheckRequest\x1a$.paddock.cloud.v1.BeginCheckResponse\x12Z\n" +
+	"\vFinishCheck\x12$.paddock.cloud.v1.FinishCheckRequest\x1a%.paddock.cloud.v1.FinishCheckResponse\x12]\n" +
+	"\fGrantHistory\x12%.paddock.cloud.v1.GrantHistoryRequest\x1a&.paddock.cloud.v1.GrantHistoryResponse\x12]\n" +
 	"\fRecordEgress\x12%.paddock.cloud.v1.RecordEgressRequest\x1a&.paddock.cloud.v1.RecordEgressResponseB>Z<github.com/paddock-dev/paddock/internal/workspaces/supportpbb\x06proto3"
 
 var (
@@ -1668,7 +2056,7 @@ func file_paddock_cloud_v1_support_proto_rawDescGZIP() []byte {
 	return file_paddock_cloud_v1_support_proto_rawDescData
 }
 
-var file_paddock_cloud_v1_support_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_paddock_cloud_v1_support_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_paddock_cloud_v1_support_proto_goTypes = []any{
 	(*GetDemandRequest)(nil),          // 0: paddock.cloud.v1.GetDemandRequest
 	(*GetDemandResponse)(nil),         // 1: paddock.cloud.v1.GetDemandResponse
@@ -1691,43 +2079,59 @@ var file_paddock_cloud_v1_support_proto_goTypes = []any{
 	(*FinishAutosaveRequest)(nil),     // 18: paddock.cloud.v1.FinishAutosaveRequest
 	(*AutosavedObject)(nil),           // 19: paddock.cloud.v1.AutosavedObject
 	(*FinishAutosaveResponse)(nil),    // 20: paddock.cloud.v1.FinishAutosaveResponse
-	(*RecordEgressRequest)(nil),       // 21: paddock.cloud.v1.RecordEgressRequest
-	(*RecordEgressResponse)(nil),      // 22: paddock.cloud.v1.RecordEgressResponse
-	nil,                               // 23: paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
-	nil,                               // 24: paddock.cloud.v1.GrantAutosaveResponse.HeadersEntry
+	(*BeginCheckRequest)(nil),         // 21: paddock.cloud.v1.BeginCheckRequest
+	(*BeginCheckResponse)(nil),        // 22: paddock.cloud.v1.BeginCheckResponse
+	(*FinishCheckRequest)(nil),        // 23: paddock.cloud.v1.FinishCheckRequest
+	(*FinishCheckResponse)(nil),       // 24: paddock.cloud.v1.FinishCheckResponse
+	(*GrantHistoryRequest)(nil),       // 25: paddock.cloud.v1.GrantHistoryRequest
+	(*GrantHistoryResponse)(nil),      // 26: paddock.cloud.v1.GrantHistoryResponse
+	(*RecordEgressRequest)(nil),       // 27: paddock.cloud.v1.RecordEgressRequest
+	(*RecordEgressResponse)(nil),      // 28: paddock.cloud.v1.RecordEgressResponse
+	nil,                               // 29: paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
+	nil,                               // 30: paddock.cloud.v1.GrantAutosaveResponse.HeadersEntry
+	nil,                               // 31: paddock.cloud.v1.GrantHistoryResponse.HeadersEntry
 }
 var file_paddock_cloud_v1_support_proto_depIdxs = []int32{
-	23, // 0: paddock.cloud.v1.GrantUploadedFileResponse.headers:type_name -> paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
-	24, // 1: paddock.cloud.v1.GrantAutosaveResponse.headers:type_name -> paddock.cloud.v1.GrantAutosaveResponse.HeadersEntry
+	29, // 0: paddock.cloud.v1.GrantUploadedFileResponse.headers:type_name -> paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
+	30, // 1: paddock.cloud.v1.GrantAutosaveResponse.headers:type_name -> paddock.cloud.v1.GrantAutosaveResponse.HeadersEntry
 	19, // 2: paddock.cloud.v1.FinishAutosaveRequest.bundle:type_name -> paddock.cloud.v1.AutosavedObject
 	19, // 3: paddock.cloud.v1.FinishAutosaveRequest.history:type_name -> paddock.cloud.v1.AutosavedObject
-	0,  // 4: paddock.cloud.v1.SupportService.GetDemand:input_type -> paddock.cloud.v1.GetDemandRequest
-	2,  // 5: paddock.cloud.v1.SupportService.GetWorkspaceSpec:input_type -> paddock.cloud.v1.GetWorkspaceSpecRequest
-	4,  // 6: paddock.cloud.v1.SupportService.GetRepository:input_type -> paddock.cloud.v1.GetRepositoryRequest
-	6,  // 7: paddock.cloud.v1.SupportService.GrantUploadedFile:input_type -> paddock.cloud.v1.GrantUploadedFileRequest
-	8,  // 8: paddock.cloud.v1.SupportService.GetModel:input_type -> paddock.cloud.v1.GetModelRequest
-	10, // 9: paddock.cloud.v1.SupportService.RecordModelUsage:input_type -> paddock.cloud.v1.RecordModelUsageRequest
-	12, // 10: paddock.cloud.v1.SupportService.ReportFailure:input_type -> paddock.cloud.v1.ReportFailureRequest
-	14, // 11: paddock.cloud.v1.SupportService.BeginAutosave:input_type -> paddock.cloud.v1.BeginAutosaveRequest
-	16, // 12: paddock.cloud.v1.SupportService.GrantAutosave:input_type -> paddock.cloud.v1.GrantAutosaveRequest
-	18, // 13: paddock.cloud.v1.SupportService.FinishAutosave:input_type -> paddock.cloud.v1.FinishAutosaveRequest
-	21, // 14: paddock.cloud.v1.SupportService.RecordEgress:input_type -> paddock.cloud.v1.RecordEgressRequest
-	1,  // 15: paddock.cloud.v1.SupportService.GetDemand:output_type -> paddock.cloud.v1.GetDemandResponse
-	3,  // 16: paddock.cloud.v1.SupportService.GetWorkspaceSpec:output_type -> paddock.cloud.v1.GetWorkspaceSpecResponse
-	5,  // 17: paddock.cloud.v1.SupportService.GetRepository:output_type -> paddock.cloud.v1.GetRepositoryResponse
-	7,  // 18: paddock.cloud.v1.SupportService.GrantUploadedFile:output_type -> paddock.cloud.v1.GrantUploadedFileResponse
-	9,  // 19: paddock.cloud.v1.SupportService.GetModel:output_type -> paddock.cloud.v1.GetModelResponse
-	11, // 20: paddock.cloud.v1.SupportService.RecordModelUsage:output_type -> paddock.cloud.v1.RecordModelUsageResponse
-	13, // 21: paddock.cloud.v1.SupportService.ReportFailure:output_type -> paddock.cloud.v1.ReportFailureResponse
-	15, // 22: paddock.cloud.v1.SupportService.BeginAutosave:output_type -> paddock.cloud.v1.BeginAutosaveResponse
-	17, // 23: paddock.cloud.v1.SupportService.GrantAutosave:output_type -> paddock.cloud.v1.GrantAutosaveResponse
-	20, // 24: paddock.cloud.v1.SupportService.FinishAutosave:output_type -> paddock.cloud.v1.FinishAutosaveResponse
-	22, // 25: paddock.cloud.v1.SupportService.RecordEgress:output_type -> paddock.cloud.v1.RecordEgressResponse
-	15, // [15:26] is the sub-list for method output_type
-	4,  // [4:15] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	19, // 4: paddock.cloud.v1.BeginCheckRequest.bundle:type_name -> paddock.cloud.v1.AutosavedObject
+	19, // 5: paddock.cloud.v1.BeginCheckRequest.history:type_name -> paddock.cloud.v1.AutosavedObject
+	31, // 6: paddock.cloud.v1.GrantHistoryResponse.headers:type_name -> paddock.cloud.v1.GrantHistoryResponse.HeadersEntry
+	0,  // 7: paddock.cloud.v1.SupportService.GetDemand:input_type -> paddock.cloud.v1.GetDemandRequest
+	2,  // 8: paddock.cloud.v1.SupportService.GetWorkspaceSpec:input_type -> paddock.cloud.v1.GetWorkspaceSpecRequest
+	4,  // 9: paddock.cloud.v1.SupportService.GetRepository:input_type -> paddock.cloud.v1.GetRepositoryRequest
+	6,  // 10: paddock.cloud.v1.SupportService.GrantUploadedFile:input_type -> paddock.cloud.v1.GrantUploadedFileRequest
+	8,  // 11: paddock.cloud.v1.SupportService.GetModel:input_type -> paddock.cloud.v1.GetModelRequest
+	10, // 12: paddock.cloud.v1.SupportService.RecordModelUsage:input_type -> paddock.cloud.v1.RecordModelUsageRequest
+	12, // 13: paddock.cloud.v1.SupportService.ReportFailure:input_type -> paddock.cloud.v1.ReportFailureRequest
+	14, // 14: paddock.cloud.v1.SupportService.BeginAutosave:input_type -> paddock.cloud.v1.BeginAutosaveRequest
+	16, // 15: paddock.cloud.v1.SupportService.GrantAutosave:input_type -> paddock.cloud.v1.GrantAutosaveRequest
+	18, // 16: paddock.cloud.v1.SupportService.FinishAutosave:input_type -> paddock.cloud.v1.FinishAutosaveRequest
+	21, // 17: paddock.cloud.v1.SupportService.BeginCheck:input_type -> paddock.cloud.v1.BeginCheckRequest
+	23, // 18: paddock.cloud.v1.SupportService.FinishCheck:input_type -> paddock.cloud.v1.FinishCheckRequest
+	25, // 19: paddock.cloud.v1.SupportService.GrantHistory:input_type -> paddock.cloud.v1.GrantHistoryRequest
+	27, // 20: paddock.cloud.v1.SupportService.RecordEgress:input_type -> paddock.cloud.v1.RecordEgressRequest
+	1,  // 21: paddock.cloud.v1.SupportService.GetDemand:output_type -> paddock.cloud.v1.GetDemandResponse
+	3,  // 22: paddock.cloud.v1.SupportService.GetWorkspaceSpec:output_type -> paddock.cloud.v1.GetWorkspaceSpecResponse
+	5,  // 23: paddock.cloud.v1.SupportService.GetRepository:output_type -> paddock.cloud.v1.GetRepositoryResponse
+	7,  // 24: paddock.cloud.v1.SupportService.GrantUploadedFile:output_type -> paddock.cloud.v1.GrantUploadedFileResponse
+	9,  // 25: paddock.cloud.v1.SupportService.GetModel:output_type -> paddock.cloud.v1.GetModelResponse
+	11, // 26: paddock.cloud.v1.SupportService.RecordModelUsage:output_type -> paddock.cloud.v1.RecordModelUsageResponse
+	13, // 27: paddock.cloud.v1.SupportService.ReportFailure:output_type -> paddock.cloud.v1.ReportFailureResponse
+	15, // 28: paddock.cloud.v1.SupportService.BeginAutosave:output_type -> paddock.cloud.v1.BeginAutosaveResponse
+	17, // 29: paddock.cloud.v1.SupportService.GrantAutosave:output_type -> paddock.cloud.v1.GrantAutosaveResponse
+	20, // 30: paddock.cloud.v1.SupportService.FinishAutosave:output_type -> paddock.cloud.v1.FinishAutosaveResponse
+	22, // 31: paddock.cloud.v1.SupportService.BeginCheck:output_type -> paddock.cloud.v1.BeginCheckResponse
+	24, // 32: paddock.cloud.v1.SupportService.FinishCheck:output_type -> paddock.cloud.v1.FinishCheckResponse
+	26, // 33: paddock.cloud.v1.SupportService.GrantHistory:output_type -> paddock.cloud.v1.GrantHistoryResponse
+	28, // 34: paddock.cloud.v1.SupportService.RecordEgress:output_type -> paddock.cloud.v1.RecordEgressResponse
+	21, // [21:35] is the sub-list for method output_type
+	7,  // [7:21] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_paddock_cloud_v1_support_proto_init() }
@@ -1741,7 +2145,7 @@ func file_paddock_cloud_v1_support_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_cloud_v1_support_proto_rawDesc), len(file_paddock_cloud_v1_support_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -31,6 +31,9 @@ const (
 	SupportService_BeginAutosave_FullMethodName     = "/paddock.cloud.v1.SupportService/BeginAutosave"
 	SupportService_GrantAutosave_FullMethodName     = "/paddock.cloud.v1.SupportService/GrantAutosave"
 	SupportService_FinishAutosave_FullMethodName    = "/paddock.cloud.v1.SupportService/FinishAutosave"
+	SupportService_BeginCheck_FullMethodName        = "/paddock.cloud.v1.SupportService/BeginCheck"
+	SupportService_FinishCheck_FullMethodName       = "/paddock.cloud.v1.SupportService/FinishCheck"
+	SupportService_GrantHistory_FullMethodName      = "/paddock.cloud.v1.SupportService/GrantHistory"
 	SupportService_RecordEgress_FullMethodName      = "/paddock.cloud.v1.SupportService/RecordEgress"
 )
 
@@ -61,6 +64,12 @@ type SupportServiceClient interface {
 	GrantAutosave(ctx context.Context, in *GrantAutosaveRequest, opts ...grpc.CallOption) (*GrantAutosaveResponse, error)
 	// Ends the autosave in progress. Once its objects are verified, it replaces the previous one.
 	FinishAutosave(ctx context.Context, in *FinishAutosaveRequest, opts ...grpc.CallOption) (*FinishAutosaveResponse, error)
+	// Saves the Revision that a pending delivery has uploaded, and starts the check of its run.
+	BeginCheck(ctx context.Context, in *BeginCheckRequest, opts ...grpc.CallOption) (*BeginCheckResponse, error)
+	// Stores the result of the check that a pending delivery ran. Only the first one counts.
+	FinishCheck(ctx context.Context, in *FinishCheckRequest, opts ...grpc.CallOption) (*FinishCheckResponse, error)
+	// Presigns the download of the history of a run that a pending session continues.
+	GrantHistory(ctx context.Context, in *GrantHistoryRequest, opts ...grpc.CallOption) (*GrantHistoryResponse, error)
 	// Adds the egress log of a Workspace's sandbox to that of its run. Repeating a call changes nothing.
 	RecordEgress(ctx context.Context, in *RecordEgressRequest, opts ...grpc.CallOption) (*RecordEgressResponse, error)
 }
@@ -173,6 +182,36 @@ func (c *supportServiceClient) FinishAutosave(ctx context.Context, in *FinishAut
 	return out, nil
 }
 
+func (c *supportServiceClient) BeginCheck(ctx context.Context, in *BeginCheckRequest, opts ...grpc.CallOption) (*BeginCheckResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BeginCheckResponse)
+	err := c.cc.Invoke(ctx, SupportService_BeginCheck_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *supportServiceClient) FinishCheck(ctx context.Context, in *FinishCheckRequest, opts ...grpc.CallOption) (*FinishCheckResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FinishCheckResponse)
+	err := c.cc.Invoke(ctx, SupportService_FinishCheck_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *supportServiceClient) GrantHistory(ctx context.Context, in *GrantHistoryRequest, opts ...grpc.CallOption) (*GrantHistoryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GrantHistoryResponse)
+	err := c.cc.Invoke(ctx, SupportService_GrantHistory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *supportServiceClient) RecordEgress(ctx context.Context, in *RecordEgressRequest, opts ...grpc.CallOption) (*RecordEgressResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RecordEgressResponse)
@@ -210,6 +249,12 @@ type SupportServiceServer interface {
 	GrantAutosave(context.Context, *GrantAutosaveRequest) (*GrantAutosaveResponse, error)
 	// Ends the autosave in progress. Once its objects are verified, it replaces the previous one.
 	FinishAutosave(context.Context, *FinishAutosaveRequest) (*FinishAutosaveResponse, error)
+	// Saves the Revision that a pending delivery has uploaded, and starts the check of its run.
+	BeginCheck(context.Context, *BeginCheckRequest) (*BeginCheckResponse, error)
+	// Stores the result of the check that a pending delivery ran. Only the first one counts.
+	FinishCheck(context.Context, *FinishCheckRequest) (*FinishCheckResponse, error)
+	// Presigns the download of the history of a run that a pending session continues.
+	GrantHistory(context.Context, *GrantHistoryRequest) (*GrantHistoryResponse, error)
 	// Adds the egress log of a Workspace's sandbox to that of its run. Repeating a call changes nothing.
 	RecordEgress(context.Context, *RecordEgressRequest) (*RecordEgressResponse, error)
 	mustEmbedUnimplementedSupportServiceServer()
@@ -251,6 +296,15 @@ func (UnimplementedSupportServiceServer) GrantAutosave(context.Context, *GrantAu
 }
 func (UnimplementedSupportServiceServer) FinishAutosave(context.Context, *FinishAutosaveRequest) (*FinishAutosaveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FinishAutosave not implemented")
+}
+func (UnimplementedSupportServiceServer) BeginCheck(context.Context, *BeginCheckRequest) (*BeginCheckResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method BeginCheck not implemented")
+}
+func (UnimplementedSupportServiceServer) FinishCheck(context.Context, *FinishCheckRequest) (*FinishCheckResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FinishCheck not implemented")
+}
+func (UnimplementedSupportServiceServer) GrantHistory(context.Context, *GrantHistoryRequest) (*GrantHistoryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GrantHistory not implemented")
 }
 func (UnimplementedSupportServiceServer) RecordEgress(context.Context, *RecordEgressRequest) (*RecordEgressResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RecordEgress not implemented")
@@ -456,6 +510,60 @@ func _SupportService_FinishAutosave_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SupportService_BeginCheck_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BeginCheckRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SupportServiceServer).BeginCheck(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SupportService_BeginCheck_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SupportServiceServer).BeginCheck(ctx, req.(*BeginCheckRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SupportService_FinishCheck_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FinishCheckRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SupportServiceServer).FinishCheck(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SupportService_FinishCheck_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SupportServiceServer).FinishCheck(ctx, req.(*FinishCheckRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SupportService_GrantHistory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GrantHistoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SupportServiceServer).GrantHistory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SupportService_GrantHistory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SupportServiceServer).GrantHistory(ctx, req.(*GrantHistoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _SupportService_RecordEgress_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RecordEgressRequest)
 	if err := dec(in); err != nil {
@@ -520,6 +628,18 @@ var SupportService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FinishAutosave",
 			Handler:    _SupportService_FinishAutosave_Handler,
+		},
+		{
+			MethodName: "BeginCheck",
+			Handler:    _SupportService_BeginCheck_Handler,
+		},
+		{
+			MethodName: "FinishCheck",
+			Handler:    _SupportService_FinishCheck_Handler,
+		},
+		{
+			MethodName: "GrantHistory",
+			Handler:    _SupportService_GrantHistory_Handler,
 		},
 		{
 			MethodName: "RecordEgress",

@@ -129,7 +129,7 @@ func (a *Aggregate) FinishCheck(e *Execution, res CheckResult) {
 	if e.Input.Delivery == nil || e != a.Pending() || !a.Run.checkUnfinished() {
 		return
 	}
-	res.Output = strings.ToValidUTF8(res.Output[max(0, len(res.Output)-maxCheckOutput):], "")
+	res.Output = fault.ClipEnd(res.Output, maxCheckOutput)
 	res.Milliseconds = min(max(res.Milliseconds, 0), DeliveryTimeout.Milliseconds())
 	switch running := a.Run.CheckResult.State == CheckRunning; {
 	case res.State == CheckNotRun:

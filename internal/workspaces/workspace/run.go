@@ -147,6 +147,7 @@ type Run struct {
 	Egress        Egress    `json:",omitzero"`
 
 	CheckResult CheckResult `json:",omitzero"`
+	Earlier     Earlier     `json:",omitzero"`
 
 	State    RunState
 	Since    time.Time // when State last changed
@@ -214,7 +215,7 @@ func (r *Run) acceptsWork(kind ExecutionKind) bool {
 // Summary returns a copy of r without the prompt, for responses that are stored for replay.
 func (r *Run) Summary() *Run {
 	s := *r
-	s.Prompt, s.Work = nil, nil
+	s.Prompt, s.Work, s.Earlier = nil, nil, Earlier{}
 	return &s
 }
 
@@ -335,6 +336,7 @@ func (a *Aggregate) settle() {
 		a.transitionDelivery(OnDeliverySkipped)
 	}
 	r.Autosaves = Autosaves{Number: r.Autosaves.Number}
+	r.Earlier = Earlier{}
 	a.abortCheck(r.missedCheck())
 	a.startPublication()
 }

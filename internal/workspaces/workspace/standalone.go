@@ -52,7 +52,8 @@ type RunOptions struct {
 	SilenceSeconds int64        `json:",omitzero"` // maximum time that a turn may produce no output
 	Setup          SetupOptions `json:",omitzero"`
 
-	CheckOptions CheckOptions `json:",omitzero"`
+	CheckOptions   CheckOptions `json:",omitzero"`
+	NoConversation bool         `json:",omitzero"` // a resumed run's agent does not get the earlier conversation
 }
 
 // Task is a request for a standalone run.

@@ -31,6 +31,7 @@ type RunSettings struct {
 
 	Check               string `json:"check,omitempty"`               // a shell command that runs on the saved work; see checkResult
 	CheckTimeoutSeconds int64  `json:"checkTimeoutSeconds,omitempty"` // default 900, at most 3600
+	NoConversation      bool   `json:"noConversation,omitempty"`      // with resume, the agent does not get the earlier conversation
 
 	DiskBytes             int64     `json:"diskBytes,omitempty"`             // default: the template's
 	SilenceTimeoutSeconds int64     `json:"silenceTimeoutSeconds,omitempty"` // default: controller.silence_timeout
@@ -56,9 +57,9 @@ func showSettings(r *workspace.Run) RunSettings {
 		KeepOpen: r.KeepsOpen(), TimeoutSeconds: o.TimeoutSeconds, GitName: r.Git.Name, GitEmail: r.Git.Email,
 		DiskBytes: o.DiskBytes, SilenceTimeoutSeconds: o.SilenceSeconds,
 	}
-	out.Check, out.CheckTimeoutSeconds = o.CheckOptions.Command, o.CheckOptions.TimeoutSeconds
 	out.Publish = (*RunPublish)(o.Publish)
 	out.RepositoryName = o.RepositoryName
+	out.Check, out.CheckTimeoutSeconds, out.NoConversation = o.CheckOptions.Command, o.CheckOptions.TimeoutSeconds, o.NoConversation
 	out.Network, _ = netpolicy.Decode(o.Network) // Encode wrote it
 	if s := o.Setup; s != (workspace.SetupOptions{}) {
 		out.Setup = &RunSetup{Command: s.Command, NoCache: s.NoCache, Disabled: s.Disabled}
@@ -83,7 +84,7 @@ func startRun(r *request, in StartRunRequest) cloud.StartRun {
 		Operator: r.principal.operator,
 		Prompt:   in.Prompt, Ref: in.Ref, Agent: in.Agent, Model: in.Model, Git: workspace.GitIdentity{Name: in.GitName, Email: in.GitEmail},
 		RunOptions: workspace.RunOptions{
-			CheckOptions: workspace.CheckOptions{Command: in.Check, TimeoutSeconds: in.CheckTimeoutSeconds},
+			CheckOptions: workspace.CheckOptions{Command: in.Check, TimeoutSeconds: in.CheckTimeoutSeconds}, NoConversation: in.NoConversation,
 
 			Publish:    (*workspace.PublishOptions)(in.Publish),
 			Repository: in.Repository, Credential: in.Credential, Template: in.Template, CPUMillis: in.CPUMillis, MemoryBytes: in.MemoryBytes,

@@ -70,7 +70,8 @@ func waitCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "wait RUN...", Short: "Wait until runs have delivered their work", Args: cli.Args(1, -1),
 		Long: `Wait until each run has ended and its Revision is delivered, and print a summary. The exit status is 0
-only if all of them completed. A run that failed, timed out or was cancelled still saves its work. A run that is being published is waited for until
+only if all of them completed and passed their --check, if they have one. A run that failed, timed
+out or was cancelled still saves its work. A run that is being published is waited for until
 it has its pull request; the status is not 0 if that fails.`,
 		Example: `  paddock run wait $id && paddock run fetch $id --branch fix
   paddock run wait --idle $id && paddock run end $id`,

@@ -32,6 +32,10 @@ type follower struct {
 	// stopIfStalled ends the following when the run's delivery needs a repair.
 	stopIfStalled bool
 	warned        string // see warnOfModel
+
+	// These are for compareAttempts.
+	lastEntryAt string
+	changes     workspaces.Changes
 }
 
 func (s session) newFollower(run workspaces.Run, label string, verbose bool) *follower {
@@ -40,7 +44,7 @@ func (s session) newFollower(run workspaces.Run, label string, verbose bool) *fo
 
 // printEntry prints an entry in the selected output format.
 func (f *follower) printEntry(e workspaces.Entry) error {
-	if f.Output == "table" {
+	if f.lastEntryAt = e.CreatedAt; f.Output == "table" {
 		f.transcript.print(e)
 		return f.screen.failure()
 	}
@@ -97,6 +101,7 @@ func (s session) warnOfModel(run workspaces.Run, label, warned string) string {
 
 // reportProgress reports the failures that have no entry: of the model, and of an attempt to deliver.
 func (f *follower) reportProgress(now workspaces.Run) {
+	f.reportCheck(now)
 	f.warned = f.warnOfModel(now, f.transcript.label, f.warned)
 	if d := now.Delivery; d.State == "pending" && d.ErrorCode != "" && d.Attempts != f.run.Delivery.Attempts {
 		cause := d.ErrorCode
@@ -137,7 +142,8 @@ func (s session) attach(ctx context.Context, runs []workspaces.Run, verbose bool
 	wg.Wait()
 	for i, f := range followers {
 		if errs[i] == nil {
-			if errs[i] = s.summarize(ctx, f.run, f.transcript.label); errs[i] == nil {
+			f.changes = s.getChanges(ctx, f.run)
+			if errs[i] = s.printSummary(f.run, f.changes, f.transcript.label); errs[i] == nil {
 				errs[i] = errors.Join(failure(f.run), s.reportPublication(f.run))
 			}
 		} else if !repairable(f.run) {
@@ -147,7 +153,7 @@ func (s session) attach(ctx context.Context, runs []workspaces.Run, verbose bool
 	if ctx.Err() != nil {
 		return interrupted
 	}
-	return errors.Join(errs...)
+	return s.compareAttempts(followers, errs)
 }
 
 // explainDetached says how to get back to a run that the command no longer follows.

@@ -37,9 +37,9 @@ func listCommand(a *cli.App) *cobra.Command {
 					}
 					runs = append(runs, run)
 				}
-				return a.Show(runs, cli.Table("RUN_ID\tSTATUS\tREVISION\tAGENT\tTOKENS\tCREATED_AT\tPROMPT", runs, func(w io.Writer, r workspaces.Run) {
-					cli.Printf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\n", r.ID, formatStatus(r), formatDelivery(r.Delivery), cmp.Or(r.Agent, r.ExecutorID),
-						r.Usage.InputTokens+r.Usage.OutputTokens, r.CreatedAt, abbreviate(cli.OneLine(r.Prompt), 50))
+				return a.Show(runs, cli.Table("RUN_ID\tSTATUS\tREVISION\tAGENT\tTOKENS\tCREATED_AT\tCHECK\tPROMPT", runs, func(w io.Writer, r workspaces.Run) {
+					cli.Printf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", r.ID, formatStatus(r), formatDelivery(r.Delivery), cmp.Or(r.Agent, r.ExecutorID),
+						r.Usage.InputTokens+r.Usage.OutputTokens, r.CreatedAt, checkState(r), abbreviate(cli.OneLine(r.Prompt), 50))
 				}))
 			})
 		},
@@ -51,6 +51,8 @@ func listCommand(a *cli.App) *cobra.Command {
 // formatStatus refines the status "running" by what the run waits for.
 func formatStatus(r workspaces.Run) string {
 	switch {
+	case checkState(r) == "running":
+		return "checking"
 	case r.Phase == "delivering":
 		return r.Phase
 	case r.Status == "running" && (r.ThreadState == "idle" || r.ThreadState == "ending"):
@@ -131,6 +133,7 @@ func printRun(w io.Writer, r workspaces.Run) {
 		cli.Field(w, "Blocked", strings.Join(r.Egress.Blocked, ", "))
 	}
 	printSetup(w, r)
+	printCheckFields(w, r)
 	cli.Field(w, "Sandbox", r.SandboxID)
 	cli.Field(w, "Revision", formatDelivery(r.Delivery))
 	cli.Field(w, "Autosaved", r.Delivery.AutosavedAt)

@@ -24,6 +24,7 @@ type startFlags struct {
 	cpu, memory, disk   string
 	setup               setupFlags
 	publish             publishFlags
+	check               checkFlags
 	network             cli.NetworkFlags
 	timeout, silence    time.Duration
 	attempts            int
@@ -37,7 +38,8 @@ func startCommand(a *cli.App) *cobra.Command {
 		Use: "run [flags] PROMPT", Short: "Give an agent a task in a repository, and get a branch back", Args: cobra.ArbitraryArgs,
 		Long: `Run an agent on a copy of a repository in a new sandbox. The command shows the agent's messages and
 tool calls, then a summary of its changes and the command that fetches them. It exits with 0 only
-if the run completed and its work was saved. Ctrl-C detaches; the run continues.
+if the run completed, its work was saved and its --check passed. With -n and --check, one such
+attempt is enough. Ctrl-C detaches; the run continues.
 
 The prompt is one argument, or standard input if there is none. A local repository is uploaded with
 the branch, the default branch, their tags, submodules and LFS files, but without uncommitted changes.
@@ -48,6 +50,7 @@ The subcommands accept a run's ID, or a unique part of its beginning or end.`,
   paddock run --repo https://github.com/acme/site --ref dev -n 3 'Speed up the build'
   paddock run --setup 'npm ci' --setup-internet 'Fix the failing test'
   paddock run --repo https://github.com/acme/site --pr 'Fix the footer'
+  paddock run --setup 'npm ci' --setup-internet --check 'npm test' -n 3 'Upgrade the router'
   id=$(paddock run --detach --timeout 30m < task.md)
   paddock run --resume $id -i 'Now add a test'`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -76,7 +79,8 @@ The subcommands accept a run's ID, or a unique part of its beginning or end.`,
 	f.DurationVar(&flags.silence, "silence-timeout", 0, "stop the agent if it is silent in a turn for this long; its work so far is saved (default: the controller's, 30m)")
 	f.DurationVar(&flags.timeout, "timeout", 0, "stop the agent after this time; its work so far is saved")
 	f.Int64Var(&r.TokenBudget, "token-budget", 0, "most input and output tokens that the run may use (default: the model's budget)")
-	f.StringVar(&r.Resume, "resume", "", "continue from the work of this run, with its settings unless flags replace them")
+	f.StringVar(&r.Resume, "resume", "", "continue from the work and the conversation of this run, with its settings unless flags replace them")
+	f.BoolVar(&r.NoConversation, "no-conversation", false, "with --resume, give the agent the work but not the earlier conversation")
 	f.BoolVarP(&flags.interactive, "interactive", "i", false, "after each turn, read a follow-up line from standard input; Ctrl-D ends the run")
 	f.BoolVarP(&flags.detach, "detach", "d", false, "print the run's ID and return at once")
 	f.BoolVar(&r.KeepOpen, "keep-open", false, "after the turn, wait for \"paddock run send\" or \"paddock run end\"")
@@ -86,6 +90,7 @@ The subcommands accept a run's ID, or a unique part of its beginning or end.`,
 	flags.network.AddInjectTo(c)
 	flags.setup.addTo(c)
 	flags.publish.addTo(c)
+	flags.check.addTo(c)
 	return c
 }
 
@@ -101,6 +106,8 @@ func (f *startFlags) apply(a *cli.App, c *cobra.Command) (err error) {
 		return fault.New(fault.InvalidInput, "--timeout %s: must not be negative", f.timeout)
 	case f.silence <= 0 && c.Flags().Changed("silence-timeout"):
 		return fault.New(fault.InvalidInput, "--silence-timeout %s: must be positive", f.silence)
+	case r.NoConversation && r.Resume == "":
+		return fault.New(fault.InvalidInput, "--no-conversation needs --resume")
 	case r.TokenBudget < 0:
 		return fault.New(fault.InvalidInput, "--token-budget %d: must not be negative", r.TokenBudget)
 	}
@@ -111,6 +118,9 @@ func (f *startFlags) apply(a *cli.App, c *cobra.Command) (err error) {
 		}
 	}
 	if r.Publish, err = f.publish.request(c, f.attempts); err != nil {
+		return err
+	}
+	if err := f.check.apply(a, c, r); err != nil {
 		return err
 	}
 	if f.cpu != "" {

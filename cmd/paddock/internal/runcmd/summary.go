@@ -17,7 +17,10 @@ const summaryFiles = 20
 // summarize prints the outcome of a settled run, what it changed, and how to fetch that. In the
 // structured formats it prints only warnings.
 func (s session) summarize(ctx context.Context, run workspaces.Run, label string) error {
-	changes := s.getChanges(ctx, run)
+	return s.printSummary(run, s.getChanges(ctx, run), label)
+}
+
+func (s session) printSummary(run workspaces.Run, changes workspaces.Changes, label string) error {
 	if run.SetupStatus == "unavailable" {
 		s.Warnf("run %s: its template was built by an earlier release, so it runs no setup, and saves and restores only the checked-out branch; build the template again", run.ID)
 	}
@@ -46,6 +49,7 @@ func (s session) summarize(ctx context.Context, run workspaces.Run, label string
 			printOtherRefs(w, changes)
 			cli.Printf(w, "Review:  paddock run diff %[1]s\nFetch:   paddock run fetch %[1]s --branch %[2]s\n", run.ID, defaultBranch(run))
 		}
+		printCheckSummary(w, run)
 		printPullRequest(w, run)
 		printBlocked(w, run)
 	})
@@ -126,7 +130,7 @@ func count[N int | int64](n N, noun string) string {
 // failure returns the coded error of a settled run, or nil if it succeeded.
 func failure(run workspaces.Run) error {
 	if run.Succeeded() {
-		return nil
+		return checkFailure(run)
 	}
 	e := &fault.Error{Code: fault.StateConflict, Message: "run " + run.ID + " ended before it had any work to save", Remedy: "start a new run"}
 	switch {

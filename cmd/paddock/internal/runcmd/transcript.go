@@ -110,6 +110,8 @@ func (t *transcript) print(e workspaces.Entry) {
 		if t.tools = nil; r.StopReason != "" && r.StopReason != "end_turn" {
 			t.say("note", "the turn stopped: "+r.StopReason)
 		}
+	case e.Kind == "check":
+		t.printCheck(e)
 	case e.Kind == "gap":
 		t.say("note", "some output is missing: "+r.Reason)
 	}

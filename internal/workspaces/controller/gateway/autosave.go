@@ -51,15 +51,16 @@ func (g *Gateway) finishAutosave(r *request) error {
 	if err := json.NewDecoder(io.LimitReader(r.Body, 64<<10)).Decode(&result); err != nil {
 		return fault.Wrap(fault.InvalidInput, err, "read the result of the autosave")
 	}
-	object := func(o *nodelink.Object) *supportpb.AutosavedObject {
-		if o == nil {
-			return nil
-		}
-		return &supportpb.AutosavedObject{Key: o.Key, Size: o.Size, Sha256: o.SHA256}
-	}
 	_, err := call(r.Context(), g.support.FinishAutosave, &supportpb.FinishAutosaveRequest{
 		Epoch: r.exec.Epoch, ExecutionId: r.exec.id, Number: result.Number, Failure: result.Failure,
-		FinalCommit: result.Commit, Bundle: object(result.Bundle), History: object(result.History),
+		FinalCommit: result.Commit, Bundle: encodeSaved(result.Bundle), History: encodeSaved(result.History),
 	})
 	return err
+}
+
+func encodeSaved(o *nodelink.Object) *supportpb.AutosavedObject {
+	if o == nil {
+		return nil
+	}
+	return &supportpb.AutosavedObject{Key: o.Key, Size: o.Size, Sha256: o.SHA256}
 }

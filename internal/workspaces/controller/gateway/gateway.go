@@ -125,6 +125,8 @@ func (g *Gateway) Handler(s Scope) http.Handler {
 		nodelink.GatewayPackage:  g.servePackage,
 		nodelink.GatewayObject:   g.serveObject,
 		nodelink.GatewayAutosave: g.serveAutosave,
+		nodelink.GatewayCheck:    g.serveCheck,
+		nodelink.GatewayHistory:  g.serveHistory,
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		route, rest, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")

@@ -115,6 +115,9 @@ func (c *conversation) startTurn() {
 	if c.escapeSlash.Load() && strings.HasPrefix(strings.TrimLeftFunc(strings.Join(turn.Text, ""), blank), "/") {
 		prompt[0] = textBlock("Task: " + turn.Text[0])
 	}
+	if c.earlier != "" {
+		prompt, c.earlier = append(prompt, textBlock("\n\n"+c.earlier)), ""
+	}
 	c.request(methodPrompt, object{"sessionId": c.agentSession, "prompt": prompt})
 }
 

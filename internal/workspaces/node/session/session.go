@@ -89,6 +89,7 @@ type Session struct {
 	wake        chan struct{}
 	activity    activity
 	escapeSlash atomic.Bool
+	earlier     string // see Recall
 
 	reporting sync.Mutex // guards history until Run takes it over
 	history   *history
@@ -107,6 +108,10 @@ func New(config Config) *Session {
 // EscapeSlash puts a word before each prompt that begins with a slash, which the agent would take for
 // one of its commands. The history has the prompt as the user wrote it.
 func (s *Session) EscapeSlash() { s.escapeSlash.Store(true) }
+
+// Recall adds a rendered [Transcript] to the first prompt, but not to its record. It follows the user's
+// message, which so remains the first block. Recall must not be called once Run has been.
+func (s *Session) Recall(transcript string) { s.earlier = transcript }
 
 // Submit queues a turn. Turns run one at a time, in order. It reports false if the session is ending.
 func (s *Session) Submit(turn nodelink.Turn) bool {

@@ -37,7 +37,8 @@ func runScript(ctx context.Context, prompt string) error {
 			return err
 		}
 	}
-	for line := range strings.Lines(prompt) {
+	script, _, _ := strings.Cut(prompt, "<earlier-conversation>")
+	for line := range strings.Lines(script) {
 		if line = strings.TrimSpace(line); line == "" {
 			continue
 		}

@@ -1,0 +1,45 @@
+package workspace
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+const (
+	maxEarlierTask  = 16 << 10
+	maxEarlierCheck = 3 << 10
+)
+
+// Earlier is what a resumed run needs to give its agent the earlier conversation. A run drops it when it settles.
+type Earlier struct {
+	HistoryKey string // of the resumed run; the object is retained even if that run is deleted
+	Task       string // its prompt, if its history may lack that
+	Outcome    string // how it ended, as far as its history does not say
+}
+
+// NewEarlier describes the run prior, which has a Revision, to the run that resumes it.
+func NewEarlier(prior *Run, prompt []string) Earlier {
+	e := Earlier{HistoryKey: prior.Delivery.Revision.History.Key}
+	if prior.Thread.StopReason == "" { // it may have ended before the agent started
+		e.Task = truncate(strings.Join(prompt, "\n"), maxEarlierTask)
+	}
+	var notes []string
+	if f := prior.Explanation(); f != nil {
+		notes = append(notes, "The run failed: "+f.Message)
+	} else if prior.Status() == StatusCancelled {
+		notes = append(notes, "The run was cancelled.")
+	}
+	check, command := prior.CheckResult, truncate(prior.Options.CheckOptions.Command, MaxID)
+	switch output := fault.ClipEnd(check.Output, maxEarlierCheck); {
+	case check.State == CheckPassed:
+		notes = append(notes, fmt.Sprintf("The check `%s` passed.", command))
+	case check.State == CheckFailed:
+		notes = append(notes, fmt.Sprintf("The check `%s` failed with exit status %d. Its output ends:\n%s", command, check.ExitCode, output))
+	case check.State == CheckTimedOut:
+		notes = append(notes, fmt.Sprintf("The check `%s` timed out. Its output ends:\n%s", command, output))
+	}
+	e.Outcome = strings.Join(notes, "\n")
+	return e
+}
