@@ -36,4 +36,5 @@ if [ "$1" = long ]; then
 	for target in netpolicy:FuzzParseInject netpolicy:FuzzPathLimit cubelet/egressproxy:FuzzGreeting; do
 		quiet "${target#*:}" go test -trimpath -vet=off -run '^$' -fuzz "^${target#*:}\$" -fuzztime "${inputs}x" "./internal/sandboxes/${target%:*}"
 	done
+	quiet FuzzAdd go test -trimpath -vet=off -run '^$' -fuzz '^FuzzAdd$' -fuzztime "${inputs}x" ./internal/workspaces/gitpack
 fi
