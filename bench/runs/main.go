@@ -1,6 +1,7 @@
 // Command runs measures agent runs on one host, through the real binaries and gVisor, with a
 // trivial ACP agent. It needs root and `make build`. The families setup and upload use the Node
-// project of test/real, and download it if it is missing; setup runs a real agent.
+// project of test/real, and download it if it is missing; setup runs a real agent. The family publish
+// uses a real Gitea.
 package main
 
 import (
@@ -17,8 +18,8 @@ import (
 )
 
 type options struct {
-	rounds, concurrent, records, setups, historyMB int
-	agent                                          string
+	rounds, concurrent, records, setups, historyMB, publishes int
+	agent                                                     string
 }
 
 // family is figures that are measured on one cluster.
@@ -35,6 +36,7 @@ var families = []family{
 	{"thread", startSplit, measureThread, false},
 	{"setup", startDefault, measureSetup, true},
 	{"upload", startSplit, measureUpload, true},
+	{"publish", startGitea, measurePublish, false},
 }
 
 func main() { bench.Main("bench/runs", run) }
@@ -43,16 +45,17 @@ func run(ctx context.Context) error {
 	var o options
 	flags := flag.NewFlagSet("runs", flag.ExitOnError) // the default set gets the flags of package testing
 	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
-	only := flags.String("only", "direct,events,concurrent,thread,setup,upload", "families of figures, with commas")
+	only := flags.String("only", "direct,events,concurrent,thread,setup,upload,publish", "families of figures, with commas")
 	flags.IntVar(&o.rounds, "n", 11, "direct, events: rounds")
 	flags.IntVar(&o.concurrent, "concurrent", 50, "concurrent: runs at once")
 	flags.IntVar(&o.records, "records", 100_000, "thread: records of the long thread; the short one has a tenth")
 	flags.IntVar(&o.setups, "setups", 3, "setup: rounds")
 	flags.StringVar(&o.agent, "agent", "opencode", "setup: the agent, opencode or codex")
-	flags.IntVar(&o.historyMB, "history", 500, "upload: megabytes of history")
+	flags.IntVar(&o.historyMB, "history", 500, "upload, publish: megabytes of history")
+	flags.IntVar(&o.publishes, "publishes", 7, "publish: rounds")
 	_ = flags.Parse(os.Args[1:]) // it exits on an error
-	if min(o.rounds, o.concurrent, o.setups, o.historyMB) < 1 || o.records < 10 {
-		return errors.New("-n, -concurrent, -setups and -history must be positive, and -records at least 10")
+	if min(o.rounds, o.concurrent, o.setups, o.historyMB, o.publishes) < 1 || o.records < 10 {
+		return errors.New("-n, -concurrent, -setups, -publishes and -history must be positive, and -records at least 10")
 	}
 	var chosen []family
 	for name := range strings.SplitSeq(*only, ",") {
@@ -62,8 +65,15 @@ func run(ctx context.Context) error {
 		}
 		chosen = append(chosen, families[i])
 	}
-	if slices.ContainsFunc(chosen, func(f family) bool { return f.needsProjects }) {
+	projects := slices.ContainsFunc(chosen, func(f family) bool { return f.needsProjects })
+	gitea := slices.ContainsFunc(chosen, func(f family) bool { return f.name == "publish" })
+	if projects {
 		bench.Script(ctx, "scripts/setup.sh", "real")
+	}
+	if gitea {
+		bench.Script(ctx, "scripts/setup.sh", "forge")
+	}
+	if projects || gitea {
 		if err := bench.Isolate(); err != nil {
 			return err
 		}

@@ -24,6 +24,7 @@ type rig struct {
 	figures    *[]bench.Figure
 	bundle     []byte
 	repository string
+	gitea      *service.Gitea
 	cpuMillis  int64 // of each run; 0 is the default of one core
 }
 

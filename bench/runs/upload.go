@@ -16,14 +16,8 @@ import (
 
 // measureUpload runs an agent on the Node project with a long history, and again after a one-line commit.
 func measureUpload(r *rig) {
-	dir, megabyte := projects.Node.Repository(r.tb), make([]byte, 1e6)
-	for range r.historyMB {
-		_, _ = rand.Read(megabyte) // never fails
-		r.Check(os.WriteFile(filepath.Join(dir, "asset.bin"), megabyte, 0o600))
-		service.Git(r.tb, dir, "-c", "core.compression=0", "add", "asset.bin")
-		service.Git(r.tb, dir, "-c", "gc.auto=0", "commit", "-m", "Replace the asset")
-	}
-	service.Git(r.tb, dir, "-c", "core.compression=0", "repack", "-ad", "--window=0") // as in a clone
+	dir := projects.Node.Repository(r.tb)
+	r.addHistory(dir)
 
 	var client, withGit float64
 	stored := func() int64 {
@@ -96,4 +90,16 @@ func (r *rig) commitLine(dir string) {
 	r.Check(err)
 	r.Check(os.WriteFile(path, append(text, "// one more line\n"...), 0o600))
 	service.Git(r.tb, dir, "commit", "-am", "Add a line")
+}
+
+// addHistory commits historyMB versions of a file of one megabyte.
+func (r *rig) addHistory(dir string) {
+	megabyte := make([]byte, 1e6)
+	for range r.historyMB {
+		_, _ = rand.Read(megabyte) // never fails
+		r.Check(os.WriteFile(filepath.Join(dir, "asset.bin"), megabyte, 0o600))
+		service.Git(r.tb, dir, "-c", "core.compression=0", "add", "asset.bin")
+		service.Git(r.tb, dir, "-c", "gc.auto=0", "commit", "-m", "Replace the asset")
+	}
+	service.Git(r.tb, dir, "-c", "core.compression=0", "repack", "-ad", "--window=0") // as in a clone
 }
