@@ -15,7 +15,9 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"maps"
 	"os"
+	"slices"
 )
 
 // Limits of a Store.
@@ -80,12 +82,7 @@ func (s *Store) Get(id string) *Object { return s.byID[id] }
 func (s *Store) Open(o *Object) *io.SectionReader { return io.NewSectionReader(s.file, o.at, o.Size) }
 
 // MissingBases returns the ids of the objects that the deltas of thin packs still need.
-func (s *Store) MissingBases() (ids []string) {
-	for id := range s.waiting {
-		ids = append(ids, id)
-	}
-	return ids
-}
+func (s *Store) MissingBases() []string { return slices.Sorted(maps.Keys(s.waiting)) }
 
 // packReader counts and hashes exactly the bytes that are consumed.
 type packReader struct {

@@ -79,8 +79,10 @@ func (b *bundle) load(ctx context.Context, objects blob.Store, v *workspace.Revi
 		return err
 	}
 	b.packSize = data.Size() - branch.N
-	if err := f.fetch(ctx, b.store, gitpack.Blob, b.store.MissingBases()...); err != nil {
-		return err
+	for range 2 { // the server's filter may drop a file that is requested together with its tree
+		if err := f.fetch(ctx, b.store, gitpack.Blob, b.store.MissingBases()...); err != nil {
+			return err
+		}
 	}
 	if b.boundary, err = b.store.Reach(ctx, b.tip, b.entries); err != nil {
 		return err

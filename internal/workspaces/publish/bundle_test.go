@@ -106,6 +106,22 @@ func TestPushIsACompareAndSwap(t *testing.T) {
 	}
 }
 
+func TestDeltasAgainstATreeAndItsFiles(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "sha1")
+	write := func(dir string, files int, last string) string {
+		for i := range files {
+			check(t, os.WriteFile(filepath.Join(dir, fmt.Sprint("file-", i)), []byte(strings.Repeat(fmt.Sprintln("line of", i), 500)+last), 0o644))
+		}
+		return r.commit(dir, "last", last)
+	}
+	write(r.origin, 60, "old")
+	service.Git(t, r.clone, "pull", "--quiet")
+	tip := write(r.clone, 12, "new")
+	_, err := r.load(tip, r.pack(tip, "^origin/main"))
+	check(t, err)
+}
+
 func TestBadBundlesAreRefused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "sha1")
