@@ -16,7 +16,9 @@ import (
 
 // startGitea starts a Gitea, and one process for each role.
 func startGitea(r *rig) {
-	r.Check(os.Setenv("TEST_REAL", "1")) // for NewGitea
+	if err := os.Setenv("TEST_REAL", "1"); err != nil { // for NewGitea
+		r.tb.Fatal(err)
+	}
 	g := service.NewGitea(r.tb)
 	r.gitea, r.Cluster = g, cluster.New(r.tb, cluster.Options{Roles: cluster.SplitRoles, Env: []string{
 		"PADDOCK_CONTROLLER_ALLOWED_ADDRESSES=" + g.Host, "PADDOCK_CONTROLLER_UPSTREAM_CA_FILE=" + g.CAFile,
@@ -35,7 +37,7 @@ func measurePublish(r *rig) {
 	// The header spares git the request that a server answers with 401.
 	fmt.Fprintf(config, "[remote \"origin\"]\nurl = %s\n[http]\nsslCAInfo = %s\nextraHeader = Authorization: token %s\n", url, g.CAFile, g.WriteToken)
 	r.Check(config.Close())
-	r.Check(os.Unsetenv("GIT_SSL_CAINFO"))
+	r.Check(os.Unsetenv("GIT_SSL_CAINFO")) // it would override sslCAInfo
 	service.Git(r.tb, dir, "pull", "--quiet", "origin", "main")
 	r.addHistory(dir)
 	service.Git(r.tb, dir, "-c", "pack.window=0", "push", "--quiet", "origin", "main")
