@@ -2931,6 +2931,31 @@ components:
         - domain
         - header
         - value
+    MCPServer:
+      type: object
+      properties:
+        name:
+          type: string
+        type:
+          type: string
+        command:
+          type: string
+        args:
+          type: array
+          items:
+            type: string
+        env:
+          type: object
+          additionalProperties:
+            type: string
+        url:
+          type: string
+        headers:
+          type: object
+          additionalProperties:
+            type: string
+      required:
+        - name
     Member:
       type: object
       properties:
@@ -3468,6 +3493,8 @@ components:
           format: int64
         network:
           $ref: "#/components/schemas/NetworkConfig"
+        mcp:
+          $ref: "#/components/schemas/RunMCP"
         tokenBudget:
           type: integer
           format: int64
@@ -3564,6 +3591,15 @@ components:
       required:
         - items
         - nextCursor
+    RunMCP:
+      type: object
+      properties:
+        servers:
+          type: array
+          items:
+            $ref: "#/components/schemas/MCPServer"
+      required:
+        - servers
     RunPublish:
       type: object
       properties:
@@ -3646,6 +3682,8 @@ components:
           format: int64
         network:
           $ref: "#/components/schemas/NetworkConfig"
+        mcp:
+          $ref: "#/components/schemas/RunMCP"
         tokenBudget:
           type: integer
           format: int64

@@ -24,6 +24,7 @@ type RunRequest struct {
 	CPUMillis   int64                 `json:"cpuMillis,omitempty"`
 	MemoryBytes int64                 `json:"memoryBytes,omitempty"`
 	Network     *client.NetworkConfig `json:"network,omitempty"`
+	MCP         *RunMCP               `json:"mcp,omitempty"`
 
 	TokenBudget    int64 `json:"tokenBudget,omitempty"`    // input and output tokens together
 	TimeoutSeconds int64 `json:"timeoutSeconds,omitempty"` // counted from the start of the session

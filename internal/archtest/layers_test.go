@@ -21,8 +21,9 @@ var layers = map[string][][]string{
 		{"hostgrpc", "leftovers"},
 	},
 	"cmd/paddock": {
-		{"internal/login"},
+		{"internal/login", "internal/jsonc"},
 		{"internal/buildcontext", "internal/cli", "internal/gitrepo"},
+		{"internal/devcontainer", "internal/mcpconfig"},
 		{"internal/clitest", "internal/localimage", "internal/imagecmd", "internal/hostcmd", "internal/schedulecmd", "internal/ctlcmd", "internal/admincmd", "internal/connectcmd", "internal/reportcmd", "internal/mcpcmd", "internal/tenantcmd", "internal/server"},
 		{"internal/templatecmd", "internal/agentcmd", "internal/installcmd"},
 		{"internal/sandboxcmd"},

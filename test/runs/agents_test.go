@@ -1,6 +1,9 @@
 package runs
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +13,18 @@ import (
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )
+
+// notesServer is an MCP server with the tool "save", which writes a file in its working directory.
+const notesServer = `while read -r line; do
+	case $line in
+	*'"initialize"'*) result='{"protocolVersion": "2025-03-26", "capabilities": {"tools": {}}, "serverInfo": {"name": "notes", "version": "1"}}' ;;
+	*'"tools/list"'*) result='{"tools": [{"name": "save", "description": "Save a note", "inputSchema": {"type": "object", "properties": {}}}]}' ;;
+	*'"tools/call"'*) echo "$NOTE $(id -u)" >note.txt; result='{"content": [{"type": "text", "text": "saved"}]}' ;;
+	*) result='{}' ;;
+	esac
+	id=$(echo "$line" | sed -n 's/.*"id":\([0-9]*\).*/\1/p')
+	[ -z "$id" ] || echo "{\"jsonrpc\": \"2.0\", \"id\": $id, \"result\": $result}"
+done`
 
 // TestKnownAgents runs the real OpenCode and Codex in gVisor, against the scripted model.
 func TestKnownAgents(t *testing.T) {
@@ -68,6 +83,16 @@ func TestKnownAgents(t *testing.T) {
 			}
 		})
 	}
+	t.Run("opencode/mcp", func(t *testing.T) {
+		c := c.For(t)
+		config := filepath.Join(t.TempDir(), "mcp.json")
+		c.Check(os.WriteFile(config, fmt.Appendf(nil, `{"servers": {"notes": {"command": "sh", "args": ["-c", %q], "env": {"NOTE": "saved by"}}}}`, notesServer), 0o600))
+		id := c.Detach("@@tool notes_save {}@@ @@say All set.@@", "--agent", "opencode", "--mcp-config", config)
+		if result := c.WaitDone(id); !result.Succeeded() {
+			t.Fatalf("run %+v, error %+v\n%s", result, result.Error, c.Output(id))
+		}
+		wantEqual(t, "the server's file", strings.TrimSpace(c.Delivered(id, cluster.Repo, "note.txt")), "saved by 1000")
+	})
 	// OpenCode would retry a refused connection for minutes.
 	t.Run("opencode/unreachable", func(t *testing.T) {
 		c := c.For(t)

@@ -59,7 +59,8 @@ func TestSetup(t *testing.T) {
 	scenarios{
 		"cache": setupIsCached, "own commit": cachedSetupKeepsCommit, "resume": resumedSetup, "failure": setupFails,
 		"sudo": setupHasSudo, "cancel": setupIsCancelled, "bad input": badSetups, "blocked": blockedSetupRunsAgain,
-		"inject": injectedSecrets(internet),
+		"inject": injectedSecrets(internet), "mcp": agentGetsMCPServers,
+		"dev container": devcontainerIsBuiltOnce, "dev container by URL": devcontainerFromURL,
 	}.runOn(t, c)
 }
 
@@ -80,6 +81,7 @@ func newSetupRepo(t *testing.T, c *cluster.Cluster, script string) setupRepo {
 
 func (r setupRepo) commit(namesAndTexts ...string) {
 	for i := 0; i < len(namesAndTexts); i += 2 {
+		r.c.Check(os.MkdirAll(filepath.Dir(filepath.Join(r.dir, namesAndTexts[i])), 0o755))
 		r.c.Check(os.WriteFile(filepath.Join(r.dir, namesAndTexts[i]), []byte(namesAndTexts[i+1]), 0o644))
 	}
 	service.Git(r.t, r.dir, "add", "--all")

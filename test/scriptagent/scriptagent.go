@@ -9,6 +9,7 @@
 //	run COMMAND      run a shell command as a tool call, and send its output as a message
 //	commit MESSAGE   commit all changes
 //	model TEXT       send TEXT to the model and repeat its answer; an error fails the turn
+//	mcp              say "mcp NAME: " and the URL of each MCP server, or the output of its command
 //	emit N           send the messages "record 1" to "record N"
 //	stamp N [MS]     send N messages "stamp UNIX-NANOSECONDS", MS milliseconds apart (default 20)
 //	log PATH         append the whole prompt to a file, as one line of JSON

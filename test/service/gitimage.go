@@ -18,7 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 )
 
-const gitImageTools = "git bash sh cat chmod cp dd env find grep head id ln ls mkdir mv rm sed sleep touch tr uname wc"
+const gitImageTools = "git bash sh cat chmod chown cp dd env find grep head id ln ls mkdir mv rm sed sleep touch tr uname wc"
 
 var libraryPath = regexp.MustCompile(`(?m)(/\S+) \(0x`)
 

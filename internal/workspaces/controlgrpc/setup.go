@@ -21,7 +21,8 @@ func (s *server) GetSessionOptions(ctx context.Context, r *supportpb.GetSessionO
 		CacheBytes: s.Store.SetupCacheBytes, Status: string(run.Setup.Status), AgentNetwork: run.Setup.AgentNetwork,
 	}
 	return &supportpb.GetSessionOptionsResponse{
-		Check: encodeCheck(run.Options.CheckOptions), Earlier: encodeEarlier(run.Earlier),
+		McpServers: run.Options.MCP,
+		Check:      encodeCheck(run.Options.CheckOptions), Earlier: encodeEarlier(run.Earlier),
 		TenantId: string(run.Tenant), SilenceTimeoutSeconds: run.Options.SilenceSeconds, Setup: setup, Autosaves: s.Store.Objects != nil, KeepOpen: run.KeepsOpen(),
 	}, nil
 }

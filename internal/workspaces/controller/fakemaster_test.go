@@ -26,6 +26,8 @@ const (
 
 // fakeMaster is the transport of a client, and answers the calls that a controller makes.
 type fakeMaster struct {
+	nodeRevision int // of new sandboxes
+
 	mu      sync.Mutex
 	nodes   map[string]*fakeNode // by the create's request id
 	revoked map[string]bool
@@ -126,6 +128,7 @@ func (m *fakeMaster) create(r *http.Request) (any, error) {
 	}
 	if m.nodes[request.RequestID] == nil {
 		m.nodes[request.RequestID] = newFakeNode(client.Sandbox{SandboxID: id.New("i"), Status: client.SandboxRunning, AccessToken: "token"})
+		m.nodes[request.RequestID].revision = m.nodeRevision
 	}
 	return client.SandboxResponse{Sandbox: &m.nodes[request.RequestID].box}, nil
 }

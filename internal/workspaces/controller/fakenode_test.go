@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -29,6 +30,7 @@ type fakeNode struct {
 	commands    []nodelink.Command // each id once
 	leftover    []string           // reported as unfinished
 	dropAcks    bool
+	revision    int // 0: the current one
 }
 
 func newFakeNode(box client.Sandbox) *fakeNode {
@@ -100,7 +102,7 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	n.update(func() {
 		switch r.URL.Path {
 		case nodelink.PathHello:
-			out = nodelink.Welcome{Version: nodelink.Version, Revision: nodelink.Revision, Incarnation: n.incarnation, Status: n.status()}
+			out = nodelink.Welcome{Version: nodelink.Version, Revision: cmp.Or(n.revision, nodelink.Revision), Incarnation: n.incarnation, Status: n.status()}
 		case nodelink.PathStatus, nodelink.PathBind:
 			out = n.status()
 		case nodelink.PathStart:

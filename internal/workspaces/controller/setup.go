@@ -32,6 +32,9 @@ func (n *node) addOptions(ctx context.Context, l *link, session string, in *node
 	if err != nil {
 		return err
 	}
+	if err := n.addMCPServers(ctx, l, options, in); err != nil {
+		return err
+	}
 	setup := options.GetSetup()
 	if l.revision == 0 { // such a Node would ignore them
 		if setup.GetCommand() != "" || setup.GetNetwork() != "" || setup.GetNoCache() || options.GetSilenceTimeoutSeconds() != 0 {

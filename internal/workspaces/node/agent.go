@@ -139,6 +139,9 @@ func (a *agentSession) run() nodelink.Result {
 	if err := errors.Join(a.prepareCheck(variables), a.recall(params.Model.ContextSize)); err != nil {
 		return a.failed("agent_start_failed", fault.AgentStartFailed, "prepare the agent", err)
 	}
+	if err := a.prepareMCP(); err != nil {
+		return a.failed("agent_start_failed", fault.AgentStartFailed, "prepare the agent's MCP servers", err)
+	}
 	n.reserve.grow(reserveSize)
 	defer a.startAutosaves()()
 	defer a.stopAutosaves()

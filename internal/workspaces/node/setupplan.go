@@ -58,6 +58,9 @@ func (n *Node) planSetup(ctx context.Context, command, commit string) (p setupPl
 	shell, text := n.shell(), command
 	if p.title = cmp.Or(command, setupScript); command != "" {
 		p.argv = []string{shell, "-e", "-c", command, "setup"}
+		if first, _, more := strings.Cut(command, "\n"); more && strings.HasPrefix(first, "# ") { // a script's heading
+			p.title = first[len("# "):]
+		}
 	} else {
 		if _, err := os.Lstat(filepath.Join(n.dirs.checkout(), setupScript)); errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 			return p, nil

@@ -38,6 +38,8 @@ type Session struct {
 	Check   *Check   `json:"check,omitempty"`   // nil: none
 	Earlier *Earlier `json:"earlier,omitempty"` // nil: the agent gets no earlier conversation
 
+	MCPServers []MCPServer `json:"mcpServers,omitempty"`
+
 	Setup          *Setup    `json:"setup,omitempty"`          // nil: none
 	SilenceSeconds int64     `json:"silenceSeconds,omitempty"` // that a turn may be silent; 0: no limit
 	Autosave       *Autosave `json:"autosave,omitempty"`       // nil: none

@@ -18,7 +18,8 @@ const Version = 1
 
 // Revision counts the compatible additions to [Version]. Revision 1 has setup and the silence limit.
 // Revision 2 has autosaves, and trusts the egress proxy even if the rules arrive after its start.
-const Revision = 2
+// Revision 3 has MCP servers.
+const Revision = 3
 
 // The upgrade request on the guest's port.
 const (

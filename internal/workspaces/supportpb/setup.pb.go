@@ -88,7 +88,9 @@ type GetSessionOptionsResponse struct {
 	// The cloud role accepts autosaves of the session.
 	Autosaves bool `protobuf:"varint,4,opt,name=autosaves,proto3" json:"autosaves,omitempty"`
 	// The session waits for messages after its turns.
-	KeepOpen      bool `protobuf:"varint,5,opt,name=keep_open,json=keepOpen,proto3" json:"keep_open,omitempty"`
+	KeepOpen bool `protobuf:"varint,5,opt,name=keep_open,json=keepOpen,proto3" json:"keep_open,omitempty"`
+	// The agent's MCP servers, as a JSON array.
+	McpServers    string `protobuf:"bytes,12,opt,name=mcp_servers,json=mcpServers,proto3" json:"mcp_servers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -170,6 +172,13 @@ func (x *GetSessionOptionsResponse) GetKeepOpen() bool {
 		return x.KeepOpen
 	}
 	return false
+}
+
+func (x *GetSessionOptionsResponse) GetMcpServers() string {
+	if x != nil {
+		return x.McpServers
+	}
+	return ""
 }
 
 type Setup struct {
@@ -716,7 +725,7 @@ const file_paddock_cloud_v1_setup_proto_rawDesc = "" +
 	"\x1cpaddock/cloud/v1/setup.proto\x12\x10paddock.cloud.v1\"S\n" +
 	"\x18GetSessionOptionsRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
-	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\"\xbe\x02\n" +
+	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\"\xdf\x02\n" +
 	"\x19GetSessionOptionsResponse\x12\x1b\n" +
 	"\ttenant_id\x18\x01 \x01(\tR\btenantId\x12-\n" +
 	"\x05check\x18\n" +
@@ -725,7 +734,9 @@ const file_paddock_cloud_v1_setup_proto_rawDesc = "" +
 	"\x17silence_timeout_seconds\x18\x02 \x01(\x03R\x15silenceTimeoutSeconds\x12-\n" +
 	"\x05setup\x18\x03 \x01(\v2\x17.paddock.cloud.v1.SetupR\x05setup\x12\x1c\n" +
 	"\tautosaves\x18\x04 \x01(\bR\tautosaves\x12\x1b\n" +
-	"\tkeep_open\x18\x05 \x01(\bR\bkeepOpen\"\xfd\x01\n" +
+	"\tkeep_open\x18\x05 \x01(\bR\bkeepOpen\x12\x1f\n" +
+	"\vmcp_servers\x18\f \x01(\tR\n" +
+	"mcpServers\"\xfd\x01\n" +
 	"\x05Setup\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\tR\acommand\x12\x1a\n" +
 	"\bdisabled\x18\x02 \x01(\bR\bdisabled\x12\x19\n" +

@@ -42,6 +42,7 @@ type RunOptions struct {
 	MemoryBytes    int64
 	Network        string // the sandbox API's network policy, as JSON
 	PrivateNetwork bool   // Network allows private addresses; earlier releases read this when they resume the run
+	MCP            string `json:",omitzero"` // see EncodeMCP
 	TokenBudget    int64
 	TimeoutSeconds int64 // from the dispatch of the session
 	KeepOpen       bool  // the session waits for messages after its turn
@@ -94,7 +95,7 @@ func (k *Task) Inherit(prior *Run, project *Project) error {
 	k.Network = cmp.Or(k.Network, prev.Network)
 	k.Agent, k.Model = cmp.Or(k.Agent, prior.AgentName()), cmp.Or(k.Model, prior.ModelBinding)
 	k.Git = GitIdentity{Name: cmp.Or(k.Git.Name, prior.Git.Name), Email: cmp.Or(k.Git.Email, prior.Git.Email)}
-	k.Template = cmp.Or(k.Template, prev.Template)
+	k.Template, k.MCP = cmp.Or(k.Template, prev.Template), cmp.Or(k.MCP, prev.MCP)
 	k.CPUMillis, k.MemoryBytes = cmp.Or(k.CPUMillis, prev.CPUMillis), cmp.Or(k.MemoryBytes, prev.MemoryBytes)
 	k.TokenBudget, k.TimeoutSeconds = cmp.Or(k.TokenBudget, prev.TokenBudget), cmp.Or(k.TimeoutSeconds, prev.TimeoutSeconds)
 	k.DiskBytes, k.SilenceSeconds = cmp.Or(k.DiskBytes, prev.DiskBytes), cmp.Or(k.SilenceSeconds, prev.SilenceSeconds)

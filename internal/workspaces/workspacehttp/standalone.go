@@ -21,6 +21,7 @@ type RunSettings struct {
 	CPUMillis      int64                 `json:"cpuMillis,omitempty"`
 	MemoryBytes    int64                 `json:"memoryBytes,omitempty"`
 	Network        *client.NetworkConfig `json:"network,omitempty"`
+	MCP            *RunMCP               `json:"mcp,omitempty"`
 	TokenBudget    int64                 `json:"tokenBudget,omitempty"`
 	Resume         workspace.RunID       `json:"resume,omitempty"` // supplies every unset field except prompt and keepOpen
 	KeepOpen       bool                  `json:"keepOpen,omitempty"`
@@ -60,6 +61,7 @@ func showSettings(r *workspace.Run) RunSettings {
 	out.Publish = (*RunPublish)(o.Publish)
 	out.RepositoryName = o.RepositoryName
 	out.Check, out.CheckTimeoutSeconds, out.NoConversation = o.CheckOptions.Command, o.CheckOptions.TimeoutSeconds, o.NoConversation
+	out.MCP = showMCP(o.MCP)
 	out.Network, _ = netpolicy.Decode(o.Network) // Encode wrote it
 	if s := o.Setup; s != (workspace.SetupOptions{}) {
 		out.Setup = &RunSetup{Command: s.Command, NoCache: s.NoCache, Disabled: s.Disabled}
@@ -89,7 +91,7 @@ func startRun(r *request, in StartRunRequest) cloud.StartRun {
 			Publish:    (*workspace.PublishOptions)(in.Publish),
 			Repository: in.Repository, Credential: in.Credential, Template: in.Template, CPUMillis: in.CPUMillis, MemoryBytes: in.MemoryBytes,
 			RepositoryName: in.RepositoryName,
-			Network:        network, TokenBudget: in.TokenBudget, TimeoutSeconds: in.TimeoutSeconds, KeepOpen: in.KeepOpen,
+			Network:        network, TokenBudget: in.TokenBudget, TimeoutSeconds: in.TimeoutSeconds, KeepOpen: in.KeepOpen, MCP: readMCP(r, in.MCP),
 			DiskBytes: in.DiskBytes, SilenceSeconds: in.SilenceTimeoutSeconds, Setup: setup,
 			PrivateNetwork: network != "" && netpolicy.OpensPrivate(in.Network), // part of stored idempotency fingerprints
 		},

@@ -39,13 +39,18 @@ func ReadDockerfile(dir, file string, stdin io.Reader) (text string, ignore []st
 		return string(data), nil, nil
 	}
 	if err == nil {
-		// A lone carriage return ends a line too: a pattern that is not understood would send files.
-		ignore, err = ignorefile.ReadAll(bytes.NewReader(bytes.ReplaceAll(patterns, []byte("\r"), []byte("\n"))))
+		ignore, err = ParseIgnore(patterns)
 	}
 	if err != nil {
 		return "", nil, fault.Wrap(fault.InvalidInput, err, "read %s", name)
 	}
 	return string(data), ignore, nil
+}
+
+// ParseIgnore returns the patterns of a .dockerignore.
+func ParseIgnore(text []byte) ([]string, error) {
+	// A lone carriage return ends a line too: a pattern that is not understood would send files.
+	return ignorefile.ReadAll(bytes.NewReader(bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))))
 }
 
 // readFirst returns the first of the files that exists, as UTF-8.

@@ -112,6 +112,7 @@ func printRun(w io.Writer, r workspaces.Run) {
 		cli.Field(w, "Silence timeout", (time.Duration(r.SilenceTimeoutSeconds) * time.Second).String())
 	}
 	cli.Field(w, "Template", r.Template)
+	printMCP(w, r)
 	if r.CPUMillis > 0 {
 		cli.Field(w, "CPU", sandbox.FormatCPU(r.CPUMillis))
 	}

@@ -1,6 +1,7 @@
 package runcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,7 @@ type startFlags struct {
 	publish             publishFlags
 	check               checkFlags
 	network             cli.NetworkFlags
+	config              configFlags
 	timeout, silence    time.Duration
 	attempts            int
 	interactive, detach bool
@@ -51,13 +53,14 @@ The subcommands accept a run's ID, or a unique part of its beginning or end.`,
   paddock run --setup 'npm ci' --setup-internet 'Fix the failing test'
   paddock run --repo https://github.com/acme/site --pr 'Fix the footer'
   paddock run --setup 'npm ci' --setup-internet --check 'npm test' -n 3 'Upgrade the router'
+  paddock run --devcontainer --setup-internet --mcp-config .mcp.json 'Fix the failing test'
   id=$(paddock run --detach --timeout 30m < task.md)
   paddock run --resume $id -i 'Now add a test'`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 && c.Flags().NFlag() == 0 && cli.IsTerminal(a.Stdin) {
 				return c.Help()
 			}
-			if err := checkPromptArgs(c, args); err != nil {
+			if err := cmp.Or(flags.config.checkPath(args), checkPromptArgs(c, args)); err != nil {
 				return err
 			}
 			if err := flags.apply(a, c); err != nil {
@@ -88,6 +91,7 @@ The subcommands accept a run's ID, or a unique part of its beginning or end.`,
 	addVerboseFlag(c, &flags.verbose)
 	flags.network.AddTo(c)
 	flags.network.AddInjectTo(c)
+	flags.config.addTo(c)
 	flags.setup.addTo(c)
 	flags.publish.addTo(c)
 	flags.check.addTo(c)
@@ -143,6 +147,9 @@ func (f *startFlags) apply(a *cli.App, c *cobra.Command) (err error) {
 	}
 	r.Setup, r.SilenceTimeoutSeconds = f.setup.request(c), a.Seconds(f.silence)
 	r.Network, r.TimeoutSeconds, r.KeepOpen = f.network.Config(a, c), a.Seconds(f.timeout), r.KeepOpen || f.interactive
+	if err := f.config.apply(a, c, r); err != nil {
+		return err
+	}
 	return cli.RequireUTF8("--setup", f.setup.setup.Command)
 }
 
@@ -156,7 +163,7 @@ func (s session) start(ctx context.Context, flags startFlags, args []string) (er
 	if r.Prompt, err = s.readMessage(ctx, "prompt", args, lines); err != nil {
 		return err
 	}
-	if err := s.chooseSource(ctx, &r); err != nil {
+	if err := s.prepareSource(ctx, flags.config, &r); err != nil {
 		return err
 	}
 	runs, err := s.create(ctx, r, flags.attempts)

@@ -163,6 +163,13 @@ func buildArgs(given []string) (map[string]string, error) {
 
 // followBuild prints a job's log on standard error until the job ends, and then its result.
 func followBuild(ctx context.Context, a *cli.App, api *client.Client, jobID string) error {
+	if err := printBuildLog(ctx, a, api, jobID); err != nil {
+		return err
+	}
+	return watchJob(ctx, a, api, jobID)
+}
+
+func printBuildLog(ctx context.Context, a *cli.App, api *client.Client, jobID string) error {
 	reconnect := reconnector{w: a.Stderr, known: true}
 	for after := int64(0); ; {
 		log, err := api.JobLogs(ctx, jobID, after, logWait)
@@ -183,7 +190,7 @@ func followBuild(ctx context.Context, a *cli.App, api *client.Client, jobID stri
 			_, _ = io.WriteString(a.Stderr, cli.Escape(l.Line, "\t")+"\n") // the build does not depend on its log
 		}
 		if after = log.Next; log.Ended {
-			return watchJob(ctx, a, api, jobID)
+			return nil
 		}
 	}
 }

@@ -222,7 +222,7 @@ func (c *conversation) response(m message) {
 	case method == methodInitialize && result.ProtocolVersion != "1":
 		c.failed = startFailure("the agent speaks ACP version %.20q, not %d", result.ProtocolVersion, protocolVersion)
 	case method == methodInitialize:
-		c.request(methodNew, object{"cwd": c.config.Dir, "mcpServers": []object{}})
+		c.request(methodNew, object{"cwd": c.config.Dir, "mcpServers": c.mcpServers(m.Result)})
 	case result.SessionID == "" || len(result.SessionID) > maxID:
 		c.failed = startFailure("the agent's response to %s has no valid sessionId", method)
 	default:

@@ -90,6 +90,7 @@ type Session struct {
 	activity    activity
 	escapeSlash atomic.Bool
 	earlier     string // see Recall
+	mcp         []nodelink.MCPServer
 
 	reporting sync.Mutex // guards history until Run takes it over
 	history   *history

@@ -46,7 +46,10 @@ func main() {
 		var m struct {
 			ID     json.RawMessage
 			Method string
-			Params struct{ Prompt []struct{ Text string } }
+			Params struct {
+				Prompt     []struct{ Text string }
+				MCPServers []mcpServer
+			}
 			Result struct{ Outcome struct{ OptionID string } }
 		}
 		if in.Decode(&m) != nil {
@@ -59,8 +62,12 @@ func main() {
 		}
 		switch m.Method {
 		case "initialize":
-			send(object{"id": m.ID, "result": object{"protocolVersion": 1, "agentCapabilities": object{}}})
+			send(object{"id": m.ID, "result": object{"protocolVersion": 1, "agentCapabilities": object{"mcpCapabilities": object{"http": true}}}})
 		case "session/new":
+			if err := acceptMCP(m.Params.MCPServers); err != nil {
+				send(object{"id": m.ID, "error": object{"code": -32602, "message": err.Error()}})
+				continue
+			}
 			send(object{"id": m.ID, "result": object{"sessionId": sessionID}})
 		case "session/prompt":
 			var blocks []string

@@ -70,6 +70,8 @@ func runStep(ctx context.Context, line, prompt string) error {
 		return shell(ctx, "git commit", `git add -A && git commit -q -m "$1"`, arg)
 	case "model":
 		return askModel(ctx, arg)
+	case "mcp":
+		return showMCP(ctx)
 	case "emit":
 		count, _ := strconv.Atoi(arg)
 		for i := 1; i <= count && ctx.Err() == nil; i++ {
