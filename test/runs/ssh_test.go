@@ -179,8 +179,8 @@ func sshTerminal(r sshRig) {
 	shell.typeText(`until [ "$(stty size)" = "31 97" ]; do sleep 0.1; done; echo resized$?` + "\n")
 	shell.await("resized0")
 
-	shell.typeText("sh -c 'echo asleep$?; exec sleep 602'\n")
-	shell.await("asleep0")
+	shell.typeText("echo reading$? | cat - /dev/tty\n")
+	shell.await("reading0")
 	shell.typeText("\x03")
 	shell.await("$ ")
 	shell.typeText("echo status$?\n")

@@ -110,7 +110,8 @@ func serve(ctx context.Context, a *cli.App, r client.ExecRequest, in io.Reader, 
 		exit, err := api.ExecWithStreams(ctx, r, client.ExecStreams{Stdin: in, Stdout: out, Stderr: &stderr})
 		switch {
 		case errors.Is(err, fault.SandboxNotReady):
-			return &fault.Error{Code: fault.SandboxNotReady, Message: fault.DetailOf(err).Message, Remedy: "if it is paused, run `paddock sandbox resume " + r.SandboxID + "`"}
+			state, _, _ := strings.Cut(fault.DetailOf(err).Message, ": "+fault.SandboxNotReady.Name)
+			return &fault.Error{Code: fault.SandboxNotReady, Message: state, Remedy: "if it is paused, run `paddock sandbox resume " + r.SandboxID + "`"}
 		case err != nil:
 			return err
 		case strings.Contains(string(stderr), "flag provided but not defined"):
