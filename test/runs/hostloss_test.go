@@ -60,10 +60,11 @@ func TestRunOutlivesItsHosts(t *testing.T) {
 	c.Check(err)
 	wantEqual(t, "the objects of autosaves", len(stored), 2)
 
-	resumed := c.Try("run", "--resume", id, "run echo $(cat ~/tool *.txt) >result")
+	resumed := c.Try("run", "--resume", id, "run echo $(cat ~/tool *.txt) >result\nlog prompt.json")
 	wantContains(t, resumed.Stderr, "autosave with the work as of "+savedAt)
 	id = followedRun(t, resumed.Stdout)
 	wantEqual(t, "the resumed work", c.Delivered(id, cluster.Repo, "result"), "installed one two")
+	wantContains(t, c.Delivered(id, cluster.Repo, "prompt.json"), "write first.txt one", "write second.txt two", "the Revision is an autosave")
 	wantEqual(t, "its setup", c.WaitDone(id).SetupStatus, "cached")
 	c.CheckReleased()
 }

@@ -197,7 +197,8 @@ func setupIsCancelled(t *testing.T, c *cluster.Cluster) {
 // A new controller closes the network that its predecessor opened.
 func setupOutlivesController(t *testing.T, c *cluster.Cluster) {
 	id := c.Detach("model @@say online@@\nrun "+connectToMirror+" || echo offline$((1))", "--keep-open", "--allow-out", "203.0.113.99", "--setup-allow-out", mirrorAddress,
-		"--setup", connectToMirror+"; echo A=b >$PADDOCK_ENV; echo waiting$((1)); until [ -e /tmp/go ]; do sleep .1; done")
+		"--setup", connectToMirror+"; echo A=b >$PADDOCK_ENV; echo waiting$((1)); until [ -e /tmp/go ]; do sleep .1; done",
+		"--check", "touch /tmp/checking; until [ -e /tmp/checked ]; do sleep .1; done; ! "+connectToMirror)
 	box := c.WaitOutput(id, "waiting1").SandboxID
 	c.Process("controller").Kill()
 	c.Must("sandbox", "exec", box, "--", "touch", "/tmp/go")
@@ -208,7 +209,14 @@ func setupOutlivesController(t *testing.T, c *cluster.Cluster) {
 	wantEqual(t, "the agent's policy", fmt.Sprint(info.Network.AllowOut), "[203.0.113.99/32]")
 	wantEqual(t, "the shell's variables", c.Must("run", "shell", id, "--", "sh", "-c", "echo $A $HOME"), "b /workspace/home\n")
 	c.Must("run", "end", id)
-	wantEqual(t, "status", c.WaitDone(id).Status, "completed")
+	// So does the check, which lacks the network of setup.
+	c.Must("sandbox", "exec", box, "--", "sh", "-c", "until [ -e /tmp/checking ]; do sleep .1; done")
+	c.Process("controller").Kill()
+	c.Must("sandbox", "exec", box, "--", "touch", "/tmp/checked")
+	c.Spawn("controller", "controller")
+	run := c.WaitDone(id)
+	wantEqual(t, "status", run.Status, "completed")
+	wantEqual(t, "the check passed", run.CheckPassed(), true)
 }
 
 func badSetups(t *testing.T, c *cluster.Cluster) {

@@ -82,7 +82,7 @@ func TestCheckWithoutResultDidNotRun(t *testing.T) {
 			do(r, j.begin)
 			interrupt()
 			j.report(ws.CheckResult{State: ws.CheckPassed})
-			j.expectNotRun("completed", reason)
+			j.expectNotRun(map[string]string{"lost": "completed", "cancelled": "cancelled"}[reason], reason)
 			r.equal(j.run().Explanation(), nil)
 			do(r, r.confirmation())
 			j.expectReleased()

@@ -409,7 +409,8 @@ func (a *Aggregate) CancelRun(by Member, force bool) error {
 		a.abortCheck("the run was cancelled")
 	}
 	switch {
-	case checking: // the work is saved
+	case checking: // the work is saved, but must not be published
+		r.End = Cancelled
 		a.abandon(by.User, Cancelled)
 	case force || r.State == RunProvisioning:
 		r.Autosaves.Latest = nil

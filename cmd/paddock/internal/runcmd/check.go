@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -139,8 +140,8 @@ func (s session) compareAttempts(attempts []*follower, errs []error) error {
 		return errors.Join(errs...)
 	}
 	var passed []string
-	for i, f := range attempts {
-		if errs[i] == nil {
+	for _, f := range attempts {
+		if f.run.CheckPassed() {
 			passed = append(passed, strings.TrimSpace(f.transcript.label)+" "+f.run.ID)
 		}
 	}
@@ -150,7 +151,7 @@ func (s session) compareAttempts(attempts []*follower, errs []error) error {
 			for i, f := range attempts {
 				r, c := f.run, f.changes
 				cli.Printf(w, "%d\t%s\t%s\t%s\t%d\t+%d -%d\t%d\t%s\n", i+1, r.ID, formatStatus(r), checkState(r),
-					c.FilesChanged, c.Insertions, c.Deletions, r.Usage.InputTokens+r.Usage.OutputTokens, f.elapsed())
+					c.FilesChanged, c.Insertions, c.Deletions, r.Usage.InputTokens+r.Usage.OutputTokens, elapsed(r))
 			}
 			cli.Printf(w, "Passed the check: %s\n", cmp.Or(strings.Join(passed, ", "), "none"))
 		})
@@ -158,7 +159,7 @@ func (s session) compareAttempts(attempts []*follower, errs []error) error {
 			return err
 		}
 	}
-	if len(passed) == 0 {
+	if !slices.Contains(errs, nil) {
 		return errors.Join(errs...)
 	}
 	for _, err := range errs {
@@ -169,10 +170,10 @@ func (s session) compareAttempts(attempts []*follower, errs []error) error {
 	return nil
 }
 
-// elapsed returns the time from the run's creation to its last entry, by the server's clock.
-func (f *follower) elapsed() string {
-	start, startErr := time.Parse(time.RFC3339, f.run.CreatedAt)
-	end, endErr := time.Parse(time.RFC3339, f.lastEntryAt)
+// elapsed returns the time from a run's creation to its end.
+func elapsed(r workspaces.Run) string {
+	start, startErr := time.Parse(time.RFC3339, r.CreatedAt)
+	end, endErr := time.Parse(time.RFC3339, r.EndedAt)
 	if startErr != nil || endErr != nil {
 		return "-"
 	}

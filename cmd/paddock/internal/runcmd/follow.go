@@ -31,11 +31,8 @@ type follower struct {
 	transcript transcript
 	// stopIfStalled ends the following when the run's delivery needs a repair.
 	stopIfStalled bool
-	warned        string // see warnOfModel
-
-	// These are for compareAttempts.
-	lastEntryAt string
-	changes     workspaces.Changes
+	warned        string             // see warnOfModel
+	changes       workspaces.Changes // once the run has settled
 }
 
 func (s session) newFollower(run workspaces.Run, label string, verbose bool) *follower {
@@ -44,7 +41,7 @@ func (s session) newFollower(run workspaces.Run, label string, verbose bool) *fo
 
 // printEntry prints an entry in the selected output format.
 func (f *follower) printEntry(e workspaces.Entry) error {
-	if f.lastEntryAt = e.CreatedAt; f.Output == "table" {
+	if f.Output == "table" {
 		f.transcript.print(e)
 		return f.screen.failure()
 	}
