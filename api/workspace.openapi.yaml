@@ -1010,6 +1010,36 @@ paths:
       security:
         - user: []
         - user2: []
+  /api/v1/tenants/{tenant}/run-drafts:
+    post:
+      operationId: postApiV1TenantsTenantRunDrafts
+      tags:
+        - runs
+      summary: Turn an issue or a pull request into the request for a run; nothing is stored
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/DraftRunRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RunDraft"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
   /api/v1/tenants/{tenant}/runs:
     get:
       operationId: getApiV1TenantsTenantRuns
@@ -2743,6 +2773,17 @@ components:
       required:
         - url
         - sha256
+    DraftRunRequest:
+      type: object
+      properties:
+        from:
+          type: string
+        instructions:
+          type: string
+        credential:
+          type: string
+      required:
+        - from
     EgressEntry:
       type: object
       properties:
@@ -3559,6 +3600,25 @@ components:
         - version
         - createdAt
         - usage
+    RunDraft:
+      type: object
+      properties:
+        prompt:
+          type: string
+        repository:
+          type: string
+        ref:
+          type: string
+        resume:
+          type: string
+        warnings:
+          type: array
+          items:
+            type: string
+      required:
+        - prompt
+        - repository
+        - warnings
     RunInput:
       type: object
       properties:

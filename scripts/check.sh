@@ -49,7 +49,7 @@ examples() (
 quiet "format" formatted
 quiet "Python" interpreter
 quiet "Python tests" python_tests
-quiet "workflows" actionlint .github/workflows/*.yml
+quiet "workflows" actionlint .github/workflows/*.yml examples/ci/{github,gitea}.yml
 quiet "generated code" generated
 quiet "wire compatibility" buf breaking --against proto/ora/baseline.binpb
 quiet "released surface" go test -vet=off -toolexec "'$ROOT/scripts/link-cache.sh'" -count=1 ./test/compat

@@ -177,7 +177,7 @@ func (r *Repo) githubPull(p *Item) object {
 	out := r.githubIssue(p)
 	delete(out, "pull_request")
 	out["draft"], out["merged_at"] = p.Draft, nil
-	out["head"] = object{"ref": p.Head, "label": r.owner() + ":" + p.Head, "repo": r.githubRepo(r.sourceID(p))}
+	out["head"] = object{"ref": p.Head, "sha": r.tip(p.Head), "label": r.owner() + ":" + p.Head, "repo": r.githubRepo(r.sourceID(p))}
 	out["base"] = object{"ref": p.Base, "label": r.owner() + ":" + p.Base, "repo": r.githubRepo(r.id)}
 	if p.State == "merged" {
 		out["merged_at"] = timeOf(p.Number + 1)

@@ -116,6 +116,7 @@ func (r *Repo) gitlabItem(item *Item) object {
 	if item.Head != "" {
 		out["draft"], out["source_branch"], out["target_branch"] = item.Draft, item.Head, item.Base
 		out["source_project_id"], out["target_project_id"] = r.sourceID(item), r.id
+		out["sha"] = r.tip(item.Head)
 	}
 	return out
 }

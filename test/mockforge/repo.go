@@ -188,6 +188,12 @@ func (r *Repo) gitSucceeds(args ...string) bool {
 	return exec.Command(r.s.git, append([]string{"--git-dir", r.Dir}, args...)...).Run() == nil
 }
 
+// tip returns the newest commit of a branch, or a made-up one if the branch is not here, as for a fork.
+func (r *Repo) tip(branch string) string {
+	id, _ := os.ReadFile(filepath.Join(r.Dir, "refs/heads", branch)) // refs are not packed
+	return cmp.Or(strings.TrimSpace(string(id)), strings.Repeat("f", 40))
+}
+
 func (r *Repo) hasBranch(name string) bool {
 	return r.gitSucceeds("show-ref", "--verify", "--quiet", "refs/heads/"+name)
 }

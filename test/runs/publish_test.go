@@ -112,6 +112,7 @@ func TestPublish(t *testing.T) {
 	t.Run("contents", func(t *testing.T) {
 		publishContents(t, on(t, lab, mockforge.Options{Files: map[string]string{".gitlab-ci.yml": "old", "long.txt": strings.Repeat("line\n", 999)}}))
 	})
+	t.Run("from", func(t *testing.T) { issueToReview(t, on(t, hub, mockforge.Options{})) })
 	t.Run("crashes", func(t *testing.T) { publishCrashes(t, on(t, lab, mockforge.Options{})) })
 	for _, token := range []string{hub.WriteToken, hub.ReadToken, lab.WriteToken} {
 		if strings.Contains(c.Logs(), token) {

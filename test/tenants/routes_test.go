@@ -310,6 +310,7 @@ var workspaceRoutes = map[string]probe{
 	"GET ~/uploads/{sha256}":      {write, ""},
 
 	"POST ~/models/{name}/test":        {write, ""},
+	"POST ~/run-drafts":                {writeOwn, "{}"},
 	"GET ~/repositories/{key}/uploads": {writeOwn, ""},
 
 	"GET ~/runs":                        {list, ""},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 )
 
 const (
@@ -16,6 +17,9 @@ const (
 	maxDescription = 65536 // GitHub's limit in characters, the lowest of the three
 	maxTitle       = 100   // characters; with a prefix and zero-width spaces it stays below the forges' 255
 )
+
+// sourceLine matches the URL in a prompt from Discussion.Prompt, if it is safe in Markdown.
+var sourceLine = lazyregexp.New(`^.*\n(https://[\w.:/-]{1,300}/\d{1,10})(?:\n|$)`)
 
 // Report is what a pull request says about a run. All of its text may be untrusted.
 type Report struct {
@@ -45,7 +49,11 @@ func Describe(r Report) (title, body string) {
 			parts = append(parts, heading, codeBlock(text, limit, tail))
 		}
 	}
-	section("### Task", r.Task, 8<<10, false)
+	task := quotedPart().ReplaceAllString(r.Task, "") // a link replaces the quoted discussion
+	if source := sourceLine.FindStringSubmatch(task); task != r.Task && source != nil {
+		parts = append(parts, "Started from <"+source[1]+">.")
+	}
+	section("### Task", task, 8<<10, false)
 	section("### The agent's summary", r.Summary, 16<<10, false)
 	if c := r.Check; c != nil {
 		section("### Check: "+c.outcome(), "$ "+c.Command, 2<<10, false)

@@ -98,7 +98,7 @@ func (c *Client) apiURL() string {
 	case c.kind == Gitea:
 		return webURL(c.host, slices.Concat(root, []string{"api/v1/repos"}, name)...)
 	case c.hostedGitHub():
-		return webURL("api."+strings.TrimPrefix(c.host, "www."), "repos", name[0], name[1])
+		return webURL(c.apiHost(), "repos", name[0], name[1])
 	}
 	return webURL(c.host, "api/v3/repos", name[0], name[1])
 }
@@ -107,6 +107,8 @@ func (c *Client) apiURL() string {
 func (c *Client) hostedGitHub() bool {
 	return strings.TrimPrefix(c.host, "www.") == "github.com" || strings.HasSuffix(c.host, ".ghe.com")
 }
+
+func (c *Client) apiHost() string { return "api." + strings.TrimPrefix(c.host, "www.") }
 
 // pullURL returns the web page of a pull request. The forge's own link is not used, because it could lead anywhere.
 func (c *Client) pullURL(number int64) string {

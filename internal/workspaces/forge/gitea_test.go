@@ -13,8 +13,39 @@ import (
 
 type object = map[string]any
 
-func TestPullRequestsOnGitea(t *testing.T) {
+func TestGitea(t *testing.T) {
 	g := service.NewGitea(t)
+	t.Run("pull requests", func(t *testing.T) { testPullRequests(t, g) })
+	t.Run("discussions", func(t *testing.T) { testDiscussions(t, g) })
+}
+
+func testDiscussions(t *testing.T, g *service.Gitea) {
+	url := strings.TrimSuffix(g.Create(t, "docs", false, nil), ".git")
+	const api = "/repos/robot/docs"
+	g.Commit(t, "docs", "main", "work", map[string]string{"a.txt": "one\ntwo\nthree\nfour\nfive\n"})
+	g.Call(t, http.MethodPost, api+"/issues", object{"title": "Typo", "body": "On the first page"}, nil)
+	g.Call(t, http.MethodPost, api+"/pulls", object{"title": "Count", "head": "work", "base": "main"}, nil)
+	want := []string{`pull request 2: "Count"`}
+	for i := 1; i <= 5; i++ {
+		g.Call(t, http.MethodPost, api+"/issues/1/comments", object{"body": fmt.Sprint("remark ", i)}, nil)
+		comment := object{"path": "a.txt", "new_position": i, "body": fmt.Sprint("nit ", i)}
+		g.Call(t, http.MethodPost, api+"/pulls/2/reviews", object{"event": "COMMENT", "body": fmt.Sprint("review ", i), "comments": []object{comment}}, nil)
+		want = append(want, fmt.Sprintf(`"a.txt", line %d`, i), fmt.Sprint("> nit ", i))
+	}
+	g.Call(t, http.MethodPost, api+"/pulls/2/reviews", object{"event": "PENDING", "body": "unsent"}, nil)
+	for _, token := range []string{"", g.ReadToken, g.PersonToken} {
+		prompt, omitted := promptOf(t, forge.Gitea, url+"/issues/1#issuecomment-1", token, g.Client)
+		wantInOrder(t, prompt, `Resolve issue 1: "Typo"`, "> On the first page", "\"person\" wrote:\n> remark 1", "> remark 5")
+		review, _ := promptOf(t, forge.Gitea, url+"/issues/2", token, g.Client)
+		wantInOrder(t, review, want...)
+		wantInOrder(t, review, "refs/pull/2/head", "> review 1", "> review 5")
+		if strings.Count(prompt, "> remark") != 5 || strings.Count(review, "> review") != 5 || strings.Contains(review, "unsent") || omitted != nil {
+			t.Errorf("omitted %q:\n%s\n%s", omitted, prompt, review)
+		}
+	}
+}
+
+func testPullRequests(t *testing.T, g *service.Gitea) {
 	url := g.Create(t, "site", true, nil)
 	const api, head = "/repos/robot/site", "paddock/r1"
 	g.Commit(t, "site", "main", head, change)

@@ -34,6 +34,7 @@ type PullRequest struct {
 	Draft       bool
 	Title, Body string
 	Head, Base  string // branches
+	Commit      string // the newest on Head
 	Fork        bool   // Head is in another repository
 }
 
@@ -200,8 +201,8 @@ type wireRepository struct {
 type wireUser struct{ Login, Username string }
 
 type wireBranch struct {
-	Ref, Label string
-	Repo       wireRepository // null for a deleted fork
+	Ref, Label, SHA string
+	Repo            wireRepository // null for a deleted fork
 }
 
 // wirePull has the fields of a pull request or an issue in all three APIs.
@@ -217,18 +218,18 @@ type wirePull struct {
 	Head, Base wireBranch
 
 	// GitLab
-	IID           int64
-	Description   string
-	SourceBranch  string `json:"source_branch"`
-	TargetBranch  string `json:"target_branch"`
-	SourceProject int64  `json:"source_project_id"`
-	TargetProject int64  `json:"target_project_id"`
+	IID              int64
+	Description, SHA string
+	SourceBranch     string `json:"source_branch"`
+	TargetBranch     string `json:"target_branch"`
+	SourceProject    int64  `json:"source_project_id"`
+	TargetProject    int64  `json:"target_project_id"`
 }
 
 func (c *Client) pull(w wirePull) *PullRequest {
 	pr := &PullRequest{
 		Number: cmp.Or(w.Number, w.IID), State: Open, Draft: w.Draft, Title: w.Title, Body: cmp.Or(w.Body, w.Description),
-		Head: cmp.Or(w.Head.Ref, w.SourceBranch), Base: cmp.Or(w.Base.Ref, w.TargetBranch),
+		Head: cmp.Or(w.Head.Ref, w.SourceBranch), Base: cmp.Or(w.Base.Ref, w.TargetBranch), Commit: cmp.Or(w.Head.SHA, w.SHA),
 		Fork: w.Head.Repo.ID != w.Base.Repo.ID || w.SourceProject != w.TargetProject,
 	}
 	if c.kind == Gitea { // once the branch is deleted, only the label names it

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -18,6 +19,7 @@ import (
 const (
 	requestTimeout = time.Minute
 	maxResponse    = 16 << 20 // bytes; a full page of pull requests with the longest descriptions fits
+	maxItems       = 20000    // of one response; Gitea does not page comments
 	maxRedirects   = 3
 	pageSize       = 100 // Gitea lowers it to its own maximum
 )
@@ -116,6 +118,25 @@ func (c *Client) roundTrip(req *http.Request) (response, error) {
 	return response{resp.StatusCode, resp.Header, body}, err
 }
 
+// bounded is a JSON array that cannot take much more memory than its text.
+type bounded[T any] []T
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (b *bounded[T]) UnmarshalJSON(text []byte) error {
+	dec := json.NewDecoder(bytes.NewReader(text))
+	if start, err := dec.Token(); err != nil || start != nil && start != json.Delim('[') {
+		return errors.New("not an array")
+	}
+	for dec.More() {
+		var item T
+		if err := dec.Decode(&item); err != nil || len(*b) == maxItems {
+			return errors.New("an invalid item, or too many")
+		}
+		*b = append(*b, item)
+	}
+	return nil
+}
+
 // list calls visit for each item of a collection until it returns false. more reports that there are
 // items after maxPages pages. It counts the pages itself and never requests a link from a response.
 func list[T any](ctx context.Context, c *Client, path string, query url.Values, maxPages int, visit func(T) bool) (more bool, _ error) {
@@ -128,12 +149,16 @@ func list[T any](ctx context.Context, c *Client, path string, query url.Values, 
 	}
 	seen := 0
 	for page := 1; page <= maxPages; page++ {
-		var items []T
+		var items bounded[json.RawMessage]
 		header, err := c.call(ctx, http.MethodGet, fmt.Sprintf("%s?%s=%d&page=%d", path, size, pageSize, page), nil, &items)
 		if err != nil {
 			return false, err
 		}
-		for _, item := range items {
+		for _, raw := range items {
+			var item T
+			if err := c.decode("GET "+c.apiURL()+path, response{status: http.StatusOK, body: raw}, nil, &item); err != nil {
+				return false, err
+			}
 			if !visit(item) {
 				return false, nil
 			}

@@ -57,7 +57,9 @@ func wantFault(t *testing.T, err error, code *fault.Code, text string) {
 }
 
 // handlerClient serves every request in memory, whatever its host.
-func handlerClient(h http.HandlerFunc) *http.Client { return &http.Client{Transport: handlerTransport(h)} }
+func handlerClient(h http.HandlerFunc) *http.Client {
+	return &http.Client{Transport: handlerTransport(h)}
+}
 
 type handlerTransport http.HandlerFunc
 

@@ -80,6 +80,7 @@ func newRig(t *testing.T, dsn string, adjust ...func(*Options)) *rig {
 	o.TestModel = func(_ context.Context, m cloud.SessionModel) (int64, int64, error) {
 		return 0, 0, fault.New(fault.ModelUnavailable, "call %s", m.URL)
 	}
+	o.ForgeTransport = func() (http.RoundTripper, error) { return cannedForge{}, nil }
 	for _, f := range adjust {
 		f(&o)
 	}

@@ -87,6 +87,7 @@ func routes() []route {
 		),
 		tagged("runs",
 			write(post, tenantPath+"/runs", accepted, "Run an agent on a repository", startRun, showRun).withPrompt(),
+			draftRunRoute(),
 			read(tenantPath+"/runs", "List all runs, newest first", listTenantRuns, showPage[RunList](showRun)).paged().
 				withParam("show", "active, finished, failed, or all (default)").
 				withParam("q", "words that must each occur in the ID, the start of the prompt, the repository or its name, the branch, the agent or the model, in any case"),

@@ -46,6 +46,7 @@ func TestEveryRoute(t *testing.T) {
 		exerciseForceStop(r, main)
 		exerciseRuns(r, project)
 		exerciseStandalone(r)
+		exerciseDrafts(r)
 		exerciseFiles(r, project)
 
 		u.send("DELETE", space+"/plugins", object{"identifier": "acme/agent", "version": 2}).expect(200)

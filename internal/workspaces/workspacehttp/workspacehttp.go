@@ -36,6 +36,8 @@ type Options struct {
 
 	Streams   StreamOptions
 	TestModel ModelTester
+	// ForgeTransport returns a new transport for the forges that users name.
+	ForgeTransport func() (http.RoundTripper, error)
 }
 
 // Mount adds /api/v1 and /openapi.yaml to mux, which must be served behind a
@@ -51,8 +53,9 @@ func Mount(ctx context.Context, mux *http.ServeMux, o Options) error {
 		return fmt.Errorf("create workspace_api.tenant for workspace_api.user: %w", err)
 	}
 	methods, open := map[string][]string{}, newStreams(o.Streams)
+	reader := &forges{o.ForgeTransport, make(chan struct{}, maxDiscussions)}
 	for _, rt := range routes() {
-		mux.Handle(rt.Method+" "+rt.Path, handler{rt, auth, o.Store, open, o.TestModel})
+		mux.Handle(rt.Method+" "+rt.Path, handler{rt, auth, o.Store, open, o.TestModel, reader})
 		methods[rt.Path] = append(methods[rt.Path], rt.Method)
 	}
 	// Handle 405 and 404 here, because the middleware would use the other APIs' error format.
@@ -109,6 +112,7 @@ type handler struct {
 	store     *cloud.Store
 	streams   *streams
 	testModel ModelTester
+	forges    *forges
 }
 
 func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -27,7 +27,7 @@ func checkPromptArgs(c *cobra.Command, args []string) error {
 		return nil
 	}
 	if word := args[0]; c.ArgsLenAtDash() != 0 && commandLike.MatchString(word) {
-		starting := slices.ContainsFunc([]string{"repo", "agent", "model", "template", "resume"}, c.Flags().Changed)
+		starting := slices.ContainsFunc([]string{"repo", "from", "agent", "model", "template", "resume"}, c.Flags().Changed)
 		if near := nearestCommand(c, word); near != "" || !starting {
 			remedy := "`paddock run --help` lists the commands; quote a prompt of several words, and put -- before a prompt of one word"
 			if near != "" {

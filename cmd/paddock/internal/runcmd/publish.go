@@ -33,7 +33,7 @@ func (p *publishFlags) request(c *cobra.Command, attempts int) (*workspaces.RunP
 		return nil, &fault.Error{Code: fault.InvalidInput, Message: "--pr cannot be combined with -n", Remedy: "compare the attempts, then publish one with `paddock run publish RUN`"}
 	case p.pr:
 		return &workspaces.RunPublish{AllowCIChanges: p.allowCIChanges}, nil
-	case c.Flags().Changed("pr"), attempts > 1 && c.Flags().Changed("resume"):
+	case c.Flags().Changed("pr"), attempts > 1 && (c.Flags().Changed("resume") || c.Flags().Changed("from")):
 		return &workspaces.RunPublish{Disabled: true}, nil
 	}
 	return nil, nil

@@ -23,6 +23,7 @@ const maxAttempts = 50
 type startFlags struct {
 	request             workspaces.RunRequest
 	cpu, memory, disk   string
+	from                string
 	setup               setupFlags
 	publish             publishFlags
 	check               checkFlags
@@ -54,6 +55,7 @@ The subcommands accept a run's ID, or a unique part of its beginning or end.`,
   paddock run --repo https://github.com/acme/site --pr 'Fix the footer'
   paddock run --setup 'npm ci' --setup-internet --check 'npm test' -n 3 'Upgrade the router'
   paddock run --devcontainer --setup-internet --mcp-config .mcp.json 'Fix the failing test'
+  paddock run --from https://github.com/acme/site/issues/12 'Keep the old URLs working'
   id=$(paddock run --detach --timeout 30m < task.md)
   paddock run --resume $id -i 'Now add a test'`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -71,6 +73,7 @@ The subcommands accept a run's ID, or a unique part of its beginning or end.`,
 	}
 	f, r := c.Flags(), &flags.request
 	f.StringVar(&r.Repository, "repo", "", "https URL or local path of the repository (default: the current directory's)")
+	f.StringVar(&flags.from, "from", "", "URL of an issue or a pull request to work on; the prompt is then optional, and adds instructions")
 	f.StringVar(&r.Ref, "ref", "", "branch or tag to start from (default: the one that is checked out, or a URL's default branch)")
 	f.StringVar(&r.Agent, "agent", "", "agent from \"paddock agent list\" (default: the only one)")
 	f.StringVar(&r.Model, "model", "", "model from \"paddock model list\" (default: the only one that suits the agent)")
@@ -116,7 +119,7 @@ func (f *startFlags) apply(a *cli.App, c *cobra.Command) (err error) {
 		return fault.New(fault.InvalidInput, "--token-budget %d: must not be negative", r.TokenBudget)
 	}
 	// An unset shell variable must not select the current directory or a fresh start.
-	for _, name := range []string{"repo", "resume", "setup", "disk"} {
+	for _, name := range []string{"repo", "from", "resume", "setup", "disk"} {
 		if flag := c.Flag(name); flag.Changed && flag.Value.String() == "" {
 			return fault.New(fault.InvalidInput, "--%s is empty", name)
 		}
@@ -160,7 +163,12 @@ func (s session) start(ctx context.Context, flags startFlags, args []string) (er
 	if flags.interactive {
 		lines = newLineReader(s)
 	}
-	if r.Prompt, err = s.readMessage(ctx, "prompt", args, lines); err != nil {
+	if flags.from != "" {
+		err = s.draftFrom(ctx, flags.from, args, lines, &r)
+	} else {
+		r.Prompt, err = s.readMessage(ctx, "prompt", args, lines)
+	}
+	if err != nil {
 		return err
 	}
 	if err := s.prepareSource(ctx, flags.config, &r); err != nil {

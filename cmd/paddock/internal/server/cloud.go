@@ -62,13 +62,12 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 	shutdown := make(chan struct{})
 	api := workspacehttp.Options{Store: s, Auth: p.cfg.Auth, API: p.cfg.WorkspaceAPI, Log: log, Streams: workspacehttp.StreamOptions{Shutdown: shutdown}}
 	// The cloud role makes trial calls itself, because no controller is active before the first agent is added.
+	guard := gateway.Options{AllowedAddresses: p.cfg.Controller.AllowedAddresses, CAFile: p.cfg.Controller.UpstreamCAFile}
 	api.TestModel = func(ctx context.Context, m cloud.SessionModel) (int64, int64, error) {
-		guard := gateway.Options{AllowedAddresses: p.cfg.Controller.AllowedAddresses, CAFile: p.cfg.Controller.UpstreamCAFile}
 		return gateway.TryModel(ctx, guard, controlgrpc.EncodeModel(m))
 	}
-	publisher := &publish.Publisher{Store: s, Log: log, OpenTransport: func() (*outbound.Transport, error) {
-		return gateway.UserTransport(gateway.Options{AllowedAddresses: p.cfg.Controller.AllowedAddresses, CAFile: p.cfg.Controller.UpstreamCAFile})
-	}}
+	publisher := &publish.Publisher{Store: s, Log: log, OpenTransport: func() (*outbound.Transport, error) { return gateway.UserTransport(guard) }}
+	api.ForgeTransport = func() (http.RoundTripper, error) { return gateway.UserTransport(guard) }
 	endStreams := serve.Func(func(ctx context.Context) error {
 		<-ctx.Done()
 		close(shutdown)

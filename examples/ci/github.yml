@@ -1,0 +1,34 @@
+# .github/workflows/paddock.yml: the label "paddock" on an issue or a pull request starts a run.
+# Anyone with the Triage role or above can add labels. See docs/guides/follow-ups.md.
+name: Paddock
+
+on:
+  issues:
+    types: [labeled]
+  # This event uses the workflow of the repository itself, never that of the pull request.
+  # Do not add a checkout: the job has the API key.
+  pull_request_target:
+    types: [labeled]
+
+permissions: {}
+
+jobs:
+  run:
+    if: github.event.label.name == 'paddock'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    concurrency: paddock-${{ github.event.issue.number || github.event.pull_request.number }}
+    steps:
+      - uses: actions/setup-go@4a3601121dd01d1626a1e23e37211e3254c1c06c # v6.4.0
+        with:
+          go-version: "1.26"
+          cache: false
+      - run: go install "github.com/paddock-dev/paddock/cmd/paddock@${VERSION:-latest}"
+        env:
+          VERSION: ${{ vars.PADDOCK_VERSION }}
+      # Only the URL reaches the shell. The server reads the text.
+      - run: paddock run --from "$URL" --pr --timeout 45m
+        env:
+          URL: ${{ github.event.issue.html_url || github.event.pull_request.html_url }}
+          PADDOCK_ADDRESS: ${{ vars.PADDOCK_ADDRESS }}
+          PADDOCK_API_KEY: ${{ secrets.PADDOCK_API_KEY }}
