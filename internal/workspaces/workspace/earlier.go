@@ -32,13 +32,14 @@ func NewEarlier(prior *Run, prompt []string) Earlier {
 		notes = append(notes, "The run was cancelled.")
 	}
 	check, command := prior.CheckResult, truncate(prior.Options.CheckOptions.Command, MaxID)
-	switch output := fault.ClipEnd(check.Output, maxEarlierCheck); {
-	case check.State == CheckPassed:
+	switch output := fault.ClipEnd(check.Output, maxEarlierCheck); check.State {
+	case CheckPassed:
 		notes = append(notes, fmt.Sprintf("The check `%s` passed.", command))
-	case check.State == CheckFailed:
+	case CheckFailed:
 		notes = append(notes, fmt.Sprintf("The check `%s` failed with exit status %d. Its output ends:\n%s", command, check.ExitCode, output))
-	case check.State == CheckTimedOut:
+	case CheckTimedOut:
 		notes = append(notes, fmt.Sprintf("The check `%s` timed out. Its output ends:\n%s", command, output))
+	default: // it has no result
 	}
 	e.Outcome = strings.Join(notes, "\n")
 	return e

@@ -107,9 +107,9 @@ func (c *conversation) startTurn() {
 	if c.history.startTurn(turn); c.history.failed != nil {
 		return
 	}
-	prompt := make([]object, len(turn.Text))
-	for i, text := range turn.Text {
-		prompt[i] = textBlock(text)
+	prompt := make([]object, 0, len(turn.Text)+1)
+	for _, text := range turn.Text {
+		prompt = append(prompt, textBlock(text))
 	}
 	blank := func(r rune) bool { return unicode.IsSpace(r) || r == '\uFEFF' } // as JavaScript trims
 	if c.escapeSlash.Load() && strings.HasPrefix(strings.TrimLeftFunc(strings.Join(turn.Text, ""), blank), "/") {
