@@ -45,6 +45,8 @@ var (
 	mcpHeader   = lazyregexp.New("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$")
 
 	credentialName = lazyregexp.New(`(?i)(token|secret|passw(or)?d|(api|access|private|secret)key|authorization|cookie|(^|[_.-])(key|pat|pass|auth))$`)
+	// vagueName also names settings such as `--auth oauth`, so only a long value counts.
+	vagueName = lazyregexp.New(`(?i)(^-*key|auth)$`)
 	// credentialText matches the keys of common providers, and the value of an Authorization header.
 	credentialText = lazyregexp.New(`\b(gh[opsu]_|github_pat_|glpat-|xox[abp]-|sk-|sk_live_|AKIA)[\w-]{16,}|\bBearer [\w.~+/-]{16,}`)
 	embeddedURL    = lazyregexp.New(`[a-z][a-z0-9+]*://[^"']+`)
@@ -55,7 +57,7 @@ func IsCredentialName(name string) bool { return credentialName.MatchString(name
 
 // IsCredential reports whether a named value looks like a real credential. The name may be empty.
 func IsCredential(name, value string) bool {
-	if words := strings.Fields(value); IsCredentialName(name) && len(words) > 0 {
+	if words := strings.Fields(value); IsCredentialName(name) && len(words) > 0 && (len(value) >= 12 || !vagueName.MatchString(name)) {
 		return len(words) > 2 || !slices.Contains([]string{MCPPlaceholder, "true", "false"}, words[len(words)-1])
 	}
 	for word := range strings.FieldsSeq(value) {

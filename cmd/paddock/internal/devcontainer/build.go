@@ -140,7 +140,10 @@ func (r *reader) build(ctx context.Context, s source) (*Build, error) {
 	b.Spec.Dockerfile = string(text)
 	needs, err := buildplan.Needs(b.Spec)
 	if err != nil {
-		return nil, fault.Wrap(fault.Of(err), err, "%s", s.dockerfile.name)
+		if problem, ok := errors.AsType[*fault.Error](err); ok {
+			problem.Message = s.dockerfile.name + ": " + problem.Message
+		}
+		return nil, err
 	}
 	if b.Spec.Dockerfile += "\n"; b.Spec.Target != "" {
 		b.Spec.Dockerfile, b.Spec.Target = b.Spec.Dockerfile+"FROM "+b.Spec.Target, ""

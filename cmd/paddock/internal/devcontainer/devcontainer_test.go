@@ -111,6 +111,7 @@ func TestErrors(t *testing.T) {
 		{build(plain, "data/file", "a", ".dockerignore", "data\n"), "excluded by .dockerignore", nil},
 		{build(plain), `"data/file" is not in the build context`, nil},
 		{build(plain + `, "target": "other"`), "other", fault.InvalidInput},
+		{build(plain, "Dockerfile", "FROM a\nCOPPY b c"), ".devcontainer/Dockerfile: line 2: unknown instruction", fault.InvalidInput},
 	} {
 		if _, err := read(t, c.files, Options{}); !errors.Is(err, cmp.Or(c.code, fault.DevcontainerInvalid)) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%.100q: got %v, want %q", c.files, err, c.want)

@@ -34,8 +34,8 @@ func TestParse(t *testing.T) {
 			inject: []client.InjectRule{{Domain: "*.example.test", Header: "authorization"}},
 		},
 		"no secrets": {
-			text:    `{"mcpServers": {"s": {"command": "x", "args": ["--no-auth", "a", "--api-key", "injected", "--auth", "--v", "postgres://u:p@localhost/db"]}}}`,
-			servers: `[{"name":"s","type":"stdio","command":"x","args":["--no-auth","a","--api-key","injected","--auth","--v","postgres://u:p@localhost/db"]}]`,
+			text:    `{"mcpServers": {"s": {"command": "x", "args": ["--no-auth", "a", "--api-key", "injected", "--auth", "oauth", "postgres://u:p@localhost/db"]}}}`,
+			servers: `[{"name":"s","type":"stdio","command":"x","args":["--no-auth","a","--api-key","injected","--auth","oauth","postgres://u:p@localhost/db"]}]`,
 		},
 		"disabled and ignored": {
 			text:    `{"servers": {"off": {"disabled": true}, "s": {"command": "x", "envFile": ".env", "autoApprove": []}}}`,
@@ -71,6 +71,7 @@ func TestParseErrors(t *testing.T) {
 		{`{"command": "x", "args": ["${input:dir}"]}`, "args[0]: ${input:dir} is not taken from this machine", fault.MCPConfigInvalid},
 		{`{"url": "https://example.test/?apiKey=hunter2"}`, "url seems to contain a credential", fault.MCPSecret},
 		{`{"command": "x", "args": ["--api-key", "hunter2"]}`, "argument 2", fault.MCPSecret},
+		{`{"command": "x", "args": ["--key", "hunter2hunter2"]}`, "argument 2", fault.MCPSecret},
 		{`{"command": "x", "args": ["--token=hunter2"]}`, "argument 1", fault.MCPSecret},
 		{`{"command": "x", "args": ["--header", "Authorization: Bearer hunter2"]}`, "argument 2", fault.MCPSecret},
 	} {
