@@ -71,12 +71,12 @@ func devcontainerIsBuiltOnce(t *testing.T, c *cluster.Cluster) {
 
 func devcontainerFromURL(t *testing.T, c *cluster.Cluster) {
 	const name = "devcontainer.git"
-	c.Git.Create(t, name, map[string]string{"app/part": "app\n", ".devcontainer.json": fmt.Sprintf(`{
-	"image": %q, "remoteUser": "vscode", "workspaceFolder": "/workspaces/site/app", "remoteEnv": {"ZONE": "${localEnv:ZONE}"},
-	"postCreateCommand": "id -u | cat - part >~/installer"
+	c.Git.Create(t, name, map[string]string{".devcontainer.json": fmt.Sprintf(`{
+	"image": %q, "remoteUser": "vscode", "workspaceFolder": "/workspaces/site", "remoteEnv": {"ZONE": "${localEnv:ZONE}"},
+	"postCreateCommand": "cd /workspaces/site && echo $(id -u) $(pwd -P) >~/installer"
 }`, service.GitImage(t, c.Registry))})
 	_, _, said := runDevcontainer(t, c, "echo $ZONE; cat ~/installer", "--repo", c.Git.URL(name), "--devcontainer-env", "ZONE=north")
-	wantEqual(t, "the agent's output", said, "north 1000 app")
+	wantEqual(t, "the agent's output", said, "north 1000 /workspace/repo")
 
 	for want, flags := range map[string][]string{
 		"devcontainer_not_found": {"--devcontainer"},
