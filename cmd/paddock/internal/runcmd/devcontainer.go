@@ -91,7 +91,10 @@ func (p *configFlags) apply(a *cli.App, c *cobra.Command, r *workspaces.RunReque
 // prepareSource is chooseSource, and also applies the repository's dev container if the flags ask for it.
 // It checks that configuration before anything is uploaded or built.
 func (s session) prepareSource(ctx context.Context, flags configFlags, r *workspaces.RunRequest) error {
-	if flags.devcontainer == "" {
+	if flags.devcontainer != "" && r.Resume != "" { // --from has found a run to resume
+		s.Warnf("--devcontainer is ignored, because the run resumes run %s with its template and setup", r.Resume)
+	}
+	if flags.devcontainer == "" || r.Resume != "" {
 		return s.chooseSource(ctx, r)
 	}
 	setup := *cmp.Or(r.Setup, &workspaces.RunSetup{})
