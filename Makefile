@@ -43,6 +43,7 @@ test: build ## Run the unit and integration tests [PKG=./dir/...]
 
 test-ui: build ## Test the web console in Chromium [SPEC=area]
 	@scripts/setup.sh ui
+	@$(GO_BUILD) -ldflags "-s -w" -o bin/mockforge ./test/mockforge/cmd/mockforge
 	@scripts/test-ui.sh $(SPEC)
 
 test-real: build ## Let OpenCode and Codex fix published projects, and test Python harnesses, everyday tools and Gitea [ONLY=node-codex] [ONLY=harnesses] [ONLY=everyday] [ONLY=forge]

@@ -1,12 +1,13 @@
 import { defineConfig } from 'vite';
 import { compress } from './build/compress.js';
-import { notices } from './build/notices.js';
+import { notices, workerNotices } from './build/notices.js';
 
 // Vite 6 is the last major version that runs on Debian 12's Node 18.
 export default defineConfig({
   base: '/ui/',
   cacheDir: '.tmp/vite',
   plugins: [notices(), compress()],
+  worker: { plugins: () => [workerNotices()] },
   build: {
     outDir: '../internal/frontends/console/dist/app',
     emptyOutDir: true,

@@ -10,7 +10,7 @@ import { clients, control, patience, run, stateFile, until } from './support/pad
 
 export { run, until };
 
-/** The server's `url` and operator `key`, a ready `template`, a small `image`, and a scripted `model`. */
+/** The server's `url` and operator `key`, a ready `template`, a small `image`, a scripted `model` and a `forge`. */
 export const env = JSON.parse(readFileSync(stateFile, 'utf8'));
 export const { api, cli } = clients(env);
 

@@ -1,52 +1,11 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before } from 'node:test';
-import { cli, run, spec, unique } from './harness.js';
-import { root } from './support/paddock.js';
+import { cli, spec, unique } from './harness.js';
+import { agent, button, repository, status } from './support/runs.js';
 import { newTenant } from './support/tenants.js';
 
-/** Its prompt is its script: see test/scriptagent. */
-const agent = 'script';
-
-before(async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'paddock-ui-agent-'));
-  await run('go', ['build', '-trimpath', '-buildvcs=false', '-ldflags', '-s -w', '-o', dir, './test/scriptagent/cmd/scriptagent'], {
-    cwd: root,
-    env: { ...process.env, CGO_ENABLED: '0' },
-  });
-  await cli('agent', 'add', agent, '--dir', dir, '--', 'scriptagent');
-  rmSync(dir, { recursive: true });
-});
-after(() => cli('agent', 'delete', agent));
-
-const homePage = `<!doctype html>
-<title>Paddock</title>
-<main>
-  <h1>Paddock</h1>
-  <p>Sandboxes for agents.</p>
-</main>
-<footer>Copyrihgt 2019 The Authors</footer>
-`;
-
-/** Creates a repository with one commit, and returns its git command and a bundle of it. */
-async function repository(t) {
-  const cwd = mkdtempSync(join(tmpdir(), 'paddock-ui-site-'));
-  t.after(() => rmSync(cwd, { recursive: true }));
-  const git = (...args) => run('git', ['-c', 'user.name=Test', '-c', 'user.email=test@localhost', ...args], { cwd, env: { PATH: process.env.PATH } });
-  writeFileSync(join(cwd, 'index.html'), homePage);
-  writeFileSync(join(cwd, 'TODO'), 'Fix the footer\n');
-  await git('init', '-q', '-b', 'main');
-  await git('add', '.');
-  await git('commit', '-qm', 'Add the home page');
-  await git('bundle', 'create', '-q', 'repo.bundle', 'HEAD');
-  return { git, cwd, bundle: join(cwd, 'repo.bundle') };
-}
-
-const button = (scope, name) => scope.getByRole('button', { name, exact: true });
-const status = (page, name) => page.locator('.page-header').getByText(name, { exact: true }).waitFor();
 const markup = '<img src=x onerror=document.title=1><script>document.title=1</script>';
 
 spec('a run is followed through a follow-up to its diff and its bundle', async ({ page, open, check, api, login, env, t }) => {
@@ -89,7 +48,10 @@ spec('a run is followed through a follow-up to its diff and its bundle', async (
   await page.getByText('Not saved yet').waitFor();
   await check('run-live');
 
-  await send(`Add a note\nwrite <b>note.html ${markup}\nsay ${markup} [link](javascript:alert(1)) ![image](/ui/icon.svg)`);
+  await open(`/sandboxes?q=${id}`);
+  await page.getByRole('link', { name: `Run ${id.slice(-8)}` }).click();
+
+  await send(`Add a note\nwrite <b>note.html ${markup}\nsay ${markup} [link](javascript:alert(1))`);
   await thread.locator('.agent').getByText(`${markup} [link](javascript:alert(1))`).waitFor();
   await changes.getByText('<b>note.html').waitFor();
   await status(page, 'Waiting');
@@ -134,8 +96,8 @@ spec('a run is followed through a follow-up to its diff and its bundle', async (
 
   await page.getByRole('navigation', { name: 'Breadcrumb' }).getByRole('link').click();
   const row = page.getByRole('row').filter({ hasText: id.slice(-8) });
-  await row.getByText('Changes saved').waitFor();
-  await check('runs');
+  await row.getByText('+2 −2').waitFor();
+  await row.getByText('· repo').waitFor();
   await button(page, 'In progress').click();
   await row.waitFor({ state: 'detached' });
 
@@ -192,12 +154,26 @@ spec('a run that loses its sandbox shows its autosave', async ({ page, open, api
 
 spec('a run that fails shows the cause and the remedy', async ({ page, open, check, t }) => {
   const { cwd } = await repository(t);
-  const id = await cli('run', '--detach', '--agent', agent, '--template', unique('missing'), 'Fix the footer', { cwd });
+  const template = unique('missing');
+  const id = await cli('run', '--detach', '--agent', agent, '--template', template, 'Fix the footer', { cwd });
   await open(`/runs/${id.trim()}`);
   await status(page, 'Failed');
   await page.getByRole('alert').getByText('Remedy:').waitFor();
   await page.getByText('No work was saved').waitFor();
   await check('run-failed');
+
+  await open('/');
+  const row = (table) =>
+    page
+      .getByRole('table', { name: table, exact: true })
+      .getByRole('row')
+      .filter({ hasText: id.trim().slice(-8) });
+  await row('Latest runs').getByText('Failed').waitFor();
+  await row('Failed runs').getByText(template).waitFor();
+  await check('overview-runs');
+  await page.locator('.card', { hasText: 'Failed runs' }).getByRole('link', { name: 'Show all' }).click();
+  await row('Runs').waitFor();
+  assert.equal(await page.getByRole('table').getByText('Completed').count(), 0);
 });
 
 spec('the page says what is missing before a first run', async ({ page, open, check, login }) => {

@@ -35,7 +35,8 @@ func TestAssets(t *testing.T) {
 	for accepted, want := range map[string]string{"gzip, br": "br", "gzip, br;q=0": "gzip", "identity": "plain"} {
 		got := b.Expect(200, "GET /ui/assets/a.js", "", "Accept-Encoding", accepted)
 		if h := got.Header; got.Body != want || h.Get("Content-Encoding") != strings.TrimPrefix(want, "plain") || h.Get("Vary") != "Accept-Encoding" ||
-			!strings.HasPrefix(h.Get("Content-Type"), "text/javascript") || !strings.Contains(h.Get("Cache-Control"), "immutable") {
+			!strings.HasPrefix(h.Get("Content-Type"), "text/javascript") || !strings.Contains(h.Get("Cache-Control"), "immutable") ||
+			h.Get("Content-Security-Policy") != "default-src 'none'; frame-ancestors 'none'" {
 			t.Errorf("%s: %+v", accepted, got)
 		}
 	}

@@ -20,7 +20,11 @@ func (c BeginCheck) run(ctx context.Context, t *txn) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return a.BeginCheck(e, c.Declaration, t.verdict)
+	begun, err := a.BeginCheck(e, c.Declaration, t.verdict)
+	if begun {
+		a.RecordChanges(t.changes)
+	}
+	return begun, err
 }
 
 // FinishCheck stores the result of a run's check; see workspace.Aggregate.FinishCheck.

@@ -73,8 +73,22 @@ func TestRunsHaveCountsAndAnEnd(t *testing.T) {
 			}
 		}
 		r.admin.post("/runs", object{"prompt": "more", "resume": r.admin.runIDs("")[0]}).expect(202, "repositoryName=shop")
-		if failed := r.admin.runIDs("show=failed"); failed != nil {
-			t.Errorf("these runs have not failed: %v", failed)
-		}
 	})
+}
+
+func TestFailedRunsAreListed(t *testing.T) {
+	r := newRig(t, sqlite(t))
+	r.useDirectory()
+	r.addAgent()
+	var want []string
+	for range 2 {
+		want = slices.Insert(want, 0, r.admin.post("/runs", aTask).expect(202).text("id"))
+		r.loseSandbox(r.startWork().Workspace)
+		r.admin.post("/runs", aTask).expect(202)
+		r.deliver(r.startWork(), "bundle", "history")
+	}
+	r.admin.post("/runs", aTask).expect(202)
+	if got := r.admin.runIDs("show=failed"); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
 }

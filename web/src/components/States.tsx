@@ -2,6 +2,7 @@ import type { UseQueryResult } from '@tanstack/react-query';
 import type { ReactNode } from 'react';
 import { faultOf, hasStatus, type Fault } from '../api/errors';
 import { capitalize } from '../lib/format';
+import { reveal } from '../lib/reveal';
 import type { Tone } from './Badge';
 import { Button } from './Button';
 import { Icon, type IconName } from './Icon';
@@ -31,7 +32,10 @@ export function Notice({ tone = 'info', children }: { tone?: Tone; children: Rea
 }
 
 /** The server's messages put commands between backquotes. */
-const prose = (text: string) => text.split(/`([^`]+)`/).map((part, index) => (index % 2 ? <code key={index}>{part}</code> : part));
+const prose = (text: string) =>
+  reveal(text)
+    .split(/`([^`]+)`/)
+    .map((part, index) => (index % 2 ? <code key={index}>{part}</code> : part));
 
 /** The message without the route that failed. If that leaves only the code, the cause says more. */
 function headline({ code, message, cause }: Fault): string {

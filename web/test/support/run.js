@@ -29,8 +29,8 @@ async function runSpecs(files) {
   interrupt.signal.onabort = () => child.kill();
   const [code] = await once(child, 'exit');
   process.exitCode = code ?? 1;
-  if (process.env.UPDATE && code === 0 && files.some((file) => file.endsWith('/runs.spec.js'))) {
-    copyFileSync(join(scratch, 'screenshots/run-live-light.png'), join(root, 'docs/console.png'));
+  if (process.env.UPDATE && code === 0 && files.some((file) => file.endsWith('/review.spec.js'))) {
+    copyFileSync(join(scratch, 'screenshots/run-published-light.png'), join(root, 'docs/console.png'));
   }
   console.log('==> screenshots are in web/.tmp/screenshots, and server logs in web/.tmp/logs');
 }

@@ -1,4 +1,4 @@
-// The installation that all specs share: `paddock up`, a registry and the scripted model.
+// The installation that all specs share: `paddock up`, a registry, the scripted model and a forge.
 // Its ports are fixed, because it has a network namespace to itself.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -103,6 +103,10 @@ export class Server {
     );
     await this.#spawn('docker-registry', ['serve', config]);
     await this.#spawn('mockmodel', ['-listen', model], { MOCK_KEY: modelKey });
+    await this.#spawn('mockforge', ['-dir', this.#work]);
+    this.env.forge = await until('the forge', () => JSON.parse(readFileSync(join(this.#work, 'forge.json'), 'utf8')));
+    this.#settings.PADDOCK_CONTROLLER_UPSTREAM_CA_FILE = this.env.forge.caFile;
+    this.#settings.PADDOCK_CONTROLLER_ALLOWED_ADDRESSES = new URL(this.env.forge.url).host;
     await this.start();
     await until('the registry', async () => (await fetch(`http://${registry}/v2/`)).ok);
 

@@ -7,6 +7,7 @@ import { Creates } from './Creates';
 import { Failures } from './Failures';
 import { FirstSteps } from './FirstSteps';
 import './overview.css';
+import { Runs } from './Runs';
 
 const windows = [
   ['900', '15m'],
@@ -23,7 +24,7 @@ async function load(window: number, signal: AbortSignal) {
 }
 
 export default function OverviewPage() {
-  const { isOperator, tenant } = useSession();
+  const { isOperator, tenant, cloud } = useSession();
   const [window, setWindow] = useParam('window', '3600');
   const query = useQuery({
     queryKey: ['stats', window],
@@ -42,14 +43,9 @@ export default function OverviewPage() {
         {({ stats, unused }) => (
           <>
             <Capacity stats={stats} />
-            {unused ? (
-              <FirstSteps healthyHosts={stats.fleet?.healthy_hosts} />
-            ) : (
-              <>
-                <Creates stats={stats} />
-                <Failures failures={stats.failures ?? []} />
-              </>
-            )}
+            {unused ? <FirstSteps healthyHosts={stats.fleet?.healthy_hosts} /> : <Creates stats={stats} />}
+            {cloud && <Runs period={Number(window)} />}
+            {!unused && <Failures failures={stats.failures ?? []} />}
           </>
         )}
       </Async>

@@ -7,7 +7,8 @@ import { plural } from '../../lib/format';
 import { useDebounced } from '../../lib/hooks';
 import { reveal } from '../../lib/reveal';
 import { isOpen, isSettled, runUrl, shortId, useRunPath, type Diff, type Run } from './api';
-import { Counts, FilePatch } from './FilePatch';
+import { Counts } from './Counts';
+import { FilePatch } from './FilePatch';
 import { previewDiff } from './preview';
 import type { FollowedThread } from './useThread';
 

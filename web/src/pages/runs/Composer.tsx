@@ -22,6 +22,7 @@ export function Composer({ run, onSent }: { run: Run; onSent: () => void }) {
   );
   if (isSettled(run) && !resumes) return null;
 
+  const resumeNote = `The new run gets the files and the conversation${run.publish && !run.publish.disabled ? ', and publishes its work' : ''}.`;
   const ready = text.trim() !== '' && (resumes || isOpen(run));
   const submit = () => ready && !send.isPending && send.mutate(text);
   return (
@@ -38,7 +39,7 @@ export function Composer({ run, onSent }: { run: Run; onSent: () => void }) {
         onKeyDown={(event) => event.key === 'Enter' && (event.ctrlKey || event.metaKey) && submit()}
       />
       <div className="row between">
-        <span className="grow muted small">{resumes ? 'The new run gets the files, but not the thread.' : 'Ctrl+Enter sends.'}</span>
+        <span className="grow muted small">{resumes ? resumeNote : 'Ctrl+Enter sends.'}</span>
         <Button small variant="primary" disabled={!ready} busy={send.isPending} onClick={submit}>
           {resumes ? 'Continue in a new run' : 'Send'}
         </Button>

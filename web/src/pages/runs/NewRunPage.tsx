@@ -42,6 +42,7 @@ const blank = {
   allowOut: '',
   disk: '',
   setup: '',
+  check: '',
   setupAllowOut: '',
 };
 const scaled = (text: string, unit: number) => (text === '' ? undefined : Math.round(Number(text) * unit));
@@ -55,6 +56,8 @@ function RunForm({ registry }: { registry: Registry }) {
   const [bundle, setBundle] = useState<File>();
   const [keepOpen, setKeepOpen] = useState(true);
   const [setupInternet, setSetupInternet] = useState(false);
+  const [publish, setPublish] = useState(false);
+  const [allowCiChanges, setAllowCiChanges] = useState(false);
   const [noCache, setNoCache] = useState(false);
   const field = (name: keyof typeof blank) => ({ value: form[name], onChange: (value: string) => setForm({ ...form, [name]: value }) });
 
@@ -71,6 +74,7 @@ function RunForm({ registry }: { registry: Registry }) {
       startRun(tenant, {
         prompt: form.prompt,
         repository: source === 'bundle' && bundle ? await upload(tenant, bundle) : form.repository.trim(),
+        repositoryName: source === 'bundle' ? bundle?.name.replace(/\.bundle$/, '').slice(0, 60) : undefined,
         ref: form.ref.trim(),
         credential: source === 'url' ? form.credential.trim() : undefined,
         agent: agent?.name,
@@ -84,6 +88,8 @@ function RunForm({ registry }: { registry: Registry }) {
         tokenBudget: scaled(form.tokens, 1),
         network: allowOut.length > 0 ? { allowOut } : undefined,
         keepOpen,
+        check: form.check.trim(),
+        publish: source === 'url' && publish ? { allowCiChanges } : undefined,
       }),
     { inline: true, onSuccess: (run) => navigate(`/runs/${run.id}`) },
   );
@@ -114,7 +120,7 @@ function RunForm({ registry }: { registry: Registry }) {
             <label htmlFor="bundle">Bundle</label>
             <input id="bundle" type="file" required onChange={(event) => choose(source, event.target.files?.[0])} />
             <span className="muted small">
-              In your clone: <code>git bundle create repo.bundle HEAD</code>
+              In your clone: <code>git bundle create NAME.bundle HEAD</code>. The file’s name identifies the repository.
             </span>
           </div>
         )}
@@ -131,6 +137,20 @@ function RunForm({ registry }: { registry: Registry }) {
         />
         <TemplateField placeholder="Default" {...field('template')} />
       </div>
+      <TextField
+        label="Check command"
+        placeholder="npm test"
+        hint="It runs after the agent, and its result is shown with the run."
+        {...field('check')}
+      />
+      {source === 'url' && <Checkbox label="Open a draft pull request when the run completes" checked={publish} onChange={setPublish} />}
+      {source === 'url' && publish && (
+        <Checkbox
+          label="Allow unreviewed changes to CI configuration, which may run with the repository’s secrets"
+          checked={allowCiChanges}
+          onChange={setAllowCiChanges}
+        />
+      )}
       <Checkbox label="Wait for my follow-up messages after the agent’s turn" checked={keepOpen} onChange={setKeepOpen} />
       <details>
         <summary>Setup</summary>

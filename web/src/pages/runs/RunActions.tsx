@@ -23,6 +23,10 @@ export function RunActions({ run }: { run: Run }) {
     if (await confirmAction({ title: 'Cancel this run?', body: 'The agent stops, and the work so far is saved.', action: 'Stop the run' }))
       cancel.mutate();
   };
+  const askToStopCheck = async () => {
+    if (await confirmAction({ title: 'Stop the check?', body: 'The work is already saved. The check gets no result.', action: 'Stop' }))
+      cancel.mutate();
+  };
   const askToDelete = async () => {
     if (
       await confirmAction({
@@ -34,6 +38,13 @@ export function RunActions({ run }: { run: Run }) {
       remove.mutate();
   };
 
+  if (run.checkResult?.state === 'running') {
+    return (
+      <Button variant="danger" busy={cancel.isPending} onClick={() => void askToStopCheck()}>
+        Stop the check
+      </Button>
+    );
+  }
   if (isSettled(run)) {
     return (
       <Button variant="danger" icon="trash" disabled={run.phase !== 'done'} busy={remove.isPending} onClick={() => void askToDelete()}>

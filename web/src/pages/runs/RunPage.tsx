@@ -4,8 +4,11 @@ import { Link, useParams } from 'wouter';
 import { hasStatus, useSession } from '../../api';
 import { Async, CopyButton, ErrorBox, Id, Notice, PageHeader, RelativeTime } from '../../components';
 import { capitalize, formatNumber } from '../../lib/format';
-import { getRun, runKey, shortId, sourceOf, titleOf, useRunPath, type Run } from './api';
+import { branchOf, getRun, isSettled, runKey, shortId, sourceOf, titleOf, useRunPath, type Run } from './api';
 import { Changes } from './Changes';
+import { Check } from './Check';
+import { Duration } from './list';
+import { Publication } from './Publication';
 import { RunActions } from './RunActions';
 import { RunEgress } from './RunEgress';
 import './runs.css';
@@ -28,7 +31,7 @@ function Summary({ run }: { run: Run }) {
         <CopyButton text={run.id} label="Copy ID" />
       </span>,
     ],
-    ['Source', [sourceOf(run), run.ref !== 'HEAD' && run.ref, run.baseCommitId?.slice(0, 8)].filter(Boolean).join(' · ')],
+    ['Source', [sourceOf(run), branchOf(run), run.baseCommitId?.slice(0, 8)].filter(Boolean).join(' · ')],
     ['Continues', resume && <Link href={`/runs/${resume}`}>{shortId(resume)}</Link>],
     ['Agent', [run.agent ?? run.executorId, run.model].filter(Boolean).join(' · ')],
     ['Tokens', usage.requests > 0 && (tokenBudget ? `${tokens} of ${formatNumber(tokenBudget)}` : tokens)],
@@ -37,6 +40,7 @@ function Summary({ run }: { run: Run }) {
       sandboxId && run.phase !== 'done' && (isOperator || grants.sandboxes) && <Id id={sandboxId} short href={`/sandboxes/${sandboxId}`} />,
     ],
     ['Started', <RelativeTime at={run.createdAt} />],
+    ['Duration', <Duration run={run} />],
     ['Autosaved', run.delivery.autosavedAt && <RelativeTime at={run.delivery.autosavedAt} />],
     ['Network', run.egress && <RunEgress run={run} />],
   ];
@@ -83,6 +87,10 @@ function RunView({ run }: { run: Run }) {
           <b>{capitalize(run.warning.message)}.</b> {capitalize(run.warning.remedy)}
         </Notice>
       )}
+      <div className="outcomes">
+        <Check run={run} />
+        <Publication run={run} />
+      </div>
       <div className="panes">
         <Thread run={run} thread={thread} />
         <Changes run={run} thread={thread} />
@@ -93,8 +101,12 @@ function RunView({ run }: { run: Run }) {
 
 function RunLoader({ id }: { id: string }) {
   const path = useRunPath(id);
-  // The thread's stream updates the run at once. Polling covers the times when it is closed.
-  const query = useQuery({ queryKey: runKey(path), queryFn: ({ signal }) => getRun(path, signal), refetchInterval: 10_000 });
+  // The thread's stream updates the run at once. Polling covers the times when it is closed, as it is during a publication.
+  const query = useQuery({
+    queryKey: runKey(path),
+    queryFn: ({ signal }) => getRun(path, signal),
+    refetchInterval: ({ state: { data: run } }) => (run && isSettled(run) && run.publication?.state === 'pending' ? 1000 : 10_000),
+  });
   return (
     <>
       {(!query.data || hasStatus(query.error, 403, 404)) && <PageHeader title={`Run ${shortId(id)}`} crumbs={crumbs} />}

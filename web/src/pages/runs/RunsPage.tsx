@@ -1,48 +1,26 @@
-import { Link } from 'wouter';
-import { body, cloud, useSession } from '../../api';
-import { Empty, LinkButton, PagedTable, PageHeader, RelativeTime, Segmented, usePaged, type Column } from '../../components';
-import { formatNumber } from '../../lib/format';
-import { useParam } from '../../lib/hooks';
-import { shortId, sourceOf, titleOf, type Run } from './api';
-import './runs.css';
-import { RunStatus } from './RunStatus';
+import { useSession } from '../../api';
+import { Empty, LinkButton, PagedTable, PageHeader, SearchField, Segmented, usePaged } from '../../components';
+import { useDebounced, useParam } from '../../lib/hooks';
+import { listRuns, runColumns } from './list';
 import { isReady, NeedsCloud, Setup, useRegistry } from './Setup';
 
-const results = { pending: '–', saved: 'Changes saved', unchanged: 'No changes', failed: 'Not saved', skipped: 'Not saved' };
-
-const columns: Column<Run>[] = [
-  {
-    header: 'Task',
-    cell: (run) => (
-      <div className="run-task">
-        <Link href={`/runs/${run.id}`} className="truncate">
-          {titleOf(run)}
-        </Link>
-        <span className="muted small truncate">{[shortId(run.id), sourceOf(run), run.ref !== 'HEAD' && run.ref].filter(Boolean).join(' · ')}</span>
-      </div>
-    ),
-  },
-  { header: 'Status', cell: (run) => <RunStatus run={run} /> },
-  { header: 'Result', optional: true, cell: (run) => (run.delivery.revision?.autosavedAt ? 'Autosave only' : results[run.delivery.state]) },
-  { header: 'Agent', optional: true, cell: (run) => [run.agent ?? run.executorId, run.model].filter(Boolean).join(' · ') },
-  { header: 'Tokens', optional: true, align: 'right', cell: ({ usage }) => formatNumber(usage.inputTokens + usage.outputTokens) },
-  { header: 'Started', align: 'right', cell: (run) => <RelativeTime at={run.createdAt} /> },
-];
+const columns = Object.values(runColumns);
 
 const views = [
   ['all', 'All'],
   ['active', 'In progress'],
   ['finished', 'Finished'],
+  ['failed', 'Failed'],
 ] as const;
 
 function Runs() {
   const { tenant, canWrite } = useSession();
   const [show, setShow] = useParam('show', 'all');
   const registry = useRegistry().data;
-  const paged = usePaged(['runs', show], async ({ cursor, limit, signal }) => {
-    const page = await body(
-      cloud.GET('/api/v1/tenants/{tenant}/runs', { params: { path: { tenant }, query: { show, after: cursor, limit } }, signal }),
-    );
+  const [search, setSearch] = useParam('q');
+  const q = useDebounced(search.trim());
+  const paged = usePaged(['runs', show, q], async ({ cursor, limit, signal }) => {
+    const page = await listRuns(tenant, { show, q: q || undefined, after: cursor, limit }, signal);
     return { rows: page.items, next: page.nextCursor };
   });
   const start = canWrite && (
@@ -51,7 +29,7 @@ function Runs() {
     </LinkButton>
   );
   const empty = (
-    <Empty icon="run" title={show === 'all' ? 'No runs yet' : 'No such runs'}>
+    <Empty icon="run" title={show === 'all' && !q ? 'No runs yet' : 'No such runs'}>
       A run gives a coding agent one task in a copy of a repository, inside a sandbox, and returns a Git branch.
     </Empty>
   );
@@ -67,7 +45,10 @@ function Runs() {
         }
       />
       {registry && !isReady(registry) && <Setup registry={registry} />}
-      <Segmented<string> label="Runs to show" value={show} options={views} onChange={setShow} />
+      <div className="toolbar">
+        <SearchField label="Search runs" placeholder="Task, repository, branch, agent or ID" value={search} onChange={setSearch} />
+        <Segmented<string> label="Runs to show" value={show} options={views} onChange={setShow} />
+      </div>
       <PagedTable label="Runs" paged={paged} columns={columns} rowKey={(run) => run.id} empty={empty} />
     </>
   );

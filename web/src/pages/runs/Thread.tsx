@@ -9,6 +9,7 @@ import type { FollowedThread } from './useThread';
 
 function activity(run: Run): string | undefined {
   if (isSettled(run)) return undefined;
+  if (run.checkResult?.state === 'running') return 'Running the check';
   if (!isOpen(run)) return run.phase === 'delivering' ? 'Saving the work' : 'Stopping the agent';
   if (run.phase === 'provisioning') return 'Preparing the sandbox and the checkout';
   if (run.phase === 'starting') return 'Starting the agent';

@@ -1,38 +1,34 @@
 import { memo } from 'react';
-import { Badge, Icon, RelativeTime, type IconName } from '../../components';
-import { reveal } from '../../lib/reveal';
+import { Badge, Icon, RelativeTime } from '../../components';
+import { Revealed } from './code/Code';
 import { Prose } from './Prose';
-import { isFinished, type Item } from './transcript';
+import { ToolCall } from './ToolCall';
+import type { Item, Step } from './transcript';
 
-const icons: Record<string, IconName> = {
-  execute: 'terminal',
-  search: 'search',
-  fetch: 'download',
-  delete: 'trash',
-  read: 'file',
-  edit: 'file',
-  move: 'file',
-};
-
-function Tool({ tool, live }: { tool: Item & { type: 'tool' }; live: boolean }) {
-  const line = (
-    <>
-      <Icon name={icons[tool.kind] ?? 'play'} />
-      <code className="grow truncate">{reveal(tool.text)}</code>
-      {tool.status === 'failed' && <Badge tone="bad">{tool.exit ? `Failed: exit ${tool.exit}` : 'Failed'}</Badge>}
-      {tool.status === 'completed' && (
-        <span className="tool-done" role="img" aria-label="Done">
-          <Icon name="check" />
-        </span>
-      )}
-      {!isFinished(tool.status) && (live ? <span className="spinner" role="img" aria-label="Running" /> : <Badge>Unfinished</Badge>)}
-    </>
-  );
+function Plan({ steps }: { steps: Step[] }) {
   return (
-    <details className="tool" open={tool.output !== '' && (tool.status === 'failed' || (tool.kind === 'execute' && tool.output.length < 400))}>
-      <summary>{line}</summary>
-      <pre>{reveal(tool.output) || 'No output was recorded.'}</pre>
-    </details>
+    <div className="plan">
+      <div className="row between">
+        <b>Plan</b>
+        <span className="muted small">
+          {steps.filter(({ status }) => status === 'completed').length} of {steps.length} done
+        </span>
+      </div>
+      <ol aria-label="The agent’s plan">
+        {steps.map(({ text, status }, i) => (
+          <li key={i}>
+            <span className={status === 'completed' ? 'tool-done' : 'muted'} role="img" aria-label={status === 'completed' ? 'Done' : 'Not done'}>
+              <Icon name={status === 'completed' ? 'check' : 'circle'} />
+            </span>
+            <span className={status === 'completed' ? 'grow muted' : 'grow'}>
+              <Revealed text={text} />
+            </span>
+            {status === 'in_progress' && <Badge tone="info">In progress</Badge>}
+            {status === 'cancelled' && <Badge>Cancelled</Badge>}
+          </li>
+        ))}
+      </ol>
+    </div>
   );
 }
 
@@ -47,7 +43,9 @@ export const ThreadItem = memo(function ThreadItem({ item, live, busy }: { item:
             <RelativeTime at={item.at} />
             {!item.delivered && (live ? busy && <Badge tone="info">Queued</Badge> : <Badge tone="warn">Not delivered</Badge>)}
           </div>
-          <p>{item.text}</p>
+          <p>
+            <Revealed text={item.text} />
+          </p>
         </div>
       );
     case 'agent':
@@ -65,25 +63,20 @@ export const ThreadItem = memo(function ThreadItem({ item, live, busy }: { item:
         </details>
       );
     case 'tool':
-      return <Tool tool={item} live={live} />;
+      return <ToolCall call={item} live={live} />;
     case 'plan':
-      return (
-        <ol className="plan" aria-label="The agent’s plan">
-          {item.steps.map(({ text, status }, i) => (
-            <li key={i} className={status === 'completed' ? 'muted' : undefined}>
-              {text} {status === 'completed' && <Badge tone="ok">Done</Badge>}
-              {status === 'in_progress' && <Badge tone="info">In progress</Badge>}
-            </li>
-          ))}
-        </ol>
-      );
+      return <Plan steps={item.steps} />;
     case 'warning':
       return (
         <p className="small wrap">
-          <Badge tone="warn">Warning</Badge> {reveal(item.text)}
+          <Badge tone="warn">Warning</Badge> <Revealed text={item.text} />
         </p>
       );
     case 'note':
-      return <p className="thread-note muted small">{item.text}</p>;
+      return (
+        <p className="thread-note muted small">
+          <Revealed text={item.text} />
+        </p>
+      );
   }
 });

@@ -1,4 +1,5 @@
 import { body, cloud, useSession, type Cloud } from '../../api';
+import { reveal } from '../../lib/reveal';
 
 export type Run = Cloud['Run'];
 export type Entry = Cloud['Entry'];
@@ -43,6 +44,19 @@ export const isOpen = (run: Run) =>
 
 /** A run's ID begins with a timestamp, so its end tells runs apart. */
 export const shortId = (id: string) => id.slice(-8);
-export const titleOf = (run: Run) => run.prompt?.trim().split('\n')[0] || `Run ${shortId(run.id)}`;
-export const sourceOf = ({ repository = '' }: Run) =>
-  repository.startsWith('paddock-upload:') ? 'Uploaded repository' : repository.replace(/^https?:\/\/|\.git$/g, '');
+export const titleOf = (run: Run) => reveal(run.prompt?.trim().split(/\r?\n/)[0] || `Run ${shortId(run.id)}`);
+export const isUpload = ({ repository = '' }: Run) => repository.startsWith('paddock-upload:');
+export const sourceOf = (run: Run) =>
+  reveal(run.repositoryName || (isUpload(run) ? 'Uploaded repository' : (run.repository ?? '').replace(/^https?:\/\/|\.git$/g, '')));
+/** The branch that the run started from, unless that is the default one. */
+export const branchOf = ({ ref = '' }: Run) => (ref === 'HEAD' ? '' : reveal(ref));
+
+/** An address in the form that a browser will open, if it is a web page without a user name, which could pose as its host. */
+export function webUrl(address = ''): string | undefined {
+  try {
+    const { protocol, username, password, href } = new URL(address);
+    return /^https?:$/.test(protocol) && !username && !password ? href : undefined;
+  } catch {
+    return undefined;
+  }
+}

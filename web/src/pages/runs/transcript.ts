@@ -1,4 +1,6 @@
 import type { Entry } from './api';
+import { editsOf, type Edit } from './edits';
+import { clip, fields, list, maxText, relative, text, type Fields } from './record';
 
 export interface Step {
   text: string;
@@ -8,7 +10,7 @@ export interface Step {
 export type Item = { key: number; at: string; text: string } & (
   | { type: 'user'; turn?: string; delivered: boolean }
   | { type: 'agent' | 'thought'; message: string }
-  | { type: 'tool'; call: string; kind: string; status: string; exit?: number; path: string; output: string }
+  | { type: 'tool'; call: string; kind: string; status: string; exit?: number; path: string; output: string; edits: Edit[] }
   | { type: 'plan'; steps: Step[] }
   | { type: 'note' | 'warning' }
 );
@@ -27,14 +29,6 @@ export interface Transcript {
 export const emptyTranscript: Transcript = { items: [], dropped: 0, turns: 0 };
 
 const maxItems = 500;
-const maxText = 32_000;
-const checkout = '/workspace/repo/';
-
-// Records are Agent Client Protocol updates that an agent wrote, so any field may have any type.
-const fields = (value: unknown) => (typeof value === 'object' && value !== null ? value : {}) as Record<string, unknown>;
-const list = (value: unknown) => (Array.isArray(value) ? (value as unknown[]) : []);
-const text = (value: unknown) => (typeof value === 'string' ? value : '');
-const clip = (value: string) => (value.length > maxText ? `${value.slice(0, maxText)}\n… (the run's history has the rest)` : value);
 
 /** Returns the transcript with more entries. Unchanged items keep their identity. */
 export function extend(transcript: Transcript, entries: Entry[]): Transcript {
@@ -82,7 +76,7 @@ function beginTurn(items: Item[], turn: string) {
   items.push(...later.filter((item) => !waiting(item)), { ...message, delivered: true }, ...later.filter(waiting));
 }
 
-function addUpdate(items: Item[], base: Base, turn: string | undefined, update: Record<string, unknown>) {
+function addUpdate(items: Item[], base: Base, turn: string | undefined, update: Fields) {
   switch (update.sessionUpdate) {
     case 'agent_message_chunk':
       addChunk(items, base, 'agent', update);
@@ -92,28 +86,32 @@ function addUpdate(items: Item[], base: Base, turn: string | undefined, update: 
       return;
     case 'tool_call':
     case 'tool_call_update':
-      addTool(items, base, update);
+      addTool(items, base, turn, update);
       return;
     case 'paddock_note':
       items.push({ ...base, type: 'warning', text: clip(text(fields(update.content).text)) });
       return;
-    case 'plan': {
-      const steps = list(update.entries).slice(0, 100).map(fields);
-      const plan: Item = {
-        ...base,
-        type: 'plan',
-        text: '',
-        steps: steps.map((step) => ({ text: text(step.content).slice(0, 500), status: text(step.status) })),
-      };
-      const at = items.findLastIndex((item) => item.type === 'plan' || (item.type === 'user' && item.turn === turn));
-      const earlier = items[at];
-      if (earlier?.type === 'plan') items[at] = { ...plan, key: earlier.key };
-      else items.push(plan);
-    }
+    case 'plan':
+      addPlan(items, base, turn, update.entries);
   }
 }
 
-function addChunk(items: Item[], base: Base, type: 'agent' | 'thought', update: Record<string, unknown>) {
+/** A turn shows its latest plan, in the place of its first. */
+function addPlan(items: Item[], base: Base, turn: string | undefined, entries: unknown) {
+  const steps = list(entries).slice(0, 100).map(fields);
+  const plan: Item = {
+    ...base,
+    type: 'plan',
+    text: '',
+    steps: steps.map((step) => ({ text: text(step.content).slice(0, 500), status: text(step.status) })),
+  };
+  const at = items.findLastIndex((item) => item.type === 'plan' || (item.type === 'user' && item.turn === turn));
+  const earlier = items[at];
+  if (earlier?.type === 'plan') items[at] = { ...plan, key: earlier.key };
+  else items.push(plan);
+}
+
+function addChunk(items: Item[], base: Base, type: 'agent' | 'thought', update: Fields) {
   const block = fields(update.content);
   const chunk = ['', 'text'].includes(text(block.type)) ? text(block.text) : `[${text(block.type)}]`;
   const message = text(update.messageId);
@@ -128,24 +126,39 @@ function addChunk(items: Item[], base: Base, type: 'agent' | 'thought', update: 
 export const isFinished = (status: string) => status === 'completed' || status === 'failed';
 
 /** Each record of a call has all of its fields, so it replaces the previous one. */
-function addTool(items: Item[], base: Base, update: Record<string, unknown>) {
+function addTool(items: Item[], base: Base, turn: string | undefined, update: Fields) {
   const call = text(update.toolCallId);
-  const command = commandOf(fields(update.rawInput).command);
-  const kind = command ? 'execute' : text(update.kind);
-  const path = kind === 'execute' ? '' : text(fields(list(update.locations)[0]).path).replace(checkout, '');
-  const title = (text(update.title) || kind || 'unnamed call').replace(checkout, '');
-  const content = list(update.content).map((part) => text(fields(fields(part).content).text));
-  const output = content.filter(Boolean).join('\n') || text(fields(update.rawOutput).aggregated_output);
-  const summary = command || (title.includes(path) ? title : `${title} ${path}`);
-  const tool: Item = { ...base, type: 'tool', call, kind, path, ...outcomeOf(update), text: clip(summary), output: clip(output.trimEnd()) };
   const at = items.findLastIndex((item) => item.type === 'tool' && item.call === call && !isFinished(item.status));
   const earlier = items[at];
+  const { todos } = fields(update.rawInput);
+  // OpenCode keeps its plan with a tool.
+  if (Array.isArray(todos) && update.kind === 'other' && update.status === 'completed') {
+    if (earlier) items.splice(at, 1);
+    addPlan(items, base, turn, todos);
+    return;
+  }
+  const tool: Item = { ...base, type: 'tool', call, ...describeTool(update), ...outcomeOf(update) };
   if (earlier) items[at] = { ...tool, key: earlier.key };
   else items.push(tool);
 }
 
+function describeTool(update: Fields) {
+  const [input, result] = [fields(update.rawInput), fields(update.rawOutput)];
+  // Codex reads and searches with commands. Those keep their kind, but the command is what is shown.
+  const command = commandOf(input.command);
+  const kind = command && update.kind !== 'read' && update.kind !== 'search' ? 'execute' : text(update.kind);
+  const path = kind === 'execute' ? '' : relative(text(fields(list(update.locations)[0]).path));
+  const title = relative(text(update.title)) || kind || 'unnamed call';
+  const edits = kind === 'execute' ? [] : editsOf(update);
+  const files = edits.map((edit) => edit.path).join(', ') || (['read', 'edit'].includes(kind) ? path : '');
+  const summary = command || files || (title.includes(path) ? title : `${title} ${path}`);
+  const content = list(update.content).map((part) => text(fields(fields(part).content).text));
+  const output = text(result.aggregated_output) || content.filter(Boolean).join('\n') || text(result.stderr);
+  return { kind, path, edits, text: clip(summary), output: clip(output.trimEnd()) };
+}
+
 /** Some agents call a command completed whatever its exit status. OpenCode's is null if it killed the command. */
-function outcomeOf(update: Record<string, unknown>) {
+function outcomeOf(update: Fields) {
   const status = text(update.status);
   const output = fields(update.rawOutput);
   const { exit: reported } = fields(output.metadata);

@@ -3,7 +3,7 @@ import { Card, Facts, Id, RelativeTime } from '../../../components';
 import { formatBytes, formatCpu } from '../../../lib/format';
 import { TemplateLink } from '../../templates/TemplateLink';
 import { Durability } from '../Durability';
-import { Labels } from '../Labels';
+import { Labels, RunLink, runOf } from '../Labels';
 import { hasEnded, isPaused, isRunning, type Sandbox } from '../sandbox';
 import { TimersCard } from './TimersCard';
 import { UsageCharts } from './UsageCharts';
@@ -44,6 +44,7 @@ export function OverviewTab({ sandbox, usage }: { sandbox: Sandbox; usage: Usage
               ['Drain', sandbox.moving && 'Moving to another host, where it will continue'],
               ['Start command', sandbox.start_exit && <StartExit exit={sandbox.start_exit} />],
               ['Volumes', sandbox.named_volumes?.map(({ name, path }) => `${name} at ${path}`).join(', ')],
+              ['Used by', runOf(sandbox) && <RunLink sandbox={sandbox} />],
               ['Labels', Object.keys(labels).length > 0 && <Labels labels={labels} />],
             ]}
           />

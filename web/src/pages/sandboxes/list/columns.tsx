@@ -3,7 +3,7 @@ import { useSession } from '../../../api';
 import { Badge, Button, Id, RelativeTime, StatusBadge, type Column } from '../../../components';
 import { TemplateLink } from '../../templates/TemplateLink';
 import { isDurable } from '../Durability';
-import { Labels } from '../Labels';
+import { Labels, RunLink, runOf } from '../Labels';
 import { hasEnded, isPaused, isRunning, sandboxHref, type Sandbox } from '../sandbox';
 import { useSandboxActions } from '../useSandboxActions';
 
@@ -33,7 +33,11 @@ export const columns: Column<Sandbox>[] = [
       </span>
     ),
   },
-  { header: 'Labels', optional: true, cell: ({ labels }) => <Labels labels={labels} limit={2} /> },
+  {
+    header: 'Labels',
+    optional: true,
+    cell: (sandbox) => (runOf(sandbox) ? <RunLink sandbox={sandbox} /> : <Labels labels={sandbox.labels} limit={2} />),
+  },
   { header: 'Created', optional: true, cell: ({ created_at }) => <RelativeTime at={created_at} /> },
   { header: 'Expires', optional: true, cell: (sandbox) => <RelativeTime at={isRunning(sandbox) ? sandbox.end_at : undefined} /> },
 ];
