@@ -17,6 +17,7 @@ func TestRunOutlivesItsHosts(t *testing.T) {
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Roles: cluster.SplitRoles, Env: []string{
 		"PADDOCK_NODE_ID=doomed", "PADDOCK_HOST_TOKEN=" + strings.Repeat("h", 32), "PADDOCK_CONTROLLER_AUTOSAVE_INTERVAL=1h",
+		"PADDOCK_HOST_STALE_AFTER=2m", // a host that is only slow must not fail the drain
 	}})
 	spareDir := filepath.Join(c.Dir, "b")
 	c.Spawn("spare", "cubelet", "PADDOCK_NODE_ID=spare", "PADDOCK_DATA_DIR="+spareDir, "PADDOCK_SANDBOX_SUBNET=10.253.0.0/22",
@@ -32,10 +33,9 @@ func TestRunOutlivesItsHosts(t *testing.T) {
 		return err == nil && host.Health == "healthy"
 	})
 
-	c.Must("host", "cordon", "doomed") // MOVE1
+	c.Must("host", "cordon", "doomed")
 	id := c.Detach("write first.txt one\ncommit First\nsay ready\nawait /tmp/go\nmodel hello", "--keep-open", "--setup", "echo installed >~/tool")
 	box := c.WaitOutput(id, "ready").SandboxID
-	// MOVE2
 	c.Must("host", "uncordon", "doomed")
 	c.Must("host", "drain", "spare", "--move", "--wait", "--timeout", "3m")
 	c.Must("host", "uncordon", "spare")
@@ -52,6 +52,7 @@ func TestRunOutlivesItsHosts(t *testing.T) {
 	c.WaitOutput(id, "unsaved1")
 
 	c.Process("cubelet").Kill()
+	c.Spawn("master", "master", "PADDOCK_HOST_STALE_AFTER=10s")
 	c.Eventually("the removal of the host", func() bool { return c.Master.RemoveHost(t.Context(), "doomed", true) == nil })
 	ended := c.Try("run", "wait", id)
 	wantContains(t, ended.Stdout+ended.Stderr, "sandbox_gone", "its work as of "+savedAt+" is saved", "second.txt", "--resume")

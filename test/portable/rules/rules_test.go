@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
@@ -28,7 +30,7 @@ func play(t *testing.T, scenarios ...func(*cluster)) {
 }
 
 func TestPlacementAndLimits(t *testing.T) {
-	play(t, unavailableStore, fullHost, forksOverflow, storageQuota)
+	play(t, unavailableStore, fullStore, fullHost, forksOverflow, storageQuota)
 }
 
 func TestFailures(t *testing.T) {
@@ -47,6 +49,23 @@ func unavailableStore(c *cluster) {
 	c.Check(c.is(id, "PAUSED host0 DURABLE"))
 	c.Must("sandbox", "resume", id)
 	c.Check(c.is(id, "RUNNING host0 OUTDATED"))
+}
+
+// The store's disk fills up during an upload.
+func fullStore(c *cluster) {
+	chunks := filepath.Join(c.stateDir(), "chunks")
+	c.Check(syscall.Mount("tmpfs", chunks, "tmpfs", 0, "size=1m"))
+	unmount := sync.OnceFunc(func() { c.Check(syscall.Unmount(chunks, syscall.MNT_DETACH)) })
+	defer unmount()
+	id := c.createOnFirst(rig.Template)
+	c.shell(id, "head -c 4000000 /dev/urandom >/root/file", "")
+	c.failsWith(c.pauseDurably(id), "not_durable", "host0")
+	c.Check(c.is(id, "PAUSED host0 FAILED"))
+	c.Must("sandbox", "resume", id)
+	c.shell(id, "wc -c </root/file", "4000000")
+	unmount()
+	c.Check(c.pauseDurably(id))
+	c.Check(c.is(id, "PAUSED host0 DURABLE"))
 }
 
 // A sandbox, its snapshot and a volume leave a host that has no room for them.
@@ -74,9 +93,11 @@ func fullHost(c *cluster) {
 	rotated, err := c.API.RotateSandboxTokens(ctx, client.RotateTokensRequest{SandboxID: id})
 	c.Check(err)
 
-	// Both hosts have the same CPU, so the copy's record has to ask for another.
+	// Both hosts have the same CPU and runtime, so the copy's record has to ask for others.
 	c.sql(`UPDATE durable_copy SET needs = ? WHERE id = ?`, []byte(`{"cpu_features":["future"]}`), id)
 	c.failsWith(c.resume(resume), "memory_incompatible", "host host1: its CPU lacks future", "--files-only")
+	c.sql(`UPDATE durable_copy SET needs = ? WHERE id = ?`, []byte(`{"runtime":"future"}`), id)
+	c.failsWith(c.resume(resume), "memory_incompatible", "host host1: it lacks runtime future", "--files-only")
 	c.Check(c.is(id, "PAUSED host0 DURABLE"))
 	c.sql(`UPDATE durable_copy SET needs = ? WHERE id = ?`, []byte(`{}`), id)
 
