@@ -32,7 +32,7 @@ func issueToReview(t *testing.T, m mockRepo) {
 	m.Edit(2, func(p *mockforge.Item) {
 		p.Comments = []mockforge.Comment{{Author: "ann", Path: "footer", Line: 1, Body: "Add a test"}}
 	})
-	second, said := m.from(first.Publication.URL, "write test added")
+	second, said := m.from(first.Publication.URL, "--devcontainer", "write test added") // a resumed run ignores the flag
 	wantContains(t, said, `"footer", line 1`, "> Add a test")
 	wantEqual(t, "resumed run", second.Resume, first.ID)
 	wantEqual(t, "files", m.git("ls-tree", "--name-only", m.expect(1)[0].Head), "README.md\nfooter\ntest")

@@ -96,10 +96,12 @@ func (c *Client) Find(ctx context.Context, head string, since time.Time) (*PullR
 
 func (c *Client) search(ctx context.Context, owner, head string, since time.Time) (found *PullRequest, _ error) {
 	query := url.Values{"state": {"all"}} // all three list the newest first
-	if c.kind == GitHub {
+	switch c.kind {
+	case GitHub:
 		query.Set("head", owner+":"+head)
-	} else if c.kind == GitLab {
+	case GitLab:
 		query.Set("source_branch", head)
+	case Gitea: // it has no such filter
 	}
 	oldest := since.Add(-24 * time.Hour) // the forge's clock may differ
 	more, err := list(ctx, c, c.pullsPath(), query, maxSearchPages, func(w wirePull) bool {

@@ -165,6 +165,9 @@ func (s session) start(ctx context.Context, flags startFlags, args []string) (er
 	}
 	if flags.from != "" {
 		err = s.draftFrom(ctx, flags.from, args, lines, &r)
+		if r.Resume != "" { // it inherits the template and the setup
+			flags.config.devcontainer = ""
+		}
 	} else {
 		r.Prompt, err = s.readMessage(ctx, "prompt", args, lines)
 	}
