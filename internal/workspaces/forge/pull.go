@@ -35,7 +35,7 @@ type PullRequest struct {
 	Title, Body string
 	Head, Base  string // branches
 	Commit      string // the newest on Head
-	Fork        bool   // Head is in another repository
+	Fork        bool   // Head is not a branch of this repository
 }
 
 // CheckOpen returns a PullRequestClosed fault unless p is open.
@@ -236,6 +236,8 @@ func (c *Client) pull(w wirePull) *PullRequest {
 	}
 	if c.kind == Gitea { // once the branch is deleted, only the label names it
 		pr.Head = cmp.Or(w.Head.Label, pr.Head)
+		// Anyone who can read may open a pull request without a branch (AGit). It names the base repository, but has no label.
+		pr.Fork = pr.Fork || w.Head.Label == "" && strings.HasPrefix(w.Head.Ref, "refs/pull/")
 	}
 	if w.State == "merged" || w.MergedAt != nil {
 		pr.State = Merged

@@ -12,7 +12,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
-// cannedForge serves pull requests of Gitea in memory: 1 is open, 2 is from a fork, 3 is merged, and any other fails.
+// cannedForge serves pull requests of Gitea in memory: 1 is open, 2 is from a fork, 3 is merged, 5 was
+// pushed to refs/for/main, and any other fails.
 type cannedForge struct{}
 
 func (cannedForge) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -21,6 +22,8 @@ func (cannedForge) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch more, ok := map[string]string{"1": `{}`, "2": `{"id": 2}`, "3": `{}}, "merged_at": "now", "other": {`}[number]; {
 	case ok:
 		fmt.Fprintf(w, `{"number": %s, "base": {"ref": "main"}, "head": {"ref": "paddock/1234", "sha": "abc", "repo": %s}}`, number, more)
+	case number == "5":
+		fmt.Fprint(w, `{"number": 5, "base": {"ref": "main", "repo": {"id": 1}}, "head": {"label": "", "ref": "refs/pull/5/head", "sha": "abc", "repo": {"id": 1}}}`)
 	case r.URL.Query().Has("page"):
 		fmt.Fprint(w, "[]")
 	default:
@@ -37,6 +40,7 @@ func exerciseDrafts(r *rig) {
 	draft("pulls/2").expect(200, "ref=main", "warnings.#=1")
 	draft("pulls/3").expect(200, "ref=main", "warnings.#=1")
 	draft("pulls/4").expect(424, "code=forge_unavailable")
+	draft("pulls/5").expect(200, "ref=main", "warnings.#=1")
 	draft("issues/1").expect(400, "code=invalid_input")
 	draft("wiki").expect(400, "params.field=from")
 	r.bob.post("/run-drafts", object{"from": "https://git.invalid/acme/app/pulls/1", "credential": "none"}).expect(404)
