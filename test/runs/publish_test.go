@@ -147,6 +147,8 @@ func publishJourney(t *testing.T, m mockRepo) {
 		t.Fatalf("the branch has %q, and the pull request is %+v", got, m.Pulls())
 	}
 	theirs := m.Commit(t, branch, map[string]string{"review.txt": "mine"})
+	pulled := m.published("run git pull -q --ff-only origin "+branch, "--resume", amended.ID) // ends at their commit
+	m.refuses([]string{"run", "wait", m.run("run git reset -q --hard HEAD^ && echo c > c.txt", "--resume", pulled.ID).ID}, "branch_diverged", theirs[:12])
 	behind := m.run("write b.txt b", "--resume", amended.ID)
 	stderr := m.refuses([]string{"run", "wait", behind.ID}, "branch_diverged", theirs[:12], "--resume "+behind.ID)
 	merged := m.published(mergeScript(t, stderr), "--resume", behind.ID, "--pr")

@@ -84,10 +84,17 @@ func (s *Store) ClaimPublication(ctx context.Context, busy []workspace.TenantID)
 	return nil, cmp.Or(err, failed)
 }
 
-// RenewPublication extends a job's claim; see workspace.Aggregate.RenewPublication.
-func (s *Store) RenewPublication(ctx context.Context, job *PublishJob, keep string) error {
+// RenewPublication extends a job's claim.
+func (s *Store) RenewPublication(ctx context.Context, job *PublishJob) error {
 	return s.changeRun(ctx, job.Run.ID, func(_ context.Context, _ *txn, a *workspace.Aggregate) error {
-		return a.RenewPublication(job.Run.Publication.Claim, s.ClaimTTL(), keep)
+		return a.RenewPublication(job.Run.Publication.Claim, s.ClaimTTL())
+	})
+}
+
+// BeginPush records that a job is about to move its branch; see workspace.Aggregate.BeginPush.
+func (s *Store) BeginPush(ctx context.Context, job *PublishJob, keep string) error {
+	return s.changeRun(ctx, job.Run.ID, func(_ context.Context, _ *txn, a *workspace.Aggregate) error {
+		return a.BeginPush(job.Run.Publication.Claim, s.ClaimTTL(), keep)
 	})
 }
 

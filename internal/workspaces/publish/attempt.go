@@ -164,7 +164,7 @@ func (a *attempt) push(ctx context.Context) error {
 	if err := a.pusher.uploadLFS(ctx, b); err != nil {
 		return err
 	}
-	if err := a.store.RenewPublication(ctx, a.PublishJob, keep); err != nil {
+	if err := a.store.BeginPush(ctx, a.PublishJob, keep); err != nil {
 		return err
 	}
 	err = a.pusher.push(ctx, b.tip, b.pack.Branch(), b.packSize)
@@ -177,7 +177,7 @@ func (a *attempt) push(ctx context.Context) error {
 }
 
 // checkHistory returns an error if the push would remove a commit that someone else put on the branch.
-// It may replace the commits of the runs that this one resumes. keep is the publication's new Keep.
+// It may replace the commits that the runs before this one pushed. keep is the publication's new Keep.
 func (a *attempt) checkHistory() (keep string, _ error) {
 	head, earlier := a.pusher.head, a.Earlier.On(a.proposal.Head)
 	keep = a.Run.Publication.Keep
@@ -185,7 +185,7 @@ func (a *attempt) checkHistory() (keep string, _ error) {
 		keep = cmp.Or(keep, r.Publication.Keep)
 	}
 	if !slices.ContainsFunc(earlier, func(r *workspace.Run) bool {
-		return r.Delivery.Revision != nil && r.Delivery.Revision.FinalCommit == head
+		return r.Publication.Pushed && r.Delivery.Revision.FinalCommit == head
 	}) {
 		keep = head
 	}

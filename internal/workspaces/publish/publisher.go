@@ -91,7 +91,7 @@ func (p *Publisher) attempt(ctx context.Context, job *cloud.PublishJob) {
 	var renewer sync.WaitGroup
 	renewer.Go(func() {
 		for backoff.Sleep(claimed, p.Store.ClaimTTL()/3) == nil {
-			if errors.Is(p.Store.RenewPublication(claimed, job, ""), fault.StateConflict) {
+			if errors.Is(p.Store.RenewPublication(claimed, job), fault.StateConflict) {
 				release()
 			}
 		}

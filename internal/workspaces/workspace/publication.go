@@ -66,6 +66,9 @@ type Publication struct {
 	Attempts int // of the latest request
 	// Keep is the newest commit on the branch that someone else pushed. Every later push must contain it.
 	Keep string
+	// Pushed is set before an attempt moves the branch. Without it, a branch that is at the Revision's
+	// commit was put there by someone else, as when the run only pulled a reviewer's commit.
+	Pushed bool
 
 	URL    string
 	Number int64
@@ -187,9 +190,9 @@ func (a *Aggregate) Publish(earlier Lineage, credential string, allowCIChanges, 
 	unusable := p.Error != nil && (p.Error.Code == fault.BranchDiverged.Name || p.Error.Code == fault.PullRequestClosed.Name)
 	switch own := strings.HasPrefix(p.Branch, r.ownBranch()); {
 	case newBranch && !own:
-		p.Branch, p.Keep = r.ownBranch(), ""
+		p.Branch, p.Keep, p.Pushed = r.ownBranch(), "", false
 	case newBranch && unusable:
-		p.Branch, p.Keep = fmt.Sprintf("%s-%d", r.ownBranch(), p.Claim+1), ""
+		p.Branch, p.Keep, p.Pushed = fmt.Sprintf("%s-%d", r.ownBranch(), p.Claim+1), "", false
 	}
 	p.Due, p.Attempts, p.Error = a.Now, 0, nil
 	r.Version++
@@ -248,11 +251,21 @@ func (a *Aggregate) claimedPublication(claim int) (*Publication, error) {
 	return nil, fault.New(fault.StateConflict, "attempt %d to publish run %s was superseded", claim, a.Run.ID)
 }
 
-// RenewPublication extends a claim. If keep is not empty, it becomes the publication's Keep.
-func (a *Aggregate) RenewPublication(claim int, ttl time.Duration, keep string) error {
+// RenewPublication extends a claim.
+func (a *Aggregate) RenewPublication(claim int, ttl time.Duration) error {
 	p, err := a.claimedPublication(claim)
 	if err == nil {
-		p.Due, p.Keep = a.Now.Add(ttl), cmp.Or(keep, p.Keep)
+		p.Due = a.Now.Add(ttl)
+	}
+	return err
+}
+
+// BeginPush extends a claim, and records that its attempt is about to move the branch. If keep is not
+// empty, it becomes the publication's Keep.
+func (a *Aggregate) BeginPush(claim int, ttl time.Duration, keep string) error {
+	p, err := a.claimedPublication(claim)
+	if err == nil {
+		p.Due, p.Keep, p.Pushed = a.Now.Add(ttl), cmp.Or(keep, p.Keep), true
 	}
 	return err
 }
