@@ -232,7 +232,7 @@ func publishCrashes(t *testing.T, m mockRepo) {
 	m.WaitDone(run.ID)
 	m.Stop("cloud")
 	for i, point := range []string{"publish.pushed", "publish.opened"} {
-		cloud := m.Spawn("cloud", "cloud", fail.Variable+"="+point+"=crash", "CLOUD_CONTROL_LEASE_TIME=3s")
+		cloud := m.Spawn("cloud", "cloud", fail.Variable+"="+point+"=crash", "CLOUD_CONTROL_LEASE_TIME=5s")
 		if i == 0 {
 			once := workspaces.New(m.CloudURL, m.APIKey, "default", workspaces.WithRetryTime(0))
 			m.Eventually("the request", func() bool {

@@ -24,20 +24,6 @@ var permissions = map[Kind]string{
 	Gitea:  "the scopes read:issue and read:repository to read issues, and write:repository to publish",
 }
 
-// rateLimit is a ForgeRateLimited fault with its delay.
-type rateLimit struct {
-	error
-	wait time.Duration
-}
-
-func (e rateLimit) Unwrap() error { return e.error }
-
-// RetryAfter returns how long the forge asked to wait, or 0 if err is not a rate limit.
-func RetryAfter(err error) time.Duration {
-	limit, _ := errors.AsType[rateLimit](err)
-	return limit.wait
-}
-
 func (c *Client) connectError(what string, err error) error {
 	if coded, ok := errors.AsType[*fault.Error](err); ok { // such as a forbidden address
 		return &fault.Error{Code: coded.Code, Message: what + ": " + coded.Message, Remedy: coded.Remedy}
@@ -66,7 +52,6 @@ func (c *Client) statusError(what string, resp response) error {
 		wait := retryDelay(resp.header, time.Now())
 		e.Code = fault.ForgeRateLimited
 		e.Message += fmt.Sprintf("; retry in %s, at %s", wait, time.Now().Add(wait).UTC().Format(time.RFC3339))
-		return rateLimit{e, wait}
 	case resp.status == http.StatusUnauthorized, forbidden && c.token == "":
 		e.Code = fault.ForgeAuthFailed
 	case forbidden:

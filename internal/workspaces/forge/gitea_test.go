@@ -52,11 +52,11 @@ func testPullRequests(t *testing.T, g *service.Gitea) {
 	g.Call(t, http.MethodPost, api+"/issues", object{"title": "Stays open"}, nil)
 	c := newClient(t, forge.Gitea, url, g.WriteToken, g.Client)
 
-	_, err := newClient(t, forge.Gitea, url, g.ReadToken, g.Client).Ensure(t.Context(), proposal(head, ""))
+	_, err := propose(t, newClient(t, forge.Gitea, url, g.ReadToken, g.Client), proposal(head, ""))
 	wantFault(t, err, fault.ForgeForbidden, "write:repository")
-	_, err = newClient(t, forge.Gitea, url, "expired", g.Client).Ensure(t.Context(), proposal(head, ""))
+	_, err = propose(t, newClient(t, forge.Gitea, url, "expired", g.Client), proposal(head, ""))
 	wantFault(t, err, fault.ForgeAuthFailed, "")
-	_, err = c.Ensure(t.Context(), proposal("unpushed", ""))
+	_, err = propose(t, c, proposal("unpushed", ""))
 	wantFault(t, err, fault.ForgeNotFound, "")
 
 	hostile := "Closes #1 @person\n```\n![x](https://img.test/x.png)\n</code></pre><img src=https://img.test/y.png>\nfixes " + g.URL + "/robot/site/issues/1"
@@ -88,7 +88,7 @@ func testPullRequests(t *testing.T, g *service.Gitea) {
 	}
 
 	g.Call(t, http.MethodPost, api+"/pulls/2/merge", object{"Do": "squash", "delete_branch_after_merge": true}, nil)
-	_, err = c.Ensure(t.Context(), p)
+	_, err = propose(t, c, p)
 	wantFault(t, err, fault.PullRequestClosed, "/pulls/2 was merged")
 	var events []object
 	if g.Call(t, http.MethodGet, api+"/issues/1/timeline", nil, &events); len(events) > 0 {

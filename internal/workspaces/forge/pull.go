@@ -60,20 +60,6 @@ type Proposal struct {
 	Since  time.Time // see Find
 }
 
-// Ensure opens the branch's pull request as a draft, or updates the description of the one that it has.
-// If that one is closed or merged, it returns it with a PullRequestClosed fault. It is safe to repeat.
-func (c *Client) Ensure(ctx context.Context, p Proposal) (pr *PullRequest, err error) {
-	if p.Number != 0 {
-		pr, err = c.Get(ctx, p.Number)
-	} else if pr, err = c.Find(ctx, p.Head, p.Since); pr == nil && err == nil {
-		pr, err = c.Create(ctx, p)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return pr, c.Update(ctx, pr, p.Body)
-}
-
 // Get returns a pull request by its number.
 func (c *Client) Get(ctx context.Context, number int64) (*PullRequest, error) {
 	return c.callPull(ctx, http.MethodGet, c.pullPath(number), nil)

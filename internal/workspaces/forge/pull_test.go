@@ -39,7 +39,7 @@ func TestBranchGetsOnePullRequest(t *testing.T) {
 		}
 		for _, state := range []string{"closed", "merged"} {
 			repo.Edit(2, func(p *mockforge.Item) { p.State = state })
-			pr, err := c.Ensure(t.Context(), proposal(head, "third"))
+			pr, err := propose(t, c, proposal(head, "third"))
 			wantFault(t, err, fault.PullRequestClosed, "/2 was "+state)
 			if string(pr.State) != state || len(repo.Pulls()) != 2 {
 				t.Errorf("state %s, and %d pull requests", pr.State, len(repo.Pulls()))
@@ -67,7 +67,7 @@ func TestRefusals(t *testing.T) {
 	eachMock(t, func(t *testing.T, s *mockforge.Server, repo *mockforge.Repo, c *forge.Client) {
 		repo.Commit(t, "work", change)
 		try := func(url, token string, hc *http.Client) error {
-			_, err := newClient(t, forge.Kind(s.Kind), url, token, hc).Ensure(t.Context(), proposal("work", ""))
+			_, err := propose(t, newClient(t, forge.Kind(s.Kind), url, token, hc), proposal("work", ""))
 			return err
 		}
 		wantFault(t, try(repo.URL, "expired", s.Client), fault.ForgeAuthFailed, "401")
@@ -75,13 +75,13 @@ func TestRefusals(t *testing.T) {
 		wantFault(t, try(repo.URL, "", s.Client), fault.ForgeNotFound, "private repository")
 		wantFault(t, try("https://"+s.Host+"/acme/typo", s.WriteToken, s.Client), fault.ForgeNotFound, "typo")
 		wantFault(t, try(repo.URL, s.WriteToken, &http.Client{}), fault.CertificateUntrusted, "")
-		_, err := c.Ensure(t.Context(), proposal("unpushed", ""))
+		_, err := propose(t, c, proposal("unpushed", ""))
 		wantFault(t, err, fault.ForgeRejected, map[string]string{"github": "head invalid", "gitlab": "does not exist"}[s.Kind])
 		s.RateLimit(90)
 		err = try(repo.URL, s.WriteToken, s.Client)
 		wantFault(t, err, fault.ForgeRateLimited, "retry in 1m30s")
-		if wait := forge.RetryAfter(err); wait != 90*time.Second || len(repo.Pulls()) != 0 {
-			t.Errorf("wait %s, and %d pull requests", wait, len(repo.Pulls()))
+		if pulls := repo.Pulls(); len(pulls) != 0 {
+			t.Errorf("%d pull requests", len(pulls))
 		}
 	})
 }
@@ -91,7 +91,7 @@ func TestGitHubSpecifics(t *testing.T) {
 	repo := s.Create(t, "acme/site", mockforge.Options{NoDrafts: true})
 	c := newClient(t, forge.GitHub, repo.URL, s.WriteToken, s.Client)
 	service.Git(t, repo.Dir, "branch", "empty")
-	_, err := c.Ensure(t.Context(), proposal("empty", ""))
+	_, err := propose(t, c, proposal("empty", ""))
 	wantFault(t, err, fault.ForgeRejected, "No commits between main and empty")
 
 	repo.Commit(t, "work", change)
@@ -100,7 +100,7 @@ func TestGitHubSpecifics(t *testing.T) {
 		t.Errorf("without drafts: %+v", pr)
 	}
 	repo.Edit(1, func(p *mockforge.Item) { p.State = "closed" })
-	_, err = c.Ensure(t.Context(), proposal("work", ""))
+	_, err = propose(t, c, proposal("work", ""))
 	wantFault(t, err, fault.PullRequestClosed, "")
 }
 
@@ -196,7 +196,7 @@ func TestMisbehavingForge(t *testing.T) {
 			}
 			c.serve(w, r)
 		})
-		_, err := newClient(t, forge.GitHub, "https://git.test/a/b", token, hc).Ensure(t.Context(), proposal("work", ""))
+		_, err := propose(t, newClient(t, forge.GitHub, "https://git.test/a/b", token, hc), proposal("work", ""))
 		if wantFault(t, err, c.code, c.text); err != nil && (strings.Contains(err.Error(), token) || len(err.Error()) > 1000) {
 			t.Errorf("%s: %v", name, err)
 		}

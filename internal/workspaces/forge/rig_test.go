@@ -37,9 +37,23 @@ func proposal(head, summary string) forge.Proposal {
 	return forge.Proposal{Head: head, Title: title, Body: body}
 }
 
+// propose opens the branch's pull request, or updates the one that it has.
+func propose(t *testing.T, c *forge.Client, p forge.Proposal) (pr *forge.PullRequest, err error) {
+	ctx := t.Context()
+	if p.Number != 0 {
+		pr, err = c.Get(ctx, p.Number)
+	} else if pr, err = c.Find(ctx, p.Head, p.Since); pr == nil && err == nil {
+		pr, err = c.Create(ctx, p)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return pr, c.Update(ctx, pr, p.Body)
+}
+
 func ensure(t *testing.T, c *forge.Client, p forge.Proposal) *forge.PullRequest {
 	t.Helper()
-	pr, err := c.Ensure(t.Context(), p)
+	pr, err := propose(t, c, p)
 	if err != nil {
 		t.Fatal(err)
 	}

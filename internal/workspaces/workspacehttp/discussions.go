@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -19,6 +20,8 @@ import (
 const (
 	discussionTimeout = 2 * time.Minute
 	maxDiscussions    = 8 // that are read at once, because each may hold tens of megabytes
+	// maxTenantDiscussions keeps one tenant's slow forge from holding up the others.
+	maxTenantDiscussions = 2
 )
 
 // DraftRunRequest names an issue or a pull request to start a run from.
@@ -41,6 +44,7 @@ type RunDraft struct {
 type forges struct {
 	newTransport func() (http.RoundTripper, error)
 	slots        chan struct{}
+	tenantSlots  sync.Map // of workspace.TenantID to chan struct{}
 }
 
 func draftRunRoute() route {
@@ -63,7 +67,7 @@ func draftRun(w http.ResponseWriter, r *request, h handler) error {
 	if err != nil {
 		return err
 	}
-	d, err := h.forges.read(r.Context(), link, login)
+	d, err := h.forges.read(r.Context(), r.caller.Tenant, link, login)
 	if err != nil {
 		return err
 	}
@@ -77,7 +81,7 @@ func draftRun(w http.ResponseWriter, r *request, h handler) error {
 	return nil
 }
 
-func (f *forges) read(ctx context.Context, link forge.Link, login cloud.ForgeLogin) (*forge.Discussion, error) {
+func (f *forges) read(ctx context.Context, tenant workspace.TenantID, link forge.Link, login cloud.ForgeLogin) (*forge.Discussion, error) {
 	kind := cmp.Or(link.Kind, forge.Kind(login.Forge))
 	if kind == "" {
 		u, _ := url.Parse(link.Repository) // ParseLink built it
@@ -91,11 +95,14 @@ func (f *forges) read(ctx context.Context, link forge.Link, login cloud.ForgeLog
 	}
 	ctx, cancel := context.WithTimeout(ctx, discussionTimeout)
 	defer cancel()
-	select {
-	case f.slots <- struct{}{}:
-		defer func() { <-f.slots }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	own, _ := f.tenantSlots.LoadOrStore(tenant, make(chan struct{}, maxTenantDiscussions))
+	for _, slots := range []chan struct{}{own.(chan struct{}), f.slots} {
+		select {
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
 	}
 	transport, err := f.newTransport()
 	if err != nil {

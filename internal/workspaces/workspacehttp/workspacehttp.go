@@ -53,7 +53,7 @@ func Mount(ctx context.Context, mux *http.ServeMux, o Options) error {
 		return fmt.Errorf("create workspace_api.tenant for workspace_api.user: %w", err)
 	}
 	methods, open := map[string][]string{}, newStreams(o.Streams)
-	reader := &forges{o.ForgeTransport, make(chan struct{}, maxDiscussions)}
+	reader := &forges{newTransport: o.ForgeTransport, slots: make(chan struct{}, maxDiscussions)}
 	for _, rt := range routes() {
 		mux.Handle(rt.Method+" "+rt.Path, handler{rt, auth, o.Store, open, o.TestModel, reader})
 		methods[rt.Path] = append(methods[rt.Path], rt.Method)
