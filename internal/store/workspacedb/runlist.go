@@ -3,6 +3,8 @@ package workspacedb
 import (
 	"cmp"
 	"context"
+	"strings"
+	"unicode"
 
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
@@ -30,6 +32,9 @@ func (u *Unit) TenantRuns(ctx context.Context, t workspace.TenantID, f RunFilter
 		where, args = where+` AND (state IN (?, ?)) = ?`, append(args, workspace.RunReleasing, workspace.RunDone, *f.Settled)
 	}
 	for _, word := range f.Words { // the database skips the runs that have the word in none of their fields
+		if strings.ContainsFunc(word, func(r rune) bool { return r > unicode.MaxASCII && unicode.SimpleFold(r) != r }) {
+			continue // SQLite ignores the case of ASCII letters only
+		}
 		quoted, err := store.EncodeBody(word)
 		if err != nil {
 			return page, err

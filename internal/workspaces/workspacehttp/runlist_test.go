@@ -29,7 +29,7 @@ func TestRunsAreSearched(t *testing.T) {
 		}
 		footer := start("Fix the Footer", "shop")
 		odd := start(`Reach 100% in a_b, <C:\x> and "it's" 页脚`, "blog")
-		header := start("Fix the header", "blog")
+		header := start("Fix the header Édition", "blog")
 		for q, want := range map[string][]string{
 			"":                     {header, odd, footer},
 			"FIX":                  {header, footer},
@@ -41,6 +41,7 @@ func TestRunsAreSearched(t *testing.T) {
 			`"it's"`:               {odd},
 			"页脚":                   {odd},
 			"' OR ''='":            nil,
+			"éDITION":              {header},
 			"f%r":                  nil,
 			"provisioning":         nil, // stored with each run, but not searched
 			"Title":                nil,
