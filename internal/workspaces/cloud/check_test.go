@@ -74,6 +74,13 @@ func TestCheckWithoutResultDidNotRun(t *testing.T) {
 		j.expectNotRun("failed", "did not complete")
 		j.expectReleased()
 
+		j = r.checkedRun(ws.UserEnded) // a cancel that prevents the check must not complete, and so publish, the run
+		request(r, cloud.CancelRun{Run: j.runID})
+		r.equal(do(r, j.begin), false)
+		do(r, j.end)
+		j.expectNotRun("cancelled", "cancelled")
+		j.expectReleased()
+
 		for reason, interrupt := range map[string]func(){
 			"lost":      func() { do(r, j.loss()) },
 			"cancelled": func() { request(r, cloud.CancelRun{Run: j.runID}) },

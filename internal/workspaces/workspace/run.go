@@ -406,11 +406,13 @@ func (a *Aggregate) CancelRun(by Member, force bool) error {
 	r.End = cmp.Or(r.End, Cancelled)
 	checking := r.CheckResult.State == CheckRunning
 	if r.State == RunDelivering {
+		if r.checkUnfinished() && r.endedNormally() { // work whose check was stopped must not be published
+			r.End = Cancelled
+		}
 		a.abortCheck("the run was cancelled")
 	}
 	switch {
-	case checking: // the work is saved, but must not be published
-		r.End = Cancelled
+	case checking: // the work is saved
 		a.abandon(by.User, Cancelled)
 	case force || r.State == RunProvisioning:
 		r.Autosaves.Latest = nil
