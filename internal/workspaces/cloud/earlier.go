@@ -53,3 +53,16 @@ func (c GrantHistory) run(ctx context.Context, t *txn) (Grants, error) {
 	}
 	return Grants{}, fault.New(fault.NotFound, "earlier history %d of session %q", c.Index, c.Execution)
 }
+
+// SkipEarlier warns that a session starts without the earlier conversation; see workspace.Aggregate.SkipEarlier.
+type SkipEarlier struct{ Execution workspace.ExecutionID }
+
+func (SkipEarlier) class() class { return classWrite }
+
+func (c SkipEarlier) run(ctx context.Context, t *txn) (None, error) {
+	a, e, err := lockOwned(ctx, t, workspacedb.Executions, c.Execution)
+	if err != nil {
+		return None{}, err
+	}
+	return None{}, a.SkipEarlier(e)
+}

@@ -1,10 +1,13 @@
 package cloud_test
 
 import (
+	"bytes"
+	"encoding/json"
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
+	ws "github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
 func TestResumedSessionReadsTheHistoriesBeforeIt(t *testing.T) {
@@ -36,5 +39,22 @@ func TestResumedSessionReadsTheHistoriesBeforeIt(t *testing.T) {
 		expect(third, history2)
 		request(r, cloud.CancelRun{Run: third.runID, Force: true})
 		f.collectAndExpect("revisions", bundle)
+	})
+}
+
+func TestSkippedConversationIsReportedOnce(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		r.withAddedAgent()
+		first := r.standalone(aTask).provision().start()
+		first.endWithChanges(ws.UserEnded)
+		j := r.standalone(task(func(c *cloud.StartRun) { c.Resume = first.runID })).provision().start()
+		for range 2 {
+			do(r, cloud.SkipEarlier{Execution: j.session.ID})
+		}
+		entries := j.thread().Entries
+		r.equal(len(entries), 2)
+		r.equal(values{entries[1].Kind, json.Valid(entries[1].Record), bytes.Contains(entries[1].Record, []byte("without the earlier conversation"))}, values{"update", true, true})
+		j.endWithChanges(ws.UserEnded)
+		r.equal(j.run().Status(), "completed")
 	})
 }

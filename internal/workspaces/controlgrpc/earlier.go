@@ -22,3 +22,8 @@ func (s *server) GrantHistory(ctx context.Context, r *supportpb.GrantHistoryRequ
 	}
 	return &supportpb.GrantHistoryResponse{Url: grants.List[0].URL, Headers: grants.List[0].Headers}, nil
 }
+
+func (s *server) SkipEarlier(ctx context.Context, r *supportpb.SkipEarlierRequest) (*supportpb.SkipEarlierResponse, error) {
+	_, err := do(ctx, s, r, cloud.SkipEarlier{Execution: ws.ExecutionID(r.ExecutionId)})
+	return &supportpb.SkipEarlierResponse{}, err
+}

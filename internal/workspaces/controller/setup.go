@@ -35,6 +35,11 @@ func (n *node) addOptions(ctx context.Context, l *link, session string, in *node
 	if err := n.addMCPServers(ctx, l, options, in); err != nil {
 		return err
 	}
+	if options.GetEarlier() != nil && l.revision < nodelink.RevisionEarlier {
+		if _, err := n.cloud.SkipEarlier(ctx, &supportpb.SkipEarlierRequest{Epoch: n.epoch, ExecutionId: session}); err != nil {
+			return err
+		}
+	}
 	setup := options.GetSetup()
 	if l.revision == 0 { // such a Node would ignore them
 		if setup.GetCommand() != "" || setup.GetNetwork() != "" || setup.GetNoCache() || options.GetSilenceTimeoutSeconds() != 0 {

@@ -18,7 +18,7 @@ const Version = 1
 
 // Revision counts the compatible additions to [Version]. Revision 1 has setup and the silence limit.
 // Revision 2 has autosaves, and trusts the egress proxy even if the rules arrive after its start.
-// Revision 3 has MCP servers.
+// Revision 3 has MCP servers, checks and the earlier conversation.
 const Revision = 3
 
 // The upgrade request on the guest's port.

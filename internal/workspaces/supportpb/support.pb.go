@@ -1777,6 +1777,94 @@ func (x *GrantHistoryResponse) GetHeaders() map[string]string {
 	return nil
 }
 
+type SkipEarlierRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Epoch         int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	ExecutionId   string                 `protobuf:"bytes,2,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SkipEarlierRequest) Reset() {
+	*x = SkipEarlierRequest{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SkipEarlierRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SkipEarlierRequest) ProtoMessage() {}
+
+func (x *SkipEarlierRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SkipEarlierRequest.ProtoReflect.Descriptor instead.
+func (*SkipEarlierRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *SkipEarlierRequest) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *SkipEarlierRequest) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
+type SkipEarlierResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SkipEarlierResponse) Reset() {
+	*x = SkipEarlierResponse{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SkipEarlierResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SkipEarlierResponse) ProtoMessage() {}
+
+func (x *SkipEarlierResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SkipEarlierResponse.ProtoReflect.Descriptor instead.
+func (*SkipEarlierResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{28}
+}
+
 type RecordEgressRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Epoch       int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -1789,7 +1877,7 @@ type RecordEgressRequest struct {
 
 func (x *RecordEgressRequest) Reset() {
 	*x = RecordEgressRequest{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[27]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1801,7 +1889,7 @@ func (x *RecordEgressRequest) String() string {
 func (*RecordEgressRequest) ProtoMessage() {}
 
 func (x *RecordEgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[27]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1814,7 +1902,7 @@ func (x *RecordEgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEgressRequest.ProtoReflect.Descriptor instead.
 func (*RecordEgressRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{27}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RecordEgressRequest) GetEpoch() int64 {
@@ -1846,7 +1934,7 @@ type RecordEgressResponse struct {
 
 func (x *RecordEgressResponse) Reset() {
 	*x = RecordEgressResponse{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[28]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1858,7 +1946,7 @@ func (x *RecordEgressResponse) String() string {
 func (*RecordEgressResponse) ProtoMessage() {}
 
 func (x *RecordEgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[28]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1871,7 +1959,7 @@ func (x *RecordEgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEgressResponse.ProtoReflect.Descriptor instead.
 func (*RecordEgressResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{28}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{30}
 }
 
 var File_paddock_cloud_v1_support_proto protoreflect.FileDescriptor
@@ -2020,13 +2108,16 @@ const file_paddock_cloud_v1_support_proto_rawDesc = "" +
 	"\aheaders\x18\x02 \x03(\v23.paddock.cloud.v1.GrantHistoryResponse.HeadersEntryR\aheaders\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"`\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"M\n" +
+	"\x12SkipEarlierRequest\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
+	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\"\x15\n" +
+	"\x13SkipEarlierResponse\"`\n" +
 	"\x13RecordEgressRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fworkspace_id\x18\x02 \x01(\tR\vworkspaceId\x12\x10\n" +
 	"\x03log\x18\x03 \x01(\tR\x03log\"\x16\n" +
-	"\x14RecordEgressResponse2\xdd\n" +
-	"\n" +
+	"\x14RecordEgressResponse2\xb9\v\n" +
 	"\x0eSupportService\x12T\n" +
 	"\tGetDemand\x12\".paddock.cloud.v1.GetDemandRequest\x1a#.paddock.cloud.v1.GetDemandResponse\x12i\n" +
 	"\x10GetWorkspaceSpec\x12).paddock.cloud.v1.GetWorkspaceSpecRequest\x1a*.paddock.cloud.v1.GetWorkspaceSpecResponse\x12`\n" +
@@ -2041,7 +2132,8 @@ const file_paddock_cloud_v1_support_proto_rawDesc = "" +
 	"\n" +
 	"BeginCheck\x12#.paddock.cloud.v1.BeginCheckRequest\x1a$.paddock.cloud.v1.BeginCheckResponse\x12Z\n" +
 	"\vFinishCheck\x12$.paddock.cloud.v1.FinishCheckRequest\x1a%.paddock.cloud.v1.FinishCheckResponse\x12]\n" +
-	"\fGrantHistory\x12%.paddock.cloud.v1.GrantHistoryRequest\x1a&.paddock.cloud.v1.GrantHistoryResponse\x12]\n" +
+	"\fGrantHistory\x12%.paddock.cloud.v1.GrantHistoryRequest\x1a&.paddock.cloud.v1.GrantHistoryResponse\x12Z\n" +
+	"\vSkipEarlier\x12$.paddock.cloud.v1.SkipEarlierRequest\x1a%.paddock.cloud.v1.SkipEarlierResponse\x12]\n" +
 	"\fRecordEgress\x12%.paddock.cloud.v1.RecordEgressRequest\x1a&.paddock.cloud.v1.RecordEgressResponseB>Z<github.com/paddock-dev/paddock/internal/workspaces/supportpbb\x06proto3"
 
 var (
@@ -2056,7 +2148,7 @@ func file_paddock_cloud_v1_support_proto_rawDescGZIP() []byte {
 	return file_paddock_cloud_v1_support_proto_rawDescData
 }
 
-var file_paddock_cloud_v1_support_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_paddock_cloud_v1_support_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_paddock_cloud_v1_support_proto_goTypes = []any{
 	(*GetDemandRequest)(nil),          // 0: paddock.cloud.v1.GetDemandRequest
 	(*GetDemandResponse)(nil),         // 1: paddock.cloud.v1.GetDemandResponse
@@ -2085,20 +2177,22 @@ var file_paddock_cloud_v1_support_proto_goTypes = []any{
 	(*FinishCheckResponse)(nil),       // 24: paddock.cloud.v1.FinishCheckResponse
 	(*GrantHistoryRequest)(nil),       // 25: paddock.cloud.v1.GrantHistoryRequest
 	(*GrantHistoryResponse)(nil),      // 26: paddock.cloud.v1.GrantHistoryResponse
-	(*RecordEgressRequest)(nil),       // 27: paddock.cloud.v1.RecordEgressRequest
-	(*RecordEgressResponse)(nil),      // 28: paddock.cloud.v1.RecordEgressResponse
-	nil,                               // 29: paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
-	nil,                               // 30: paddock.cloud.v1.GrantAutosaveResponse.HeadersEntry
-	nil,                               // 31: paddock.cloud.v1.GrantHistoryResponse.HeadersEntry
+	(*SkipEarlierRequest)(nil),        // 27: paddock.cloud.v1.SkipEarlierRequest
+	(*SkipEarlierResponse)(nil),       // 28: paddock.cloud.v1.SkipEarlierResponse
+	(*RecordEgressRequest)(nil),       // 29: paddock.cloud.v1.RecordEgressRequest
+	(*RecordEgressResponse)(nil),      // 30: paddock.cloud.v1.RecordEgressResponse
+	nil,                               // 31: paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
+	nil,                               // 32: paddock.cloud.v1.GrantAutosaveResponse.HeadersEntry
+	nil,                               // 33: paddock.cloud.v1.GrantHistoryResponse.HeadersEntry
 }
 var file_paddock_cloud_v1_support_proto_depIdxs = []int32{
-	29, // 0: paddock.cloud.v1.GrantUploadedFileResponse.headers:type_name -> paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
-	30, // 1: paddock.cloud.v1.GrantAutosaveResponse.headers:type_name -> paddock.cloud.v1.GrantAutosaveResponse.HeadersEntry
+	31, // 0: paddock.cloud.v1.GrantUploadedFileResponse.headers:type_name -> paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
+	32, // 1: paddock.cloud.v1.GrantAutosaveResponse.headers:type_name -> paddock.cloud.v1.GrantAutosaveResponse.HeadersEntry
 	19, // 2: paddock.cloud.v1.FinishAutosaveRequest.bundle:type_name -> paddock.cloud.v1.AutosavedObject
 	19, // 3: paddock.cloud.v1.FinishAutosaveRequest.history:type_name -> paddock.cloud.v1.AutosavedObject
 	19, // 4: paddock.cloud.v1.BeginCheckRequest.bundle:type_name -> paddock.cloud.v1.AutosavedObject
 	19, // 5: paddock.cloud.v1.BeginCheckRequest.history:type_name -> paddock.cloud.v1.AutosavedObject
-	31, // 6: paddock.cloud.v1.GrantHistoryResponse.headers:type_name -> paddock.cloud.v1.GrantHistoryResponse.HeadersEntry
+	33, // 6: paddock.cloud.v1.GrantHistoryResponse.headers:type_name -> paddock.cloud.v1.GrantHistoryResponse.HeadersEntry
 	0,  // 7: paddock.cloud.v1.SupportService.GetDemand:input_type -> paddock.cloud.v1.GetDemandRequest
 	2,  // 8: paddock.cloud.v1.SupportService.GetWorkspaceSpec:input_type -> paddock.cloud.v1.GetWorkspaceSpecRequest
 	4,  // 9: paddock.cloud.v1.SupportService.GetRepository:input_type -> paddock.cloud.v1.GetRepositoryRequest
@@ -2112,23 +2206,25 @@ var file_paddock_cloud_v1_support_proto_depIdxs = []int32{
 	21, // 17: paddock.cloud.v1.SupportService.BeginCheck:input_type -> paddock.cloud.v1.BeginCheckRequest
 	23, // 18: paddock.cloud.v1.SupportService.FinishCheck:input_type -> paddock.cloud.v1.FinishCheckRequest
 	25, // 19: paddock.cloud.v1.SupportService.GrantHistory:input_type -> paddock.cloud.v1.GrantHistoryRequest
-	27, // 20: paddock.cloud.v1.SupportService.RecordEgress:input_type -> paddock.cloud.v1.RecordEgressRequest
-	1,  // 21: paddock.cloud.v1.SupportService.GetDemand:output_type -> paddock.cloud.v1.GetDemandResponse
-	3,  // 22: paddock.cloud.v1.SupportService.GetWorkspaceSpec:output_type -> paddock.cloud.v1.GetWorkspaceSpecResponse
-	5,  // 23: paddock.cloud.v1.SupportService.GetRepository:output_type -> paddock.cloud.v1.GetRepositoryResponse
-	7,  // 24: paddock.cloud.v1.SupportService.GrantUploadedFile:output_type -> paddock.cloud.v1.GrantUploadedFileResponse
-	9,  // 25: paddock.cloud.v1.SupportService.GetModel:output_type -> paddock.cloud.v1.GetModelResponse
-	11, // 26: paddock.cloud.v1.SupportService.RecordModelUsage:output_type -> paddock.cloud.v1.RecordModelUsageResponse
-	13, // 27: paddock.cloud.v1.SupportService.ReportFailure:output_type -> paddock.cloud.v1.ReportFailureResponse
-	15, // 28: paddock.cloud.v1.SupportService.BeginAutosave:output_type -> paddock.cloud.v1.BeginAutosaveResponse
-	17, // 29: paddock.cloud.v1.SupportService.GrantAutosave:output_type -> paddock.cloud.v1.GrantAutosaveResponse
-	20, // 30: paddock.cloud.v1.SupportService.FinishAutosave:output_type -> paddock.cloud.v1.FinishAutosaveResponse
-	22, // 31: paddock.cloud.v1.SupportService.BeginCheck:output_type -> paddock.cloud.v1.BeginCheckResponse
-	24, // 32: paddock.cloud.v1.SupportService.FinishCheck:output_type -> paddock.cloud.v1.FinishCheckResponse
-	26, // 33: paddock.cloud.v1.SupportService.GrantHistory:output_type -> paddock.cloud.v1.GrantHistoryResponse
-	28, // 34: paddock.cloud.v1.SupportService.RecordEgress:output_type -> paddock.cloud.v1.RecordEgressResponse
-	21, // [21:35] is the sub-list for method output_type
-	7,  // [7:21] is the sub-list for method input_type
+	27, // 20: paddock.cloud.v1.SupportService.SkipEarlier:input_type -> paddock.cloud.v1.SkipEarlierRequest
+	29, // 21: paddock.cloud.v1.SupportService.RecordEgress:input_type -> paddock.cloud.v1.RecordEgressRequest
+	1,  // 22: paddock.cloud.v1.SupportService.GetDemand:output_type -> paddock.cloud.v1.GetDemandResponse
+	3,  // 23: paddock.cloud.v1.SupportService.GetWorkspaceSpec:output_type -> paddock.cloud.v1.GetWorkspaceSpecResponse
+	5,  // 24: paddock.cloud.v1.SupportService.GetRepository:output_type -> paddock.cloud.v1.GetRepositoryResponse
+	7,  // 25: paddock.cloud.v1.SupportService.GrantUploadedFile:output_type -> paddock.cloud.v1.GrantUploadedFileResponse
+	9,  // 26: paddock.cloud.v1.SupportService.GetModel:output_type -> paddock.cloud.v1.GetModelResponse
+	11, // 27: paddock.cloud.v1.SupportService.RecordModelUsage:output_type -> paddock.cloud.v1.RecordModelUsageResponse
+	13, // 28: paddock.cloud.v1.SupportService.ReportFailure:output_type -> paddock.cloud.v1.ReportFailureResponse
+	15, // 29: paddock.cloud.v1.SupportService.BeginAutosave:output_type -> paddock.cloud.v1.BeginAutosaveResponse
+	17, // 30: paddock.cloud.v1.SupportService.GrantAutosave:output_type -> paddock.cloud.v1.GrantAutosaveResponse
+	20, // 31: paddock.cloud.v1.SupportService.FinishAutosave:output_type -> paddock.cloud.v1.FinishAutosaveResponse
+	22, // 32: paddock.cloud.v1.SupportService.BeginCheck:output_type -> paddock.cloud.v1.BeginCheckResponse
+	24, // 33: paddock.cloud.v1.SupportService.FinishCheck:output_type -> paddock.cloud.v1.FinishCheckResponse
+	26, // 34: paddock.cloud.v1.SupportService.GrantHistory:output_type -> paddock.cloud.v1.GrantHistoryResponse
+	28, // 35: paddock.cloud.v1.SupportService.SkipEarlier:output_type -> paddock.cloud.v1.SkipEarlierResponse
+	30, // 36: paddock.cloud.v1.SupportService.RecordEgress:output_type -> paddock.cloud.v1.RecordEgressResponse
+	22, // [22:37] is the sub-list for method output_type
+	7,  // [7:22] is the sub-list for method input_type
 	7,  // [7:7] is the sub-list for extension type_name
 	7,  // [7:7] is the sub-list for extension extendee
 	0,  // [0:7] is the sub-list for field type_name
@@ -2145,7 +2241,7 @@ func file_paddock_cloud_v1_support_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_cloud_v1_support_proto_rawDesc), len(file_paddock_cloud_v1_support_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

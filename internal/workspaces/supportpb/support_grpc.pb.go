@@ -34,6 +34,7 @@ const (
 	SupportService_BeginCheck_FullMethodName        = "/paddock.cloud.v1.SupportService/BeginCheck"
 	SupportService_FinishCheck_FullMethodName       = "/paddock.cloud.v1.SupportService/FinishCheck"
 	SupportService_GrantHistory_FullMethodName      = "/paddock.cloud.v1.SupportService/GrantHistory"
+	SupportService_SkipEarlier_FullMethodName       = "/paddock.cloud.v1.SupportService/SkipEarlier"
 	SupportService_RecordEgress_FullMethodName      = "/paddock.cloud.v1.SupportService/RecordEgress"
 )
 
@@ -70,6 +71,8 @@ type SupportServiceClient interface {
 	FinishCheck(ctx context.Context, in *FinishCheckRequest, opts ...grpc.CallOption) (*FinishCheckResponse, error)
 	// Presigns the download of the history of a run that a pending session continues.
 	GrantHistory(ctx context.Context, in *GrantHistoryRequest, opts ...grpc.CallOption) (*GrantHistoryResponse, error)
+	// Warns in the thread that a pending session's Node is too old for the earlier conversation. Repeating a call changes nothing.
+	SkipEarlier(ctx context.Context, in *SkipEarlierRequest, opts ...grpc.CallOption) (*SkipEarlierResponse, error)
 	// Adds the egress log of a Workspace's sandbox to that of its run. Repeating a call changes nothing.
 	RecordEgress(ctx context.Context, in *RecordEgressRequest, opts ...grpc.CallOption) (*RecordEgressResponse, error)
 }
@@ -212,6 +215,16 @@ func (c *supportServiceClient) GrantHistory(ctx context.Context, in *GrantHistor
 	return out, nil
 }
 
+func (c *supportServiceClient) SkipEarlier(ctx context.Context, in *SkipEarlierRequest, opts ...grpc.CallOption) (*SkipEarlierResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SkipEarlierResponse)
+	err := c.cc.Invoke(ctx, SupportService_SkipEarlier_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *supportServiceClient) RecordEgress(ctx context.Context, in *RecordEgressRequest, opts ...grpc.CallOption) (*RecordEgressResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RecordEgressResponse)
@@ -255,6 +268,8 @@ type SupportServiceServer interface {
 	FinishCheck(context.Context, *FinishCheckRequest) (*FinishCheckResponse, error)
 	// Presigns the download of the history of a run that a pending session continues.
 	GrantHistory(context.Context, *GrantHistoryRequest) (*GrantHistoryResponse, error)
+	// Warns in the thread that a pending session's Node is too old for the earlier conversation. Repeating a call changes nothing.
+	SkipEarlier(context.Context, *SkipEarlierRequest) (*SkipEarlierResponse, error)
 	// Adds the egress log of a Workspace's sandbox to that of its run. Repeating a call changes nothing.
 	RecordEgress(context.Context, *RecordEgressRequest) (*RecordEgressResponse, error)
 	mustEmbedUnimplementedSupportServiceServer()
@@ -305,6 +320,9 @@ func (UnimplementedSupportServiceServer) FinishCheck(context.Context, *FinishChe
 }
 func (UnimplementedSupportServiceServer) GrantHistory(context.Context, *GrantHistoryRequest) (*GrantHistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GrantHistory not implemented")
+}
+func (UnimplementedSupportServiceServer) SkipEarlier(context.Context, *SkipEarlierRequest) (*SkipEarlierResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SkipEarlier not implemented")
 }
 func (UnimplementedSupportServiceServer) RecordEgress(context.Context, *RecordEgressRequest) (*RecordEgressResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RecordEgress not implemented")
@@ -564,6 +582,24 @@ func _SupportService_GrantHistory_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SupportService_SkipEarlier_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SkipEarlierRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SupportServiceServer).SkipEarlier(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SupportService_SkipEarlier_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SupportServiceServer).SkipEarlier(ctx, req.(*SkipEarlierRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _SupportService_RecordEgress_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RecordEgressRequest)
 	if err := dec(in); err != nil {
@@ -640,6 +676,10 @@ var SupportService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GrantHistory",
 			Handler:    _SupportService_GrantHistory_Handler,
+		},
+		{
+			MethodName: "SkipEarlier",
+			Handler:    _SupportService_SkipEarlier_Handler,
 		},
 		{
 			MethodName: "RecordEgress",

@@ -44,3 +44,17 @@ func NewEarlier(prior *Run, prompt []string) Earlier {
 	e.Outcome = strings.Join(notes, "\n")
 	return e
 }
+
+// earlierSkipped is a warning in the format of a Node's own, which every client shows.
+const earlierSkipped = `{"type":"update","update":{"sessionUpdate":"paddock_note","content":{"type":"text","text":` +
+	`"The agent starts without the earlier conversation, because the template was built by an earlier release. Build the template again."}}}`
+
+// SkipEarlier warns, once, that the Node of session e is too old to give its agent the earlier conversation.
+func (a *Aggregate) SkipEarlier(e *Execution) error {
+	if err := a.CheckPendingSession(e); err != nil || a.Run.Earlier == (Earlier{}) {
+		return err
+	}
+	a.Run.Earlier = Earlier{}
+	a.appendEntry(Entry{Source: FromSystem, Kind: "update", Record: []byte(earlierSkipped)})
+	return nil
+}
