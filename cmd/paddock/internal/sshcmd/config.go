@@ -2,7 +2,6 @@ package sshcmd
 
 import (
 	"cmp"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -60,8 +59,11 @@ the server, but no API key. ssh uses the first value that it finds, so put the e
 				a.Warnf("the entry omits your API key; run `paddock login`, or set PADDOCK_API_KEY for ssh and your editor")
 			}
 			// The first line break ends the last line of a file that lacks one.
-			_, err = fmt.Fprintf(a.Stdout, "\nHost *.%s\n  %s\n", domain, strings.Join(options, "\n  "))
-			return err
+			cli.Printf(a.Stdout, "\nHost *.%s\n", domain)
+			for _, option := range options {
+				cli.Printf(a.Stdout, "  %s\n", option)
+			}
+			return nil
 		},
 	}
 	c.Flags().StringVar(&domain, "domain", defaultDomain, "ending of the host names; give each server its own")
