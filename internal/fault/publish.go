@@ -3,7 +3,7 @@ package fault
 // Failures to publish a run's work as a pull request. The run's Revision is unaffected.
 var (
 	PushNotAllowed         = code("push_not_allowed", ClassForbidden, 0, "no credential for the repository's host allows pushing", "add one with `paddock credential add NAME --host HOST --forge KIND --allow-push --password-stdin`")
-	PushDenied             = code("push_denied", ClassForbidden, 0, "the Git server did not accept the credential for a push", "store a token that may write to the repository with `paddock credential add --forge KIND --allow-push`, then repeat `paddock run publish`")
+	PushDenied             = code("push_denied", ClassForbidden, 0, "the Git server did not accept the credential for a push", "store a token that may write to the repository with `paddock credential add NAME --host HOST --forge KIND --allow-push --password-stdin`, then repeat `paddock run publish RUN`")
 	PushRejected           = code("push_rejected", ClassConflict, 0, "the Git server rejected the branch, for example by a hook or a protection rule", "allow pushes to paddock/* branches, or fix what the message names with `paddock run --resume RUN --pr`; then repeat `paddock run publish`")
 	NothingToPublish       = code("nothing_to_publish", ClassConflict, 0, "the run's branch changes no file", "read `paddock run logs`, and continue with `paddock run --resume`; `paddock run fetch` gets any work outside the branch")
 	CIChangeNotAllowed     = code("ci_change_not_allowed", ClassForbidden, 0, "the run changed CI configuration, which a push could execute with the repository's secrets", "read `paddock run diff RUN`, then `paddock run publish RUN --allow-ci-changes`")

@@ -164,7 +164,7 @@ func (r *Run) CheckPublishable() error {
 	case !r.Settled():
 		return &fault.Error{Code: fault.StateConflict, Message: "run " + string(r.ID) + " is in progress", Remedy: "wait for it with `paddock run wait " + string(r.ID) + "`"}
 	case v == nil:
-		return fault.New(fault.NothingToPublish, "run %s saved no work", r.ID)
+		return &fault.Error{Code: fault.NothingToPublish, Message: "run " + string(r.ID) + " saved no work", Remedy: "see how it ended with `paddock run info " + string(r.ID) + "`, and start a new run"}
 	case v.Bundle.Key == "":
 		return fault.New(fault.NothingToPublish, "run %s changed nothing", r.ID)
 	}

@@ -141,7 +141,7 @@ func (s session) reportOutcome(ctx context.Context, run workspaces.Run) error {
 	if err := s.summarize(ctx, run, ""); err != nil {
 		return err
 	}
-	return errors.Join(failure(run), publicationFailure(run))
+	return outcome(run)
 }
 
 func endCommand(a *cli.App) *cobra.Command {

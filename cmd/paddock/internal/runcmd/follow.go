@@ -141,7 +141,7 @@ func (s session) attach(ctx context.Context, runs []workspaces.Run, verbose bool
 		if errs[i] == nil {
 			f.changes = s.getChanges(ctx, f.run)
 			if errs[i] = s.printSummary(f.run, f.changes, f.transcript.label); errs[i] == nil {
-				errs[i] = errors.Join(failure(f.run), s.reportPublication(f.run))
+				errs[i] = s.reportPublication(f.run)
 			}
 		} else if !repairable(f.run) {
 			f.explainDetached()

@@ -3,6 +3,7 @@ package runcmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -67,6 +68,9 @@ A resumed run updates the branch and the pull request of the run before it. Repe
 never opens a second pull request. The repository's host needs a credential with --allow-push.`,
 		Example: "  paddock run diff $id && paddock run publish $id",
 		RunE: onRun(a, func(ctx context.Context, s session, run workspaces.Run) error {
+			if p := run.Publication; r.NewBranch && p != nil && p.State == "published" {
+				s.Warnf("run %s is already published, so --new-branch has no effect; it applies after branch_diverged or pull_request_closed", run.ID)
+			}
 			run, err := s.api.PublishRun(ctx, run.ID, r)
 			if err == nil && run.Publishing() {
 				run, err = s.api.WaitPublication(ctx, run.ID)
@@ -102,21 +106,48 @@ func publicationFailure(run workspaces.Run) error {
 	return &fault.Error{Code: code, Message: "run " + run.ID + " was not published: " + cause, Remedy: run.Publication.Error.Remedy}
 }
 
-// reportPublication is publicationFailure for `paddock run`. In the structured formats, which have no
+// skippedPublication reports whether a run was not published only because it did not complete.
+func skippedPublication(run workspaces.Run) bool {
+	p := run.Publication
+	return !run.Succeeded() && p != nil && p.Error != nil &&
+		(p.Error.Code == fault.StateConflict.Name || p.Error.Code == fault.NothingToPublish.Name)
+}
+
+// outcome returns the failures of a run and of its publication as one error, which has the code of the
+// first and the remedies of both.
+func outcome(run workspaces.Run) error {
+	first, second := failure(run), publicationFailure(run)
+	switch {
+	case first == nil:
+		return second
+	case second == nil || skippedPublication(run):
+		return first
+	}
+	d := fault.Describe(first)
+	d.Remedy += "; for the pull request, " + fault.Describe(second).Remedy
+	return errors.Join(fault.Parse(d, 0), second)
+}
+
+// reportPublication is outcome for `paddock run`. In the structured formats, which have no
 // summary, it first prints a run that has a publication.
 func (s session) reportPublication(run workspaces.Run) error {
 	if run.Publication != nil && s.Output != "table" {
 		if err := s.showItem(run, nil); err != nil {
-			return err
+			return errors.Join(failure(run), err)
 		}
 	}
-	return publicationFailure(run)
+	return outcome(run)
 }
 
 // printPullRequest ends the summary of a run with its pull request.
 func printPullRequest(w io.Writer, run workspaces.Run) {
 	if p := run.Publication; p != nil && p.URL != "" {
 		cli.Printf(w, "Pull request: %s\n", p.URL)
+	} else if skippedPublication(run) {
+		cli.Printf(w, "Not published, because the run did not complete.\n")
+		if p.Error.Code == fault.StateConflict.Name {
+			cli.Printf(w, "Publish: paddock run publish %s\n", run.ID)
+		}
 	} else if p != nil && p.Error != nil {
 		cli.Printf(w, "Not published (%s).\n", p.Error.Code)
 	}

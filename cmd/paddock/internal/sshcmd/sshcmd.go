@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -78,6 +79,12 @@ agent's user, in its checkout. For scp, rsync and editors, see "paddock sandbox 
 	c.Flags().StringVarP(&user, "user", "u", "", "user, as NAME, UID or UID:GID (default: the image's USER, else root; in a run, the agent's)")
 	c.Flags().BoolVar(&stdio, "stdio", false, "carry the SSH protocol on standard input and output, as a ProxyCommand")
 	a.AddWorkspaceFlags(c)
+	c.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
+		return &fault.Error{
+			Code: fault.InvalidInput, Message: "command line", Cause: err,
+			Remedy: "put -- before the options of ssh and the command, as in `paddock sandbox ssh ID -- uname -a`",
+		}
+	})
 	return c
 }
 
@@ -112,6 +119,11 @@ func serve(ctx context.Context, a *cli.App, r client.ExecRequest, in io.Reader, 
 		case errors.Is(err, fault.SandboxNotReady):
 			state, _, _ := strings.Cut(fault.DetailOf(err).Message, ": "+fault.SandboxNotReady.Name)
 			return &fault.Error{Code: fault.SandboxNotReady, Message: state, Remedy: "if it is paused, run `paddock sandbox resume " + r.SandboxID + "`"}
+		case errors.Is(err, fault.InvalidInput) && r.User != "" && strings.Contains(err.Error(), "invalid username"):
+			return &fault.Error{
+				Code: fault.InvalidInput, Message: "sandbox " + r.SandboxID + " has no user " + strconv.Quote(r.User),
+				Remedy: "connect as " + defaultUser + "@, or as a user of the image; if you named none, check the User lines of your ssh configuration",
+			}
 		case err != nil:
 			return err
 		case strings.Contains(string(stderr), "flag provided but not defined"):
