@@ -82,7 +82,7 @@ func TestDurableStateSurvivesFailures(t *testing.T) {
 	rounds, rng := slices.Clone(firstRounds), rand.New(rand.NewPCG(tier.Seed(t), 0))
 	pick := func(names []string) string { return names[rng.IntN(len(names))] }
 	w := newWorld(t)
-	for len(rounds) < tier.Size(0, len(firstRounds), 200) {
+	for len(rounds) < tier.Size(0, len(firstRounds)+4, 200) {
 		rounds = append(rounds, round{
 			user: rng.IntN(len(w.users)), action: pick(slices.Sorted(maps.Keys(actions))), failure: pick(slices.Sorted(maps.Keys(failures))),
 			delay: time.Duration(rng.IntN(600)-100) * time.Millisecond, offset: max(0, rng.IntN(8)-5),
