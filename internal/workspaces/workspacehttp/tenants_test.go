@@ -71,7 +71,10 @@ func TestTenantIsolation(t *testing.T) {
 
 	ids := strings.NewReplacer("{project}", path.Base(project), "{workspace}", path.Base(w), "{run}", run, "{space}", "default",
 		"{operation}", r.admin.get(project+"/operations").text("items.0.id"))
-	bodies := map[string]any{"runs": aRun(project), "{user}": object{"role": "admin"}, "plugins": object{"pluginVersion": "1"}}
+	bodies := map[string]any{
+		"runs": aRun(project), "{user}": object{"role": "admin"}, "plugins": object{"pluginVersion": "1"},
+		"run-drafts": object{"from": "https://forge.test/acme/site/issues/1"},
+	}
 	for _, rt := range routes() {
 		below, inTenant := strings.CutPrefix(rt.Path, tenantPath)
 		if !inTenant || below == "/clones" {
