@@ -198,8 +198,11 @@ func (c *churn) look(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	idle := slices.Clone(c.idleRules)
 	for _, line := range rules {
-		if !slices.Contains(c.idleRules, line) {
+		if i := slices.IndexFunc(idle, func(old string) bool { return sameRule(old, line) }); i >= 0 {
+			idle = slices.Delete(idle, i, i+1)
+		} else {
 			found = append(found, "nft "+strings.TrimSpace(line))
 		}
 	}
@@ -208,6 +211,13 @@ func (c *churn) look(ctx context.Context) ([]string, error) {
 		found = append(found, "row "+s.SandboxID+" "+s.Status)
 	}
 	return found, err
+}
+
+// sameRule ignores the group of a log rule, which each cubelet process chooses when it starts.
+func sameRule(a, b string) bool {
+	a, _, _ = strings.Cut(a, `" group `)
+	b, _, _ = strings.Cut(b, `" group `)
+	return a == b
 }
 
 // rules returns the lines of the rig's nft table; none when there is no table.
