@@ -148,6 +148,9 @@ type WarmTemplate struct {
 	Driver        string `json:"driver,omitempty"` // absent: the host's default
 	WritableBytes int64  `json:"writable_bytes,omitempty"`
 	OpenFiles     uint64 `json:"open_files,omitempty"`
+	// The size that a plain create gets. Both are 0 from an older master.
+	MemBytes int64 `json:"mem_bytes,omitempty"`
+	MilliCPU int64 `json:"milli_cpu,omitempty"`
 }
 
 // HostClient is a cubelet's client of the master.

@@ -34,6 +34,7 @@ func (svc *Service) ResolveWarmTemplates(ctx context.Context, names []string) (l
 			o := p.hostRequest()
 			t.TemplateID, t.ArtifactID, t.Driver = o.GetTemplateId(), o.GetArtifactId(), o.GetDriver()
 			t.WritableBytes, t.OpenFiles = o.GetWritableBytes(), o.GetOpenFiles()
+			t.MemBytes, t.MilliCPU = o.GetResources().GetMemBytes(), o.GetResources().GetMilliCpu()
 		}
 		list = append(list, t)
 	}
