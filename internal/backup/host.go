@@ -189,7 +189,8 @@ func (c *creator) volumes() error {
 		}
 		c.manifest.Volumes++
 		generation := path.Join(volumesDir, id+volume.GenerationSuffix)
-		return errors.Join(c.path(generation, c.local(generation)), c.file(name, f))
+		loan := path.Join(volumesDir, id+volume.LoanSuffix) // before the image, which has the mark once this is gone
+		return errors.Join(c.path(generation, c.local(generation)), c.path(loan, c.local(loan)), c.file(name, f))
 	})
 }
 

@@ -123,6 +123,7 @@ var (
 	RequestRevoked       = code("request_revoked", ClassConflict, 0, "the create's request id was revoked, so it can never create a sandbox", "use a new request id")
 	VolumeNotFound       = code("volume_not_found", ClassNotFound, 0, "no volume has that name", "check the name with `paddock volume list`, or create it with `paddock volume create`")
 	VolumeInUse          = code("volume_in_use", ClassConflict, 0, "a sandbox holds the volume", "delete the sandbox that the message names, and retry when it has terminated")
+	VolumeRejected       = code("volume_rejected", ClassConflict, 0, "a volume that a microVM has written failed the check before a mount on the host", "mount it with the microvm driver, and copy its files to a new volume there")
 	VolumeLost           = code("volume_lost", ClassConflict, 0, "the volume's host was removed, or no longer has its data", "bring the host back with its data directory, or delete the volume and create it again")
 	NotDurable           = code("not_durable", ClassUnavailable, 0, "the state is saved on its host, but could not be copied to the object store", "fix the cause and repeat the request; the state is still usable on its host")
 	CopyOutdated         = code("copy_outdated", ClassConflict, 0, "the sandbox's host was lost, and its durable copy is older than its latest writes", "accept the loss of those writes with `paddock sandbox resume --allow-outdated`, or bring the host back and recover the sandbox from its quarantine")

@@ -15,33 +15,45 @@ import (
 // ErrImageBusy means that an earlier mount of an image still exists somewhere on the machine.
 var ErrImageBusy = errors.New("the image is still mounted")
 
-// AttachVolume mounts the ext4 file image at target for writing, and creates target.
+// LockVolume opens the ext4 file image for writing, locks it, and allocates all of its blocks.
 //
 // Two mounts of one image would corrupt it, and the mount table cannot rule that out: a lazy
 // unmount or another mount namespace keeps a file system alive unseen. So the file is locked, and
-// the loop device keeps the lock until the kernel has written and closed the file system.
-// AttachVolume waits for the lock until ctx ends, and then returns ErrImageBusy.
-func AttachVolume(ctx context.Context, image, target string) (err error) {
+// a loop device or a virtual machine keeps the lock until it has closed the file system.
+// LockVolume waits for the lock until ctx ends, and then returns ErrImageBusy. It calls locked
+// before the allocation.
+func LockVolume(ctx context.Context, image string, locked func() error) (*os.File, error) {
 	f, err := os.OpenFile(image, os.O_RDWR, 0)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
+	if err = awaitLock(ctx, f); err == nil {
+		err = locked()
+	}
+	if err == nil {
+		err = allocate(f)
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+func awaitLock(ctx context.Context, f *os.File) error {
 	for retry := backoff.New(2*time.Millisecond, 200*time.Millisecond); ; {
-		err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-		if err == nil {
-			break
-		}
-		if !errors.Is(err, unix.EWOULDBLOCK) {
-			return fmt.Errorf("lock %s: %w", image, err)
+		if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
+			return os.NewSyscallError("flock", err)
 		}
 		if retry.Wait(ctx) != nil {
 			return ErrImageBusy
 		}
 	}
-	if err := allocate(f); err != nil {
-		return err
-	}
+}
+
+// AttachVolume mounts a file from LockVolume at target for writing, and creates target. The caller
+// closes f.
+func AttachVolume(f *os.File, target string) (err error) {
+	image := f.Name()
 	if err := os.MkdirAll(target, 0o700); err != nil {
 		return err
 	}

@@ -39,6 +39,9 @@ func (s Store) DraftPath() string { return filepath.Join(s.Dir, id.New("copy-")+
 // Install replaces or creates a volume with a synced draft. The generation is written last, so that old
 // data never has the new one.
 func (s Store) Install(id, draft string, generation int64) error {
+	if err := s.endLoan(id); err != nil {
+		return err
+	}
 	if err := errors.Join(os.Rename(draft, s.path(id)), atomicfile.SyncDir(s.Dir)); err != nil {
 		return err
 	}
@@ -53,8 +56,8 @@ func (s Store) open(id string) (*os.File, error) {
 	return f, err
 }
 
-// AwaitDetached waits until the kernel has finished with a volume's last mount, and returns its image.
-// It does not prevent the next mount.
+// AwaitDetached waits until the kernel has finished with a volume's last mount, or its borrower has
+// exited, and returns its image. It does not prevent the next mount.
 func (s Store) AwaitDetached(ctx context.Context, id string) (path string, _ error) {
 	f, err := s.open(id)
 	if err != nil {
@@ -65,6 +68,9 @@ func (s Store) AwaitDetached(ctx context.Context, id string) (path string, _ err
 	defer cancel()
 	for retry := backoff.New(2*time.Millisecond, 200*time.Millisecond); ; {
 		if err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
+			if err == nil {
+				err = s.attachError(id, s.endLoan(id))
+			}
 			return f.Name(), err
 		}
 		if retry.Wait(ctx) != nil {
@@ -73,15 +79,21 @@ func (s Store) AwaitDetached(ctx context.Context, id string) (path string, _ err
 	}
 }
 
-// CopyAttached copies a volume that is mounted at the directory at to a draft. Nothing may write to it
-// meanwhile. admit may reject the size of the copy.
+// CopyAttached copies a volume that is mounted at the directory at, or lent if at is empty, to a draft.
+// Nothing may write to it meanwhile. admit may reject the size of the copy.
 func (s Store) CopyAttached(ctx context.Context, id, at, draft string, admit func(bytes int64) error) error {
-	mounted, err := os.Open(filepath.Join(at, dataDir))
-	if err != nil {
-		return err
+	if at != "" {
+		mounted, err := os.Open(filepath.Join(at, DataDir))
+		if err != nil {
+			return err
+		}
+		// Unlike a freeze of the file system, this leaves nothing to undo after a crash.
+		if err := errors.Join(unix.Syncfs(int(mounted.Fd())), mounted.Close()); err != nil {
+			return err
+		}
 	}
-	// Unlike a freeze of the file system, this leaves nothing to undo after a crash.
-	if err := errors.Join(unix.Syncfs(int(mounted.Fd())), mounted.Close()); err != nil {
+	lent, err := s.loan(id)
+	if err != nil {
 		return err
 	}
 	image, err := s.open(id)
@@ -105,5 +117,8 @@ func (s Store) CopyAttached(ctx context.Context, id, at, draft string, admit fun
 	if err != nil {
 		return err
 	}
-	return errors.Join(sparse.Copy(ctx, copied, image, info.Size()), copied.Close())
+	if err = sparse.Copy(ctx, copied, image, info.Size()); err == nil && lent != nil {
+		err = lent.writeTo(copied)
+	}
+	return errors.Join(err, copied.Close())
 }

@@ -1,5 +1,5 @@
 // Package volume stores the volumes of a host, each as a file with an ext4 file system. Attach
-// allocates all of its blocks.
+// and Lend allocate all of its blocks.
 //
 // A file has its final name only when it is complete, so the directory is the only record. Only
 // Remove and Install delete such a file.
@@ -27,8 +27,8 @@ import (
 const (
 	imageSuffix = ".ext4"
 	draftSuffix = ".draft"
-	// dataDir is the directory that sandboxes see, which hides lost+found from them.
-	dataDir = "data"
+	// DataDir is the directory that sandboxes see, which hides lost+found from them.
+	DataDir = "data"
 	// busyTimeout bounds the wait for the kernel to finish with a volume's previous mount.
 	busyTimeout = 30 * time.Second
 )
@@ -61,11 +61,9 @@ func (s Store) Open() (sizes map[string]int64, err error) {
 	sizes = map[string]int64{}
 	for _, e := range entries {
 		if id, ok := strings.CutSuffix(e.Name(), imageSuffix); ok {
-			info, err := e.Info()
-			if err != nil {
+			if sizes[id], err = s.size(id); err != nil {
 				return nil, err
 			}
-			sizes[id] = info.Size()
 		} else if strings.HasSuffix(e.Name(), draftSuffix) {
 			if err := os.Remove(filepath.Join(s.Dir, e.Name())); err != nil {
 				return nil, err
@@ -73,6 +71,19 @@ func (s Store) Open() (sizes map[string]int64, err error) {
 		}
 	}
 	return sizes, nil
+}
+
+func (s Store) size(id string) (int64, error) {
+	if m, _ := s.loan(id); m != nil { // a damaged loan file fails only the uses of its volume
+		return m.size, nil
+	}
+	image, err := s.open(id)
+	if err != nil {
+		return 0, err
+	}
+	defer image.Close()
+	_, size, err := readMark(image)
+	return size, err
 }
 
 // Written returns the disk space that all volumes occupy now.
@@ -126,7 +137,7 @@ func format(f *os.File, size int64) error {
 		return err
 	}
 	// Like /tmp, so that any user of the sandbox can own files there.
-	if _, err := w.Add(ext4.Root, dataDir, ext4.Meta{Mode: unix.S_IFDIR | 0o1777, Mtime: o.Time}); err != nil {
+	if _, err := w.Add(ext4.Root, DataDir, ext4.Meta{Mode: unix.S_IFDIR | 0o1777, Mtime: o.Time}); err != nil {
 		return err
 	}
 	layout, err := w.Finish()
@@ -137,27 +148,54 @@ func format(f *os.File, size int64) error {
 }
 
 // Attach mounts a volume at the directory at, and returns the directory to show to a sandbox. The
-// caller unmounts at.
+// caller unmounts at. A volume that was lent is checked first, which may fail with fault.VolumeRejected.
 func (s Store) Attach(ctx context.Context, id, at string) (string, error) {
+	image, err := s.acquire(ctx, id)
+	if err != nil {
+		return "", err
+	}
+	defer image.Close()
+	if err = reclaim(ctx, id, image); err == nil {
+		err = mount.AttachVolume(image, at)
+	}
+	if err != nil {
+		return "", s.attachError(id, err)
+	}
+	// The host would resolve a symbolic link in its own root.
+	data := filepath.Join(at, DataDir)
+	if info, err := os.Lstat(data); err != nil || !info.IsDir() {
+		return "", errors.Join(errRejected(id, "its file system has no directory /"+DataDir), mount.Detach(at))
+	}
+	return data, nil
+}
+
+// acquire opens a volume's image for its only writer.
+func (s Store) acquire(ctx context.Context, id string) (*os.File, error) {
 	if _, err := os.Stat(s.path(id)); errors.Is(err, fs.ErrNotExist) {
-		return "", fault.Wrap(fault.VolumeLost, err, "volume %s", id)
+		return nil, fault.Wrap(fault.VolumeLost, err, "volume %s", id)
 	}
 	ctx, cancel := context.WithTimeout(ctx, busyTimeout)
 	defer cancel()
-	switch err := mount.AttachVolume(ctx, s.path(id), at); {
+	image, err := mount.LockVolume(ctx, s.path(id), func() error { return s.endLoan(id) })
+	return image, s.attachError(id, err)
+}
+
+// attachError gives err a fault code if it has none.
+func (s Store) attachError(id string, err error) error {
+	switch {
+	case err == nil, errors.As(err, new(*fault.Error)):
+		return err
 	case errors.Is(err, mount.ErrImageBusy):
-		return "", &fault.Error{Code: fault.VolumeInUse, Message: "volume " + id, Cause: err, Remedy: "stop the process on the host that uses " + s.path(id) + ", and retry"}
+		return &fault.Error{Code: fault.VolumeInUse, Message: "volume " + id, Cause: err, Remedy: "stop the process on the host that uses " + s.path(id) + ", and retry"}
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-		return "", fault.Wrap(fault.DiskFull, err, "volume %s", id)
-	case err != nil:
-		return "", fault.Wrap(fault.RuntimeFailed, err, "volume %s", id)
+		return fault.Wrap(fault.DiskFull, err, "volume %s", id)
 	}
-	return filepath.Join(at, dataDir), nil
+	return fault.Wrap(fault.RuntimeFailed, err, "volume %s", id)
 }
 
 // Remove deletes a volume durably. It succeeds if there is none.
 func (s Store) Remove(id string) error {
-	for _, path := range []string{s.generationPath(id), s.path(id)} {
+	for _, path := range []string{s.generationPath(id), s.path(id), s.loanPath(id), s.loanPath(id) + ".new"} {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
