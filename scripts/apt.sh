@@ -77,15 +77,26 @@ launcher() {
 	mv "$script.new" "$script"
 }
 
-# use_debian DIR [SUFFIX]: points apt, for the rest of this shell, at Debian, with its lists in DIR.
+# source_notice DEB...: prints where the source code of these packages is.
+source_notice() {
+	local deb
+	echo "These files come from Debian's packages. See the file copyright for their licenses."
+	echo "Their complete source code is at:"
+	echo
+	for deb; do dpkg-deb --show --showformat 'https://snapshot.debian.org/package/${source:Package}/${source:Version}/\n' "$deb"; done | sort -u
+}
+
+# use_debian DIR [SUFFIX...]: points apt, for the rest of this shell, at Debian, with its lists in DIR.
 # That is the machine's own mirror and release, or Debian 12 on another system, such as Ubuntu.
-# SUFFIX is appended to the release's name.
+# Each SUFFIX is appended to the release's name, and adds that suite.
 use_debian() {
-	local dir=$1 source
+	local dir=$1 source suffix
 	source=$(apt-get indextargets --format '$(ORIGIN) $(COMPONENT) $(RELEASE) $(CODENAME) $(REPO_URI)' 'Created-By: Packages' |
 		awk '$1 == "Debian" && $2 == "main" && $3 !~ /-/ && !found++ { print $5, $4 }')
 	mkdir -p "$dir/lists/partial"
-	echo "deb [signed-by=$DEBIAN_KEYRING] ${source:-${DEBIAN_MIRROR:-http://deb.debian.org/debian} bookworm}${2:-} main" >"$dir/sources.list"
+	for suffix in "${2:-}" "${@:3}"; do
+		echo "deb [signed-by=$DEBIAN_KEYRING] ${source:-${DEBIAN_MIRROR:-http://deb.debian.org/debian} bookworm}$suffix main"
+	done >"$dir/sources.list"
 	cat >"$dir/apt.conf" <<-EOF
 		Dir::Etc::SourceList "$dir/sources.list";
 		Dir::Etc::SourceParts "/dev/null";

@@ -23,8 +23,8 @@ install_missing() {
 provide_programs() {
 	local tools=(/etc/ssl/certs/ca-certificates.crt=ca-certificates ip=iproute2 nft=nftables mke2fs=e2fsprogs mmdebstrap=mmdebstrap git=git)
 	! has apt-get || tools+=("$DEBIAN_KEYRING=debian-archive-keyring") # mmdebstrap needs it, and Ubuntu lacks it
-	[ "$1" = run ] || tools+=(qemu-system-x86_64=qemu-system-x86 depmod=kmod xz=xz-utils)
-	[ "$1" != test ] || tools+=(gcc=gcc /usr/include/stdio.h=libc6-dev runc=runc iptables-legacy=iptables umoci=umoci zstd=zstd curl=curl jq=jq openssl=openssl ps=procps ssh=openssh-client rsync=rsync)
+	[ "$1" = run ] || tools+=(depmod=kmod xz=xz-utils)
+	[ "$1" != test ] || tools+=(qemu-system-x86_64=qemu-system-x86 gcc=gcc /usr/include/stdio.h=libc6-dev runc=runc iptables-legacy=iptables umoci=umoci zstd=zstd curl=curl jq=jq openssl=openssl ps=procps ssh=openssh-client rsync=rsync)
 	install_missing "${tools[@]}"
 
 	if ! has docker-registry; then
@@ -100,6 +100,27 @@ provide_new_e2fsck() {
 is_new_e2fsck() {
 	local version
 	version=$("$1" -V 2>&1 | awk 'NR == 1 { print $2 }') && printf '%s\n' 1.47.2 "$version" | sort -CV
+}
+
+# unpack_with SCRIPT DIR WHAT: fills DIR with scripts/SCRIPT, once for each version of that script.
+unpack_with() {
+	local script=$ROOT/scripts/$1 dir=$2 stamp
+	stamp=$(sha256sum <"$script" | cut -c1-16)
+	[ "$(cat "$dir/stamp" 2>/dev/null)" != "$stamp" ] || return 0
+	say "unpacking into ${dir#"$ROOT"/}, without installing: $3"
+	quiet "$3" "$script" "$dir"
+	echo "$stamp" >"$dir/stamp"
+}
+
+# provide_microvm puts a kernel into bin/microvm, and QEMU into bin/qemu unless the machine's is new enough.
+provide_microvm() {
+	unpack_with kernel.sh "$ROOT/bin/microvm" linux-image-cloud-amd64
+	is_new_qemu qemu-system-x86_64 || unpack_with qemu.sh "$ROOT/bin/qemu" "qemu-system-x86 of Debian's backports"
+}
+
+is_new_qemu() {
+	local version
+	version=$("$1" --version 2>/dev/null | awk 'NR == 1 { print $4 }') && printf '%s\n' 10 "$version" | sort -CV
 }
 
 # provide_node22 puts Node 22.19 or newer, which E2B's newest SDK needs, into

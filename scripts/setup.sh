@@ -4,7 +4,7 @@
 # Everything that the tests need is downloaded here, because they have no network.
 # It can be run again at any time; when all is there it takes a moment.
 # usage: setup.sh run|microvm|ui|real|harnesses|everyday|forge|test|bench|check|chart|package|deploy
-#   microvm: run, with QEMU and a kernel; chart: only Helm and OpenTofu
+#   microvm: run, with QEMU 10 and a kernel; chart: only Helm and OpenTofu
 #   ui: run, with Chromium and what else the console's tests need
 #   real: run, with the agents, projects and packages of test/real
 #   harnesses: run, with the Python packages and the image of test/harnesses
@@ -93,11 +93,7 @@ if [ "$level" = test ] || [ "$level" = bench ]; then
 	trap wait EXIT
 fi
 
-kernel=$ROOT/bin/microvm
-if [ $programs != run ] && ! { [ -s "$kernel/version" ] && [ -d "$kernel/lib/modules" ]; }; then
-	say "unpacking into bin/microvm, without installing: linux-image-cloud-amd64"
-	quiet "kernel for microVMs" "$ROOT/scripts/kernel.sh" "$kernel"
-fi
+[ $programs = run ] || provide_microvm
 
 # tool MODULE-DIR PACKAGE NAME: built once for each pin.
 tool() {

@@ -190,7 +190,7 @@ type ImagePolicy struct {
 // MicroVM configures the microvm runtime driver.
 type MicroVM struct {
 	Accel     string `yaml:"accel" env:"PADDOCK_MICROVM_ACCEL" doc:"kvm; tcg (emulation, which is slow and not a security boundary); or auto: kvm if QEMU can use it, otherwise tcg"`
-	QEMU      string `yaml:"qemu" env:"PADDOCK_MICROVM_QEMU" doc:"path, or name in PATH, of QEMU for x86-64; it must be executable by every user"`
+	QEMU      string `yaml:"qemu" env:"PADDOCK_MICROVM_QEMU" doc:"path, or name in PATH, of QEMU for x86-64; it must be executable by every user. With the default value, qemu/qemu-system-x86_64 next to the paddock binary is used if it exists"`
 	KernelDir string `yaml:"kernel_dir" env:"PADDOCK_MICROVM_KERNEL_DIR" doc:"directory with the guest kernel's vmlinuz and modules/; empty: microvm next to the paddock binary"`
 	Init      string `yaml:"init" env:"PADDOCK_MICROVM_INIT" doc:"path of the microVM init program; empty: paddock-vminit next to the paddock binary"`
 }

@@ -114,13 +114,15 @@ func Default() Config {
 			CreateConcurrency: 100,
 			MaxSandboxes:      256,
 			HeartbeatInterval: 2 * time.Second,
-			MicroVM:           MicroVM{Accel: "auto", QEMU: "qemu-system-x86_64"},
+			MicroVM:           MicroVM{Accel: "auto", QEMU: defaultQEMU},
 			StartTimeout:      30 * time.Second,
 			Warm:              Warm{AutoCheckpoints: true, MaxPerTemplate: 4, MinPerTemplate: 1, MaxTotal: 16, MemoryMiB: 8192},
 			OnStop:            "keep",
 		},
 	}
 }
+
+const defaultQEMU = "qemu-system-x86_64"
 
 // LoadOptions specifies the sources of settings.
 type LoadOptions struct {
@@ -250,7 +252,17 @@ func derive(c *Config) {
 		set(&c.Cubelet.MicroVM.KernelDir, filepath.Join(filepath.Dir(exe), "microvm"))
 		set(&c.Cubelet.MicroVM.Init, filepath.Join(filepath.Dir(exe), "paddock-vminit"))
 		set(&c.Cubelet.Runsc, filepath.Join(filepath.Dir(exe), "runsc"))
+		c.Cubelet.MicroVM.QEMU = preferBundledQEMU(c.Cubelet.MicroVM.QEMU, filepath.Dir(exe))
 	}
+}
+
+// preferBundledQEMU replaces the default value of cubelet.microvm.qemu with the copy below dir, if there is one.
+func preferBundledQEMU(setting, dir string) string {
+	bundled := filepath.Join(dir, "qemu", defaultQEMU)
+	if _, err := os.Stat(bundled); err == nil && setting == defaultQEMU {
+		return bundled
+	}
+	return setting
 }
 
 func loopback(addr string) bool {
