@@ -3805,6 +3805,8 @@ components:
             type: string
         runsc_only:
           type: boolean
+        microvm_only:
+          type: boolean
     CloneRequest:
       type: object
       properties:
@@ -4831,6 +4833,10 @@ components:
           type: array
           items:
             type: string
+        microvm_capabilities:
+          type: array
+          items:
+            type: string
       required:
         - node_id
         - host_ip
@@ -5143,6 +5149,10 @@ components:
           type: integer
           format: int64
         runsc_capabilities:
+          type: array
+          items:
+            type: string
+        microvm_capabilities:
           type: array
           items:
             type: string
@@ -8157,6 +8167,12 @@ components:
           type: integer
           format: int64
         open_files:
+          type: integer
+          format: int64
+        mem_bytes:
+          type: integer
+          format: int64
+        milli_cpu:
           type: integer
           format: int64
       required:

@@ -496,6 +496,8 @@ components:
             type: string
         runsc_only:
           type: boolean
+        microvm_only:
+          type: boolean
     CompatActionAnswer:
       type: object
       properties:

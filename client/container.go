@@ -118,6 +118,8 @@ type Capabilities struct {
 	// RunscOnly selects the runsc driver and rejects any other, so that the capabilities apply only
 	// inside gVisor. A build that starts from such a template inherits them.
 	RunscOnly bool `json:"runsc_only,omitempty"`
+	// MicroVMOnly is the same for the microvm driver. At most one of the two may be set.
+	MicroVMOnly bool `json:"microvm_only,omitempty"`
 }
 
 // IntValue is an optional integer.

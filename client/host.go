@@ -39,6 +39,8 @@ type Host struct {
 
 	// RunscCapabilities are the capabilities that sandboxes may add under the runsc driver.
 	RunscCapabilities []string `json:"runsc_capabilities,omitempty"`
+	// MicroVMCapabilities are those under the microvm driver.
+	MicroVMCapabilities []string `json:"microvm_capabilities,omitempty"`
 }
 
 // Resources is an amount of a host's capacity.

@@ -71,7 +71,7 @@ func list(t *testing.T, dir string) (names []string) {
 func TestHostState(t *testing.T) {
 	kept := []string{
 		"artifacts/.store-id", "artifacts/a.ext4", "artifacts/b.ext4.manifest", "artifacts/chunks/0/0a",
-		"saved-state/.store-id", "saved-state/chunks/0/0a", "saved-state/copy-1.manifest", "cubelet/volumes/free.generation",
+		"saved-state/.store-id", "saved-state/chunks/0/0a", "saved-state/copy-1.manifest", "cubelet/volumes/free.generation", "cubelet/volumes/free.loan",
 		"cubelet/images/a.ext4", "cubelet/quota.json", "cubelet/sandboxes/paused/kept-2/kept.json",
 		"cubelet/sandboxes/paused/kept-2/layer.tar", "cubelet/snapshots/s/kept.json", "cubelet/volumes/free.ext4", "objects/revisions/r/bundle", "secrets/tls/ca.key",
 	}

@@ -55,13 +55,15 @@ type fakeHost struct {
 	most      host.Resources // the most that it ever held at once
 	ensured   []*hostpb.EnsureArtifactRequest
 
-	templateCache bool
-	volumeDrivers []string
-	egressProxy   bool
-	secrets       sync.Map // by sandbox ID
-	capabilities  []string
-	volumes       map[string]int64 // sizes by ID; nil on a host that predates volumes
-	fenced        []string         // sandboxes whose creates it rejects
+	templateCache  bool
+	volumeDrivers  []string
+	restore        *host.Restore
+	vmCapabilities []string
+	egressProxy    bool
+	secrets        sync.Map // by sandbox ID
+	capabilities   []string
+	volumes        map[string]int64 // sizes by ID; nil on a host that predates volumes
+	fenced         []string         // sandboxes whose creates it rejects
 
 	// Knobs.
 	ensure  func(ctx context.Context) error    // before an artifact is fetched
@@ -245,7 +247,7 @@ func (h *fakeHost) once(ctx context.Context, registered *bool) {
 func (h *fakeHost) register(ctx context.Context) error {
 	return h.tell.Register(ctx, roleapi.HostRegisterRequest{
 		Zone: h.zone, NodeID: string(h.id), HostIP: "127.0.0.1", GRPCPort: h.port, InstanceType: "cubebox", Capacity: h.room, Allocatable: h.room, Version: "test", EgressProxy: h.egressProxy, Revision: h.count64(),
-		Drivers: h.drivers, VolumeDrivers: h.volumeDrivers, TemplateCache: h.templateCache, RunscCapabilities: h.capabilities,
+		Drivers: h.drivers, VolumeDrivers: h.volumeDrivers, TemplateCache: h.templateCache, RunscCapabilities: h.capabilities, MicroVMCapabilities: h.vmCapabilities, Restore: h.restore,
 	})
 }
 

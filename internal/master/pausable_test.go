@@ -5,6 +5,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
 func TestPauseOnTimeoutNeedsADriverThatPauses(t *testing.T) {
@@ -18,4 +19,32 @@ func TestPauseOnTimeoutNeedsADriverThatPauses(t *testing.T) {
 	refused(t, err, fault.Unsupported)
 	_, err = r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: id, Timeout: 60, OnTimeout: "pause"})
 	refused(t, err, fault.Unsupported)
+
+	h.set(func(h *fakeHost) { h.restore = &host.Restore{Runtimes: []string{"paddock-1", "microvm-1"}} })
+	must(t, h.register(t.Context()))
+	must(t, h.say(t.Context()))
+	_, err = r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: id, Timeout: 60, OnTimeout: "pause"})
+	must(t, err)
+	r.live(func(q *client.SandboxCreateRequest) { q.Driver, q.OnTimeout = "microvm", "pause" })
+}
+
+func TestPauseOnTimeoutAvoidsHostsThatCannotPause(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, sqlite(t))
+	r.start()
+	var last *fakeHost
+	for i, runtime := range []string{"paddock-1", "microvm-1"} {
+		last = r.hostWith(i, func(h *fakeHost) {
+			h.drivers, h.restore = []string{"runsc", "microvm"}, &host.Restore{Runtimes: []string{runtime}}
+		})
+	}
+	r.template(alias("box"))
+	for _, action := range []string{"kill", "kill", "kill", "pause", "pause", "pause", "pause"} { // the first ones fill the scheduler's cache
+		s, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "box", Driver: "microvm", OnTimeout: action})
+		if must(t, err); action == "pause" && s.HostID != string(last.id) {
+			t.Errorf("placed on %s, which cannot pause", s.HostID)
+		}
+	}
+	_, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "box", Driver: "oci", OnTimeout: "pause"})
+	refused(t, err, fault.DriverMissing)
 }

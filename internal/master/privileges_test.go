@@ -52,13 +52,29 @@ func TestPrivilegesReachTheHost(t *testing.T) {
 	}
 }
 
-// A template with runsc_only capabilities goes only to hosts that allow them, and runs under no other driver.
-func TestRunscOnlyCapabilities(t *testing.T) {
+// A template with confined capabilities goes only to hosts that allow them, and runs under no other driver.
+func TestConfinedCapabilities(t *testing.T) {
+	t.Parallel()
+	t.Run("runsc", func(t *testing.T) { confinedCapabilities(t, "runsc", "gVisor") })
+	t.Run("microvm", func(t *testing.T) { confinedCapabilities(t, "microvm", "a microVM") })
+}
+
+func confinedCapabilities(t *testing.T, driver, kernel string) {
 	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
-	other := r.host(0, plenty, "oci", "runsc")
-	security := &client.SecurityContext{Capabilities: &client.Capabilities{Add: []string{"sys_admin"}, RunscOnly: true}}
+	allowing := func(inVM bool) func(*fakeHost) {
+		return func(h *fakeHost) {
+			if h.drivers = []string{"oci", "runsc", "microvm"}; inVM {
+				h.vmCapabilities = []string{"CAP_SYS_ADMIN"}
+			} else {
+				h.capabilities = []string{"CAP_SYS_ADMIN"}
+			}
+		}
+	}
+	inVM := driver == "microvm"
+	other := r.hostWith(0, allowing(!inVM))
+	security := &client.SecurityContext{Capabilities: &client.Capabilities{Add: []string{"sys_admin"}, RunscOnly: !inVM, MicroVMOnly: inVM}}
 	confined := func(q *client.FromImageRequest) { q.Overrides = &client.ContainerOverride{Security: security} }
 	denied := func(err error, want string) {
 		t.Helper()
@@ -67,9 +83,9 @@ func TestRunscOnlyCapabilities(t *testing.T) {
 		}
 	}
 	_, err := r.api.CreateTemplateFromImage(t.Context(), image(confined))
-	denied(err, "cubelet.runsc_capabilities_allowed: [CAP_SYS_ADMIN]")
+	denied(err, "cubelet."+driver+"_capabilities_allowed: [CAP_SYS_ADMIN]")
 
-	h := r.hostWith(1, func(h *fakeHost) { h.drivers, h.capabilities = []string{"oci", "runsc"}, []string{"CAP_SYS_ADMIN"} })
+	h := r.hostWith(1, allowing(inVM))
 	r.template(alias("confined"), confined)
 	other.set(func(h *fakeHost) {
 		if len(h.artifacts) > 0 {
@@ -79,13 +95,17 @@ func TestRunscOnlyCapabilities(t *testing.T) {
 	_, err = r.create("confined")
 	must(t, err)
 	h.set(func(h *fakeHost) {
-		if n := len(h.created); n == 0 || h.created[n-1].GetDriver() != "runsc" {
+		if n := len(h.created); n == 0 || h.created[n-1].GetDriver() != driver {
 			t.Errorf("the host was asked for %v", h.created)
 		}
 	})
 
 	_, err = r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "confined", Driver: "oci"})
-	denied(err, "only inside gVisor")
+	denied(err, "only inside "+kernel)
 	_, err = r.api.BuildTemplate(t.Context(), client.BuildRequest{Driver: "oci", Build: client.BuildSpec{Dockerfile: "FROM confined\n"}})
-	denied(err, "only inside gVisor")
+	denied(err, "only inside "+kernel)
+
+	security.Capabilities.RunscOnly, security.Capabilities.MicroVMOnly = true, true
+	_, err = r.api.CreateTemplateFromImage(t.Context(), image(confined))
+	refused(t, err, fault.InvalidInput)
 }

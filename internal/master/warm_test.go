@@ -21,7 +21,7 @@ func TestAHostIsToldWhatToKeepWarm(t *testing.T) {
 		q := h.created[len(h.created)-1]
 		want = roleapi.WarmTemplate{
 			Name: "box", TemplateID: q.GetTemplateId(), ArtifactID: q.GetArtifactId(), Driver: q.GetDriver(),
-			WritableBytes: q.GetWritableBytes(), OpenFiles: q.GetOpenFiles(),
+			WritableBytes: q.GetWritableBytes(), OpenFiles: q.GetOpenFiles(), MemBytes: q.GetResources().GetMemBytes(), MilliCPU: q.GetResources().GetMilliCpu(),
 		}
 	})
 	h.hush()

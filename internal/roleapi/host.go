@@ -35,6 +35,8 @@ type HostRegisterRequest struct {
 
 	// RunscCapabilities are the capabilities that sandboxes may add under the runsc driver.
 	RunscCapabilities []string `json:"runsc_capabilities,omitempty"`
+	// MicroVMCapabilities are those under the microvm driver.
+	MicroVMCapabilities []string `json:"microvm_capabilities,omitempty"`
 	// Restore is set if the host can transfer saved state.
 	Restore *host.Restore `json:"restore,omitempty"`
 }

@@ -54,7 +54,7 @@ func (p *plan) schedulerRequest() (scheduler.Request, error) {
 	r := scheduler.Request{
 		Sandbox: p.row.ID, Template: p.template.ID, Artifact: p.artifactID(), ImageBytes: p.artifact.SizeBytes, InstanceType: p.instanceType(),
 		Labels: p.row.Metadata, Resources: p.row.Resources, Breakers: p.rules.Breakers, Driver: p.driver, Breakdown: true,
-		EgressProxy: netpolicy.NeedsProxy(p.egress),
+		EgressProxy: netpolicy.NeedsProxy(p.egress), Pause: p.req.OnTimeout == client.OnTimeoutPause || p.from.ID != "",
 	}
 	if t := p.onDemand; t != nil {
 		r.OnDemand, r.FetchScope = len(t.DistributionScope) > 0 || r.InstanceType == t.InstanceType, t.DistributionScope

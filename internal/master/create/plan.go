@@ -309,9 +309,6 @@ func (p *plan) merge() error {
 
 // setLifecycle fills in the row's timeout, network policy and tokens.
 func (p *plan) setLifecycle(t spec.StoredTemplate) (err error) {
-	if err := spec.CheckPausable(p.req.OnTimeout, p.driver); err != nil {
-		return err
-	}
 	l := &p.row.Lifecycle
 	l.Generation, l.OnTimeout, l.AutoResume, l.Snapshot, l.Revision = 1, sandbox.OnTimeout(cmp.Or(p.req.OnTimeout, client.OnTimeoutKill)), p.req.AutoResume, p.from.ID, 1
 	if p.req.Timeout != nil {

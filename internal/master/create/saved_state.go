@@ -59,6 +59,7 @@ func (svc *Service) Constraints(ctx context.Context, s sandbox.Sandbox) (r sched
 		return r, err
 	}
 	r.Driver, r.Force, r.OnDemand, r.FetchScope = s.Lifecycle.Driver, false, true, p.templateScope
+	r.Pause = true
 	if p.driver == "" {
 		r.Unfit = sameIsolation(r.Driver)
 	}

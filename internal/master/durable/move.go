@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
 // maxTargets limits the hosts that one move tries.
@@ -46,8 +47,14 @@ func (svc *Service) CheckMove(ctx context.Context, item client.HostItem) error {
 		return err
 	}
 	runs := sub.sandbox.State.Runs() || sub.sandbox.Moving()
-	if driver := sub.sandbox.Lifecycle.Driver; runs && driver != host.DriverRunsc {
-		return fault.New(fault.Unsupported, "%s uses driver %s, which cannot move memory", sub.Object, driver)
+	if runs && sub.holder != "" {
+		f, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (host.Record, error) { return sandboxdb.GetHost(ctx, tx, sub.holder) })
+		if err != nil {
+			return err
+		}
+		if driver := sub.sandbox.Lifecycle.Driver; !f.SavesMemory(driver) {
+			return fault.New(fault.Unsupported, "%s uses driver %s, which cannot move memory from host %s", sub.Object, driver, f.ID)
+		}
 	}
 	_, err = svc.choose(ctx, sub, move{Options: Options{Run: runs}, dryRun: true})
 	return err

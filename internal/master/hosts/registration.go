@@ -37,7 +37,7 @@ func (svc *Service) serveRegister(r *http.Request, req roleapi.HostRegisterReque
 			ID: host.ID(req.NodeID), IP: req.HostIP, GRPCPort: req.GRPCPort, InstanceType: req.InstanceType, ClusterLabel: req.ClusterLabel, Zone: req.Zone,
 			Labels: req.Labels, Capacity: req.Capacity, Allocatable: req.Allocatable, Version: req.Version, Revision: req.Revision,
 			Drivers: slices.Compact(slices.Sorted(slices.Values(req.Drivers))), DefaultDriver: req.DefaultDriver, Restore: req.Restore,
-			EgressProxy:   req.EgressProxy,
+			EgressProxy: req.EgressProxy, MicroVMCapabilities: req.MicroVMCapabilities,
 			VolumeDrivers: slices.Compact(slices.Sorted(slices.Values(req.VolumeDrivers))), TemplateCache: req.TemplateCache, RunscCapabilities: req.RunscCapabilities,
 		})
 	})

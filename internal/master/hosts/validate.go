@@ -41,8 +41,8 @@ func checkRegistration(r roleapi.HostRegisterRequest) error {
 		return fault.New(fault.InvalidInput, "default_driver %.64q is not one of drivers", r.DefaultDriver)
 	case slices.ContainsFunc(r.VolumeDrivers, func(d string) bool { return !slices.Contains(r.Drivers, d) }):
 		return fault.New(fault.InvalidInput, "volume_drivers must be among drivers")
-	case len(r.RunscCapabilities) > maxCapabilities || slices.ContainsFunc(r.RunscCapabilities, func(c string) bool { return len(c) > spec.MaxTypeLength }):
-		return fault.New(fault.InvalidInput, "runsc_capabilities must be at most %d names of at most %d characters", maxCapabilities, spec.MaxTypeLength)
+	case !capabilitiesFit(r.RunscCapabilities) || !capabilitiesFit(r.MicroVMCapabilities):
+		return fault.New(fault.InvalidInput, "runsc_capabilities and microvm_capabilities must be at most %d names of at most %d characters", maxCapabilities, spec.MaxTypeLength)
 	case r.Revision < 0:
 		return fault.New(fault.InvalidInput, "revision %d: must not be negative", r.Revision)
 	}
@@ -106,4 +106,8 @@ func checkAmounts(what string, r host.Resources) error {
 		}
 	}
 	return nil
+}
+
+func capabilitiesFit(names []string) bool {
+	return len(names) <= maxCapabilities && !slices.ContainsFunc(names, func(c string) bool { return len(c) > spec.MaxTypeLength })
 }

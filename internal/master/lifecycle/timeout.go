@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -84,9 +85,21 @@ func idleTimerRuns(s sandbox.Sandbox) bool {
 	return s.State == sandbox.Running || s.State == sandbox.Starting || s.State == sandbox.Allocating
 }
 
+// checkPausable rejects on_timeout: pause for a sandbox that its host cannot pause.
+func checkPausable(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, onTimeout string) error {
+	if onTimeout != client.OnTimeoutPause || !s.State.Runs() {
+		return nil
+	}
+	f, err := sandboxdb.GetHost(ctx, tx, s.HostID)
+	if err != nil || f.CanPause(s.Lifecycle.Driver) {
+		return err
+	}
+	return fault.New(fault.Unsupported, "on_timeout pause: driver %s cannot pause on host %s: use kill, or %s", s.Lifecycle.Driver, f.ID, host.UpgradeAdvice)
+}
+
 func (svc *Service) setTimeout(ctx context.Context, id sandbox.ID, req client.TimeoutRequest) (sandbox.Sandbox, error) {
 	s, err := svc.updateTimeout(ctx, id, func(tx *store.Tx, s *sandbox.Sandbox) error {
-		if err := spec.CheckPausable(req.OnTimeout, s.Lifecycle.Driver); err != nil {
+		if err := checkPausable(ctx, tx, *s, req.OnTimeout); err != nil {
 			return err
 		}
 		if req.Timeout != 0 { // 0 expires it now, and keeps the timeout for after a resume

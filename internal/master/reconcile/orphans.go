@@ -147,7 +147,7 @@ func (rc *Reconciler) handleOrphan(ctx context.Context, f host.Record, o orphan)
 	}
 	seen.since = time.Now() // delays the next attempt
 	_, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.PauseSandbox, &hostpb.PauseSandboxRequest{
-		SandboxId: o.ID, Generation: o.sandbox.GetGeneration() + 1, WithMemory: o.sandbox.GetDriver() == host.DriverRunsc, Reason: "quarantined",
+		SandboxId: o.ID, Generation: o.sandbox.GetGeneration() + 1, WithMemory: f.SavesMemory(o.sandbox.GetDriver()), Reason: "quarantined",
 	})
 	return ignore.Error(err, fault.Unsupported)
 }

@@ -36,6 +36,9 @@ func Privileges(c *client.SecurityContext) (*hostpb.Privileges, error) {
 	if c.Privileged {
 		return nil, fault.New(fault.Unsupported, "security_context.privileged is not supported: add the capabilities that you need instead")
 	}
+	if n := c.Capabilities; n != nil && n.RunscOnly && n.MicroVMOnly {
+		return nil, fault.New(fault.InvalidInput, "security_context.capabilities: runsc_only and microvm_only cannot both be set")
+	}
 	p := &hostpb.Privileges{NoNewPrivs: c.NoNewPrivs, ReadOnlyRoot: c.ReadonlyRootfs}
 	if n := c.Capabilities; n != nil && len(n.Add)+len(n.Drop)+len(n.AddAmbient) > 0 {
 		if len(n.AddAmbient) > 0 {
@@ -53,23 +56,32 @@ func Privileges(c *client.SecurityContext) (*hostpb.Privileges, error) {
 	return p, nil
 }
 
-// RunscOnly reports whether a security context confines its capabilities to gVisor.
-func RunscOnly(c *client.SecurityContext) bool {
-	return c != nil && c.Capabilities != nil && c.Capabilities.RunscOnly
+// OnlyDriver returns the driver to which a security context confines its capabilities, or "".
+func OnlyDriver(c *client.SecurityContext) string {
+	switch {
+	case c == nil || c.Capabilities == nil:
+	case c.Capabilities.RunscOnly:
+		return host.DriverRunsc
+	case c.Capabilities.MicroVMOnly:
+		return host.DriverMicroVM
+	}
+	return ""
 }
 
-// Driver returns the driver for a security context: the requested one, unless it requires runsc.
+// Driver returns the driver for a security context: the requested one, unless it requires another.
 func Driver(requested string, c *client.SecurityContext) (string, error) {
+	only := OnlyDriver(c)
 	switch {
-	case !RunscOnly(c):
+	case only == "":
 		return requested, nil
-	case requested == "" || requested == host.DriverRunsc:
-		return host.DriverRunsc, nil
+	case requested == "" || requested == only:
+		return only, nil
 	}
+	kernel := map[string]string{host.DriverRunsc: "gVisor", host.DriverMicroVM: "a microVM"}[only]
 	return "", &fault.Error{
 		Code:    fault.CapabilityDenied,
-		Message: fmt.Sprintf("driver %.64s: the capabilities are runsc_only, so they apply only inside gVisor", requested),
-		Remedy:  "omit the driver, or use runsc",
+		Message: fmt.Sprintf("driver %.64s: the capabilities are %s_only, so they apply only inside %s", requested, only, kernel),
+		Remedy:  "omit the driver, or use " + only,
 	}
 }
 

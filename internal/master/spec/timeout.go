@@ -5,7 +5,6 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
 const (
@@ -38,14 +37,6 @@ func Timeout(seconds int64) time.Duration {
 func CheckOnTimeout(value string) error {
 	if value != "" && value != client.OnTimeoutKill && value != client.OnTimeoutPause {
 		return fault.New(fault.InvalidInput, "on_timeout %.64q: must be %s or %s", value, client.OnTimeoutKill, client.OnTimeoutPause)
-	}
-	return nil
-}
-
-// CheckPausable rejects on_timeout: pause for a driver that cannot pause.
-func CheckPausable(onTimeout, driver string) error {
-	if onTimeout == client.OnTimeoutPause && driver == host.DriverMicroVM {
-		return fault.New(fault.Unsupported, "on_timeout pause: driver %s cannot pause; use kill, or another driver", driver)
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func (svc *Service) serveBuild(r *http.Request, b client.BuildRequest) (resp cli
 	return svc.jobResponse(r, req.RequestID, j, err)
 }
 
-// inherit gives a build the disk size and runsc_only capabilities of its base, if that is a template.
+// inherit gives a build the disk size and confined capabilities of its base, if that is a template.
 // A repeated request keeps its first ones, because the base may have been replaced since.
 func (svc *Service) inherit(ctx context.Context, req *client.FromImageRequest, base buildplan.Source, ownDisk string) error {
 	if base.Kind != buildplan.FromName && base.Kind != buildplan.FromTemplate {

@@ -12,25 +12,25 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// runscCapabilities returns the capabilities that a template adds with runsc_only.
-func runscCapabilities(req client.FromImageRequest) []string {
+// confinedCapabilities returns the capabilities that a template adds with runsc_only or microvm_only.
+func confinedCapabilities(req client.FromImageRequest) []string {
 	security := spec.Security(req.Overrides, nil)
-	if !spec.RunscOnly(security) {
+	if spec.OnlyDriver(security) == "" {
 		return nil
 	}
 	privileges, _ := spec.Privileges(security) // normalizeSpec has validated it
 	return sandbox.ExtraCapabilities(privileges.GetCapabilities())
 }
 
-// canRun reports whether a host offers a template's driver and allows its runsc_only capabilities.
+// canRun reports whether a host offers a template's driver and allows its confined capabilities.
 func canRun(req client.FromImageRequest, f host.Record) bool {
-	return f.Offers(req.Driver) && sandbox.HasCapabilities(f.RunscCapabilities, runscCapabilities(req))
+	return f.Offers(req.Driver) && sandbox.HasCapabilities(f.AllowedCapabilities(req.Driver), confinedCapabilities(req))
 }
 
-// checkCapabilities rejects a template whose runsc_only capabilities no host allows, or that a host
+// checkCapabilities rejects a template whose confined capabilities no host allows, or that a host
 // in its scope does not.
 func checkCapabilities(ctx context.Context, tx *store.Tx, req client.FromImageRequest) error {
-	needed := runscCapabilities(req)
+	needed := confinedCapabilities(req)
 	if len(needed) == 0 {
 		return nil
 	}
@@ -41,19 +41,19 @@ func checkCapabilities(ctx context.Context, tx *store.Tx, req client.FromImageRe
 	}
 	for _, f := range hosts {
 		if len(req.DistributionScope) > 0 && !canRun(req, f) {
-			return sandbox.RunscCapabilitiesDenied("host "+string(f.ID)+" does not allow", needed)
+			return sandbox.CapabilitiesDenied(req.Driver, "host "+string(f.ID)+" does not allow", needed)
 		}
 	}
 	if !slices.ContainsFunc(hosts, func(f host.Record) bool { return canRun(req, f) }) {
-		return sandbox.RunscCapabilitiesDenied("no host allows", needed)
+		return sandbox.CapabilitiesDenied(req.Driver, "no host allows", needed)
 	}
 	return nil
 }
 
-// inheritCapabilities gives a build the runsc_only capabilities of its base, whose start command
+// inheritCapabilities gives a build the confined capabilities of its base, whose start command
 // needs them, and the base's memory. The build's own settings take precedence.
 func inheritCapabilities(req *client.FromImageRequest, base *client.ContainerOverride) {
-	if !spec.RunscOnly(spec.Security(base, nil)) {
+	if spec.OnlyDriver(spec.Security(base, nil)) == "" {
 		return
 	}
 	o := copyOf(req.Overrides)

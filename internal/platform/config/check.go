@@ -210,14 +210,15 @@ func (c *Config) checkCubelet(k *checker) {
 		dir, _ := HostMount(m)
 		k.require(dir != "" && dir != "/" && path.Clean(dir) == dir, "cubelet.host_mounts", m, "must be an absolute path other than /, followed by :ro or :rw, such as /srv/data:ro")
 	}
-	for _, name := range l.CapabilitiesAllowed {
-		full, err := sandbox.Capability(name)
-		k.require(err == nil && full == name, "cubelet.capabilities_allowed", name, "must be a capability, such as CAP_NET_ADMIN")
+	capabilities := func(key string, names []string) {
+		for _, name := range names {
+			full, err := sandbox.Capability(name)
+			k.require(err == nil && full == name, key, name, "must be a capability, such as CAP_NET_ADMIN")
+		}
 	}
-	for _, name := range l.RunscCapabilities {
-		full, err := sandbox.Capability(name)
-		k.require(err == nil && full == name, "cubelet.runsc_capabilities_allowed", name, "must be a capability, such as CAP_NET_ADMIN")
-	}
+	capabilities("cubelet.capabilities_allowed", l.CapabilitiesAllowed)
+	capabilities("cubelet.runsc_capabilities_allowed", l.RunscCapabilities)
+	capabilities("cubelet.microvm_capabilities_allowed", l.MicroVMCapabilities)
 	k.within("cubelet.cpu_overcommit", l.CPUOvercommit, 1, 20)
 	k.within("cubelet.mem_overcommit", l.MemOvercommit, 1, 3)
 	k.between("cubelet.create_concurrency", l.CreateConcurrency, 0, 10_000)

@@ -258,6 +258,7 @@ type Cubelet struct {
 	// Additional privileges that sandboxes may request from this host.
 	CapabilitiesAllowed []string `yaml:"capabilities_allowed" env:"PADDOCK_CAPABILITIES_ALLOWED" doc:"capabilities that sandboxes may request in addition to the container defaults, such as CAP_NET_ADMIN"`
 	RunscCapabilities   []string `yaml:"runsc_capabilities_allowed" env:"PADDOCK_RUNSC_CAPABILITIES_ALLOWED" doc:"like capabilities_allowed, but only under the runsc driver, where they apply inside gVisor and not to the host; Docker needs CAP_NET_ADMIN, CAP_NET_RAW and CAP_SYS_ADMIN"`
+	MicroVMCapabilities []string `yaml:"microvm_capabilities_allowed" env:"PADDOCK_MICROVM_CAPABILITIES_ALLOWED" doc:"like capabilities_allowed, but only under the microvm driver, where they apply to the sandbox's own kernel; Docker needs CAP_NET_ADMIN, CAP_NET_RAW, CAP_SYS_ADMIN, CAP_SYS_PTRACE and CAP_SYS_RESOURCE"`
 	HostMounts          []string `yaml:"host_mounts" env:"PADDOCK_HOST_MOUNTS" doc:"host directories that sandboxes may mount, including their subdirectories, such as /srv/data:ro or /srv/scratch:rw"`
 	OnStop              string   `yaml:"on_stop" env:"PADDOCK_ON_STOP" doc:"keep: sandboxes keep running when the cubelet or paddock up stops, and are paused when systemd shuts the machine down; pause: they are paused at every stop; kill: running sandboxes and their files are deleted"`
 }

@@ -57,6 +57,8 @@ type Registration struct {
 
 	// RunscCapabilities are the capabilities that sandboxes may add under the runsc driver.
 	RunscCapabilities []string `json:",omitempty"`
+	// MicroVMCapabilities are those under the microvm driver.
+	MicroVMCapabilities []string `json:",omitempty"`
 	// Restore is nil on an older cubelet, which cannot transfer saved state.
 	Restore *Restore `json:",omitempty"`
 }

@@ -89,11 +89,11 @@ func HasCapabilities(allowed, needed []string) bool {
 	return !slices.ContainsFunc(needed, func(name string) bool { return !slices.Contains(allowed, name) })
 }
 
-// RunscCapabilitiesDenied returns fault.CapabilityDenied, with the setting that allows needed under gVisor.
-// The message begins with who, such as "no host allows".
-func RunscCapabilitiesDenied(who string, needed []string) error {
+// CapabilitiesDenied returns fault.CapabilityDenied, with the setting that allows needed under runsc or
+// microvm alone. The message begins with who, such as "no host allows".
+func CapabilitiesDenied(driver, who string, needed []string) error {
 	list := strings.Join(needed, ", ")
 	// The advice is in the message, because E2B's SDKs and a build's log show only that.
-	return fault.New(fault.CapabilityDenied, "%s %s; the operator can set `cubelet.runsc_capabilities_allowed: [%s]` "+
-		"(or PADDOCK_RUNSC_CAPABILITIES_ALLOWED=%s) and restart the cubelet or `paddock up`", who, list, list, strings.Join(needed, ","))
+	return fault.New(fault.CapabilityDenied, "%s %s; the operator can set `cubelet.%s_capabilities_allowed: [%s]` "+
+		"(or PADDOCK_%s_CAPABILITIES_ALLOWED=%s) and restart the cubelet or `paddock up`", who, list, driver, list, strings.ToUpper(driver), strings.Join(needed, ","))
 }

@@ -12,6 +12,7 @@ type shape struct {
 	artifact     template.ArtifactID
 	instanceType string
 	driver       string
+	pause        bool
 	requested    [dims]int64
 	relaxed      int
 	onDemand     bool
@@ -69,7 +70,7 @@ func (c *cycle) cache(relaxed int) *shapeCache {
 		return nil
 	}
 	l := c.ledger
-	key := shape{c.prof, r.Artifact, r.InstanceType, r.Driver, c.requested, relaxed, r.OnDemand}
+	key := shape{c.prof, r.Artifact, r.InstanceType, r.Driver, r.Pause, c.requested, relaxed, r.OnDemand}
 	m := l.cache[key]
 	if m == nil {
 		// Cache a shape only on its second use.

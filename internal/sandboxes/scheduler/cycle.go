@@ -85,9 +85,12 @@ func (c *cycle) begin(s *Scheduler, v *View, l *Ledger, r *Request, now time.Tim
 	}
 	c.holders, _ = v.tags.get(tag{kind: tagArtifact, value: string(r.Artifact)})
 	c.instanceType, _ = v.tags.get(tag{kind: tagType, value: r.InstanceType})
-	if c.driver = nil; r.Volumes {
+	switch c.driver = nil; {
+	case r.Volumes:
 		c.driver, _ = v.tags.get(tag{kind: tagVolumes, value: r.Driver})
-	} else if r.Driver != "" {
+	case r.Pause:
+		c.driver, _ = v.tags.get(tag{kind: tagPause, value: r.Driver})
+	case r.Driver != "":
 		c.driver, _ = v.tags.get(tag{kind: tagDriver, value: r.Driver})
 	}
 	c.direct[0] = r.Direct

@@ -97,8 +97,14 @@ func (c *cycle) parts(n int32) []Part {
 // operator, from a full one, which needs time or more hosts.
 func (c *cycle) placementError(d *Decision) error {
 	if c.req.Volumes && c.driver == nil && c.view.Len() > 0 {
-		return fault.New(fault.Unsupported, "place sandbox %s: no host can mount volumes with %s: use driver runsc or oci, and upgrade older cubelets",
-			c.req.Sandbox, driverName(c.req.Driver))
+		return fault.New(fault.Unsupported, "place sandbox %s: no host can mount volumes with %s: %s",
+			c.req.Sandbox, driverName(c.req.Driver), host.UpgradeAdvice)
+	}
+	if c.req.Pause && c.driver == nil && c.view.Len() > 0 {
+		if offering, _ := c.view.tags.get(tag{kind: tagDriver, value: c.req.Driver}); offering != nil || c.req.Driver == "" {
+			return fault.New(fault.Unsupported, "place sandbox %s: no host can pause with %s, which on_timeout pause and saved state need: %s",
+				c.req.Sandbox, driverName(c.req.Driver), host.UpgradeAdvice)
+		}
 	}
 	if c.req.Driver != "" && c.driver == nil && c.view.Len() > 0 {
 		return fault.New(fault.DriverMissing, "place sandbox %s: no host offers driver %s", c.req.Sandbox, c.req.Driver)

@@ -90,7 +90,7 @@ var filters = map[string]filter{
 			if c.req.EgressProxy {
 				m = filterLanes(m, func(i int) bool { return c.p.hosts[i].EgressProxy })
 			}
-			if c.req.Driver == "" && !c.req.Volumes {
+			if c.req.Driver == "" && !c.req.Volumes && !c.req.Pause {
 				return m
 			}
 			return m & c.driver.word(c.k)
@@ -101,6 +101,9 @@ var filters = map[string]filter{
 			}
 			if c.req.Volumes {
 				return "cannot mount volumes with " + driverName(c.req.Driver)
+			}
+			if c.p.hosts[i].Offers(c.req.Driver) {
+				return "cannot pause with " + driverName(c.req.Driver)
 			}
 			return "does not offer driver " + c.req.Driver
 		},

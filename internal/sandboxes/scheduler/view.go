@@ -44,6 +44,7 @@ const (
 	tagLabel   // key and value
 	tagKey     // has the label, whatever its value
 	tagVolumes // can mount volumes with this driver; empty: with its default driver
+	tagPause   // likewise, can pause
 )
 
 // tag is an indexed attribute of hosts.
@@ -304,10 +305,16 @@ const (
 var builtInLabels = []string{LabelZone, LabelCluster, LabelCPUType, LabelMemory, LabelCores, LabelInstanceType}
 
 func tagsOf(h *host.Record) []tag {
-	tags := make([]tag, 0, 2+len(h.Drivers)+2*len(builtInLabels)+2*len(h.Labels)+len(h.Artifacts))
+	tags := make([]tag, 0, 4+2*len(h.Drivers)+2*len(builtInLabels)+2*len(h.Labels)+len(h.Artifacts))
 	tags = append(tags, tag{kind: tagType, value: h.InstanceType})
 	for _, d := range h.OfferedDrivers() {
 		tags = append(tags, tag{kind: tagDriver, value: d})
+		if h.CanPause(d) {
+			tags = append(tags, tag{kind: tagPause, value: d})
+		}
+	}
+	if h.CanPause("") {
+		tags = append(tags, tag{kind: tagPause})
 	}
 	for _, d := range h.VolumeDrivers {
 		tags = append(tags, tag{kind: tagVolumes, value: d})
@@ -345,7 +352,8 @@ func sameTags(a, b *host.Record) bool {
 	return a.InstanceType == b.InstanceType && a.Zone == b.Zone && a.ClusterLabel == b.ClusterLabel && a.Usage.CPUType == b.Usage.CPUType &&
 		a.Allocatable.MemBytes == b.Allocatable.MemBytes && a.Allocatable.MilliCPU == b.Allocatable.MilliCPU &&
 		maps.Equal(a.Labels, b.Labels) && slices.Equal(a.Artifacts, b.Artifacts) && slices.Equal(a.Drivers, b.Drivers) &&
-		a.DefaultDriver == b.DefaultDriver && slices.Equal(a.VolumeDrivers, b.VolumeDrivers)
+		a.DefaultDriver == b.DefaultDriver && slices.Equal(a.VolumeDrivers, b.VolumeDrivers) &&
+		!slices.ContainsFunc(a.Drivers, func(d string) bool { return a.CanPause(d) != b.CanPause(d) })
 }
 
 // Len returns the number of hosts.

@@ -32,8 +32,8 @@ type Starter struct {
 	Name   string
 	Memory string // of its sandboxes; empty leaves the choice to each create
 	Disk   string
-	// Capabilities are added to its sandboxes, which then run under gVisor.
-	Capabilities []string
+	// Capabilities are added to its sandboxes, by driver. A starter that has any runs only under those drivers.
+	Capabilities map[string][]string
 	packages     []string
 }
 
@@ -48,8 +48,11 @@ var starters = []Starter{
 	}},
 	{
 		Name: template.StarterDocker, Memory: "2Gi", Disk: "8Gi",
-		Capabilities: []string{"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_SYS_ADMIN"},
-		packages:     []string{"docker-buildx", "docker-cli", "docker-compose", "docker.io", "mount", "xz-utils"},
+		Capabilities: map[string][]string{
+			"runsc":   {"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_SYS_ADMIN"},
+			"microvm": {"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_SYS_ADMIN", "CAP_SYS_PTRACE", "CAP_SYS_RESOURCE"},
+		},
+		packages: []string{"docker-buildx", "docker-cli", "docker-compose", "docker.io", "mount", "xz-utils"},
 	},
 }
 

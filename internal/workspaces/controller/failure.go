@@ -66,7 +66,7 @@ func isPermanent(err error) bool {
 	case fault.ClassInvalid, fault.ClassNotFound, fault.ClassForbidden, fault.ClassUnauthenticated:
 		return true
 	default:
-		return isAny(err, fault.GuestOutdated, fault.NodeProtocolError, fault.TemplateNotReady, fault.VolumeLost, fault.DriverMissing,
+		return isAny(err, fault.GuestOutdated, fault.NodeProtocolError, fault.TemplateNotReady, fault.VolumeLost, fault.VolumeRejected, fault.DriverMissing,
 			fault.ProbeFailed, fault.SubmissionConflict)
 	}
 }

@@ -33,7 +33,7 @@ func (m *machine) uninstallCommand() *cobra.Command {
 Settings, templates, snapshots, volumes and paused sandboxes stay for the next ` + "`paddock install`" + `.
 The programs belong to the package, whose removal runs this command.
 
-A paused sandbox never expires. A microVM cannot be paused.`,
+A paused sandbox never expires. Pausing a microVM needs QEMU 10 or newer.`,
 		Example: `  paddock uninstall
   paddock uninstall --purge`,
 		RunE: func(c *cobra.Command, _ []string) error { return m.uninstall(c.Context(), purge, force) },

@@ -28,9 +28,9 @@ import (
 
 // starterFlags are the flags of `tpl starter`.
 type starterFlags struct {
-	mirror, security, alias, disk string
-	resources                     client.ResourceSpec
-	verbose                       bool
+	mirror, security, alias, disk, driver string
+	resources                             client.ResourceSpec
+	verbose                               bool
 }
 
 func starterCommand(a *cli.App) *cobra.Command {
@@ -41,11 +41,13 @@ func starterCommand(a *cli.App) *cobra.Command {
 
   base                 bash, git, Git LFS, curl, make, Python with pip, Node with npm, and the user "user" with sudo
   code-interpreter-v1  also Jupyter kernels, pandas and matplotlib, for E2B's code interpreter SDKs
-  docker               base with Docker, Buildx and Compose; a host must allow its capabilities in cubelet.runsc_capabilities_allowed
+  docker               base with Docker, Buildx and Compose; a host must allow its capabilities in cubelet.runsc_capabilities_allowed,
+                       or with --driver microvm in cubelet.microvm_capabilities_allowed
 
 This command checks Debian's signature, and downloads and unpacks the packages. A sandbox without network access runs their scripts.`,
 		Example: `  paddock tpl starter base
-  paddock tpl starter code-interpreter-v1 --memory 2Gi`,
+  paddock tpl starter code-interpreter-v1 --memory 2Gi
+  paddock tpl starter docker --driver microvm`,
 		ValidArgs: starter.Names(),
 		RunE:      func(c *cobra.Command, args []string) error { return s.run(c.Context(), a, args[0]) },
 	}
@@ -57,6 +59,7 @@ This command checks Debian's signature, and downloads and unpacks the packages. 
 	f.StringVar(&s.resources.CPU, "cpu", "", "CPU of each sandbox, such as 2000m or 2 (default 1)")
 	f.StringVar(&s.resources.Mem, "memory", "", "memory of each sandbox (default 512Mi; 1Gi for the code interpreter, 2Gi for docker)")
 	f.StringVar(&s.disk, "writable-layer-size", "", "writable disk space of each sandbox (default 2Gi; 8Gi for docker)")
+	f.StringVar(&s.driver, "driver", "", "runtime of the template's sandboxes: runsc, oci or microvm (default: the host's; runsc for docker)")
 	f.BoolVarP(&s.verbose, "verbose", "v", false, "print the build's log")
 	return c
 }
@@ -90,12 +93,12 @@ func (s *starterFlags) run(ctx context.Context, a *cli.App, name string) error {
 		Overrides: &client.ContainerOverride{Resources: &s.resources},
 		Build:     client.BuildSpec{Dockerfile: starter.Dockerfile, Target: name, Network: &client.NetworkConfig{AllowInternetAccess: new(false)}},
 	}
-	if len(chosen.Capabilities) > 0 {
-		r.Driver = host.DriverRunsc // an older master ignores RunscOnly
-		r.Overrides.Security = &client.SecurityContext{Capabilities: &client.Capabilities{Add: chosen.Capabilities, RunscOnly: true}}
+	needed, err := s.setDriver(&r, chosen)
+	if err != nil {
+		return err
 	}
 	return a.WithClient(func(api *client.Client) error {
-		if err := checkAllowed(ctx, api, chosen.Capabilities); err != nil {
+		if err := checkAllowed(ctx, api, r.Driver, needed); err != nil {
 			return err
 		}
 		limits, err := api.UploadLimits(ctx)
@@ -126,9 +129,27 @@ func (s *starterFlags) run(ctx context.Context, a *cli.App, name string) error {
 	})
 }
 
+// setDriver gives a build its driver and the capabilities that the starter needs there, which it returns.
+func (s *starterFlags) setDriver(r *client.BuildRequest, chosen starter.Starter) ([]string, error) {
+	r.Driver = s.driver
+	if err := host.CheckDriver(s.driver); err != nil || len(chosen.Capabilities) == 0 {
+		return nil, err
+	}
+	r.Driver = cmp.Or(s.driver, host.DriverRunsc) // an older master ignores RunscOnly
+	needed, ok := chosen.Capabilities[r.Driver]
+	if !ok {
+		return nil, fault.New(fault.InvalidInput, "--driver %s: the capabilities of starter %s would apply to the host's kernel; use runsc or microvm", r.Driver, chosen.Name)
+	}
+	r.Build.Args = map[string]string{"DRIVER": r.Driver}
+	r.Overrides.Security = &client.SecurityContext{Capabilities: &client.Capabilities{
+		Add: needed, RunscOnly: r.Driver == host.DriverRunsc, MicroVMOnly: r.Driver == host.DriverMicroVM,
+	}}
+	return needed, nil
+}
+
 // checkAllowed reports before the downloads that a starter's capabilities are not granted. Only
 // operators can list hosts; others learn about those when they submit the build.
-func checkAllowed(ctx context.Context, api *client.Client, needed []string) error {
+func checkAllowed(ctx context.Context, api *client.Client, driver string, needed []string) error {
 	if len(needed) == 0 {
 		return nil
 	}
@@ -146,10 +167,14 @@ func checkAllowed(ctx context.Context, api *client.Client, needed []string) erro
 		}
 	}
 	hosts, err := api.ListHosts(ctx)
-	if err != nil || slices.ContainsFunc(hosts, func(h client.Host) bool { return sandbox.HasCapabilities(h.RunscCapabilities, needed) }) {
+	allows := func(h client.Host) bool {
+		reported := host.Registration{RunscCapabilities: h.RunscCapabilities, MicroVMCapabilities: h.MicroVMCapabilities}
+		return sandbox.HasCapabilities(reported.AllowedCapabilities(driver), needed)
+	}
+	if err != nil || slices.ContainsFunc(hosts, allows) {
 		return err
 	}
-	return sandbox.RunscCapabilitiesDenied("no host allows", needed)
+	return sandbox.CapabilitiesDenied(driver, "no host allows", needed)
 }
 
 // drawStarter shows the whole build as one line.

@@ -41,7 +41,10 @@ type HostMount struct {
 // AllowedCapabilities returns the capabilities that a driver's sandboxes may add, sorted.
 func AllowedCapabilities(cfg config.Cubelet, driver string) []string {
 	allowed := slices.Clone(cfg.CapabilitiesAllowed)
-	if driver == host.DriverRunsc {
+	switch driver {
+	case host.DriverMicroVM:
+		allowed = append(allowed, cfg.MicroVMCapabilities...)
+	case host.DriverRunsc:
 		allowed = append(allowed, cfg.RunscCapabilities...)
 	}
 	slices.Sort(allowed)
@@ -61,8 +64,8 @@ func ParsePrivileges(cfg config.Cubelet, driver string, p *hostpb.Privileges) (*
 		}
 		switch added := sandbox.ExtraCapabilities(parsed.Capabilities); {
 		case sandbox.HasCapabilities(AllowedCapabilities(cfg, driver), added):
-		case driver == host.DriverRunsc:
-			return nil, sandbox.RunscCapabilitiesDenied("host "+cfg.NodeID+" does not allow", added)
+		case driver == host.DriverRunsc, driver == host.DriverMicroVM:
+			return nil, sandbox.CapabilitiesDenied(driver, "host "+cfg.NodeID+" does not allow", added)
 		default:
 			return nil, fault.New(fault.CapabilityDenied, "host %s does not allow %s under driver %.64s", cfg.NodeID, strings.Join(added, ", "), driver)
 		}

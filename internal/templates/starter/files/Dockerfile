@@ -48,10 +48,12 @@ RUN bash /packages/install.sh prepare
 FROM before-docker AS docker
 ADD docker/files/*.tar.zst /
 RUN bash /packages/install.sh configure
+ARG DRIVER=runsc
 # gVisor has only the legacy interface of iptables.
-RUN usermod --append --groups docker user && \
+RUN usermod --append --groups docker user && if [ "$DRIVER" = runsc ]; then \
+    touch /etc/docker-under-gvisor && \
     update-alternatives --set iptables /usr/sbin/iptables-legacy && \
-    update-alternatives --set ip6tables /usr/sbin/ip6tables-legacy
+    update-alternatives --set ip6tables /usr/sbin/ip6tables-legacy; fi
 COPY --chmod=755 files/docker/start.sh /usr/local/bin/start-docker
 HEALTHCHECK --start-period=5m CMD ["curl", "--fail", "--silent", "--noproxy", "*", "--unix-socket", "/run/docker.sock", "http://localhost/_ping"]
 CMD ["start-docker"]

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Prepares a gVisor sandbox for Docker, and keeps dockerd running.
+# Prepares a sandbox for Docker, and keeps dockerd running.
 set -euo pipefail
 [ "$EUID" = 0 ] || exec sudo --preserve-env "$0"
 exec {lock}>/run/start-docker.lock
@@ -8,16 +8,18 @@ flock --nonblock "$lock" || { echo 'Docker is already running' >&2 && exit 1; }
 # Saved files include /run, with the process IDs and sockets of the previous start.
 rm -rf /run/docker /run/docker.{pid,sock} /run/containerd
 
-if ! [ -d /sys/fs/cgroup/devices ]; then
-	mount -t tmpfs cgroup /sys/fs/cgroup
-	for controller in cpu cpuacct cpuset devices job memory pids; do
-		mount --mkdir -t cgroup -o "$controller" cgroup "/sys/fs/cgroup/$controller"
-	done
-fi
+if [ -e /etc/docker-under-gvisor ]; then
+	if ! [ -d /sys/fs/cgroup/devices ]; then
+		mount -t tmpfs cgroup /sys/fs/cgroup
+		for controller in cpu cpuacct cpuset devices job memory pids; do
+			mount --mkdir -t cgroup -o "$controller" cgroup "/sys/fs/cgroup/$controller"
+		done
+	fi
 
-# Leaves published ports to docker-proxy. gVisor does not list all rules as they were given, so
-# dockerd may fail to delete the DNAT rule of a container that is gone.
-for chain in PREROUTING OUTPUT; do iptables --table nat --insert "$chain" --jump ACCEPT; done
+	# Leaves published ports to docker-proxy. gVisor does not list all rules as they were given, so
+	# dockerd may fail to delete the DNAT rule of a container that is gone.
+	for chain in PREROUTING OUTPUT; do iptables --table nat --insert "$chain" --jump ACCEPT; done
+fi
 
 # Docker assumes an MTU of 1500, which the sandbox's link may not have.
 link=$(awk '$2 == "00000000" { print $1; exit }' /proc/net/route)
