@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Unpacks Debian's current cloud kernel: vmlinuz, modules/ for the init of the
-# microvm driver, and lib/modules for the emulated machine of the tests. Nothing
-# is installed on this machine. Run it again to update the kernel; running
+# Unpacks Debian's current cloud kernel: vmlinuz, modules/ and on-demand/ for the init
+# of the microvm driver, and lib/modules for the emulated machine of the tests. Nothing
+# is installed on this machine. Run it again to update the kernel; running and saved
 # sandboxes keep theirs.
 # usage: kernel.sh DIR
 . "$(dirname "$0")/lib.sh"
@@ -30,25 +30,36 @@ with_dependencies() {
 
 mkdir modules
 n=10
-with_dependencies virtio_pci virtio_blk virtio_net virtio_console ext4 overlay |
+with_dependencies virtio_pci virtio_blk virtio_net virtio_console ext4 overlay tcp_diag |
 	while read -r module; do
 		xz -dcf "$module" >"modules/$n-$(basename "$module" .xz)"
 		n=$((n + 1))
 	done
 
-# What a host of sandboxes may load: packet filtering, traffic control, virtual
-# links and loop devices.
-from=tree/lib/modules/$version to=host/lib/modules/$version
-mkdir -p "$to"
-cp "$from"/modules.{order,builtin*} "$to/"
-mapfile -t filters < <(find "$from"/kernel/net/{netfilter,ipv4/netfilter,ipv6/netfilter,sched} -name '*.ko*' -printf '%f\n' | sed 's/\.ko.*//')
-with_dependencies "${filters[@]}" veth dummy tun bridge loop overlay inet_diag tcp_diag |
-	while read -r module; do xz -dcf "$module" >"$to/$(basename "$module" .xz)"; done
-depmod -b host "$version"
+from=tree/lib/modules/$version
+# collect ROOT MODULE...: makes ROOT/lib/modules with the modules and their index.
+collect() {
+	local to=$1/lib/modules/$version
+	mkdir -p "$to"
+	cp "$from"/modules.{order,builtin*} "$to/"
+	with_dependencies "${@:2}" | while read -r module; do xz -dcf "$module" >"$to/$(basename "$module" .xz)"; done
+	depmod -b "$1" "$version"
+}
+
+# What a host of containers may load: packet filtering, traffic control, virtual links and loop devices.
+mapfile -t common < <(find "$from"/kernel/net/{netfilter,ipv4/netfilter,ipv6/netfilter,sched} -name '*.ko*' -printf '%f\n' | sed 's/\.ko.*//')
+common+=(veth dummy tun bridge loop overlay inet_diag tcp_diag)
+collect host "${common[@]}" kvm_amd
+
+# These stay in a sandbox's memory, so that its saved state needs no other file.
+collect guest "${common[@]}" br_netfilter xfrm_user macvlan ipvlan vxlan fuse squashfs binfmt_misc {udp,unix,netlink}_diag
+mkdir on-demand
+mv guest/lib/modules/"$version"/{*.ko,modules.dep,modules.alias} on-demand/
+gzip -9n on-demand/*.ko
 
 cd "$OLDPWD"
 mkdir -p "$out"
-rm -rf "$out/version" "$out/modules" "$out/lib"
-mv "$work/modules" "$work/host/lib" "$out/"
+rm -rf "$out/version" "$out/modules" "$out/on-demand" "$out/lib"
+mv "$work/modules" "$work/on-demand" "$work/host/lib" "$out/"
 install -m 644 "$work/tree/boot/vmlinuz-$version" "$out/vmlinuz"
 echo "$version" >"$out/version" # last: setup.sh takes it to mean complete

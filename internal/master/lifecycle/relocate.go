@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -120,7 +121,7 @@ func (svc *Service) ensureHost(ctx context.Context, id sandbox.ID) error {
 // endOrRelease handles a sandbox that is missing from its host, or has exited there. If the host is to
 // blame, a durable copy keeps it paused.
 func (svc *Service) endOrRelease(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, reported *hostpb.Sandbox, reason string) (sandbox.Sandbox, error) {
-	if reported == nil || reported.GetReason() == sandbox.ExitHostRestarted || reported.GetReason() == sandbox.ExitImageDamaged {
+	if reported == nil || slices.Contains([]string{sandbox.ExitHostRestarted, sandbox.ExitImageDamaged, sandbox.ExitCrashed}, reported.GetReason()) {
 		c, err := svc.Durable.ReleaseSandbox(ctx, tx, s)
 		if err != nil {
 			return s, err

@@ -231,6 +231,7 @@ func (c *Config) checkCubelet(k *checker) {
 	k.between("cubelet.warm.memory_mib", l.Warm.MemoryMiB, 0, 1<<30)
 	l.Warm.checkTemplates(k)
 	k.oneOf("cubelet.microvm.accel", l.MicroVM.Accel, "auto", "kvm", "tcg")
+	k.between("cubelet.microvm.booted_templates", l.MicroVM.BootedTemplates, 0, 10_000)
 	k.positive("cubelet.start_timeout", l.StartTimeout)
 	k.oneOf("cubelet.on_stop", l.OnStop, "keep", "pause", "kill")
 	k.oneOf("cubelet.runsc_platform", l.RunscPlatform, "systrap", "kvm")

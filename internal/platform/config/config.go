@@ -193,6 +193,8 @@ type MicroVM struct {
 	QEMU      string `yaml:"qemu" env:"PADDOCK_MICROVM_QEMU" doc:"path, or name in PATH, of QEMU for x86-64; it must be executable by every user. With the default value, qemu/qemu-system-x86_64 next to the paddock binary is used if it exists"`
 	KernelDir string `yaml:"kernel_dir" env:"PADDOCK_MICROVM_KERNEL_DIR" doc:"directory with the guest kernel's vmlinuz and modules/; empty: microvm next to the paddock binary"`
 	Init      string `yaml:"init" env:"PADDOCK_MICROVM_INIT" doc:"path of the microVM init program; empty: paddock-vminit next to the paddock binary"`
+
+	BootedTemplates int `yaml:"booted_templates" env:"PADDOCK_MICROVM_BOOTED_TEMPLATES" doc:"number of booted templates that the host keeps for creates to restore, one for each template and size; 0: boot every sandbox"`
 }
 
 // Warm configures a host's pools of pre-started sandboxes.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
@@ -15,7 +16,8 @@ import (
 // maxForwards caps the concurrent forwarded connections of one sandbox.
 const maxForwards = 1024
 
-// FindRunning is Find, but returns fault.SandboxNotReady unless the sandbox is running.
+// FindRunning is Find, but returns fault.SandboxNotReady unless the sandbox is running, and
+// fault.DiskFull while the host's full disk keeps it stopped.
 func (c *Cubelet) FindRunning(id string) (*Instance, error) {
 	s, err := c.Find(id)
 	if err != nil {
@@ -25,6 +27,9 @@ func (c *Cubelet) FindRunning(id string) (*Instance, error) {
 	defer c.mu.Unlock()
 	if s.state != running {
 		return nil, fault.New(fault.SandboxNotReady, "sandbox %s is %s", id, sandbox.Describe(s.state, s.reason))
+	}
+	if d, ok := s.driver.(runtime.Machine); ok {
+		return s, d.Stalled(s.box.ID)
 	}
 	return s, nil
 }

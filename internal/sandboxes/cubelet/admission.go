@@ -175,11 +175,20 @@ func (c *Cubelet) reserveNetworkLocked(id string) (network.Network, error) {
 func (s *Instance) reservation() host.Resources {
 	switch {
 	case s.reserved:
-		return s.spec.Resources
+		return s.spec.Resources.Add(s.overhead())
 	case s.status.Saved != nil:
 		return host.Resources{DiskBytes: max(s.spec.Resources.DiskBytes, s.status.Saved.Bytes)}
 	}
 	return host.Resources{}
+}
+
+// overhead is what a virtual machine takes beyond its request. The scheduler cannot know it in advance, so
+// it counts only once the sandbox is admitted.
+func (s *Instance) overhead() (r host.Resources) {
+	if d, ok := s.driver.(runtime.Machine); ok {
+		r.MemBytes = d.Overhead(s.spec.Resources.MemBytes)
+	}
+	return r
 }
 
 func (c *Cubelet) usedLocked() host.Resources {

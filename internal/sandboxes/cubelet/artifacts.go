@@ -7,6 +7,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/images"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
 // Images returns the host's artifact store.
@@ -32,9 +33,14 @@ func (c *Cubelet) RemoveArtifact(ctx context.Context, id string) error {
 	return c.images.Remove(id)
 }
 
-// dropPreparedLocked removes the checkpoints of an artifact and stops the refills of its warm pools.
+// dropPreparedLocked removes the checkpoints and booted templates of an artifact, and stops the refills of its warm pools.
 func (c *Cubelet) dropPreparedLocked(id string) {
 	c.checkpoints.RemoveArtifactLocked(id)
+	for _, d := range c.drivers {
+		if machines, ok := d.(runtime.Machine); ok {
+			machines.Forget(c.images.Path(id))
+		}
+	}
 	maps.DeleteFunc(c.warm.demand, func(s shape, _ demand) bool { return s.artifact == id })
 }
 

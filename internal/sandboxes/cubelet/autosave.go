@@ -15,7 +15,7 @@ func (c *Cubelet) autosave(ctx context.Context, s *Instance) error {
 	c.mu.Lock()
 	runs := s.state == running && s.next == nil
 	c.mu.Unlock()
-	if _, ok := s.driver.(runtime.Differ); !ok || !runs {
+	if _, ok := s.driver.(runtime.Differ); !ok || !runs || runtime.Lacks(s.driver, "autosaves") != nil {
 		return nil
 	}
 	return c.writeAutosave(ctx, s, func() error { return nil })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/jobs"
@@ -27,7 +28,7 @@ func (c *Cubelet) initComponents() {
 		Dir: filepath.Join(c.dir, "starts"), Log: c.log, Go: c.wg.Go,
 		Eligible: func(e journal.Spec) bool {
 			_, ok := c.drivers[e.Driver].(runtime.Checkpointer)
-			return ok && warmEligible(e)
+			return ok && c.warmEligible(e)
 		},
 	}
 	c.warm = warmPool{
@@ -45,6 +46,7 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 	start := func(run func(context.Context)) { c.wg.Go(func() { run(ctx) }) }
 	start(jobs.Housekeeper{Log: c.log, Sandboxes: c.jobSandboxes, ReserveRevisions: func() error { return c.revision.extend(&c.mu) }}.Run)
 	start(jobs.DiskMonitor{Dir: c.dir, Measure: c.measureDisk, Reserved: func() int64 { return c.diskNow(nil).Reserved() }}.Run)
+	start(func(ctx context.Context) { periodic.Run(ctx, unstallInterval, c.unstall) })
 	start(jobs.CacheTrimmer{Exceeded: c.cacheExceeded, EvictOne: func(ctx context.Context) bool { return c.reclaimCache(ctx, 0) }}.Run)
 	start(jobs.Autosaver{Interval: cfg.AutosaveInterval, Log: c.log, Sandboxes: c.jobSandboxes}.Run)
 	if cfg.Warm.MaxPerTemplate != 0 {

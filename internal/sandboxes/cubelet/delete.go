@@ -105,6 +105,9 @@ func (c *Cubelet) release(ctx context.Context, s *Instance) error {
 	defer s.opMu.Unlock()
 	s.guest.Close()
 	c.cores.Forget(s.box.ID)
+	if s.isMachine() && len(s.spec.Volumes) > 0 { // a small limit would slow down their flush
+		_ = s.group.LimitCPU(max(1000, s.spec.Resources.MilliCPU)) // the group may be gone
+	}
 	// Kill the processes first: they use the other resources.
 	if err := killFrozen(ctx, s.driver, s.box.ID); err != nil {
 		return err

@@ -139,8 +139,13 @@ func (c *Cubelet) stat(ctx context.Context, s *Instance) *hostpb.SandboxStats {
 	u, size := s.group.Usage(), s.footprint(supervisorTimeout)
 	m.CpuUs, m.MemBytes, m.Processes, m.OomKills = u.CPUMicros, size.memory, u.Processes, u.OOMKills
 	m.MemBytes = min(m.MemBytes, m.MemLimitBytes) // cached files can fill the headroom of the cgroup
-	m.OomKills += max(0, s.limitEvents(ctx, supervisorTimeout).OOMKills)
 	m.DiskBytes = size.files
+	if inside, known := s.usageInside(ctx, supervisorTimeout); known && inside.Processes > 0 {
+		m.MemBytes, m.DiskBytes = min(max(0, inside.MemBytes), m.MemLimitBytes), min(max(0, inside.DiskBytes), m.DiskLimitBytes)
+		m.Processes, m.OomKills = min(inside.Processes, maxPIDs), max(0, inside.OOMKills)
+	} else {
+		m.OomKills += max(0, s.limitEvents(ctx, supervisorTimeout).OOMKills)
+	}
 	m.RxBytes, m.TxBytes = c.nets.Traffic(e.Network)
 	return m
 }

@@ -3,10 +3,13 @@ package cubelet
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/diskspace"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
@@ -68,6 +71,27 @@ func (c *Cubelet) measureDisk() {
 	}
 	c.measureVolumes()
 	c.trimCheckpoints()
+}
+
+// unstallInterval is the interval between calls of unstall.
+const unstallInterval = 3 * time.Second
+
+// unstall continues the virtual machines that a full disk has stopped.
+func (c *Cubelet) unstall(ctx context.Context) {
+	for _, s := range c.instances() {
+		d, ok := s.driver.(runtime.Machine)
+		if !ok {
+			continue
+		}
+		if e, current, _ := c.observe(s); current == running {
+			ctx, cancel := context.WithTimeout(ctx, supervisorTimeout)
+			before := d.Stalled(e.BoxID())
+			if d.Unstall(ctx, e.BoxID()); before == nil && d.Stalled(e.BoxID()) != nil {
+				c.log.ErrorContext(ctx, "a sandbox is stopped until the disk has room for its writes", slog.String("sandbox_id", s.id))
+			}
+			cancel()
+		}
+	}
 }
 
 func (c *Cubelet) measureSandbox(s *Instance) (files int64) {

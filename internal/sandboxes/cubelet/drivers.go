@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/oci"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
@@ -30,35 +31,30 @@ type driver interface {
 type driverKind struct {
 	// open returns the driver. dir is for its state alone, has a short path, and
 	// does not survive a reboot.
-	open func(cfg config.Cubelet, dir string) (driver, error)
+	open func(c *Cubelet, dir string) (driver, error)
 	// setting is the configuration key to check when open fails.
 	setting string
 	// state is a glob, relative to dir, for the files that belong to sandboxes.
 	state string
-	// warm is set if a sandbox can be started in advance and given its hostname and memory limit
-	// later.
-	warm bool
+	// fixedSize is set if a warm sandbox must have the memory and the CPUs of the create that claims it.
+	fixedSize bool
 	// ownCgroup is set if the runtime creates a cgroup below the sandbox's and exposes it inside.
 	ownCgroup bool
-	// volumes is set if the runtime can mount volumes.
-	volumes bool
-	// check, if set, rejects a sandbox that the driver cannot run, before anything is created.
-	check func(journal.Entry) error
 }
 
 // driverKinds is the table of runtime drivers, by their names in package host.
 var driverKinds = map[string]driverKind{
 	host.DriverRunsc: {
 		open:    openRunsc,
-		setting: "cubelet.runsc", state: "*", warm: true, volumes: true,
+		setting: "cubelet.runsc", state: "*",
 	},
 	host.DriverOCI: {
-		open:    func(cfg config.Cubelet, dir string) (driver, error) { return oci.Open(cfg.Runc, dir) },
-		setting: "cubelet.runc", state: "*/*", warm: true, ownCgroup: true, volumes: true,
+		open:    func(c *Cubelet, dir string) (driver, error) { return oci.Open(c.cfg.Cubelet.Runc, dir) },
+		setting: "cubelet.runc", state: "*/*", ownCgroup: true,
 	},
 	host.DriverMicroVM: {
-		open:    func(cfg config.Cubelet, dir string) (driver, error) { return microvm.Open(cfg.MicroVM, dir) },
-		setting: "cubelet.microvm", state: "*", check: checkMicroVM,
+		open:    openMicroVM,
+		setting: "cubelet.microvm", state: "*", fixedSize: true,
 	},
 }
 
@@ -73,22 +69,23 @@ func checkPlatform(cfg config.Cubelet) error {
 	return nil
 }
 
-func openRunsc(cfg config.Cubelet, dir string) (driver, error) {
-	d, err := runsc.Open(cfg.Runsc, dir)
+func openRunsc(c *Cubelet, dir string) (driver, error) {
+	d, err := runsc.Open(c.cfg.Cubelet.Runsc, dir)
 	if err != nil {
 		return nil, err
 	}
-	d.Platform = cfg.RunscPlatform
+	d.Platform = c.cfg.Cubelet.RunscPlatform
 	return d, nil
 }
 
-// checkMicroVM describes e before its mounts and layer have paths: only their
-// presence matters.
-func checkMicroVM(e journal.Entry) error {
-	privileges, _ := e.Privileges.ForRuntime()
-	return microvm.Check(runtime.Sandbox{
-		ID: e.ID, MemBytes: e.Resources.MemBytes, Privileges: privileges, Mounts: make([]runtime.Mount, len(e.HostMounts)), Layer: e.Snapshot,
-	})
+func openMicroVM(c *Cubelet, dir string) (driver, error) {
+	return microvm.Open(c.cfg.Cubelet.MicroVM, dir, filepath.Join(c.dir, host.DriverMicroVM), c.log)
+}
+
+// isMachine reports whether s is a virtual machine: see runtime.Machine.
+func (s *Instance) isMachine() bool {
+	_, ok := s.driver.(runtime.Machine)
+	return ok
 }
 
 // openDrivers opens the configured drivers and any others that journaled sandboxes use, because
@@ -111,7 +108,7 @@ func (c *Cubelet) openDrivers() error {
 		if !ok {
 			return fault.New(fault.BadConfig, "%s requires driver %q, which this version does not support", who, name)
 		}
-		if c.drivers[name], err = kind.open(c.cfg.Cubelet, filepath.Join(c.runDir, name)); err != nil {
+		if c.drivers[name], err = kind.open(c, filepath.Join(c.runDir, name)); err != nil {
 			return fault.Wrap(fault.ToolMissing, err, "%s requires driver %s: check %s", who, name, kind.setting)
 		}
 	}
@@ -124,11 +121,13 @@ func (c *Cubelet) openDrivers() error {
 func (c *Cubelet) checkDriver(e journal.Entry) error {
 	l := c.cfg.Cubelet
 	if slices.Contains(l.Drivers, e.Driver) {
-		if len(e.Volumes) > 0 && !driverKinds[e.Driver].volumes {
-			return fault.New(fault.Unsupported, "sandbox %s: driver %s cannot mount volumes: use another driver", e.ID, e.Driver)
-		}
-		if check := driverKinds[e.Driver].check; check != nil {
-			return check(e)
+		if d, ok := c.drivers[e.Driver].(runtime.Limited); ok {
+			// The mounts and the layer have no paths yet, and only their presence matters.
+			box := runtime.Sandbox{ID: e.ID, Mounts: make([]runtime.Mount, len(e.HostMounts)), Disks: make([]runtime.Disk, len(e.Volumes)), Layer: e.Snapshot}
+			if e.Saved != nil {
+				box.Layer = savedstate.LayerFile
+			}
+			return d.Check(box)
 		}
 		return nil
 	}

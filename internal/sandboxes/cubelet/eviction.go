@@ -34,7 +34,7 @@ func (p *warmPool) evictForCapacityLocked(now time.Time) {
 func (p *warmPool) retainedLocked() (used host.Resources) {
 	for _, w := range p.instances {
 		if !w.removing {
-			used = used.Add(w.spec.Resources)
+			used = used.Add(w.idleReservation())
 		}
 	}
 	return used

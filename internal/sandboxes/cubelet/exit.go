@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
@@ -32,6 +33,10 @@ func (c *Cubelet) handleExit(s *Instance) {
 	if rebooted {
 		reason = sandbox.ExitHostRestarted
 	}
+	if s.crashed() && c.pauseWithAutosave(s, reason) {
+		c.metrics.exited.WithLabelValues(cause).Inc()
+		return
+	}
 	if !c.markExited(s, reason) {
 		return // the cubelet stopped it
 	}
@@ -55,6 +60,43 @@ func (c *Cubelet) handleExit(s *Instance) {
 	c.heartbeatSoon()
 }
 
+func (s *Instance) crashed() bool {
+	d, ok := s.driver.(runtime.Machine)
+	return ok && d.Crashed(s.box)
+}
+
+// pauseWithAutosave makes a paused sandbox of one that has crashed, and reports whether it had an autosave for
+// that. It keeps the generation; the master's reconciler follows the new state.
+func (c *Cubelet) pauseWithAutosave(s *Instance, reason string) (done bool) {
+	finished := c.retry(s, "failed to keep the autosave of a crashed sandbox", func(ctx context.Context) error {
+		s.opMu.Lock()
+		defer s.opMu.Unlock()
+		c.mu.Lock()
+		if s.state != running || c.saved.AutosavedAt(s.box.ID).IsZero() {
+			c.mu.Unlock()
+			return nil
+		}
+		e := s.entry()
+		s.state = pausing // refuses other transitions
+		c.mu.Unlock()
+		err := c.saved.RecoverAutosave(ctx, &e, "in a crash of its virtual machine")
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		switch done = err == nil && e.Saved != nil && !s.removing; {
+		case done:
+			s.state, s.reason, s.status.Phase, s.status.Saved = paused, reason, e.Phase, e.Saved
+			s.cancelAlive()
+		case !s.removing:
+			s.state = running
+		}
+		return err
+	})
+	if done {
+		c.releasePaused(s)
+	}
+	return done || !finished // the next start recovers it
+}
+
 func (c *Cubelet) markExited(s *Instance, reason string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -76,6 +118,8 @@ func exitCause(s *Instance, memBytes int64) (cause, reason string) {
 		return "pids", fmt.Sprintf("pids: the sandbox exceeded its limit of %d host processes", maxPIDs)
 	case s.endedOnDamage():
 		return "memory_image_damaged", sandbox.ExitImageDamaged
+	case s.crashed():
+		return "runtime_failed", sandbox.ExitCrashed
 	}
 	return "exited", "exited: the sandbox's init process ended"
 }

@@ -85,11 +85,17 @@ func (c *Cubelet) exportLayer(ctx context.Context, sandboxID, snapshotID, path s
 	case !ok:
 		return "", fault.New(fault.Unsupported, "sandbox %s: its driver cannot export file changes", s.id)
 	default:
+		if err := runtime.Lacks(s.driver, "commits"); err != nil {
+			return "", err
+		}
 		var limit int64
 		if limit, err = s.stateWriter().CheckSpace(filepath.Dir(path), false); err != nil {
 			return "", err
 		}
 		err = c.whileFrozen(ctx, s, func(ctx context.Context) error { return s.stateWriter().WriteLayer(ctx, differ, path, limit) })
+	}
+	if errors.Is(err, fault.Unsupported) {
+		return "", err
 	}
 	if err != nil {
 		return "", savedstate.OrDiskFault(fault.Wrap(fault.RuntimeFailed, err, "file changes of sandbox %s", s.id))

@@ -7,6 +7,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/sysstat"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
@@ -40,7 +41,7 @@ func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
 		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(), Restore: restore,
 		Capacity: physical, Allocatable: c.allocatable, Version: c.version, Revision: c.revision.next,
 		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true, EgressProxy: true, RunscCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverRunsc),
-		VolumeDrivers: slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return !driverKinds[name].volumes }),
+		VolumeDrivers: slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return runtime.Lacks(c.drivers[name], "volumes") != nil }),
 	}, nil
 }
 

@@ -151,7 +151,7 @@ func (c *Cubelet) runtimeSandbox(e journal.Entry, group *cgroup.Group) runtime.S
 	return runtime.Sandbox{
 		Privileges: privileges,
 		ID:         e.BoxID(), Dir: filepath.Join(dir, "runtime"), NetNS: e.Network.Path(), WritableBytes: e.Writable, Hostname: e.Hostname,
-		Args: []string{guestPath}, Env: env,
+		Args: []string{guestPath}, Env: env, IdlePort: guestclient.GuestPort,
 		Log: filepath.Join(dir, "log"), Files: c.rootFiles(e), Join: group.Command, OpenFiles: e.OpenFiles,
 		Image: c.images.Path(e.ArtifactID), MemBytes: e.Resources.MemBytes, MilliCPU: e.Resources.MilliCPU, PIDs: maxPIDs, ShmBytes: e.Shm,
 		OneCore: c.canPin(e.Driver) && fitsOneCore(e),

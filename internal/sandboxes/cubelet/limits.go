@@ -107,29 +107,40 @@ func filesHint(events runtime.LimitEvents, memBytes int64) string {
 // WatchLimits returns a function that describes the limit that s is known to have hit since this
 // call, or returns "" if there is none.
 func (s *Instance) WatchLimits(ctx context.Context) func() string {
-	count := func() (kills int, known bool) {
-		inside, ok := s.driver.(runtime.Enforcer)
-		if !ok {
-			return s.group.OOMKills(), true
+	if _, ok := s.driver.(runtime.Enforcer); ok {
+		before, known := s.usageInside(ctx, enforcerTimeout)
+		return func() string {
+			switch now, _ := s.usageInside(ctx, enforcerTimeout); { // 0 if unknown
+			case known && now.OOMKills > before.OOMKills:
+				return oomReason
+			case known && now.PIDRefusals > before.PIDRefusals:
+				return forkReason
+			}
+			return ""
 		}
-		ctx, cancel := context.WithTimeout(ctx, enforcerTimeout)
-		defer cancel()
-		_, kills, err := inside.Enforced(ctx, s.box.ID)
-		return kills, err == nil
 	}
-	start := time.Now().UnixNano()
-	before, known := count()
+	start, before := time.Now().UnixNano(), s.group.OOMKills()
 	return func() string {
-		events := s.limitEvents(ctx, enforcerTimeout)
-		now, _ := count() // 0 if unknown
-		switch {
+		switch events := s.limitEvents(ctx, enforcerTimeout); {
 		case events.LastOOM > start:
 			return oomReason + filesHint(events, s.box.MemBytes)
-		case known && now > before:
+		case s.group.OOMKills() > before:
 			return oomReason
 		case events.LastForkRefusal > start:
 			return forkReason
 		}
 		return ""
 	}
+}
+
+// usageInside returns what the sandbox's own kernel counts, if it has one that responds in time.
+func (s *Instance) usageInside(ctx context.Context, wait time.Duration) (_ runtime.Usage, known bool) {
+	d, ok := s.driver.(runtime.Enforcer)
+	if !ok {
+		return runtime.Usage{}, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	usage, err := d.Usage(ctx, s.box.ID)
+	return usage, err == nil
 }

@@ -63,7 +63,7 @@ func (c *Cubelet) saveAndPause(ctx context.Context, s *Instance, generation int6
 		return err
 	}
 	writer := s.stateWriter()
-	writer.MemoryLost = s.endedOnDamage
+	writer.MemoryLost = func() bool { return s.endedOnDamage() || s.crashed() }
 	saved, err := writer.Save(ctx, c.dir, c.saved.Path(s.box.ID, generation), withMemory)
 	if err == nil {
 		err = c.checkSavedMemory(s, saved)

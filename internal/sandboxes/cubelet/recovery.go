@@ -32,7 +32,7 @@ func (c *Cubelet) recoverSandboxes(ctx context.Context) error {
 		return err
 	}
 	for i := range entries {
-		if err := c.saved.RecoverAutosave(ctx, &entries[i]); err != nil {
+		if err := c.saved.RecoverAutosave(ctx, &entries[i], "while its host was down"); err != nil {
 			return fault.Wrap(fault.DataDirUnusable, err, "autosave of sandbox %s", entries[i].ID)
 		}
 	}

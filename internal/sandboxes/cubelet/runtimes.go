@@ -79,10 +79,13 @@ func Runtimes(cfg config.Config) ([]*Runtime, error) {
 		of(build.Version).State = runtimeInstalled
 	}
 	for _, e := range entries {
+		if e.Driver != host.DriverRunsc {
+			continue
+		}
 		if e.Saved != nil && e.Saved.WithMemory {
 			r := of(runsc.Needs(e.Saved.Runtime))
 			r.Paused = append(r.Paused, e.ID)
-		} else if version, err := runsc.StartedBy(filepath.Join(boxes.Path(e.BoxID()), "runtime")); err == nil && e.Driver == host.DriverRunsc && e.Kernel.Alive() {
+		} else if version, err := runsc.StartedBy(filepath.Join(boxes.Path(e.BoxID()), "runtime")); err == nil && e.Kernel.Alive() {
 			r := of(version)
 			r.Running = append(r.Running, e.ID)
 		}
@@ -95,7 +98,7 @@ func Runtimes(cfg config.Config) ([]*Runtime, error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fault.Wrap(fault.DataDirUnusable, err, "snapshot %s", d.Name())
 		}
-		if s.WithMemory {
+		if s.WithMemory && !strings.HasPrefix(s.Runtime, host.DriverMicroVM+"-") {
 			r := of(runsc.Needs(s.Runtime))
 			r.Snapshots = append(r.Snapshots, d.Name())
 		}

@@ -16,7 +16,7 @@ import (
 
 // standbyVersion returns the runtime version of the standbys that could serve e, or "" if none can.
 func (c *Cubelet) standbyVersion(e journal.Spec) string {
-	if d, ok := c.drivers[e.Driver].(runtime.Preparer); ok && warmEligible(e) {
+	if d, ok := c.drivers[e.Driver].(runtime.Preparer); ok && c.warmEligible(e) {
 		return d.StandbyVersion()
 	}
 	return ""
@@ -25,7 +25,7 @@ func (c *Cubelet) standbyVersion(e journal.Spec) string {
 // poolFor returns the pool that serves a create of e from source, if there can be one.
 func (c *Cubelet) poolFor(e journal.Spec, source *statestore.Source) (pool shape, ok bool) {
 	if source == nil {
-		return shapeOf(e), warmEligible(e)
+		return shapeOf(e), c.warmEligible(e)
 	}
 	e.Standby = true
 	version := c.standbyVersion(e)

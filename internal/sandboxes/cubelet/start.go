@@ -12,6 +12,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/diskspace"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
@@ -20,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/readiness"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
 // runCreate claims the warm sandbox of s or boots a new one, then activates it.
@@ -114,8 +116,12 @@ func (c *Cubelet) startRuntime(ctx context.Context, s *Instance) error {
 	if err := c.roots.Bind(&s.box, s.spec.HostMounts); err != nil {
 		return err
 	}
+	defer s.closeDisks()
 	if err := c.attachVolumes(ctx, s); err != nil {
 		return err
+	}
+	if s.isMachine() { // it makes its own root
+		return c.runRuntime(ctx, s)
 	}
 	if err := c.roots.AllowExec(&s.box); err != nil {
 		return err
@@ -148,7 +154,12 @@ func (c *Cubelet) runRuntime(ctx context.Context, s *Instance) error {
 		c.mu.Unlock()
 		return err
 	})
-	if err != nil {
+	switch {
+	case errors.Is(err, fault.Unsupported), errors.Is(err, fault.MemoryIncompatible):
+		return err
+	case diskspace.IsFull(err):
+		return savedstate.OrDiskFault(err)
+	case err != nil:
 		return fault.Wrap(fault.RuntimeFailed, err, "sandbox %s", s.id)
 	}
 	c.pin(ctx, s)
@@ -175,7 +186,11 @@ func (c *Cubelet) launch(ctx context.Context, s *Instance) (runtime.Process, err
 		}
 		dir, box := s.source.MemoryPath(), s.box
 		box.Share = c.mayShare(s)
-		p, err := d.Restore(ctx, box, dir)
+		restore := d.Restore
+		if holder, ok := d.(runtime.Holder); ok {
+			restore = holder.RestoreHeld // until initGuest
+		}
+		p, err := restore(ctx, box, dir)
 		if err != nil {
 			err = fmt.Errorf("restoring the memory image (runtime version %q): %w", d.WrittenBy(dir), err)
 		}
@@ -185,7 +200,9 @@ func (c *Cubelet) launch(ctx context.Context, s *Instance) (runtime.Process, err
 			s.box.Layer = s.source.LayerPath()
 		}
 	}
-	return s.driver.Start(ctx, s.box)
+	box := s.box
+	box.Share = c.cfg.Cubelet.ShareMemory // what a driver has prepared holds nothing of any tenant
+	return s.driver.Start(ctx, box)
 }
 
 // awaitGuest waits until the guest responds or the sandbox exits.
@@ -220,7 +237,11 @@ func (c *Cubelet) initGuest(ctx context.Context, s *Instance) error {
 	}
 	c.metrics.starts.WithLabelValues(method).Inc()
 	return c.timed(s, "init", func() error {
-		return s.whileAlive(ctx, func(ctx context.Context) error { return guest.Init(ctx, settings) })
+		err := s.whileAlive(ctx, func(ctx context.Context) error { return guest.Init(ctx, settings) })
+		if _, held := s.driver.(runtime.Holder); held && err == nil {
+			return s.unfreeze(ctx)
+		}
+		return err
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
@@ -104,8 +104,10 @@ func (c *Cubelet) incomingLocked() (bytes int64) {
 // restorable describes the saved state that this host can restore.
 func (c *Cubelet) restorable() *host.Restore {
 	r := &host.Restore{Arch: goruntime.GOARCH}
-	if d, ok := c.drivers[host.DriverRunsc].(*runsc.Driver); ok {
-		r.Runtimes, r.CPUFeatures = d.Versions(), d.CPUFeatures()
+	for _, name := range host.Drivers() {
+		if d, ok := c.drivers[name].(runtime.Portable); ok {
+			r.Runtimes, r.CPUFeatures = append(r.Runtimes, d.Versions()...), append(r.CPUFeatures, d.CPUFeatures()...)
+		}
 	}
 	return r
 }

@@ -12,12 +12,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egress"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statefiles"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
-	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
 )
@@ -164,8 +163,11 @@ func (u *upload) addAutosave(ctx context.Context, s *Instance, e journal.Entry) 
 func (u *upload) addAttachedVolumes(ctx context.Context, s *Instance) error {
 	c := u.c
 	for _, m := range s.spec.Volumes {
-		draft := c.volumes.DraftPath()
-		err := c.volumes.CopyAttached(ctx, m.ID, c.roots.VolumePath(s.box.ID, m.ID), draft, func(bytes int64) error { return c.makeSpare(ctx, s, bytes) })
+		draft, at := c.volumes.DraftPath(), c.roots.VolumePath(s.box.ID, m.ID)
+		if s.isMachine() {
+			at = "" // the host has not mounted it
+		}
+		err := c.volumes.CopyAttached(ctx, m.ID, at, draft, func(bytes int64) error { return c.makeSpare(ctx, s, bytes) })
 		if err == nil {
 			err = u.addImage(m.ID, draft)
 		}
@@ -185,8 +187,9 @@ func (u *upload) describe(spec journal.Spec, source *statestore.Source, record a
 	s, here := u.State, u.c.restorable()
 	s.TemplateId, s.ArtifactId, s.ArtifactSha256 = spec.TemplateID, spec.ArtifactID, u.c.images.SHA256(spec.ArtifactID)
 	s.Driver, s.WithMemory, s.HostMounts, s.Arch = spec.Driver, source.WithMemory(), len(spec.HostMounts) > 0, here.Arch
-	if d, ok := u.c.drivers[host.DriverRunsc].(*runsc.Driver); ok && source.WithMemory() {
-		s.Runtime, s.CpuFeatures = runsc.Needs(d.WrittenBy(source.MemoryPath())), here.CPUFeatures
+	if d, ok := u.c.drivers[spec.Driver].(runtime.Portable); ok && source.WithMemory() {
+		needs := d.Needs(source.MemoryPath())
+		s.Runtime, s.CpuFeatures = needs.Runtime, needs.CPUFeatures
 	}
 	s.Record, err = json.Marshal(record)
 	return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 )
@@ -64,7 +65,7 @@ func (c *Cubelet) reserveVolumesLocked(e journal.Entry) {
 	}
 }
 
-// attachVolumes mounts the volumes of s among its bind mounts, so release unmounts them.
+// attachVolumes creates and attaches the volumes of s.
 func (c *Cubelet) attachVolumes(ctx context.Context, s *Instance) error {
 	for _, m := range s.spec.Volumes {
 		if m.Create && s.source == nil { // a resume must not replace a lost volume with an empty one
@@ -76,7 +77,7 @@ func (c *Cubelet) attachVolumes(ctx context.Context, s *Instance) error {
 		if err := c.volumes.CheckVersion(ctx, m.ID, m.MinVersion); err != nil {
 			return err
 		}
-		if err := c.roots.AttachVolume(ctx, &s.box, c.volumes, m); err != nil {
+		if err := c.attachVolume(ctx, s, m); err != nil {
 			return err
 		}
 		if err := point(ctx, "cubelet.volume.attached"); err != nil {
@@ -84,6 +85,26 @@ func (c *Cubelet) attachVolumes(ctx context.Context, s *Instance) error {
 		}
 	}
 	return nil
+}
+
+// attachVolume lends a volume to a virtual machine until that exits. For other sandboxes it mounts the volume
+// among their bind mounts, so release unmounts it.
+func (c *Cubelet) attachVolume(ctx context.Context, s *Instance, m volume.Mount) error {
+	if !s.isMachine() {
+		return c.roots.AttachVolume(ctx, &s.box, c.volumes, m)
+	}
+	image, err := c.volumes.Lend(ctx, m.ID)
+	if err == nil {
+		s.box.Disks = append(s.box.Disks, runtime.Disk{File: image, Dir: volume.DataDir, Target: m.Target})
+	}
+	return err
+}
+
+// closeDisks leaves the lent volumes to the runtime.
+func (s *Instance) closeDisks() {
+	for _, disk := range s.box.Disks {
+		_ = disk.File.Close() // Lend has synced its writes
+	}
 }
 
 // DeleteVolume removes a volume's data, unless a sandbox holds it. It succeeds if there is no such

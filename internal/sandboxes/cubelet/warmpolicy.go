@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
 // applyWarmPolicy applies cubelet.warm.templates and checkpoint_templates with the names that the
@@ -65,10 +66,13 @@ func (p *warmPool) dropTemplates(templates []string) {
 func (c *Cubelet) warmShape(t roleapi.WarmTemplate, held []string) (s shape, reason string) {
 	e := journal.Entry{Spec: journal.Spec{TemplateID: t.TemplateID, ArtifactID: t.ArtifactID, Writable: t.WritableBytes, OpenFiles: t.OpenFiles}}
 	e.Driver = cmp.Or(t.Driver, c.cfg.Cubelet.DefaultDriver)
-	switch {
+	e.Resources.MemBytes, e.Resources.MilliCPU = t.MemBytes, t.MilliCPU
+	switch lacks := runtime.Lacks(c.drivers[e.Driver], "warm pools"); {
 	case t.Refused != "":
 		return s, t.Refused
-	case c.checkDriver(e) != nil || !warmEligible(e.Spec):
+	case lacks != nil:
+		return s, lacks.Error()
+	case c.checkDriver(e) != nil || driverKinds[e.Driver].fixedSize && t.MemBytes == 0: // an older master sends no size
 		return s, "this host has no warm pools for driver " + e.Driver
 	case !slices.Contains(held, t.ArtifactID):
 		return s, "this host does not have the template's artifact"

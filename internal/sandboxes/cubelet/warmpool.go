@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
@@ -38,17 +39,27 @@ type shape struct {
 	driver             string
 	writable           int64
 	openFiles          uint64
-	standby            bool // see standby.go
+	standby            bool  // see standby.go
+	memBytes, cpus     int64 // 0 unless the driver has fixedSize
 }
 
 func shapeOf(e journal.Spec) shape {
-	return shape{template: e.TemplateID, artifact: e.ArtifactID, driver: e.Driver, writable: e.Writable, openFiles: e.OpenFiles, standby: e.Standby}
+	s := shape{template: e.TemplateID, artifact: e.ArtifactID, driver: e.Driver, writable: e.Writable, openFiles: e.OpenFiles, standby: e.Standby}
+	if driverKinds[e.Driver].fixedSize {
+		s.memBytes, s.cpus = e.Resources.MemBytes, max(1, (e.Resources.MilliCPU+999)/1000)
+	}
+	return s
+}
+
+// reservation returns the capacity that a warm sandbox of this shape holds.
+func (s shape) reservation() host.Resources {
+	return host.Resources{MemBytes: cmp.Or(s.memBytes, warmMem), Slots: 1}
 }
 
 // warmEligible reports whether a warm sandbox could serve e. Warm sandboxes have default privileges
 // and no host mounts, and not every driver supports them.
-func warmEligible(e journal.Spec) bool {
-	return e.Privileges == nil && len(e.HostMounts) == 0 && len(e.Volumes) == 0 && driverKinds[e.Driver].warm
+func (c *Cubelet) warmEligible(e journal.Spec) bool {
+	return e.Privileges == nil && len(e.HostMounts) == 0 && len(e.Volumes) == 0 && runtime.Lacks(c.drivers[e.Driver], "warm pools") == nil
 }
 
 // demand tracks the create rate of one shape.
@@ -94,7 +105,7 @@ func (d demand) target(now time.Time, w config.Warm) int {
 // poolTargets divides the host's warm budget among the shapes. It satisfies the operator's minimums
 // first, then the warm sandboxes and then the standbys, each round-robin in order of demand.
 func poolTargets(all map[shape]demand, now time.Time, w config.Warm) map[shape]int {
-	budget := min(w.MaxTotal, int(int64(w.MemoryMiB)<<20/warmMem))
+	budget := host.Resources{MemBytes: int64(w.MemoryMiB) << 20, Slots: int64(w.MaxTotal)}
 	type row struct {
 		shape
 		level float64
@@ -109,16 +120,16 @@ func poolTargets(all map[shape]demand, now time.Time, w config.Warm) map[shape]i
 	}
 	slices.SortFunc(rows, func(a, b row) int {
 		return cmp.Or(cmp.Compare(b.level, a.level), b.last.Compare(a.last), cmp.Compare(a.template, b.template), cmp.Compare(a.artifact, b.artifact),
-			cmp.Compare(a.writable, b.writable), cmp.Compare(a.openFiles, b.openFiles), cmp.Compare(a.driver, b.driver))
+			cmp.Compare(a.writable, b.writable), cmp.Compare(a.openFiles, b.openFiles), cmp.Compare(a.driver, b.driver), cmp.Compare(a.memBytes, b.memBytes), cmp.Compare(a.cpus, b.cpus))
 	})
 	given := map[shape]int{}
 	distribute := func(limit func(row) int) {
-		for before := -1; budget != before; {
-			before = budget
+		for before := int64(-1); budget.Slots != before; {
+			before = budget.Slots
 			for _, r := range rows {
-				if given[r.shape] < limit(r) && budget > 0 {
+				if given[r.shape] < limit(r) && r.reservation().Fits(budget) {
 					given[r.shape]++
-					budget--
+					budget = budget.Sub(r.reservation())
 				}
 			}
 		}
@@ -191,11 +202,19 @@ func (p *warmPool) takeLocked(want shape) *Instance {
 	return found
 }
 
+// idleReservation returns the capacity that a member of the pool holds. A warm sandbox uses none of its CPUs.
+func (s *Instance) idleReservation() host.Resources {
+	if s.spec.TemplateID == "" { // it takes a startup checkpoint
+		return s.spec.Resources
+	}
+	return shapeOf(s.spec).reservation()
+}
+
 // usedLocked returns the resources of all warm sandboxes, including those starting or being
 // removed.
 func (p *warmPool) usedLocked() (used host.Resources) {
 	for _, w := range p.instances {
-		used = used.Add(w.spec.Resources)
+		used = used.Add(w.idleReservation())
 	}
 	return used
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/sysstat"
-	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
 const (
@@ -65,7 +64,7 @@ func (p *warmPool) Next(now time.Time) (e journal.Entry, ok bool) {
 			best, ok = s, true
 		}
 	}
-	one, free := host.Resources{MemBytes: warmMem, Slots: 1}, p.freeLocked()
+	one, free := best.reservation(), p.freeLocked()
 	if !one.Fits(free.Sub(p.usedLocked())) {
 		if ok && !best.standby && !one.Fits(free.Sub(p.retainedLocked())) {
 			p.evictStandbyLocked("evicted for a warm sandbox")
@@ -73,6 +72,7 @@ func (p *warmPool) Next(now time.Time) (e journal.Entry, ok bool) {
 		return e, false
 	}
 	name := id.New("i")
+	one.MilliCPU = 1000 * best.cpus
 	return journal.Entry{Spec: journal.Spec{
 		ID: name, TemplateID: best.template, ArtifactID: best.artifact, Writable: best.writable, OpenFiles: best.openFiles,
 		Resources: one, Hostname: name, CreatedAt: now.UTC(), Driver: best.driver, Standby: best.standby,

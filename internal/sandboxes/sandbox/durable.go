@@ -100,5 +100,6 @@ type Spare struct {
 // the sandbox's durable copy.
 const (
 	ExitHostRestarted = "exited: the host restarted without pausing the sandbox, and had no autosave of its files"
+	ExitCrashed       = "runtime_failed: the sandbox's virtual machine crashed"
 	ExitImageDamaged  = "memory_image_damaged: the memory image that the sandbox started from is corrupt or unreadable"
 )

@@ -1,6 +1,5 @@
 // Package layer converts a sandbox's copy-on-write changes into a layer, and reads such layers. The format
-// is OCI's, with the additions in format.go. Layers are untrusted, so this package never extracts one into
-// a directory; that is left to the drivers.
+// is OCI's, with the additions in format.go. Layers are untrusted.
 package layer
 
 import (

@@ -20,6 +20,9 @@ const bufferSize = 64 << 10
 // ErrTooLarge is the cause when a layer exceeds its limit.
 var ErrTooLarge = errors.New("the layer is too large")
 
+// Limit returns a writer that fails with fault.ArchiveRefused and ErrTooLarge beyond limit bytes.
+func Limit(out io.Writer, limit int64) io.Writer { return &limitedWriter{out: out, limit: limit} }
+
 // limitedWriter fails the write that would exceed limit.
 type limitedWriter struct {
 	out            io.Writer
@@ -52,16 +55,17 @@ func FromOverlay(ctx context.Context, in io.Reader, out io.Writer, limit int64) 
 	})
 }
 
-// FromDirectory is FromOverlay for an upper directory on the host.
-func FromDirectory(ctx context.Context, dir string, out io.Writer, limit int64) error {
+// FromDirectory is FromOverlay for an upper directory on this machine. nested lists its directories
+// that went through OpenNested.
+func FromDirectory(ctx context.Context, dir string, out io.Writer, limit int64, nested ...string) error {
 	return save(out, limit, func(add visitor) error {
-		return walk(ctx, dir, func(name string, _ bool) bool { return runtime.IsGenerated(name) }, add)
+		return walk(ctx, dir, func(name string, _ bool) bool { return runtime.IsGenerated(name) }, escapeNested(nested, add))
 	})
 }
 
 func save(out io.Writer, limit int64, entries func(add visitor) error) error {
 	buffered := bufio.NewWriterSize(out, bufferSize)
-	s := saver{tar.NewWriter(&limitedWriter{out: buffered, limit: limit}), map[string]omittedFile{}}
+	s := saver{tar.NewWriter(Limit(buffered, limit)), map[string]omittedFile{}}
 	if err := entries(s.add); err != nil {
 		return err
 	}

@@ -139,7 +139,7 @@ func (l *scanner) groups() error {
 }
 
 func (l *scanner) files() error {
-	for _, pattern := range []string{"sandboxes/*", "mounts/*", "images/*.download", "volumes/*.draft"} {
+	for _, pattern := range []string{"sandboxes/*", "mounts/*", "microvm/backings/*", "images/*.download", "volumes/*.draft"} {
 		names, err := filepath.Glob(filepath.Join(l.dir, pattern))
 		if err != nil {
 			return err

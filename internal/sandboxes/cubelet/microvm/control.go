@@ -9,91 +9,144 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm/vminit"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
-// withConn calls fn with a connection to one of a VM's sockets, and interrupts it when ctx ends. QEMU
-// serves one connection per socket at a time; others wait.
-func (d *Driver) withConn(ctx context.Context, id, socket string, fn func(net.Conn) error) error {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", filepath.Join(d.root, id, socket))
+// machine is the driver's access to one QEMU process.
+type machine struct {
+	driver  *Driver
+	id, dir string
+	// turn is held by the user of the sockets, each of which serves one connection at a time.
+	turn    *semaphore.Weighted
+	stalled atomic.Bool // see retryWrites
+}
+
+func (m *machine) path(name string) string { return filepath.Join(m.dir, name) }
+
+func (d *Driver) machine(id string) (*machine, error) {
+	dir := filepath.Join(d.root, id)
+	if !exists(dir) {
+		return nil, fmt.Errorf("sandbox %s has no virtual machine", id)
+	}
+	m, _ := d.machines.LoadOrStore(id, &machine{driver: d, id: id, dir: dir, turn: semaphore.NewWeighted(1)})
+	return m.(*machine), nil
+}
+
+// use calls do when no other call is using the machine.
+func (d *Driver) use(ctx context.Context, id string, do func(*machine) error) error {
+	m, err := d.machine(id)
+	if err == nil {
+		err = m.turn.Acquire(ctx, 1)
+	}
+	if err != nil {
+		return err
+	}
+	defer m.turn.Release(1)
+	return do(m)
+}
+
+// withConn calls fn with a connection to one of the sockets, and interrupts it when ctx ends.
+func (m *machine) withConn(ctx context.Context, socket string, fn func(*net.UnixConn) error) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	address := &net.UnixAddr{Name: m.path(socket)}
+	conn, err := net.DialUnix("unix", nil, address)
+	for errors.Is(err, unix.EAGAIN) && backoff.Sleep(ctx, 20*time.Millisecond) == nil { // canceled calls fill the queue
+		conn, err = net.DialUnix("unix", nil, address)
+	}
 	if err == nil {
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // interrupts fn
 		err = fn(conn)
 	}
-	if err != nil {
-		return fmt.Errorf("virtual machine %s: %w", id, cmp.Or(ctx.Err(), err))
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return fmt.Errorf("virtual machine %s: %w", m.id, context.Cause(ctx))
+	case slices.ContainsFunc([]error{io.ErrUnexpectedEOF, unix.ECONNRESET, unix.ECONNREFUSED, unix.EPIPE}, func(closed error) bool { return errors.Is(err, closed) }) && m.exits(ctx):
+		return fmt.Errorf("virtual machine %s has ended", m.id)
 	}
-	return nil
+	return err
+}
+
+// exits reports whether QEMU has exited or is about to. Its sockets close first.
+func (m *machine) exits(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	st, _, err := m.driver.Status(ctx, m.id)
+	return err == nil && st.Process.Wait(ctx) == nil
 }
 
 // Exec implements runtime.Driver through the VM's init. The program's path must be absolute. Calls for one
 // sandbox are serialized, and the program outlives a canceled call.
 func (d *Driver) Exec(ctx context.Context, id string, c runtime.Command) (status int, err error) {
-	last, err := d.call(ctx, id, c)
+	last, err := d.call(ctx, id, vminit.Request{Args: c.Args}, streams{stdout: c.Stdout, stderr: c.Stderr})
 	return last.Status, err
 }
 
-// Enforced implements runtime.Enforcer by querying the VM's init.
-func (d *Driver) Enforced(ctx context.Context, id string) (pidRefusals, oomKills int, err error) {
-	last, err := d.call(ctx, id, runtime.Command{})
-	return last.PIDRefusals, last.OOMKills, err
+// streams is the data of a call to init. Each field may be nil.
+type streams struct {
+	send                    func(io.Writer) error
+	stdout, stderr, payload io.Writer
 }
 
-// call sends init one request and returns the last reply to it.
-func (d *Driver) call(ctx context.Context, id string, c runtime.Command) (last vminit.Reply, err error) {
-	request := vminit.Request{ID: rand.Text(), Args: c.Args}
-	err = d.withConn(ctx, id, controlSocket, func(conn net.Conn) (replyErr error) {
-		if err := vminit.Send(conn, request); err != nil {
-			return err
-		}
-		err := vminit.Receive(conn, func(r vminit.Reply) bool {
-			if r.ID != request.ID {
-				return true // a stale reply to a canceled call
-			}
-			last, replyErr = r, errors.Join(forward(c.Stdout, r.Stdout), forward(c.Stderr, r.Stderr))
-			if r.Error != "" {
-				replyErr = errors.New(fault.ClipEnd(r.Error, 600))
-			}
-			return replyErr == nil && !r.Done
-		})
-		return cmp.Or(err, replyErr)
+func (d *Driver) call(ctx context.Context, id string, r vminit.Request, data streams) (last vminit.Reply, err error) {
+	err = d.use(ctx, id, func(m *machine) (err error) {
+		last, err = m.call(ctx, r, data)
+		return err
 	})
 	return last, err
 }
 
-func forward(w io.Writer, b []byte) (err error) {
-	if w != nil && len(b) > 0 {
-		_, err = w.Write(b)
-	}
-	return err
-}
-
-// Freeze implements runtime.Freezer by stopping the VM's CPUs and clock.
-func (d *Driver) Freeze(ctx context.Context, id string) error { return d.monitor(ctx, id, "stop") }
-
-// Thaw implements runtime.Freezer.
-func (d *Driver) Thaw(ctx context.Context, id string) error { return d.monitor(ctx, id, "cont") }
-
-// monitor executes one command of the QEMU Machine Protocol.
-func (d *Driver) monitor(ctx context.Context, id, command string) error {
-	type reply struct {
-		ID    string // empty in the greeting and in events
-		Error *struct{ Desc string }
-	}
-	return d.withConn(ctx, id, monitorSocket, func(conn net.Conn) (replyErr error) {
-		if _, err := fmt.Fprintf(conn, `{"execute":"qmp_capabilities"}{"execute":%q,"id":%[1]q}`, command); err != nil {
+// ask makes calls without data.
+func (m *machine) ask(ctx context.Context, requests ...vminit.Request) error {
+	for _, r := range requests {
+		if _, err := m.call(ctx, r, streams{}); err != nil {
 			return err
 		}
-		err := vminit.Receive(conn, func(r reply) bool {
-			if r.Error != nil {
-				replyErr = fmt.Errorf("%s: %s", command, r.Error.Desc)
+	}
+	return nil
+}
+
+// call sends init one request and returns the last reply to it.
+func (m *machine) call(ctx context.Context, r vminit.Request, data streams) (last vminit.Reply, err error) {
+	ctx, stop := m.unlessStalled(ctx)
+	defer stop()
+	err = m.withConn(ctx, controlSocket, func(conn *net.UnixConn) error {
+		r.ID, r.Now = rand.Text(), time.Now().UnixNano()
+		err := vminit.Send(conn, r)
+		if err == nil && data.send != nil {
+			part := func(b []byte) error { return vminit.Send(conn, vminit.Request{Payload: len(b)}, b...) }
+			if err = data.send(vminit.Sink(part)); err == nil {
+				err = part(nil)
 			}
-			return replyErr == nil && r.ID != command
-		})
-		return cmp.Or(err, replyErr)
+		}
+		for in := vminit.NewReader(conn); err == nil && (last.ID != r.ID || !last.Done); {
+			if last, err = vminit.Receive[vminit.Reply](in); err == nil && last.ID == r.ID { // others belong to a canceled call
+				err = data.receive(last, in)
+			}
+		}
+		return err
 	})
+	return last, err
+}
+
+func (s streams) receive(r vminit.Reply, in io.Reader) error {
+	if r.Error != "" {
+		return errors.New(fault.ClipEnd(r.Error, 600))
+	}
+	_, outErr := cmp.Or(s.stdout, io.Discard).Write(r.Stdout)
+	_, errErr := cmp.Or(s.stderr, io.Discard).Write(r.Stderr)
+	_, err := io.CopyN(cmp.Or(s.payload, io.Discard), in, int64(r.Payload))
+	return cmp.Or(outErr, errErr, err)
 }

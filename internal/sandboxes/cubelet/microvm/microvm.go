@@ -1,149 +1,118 @@
 // Package microvm runs each sandbox in a QEMU virtual machine with a Linux kernel
-// of its own. It must never run QEMU as root, let it write a template, or have the
-// host's kernel mount a disk that a machine has written.
+// of its own. It must never run QEMU as root, let it write a file that sandboxes share, or
+// have the host's kernel mount a sandbox's root disk.
 package microvm
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"strings"
+	"sync"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/durable"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm/vmimage"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm/vminit"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
-
-// MinMemBytes is the smallest memory limit that holds QEMU, a kernel and some work.
-const MinMemBytes = 256 << 20
 
 // The files in a sandbox's state directory.
 const (
 	processFile   = "process.json"
+	recordFile    = "record.json" // written when the start has succeeded; releases up to 0.2.0 have none
+	frozenFile    = "frozen"      // exists from Freeze to Thaw
+	thawingFile   = "thawing"     // exists from Thaw until init confirms it
 	monitorSocket = "monitor"
 	controlSocket = "control"
 )
 
-// Driver implements runtime.Driver, Freezer and Enforcer. All its state is in
-// files, so a later process takes over the machines of an earlier one.
+// Driver runs microVMs. What it must remember of them is in files, so a later process takes over the
+// machines of an earlier one.
 type Driver struct {
-	cfg  config.MicroVM
-	root string // holds a state directory for each sandbox
+	Host     Host
+	log      *slog.Logger
+	cfg      config.MicroVM
+	root     string // holds a state directory for each sandbox
+	backings string // holds a link to the disk that each clone shares
+	booted   bootedCache
+	verifier vmimage.Verifier
+	machines sync.Map // *machine by ID
 }
 
-var (
-	_ runtime.Driver   = (*Driver)(nil)
-	_ runtime.Enforcer = (*Driver)(nil)
-	_ runtime.Freezer  = (*Driver)(nil)
-)
+var _ interface {
+	runtime.Driver
+	runtime.Machine
+	runtime.Enforcer
+	runtime.Supervisor
+	runtime.Resizer
+	runtime.Freezer
+	runtime.Killer
+	runtime.Differ
+	runtime.Checkpointer
+	runtime.Holder
+	runtime.Sharer
+	runtime.Portable
+	runtime.Limited
+} = (*Driver)(nil)
 
-// Open returns a driver that keeps its state in root, which must not be shared and must be short enough for
-// socket paths. It fails if a program or the kernel is missing.
-func Open(cfg config.MicroVM, root string) (*Driver, error) {
-	if err := Installed(cfg); err != nil {
+// Open returns a driver that keeps its state in root, which must be short enough for socket paths, and
+// its large files in store. Neither may be shared. It fails if a program or the kernel is missing.
+func Open(cfg config.MicroVM, root, store string, log *slog.Logger) (*Driver, error) {
+	host, err := Inspect(context.Background(), cfg)
+	if err != nil {
 		return nil, err
 	}
-	return &Driver{cfg, root}, os.MkdirAll(root, 0o700)
+	if host.NoKVM != nil {
+		log.Warn("KVM is unusable, so microVMs are emulated, which is slow and not a security boundary; set cubelet.microvm.accel to kvm to forbid that, or to tcg to choose it", slog.String("error", host.NoKVM.Error()))
+	}
+	d := &Driver{Host: host, log: log, cfg: cfg, root: root, backings: filepath.Join(store, "backings")}
+	d.booted = bootedCache{dir: filepath.Join(store, "booted"), limit: cfg.BootedTemplates}
+	return d, errors.Join(os.MkdirAll(root, 0o700), os.MkdirAll(d.backings, 0o700), os.RemoveAll(d.booted.dir), os.Mkdir(d.booted.dir, 0o700))
 }
 
-// Installed returns an error that names the first program or file that is missing.
-func Installed(cfg config.MicroVM) error {
-	for _, program := range []string{cfg.QEMU, cfg.Init, "setpriv", "mke2fs"} {
-		if _, err := exec.LookPath(program); err != nil {
-			return err
-		}
-	}
-	if _, err := os.Stat(kernel(cfg)); err != nil {
-		return fmt.Errorf("%w: run `scripts/setup.sh microvm` to download a kernel", err)
-	}
-	_, err := os.Stat("/dev/net/tun")
-	return err
-}
-
-func kernel(cfg config.MicroVM) string { return filepath.Join(cfg.KernelDir, "vmlinuz") }
-
-// Check returns fault.Unsupported if s needs a feature that this driver lacks.
-func Check(s runtime.Sandbox) error {
-	var what string
+// Check implements runtime.Limited.
+func (d *Driver) Check(s runtime.Sandbox) error {
 	switch {
-	case s.MemBytes < MinMemBytes:
-		what = fmt.Sprintf("run in %d MiB of memory: request at least %d MiB", s.MemBytes>>20, MinMemBytes>>20)
 	case len(s.Mounts) > 0:
-		what = "mount host directories: copy the files into the sandbox"
-	case s.Privileges.ReadOnlyRoot:
-		what = "make the root read-only: omit that option"
+		return fault.New(fault.Unsupported, "sandbox %s: driver microvm cannot mount host directories: copy the files into the sandbox, or use another driver", s.ID)
+	case len(s.Disks) > 0:
+		return d.Lacks("volumes")
 	case s.Layer != "":
-		what = "start from a snapshot: commit the snapshot to a template"
-	case s.Unnamed:
-		what = "start a warm sandbox: use a cold start"
-	default:
+		return d.Lacks("starts from saved state")
+	}
+	return nil
+}
+
+// Lacks implements runtime.Limited.
+func (d *Driver) Lacks(feature string) error {
+	if d.Host.Complete {
 		return nil
 	}
-	return fault.New(fault.Unsupported, "sandbox %s: driver microvm cannot %s, or use another driver", s.ID, what)
+	return &fault.Error{
+		Code:    fault.Unsupported,
+		Message: fmt.Sprintf("driver microvm needs QEMU %d or newer for %s, and the host has QEMU %s", completeMajor, feature, d.Host.Version),
+		Remedy:  "upgrade QEMU on the host and restart its cubelet, or use another driver",
+	}
 }
 
-// Start implements runtime.Driver. It validates s with Check, boots a VM, and returns the QEMU process once
-// the first program is running. That program's path must be absolute.
-func (d *Driver) Start(ctx context.Context, s runtime.Sandbox) (p runtime.Process, err error) {
-	if err := Check(s); err != nil {
-		return p, err
-	}
-	if err := errors.Join(os.Mkdir(filepath.Join(d.root, s.ID), 0o700), os.MkdirAll(s.Dir, 0o700)); err != nil {
-		return p, err
-	}
-	if p, err = d.launch(ctx, s); err != nil {
-		return p, err
-	}
-	b, err := json.Marshal(p)
-	if err == nil {
-		err = durable.Replace(filepath.Join(d.root, s.ID, processFile), b)
-	}
-	if err != nil {
-		return p, errors.Join(err, p.Kill()) // Delete would not find it
-	}
-	if _, err := d.call(ctx, s.ID, runtime.Command{}); err != nil {
-		return p, fmt.Errorf("booting: %w; the log ends with %q", err, logTail(s.Log))
-	}
-	return p, nil
-}
-
-// logTail returns the end of a log, for messages.
-func logTail(path string) string {
-	f, err := os.Open(path)
-	if err != nil {
-		return err.Error()
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return err.Error()
-	}
-	b := make([]byte, min(600, info.Size()))
-	n, _ := f.ReadAt(b, info.Size()-int64(len(b))) // a partial read is enough
-	return string(b[:n])
-}
-
-// Status implements runtime.Driver. A frozen sandbox counts as running.
+// Status implements runtime.Driver.
 func (d *Driver) Status(_ context.Context, id string) (runtime.Status, bool, error) {
-	st := runtime.Status{ID: id}
-	b, err := os.ReadFile(filepath.Join(d.root, id, processFile))
+	st, dir := runtime.Status{ID: id}, filepath.Join(d.root, id)
+	err := readJSON(filepath.Join(dir, processFile), &st.Process)
 	if errors.Is(err, fs.ErrNotExist) { // Start may not have written it yet
-		_, err := os.Stat(filepath.Join(d.root, id))
-		return st, err == nil, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(b, &st.Process)
+		return st, exists(dir), nil
 	}
 	if err != nil {
 		return st, false, fmt.Errorf("state of sandbox %s: %w", id, err)
 	}
-	st.Running = st.Process.Alive()
+	st.Running = st.Process.Alive() && !exists(filepath.Join(dir, frozenFile))
 	return st, true, nil
 }
 
@@ -165,30 +134,62 @@ func (d *Driver) List(ctx context.Context) (list []runtime.Status, err error) {
 	return list, nil
 }
 
-// Delete implements runtime.Driver. Killing QEMU also releases the writable disk and the tap device.
-func (d *Driver) Delete(ctx context.Context, id string) error {
+// flushTimeout bounds the time in which a sandbox that is being killed writes out its volumes.
+const flushTimeout = time.Minute
+
+// Kill implements runtime.Killer. What programs have written to a volume may be only in the machine's
+// memory, so it has them flushed first.
+func (d *Driver) Kill(ctx context.Context, id string) error {
 	st, _, err := d.Status(ctx, id)
-	if err == nil && st.Running {
-		err = errors.Join(st.Process.Kill(), st.Process.Wait(ctx))
+	if err != nil || st.Process.PID == 0 {
+		return err
 	}
-	if err != nil {
+	if r, err := d.recordOf(id); err == nil && len(r.Volumes) > 0 && st.Process.Alive() {
+		flushing, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
+		defer cancel()
+		if _, err := d.call(flushing, id, vminit.Request{Op: vminit.OpFreeze}, streams{}); err != nil {
+			d.log.WarnContext(ctx, "failed to flush the volumes of a sandbox, so writes that it had not synced may be lost", slog.String("sandbox_id", id), slog.String("error", err.Error()))
+		}
+	}
+	return errors.Join(st.Process.Kill(), st.Process.Wait(ctx))
+}
+
+// Delete implements runtime.Driver. Killing QEMU also releases the volumes and the tap device. The
+// writable disk is in the sandbox's own directory.
+func (d *Driver) Delete(ctx context.Context, id string) error {
+	if err := d.Kill(ctx, id); err != nil {
 		return fmt.Errorf("stopping sandbox %s: %w", id, err)
 	}
-	return os.RemoveAll(filepath.Join(d.root, id))
+	defer d.machines.Delete(id)
+	return errors.Join(os.RemoveAll(filepath.Join(d.backings, id)), os.RemoveAll(filepath.Join(d.root, id)))
 }
 
 // Reclaim deletes every sandbox for which keep is false.
-func (d *Driver) Reclaim(ctx context.Context, keep func(id string) bool) error {
-	names, err := os.ReadDir(d.root)
-	for _, n := range names {
-		if !keep(n.Name()) {
-			err = errors.Join(err, d.Delete(ctx, n.Name()))
+func (d *Driver) Reclaim(ctx context.Context, keep func(id string) bool) (err error) {
+	for _, dir := range []string{d.root, d.backings} {
+		names, listErr := os.ReadDir(dir)
+		err = errors.Join(err, listErr)
+		for _, n := range names {
+			if !keep(n.Name()) {
+				err = errors.Join(err, d.Delete(ctx, n.Name()))
+			}
 		}
 	}
 	return err
 }
 
-// Close removes the driver's directory; it fails while sandboxes are left.
+// Close removes the driver's directories; it fails while sandboxes are left.
 func (d *Driver) Close() error {
-	return ignore.NotExist(os.Remove(d.root))
+	d.booted.removals.Wait()
+	err := os.RemoveAll(d.booted.dir)
+	for _, dir := range []string{d.root, d.backings, filepath.Dir(d.backings)} {
+		err = errors.Join(err, ignore.NotExist(os.Remove(dir)))
+	}
+	return err
+}
+
+// Crashed implements runtime.Machine.
+func (d *Driver) Crashed(s runtime.Sandbox) bool {
+	st, _, err := d.Status(context.Background(), s.ID)
+	return err == nil && !st.Process.Alive() && exists(filepath.Join(d.root, s.ID, recordFile)) && !strings.Contains(logTail(s.Log), vminit.ExitNotice)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -42,13 +43,13 @@ func newHarness(t *testing.T, cfg config.MicroVM) runtimetest.Harness {
 		Close() error
 	}, error,
 	) {
-		return microvm.Open(cfg, dir)
+		return microvm.Open(cfg, dir, t.TempDir(), slog.New(slog.DiscardHandler))
 	})
 }
 
 func TestConformance(t *testing.T) {
 	tier.Slice(t)
-	runtimetest.RunShared(t, newHarness(t, runtimetest.MicroVM(t)))
+	runtimetest.Run(t, newHarness(t, runtimetest.MicroVM(t)))
 }
 
 func TestStartErrors(t *testing.T) {

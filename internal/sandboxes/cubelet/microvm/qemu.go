@@ -1,168 +1,225 @@
 package microvm
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
-	goruntime "runtime"
-	"slices"
-	"strconv"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm/vmimage"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm/vminit"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
-// QEMU lacks permission to open these files, so it inherits them as descriptors.
 const (
-	fdTap = 3 + iota
-	fdKernel
-	fdInitramfs
-	fdTemplate
-	fdLayer
-	fdLog
-	fdMonitor
-	fdControl
+	// A panic or reboot ends QEMU. The timer check fails on a busy host. Huge pages would make a clone copy
+	// far more than it writes.
+	kernelArgs = "console=ttyS0 quiet panic=-1 reboot=t no_timer_check nowatchdog cryptomgr.notests transparent_hugepage=madvise swiotlb=noforce"
+	// An emulated CPU does not speculate, and its other clocks are slow to read.
+	emulatedKernelArgs = " mitigations=off tsc=reliable"
 )
 
-const (
-	// overheadMiB is the part of the memory limit that QEMU itself takes, with the
-	// emulator's 32 MiB of translated code; each CPU adds perCPUMiB.
-	overheadMiB, perCPUMiB = 100, 2
-	maxCPUs                = 16
+// hiddenFeatures are nested virtualization, which would expose more of the host's kernel, and five-level paging.
+var hiddenFeatures = []string{"vmx", "svm", "la57"}
 
-	// firstUID begins a range above the ids of users and of their user namespaces.
-	firstUID = 0x7000_0000
-
-	// A panic or reboot ends QEMU. The timer check fails on a busy host.
-	kernelArgs = "console=ttyS0 quiet panic=-1 reboot=t no_timer_check nowatchdog cryptomgr.notests"
-)
-
-// launch starts QEMU inside the sandbox's cgroup, detached from this process.
-func (d *Driver) launch(ctx context.Context, s runtime.Sandbox) (p runtime.Process, err error) {
-	var network vminit.Network
-	openers := []func() (*os.File, error){
-		fdTap:       func() (f *os.File, err error) { f, network, err = attachTap(s.NetNS); return f, err },
-		fdKernel:    func() (*os.File, error) { return os.Open(kernel(d.cfg)) },
-		fdInitramfs: func() (*os.File, error) { return d.initramfs(specOf(s, network)) },
-		fdTemplate:  func() (*os.File, error) { return os.Open(s.Image) },
-		fdLayer:     func() (*os.File, error) { return writableDisk(ctx, s) },
-		fdLog:       func() (*os.File, error) { return os.OpenFile(s.Log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600) },
-		fdMonitor:   func() (*os.File, error) { return listen(filepath.Join(d.root, s.ID, monitorSocket)) },
-		fdControl:   func() (*os.File, error) { return listen(filepath.Join(d.root, s.ID, controlSocket)) },
+// boardArgs describes a stopped machine without devices. The board is q35: QEMU's "microvm" board has no
+// versions, so its saved state need not load after an upgrade.
+func (h Host) boardArgs() []string {
+	board, accel := "q35", h.Accel
+	if h.Complete {
+		board = "pc-q35-10.0"
 	}
-	files := make([]*os.File, len(openers))
-	for fd := fdTap; fd < len(files); fd++ {
-		if files[fd], err = openers[fd](); err != nil {
-			return p, err
+	if accel == "tcg" {
+		accel += ",tb-size=64"
+	}
+	return []string{
+		"-S", "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",
+		"-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny",
+		"-machine", board + ",sata=off,smbus=off,smm=off,vmport=off,i8042=off,mem-merge=off,dump-guest-core=off",
+		"-accel", accel, "-cpu", "max," + strings.Join(hiddenFeatures, "=off,") + "=off",
+	}
+}
+
+// commandLine collects QEMU's arguments, and the files that it inherits because it may not open them.
+type commandLine struct {
+	args          []string
+	files, opened []*os.File
+	err           error
+}
+
+func (c *commandLine) add(option, format string, values ...any) {
+	c.args = append(c.args, option, fmt.Sprintf(format, values...))
+}
+
+// pass returns the descriptor that f has in QEMU.
+func (c *commandLine) pass(f *os.File) int {
+	c.files = append(c.files, f)
+	return 2 + len(c.files)
+}
+
+// own takes the results of opening a file, which close then closes.
+func (c *commandLine) own(f *os.File, err error) *os.File {
+	c.opened, c.err = append(c.opened, f), errors.Join(c.err, err)
+	return f
+}
+
+func (c *commandLine) close() {
+	for _, f := range c.opened {
+		_ = f.Close() // it may be nil or closed; nothing is buffered
+	}
+}
+
+// set returns the name under which QEMU can use f with the access mode that it has.
+func (c *commandLine) set(f *os.File) string {
+	fd := c.pass(f)
+	c.add("-add-fd", "fd=%d,set=%[1]d", fd)
+	return fmt.Sprint("/dev/fdset/", fd)
+}
+
+// path returns the name under which QEMU can open f again, if every user may read it.
+func (c *commandLine) path(f *os.File) string { return fmt.Sprint("/proc/self/fd/", c.pass(f)) }
+
+// addDisks adds the template, the writable disk and the volumes, with placeholders for those that are absent.
+// A write that the host has no room for stops the machine, because its kernel would discard the data.
+func (c *commandLine) addDisks(r record, volumes []runtime.Disk) {
+	c.add("-blockdev", "file,node-name=template,filename=%s,locking=off,read-only=on", c.set(c.own(os.Open(r.Template))))
+	c.add("-device", "virtio-blk-pci,drive=template,addr=1,num-queues=1")
+	// The disk does not outlive the process, so flushing it would gain nothing.
+	c.add("-blockdev", "file,node-name=disk,filename=%s,locking=off,discard=unmap,cache.no-flush=on", c.set(c.own(os.OpenFile(r.Disk, os.O_RDWR, 0))))
+	writable := "disk"
+	if r.Backing != "" {
+		writable = "overlay"
+		c.add("-blockdev", "file,node-name=backing,filename=%s,locking=off,read-only=on", c.set(c.own(os.Open(r.Backing))))
+		c.add("-blockdev", "qcow2,node-name=overlay,file=disk,backing=backing,discard=unmap")
+	}
+	c.add("-device", "virtio-blk-pci,drive=%s,addr=2,num-queues=1,werror=enospc", writable)
+	for n := range r.Shape.Volumes {
+		if n < len(volumes) {
+			c.add("-blockdev", "file,node-name=volume%d,filename=%s,locking=off", n, c.set(volumes[n].File))
+		} else {
+			c.add("-blockdev", "null-co,node-name=volume%d,size=1048576,read-zeroes=on", n)
 		}
-		defer files[fd].Close()
+		c.add("-device", "virtio-blk-pci,drive=volume%d,addr=%x,num-queues=1,werror=enospc,discard=off", n, vminit.FirstVolumeSlot+n)
 	}
-	args := slices.Concat(d.credentials(network.IP), []string{d.cfg.QEMU}, machine(s), accelerators(d.cfg.Accel), devices(network.MAC))
-	c := s.Join(context.WithoutCancel(ctx), "setpriv", args...)
-	c.Stdout, c.Stderr, c.ExtraFiles = files[fdLog], files[fdLog], files[fdTap:]
-	c.Env = []string{"PATH=" + os.Getenv("PATH")} // the cubelet's environment contains tokens
+}
+
+// addLinks adds the network and the serial ports. The offloads that depend on the host's kernel are off, so
+// that a machine can move.
+func (c *commandLine) addLinks(m *machine, tap, log *os.File) {
+	c.add("-netdev", "tap,id=net,fd=%d", c.pass(tap))
+	offloads := "guest_ufo=off,host_ufo=off"
+	if m.driver.Host.Complete {
+		offloads += ",guest_uso4=off,guest_uso6=off,host_uso=off"
+	}
+	c.add("-device", "virtio-net-pci,netdev=net,addr=3,romfile=,%s", offloads)
+	output := c.set(log)
+	c.add("-chardev", "file,id=console,path=%s,append=on", output)
+	c.add("-serial", "chardev:console")
+	c.add("-device", "virtio-serial-pci,addr=4,max_ports=3")
+	c.add("-chardev", "file,id=output,path=%s,append=on", output)
+	c.add("-device", "virtserialport,chardev=output,name=%s", vminit.OutputPort)
+	c.add("-chardev", "socket,id=control,fd=%d,server=on,wait=off", c.pass(c.own(listen(m.path(controlSocket)))))
+	c.add("-device", "virtserialport,chardev=control,name=%s", vminit.ControlPort)
+	c.add("-chardev", "socket,id=monitor,fd=%d,server=on,wait=off", c.pass(c.own(listen(m.path(monitorSocket)))))
+	c.add("-mon", "chardev=monitor,mode=control")
+}
+
+// addMemory adds memory that is empty, or else a private mapping of an image that QEMU cannot write.
+func (c *commandLine) addMemory(size int64, shared *image) {
+	c.add("-m", "%d", size>>20)
+	c.add("-machine", "memory-backend=%s", vmimage.RAMName)
+	if shared == nil {
+		c.add("-object", "memory-backend-ram,id=%s,size=%d", vmimage.RAMName, size)
+		return
+	}
+	memory := c.own(os.Open(shared.path(memoryFile)))
+	c.err = cmp.Or(c.err, memory.Chmod(0o444)) // only root can enter its directory
+	c.add("-object", "memory-backend-file,id=%s,size=%d,mem-path=%s,offset=%d,share=off,readonly=on,rom=off", vmimage.RAMName, size, c.path(memory), shared.PagesOffset)
+}
+
+// launch starts QEMU inside the sandbox's cgroup, detached from this process. The machine continues from
+// an image or, if that is nil, boots.
+func (st *start) launch(ctx context.Context, from *image, volumes []runtime.Disk) error {
+	d, c := st.driver, &commandLine{args: st.driver.Host.boardArgs()}
+	defer c.close()
+	log := c.own(openLog(st.sandbox.Log))
+	c.add("-name", "%s", st.dir) // leak detection looks for this path
+	c.add("-smp", "%d", st.record.Shape.CPUs)
+	c.addDisks(st.record, volumes)
+	c.addLinks(st.machine, st.tap, log)
+	var shared *image
+	var state string
+	switch {
+	case from == nil:
+		c.add("-kernel", "%s", c.path(c.own(os.Open(kernel(d.cfg)))))
+		c.add("-initrd", "%s", c.path(c.own(d.initramfs())))
+		c.add("-append", "%s", kernelArgs+map[string]string{"tcg": emulatedKernelArgs}[d.Host.Accel])
+	case st.sandbox.Share:
+		shared, state = from, c.set(c.own(os.Open(from.path(devicesFile))))
+		st.record.SharedMemory = vmimage.Allocated(from.path(memoryFile))
+	default:
+		state = c.set(c.own(os.Open(from.path(memoryFile))))
+	}
+	if c.addMemory(st.record.Shape.RAMBytes, shared); from != nil {
+		c.add("-incoming", "defer")
+	}
+	if c.err != nil {
+		return c.err
+	}
+	return st.withMonitor(ctx, func(q *monitor) error {
+		err := confined(d.cfg.QEMU, d.Host.Accel, uidOf(st.network.IP), func(command []string) error {
+			if err := st.spawn(ctx, append(command, c.args...), c.files, log); err != nil {
+				return err
+			}
+			c.close() // so that QEMU's exit closes its sockets
+			if err := q.greet(); err != nil {
+				return err
+			}
+			return emptyRoot()
+		})
+		if err == nil && from != nil {
+			err = q.migrate(ctx, "migrate-incoming", state)
+		}
+		if err != nil {
+			return err
+		}
+		return q.execute("cont", nil, nil)
+	})
+}
+
+func (st *start) spawn(ctx context.Context, command []string, files []*os.File, log *os.File) error {
+	ctx = context.WithoutCancel(ctx)
+	c := st.sandbox.Join(ctx, command[0], command[1:]...)
+	c.Stdout, c.Stderr, c.ExtraFiles, c.Env = log, log, files, qemuEnv()
 	// An empty network namespace leaves QEMU no way out but the tap device.
 	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWIPC}
 	if err := c.Start(); err != nil {
-		return p, fmt.Errorf("QEMU: %w", err)
+		return fmt.Errorf("QEMU: %w", err)
 	}
 	qemu, ok := runtime.Find(c.Process.Pid)
 	if !ok {
-		return p, fmt.Errorf("QEMU exited immediately: %w: %s", c.Wait(), logTail(s.Log))
+		return fmt.Errorf("QEMU exited immediately: %w", c.Wait())
 	}
 	go func() { // reaps QEMU, at the latest after Delete
-		_ = qemu.Wait(context.WithoutCancel(ctx)) // keeps c.Wait from blocking a thread
-		_ = c.Wait()                              // Status reports the exit
+		_ = qemu.Wait(ctx) // keeps c.Wait from blocking a thread
+		_ = c.Wait()       // Status reports the exit
 	}()
-	return qemu, nil
-}
-
-// credentials returns the arguments for setpriv. The UID is derived from the sandbox's address, so a
-// compromised QEMU cannot signal or trace the others.
-func (d *Driver) credentials(ip net.IP) []string {
-	id := fmt.Sprint(firstUID + binary.BigEndian.Uint32(ip.To4())&0xff_ffff)
-	groups := "--clear-groups"
-	var kvm unix.Stat_t
-	if d.cfg.Accel != "tcg" && unix.Stat("/dev/kvm", &kvm) == nil && kvm.Gid != 0 {
-		groups = fmt.Sprintf("--groups=%d", kvm.Gid)
+	st.process = qemu
+	if err := writeJSON(st.path(processFile), qemu); err != nil {
+		return errors.Join(err, qemu.Kill()) // Delete would not find it
 	}
-	return []string{"--reuid", id, "--regid", id, groups, "--inh-caps=-all", "--bounding-set=-all", "--no-new-privs"}
-}
-
-// accelerators are tried by QEMU in order, until one initializes.
-func accelerators(setting string) (args []string) {
-	if setting != "tcg" {
-		args = append(args, "-accel", "kvm")
-	}
-	if setting != "kvm" {
-		args = append(args, "-accel", "tcg,tb-size=32")
-	}
-	return args
-}
-
-// machine sizes the machine so that QEMU as a whole stays within the sandbox's
-// limit. The board is q35: QEMU's "microvm" board lacks the timers with which an
-// emulated kernel calibrates its clock.
-func machine(s runtime.Sandbox) []string {
-	cpus := min(max(1, (s.MilliCPU+999)/1000), int64(goruntime.NumCPU()), maxCPUs)
-	limit := s.MemBytes >> 20
-	ram := limit - overheadMiB - cpus*perCPUMiB - limit/128 // the host's page tables grow with it
-	return []string{
-		"-name", s.ID, "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",
-		"-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny",
-		"-machine", "q35,sata=off,smbus=off,smm=off,vmport=off,i8042=off,mem-merge=off",
-		"-cpu", "max", "-smp", strconv.FormatInt(cpus, 10), "-m", strconv.FormatInt(ram, 10),
-		"-kernel", fmt.Sprint("/proc/self/fd/", fdKernel), "-initrd", fmt.Sprint("/proc/self/fd/", fdInitramfs), "-append", kernelArgs,
-	}
-}
-
-func devices(mac net.HardwareAddr) (args []string) {
-	add := func(option, format string, values ...any) {
-		args = append(args, option, fmt.Sprintf(format, values...))
-	}
-	for _, fd := range []int{fdTemplate, fdLayer, fdLog} {
-		add("-add-fd", "fd=%d,set=%[1]d", fd)
-	}
-	add("-blockdev", "file,node-name=template,filename=/dev/fdset/%d,locking=off,read-only=on", fdTemplate)
-	add("-device", "virtio-blk-pci,drive=template")
-	// The layer does not outlive the process, so flushing it would gain nothing.
-	add("-blockdev", "file,node-name=layer,filename=/dev/fdset/%d,locking=off,discard=unmap,cache.no-flush=on", fdLayer)
-	add("-device", "virtio-blk-pci,drive=layer,werror=report")
-	add("-netdev", "tap,id=net,fd=%d", fdTap)
-	add("-device", "virtio-net-pci,netdev=net,mac=%s,romfile=", mac)
-	add("-chardev", "file,id=console,path=/dev/fdset/%d,append=on", fdLog)
-	add("-serial", "chardev:console")
-	add("-device", "virtio-serial-pci,max_ports=3")
-	add("-chardev", "file,id=output,path=/dev/fdset/%d,append=on", fdLog)
-	add("-device", "virtserialport,chardev=output,name=%s", vminit.OutputPort)
-	add("-chardev", "socket,id=control,fd=%d,server=on,wait=off", fdControl)
-	add("-device", "virtserialport,chardev=control,name=%s", vminit.ControlPort)
-	add("-chardev", "socket,id=monitor,fd=%d,server=on,wait=off", fdMonitor)
-	add("-mon", "chardev=monitor,mode=control")
-	return args
-}
-
-// writableDisk returns an empty ext4 file system in an unlinked, sparse file.
-func writableDisk(ctx context.Context, s runtime.Sandbox) (*os.File, error) {
-	path := filepath.Join(s.Dir, "layer.ext4")
-	defer os.Remove(path) // on failure, it is removed with s.Dir
-	f, err := mount.FormatLayer(ctx, path, s.WritableBytes)
-	if err != nil {
-		return nil, fmt.Errorf("writable layer: %w", err)
-	}
-	return f, nil
+	return nil
 }
 
 // listen returns a listening socket, to which we can connect before QEMU is up.
 func listen(path string) (*os.File, error) {
+	_ = os.Remove(path) // that of a machine that only booted a template
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path})
 	if err != nil {
 		return nil, err

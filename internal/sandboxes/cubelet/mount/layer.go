@@ -18,7 +18,7 @@ func AttachLayer(ctx context.Context, image, target string, size int64) (err err
 	if err := os.MkdirAll(target, 0o700); err != nil {
 		return err
 	}
-	f, err := FormatLayer(ctx, image, size)
+	f, err := FormatLayer(ctx, image, size, 8<<10)
 	if err != nil {
 		return err
 	}
@@ -33,25 +33,25 @@ func AttachLayer(ctx context.Context, image, target string, size int64) (err err
 
 // FormatLayer creates the file system of AttachLayer without mounting it. The returned file is open for
 // reading and writing.
-func FormatLayer(ctx context.Context, image string, size int64) (*os.File, error) {
+func FormatLayer(ctx context.Context, image string, size, bytesPerInode int64) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Clean(image), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	if err := f.Truncate(withOverhead(size)); err != nil {
+	if err := f.Truncate(withOverhead(size, bytesPerInode)); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	// The layer is discarded after a crash, so it needs no journal. No blocks are reserved for root, which
 	// is the sandbox's own user.
-	mkfs := child.Command(ctx, "mke2fs", "-q", "-F", "-t", "ext4", "-b", "4096", "-m", "0", "-i", "8192", "-O", "^has_journal,^resize_inode", "-E", "nodiscard,lazy_itable_init=1", image)
+	mkfs := child.Command(ctx, "mke2fs", "-q", "-F", "-t", "ext4", "-b", "4096", "-m", "0", "-i", fmt.Sprint(bytesPerInode), "-O", "^has_journal,^resize_inode", "-E", "nodiscard,lazy_itable_init=1", image)
 	if out, err := mkfs.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("mke2fs: %w: %s", errors.Join(ctx.Err(), err, f.Close()), out)
 	}
 	return f, nil
 }
 
-// withOverhead adds the file system's metadata to size: a 256-byte inode per 8 KiB, and bitmaps.
-func withOverhead(size int64) int64 {
+// withOverhead adds the file system's metadata to size: 256 bytes for each inode, and bitmaps.
+func withOverhead(size, bytesPerInode int64) int64 {
 	const fixedOverhead = 2 << 20
-	return (size + size/16 + fixedOverhead) &^ 4095
+	return (size + size/bytesPerInode*256 + size/32 + fixedOverhead) &^ 4095
 }

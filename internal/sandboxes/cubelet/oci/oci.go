@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/child"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -122,7 +123,7 @@ func (d *Driver) mountOverlay(ctx context.Context, t layout, s runtime.Sandbox) 
 	if err := errors.Join(os.MkdirAll(t.upper(), 0o755), os.MkdirAll(t.work(), 0o700)); err != nil {
 		return err
 	}
-	if err := unpack(ctx, t.upper(), s); err != nil {
+	if err := layer.Unpack(ctx, t.upper(), s); err != nil {
 		return fmt.Errorf("writable layer: %w", err)
 	}
 	// Refer to the directories by descriptor, so that the sandbox's mount table reveals no host paths.

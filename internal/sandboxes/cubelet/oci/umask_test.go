@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
@@ -20,7 +21,7 @@ func TestTheCubeletsUmaskDoesNotReachTheSandbox(t *testing.T) {
 	w := tar.NewWriter(&b)
 	if err := errors.Join(
 		w.WriteHeader(&tar.Header{Name: "pipe", Typeflag: tar.TypeFifo, Mode: 0o666}), w.Close(),
-		os.WriteFile(s.Layer, b.Bytes(), 0o600), os.MkdirAll(dirs.upper(), 0o755), os.Chmod(s.RootFS, 0o755), unpack(t.Context(), dirs.upper(), s),
+		os.WriteFile(s.Layer, b.Bytes(), 0o600), os.MkdirAll(dirs.upper(), 0o755), os.Chmod(s.RootFS, 0o755), layer.Unpack(t.Context(), dirs.upper(), s),
 	); err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
@@ -48,7 +49,7 @@ func TestUnpackRejectsBadLayers(t *testing.T) {
 		if err := errors.Join(err, bodyErr, w.Close(), os.WriteFile(s.Layer, archive.Bytes(), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		if err := unpack(t.Context(), t.TempDir(), s); (err == nil) != c.valid {
+		if err := layer.Unpack(t.Context(), t.TempDir(), s); (err == nil) != c.valid {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

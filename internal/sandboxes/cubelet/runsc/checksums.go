@@ -10,12 +10,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
 // gVisor does not notice changed bytes in a checkpoint, so the driver adds checksums.
@@ -119,7 +118,7 @@ func verify(ctx context.Context, dir string, shared bool) error {
 		err = json.Unmarshal(b, &all)
 	}
 	if err != nil {
-		return damaged(checksumsFile, err)
+		return savedstate.Damaged(checksumsFile, err)
 	}
 	for _, name := range checkedFiles {
 		err := all[name].check(ctx, filepath.Join(dir, name), shared && name == pagesFile)
@@ -127,18 +126,10 @@ func verify(ctx context.Context, dir string, shared bool) error {
 			return ctx.Err()
 		}
 		if err != nil {
-			return damaged(name, err)
+			return savedstate.Damaged(name, err)
 		}
 	}
 	return nil
-}
-
-// damaged blames a file for err, unless the host has only run out of descriptors or memory.
-func damaged(name string, err error) error {
-	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM) {
-		return err
-	}
-	return fault.Wrap(fault.MemoryImageDamaged, err, "the memory image is damaged: %s", name)
 }
 
 func (c checksum) check(ctx context.Context, path string, onlyIfModified bool) error {

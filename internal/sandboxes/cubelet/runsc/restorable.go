@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
 // Versions lists the versions whose memory images the driver can restore.
@@ -30,4 +33,11 @@ func (d *Driver) CPUFeatures() []string {
 		}
 	})
 	return d.features
+}
+
+var _ runtime.Portable = (*Driver)(nil)
+
+// Needs implements runtime.Portable.
+func (d *Driver) Needs(dir string) host.Needs {
+	return host.Needs{Runtime: Needs(d.WrittenBy(dir)), CPUFeatures: d.CPUFeatures()}
 }

@@ -45,8 +45,14 @@ type Killer interface {
 // Enforcer is a driver whose sandboxes enforce their limits in their own kernel, invisibly to the host's
 // cgroup.
 type Enforcer interface {
-	// Enforced returns that kernel's counts of rejected forks and OOM kills. The result is untrusted.
-	Enforced(ctx context.Context, id string) (pidRefusals, oomKills int, err error)
+	// Usage asks that kernel. The result is untrusted.
+	Usage(ctx context.Context, id string) (Usage, error)
+}
+
+// Usage is what a sandbox's own kernel has counted. An older one may report only the events.
+type Usage struct {
+	MemBytes, DiskBytes, Processes int64 `json:",omitempty"`
+	PIDRefusals, OOMKills          int64 `json:",omitempty"`
 }
 
 // Checkpointer is a driver that can save and restore sandboxes with their memory.
@@ -119,13 +125,17 @@ type Sandbox struct {
 	// Image is the ext4 file behind RootFS, shared like it, for a driver that builds a
 	// virtual machine.
 	Image string
+	Disks []Disk // the volumes of a Machine
+	// IdlePort, if set, is a TCP port of the first program, which reads nothing that is specific to the sandbox
+	// until a client connects there. A driver may start that program once, and copy it.
+	IdlePort int
 
 	// The limits visible to the sandbox. Join enforces them, plus a Supervisor's headroom.
 	MemBytes, MilliCPU, PIDs int64
 	ShmBytes                 int64 // size of /dev/shm; 0: DefaultShmBytes
 	// OneCore tells a Pinnable driver that the caller keeps the sandbox on one core.
 	OneCore bool
-	// Share lets a Sharer restore the sandbox copy-on-write. It then reads its checkpoint for as long
+	// Share lets a Sharer start or restore the sandbox copy-on-write. It then reads its checkpoint for as long
 	// as it runs.
 	Share bool
 

@@ -87,3 +87,11 @@ func OrDiskFault(err error) error {
 	}
 	return err
 }
+
+// Damaged blames a file of a memory image for err, unless the host has only run out of descriptors or memory.
+func Damaged(name string, err error) error {
+	if errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM) {
+		return err
+	}
+	return fault.Wrap(fault.MemoryImageDamaged, err, "the memory image is damaged: %s", name)
+}

@@ -74,7 +74,7 @@ func TestRecoveryChoosesTheNewestFiles(t *testing.T) {
 			for _, dir := range tc.dirs {
 				save(t, filepath.Join(b.Journal.Path(e.ID), dir), dir)
 			}
-			check(t, b.RecoverAutosave(t.Context(), &e))
+			check(t, b.RecoverAutosave(t.Context(), &e, "while its host was down"))
 			b.RecoverTransition(&e)
 			if paused := tc.want != ""; paused != (e.Phase == journal.Paused) || paused != (e.Saved != nil) {
 				t.Fatalf("phase %q, saved state %+v", e.Phase, e.Saved)

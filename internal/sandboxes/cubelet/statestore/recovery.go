@@ -17,9 +17,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
-// RecoverAutosave turns a sandbox that died while no cubelet ran into a paused one, if it has an
-// autosave. If that fails, recovery must stop: it would delete the autosave.
-func (b Boxes) RecoverAutosave(ctx context.Context, e *journal.Entry) error {
+// RecoverAutosave turns a sandbox that has died into a paused one, if it has an autosave. when completes
+// "ended" in the logs. After a failure, releasing the sandbox would delete the autosave.
+func (b Boxes) RecoverAutosave(ctx context.Context, e *journal.Entry, when string) error {
 	if e.Saved != nil || e.Kernel.PID == 0 || !e.EndedAt.IsZero() || e.Kernel.Alive() {
 		return nil
 	}
@@ -51,9 +51,9 @@ func (b Boxes) RecoverAutosave(ctx context.Context, e *journal.Entry) error {
 		return err
 	}
 	at := info.ModTime().UTC().Format(time.RFC3339)
-	b.Log.WarnContext(ctx, "a sandbox ended while the cubelet was down, and is paused with its last autosave", slog.String("sandbox_id", e.ID), slog.String("saved_at", at))
+	b.Log.WarnContext(ctx, "a sandbox ended "+when+", and is paused with its last autosave", slog.String("sandbox_id", e.ID), slog.String("saved_at", at))
 	if log, err := os.OpenFile(filepath.Join(dir, "log"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600); err == nil {
-		fmt.Fprintf(log, "paddock: the sandbox ended while its host was down; its files are those of %s\n", at)
+		fmt.Fprintf(log, "paddock: the sandbox ended %s; its files are those of %s\n", when, at)
 		_ = log.Close() // the note is best effort
 	}
 	return nil

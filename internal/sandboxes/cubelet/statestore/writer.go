@@ -41,6 +41,9 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 	if freezer == nil || !ok {
 		return saved, fault.New(fault.Unsupported, "sandbox %s: driver %s cannot pause or snapshot; use another driver", w.Spec.ID, w.Spec.Driver)
 	}
+	if err := runtime.Lacks(w.Driver, "pauses, snapshots and clones"); err != nil {
+		return saved, err
+	}
 	if withMemory && !can {
 		return saved, fault.New(fault.Unsupported, "sandbox %s: driver %s cannot save memory; retry without memory", w.Spec.ID, w.Spec.Driver)
 	}
@@ -58,7 +61,7 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 		}
 	}()
 	if err := freezer.Freeze(ctx, w.Box); err != nil {
-		return saved, fault.Wrap(fault.RuntimeFailed, err, "freezing sandbox %s", w.Spec.ID)
+		return saved, fault.Wrap(codeOf(err), err, "freezing sandbox %s", w.Spec.ID)
 	}
 	if inspector, ok := w.Driver.(runtime.NetworkInspector); ok && withMemory && inspector.HasNestedNetworks(ctx, w.Box) {
 		// Not fault.Unsupported: the master would then save only the files, which ends the containers.
@@ -82,7 +85,7 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 				err = savedstate.Commit(&saved, draft, path, &saved)
 				return saved, err
 			}
-			return saved, fault.Wrap(fault.RuntimeFailed, err, "memory of sandbox %s", w.Spec.ID)
+			return saved, fault.Wrap(codeOf(err), err, "memory of sandbox %s", w.Spec.ID)
 		}
 		if err := writeTenant(dir, w.Spec.Tenant); err != nil {
 			return saved, fault.Wrap(fault.DataDirUnusable, err, "memory of sandbox %s", w.Spec.ID)
@@ -96,6 +99,14 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 	}
 	err = savedstate.Commit(&saved, draft, path, &saved) // sets saved.Bytes
 	return saved, err
+}
+
+// codeOf returns the fault code for a driver's error.
+func codeOf(err error) *fault.Code {
+	if errors.Is(err, fault.Unsupported) {
+		return fault.Unsupported
+	}
+	return fault.RuntimeFailed
 }
 
 // CheckSpace returns fault.DiskFull unless the disk of dir can hold the sandbox's written data

@@ -1,107 +1,127 @@
 package vminit
 
 import (
+	"bufio"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"io"
+	"math"
+	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"syscall"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/layer"
 )
 
-const (
-	portTimeout  = time.Minute     // for a port to appear after its module is loaded
-	drainTimeout = 5 * time.Second // for a program's children to close its output
-)
+// machine is the state of init.
+type machine struct {
+	control, output port
 
-// port is a virtio serial port. Concurrent writes do not interleave.
-type port struct{ file *os.File }
+	mu      sync.Mutex // held while a request changes the state
+	spec    Spec
+	root    *os.File // the sandbox's root directory
+	nested  []string // see nestedDirs
+	volumes []*os.File
+	address net.IP
+	first   int         // PID of the first program
+	hold    *time.Timer // set while only the first program runs
+}
 
-func openPort(name string) (port, error) {
-	for end := time.Now().Add(portTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		files, _ := filepath.Glob("/sys/class/virtio-ports/*/name") // the pattern is valid
-		for _, file := range files {
-			if b, err := os.ReadFile(file); err == nil && string(b) == name+"\n" {
-				f, err := os.OpenFile("/dev/"+filepath.Base(filepath.Dir(file)), os.O_RDWR, 0)
-				return port{f}, err
+// serve handles the requests in order, so that one that the host has given up cannot overtake the next.
+func (m *machine) serve() error {
+	in, cancelDiff := NewReader(m.control), func() {}
+	for {
+		r, err := Receive[Request](in)
+		if cancelDiff(); err != nil {
+			return err
+		}
+		// The clock stops with the machine. It is never set back for a request that was only delayed.
+		if r.Op == OpIdentify || r.Now > time.Now().UnixNano() {
+			now := unix.NsecToTimespec(r.Now)
+			if err := unix.ClockSettime(unix.CLOCK_REALTIME, &now); err != nil {
+				return fmt.Errorf("setting the clock: %w", err)
 			}
 		}
+		switch {
+		case r.Op == OpDiff:
+			cancelDiff = m.startDiff(r)
+		case r.Op != OpExec:
+			m.finish(Reply{ID: r.ID}, m.change(r, in))
+		case len(r.Args) == 0:
+			m.finish(Reply{ID: r.ID, Usage: usage()}, nil)
+		default:
+			go func() { // ends with its program
+				status, err := m.exec(r)
+				m.finish(Reply{ID: r.ID, Status: status}, err)
+			}()
+		}
 	}
-	return port{}, fmt.Errorf("serial port %s did not appear within %s", name, portTimeout)
 }
 
-func (p port) Write(b []byte) (int, error) { return p.file.Write(b) }
-
-// Read waits while the host is not connected, where a plain read returns EOF.
-func (p port) Read(b []byte) (n int, err error) {
-	raw, err := p.file.SyscallConn()
-	if err != nil {
-		return 0, err
+func (m *machine) finish(last Reply, err error) {
+	if last.Done = true; err != nil {
+		last.Error = fmt.Sprintf("%.2000s", err)
 	}
-	waitErr := raw.Read(func(fd uintptr) bool {
-		n, err = unix.Read(int(fd), b)
-		return n != 0 && !errors.Is(err, unix.EAGAIN)
+	_ = Send(m.control, last) // there is no other channel for reporting the error
+}
+
+func (m *machine) change(r Request, in *bufio.Reader) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch r.Op {
+	case OpRoot:
+		m.spec = *r.Spec
+		files := &payloads{in: in}
+		err := layer.Receive(files, upperDir)
+		if _, restErr := io.Copy(io.Discard, files); err != nil || restErr != nil {
+			return fmt.Errorf("restoring the files: %w", errors.Join(err, restErr))
+		}
+		return m.mountRoot()
+	case OpStart:
+		return m.start()
+	case OpIdentify:
+		return m.identify(*r.Identity)
+	case OpFreeze:
+		return m.freeze()
+	case OpThaw:
+		return m.thaw()
+	}
+	return fmt.Errorf("unknown request %q", r.Op)
+}
+
+func (m *machine) startDiff(r Request) context.CancelFunc {
+	ctx, cancel := context.WithCancel(context.Background())
+	out := Sink(func(b []byte) error {
+		return cmp.Or(ctx.Err(), Send(m.control, Reply{ID: r.ID, Payload: len(b)}, b...))
 	})
-	return max(n, 0), cmp.Or(waitErr, err)
+	go func() { m.finish(Reply{ID: r.ID}, layer.FromDirectory(ctx, upperDir, out, math.MaxInt64, m.nested...)) }()
+	return cancel
 }
 
-// server runs additional programs at the host's request.
-type server struct {
-	spec    Spec
-	control port
-	group   int // descriptor of the cgroup
-	first   int // PID of the first program
+// payloads reads the payloads of requests, up to one that has none.
+type payloads struct {
+	in    *bufio.Reader
+	left  int
+	ended bool
 }
 
-func (s server) serve() error {
-	return Receive(s.control, func(r Request) bool {
-		go func() { // ends with its program
-			status, err := s.exec(r)
-			reply := Reply{ID: r.ID, Done: true, Status: status}
-			reply.PIDRefusals, reply.OOMKills = events("pids", "max"), events("memory", "oom_kill")
-			if err != nil {
-				reply.Error = err.Error()
-			}
-			_ = Send(s.control, reply) // there is no other channel for reporting the error
-		}()
-		return true
-	})
+func (p *payloads) Read(b []byte) (int, error) {
+	if p.left == 0 && !p.ended {
+		r, err := Receive[Request](p.in)
+		if err != nil {
+			return 0, err
+		}
+		p.left, p.ended = r.Payload, r.Payload == 0
+	}
+	if p.ended {
+		return 0, io.EOF
+	}
+	n, err := p.in.Read(b[:min(len(b), p.left)])
+	p.left -= n
+	return n, err
 }
-
-// exec needs a goroutine of its own: see confineThread.
-func (s server) exec(r Request) (status int, err error) {
-	if len(r.Args) == 0 {
-		return 0, nil
-	}
-	if err := s.spec.confineThread(); err != nil {
-		return 0, err
-	}
-	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/pid", s.first))
-	if err != nil {
-		return 0, err
-	}
-	if err := errors.Join(unix.Setns(int(ns.Fd()), unix.CLONE_NEWPID), ns.Close()); err != nil {
-		return 0, fmt.Errorf("PID namespace: %w", err)
-	}
-	c := &exec.Cmd{
-		Path: r.Args[0], Args: r.Args, Env: s.spec.Env, Dir: "/", WaitDelay: drainTimeout,
-		Stdout:      sink(func(b []byte) error { return Send(s.control, Reply{ID: r.ID, Stdout: b}) }),
-		Stderr:      sink(func(b []byte) error { return Send(s.control, Reply{ID: r.ID, Stderr: b}) }),
-		SysProcAttr: &syscall.SysProcAttr{Chroot: fmt.Sprintf("/proc/%d/root", s.first), Setsid: true, UseCgroupFD: true, CgroupFD: s.group},
-	}
-	if err := c.Run(); c.ProcessState == nil {
-		return 0, err
-	}
-	if wait, ok := c.ProcessState.Sys().(syscall.WaitStatus); ok && wait.Signaled() {
-		return 128 + int(wait.Signal()), nil
-	}
-	return c.ProcessState.ExitCode(), nil
-}
-
-type sink func([]byte) error
-
-func (s sink) Write(b []byte) (int, error) { return len(b), s(b) }

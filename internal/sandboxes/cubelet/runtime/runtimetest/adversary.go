@@ -34,10 +34,6 @@ func (h Harness) attackIn(t *testing.T, s, neighbor runtime.Sandbox, args ...str
 		defer close(ended)
 		_, _ = h.Driver.Exec(ctx, s.ID, runtime.Command{Args: append([]string{ProbePath}, args...), Stdout: &out}) // the sandbox may die
 	}()
-	interval := 100 * time.Millisecond
-	if h.shared != nil {
-		interval = 3 * time.Second // under emulation, polling would cost as much as the attack
-	}
 	for n := 0; ; n++ {
 		if status, output := h.exec(t, neighbor.ID, "echo", fmt.Sprint(n)); status != 0 || output != fmt.Sprint(n) {
 			t.Fatalf("the neighbor returned status %d and %q", status, output)
@@ -48,7 +44,7 @@ func (h Harness) attackIn(t *testing.T, s, neighbor runtime.Sandbox, args ...str
 				t.Errorf("the neighbor can no longer write: %s", output)
 			}
 			return strings.TrimSpace(out.String())
-		case <-time.After(interval):
+		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }
@@ -115,11 +111,11 @@ func outputFlood(t *testing.T, h Harness) {
 	neighbor, _ := h.start(t, Options{})
 	s, _ := h.start(t, Options{})
 	h.attackIn(t, s, neighbor, "flood", "/proc/1/fd/1", "64")
-	log, err := os.Stat(s.Log)
-	must(t, err)
-	if log.Size() < 64<<20 {
-		t.Errorf("%d bytes of 64 MiB reached the log", log.Size())
-	}
+	Eventually(t, "all 64 MiB reach the log", func() bool {
+		log, err := os.Stat(s.Log)
+		must(t, err)
+		return log.Size() >= 64<<20
+	})
 }
 
 // escapeIsDetectable is the positive control for noEscape: with CAP_SYS_ADMIN, the attempts succeed and are

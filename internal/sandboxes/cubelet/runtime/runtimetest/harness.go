@@ -52,15 +52,6 @@ func NewHarness(t *testing.T, subnet string, open func(dir string) (interface {
 		return newSandbox(tb, o, sandboxDeps{driver, parent, nets, mounts, image, filepath.Join(dir, "s"+strconv.Itoa(created))})
 	}
 	h.Enforced = func(id string) (int, int) { return parent.Group(id).PIDLimitHits(), parent.Group(id).OOMKills() }
-	if inside, ok := driver.(runtime.Enforcer); ok {
-		h.Enforced = func(id string) (int, int) {
-			rejected, kills, err := inside.Enforced(testContext(t), id)
-			if err != nil {
-				t.Error(err)
-			}
-			return rejected, kills
-		}
-	}
 	if supervisor, ok := driver.(runtime.Supervisor); ok {
 		h.Enforced = func(id string) (int, int) {
 			events, err := supervisor.LimitEvents(testContext(t), id)

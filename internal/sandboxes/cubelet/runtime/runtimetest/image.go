@@ -137,13 +137,16 @@ func Runsc(tb testing.TB) string {
 }
 
 // MicroVM returns the settings of the microvm driver for tests: a fresh init, the
-// kernel in bin/microvm of this module, and emulation, which every machine has.
+// QEMU and kernel in bin/ of this module, and emulation, which every machine has.
 func MicroVM(tb testing.TB) config.MicroVM {
 	tb.Helper()
 	tier.Integration(tb)
 	c := config.Default().Cubelet.MicroVM
 	c.Accel = "tcg"
 	c.KernelDir = filepath.Join(moduleRoot(tb), "bin", "microvm")
+	if bundled, err := exec.LookPath(filepath.Join(moduleRoot(tb), "bin", "qemu", c.QEMU)); err == nil {
+		c.QEMU = bundled
+	}
 	c.Init = Build(tb, "cmd/paddock-vminit")
 	return c
 }

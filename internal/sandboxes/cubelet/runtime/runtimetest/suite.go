@@ -25,8 +25,6 @@ type Harness struct {
 	LimitCPU func(tb testing.TB, id string, milli int64)
 	// Processes returns the number of a sandbox's processes and threads on the host.
 	Processes func(tb testing.TB, id string) int
-
-	shared *[]started // sandboxes that start reuses first; see RunShared
 }
 
 // Options configures one sandbox. Zero values select defaults.
@@ -87,11 +85,6 @@ func testContext(t *testing.T) context.Context {
 
 func (h Harness) start(t *testing.T, o Options) (runtime.Sandbox, runtime.Process) {
 	t.Helper()
-	if h.shared != nil && len(*h.shared) > 0 {
-		next := (*h.shared)[0]
-		*h.shared = (*h.shared)[1:]
-		return next.sandbox, next.process
-	}
 	if o.Args == nil {
 		o.Args = []string{ProbePath, "sleep", "3600"}
 	}

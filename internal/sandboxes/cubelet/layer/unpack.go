@@ -1,7 +1,8 @@
-package oci
+package layer
 
 import (
 	"archive/tar"
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -13,15 +14,49 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/layer"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
-// unpack fills the empty upper directory with the layer and the files of s. The layer is untrusted:
-// no link is followed and no name is replaced. Nothing else uses the directory yet.
-func unpack(ctx context.Context, upper string, s runtime.Sandbox) error {
+// Unpack fills the empty upper directory with the layer and the files of s. The layer is untrusted:
+// no link is followed and no name is replaced. Nothing else may use the directory yet.
+func Unpack(ctx context.Context, upper string, s runtime.Sandbox) error {
+	return unpack(upper, func(visit visitor) error { return Overlay(ctx, s, visit) })
+}
+
+// Send and Receive are Unpack for a directory on another machine.
+func Send(ctx context.Context, out io.Writer, s runtime.Sandbox) error {
+	buffered := bufio.NewWriterSize(out, bufferSize)
+	w := tar.NewWriter(buffered)
+	err := Overlay(ctx, s, func(h *tar.Header, body io.Reader) error {
+		h.Name = archiveName(h)
+		return writeEntry(w, h, body)
+	})
+	if err != nil {
+		return err
+	}
+	return errors.Join(w.Close(), buffered.Flush())
+}
+
+// Receive fills the empty upper directory with what Send wrote.
+func Receive(in io.Reader, upper string) error {
+	return unpack(upper, func(visit visitor) error {
+		for r := tar.NewReader(in); ; {
+			h, err := r.Next()
+			if err != nil {
+				return ignore.Error(err, io.EOF)
+			}
+			h.Name = Clean(h.Name)
+			if err := visit(h, r); err != nil {
+				return err
+			}
+		}
+	})
+}
+
+func unpack(upper string, entries func(visitor) error) error {
 	var dirs []*tar.Header
-	err := layer.Overlay(ctx, s, func(h *tar.Header, body io.Reader) error {
+	err := entries(func(h *tar.Header, body io.Reader) error {
 		if h.Typeflag == tar.TypeDir {
 			if dirs = append(dirs, h); h.Name == "" {
 				return nil
@@ -47,7 +82,7 @@ func withPath(root, name string, do func(at string) error) error {
 	}
 	if err == nil {
 		dir := os.NewFile(uintptr(fd), name)
-		err = errors.Join(do(layer.PathIn(dir, path.Base(name))), dir.Close())
+		err = errors.Join(do(PathIn(dir, path.Base(name))), dir.Close())
 	}
 	if err != nil {
 		return fmt.Errorf("%.200q: %w", "/"+name, err)
@@ -68,14 +103,14 @@ func create(upper, at string, h *tar.Header, body io.Reader) (err error) {
 	case tar.TypeReg:
 		var f *os.File
 		if f, err = os.OpenFile(at, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err == nil {
-			err = errors.Join(layer.WriteFile(f, h, body), f.Close())
+			err = errors.Join(WriteFile(f, h, body), f.Close())
 		}
 	default:
 		kind, ok := nodeTypes[h.Typeflag]
 		if !ok {
 			return fmt.Errorf("unknown file type %q", h.Typeflag)
 		}
-		if layer.IsSocket(h) {
+		if IsSocket(h) {
 			kind = unix.S_IFSOCK
 		}
 		err = unix.Mknod(at, kind, int(unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor)))) // the mount is nodev
@@ -89,7 +124,7 @@ func create(upper, at string, h *tar.Header, body io.Reader) (err error) {
 // setMetadata sets the owner first, because that clears setuid bits and capabilities.
 func setMetadata(at string, h *tar.Header) error {
 	err := unix.Lchown(at, h.Uid, h.Gid)
-	for name, value := range layer.Xattrs(h) {
+	for name, value := range Xattrs(h) {
 		if err := unix.Lsetxattr(at, name, []byte(value), 0); err != nil {
 			return fmt.Errorf("attribute %.255q: %w", name, err)
 		}
