@@ -1,6 +1,7 @@
 package cubelet_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -190,5 +191,28 @@ func TestHostMountsKeepTheHostsRestrictions(t *testing.T) {
 			}
 			f.delete(id)
 		}
+	}
+}
+
+func TestPrivilegesAcrossPause(t *testing.T) {
+	t.Parallel()
+	newFixture(t).mustKeepPrivilegesAcrossPause()
+}
+
+func (f *fixture) mustKeepPrivilegesAcrossPause() {
+	f.cfg.Cubelet.CapabilitiesAllowed = []string{"CAP_SYS_ADMIN"}
+	f.open().withImage()
+	for _, readOnly := range []bool{false, true} {
+		r := request()
+		r.Privileges = &hostpb.Privileges{SetCapabilities: true, Capabilities: []string{"CAP_SYS_ADMIN"}, ReadOnlyRoot: readOnly}
+		id := f.create(r).GetSandboxId()
+		if err := errors.Join(f.pause(id, 2, true), f.resume(id, 3)); err != nil {
+			f.t.Errorf("read-only %v: %v", readOnly, err)
+		} else if got := f.procStatus(id, "CapEff"); got != mask(f.t, "CAP_SYS_ADMIN") {
+			f.t.Errorf("read-only %v: the capabilities after a resume are %s", readOnly, got)
+		} else if root, tmp := f.write(id, "/root/x", nil), f.write(id, "/tmp/x", nil); (root != nil) != readOnly || tmp != nil {
+			f.t.Errorf("read-only %v: writing /root: %v; /tmp: %v", readOnly, root, tmp)
+		}
+		f.delete(id)
 	}
 }

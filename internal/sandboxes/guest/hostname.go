@@ -40,13 +40,16 @@ func (g *Guest) hostname() string {
 }
 
 // setHostname sets the kernel's hostname, if permitted, and updates /etc/hostname and /etc/hosts, which
-// most programs read. After a call with final set, the kernel's hostname cannot change again.
-func (g *Guest) setHostname(name string, final bool) error {
+// most programs read. After a call with final set, the kernel's hostname cannot change again, unless the
+// guest was restored: it then holds only the capabilities that its sandbox was granted.
+func (g *Guest) setHostname(name string, final, restored bool) error {
 	g.name.Store(&name)
 	if g.init { // otherwise the hostname is not the guest's to change
 		if err := unix.Sethostname([]byte(name)); err != nil && !errors.Is(err, unix.EPERM) && !errors.Is(err, unix.ENOSYS) {
 			return fileError("hostname", err)
 		}
+	}
+	if g.init && !restored {
 		if err := dropSysAdmin(final); err != nil {
 			return fileError("capabilities", err)
 		}
@@ -72,16 +75,23 @@ func (g *Guest) setHostname(name string, final bool) error {
 	if !final {
 		g.warmAddress = ip
 	}
-	// Write in place, because the runtime may have bind-mounted these files.
-	if err := writeSmall(hosts, rewriteHosts(string(text), strings.TrimSpace(string(previous)), name, ip)); err != nil {
-		return fileError(hosts, err)
+	if err := writeGenerated(hosts, rewriteHosts(string(text), strings.TrimSpace(string(previous)), name, ip)); err != nil {
+		return err
 	}
-	return fileError(file, writeSmall(file, []byte(name+"\n")))
+	return writeGenerated(file, []byte(name+"\n"))
 }
 
 func (g *Guest) writeResolvConf(text string) error {
-	file := filepath.Join(g.root, "etc", "resolv.conf")
-	return fileError(file, writeSmall(file, []byte(text)))
+	return writeGenerated(filepath.Join(g.root, "etc", "resolv.conf"), []byte(text))
+}
+
+// writeGenerated writes in place, because the runtime may have bind-mounted the file. In a read-only root,
+// the runtime provides it.
+func writeGenerated(file string, text []byte) error {
+	if err := writeSmall(file, text); !errors.Is(err, syscall.EROFS) {
+		return fileError(file, err)
+	}
+	return nil
 }
 
 // dropSysAdmin permanently drops CAP_SYS_ADMIN on every thread, before any user program starts. Only a

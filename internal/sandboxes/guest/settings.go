@@ -171,7 +171,7 @@ func (g *Guest) apply(m initRequest, presented string) error {
 	if name == nil {
 		return nil
 	}
-	return g.setHostname(*name, m.Hostname != nil)
+	return g.setHostname(*name, m.Hostname != nil, m.GenerationID != "")
 }
 
 // preferUser makes user the default if the image has it. The user's home then replaces the working
