@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 )
@@ -163,4 +164,22 @@ func (c *Cubelet) HoldOperations(id string) (release func()) {
 	s, _ := c.Find(id)
 	s.opMu.Lock()
 	return s.opMu.Unlock
+}
+
+// AfterVMDiff calls hook when a microVM has written its layer.
+func (c *Cubelet) AfterVMDiff(id string, hook func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.sandboxes[id]
+	s.driver = observedVM{s.driver.(*microvm.Driver), hook}
+}
+
+type observedVM struct {
+	*microvm.Driver
+	hook func()
+}
+
+func (o observedVM) Diff(ctx context.Context, id, path string, limit int64) error {
+	defer o.hook()
+	return o.Driver.Diff(ctx, id, path, limit)
 }

@@ -3,11 +3,13 @@ package cubelet_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -15,24 +17,40 @@ import (
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
-// A single emulated boot covers rejected requests, adoption, files, exec, the network policy, OOM and
-// ports.
-func TestMicroVMSandbox(t *testing.T) {
+// newVMFixture returns a fixture, not yet open, whose only driver is microvm.
+func newVMFixture(t *testing.T) *fixture {
+	t.Helper()
+	f := newFixture(t)
+	l := &f.cfg.Cubelet
+	l.Drivers, l.DefaultDriver, l.MicroVM = []string{host.DriverMicroVM}, host.DriverMicroVM, runtimetest.MicroVM(t)
+	return f
+}
+
+// sharingBoot runs subtests on one host, so that its template boots once. Each must delete its sandboxes.
+func (f *fixture) sharingBoot(tests map[string]func(*testing.T, *fixture)) {
+	for name, test := range tests {
+		sub := *f
+		f.t.Run(name, func(t *testing.T) {
+			sub.t = t
+			test(t, &sub)
+		})
+	}
+	if !f.t.Failed() {
+		f.mustBeEmpty()
+	}
+}
+
+// The distribution's QEMU keeps adoption, files, exec, the network policy, OOM and ports.
+func TestMicroVMOnSystemQEMU(t *testing.T) {
 	tier.Slice(t)
 	if !networktest.Isolated(t) {
 		return
 	}
 	newExternalNetwork(t)
-	f := newFixture(t)
+	f := newVMFixture(t)
 	l := &f.cfg.Cubelet
-	l.Drivers, l.DefaultDriver, l.MicroVM = []string{host.DriverMicroVM}, host.DriverMicroVM, runtimetest.MicroVM(t)
-	l.StartTimeout, l.OnStop = 5*time.Minute, "keep"
+	l.MicroVM.QEMU, l.OnStop = "qemu-system-x86_64", "keep"
 	f.open().withImage()
-
-	small := requestOn(host.DriverMicroVM)
-	small.Resources.MemBytes = 128 << 20
-	f.mustRejectCreate(small, fault.Unsupported)
-	f.mustBeEmpty()
 
 	r := requestOn(host.DriverMicroVM)
 	r.Egress = &hostpb.Egress{Allow: []string{externalIP + "/32"}}
@@ -48,8 +66,15 @@ func TestMicroVMSandbox(t *testing.T) {
 	if got := f.exec(id, "probe", "cat", "/sys/class/dmi/id/sys_vendor"); got.out != "QEMU\n" {
 		t.Errorf("the machine's vendor: %+v", got)
 	}
-	if err := f.pause(id, 2, false); !errors.Is(err, fault.Unsupported) || strings.Contains(err.Error(), "memory") || f.state(id) != isRunning {
-		t.Errorf("pause: %v", err)
+	qemu, err := microvm.Inspect(f.ctx(), l.MicroVM)
+	if check(t, err); !qemu.Complete { // as on Debian 12
+		for feature, err := range map[string]error{
+			"pauses": f.pause(id, 2, false), "commits": f.exportError(id), "volumes": f.createError(volumeRequest(host.DriverMicroVM, vmVolume, true)),
+		} {
+			if fault.Of(err) != fault.Unsupported || !strings.Contains(err.Error(), "QEMU 10 or newer for "+feature) || f.state(id) != isRunning {
+				t.Errorf("%s with QEMU %s: %v", feature, qemu.Version, err)
+			}
+		}
 	}
 	data := bytes.Repeat([]byte("0123456789abcdef"), 64<<10)
 	check(t, f.write(id, "/root/data", data))
@@ -74,4 +99,42 @@ func TestMicroVMSandbox(t *testing.T) {
 	}
 	f.delete(id)
 	f.mustBeEmpty()
+}
+
+func TestMicroVMWarmPool(t *testing.T) {
+	tier.Long(t)
+	f := newVMFixture(t).withWarmPool(1).open().withImage()
+	f.delete(f.create(request()).GetSandboxId())
+	f.awaitWarm(1)
+	f.cube.HoldRefill()
+	larger, slower := request(), request()
+	larger.Resources.MemBytes, slower.Resources.MilliCpu, slower.Hostname = 320<<20, 900, "claimed"
+	for _, r := range []*hostpb.CreateSandboxRequest{larger, slower} {
+		s := f.create(r)
+		if limit := f.exec(s.GetSandboxId(), "probe", "cat", "/sys/fs/cgroup/memory.max").out; wasWarm(s) != (r == slower) || limit != fmt.Sprintln(r.GetResources().GetMemBytes()) {
+			t.Errorf("%v: warm is %v, and the limit %q", r.GetResources(), wasWarm(s), limit)
+		}
+	}
+	id := slower.GetSandboxId()
+	if got := f.exec(id, "probe", "cat", "/proc/sys/kernel/hostname").out; got != "claimed\n" {
+		t.Errorf("the hostname is %q", got)
+	}
+	check(t, f.write(id, "/root/note", []byte("kept")))
+	check(t, errors.Join(f.pause(id, 2, true), f.resume(id, 3)))
+	f.mustHaveNote(id, "kept")
+	f.delete(id)
+	f.delete(larger.GetSandboxId())
+	f.drainWarmPool()
+	runtimetest.Eventually(t, "the booted templates go with their artifact", func() bool { return len(f.glob("microvm", "booted", "*")) == 0 })
+}
+
+func (f *fixture) glob(parts ...string) []string {
+	list, err := filepath.Glob(f.path(parts...))
+	check(f.t, err)
+	return list
+}
+
+func TestMicroVMKeepsPrivilegesAcrossPause(t *testing.T) {
+	tier.Long(t)
+	newVMFixture(t).mustKeepPrivilegesAcrossPause()
 }

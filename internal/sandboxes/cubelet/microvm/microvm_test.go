@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/mount/mounttest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -48,7 +49,7 @@ func newHarness(t *testing.T, cfg config.MicroVM) runtimetest.Harness {
 }
 
 func TestConformance(t *testing.T) {
-	tier.Slice(t)
+	tier.Long(t)
 	runtimetest.Run(t, newHarness(t, runtimetest.MicroVM(t)))
 }
 
@@ -58,20 +59,14 @@ func TestStartErrors(t *testing.T) {
 	check(t, os.Mkdir(filepath.Join(cfg.KernelDir, "modules"), 0o755))
 	check(t, os.WriteFile(filepath.Join(cfg.KernelDir, "vmlinuz"), nil, 0o644))
 	w := newHarness(t, cfg)
-	for want, o := range map[string]runtimetest.Options{
-		"at least 256 MiB": {MemBytes: 255 << 20},
-		"host directories": {Mounts: []runtime.Mount{{Source: "/srv", Target: "/srv"}}},
-		"read-only":        {Privileges: runtime.Privileges{ReadOnlyRoot: true}},
-		"snapshot":         {Layer: "layer.tar"},
-	} {
-		if _, err := w.Driver.Start(testContext(t), w.New(t, o)); !errors.Is(err, fault.Unsupported) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%+v: %v, want unsupported with %q", o, err, want)
-		}
+	_, err := w.Driver.Start(testContext(t), w.New(t, runtimetest.Options{Mounts: []runtime.Mount{{Source: "/srv", Target: "/srv"}}}))
+	if !errors.Is(err, fault.Unsupported) || !strings.Contains(err.Error(), "host directories") {
+		t.Errorf("a host mount: %v", err)
 	}
 	if list, err := w.Driver.List(testContext(t)); err != nil || len(list) > 0 {
 		t.Errorf("rejected starts left %v, %v", list, err)
 	}
-	_, err := w.Driver.Start(testContext(t), w.New(t, runtimetest.Options{}))
+	_, err = w.Driver.Start(testContext(t), w.New(t, runtimetest.Options{}))
 	if err == nil || !strings.Contains(err.Error(), "could not load kernel") {
 		t.Errorf("an empty kernel: %v, want QEMU's message", err)
 	}
@@ -94,6 +89,18 @@ func toolImage(t *testing.T) string {
 	return runtimetest.Image(t, dir, files)
 }
 
+const mountOverlay = "mount -t overlay -o lowerdir=l,upperdir=u,workdir=w overlay m"
+
+func shellIn(t *testing.T, w runtimetest.Harness, id, script string) string {
+	t.Helper()
+	var out, errs bytes.Buffer // separate, because the streams interleave unpredictably
+	status, err := w.Driver.Exec(testContext(t), id, runtime.Command{Args: []string{"/bin/sh", "-ec", script}, Stdout: &out, Stderr: &errs})
+	if err != nil || status != 0 {
+		t.Fatalf("%s: status %d, %v\n%s%s", script, status, err, &out, &errs)
+	}
+	return out.String()
+}
+
 // TestInsideOneMachine shares one boot among the tests that need a privileged sandbox.
 func TestInsideOneMachine(t *testing.T) {
 	tier.Slice(t)
@@ -107,12 +114,7 @@ func TestInsideOneMachine(t *testing.T) {
 	check(t, err)
 	shell := func(t *testing.T, script string) string {
 		t.Helper()
-		var out, errs bytes.Buffer // separate, because the streams interleave unpredictably
-		status, err := w.Driver.Exec(testContext(t), s.ID, runtime.Command{Args: []string{"/bin/sh", "-ec", script}, Stdout: &out, Stderr: &errs})
-		if err != nil || status != 0 {
-			t.Fatalf("%s: status %d, %v\n%s%s", script, status, err, &out, &errs)
-		}
-		return out.String()
+		return shellIn(t, w, s.ID, script)
 	}
 
 	t.Run("QEMUIsConfined", func(t *testing.T) {
@@ -123,12 +125,38 @@ func TestInsideOneMachine(t *testing.T) {
 				t.Errorf("no line %s in\n%s", want, status)
 			}
 		}
+		for _, dir := range []string{"root", "cwd/../.."} {
+			dir = fmt.Sprintf("/proc/%d/%s", qemu.PID, dir)
+			if files, err := os.ReadDir(dir); err != nil || len(files) > 0 || os.Mkdir(dir+"/x", 0o700) == nil {
+				t.Errorf("%s is writable, or has %v, %v", dir, files, err)
+			}
+		}
+		if mounts, err := os.ReadFile(fmt.Sprintf("/proc/%d/mounts", qemu.PID)); err != nil || bytes.Count(mounts, []byte("\n")) != 1 {
+			t.Errorf("QEMU's mounts: %s, %v", mounts, err)
+		}
+		if loops, err := mounttest.LoopDevices(s.Dir + "/"); err != nil || len(loops) > 0 {
+			t.Errorf("the host has attached the sandbox's disk: %v, %v", loops, err)
+		}
 		if routes, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/fib_trie", qemu.PID)); err != nil || len(routes) > 0 {
 			t.Errorf("QEMU has routes: %s, %v", routes, err)
 		}
 	})
 	t.Run("RootCannotWriteTheTemplate", func(t *testing.T) {
 		shell(t, "mkdir /disks; mount -t devtmpfs dev /disks; blockdev --setrw /disks/vda; ! dd if=/dev/zero of=/disks/vda count=1 conv=fsync")
+	})
+	t.Run("ModulesLoadOnDemand", func(t *testing.T) {
+		shell(t, "ip link add v0 type veth; ip link del v0; : </dev/fuse; : </dev/net/tun; test -e /proc/sys/net/bridge")
+	})
+	t.Run("ContainerEnginesCanMountOverlays", func(t *testing.T) {
+		shell(t, "cd /var/lib/docker; mkdir -p l/d u w m; touch l/a l/b l/c l/d/old; "+mountOverlay+"; rm -r m/a m/b m/d; mkdir m/d")
+		next := w.New(t, runtimetest.Options{Args: s.Args, MemBytes: s.MemBytes, Privileges: s.Privileges, Layer: filepath.Join(t.TempDir(), "layer")})
+		check(t, w.Driver.(runtime.Differ).Diff(testContext(t), s.ID, next.Layer, 1<<30))
+		next.Image = s.Image
+		_, err := w.Driver.Start(testContext(t), next)
+		check(t, err)
+		if got := shellIn(t, w, next.ID, "cd /var/lib/docker; "+mountOverlay+"; find m | sort"); got != "m\nm/c\nm/d\n" {
+			t.Errorf("after a start from the saved files, the overlay has %q", got)
+		}
 	})
 	t.Run("Freeze", func(t *testing.T) {
 		d := w.Driver.(runtime.Freezer)
@@ -145,7 +173,7 @@ func TestInsideOneMachine(t *testing.T) {
 		}
 	})
 	t.Run("CgroupV2", func(t *testing.T) {
-		t.Log(shell(t, "mount -t cgroup2 none /sys/fs/cgroup; cgroup.test -test.v"))
+		t.Log(shell(t, "cgroup.test -test.v"))
 	})
 	// A container sees a group with processes in it as the root of the hierarchy.
 	t.Run("CgroupV2InAContainer", func(t *testing.T) {
@@ -164,4 +192,27 @@ func TestInsideOneMachine(t *testing.T) {
 			return regexp.MustCompile(`out of memory: Killed process \d+ \(probe\)`).Match(log)
 		})
 	})
+}
+
+// The wrapper stands for a QEMU without access to KVM, in a directory that only root can reach.
+func TestFallbackToEmulationIsReported(t *testing.T) {
+	cfg, dir := runtimetest.MicroVM(t), filepath.Join(t.TempDir(), "qemu")
+	cfg.QEMU, cfg.Accel = filepath.Join(dir, "qemu"), "kvm"
+	const wrapper = "#!/bin/sh\ncase $* in *'-accel kvm'*) echo no KVM here >&2; exit 1;; *-kernel*) exit 1;; esac\nexec qemu-system-x86_64 \"$@\"\n"
+	check(t, errors.Join(os.Chmod(filepath.Dir(dir), 0o700), os.Mkdir(dir, 0o755), os.WriteFile(cfg.QEMU, []byte(wrapper), 0o755)))
+	if _, err := microvm.Inspect(testContext(t), cfg); err == nil || !strings.Contains(err.Error(), "no KVM here") {
+		t.Errorf("with accel kvm: %v", err)
+	}
+	cfg.Accel = "auto"
+	var log bytes.Buffer
+	d, err := microvm.Open(cfg, t.TempDir(), t.TempDir(), slog.New(slog.NewTextHandler(&log, nil)))
+	if check(t, err); d.Host.Accel != "tcg" || !regexp.MustCompile("WARN.*emulated.*no KVM here").Match(log.Bytes()) {
+		t.Errorf("accelerator %s; the cubelet's log: %s", d.Host.Accel, &log)
+	}
+	w := newHarness(t, cfg)
+	s := w.New(t, runtimetest.Options{})
+	_, startErr := w.Driver.Start(testContext(t), s)
+	if text, err := os.ReadFile(s.Log); !bytes.Contains(text, []byte("this sandbox is emulated")) {
+		t.Errorf("the sandbox's log: %q, %v, %v", text, err, startErr)
+	}
 }

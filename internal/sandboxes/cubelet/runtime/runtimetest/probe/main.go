@@ -49,6 +49,8 @@ func run(what, first, second string) error {
 		return change()
 	case "count":
 		return count(first)
+	case "witness":
+		return witness(first)
 	case "same":
 		a, err1 := os.Stat(first)
 		b, err2 := os.Stat(second)
