@@ -41,7 +41,8 @@ func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
 		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(), Restore: restore,
 		Capacity: physical, Allocatable: c.allocatable, Version: c.version, Revision: c.revision.next,
 		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true, EgressProxy: true, RunscCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverRunsc),
-		VolumeDrivers: slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return runtime.Lacks(c.drivers[name], "volumes") != nil }),
+		MicroVMCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverMicroVM),
+		VolumeDrivers:       slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return runtime.Lacks(c.drivers[name], "volumes") != nil }),
 	}, nil
 }
 

@@ -98,7 +98,7 @@ func Runtimes(cfg config.Config) ([]*Runtime, error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fault.Wrap(fault.DataDirUnusable, err, "snapshot %s", d.Name())
 		}
-		if s.WithMemory && !strings.HasPrefix(s.Runtime, host.DriverMicroVM+"-") {
+		if s.WithMemory && !strings.HasPrefix(s.Runtime, host.MicroVMRuntimePrefix) {
 			r := of(runsc.Needs(s.Runtime))
 			r.Snapshots = append(r.Snapshots, d.Name())
 		}

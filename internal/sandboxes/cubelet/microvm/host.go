@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/child"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
 // completeMajor is the first version of QEMU with which the driver saves machines. In 7.2, a clone can
@@ -36,7 +37,7 @@ func (h Host) runtime() string {
 	if !h.Complete {
 		return ""
 	}
-	return "microvm-1-" + h.Accel
+	return host.MicroVMRuntimePrefix + "1-" + h.Accel
 }
 
 // Versions implements runtime.Portable.

@@ -161,10 +161,8 @@ func TestInsideOneMachine(t *testing.T) {
 	t.Run("Freeze", func(t *testing.T) {
 		d := w.Driver.(runtime.Freezer)
 		check(t, errors.Join(d.Freeze(testContext(t), s.ID), d.Freeze(testContext(t), s.ID)))
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, err := w.Driver.Exec(ctx, s.ID, runtime.Command{Args: []string{"/bin/sh", "-c", "echo frozen"}})
-		if !errors.Is(err, context.DeadlineExceeded) {
+		_, err := w.Driver.Exec(testContext(t), s.ID, runtime.Command{Args: []string{"/bin/sh", "-c", "echo frozen"}})
+		if err == nil || !strings.Contains(err.Error(), "is frozen") {
 			t.Errorf("exec in a frozen machine: %v", err)
 		}
 		check(t, errors.Join(d.Thaw(testContext(t), s.ID), d.Thaw(testContext(t), s.ID)))

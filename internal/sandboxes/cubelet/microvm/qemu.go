@@ -36,7 +36,7 @@ func (h Host) boardArgs() []string {
 		board = "pc-q35-10.0"
 	}
 	if accel == "tcg" {
-		accel += ",tb-size=64"
+		accel += ",tb-size=32"
 	}
 	return []string{
 		"-S", "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",

@@ -134,13 +134,26 @@ func (m *machine) exec(r Request) (status int, err error) {
 		Stderr:      Sink(func(b []byte) error { return Send(m.control, Reply{ID: r.ID, Stderr: b}) }),
 		SysProcAttr: &syscall.SysProcAttr{Chroot: fmt.Sprintf("/proc/%d/root", m.first), Setsid: true, UseCgroupFD: true, CgroupFD: int(group.Fd())},
 	}
-	if err := c.Run(); c.ProcessState == nil {
+	if err := m.startUnlessFrozen(c); err != nil {
+		return 0, err
+	}
+	if err := c.Wait(); c.ProcessState == nil {
 		return 0, err
 	}
 	if wait, ok := c.ProcessState.Sys().(syscall.WaitStatus); ok && wait.Signaled() {
 		return 128 + int(wait.Signal()), nil
 	}
 	return c.ProcessState.ExitCode(), nil
+}
+
+// startUnlessFrozen protects init, which cannot run again until its child has executed the program.
+func (m *machine) startUnlessFrozen(c *exec.Cmd) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if number(sandboxGroup+"/cgroup.freeze", "") != 0 {
+		return errors.New("the sandbox is frozen")
+	}
+	return c.Start()
 }
 
 // administers reports whether the sandbox may configure its kernel.
