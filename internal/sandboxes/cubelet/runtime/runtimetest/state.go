@@ -21,7 +21,7 @@ var counting = Options{Args: []string{ProbePath, "count", "/root/count"}}
 func (h Harness) readCount(t *testing.T, id string) int {
 	t.Helper()
 	status, out := h.exec(t, id, "cat", "/root/count")
-	if status != 0 {
+	if status != 0 || out == "" {
 		return 0
 	}
 	n, err := strconv.Atoi(out)
