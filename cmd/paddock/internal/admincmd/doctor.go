@@ -27,7 +27,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/firewallcheck"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/probe"
@@ -111,6 +110,7 @@ func runChecks(ctx context.Context, a *cli.App) []finding {
 	}
 	list = append(list, checkKernel(ctx, l.Config)...)
 	list = append(list, checkPrograms(ctx, l.Config)...)
+	list = append(list, recommendDriver(l.Cubelet, offersKVM()))
 	list = append(list, checkAddresses(ctx, l.Config)...)
 	if datadir.Holder(l.DataDir, "master") != 0 {
 		list = append(list, checkDomainFilter(ctx, a)...)
@@ -186,8 +186,7 @@ func checkPrograms(ctx context.Context, c config.Config) (list []finding) {
 			version, err := probe.Runc(ctx, c.Cubelet.Runc)
 			list = append(list, findingFromError("driver oci", err, c.Cubelet.Runc+", "+version, "apt-get install runc e2fsprogs; or set cubelet.runc"))
 		case host.DriverMicroVM:
-			vm := c.Cubelet.MicroVM
-			list = append(list, findingFromError("driver microvm", microvm.Installed(vm), vm.QEMU+", "+vm.KernelDir, "scripts/setup.sh microvm; see cubelet.microvm"))
+			list = append(list, checkMicroVM(ctx, c.Cubelet.MicroVM)...)
 		}
 	}
 	guest := c.TemplateCenter.GuestBinary
