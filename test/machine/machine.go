@@ -84,7 +84,8 @@ func boot(t *testing.T, o Options) (console string, passed bool) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), o.Timeout+time.Minute)
 	defer cancel()
-	qemu := exec.CommandContext(ctx, "qemu-system-x86_64",
+	program, _ := findQEMU(t)
+	qemu := exec.CommandContext(ctx, program,
 		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-nic", "none", "-serial", "stdio",
 		"-machine", "q35,sata=off,smbus=off,smm=off,vmport=off,i8042=off", "-accel", "tcg", "-cpu", "max,la57=off",
 		"-smp", strconv.Itoa(cmp.Or(o.CPUs, 1)), "-m", strconv.Itoa(cmp.Or(o.MemoryMiB, 1024)),
