@@ -90,6 +90,13 @@ func (r *buildRig) alive(j *client.Job) (n int) {
 	return n
 }
 
+func TestBuildsRunWhateverTheDefaultDriver(t *testing.T) {
+	t.Parallel()
+	r := newBuildRig(t, sqlite(t))
+	r.hostWith(1, func(h *fakeHost) { h.drivers, h.defaultDriver = []string{"runsc", "microvm"}, "microvm" })
+	r.sandbox(r.begin("base"))
+}
+
 func TestABuildsSandboxEndsWithItsJob(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {

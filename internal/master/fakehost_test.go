@@ -56,6 +56,7 @@ type fakeHost struct {
 	ensured   []*hostpb.EnsureArtifactRequest
 
 	templateCache  bool
+	defaultDriver  string
 	volumeDrivers  []string
 	restore        *host.Restore
 	vmCapabilities []string
@@ -247,7 +248,7 @@ func (h *fakeHost) once(ctx context.Context, registered *bool) {
 func (h *fakeHost) register(ctx context.Context) error {
 	return h.tell.Register(ctx, roleapi.HostRegisterRequest{
 		Zone: h.zone, NodeID: string(h.id), HostIP: "127.0.0.1", GRPCPort: h.port, InstanceType: "cubebox", Capacity: h.room, Allocatable: h.room, Version: "test", EgressProxy: h.egressProxy, Revision: h.count64(),
-		Drivers: h.drivers, VolumeDrivers: h.volumeDrivers, TemplateCache: h.templateCache, RunscCapabilities: h.capabilities, MicroVMCapabilities: h.vmCapabilities, Restore: h.restore,
+		Drivers: h.drivers, DefaultDriver: h.defaultDriver, VolumeDrivers: h.volumeDrivers, TemplateCache: h.templateCache, RunscCapabilities: h.capabilities, MicroVMCapabilities: h.vmCapabilities, Restore: h.restore,
 	})
 }
 

@@ -153,8 +153,9 @@ func activeBuild(ctx context.Context, tx *store.Tx, id template.JobID) (j templa
 
 // principalOf returns a member of a tenant.
 func principalOf(ctx context.Context, tx *store.Tx, owner string) (auth.Principal, error) {
-	// The job's scope and network policy were checked against its submitter's grants.
-	p := auth.Principal{Tenant: owner, Role: tenant.RoleMember, Grants: tenant.Grants{Sandboxes: true, Hosts: true, PrivateNetworks: true}}
+	// The job's scope and network policy were checked against its submitter's grants. The master chooses
+	// the driver, which need not be the hosts' default.
+	p := auth.Principal{Tenant: owner, Role: tenant.RoleMember, Grants: tenant.Grants{Sandboxes: true, Hosts: true, Drivers: true, PrivateNetworks: true}}
 	if owner == tenant.OperatorOwner {
 		return p, nil
 	}
