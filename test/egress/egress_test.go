@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/test/egress/rig"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func TestEgress(t *testing.T) {
@@ -24,6 +25,15 @@ func TestEgress(t *testing.T) {
 	w.run("read-only root", checkReadOnlyRoot)
 	w.run("crashes", checkCrashes)
 	w.run("upgraded installation", checkUpgraded) // last: it changes the settings
+}
+
+func TestEgressOnMicroVM(t *testing.T) {
+	tier.Long(t)
+	w := newWorld(t, service.DriverEnv("microvm", "PADDOCK_LOG_LEVEL=debug")...)
+	w.run("names", checkNames)
+	w.run("life of a secret", checkSecret)
+	w.run("rules added later", checkUpdates)
+	w.run("read-only root", checkReadOnlyRoot)
 }
 
 // Exit statuses of curl.

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/test/mockmodel"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 type scenarios map[string]func(*testing.T, *cluster.Cluster)
@@ -66,6 +67,13 @@ func TestRuns(t *testing.T) {
 func TestRunsUnderTLS(t *testing.T) {
 	t.Parallel()
 	scenarios{"local path": fromLocalPath}.runOn(t, cluster.New(t, cluster.Options{TLS: true}))
+}
+
+func TestRunsOnMicroVM(t *testing.T) {
+	tier.Long(t)
+	scenarios{
+		"url": fromURL, "resume": resumeFailedRun, "cancel": cancelledRunDelivers, "unprivileged": agentIsUnprivileged,
+	}.runOn(t, cluster.New(t, cluster.Options{Env: service.DriverEnv("microvm")}))
 }
 
 func TestRunsOnS3(t *testing.T) {

@@ -7,11 +7,21 @@ import (
 
 	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func TestVolumeCommands(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	volumeCommands(t, "runsc")
+}
+
+func TestVolumeCommandsOnMicroVM(t *testing.T) {
+	tier.Long(t)
+	volumeCommands(t, "microvm")
+}
+
+func volumeCommands(t *testing.T, driver string) {
+	c := cluster.Start(t, cluster.Options{Env: service.DriverEnv(driver)})
 	c.AddTemplate(cluster.Template, service.GitImage(t, c.Registry))
 	create := []string{"sandbox", "create", cluster.Template, "--cpu", "1", "--memory", "128Mi", "--volume", "data:/data"}
 	sh := func(id, user, script string) string {

@@ -27,9 +27,18 @@ var drivers = []string{"runsc", "oci"}
 
 func TestRandomFiles(t *testing.T) {
 	tier.Slice(t)
+	randomFiles(t, tier.Size(1, 1, 5), drivers...)
+}
+
+func TestRandomFilesOnMicroVM(t *testing.T) {
+	tier.Long(t)
+	randomFiles(t, 2, "microvm")
+}
+
+func randomFiles(t *testing.T, seeds int, drivers ...string) {
 	c := start(t)
 	image := service.BusyboxImage(t, c.Registry, "sh", "cat", "chmod")
-	for n := range uint64(tier.Size(1, 1, 5)) {
+	for n := range uint64(seeds) {
 		seed := tier.Seed(t) + n
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rig{c.For(t), t}
@@ -55,7 +64,7 @@ func TestRealWork(t *testing.T) {
 	// The build's work is undone, so that each sandbox repeats it over the template's files.
 	const work, undo = "bash /work.sh", "rm -r /opt/* && pip uninstall -y --break-system-packages extra && dpkg -P extra"
 	template := rig{c, t}.build("template://base", "worked", "/filetree change 1 500", work+" iproute2")
-	for _, driver := range drivers {
+	for _, driver := range append(drivers, "microvm") {
 		t.Run(driver, func(t *testing.T) {
 			rig{c.For(t), t}.saveInEveryWay(template, driver, "/filetree change 2 500 && "+undo+" && "+work+" procps", undo)
 		})
@@ -63,7 +72,7 @@ func TestRealWork(t *testing.T) {
 }
 
 func start(t *testing.T) *cluster.Cluster {
-	return cluster.Start(t, cluster.Options{Env: []string{"PADDOCK_DRIVERS=" + strings.Join(drivers, ",")}})
+	return cluster.Start(t, cluster.Options{Env: service.DriverEnv("microvm", "PADDOCK_DRIVERS=runsc,oci,microvm", "PADDOCK_DEFAULT_DRIVER=runsc")})
 }
 
 type rig struct {
