@@ -83,7 +83,8 @@ source_notice() {
 	echo "These files come from Debian's packages. See the file copyright for their licenses."
 	echo "Their complete source code is at:"
 	echo
-	for deb; do dpkg-deb --show --showformat 'https://snapshot.debian.org/package/${source:Package}/${source:Version}/\n' "$deb"; done | sort -u
+	for deb; do dpkg-deb --show --showformat '${source:Package} (= ${source:Version}),${Built-Using}\n' "$deb"; done |
+		tr , '\n' | sed -n 's|^ *\(.*\) (= \(.*\))|https://snapshot.debian.org/package/\1/\2/|p' | sort -u
 }
 
 # use_debian DIR [SUFFIX...]: points apt, for the rest of this shell, at Debian, with its lists in DIR.

@@ -1,19 +1,23 @@
 #!/usr/bin/env bash
 # Builds the release files into DIST (default dist/), with their SHA256SUMS.
-# usage: package.sh [deb] [rpm] [tar] [image] [chart] [sbom] [clients]; the default is all of them.
+# usage: package.sh [deb] [rpm] [tar] [microvm] [image] [chart] [sbom] [clients]; the default is all of them.
 # See stage.sh for VERSION, ARCH and BIN. IMAGE_NAME is the image's repository.
 . "$(dirname "$0")/lib.sh"
+. "$ROOT/scripts/programs.sh"
 . "$ROOT/scripts/stage.sh"
+has_microvm() { [[ $ARCH = amd64 && $native = amd64 ]]; }
 kinds=("$@")
 if [ $# = 0 ]; then
 	kinds=(deb rpm tar chart sbom)
+	! has_microvm || kinds+=(microvm)
 	if [ "$ARCH" = "$native" ]; then kinds+=(image clients); else say "skipping the image, which must be built on an $ARCH machine, and the clients"; fi
 fi
 for kind in "${kinds[@]}"; do
 	case $kind in
 	deb | rpm | tar | chart | sbom | clients) ;;
+	microvm) has_microvm || die "the microvm package is only for amd64, and must be built on such a machine" ;;
 	image) [ "$ARCH" = "$native" ] || die "the image for $ARCH must be built on an $ARCH machine" ;;
-	*) die "usage: package.sh [deb] [rpm] [tar] [image] [chart] [sbom] [clients]" ;;
+	*) die "usage: package.sh [deb] [rpm] [tar] [microvm] [image] [chart] [sbom] [clients]" ;;
 	esac
 done
 image_name=${IMAGE_NAME:-localhost/paddock}
@@ -21,7 +25,7 @@ image_name=${IMAGE_NAME:-localhost/paddock}
 dist=$(realpath -m "${DIST:-$ROOT/dist}")
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-staged=$work/paddock-$VERSION out=$work/out
+staged=$work/paddock-$VERSION staged_microvm=$work/microvm/paddock-$VERSION out=$work/out
 mkdir -p "$out" "$dist"
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$ROOT" log -1 --no-show-signature --format=%ct 2>/dev/null || date +%s)}
 export SOURCE_DATE_EPOCH
@@ -29,17 +33,49 @@ export SOURCE_DATE_EPOCH
 archive() { tar --create --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" "$@"; }
 digest() { sha256sum | cut -d' ' -f1; }
 
-# with_nfpm deb|rpm
+# with_nfpm deb|rpm [CONFIG]
 with_nfpm() {
 	local release=1
 	[[ $VERSION != *-* ]] || release=${VERSION#*-}
 	cp "$ROOT"/deploy/package/* "$work/"
 	ln -sfn "$staged" "$work/staged"
-	env -C "$work" PACKAGE_VERSION="${VERSION%%-*}" PACKAGE_RELEASE="$release" nfpm package --packager "$1" --target "$out/"
+	ln -sfn "$staged_microvm" "$work/staged-microvm"
+	env -C "$work" PACKAGE_VERSION="${VERSION%%-*}" PACKAGE_RELEASE="$release" nfpm package --config "${2:-nfpm.yaml}" --packager "$1" --target "$out/"
 }
 make_deb() { with_nfpm deb; }
 make_rpm() { with_nfpm rpm; }
 make_tar() { archive -C "$work" "${staged##*/}" | gzip -n >"$out/paddock-$VERSION-linux-$ARCH.tar.gz"; }
+
+# kernel_notices DIR: adds the license and the source notice to a kernel of kernel.sh.
+kernel_notices() (
+	package=linux-image-$(cat "$1/version")
+	apt-cache show "$package" &>/dev/null || use_debian "$work/apt"
+	quiet "license of the kernel" env -C "$work" apt-get download -q "$package"
+	dpkg-deb --fsys-tarfile "$work/$package"_*.deb | tar -xO "./usr/share/doc/$package/copyright" >"$1/copyright"
+	source_notice "$work/$package"_*.deb >"$1/SOURCE"
+)
+
+# stage_microvm DIR: fills DIR with bin/microvm and bin/qemu. Like the image's base, they are kept for a week.
+stage_microvm() {
+	local cache=$ROOT/.cache/package-microvm part
+	[ -n "$(find "$cache" -maxdepth 0 -mtime -7 2>/dev/null)" ] || rm -rf "$cache"
+	unpack_with kernel.sh "$cache/microvm" linux-image-cloud-amd64
+	[ "$cache/microvm/SOURCE" -nt "$cache/microvm/stamp" ] || kernel_notices "$cache/microvm"
+	unpack_with qemu.sh "$cache/qemu" "qemu-system-x86 of Debian's backports"
+	mkdir -p "$1/bin"
+	tar -c -C "$cache" --exclude=stamp --exclude=microvm/lib microvm qemu | tar -x -C "$1/bin" # lib/ is for tests
+	# Debian's copyright files refer to these texts.
+	for part in microvm qemu; do cp -rL /usr/share/common-licenses "$1/bin/$part/"; done
+	chmod -R u=rwX,go=rX "$1"
+	find "$1" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
+}
+
+# The tarball unpacks into the directory of Paddock's own.
+make_microvm() {
+	with_nfpm deb nfpm-microvm.yaml
+	with_nfpm rpm nfpm-microvm.yaml
+	archive -C "$staged_microvm/.." "${staged_microvm##*/}" | gzip -n -3 >"$out/paddock-microvm-$VERSION-linux-$ARCH.tar.gz"
+}
 
 # client OS ARCH: the command line alone, for a system that runs no server.
 client() {
@@ -120,6 +156,7 @@ make_image() {
 	# A base older than a week is rebuilt, for Debian's fixes.
 	[ -n "$(find "$base" -mtime -7 2>/dev/null)" ] || base_layer "$base"
 	lay_out "$staged" "$work/layer/usr"
+	! has_microvm || cp -al "$staged_microvm"/bin/* "$work/layer/usr/lib/paddock/"
 	archive -C "$work/layer" usr | gzip -n -3 >"$work/top"
 	cat >"$work/config" <<-EOF
 		{"architecture":"$ARCH","os":"linux","created":"$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)",
@@ -147,14 +184,17 @@ if [[ ${kinds[*]} =~ deb|rpm|tar|image|sbom ]]; then
 	stage "$staged"
 	[[ -f $console/index.html || ${BIN:-} || ${CONSOLE:-} = off ]] || die "the web console was not built: set CONSOLE=off to package Paddock without it"
 fi
+if has_microvm && [[ ${kinds[*]} =~ microvm|image ]]; then stage_microvm "$staged_microvm"; fi
 for kind in "${kinds[@]}"; do
 	began=$SECONDS
 	"make_$kind" >"$work/log" # not through quiet, which would turn errexit off
 	say "$kind ($((SECONDS - began)) s)"
 done
 
-# Files of other versions would make patterns such as dist/*.deb ambiguous.
-find "$dist" -maxdepth 1 -type f -name 'paddock[-_][0-9]*' ! -name "paddock[-_]${VERSION}[-_.]*" -delete
+# Files of other versions would make patterns such as dist/paddock_*.deb ambiguous.
+for name in paddock paddock-microvm; do
+	find "$dist" -maxdepth 1 -type f -name "${name}[-_][0-9]*" ! -name "${name}[-_]${VERSION}[-_.]*" -delete
+done
 mv -f "$out"/* "$dist/"
-(cd "$dist" && sha256sum paddock[-_][0-9]* >SHA256SUMS)
+(cd "$dist" && shopt -s nullglob && sha256sum paddock{,-microvm}[-_][0-9]* >SHA256SUMS)
 say "wrote Paddock $VERSION to $dist"

@@ -127,7 +127,7 @@ fi
 [[ $level != package && $level != check ]] || provide_release_tools
 if [ "$level" = package ]; then # package.sh builds its own gVisor, with the version stamped in
 	tool tools/nfpm github.com/goreleaser/nfpm/v2/cmd/nfpm "$TOOLS/bin/nfpm"
-	install_missing zip=zip unzip=unzip
+	install_missing zip=zip unzip=unzip depmod=kmod xz=xz-utils
 	exit
 fi
 

@@ -182,6 +182,9 @@ cubelet:
   dataDir: /var/lib/paddock # on the node
   subnet: 10.231.0.0/16 # for sandboxes; the same on every node
   nameServers: [] # for sandboxes; empty: the node's
+  microvm:
+    enabled: false # also offer the driver microvm; x86-64 only
+    accel: kvm # needs /dev/kvm on every compute node; tcg emulates, and auto falls back to that
   port: 9999
   metricsPort: 9998
   extraEnv: []

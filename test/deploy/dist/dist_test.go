@@ -39,22 +39,22 @@ func needPackage(t *testing.T) {
 func unpack(t *testing.T, arch string) (dir, version string) {
 	t.Helper()
 	needPackage(t)
-	dir = shell(t, t.TempDir(), `tar -xf "$PADDOCK_DIST"/paddock-*-linux-`+arch+`.tar.gz; echo "$PWD"/*`)
+	dir = shell(t, t.TempDir(), `tar -xf "$PADDOCK_DIST"/paddock-[0-9]*-linux-`+arch+`.tar.gz; echo "$PWD"/*`)
 	return dir, strings.TrimPrefix(filepath.Base(dir), "paddock-")
 }
 
 func TestEveryFormatHoldsTheSamePrograms(t *testing.T) {
 	dir, version := unpack(t, "amd64")
 	shell(t, dir, `(cd "$PADDOCK_DIST" && sha256sum --check --quiet SHA256SUMS && [ $(wc -l <SHA256SUMS) = $(ls paddock* | wc -l) ])
-		dpkg-deb --extract "$PADDOCK_DIST"/*_amd64.deb ../deb
+		dpkg-deb --extract "$PADDOCK_DIST"/paddock_*_amd64.deb ../deb
 		mkdir ../oci && tar -xf "$PADDOCK_DIST"/*-image-amd64.tar -C ../oci
 		umoci raw unpack --image "../oci:$V" ../image
 		for root in ../deb ../image; do
-			diff -r bin $root/usr/lib/paddock
+			diff -r --exclude=microvm --exclude=qemu bin $root/usr/lib/paddock
 			cmp bin/paddock $root/usr/bin/paddock
 			cmp THIRD_PARTY_NOTICES $root/usr/share/doc/paddock/THIRD_PARTY_NOTICES
 		done
-		for name in $(ls bin); do grep -qaF "../../libexec/paddock/$name" "$PADDOCK_DIST"/*.x86_64.rpm; done # the links, in its header
+		for name in $(ls bin); do grep -qaF "../../libexec/paddock/$name" "$PADDOCK_DIST"/paddock-[0-9]*.x86_64.rpm; done # the links, in its header
 		grep -q '^======== gvisor.dev/gvisor .*LICENSE' THIRD_PARTY_NOTICES
 		chroot --userspec=65532:65532 ../image /bin/sh -ec 'paddock --version; /usr/sbin/nft --version; test -s /etc/ssl/certs/ca-certificates.crt'
 		[[ $(tar -xOf "$PADDOCK_DIST/paddock-$V.tgz" paddock/Chart.yaml) = *"appVersion: $V"* ]]`, "V="+version)
@@ -93,7 +93,7 @@ func TestMakeInstallFromACloneMatchesThePackage(t *testing.T) {
 	shell(t, dir, `git clone --quiet --depth=1 "file://$REPOSITORY" ../clone
 		mkdir ../clone/.tools && ln -s "$REPOSITORY/.tools/web" ../clone/.tools/ # npm has no network here
 		make -C ../clone install DESTDIR="$PWD/../installed"
-		dpkg-deb --extract "$PADDOCK_DIST"/*_amd64.deb ../deb
+		dpkg-deb --extract "$PADDOCK_DIST"/paddock_*_amd64.deb ../deb
 		diff -r --no-dereference ../deb/usr ../installed/usr`, "REPOSITORY="+root)
 }
 

@@ -33,11 +33,12 @@ func (s system) run(script string, env ...string) string {
 }
 
 // start runs `paddock COMMAND` until the test ends, and returns its process id.
-func (s system) start(command string) int {
+func (s system) start(command string, env ...string) int {
 	s.t.Helper()
 	c := exec.Command(filepath.Join(s.dir, "bin/paddock"), command)
 	var log strings.Builder
 	c.Dir, c.Env, c.Stderr = "/", []string{"PADDOCK_DATA_DIR=" + s.data, "PADDOCK_ON_STOP=kill", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, &log
+	c.Env = append(c.Env, env...)
 	if err := c.Start(); err != nil {
 		s.t.Fatal(err)
 	}

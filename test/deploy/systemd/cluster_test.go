@@ -23,7 +23,7 @@ type neighbor struct{ program, data string }
 func (m *vm) newNeighbor(t *testing.T) neighbor {
 	t.Helper()
 	dir := t.TempDir()
-	outside(t, `tar -xf "$1"/*-linux-amd64.tar.gz --strip-components=1 -C "$2"`, m.dist, dir)
+	outside(t, `tar -xf "$1"/paddock-[0-9]*-linux-amd64.tar.gz --strip-components=1 -C "$2"`, m.dist, dir)
 	return neighbor{filepath.Join(dir, "bin/paddock"), filepath.Join(dir, "data")}
 }
 
@@ -135,7 +135,7 @@ func (m *vm) controlFromCloudInit(t *testing.T) {
 
 func (m *vm) variables(t *testing.T, control, ca string, secrets map[string]string) map[string]any {
 	t.Helper()
-	sum, file, _ := strings.Cut(outside(t, `grep _amd64.deb "$1/SHA256SUMS"`, m.dist), "  ")
+	sum, file, _ := strings.Cut(outside(t, `grep " paddock_.*_amd64.deb" "$1/SHA256SUMS"`, m.dist), "  ")
 	return map[string]any{
 		"control_address": control, "secrets": secrets,
 		"cluster_ca": map[string]string{"certificate": outside(t, `cat "$1/ca.crt"`, ca), "key": outside(t, `cat "$1/ca.key"`, ca)},

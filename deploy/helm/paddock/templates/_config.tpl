@@ -65,7 +65,13 @@
 {{- if $v.tls.enabled }}{{ $_ := set $c.tls "ca_file" "/etc/paddock/ca/tls.crt" }}{{ end -}}
 {{- /* A cubelet follows download links to this endpoint even if its address is private. */ -}}
 {{- if and $v.s3.bucket $v.s3.endpoint }}{{ $_ := set $c "artifact_store" (dict "s3" (pick $v.s3 "endpoint" "bucket")) }}{{ end -}}
-{{- $user := pick $v.config "cubelet" "log" "telemetry" -}}
+{{- $user := pick $v.config "cubelet" "log" "telemetry" | deepCopy -}}
+{{- /* The image has the kernel and QEMU, and a privileged container has the node's devices. */ -}}
+{{- if ($v.cubelet.microvm).enabled -}}
+  {{- $_ := set $c.cubelet "microvm" (dict "accel" ($v.cubelet.microvm.accel | default "kvm")) -}}
+  {{- $own := $user.cubelet | default dict -}}
+  {{- $_ = set $user "cubelet" (set $own "drivers" (append ($own.drivers | default (list "runsc")) "microvm" | uniq)) -}}
+{{- end -}}
 {{- with dig "master" "host_stale_after" "" $v.config }}{{ $_ := set $user "master" (dict "host_stale_after" .) }}{{ end -}}
 {{- include "paddock.withUserConfig" (list $c $user) -}}
 {{- end -}}

@@ -35,7 +35,8 @@ build_root() {
 	mount -t tmpfs run run
 	mount -t tmpfs -o mode=755 dev dev
 	cp -a /dev/{null,zero,full,random,urandom,tty,kmsg,loop-control} dev/
-	mkdir dev/{pts,shm}
+	mkdir dev/{net,pts,shm}
+	cp -a /dev/net/tun dev/net/
 	ln -s /proc/self/fd dev/fd
 	mount -t tmpfs cgroup sys/fs/cgroup
 	find /sys/fs/cgroup -maxdepth 1 -type l -exec cp -P {} sys/fs/cgroup/ \;
