@@ -51,10 +51,7 @@ func (sub subject) needs(ctx context.Context, tx *store.Tx) (n host.Needs, _ err
 	}
 	n.Arch = f.Restore.Arch
 	if sub.sandbox.State.Runs() || sub.sandbox.Lifecycle.WithMemory || sub.snapshot.WithMemory {
-		runtimes := f.Runtimes(cmp.Or(sub.sandbox.Lifecycle.Driver, sub.snapshot.Driver, host.DriverRunsc))
-		if n.CPUFeatures = f.Restore.CPUFeatures; len(runtimes) == 1 {
-			n.Runtime = runtimes[0]
-		}
+		n = f.MemoryNeeds(cmp.Or(sub.sandbox.Lifecycle.Driver, sub.snapshot.Driver, host.DriverRunsc))
 	}
 	return n, nil
 }

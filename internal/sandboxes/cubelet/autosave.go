@@ -3,6 +3,8 @@ package cubelet
 import (
 	"context"
 
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
@@ -18,7 +20,7 @@ func (c *Cubelet) autosave(ctx context.Context, s *Instance) error {
 	if _, ok := s.driver.(runtime.Differ); !ok || !runs || runtime.Lacks(s.driver, "autosaves") != nil {
 		return nil
 	}
-	return c.writeAutosave(ctx, s, func() error { return nil })
+	return ignore.Error(c.writeAutosave(ctx, s, func() error { return nil }), fault.Unsupported)
 }
 
 // writeAutosave also calls whileFrozen, after the save. The caller holds s.opMu.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
@@ -79,6 +80,7 @@ func (c *Cubelet) pauseWithAutosave(s *Instance, reason string) (done bool) {
 		e := s.entry()
 		s.state = pausing // refuses other transitions
 		c.mu.Unlock()
+		_ = os.RemoveAll(s.box.Dir) // makes room on a full disk; release reports a failure
 		err := c.saved.RecoverAutosave(ctx, &e, "in a crash of its virtual machine")
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -112,14 +114,14 @@ func (c *Cubelet) markExited(s *Instance, reason string) bool {
 // exitCause returns why a sandbox exited, as a metric label and as a message.
 func exitCause(s *Instance, memBytes int64) (cause, reason string) {
 	switch {
+	case s.crashed(): // its own kernel enforces the sandbox's limits
+		return "runtime_failed", sandbox.ExitCrashed
 	case s.group.OOMKills() > 0:
 		return "oom", fmt.Sprintf("oom: the sandbox exceeded its memory limit of %d MiB", memBytes>>20)
 	case s.group.PIDLimitHits() > 0:
 		return "pids", fmt.Sprintf("pids: the sandbox exceeded its limit of %d host processes", maxPIDs)
 	case s.endedOnDamage():
 		return "memory_image_damaged", sandbox.ExitImageDamaged
-	case s.crashed():
-		return "runtime_failed", sandbox.ExitCrashed
 	}
 	return "exited", "exited: the sandbox's init process ended"
 }

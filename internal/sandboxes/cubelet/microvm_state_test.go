@@ -9,12 +9,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -182,12 +184,15 @@ func vmTransitions(t *testing.T, f *fixture) {
 
 func TestMicroVMVolume(t *testing.T) {
 	tier.Slice(t)
-	t.Parallel()
 	f := newVMFixture(t)
 	f.cfg.Cubelet.Drivers = append(f.cfg.Cubelet.Drivers, host.DriverRunsc)
 	id := f.open().withImage().create(volumeRequest(host.DriverMicroVM, vmVolume, true)).GetSandboxId()
 	check(t, f.write(id, "/work/space/a", []byte("before")))
-	check(t, errors.Join(f.pause(id, 2, true), f.resume(id, 3)))
+	check(t, f.pause(id, 2, true))
+	disarm := fail.Arm("cubelet.create.init", "error")
+	wantFault(t, "a resume that fails late", f.resume(id, 3), fault.ResumeFailed)
+	disarm()
+	check(t, f.resume(id, 4))
 	check(t, f.write(id, "/work/space/b", []byte("never synced")))
 	for _, driver := range []string{host.DriverRunsc, host.DriverMicroVM} {
 		f.delete(id)
@@ -207,4 +212,39 @@ func TestMicroVMVolume(t *testing.T) {
 	check(t, f.deleteVolume(vmVolume))
 	f.mustHaveNoVolumes()
 	f.mustBeEmpty()
+}
+
+// A guest that is saved while it starts a command must still answer after the restore.
+func TestMicroVMPausesAmidCommands(t *testing.T) {
+	tier.Long(t)
+	f := newVMFixture(t).open().withImage()
+	id := f.createWithNote()
+	for generation := int64(2); generation < 26; generation += 2 {
+		var commands sync.WaitGroup
+		for range 6 {
+			commands.Go(func() {
+				for f.execError(id) == nil {
+				}
+			})
+		}
+		check(t, errors.Join(f.execError(id), f.pause(id, generation, true)))
+		commands.Wait()
+		check(t, f.resume(id, generation+1))
+	}
+	f.mustHaveNote(id, "precious")
+}
+
+func TestMicroVMClosesOutsideConnections(t *testing.T) {
+	tier.Long(t)
+	f := newVMFixture(t).open().withImage()
+	r := request()
+	r.ExposedPorts, r.Command = []int32{8080}, []string{"/bin/probe", "mirror", ":8080"}
+	id := f.create(r).GetSandboxId()
+	connected := func() bool {
+		return regexp.MustCompile(`:1F90 \S+ 01 `).MatchString(f.exec(id, "probe", "cat", "/proc/net/tcp6").out)
+	}
+	runtimetest.Eventually(t, "a connection is open", func() bool { _, err := f.forward(f.ctx(), id, 8080, 0); return err == nil && connected() })
+	if check(t, errors.Join(f.pause(id, 2, true), f.resume(id, 3))); connected() {
+		t.Error("a connection without a peer is still established")
+	}
 }

@@ -88,7 +88,10 @@ func (c *Cubelet) restore(ctx context.Context, n *Instance) error {
 	c.mu.Lock()
 	n.status.Phase, n.status.Saved = "", nil
 	c.mu.Unlock()
-	return c.activate(ctx, n)
+	if err := c.activate(ctx, n); err != nil {
+		return err
+	}
+	return n.endHold(ctx)
 }
 
 // revertToPaused releases n, which failed to start, and replaces it with a paused instance that has

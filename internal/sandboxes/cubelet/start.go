@@ -188,7 +188,7 @@ func (c *Cubelet) launch(ctx context.Context, s *Instance) (runtime.Process, err
 		box.Share = c.mayShare(s)
 		restore := d.Restore
 		if holder, ok := d.(runtime.Holder); ok {
-			restore = holder.RestoreHeld // until initGuest
+			restore = holder.RestoreHeld // see endHold
 		}
 		p, err := restore(ctx, box, dir)
 		if err != nil {
@@ -238,11 +238,20 @@ func (c *Cubelet) initGuest(ctx context.Context, s *Instance) error {
 	c.metrics.starts.WithLabelValues(method).Inc()
 	return c.timed(s, "init", func() error {
 		err := s.whileAlive(ctx, func(ctx context.Context) error { return guest.Init(ctx, settings) })
-		if _, held := s.driver.(runtime.Holder); held && err == nil {
-			return s.unfreeze(ctx)
+		if err != nil || s.source != nil && s.source.Paused {
+			return err
 		}
-		return err
+		return s.endHold(ctx)
 	})
+}
+
+// endHold lets the programs that a runtime.Holder has restored continue. A resume does so only after its
+// commit, because its saved memory is useless once a volume has changed.
+func (s *Instance) endHold(ctx context.Context) error {
+	if _, ok := s.driver.(runtime.Holder); !ok {
+		return nil
+	}
+	return s.unfreeze(ctx)
 }
 
 func guestSettings(e journal.Entry) guestclient.Settings {

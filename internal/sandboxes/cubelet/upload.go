@@ -125,6 +125,11 @@ func (u *upload) addPaused(ctx context.Context, _ *Instance, e journal.Entry) er
 	if err := u.AddDir(source.Path); err != nil {
 		return err
 	}
+	if len(e.Volumes) > 0 && e.Kernel.PID != 0 { // a virtual machine can write its volumes until it exits
+		if err := e.Kernel.Wait(ctx); err != nil {
+			return err
+		}
+	}
 	for _, m := range e.Volumes {
 		if err := u.addVolume(ctx, m.ID, 0); err != nil {
 			return err

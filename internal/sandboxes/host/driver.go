@@ -62,6 +62,20 @@ func (r *Registration) Runtimes(driver string) (names []string) {
 	return names
 }
 
+// MemoryNeeds returns what memory that a driver saves on the host requires of others. r.Restore must be set.
+func (r *Registration) MemoryNeeds(driver string) Needs {
+	n := Needs{Arch: r.Restore.Arch}
+	if runtimes := r.Runtimes(driver); len(runtimes) == 1 {
+		n.Runtime = runtimes[0]
+	}
+	for _, name := range r.Restore.CPUFeatures {
+		if strings.Contains(name, ":") == (driver == DriverMicroVM) { // such as kvm:avx2
+			n.CPUFeatures = append(n.CPUFeatures, name)
+		}
+	}
+	return n
+}
+
 // SavesMemory reports whether a driver can save a sandbox's memory on the host.
 func (r *Registration) SavesMemory(driver string) bool {
 	return driver == DriverRunsc || len(r.Runtimes(driver)) > 0

@@ -10,7 +10,7 @@ import (
 // Restore describes the saved state that a host can restore.
 type Restore struct {
 	Arch        string   `json:"arch"`
-	Runtimes    []string `json:"runtimes,omitempty"` // versions of runsc, and see MicroVMRuntimePrefix
+	Runtimes    []string `json:"runtimes,omitempty"` // of all drivers, and see MicroVMRuntimePrefix
 	CPUFeatures []string `json:"cpu_features,omitempty"`
 }
 

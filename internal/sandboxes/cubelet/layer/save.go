@@ -23,6 +23,16 @@ var ErrTooLarge = errors.New("the layer is too large")
 // Limit returns a writer that fails with fault.ArchiveRefused and ErrTooLarge beyond limit bytes.
 func Limit(out io.Writer, limit int64) io.Writer { return &limitedWriter{out: out, limit: limit} }
 
+// Check verifies a layer that a sandbox has written itself. It must be readable, and not expand beyond limit bytes.
+func Check(ctx context.Context, file string, limit int64) error {
+	return Each(file, func(h *tar.Header, _ io.Reader) error {
+		if limit -= max(0, h.Size); limit < 0 {
+			return fault.Wrap(fault.ArchiveRefused, ErrTooLarge, "%.200q", "/"+h.Name)
+		}
+		return ctx.Err()
+	})
+}
+
 // limitedWriter fails the write that would exceed limit.
 type limitedWriter struct {
 	out            io.Writer

@@ -118,6 +118,9 @@ func (m *machine) ask(ctx context.Context, requests ...vminit.Request) error {
 	return nil
 }
 
+// maxSilence keeps a machine that hangs during a save from delaying the saves of others.
+const maxSilence = time.Minute
+
 // call sends init one request and returns the last reply to it.
 func (m *machine) call(ctx context.Context, r vminit.Request, data streams) (last vminit.Reply, err error) {
 	ctx, stop := m.unlessStalled(ctx)
@@ -132,6 +135,9 @@ func (m *machine) call(ctx context.Context, r vminit.Request, data streams) (las
 			}
 		}
 		for in := vminit.NewReader(conn); err == nil && (last.ID != r.ID || !last.Done); {
+			if r.Op == vminit.OpFreeze || r.Op == vminit.OpDiff {
+				_ = conn.SetReadDeadline(time.Now().Add(maxSilence)) // fails only if the read does
+			}
 			if last, err = vminit.Receive[vminit.Reply](in); err == nil && last.ID == r.ID { // others belong to a canceled call
 				err = data.receive(last, in)
 			}

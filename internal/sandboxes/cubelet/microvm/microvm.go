@@ -46,21 +46,21 @@ type Driver struct {
 	machines sync.Map // *machine by ID
 }
 
-var _ interface {
-	runtime.Driver
-	runtime.Machine
-	runtime.Enforcer
-	runtime.Supervisor
-	runtime.Resizer
-	runtime.Freezer
-	runtime.Killer
-	runtime.Differ
-	runtime.Checkpointer
-	runtime.Holder
-	runtime.Sharer
-	runtime.Portable
-	runtime.Limited
-} = (*Driver)(nil)
+var (
+	_ runtime.Driver       = (*Driver)(nil)
+	_ runtime.Machine      = (*Driver)(nil)
+	_ runtime.Enforcer     = (*Driver)(nil)
+	_ runtime.Supervisor   = (*Driver)(nil)
+	_ runtime.Resizer      = (*Driver)(nil)
+	_ runtime.Freezer      = (*Driver)(nil)
+	_ runtime.Killer       = (*Driver)(nil)
+	_ runtime.Differ       = (*Driver)(nil)
+	_ runtime.Checkpointer = (*Driver)(nil)
+	_ runtime.Holder       = (*Driver)(nil)
+	_ runtime.Sharer       = (*Driver)(nil)
+	_ runtime.Portable     = (*Driver)(nil)
+	_ runtime.Limited      = (*Driver)(nil)
+)
 
 // Open returns a driver that keeps its state in root, which must be short enough for socket paths, and
 // its large files in store. Neither may be shared. It fails if a program or the kernel is missing.

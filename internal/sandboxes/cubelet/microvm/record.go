@@ -29,7 +29,10 @@ type record struct {
 func (d *Driver) recordOf(id string) (r record, err error) {
 	err = readJSON(filepath.Join(d.root, id, recordFile), &r)
 	if errors.Is(err, fs.ErrNotExist) && exists(filepath.Join(d.root, id)) {
-		return r, fault.New(fault.Unsupported, "sandbox %s cannot be saved, because an earlier release started its virtual machine: copy its files to a new sandbox", id)
+		return r, &fault.Error{
+			Code: fault.Unsupported, Message: "sandbox " + id + " cannot be saved, because an earlier release started its virtual machine",
+			Remedy: "copy its files to a new sandbox",
+		}
 	}
 	return r, err
 }

@@ -1,11 +1,9 @@
 package microvm
 
 import (
-	"archive/tar"
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -85,7 +83,7 @@ func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) error {
 		if err := errors.Join(err, f.Close()); err != nil {
 			return err
 		}
-		return layer.Each(path, func(*tar.Header, io.Reader) error { return ctx.Err() }) // it must be readable later
+		return layer.Check(ctx, path, limit)
 	})
 }
 

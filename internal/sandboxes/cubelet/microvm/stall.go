@@ -54,6 +54,9 @@ func (m *machine) retryWrites(ctx context.Context) {
 		if state == stopped && q.execute("cont", nil, nil) == nil && backoff.Sleep(ctx, retryTime) == nil {
 			state, err = q.state()
 		}
+		if state == "internal-error" { // KVM cannot continue it, and QEMU would wait forever
+			return q.execute("quit", nil, nil)
+		}
 		if err == nil {
 			m.stalled.Store(state == stopped)
 		}

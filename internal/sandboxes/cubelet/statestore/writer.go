@@ -61,7 +61,7 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 		}
 	}()
 	if err := freezer.Freeze(ctx, w.Box); err != nil {
-		return saved, fault.Wrap(codeOf(err), err, "freezing sandbox %s", w.Spec.ID)
+		return saved, w.driverError("freezing", err)
 	}
 	if inspector, ok := w.Driver.(runtime.NetworkInspector); ok && withMemory && inspector.HasNestedNetworks(ctx, w.Box) {
 		// Not fault.Unsupported: the master would then save only the files, which ends the containers.
@@ -85,7 +85,7 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 				err = savedstate.Commit(&saved, draft, path, &saved)
 				return saved, err
 			}
-			return saved, fault.Wrap(codeOf(err), err, "memory of sandbox %s", w.Spec.ID)
+			return saved, w.driverError("memory of", err)
 		}
 		if err := writeTenant(dir, w.Spec.Tenant); err != nil {
 			return saved, fault.Wrap(fault.DataDirUnusable, err, "memory of sandbox %s", w.Spec.ID)
@@ -101,12 +101,12 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 	return saved, err
 }
 
-// codeOf returns the fault code for a driver's error.
-func codeOf(err error) *fault.Code {
+// driverError makes fault.RuntimeFailed of a driver's error, unless that is a refusal.
+func (w Writer) driverError(step string, err error) error {
 	if errors.Is(err, fault.Unsupported) {
-		return fault.Unsupported
+		return err
 	}
-	return fault.RuntimeFailed
+	return fault.Wrap(fault.RuntimeFailed, err, "%s sandbox %s", step, w.Spec.ID)
 }
 
 // CheckSpace returns fault.DiskFull unless the disk of dir can hold the sandbox's written data

@@ -1,8 +1,12 @@
 package vminit
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -23,8 +27,8 @@ const (
 
 	// freezeWait bounds the wait for system calls in progress. One that needs a frozen FUSE server never ends.
 	freezeWait = 5 * time.Second
-	// maxHold ends a hold in which the first program waits for a frozen one, as it does after vfork.
-	maxHold = 15 * time.Second
+	// forkWait bounds the wait for a moment at which the first program is not starting another.
+	forkWait = 30 * time.Second
 )
 
 func (s Spec) createCgroups() error {
@@ -65,13 +69,30 @@ func moveToPrograms(from string) error {
 }
 
 func (m *machine) freeze() error {
-	if err := errors.Join(m.endHold(), set(sandboxGroup+"/cgroup.freeze", 1)); err != nil {
-		return err
+	err := m.endHold()
+	for end := time.Now().Add(forkWait); err == nil && !isFrozen(); {
+		err = set(sandboxGroup+"/cgroup.freeze", 1)
+		for began := time.Now(); number(sandboxGroup+"/cgroup.events", "frozen ") == 0 && time.Since(began) < freezeWait; {
+			time.Sleep(2 * time.Millisecond)
+		}
+		if m.firstIsForking() && time.Now().Before(end) {
+			err = set(sandboxGroup+"/cgroup.freeze", 0)
+			time.Sleep(10 * time.Millisecond)
+		}
 	}
-	for end := time.Now().Add(freezeWait); number(sandboxGroup+"/cgroup.events", "frozen ") == 0 && time.Now().Before(end); {
-		time.Sleep(2 * time.Millisecond)
-	}
-	return m.freezeVolumes(true)
+	return cmp.Or(err, m.freezeVolumes(true))
+}
+
+func isFrozen() bool { return number(sandboxGroup+"/cgroup.freeze", "") != 0 }
+
+// firstIsForking reports whether the first program may be in vfork. It could then not run while its child is held.
+func (m *machine) firstIsForking() bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/syscall", m.first)) // the pattern is valid
+	return slices.ContainsFunc(threads, func(file string) bool {
+		b, _ := os.ReadFile(file) // the thread may have ended
+		call, _, _ := strings.Cut(string(b), " ")
+		return call == strconv.Itoa(unix.SYS_CLONE) || call == strconv.Itoa(unix.SYS_CLONE3)
+	})
 }
 
 func (m *machine) thaw() error {
@@ -80,22 +101,15 @@ func (m *machine) thaw() error {
 
 // beginHold lets the first program of a frozen sandbox run.
 func (m *machine) beginHold() error {
-	m.hold = time.AfterFunc(maxHold, func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if m.hold != nil {
-			_ = m.thaw() // the host's OpThaw reports a failure
-		}
-	})
+	m.held = true
 	return set(exemptGroup+"/cgroup.procs", m.first)
 }
 
 func (m *machine) endHold() error {
-	if m.hold == nil {
+	if !m.held {
 		return nil
 	}
-	m.hold.Stop()
-	m.hold = nil
+	m.held = false
 	return moveToPrograms(exemptGroup)
 }
 

@@ -150,7 +150,7 @@ func (m *machine) exec(r Request) (status int, err error) {
 func (m *machine) startUnlessFrozen(c *exec.Cmd) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if number(sandboxGroup+"/cgroup.freeze", "") != 0 {
+	if isFrozen() {
 		return errors.New("the sandbox is frozen")
 	}
 	return c.Start()

@@ -28,8 +28,8 @@ type machine struct {
 	nested  []string // see nestedDirs
 	volumes []*os.File
 	address net.IP
-	first   int         // PID of the first program
-	hold    *time.Timer // set while only the first program runs
+	first   int  // PID of the first program
+	held    bool // only the first program runs
 }
 
 // serve handles the requests in order, so that one that the host has given up cannot overtake the next.

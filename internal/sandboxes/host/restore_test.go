@@ -1,0 +1,17 @@
+package host
+
+import "testing"
+
+func TestMemoryNeedsOnlyItsOwnDriver(t *testing.T) {
+	both := Registration{Restore: &Restore{Runtimes: []string{"v1", "microvm-1-kvm"}, CPUFeatures: []string{"avx", "kvm:avx"}}}
+	for offered, other := range map[string]*Restore{
+		DriverRunsc:   {Runtimes: []string{"v1"}, CPUFeatures: []string{"avx"}},
+		DriverMicroVM: {Runtimes: []string{"microvm-1-kvm"}, CPUFeatures: []string{"kvm:avx"}},
+	} {
+		for _, driver := range []string{DriverRunsc, DriverMicroVM} {
+			if why := other.Lacks(both.MemoryNeeds(driver)); (why == "") != (driver == offered) {
+				t.Errorf("%s on a host with only %s: %q", driver, offered, why)
+			}
+		}
+	}
+}
