@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -115,9 +116,16 @@ func (c *Cubelet) Stats(ctx context.Context, ids []string) (list []*hostpb.Sandb
 			}
 		}
 	}
-	for _, s := range all {
-		list = append(list, c.stat(ctx, s))
+	list = make([]*hostpb.SandboxStats, len(all))
+	var group errgroup.Group // a sandbox's kernel may be slow to respond
+	group.SetLimit(16)
+	for i, s := range all {
+		group.Go(func() error {
+			list[i] = c.stat(ctx, s)
+			return nil
+		})
 	}
+	_ = group.Wait() // never fails
 	return list
 }
 

@@ -85,7 +85,7 @@ func inspect(ctx context.Context, qemu, accel string) (Host, error) {
 	h := Host{Accel: accel}
 	var out, errs bytes.Buffer
 	run := func(command []string) error {
-		c := child.Command(ctx, command[0], slices.Concat(command[1:], h.boardArgs(), []string{"-m", "16", "-qmp", "stdio"})...)
+		c := child.Command(ctx, command[0], slices.Concat(command[1:], h.boardArgs(0), []string{"-m", "16", "-qmp", "stdio"})...)
 		c.Stdout, c.Stderr, c.Env = &out, &errs, qemuEnv()
 		in, err := c.StdinPipe() // stays open, because QEMU drops its queued commands at the end of the input
 		if err == nil {

@@ -38,6 +38,12 @@ type image struct {
 
 func (i *image) path(name string) string { return filepath.Join(i.dir, name) }
 
+// worthMapping is false for memory that is nearly empty. Sharing it would save little, and the next save would fill
+// the host's cache with a page of zeros for each hole.
+func (i *image) worthMapping() bool {
+	return 16*vmimage.Allocated(i.path(memoryFile)) > i.Shape.RAMBytes
+}
+
 // writeImage saves the machine in dir, and leaves it stopped.
 func (m *machine) writeImage(ctx context.Context, r record, dir string) error {
 	i := image{dir: dir, Runtime: r.Runtime, CPU: r.CPU, Shape: r.Shape}

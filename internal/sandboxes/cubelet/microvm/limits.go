@@ -43,7 +43,17 @@ func (d *Driver) Overhead(memBytes int64) int64 {
 
 // Headroom implements runtime.Supervisor. Beyond Overhead, it has room for page tables, translated code and
 // the host's cache of the disks.
-func (d *Driver) Headroom(memBytes int64) int64 { return d.Overhead(memBytes) + 160<<20 + memBytes/64 }
+func (d *Driver) Headroom(memBytes int64) int64 {
+	return d.Overhead(memBytes) + 128<<20 + memBytes/64 + d.Host.translationBytes(memBytes)
+}
+
+// translationBytes is the size of the emulator's cache of code. A program that overflows it runs far slower.
+func (h Host) translationBytes(memBytes int64) int64 {
+	if h.Accel != "tcg" {
+		return 0
+	}
+	return min(max(32<<20, (memBytes-512<<20)/4), 256<<20)
+}
 
 // SaveHeadroom implements runtime.Supervisor. It has room for a memory image that is not yet on disk.
 func (d *Driver) SaveHeadroom(memBytes int64) int64 {

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm"
@@ -156,6 +158,18 @@ func TestInsideOneMachine(t *testing.T) {
 		check(t, err)
 		if got := shellIn(t, w, next.ID, "cd /var/lib/docker; "+mountOverlay+"; find m | sort"); got != "m\nm/c\nm/d\n" {
 			t.Errorf("after a start from the saved files, the overlay has %q", got)
+		}
+	})
+	// Comparing random bytes would not do: a young kernel often reseeds by itself.
+	t.Run("RestoreReseedsTheKernel", func(t *testing.T) {
+		shell(t, `mkdir /t; mount -t tracefs none /t; cd /t; echo 8 >buffer_size_kb; echo 'p:seed random_ioctl cmd=%si:x32' >kprobe_events; echo 1 >events/kprobes/enable`)
+		d, dir, clone := w.Driver.(runtime.Checkpointer), t.TempDir(), w.New(t, runtimetest.Options{MemBytes: s.MemBytes})
+		check(t, d.Checkpoint(testContext(t), s.ID, dir, true))
+		clone.Image = s.Image
+		_, err := d.Restore(testContext(t), clone, dir)
+		check(t, err)
+		if got := shellIn(t, w, clone.ID, "sed -n 's/.*cmd=//p' /t/trace"); got != fmt.Sprintf("%#x\n%#x\n", unix.RNDADDENTROPY, unix.RNDRESEEDCRNG) {
+			t.Errorf("the kernel got the requests %q", got)
 		}
 	})
 	t.Run("Freeze", func(t *testing.T) {

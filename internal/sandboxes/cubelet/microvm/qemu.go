@@ -30,13 +30,13 @@ var hiddenFeatures = []string{"vmx", "svm", "la57"}
 
 // boardArgs describes a stopped machine without devices. The board is q35: QEMU's "microvm" board has no
 // versions, so its saved state need not load after an upgrade.
-func (h Host) boardArgs() []string {
+func (h Host) boardArgs(memBytes int64) []string {
 	board, accel := "q35", h.Accel
 	if h.Complete {
 		board = "pc-q35-10.0"
 	}
 	if accel == "tcg" {
-		accel += ",tb-size=32"
+		accel += fmt.Sprint(",tb-size=", h.translationBytes(memBytes)>>20)
 	}
 	return []string{
 		"-S", "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",
@@ -146,7 +146,7 @@ func (c *commandLine) addMemory(size int64, shared *image) {
 // launch starts QEMU inside the sandbox's cgroup, detached from this process. The machine continues from
 // an image or, if that is nil, boots.
 func (st *start) launch(ctx context.Context, from *image, volumes []runtime.Disk) error {
-	d, c := st.driver, &commandLine{args: st.driver.Host.boardArgs()}
+	d, c := st.driver, &commandLine{args: st.driver.Host.boardArgs(st.sandbox.MemBytes)}
 	defer c.close()
 	log := c.own(openLog(st.sandbox.Log))
 	c.add("-name", "%s", st.dir) // leak detection looks for this path
@@ -160,7 +160,7 @@ func (st *start) launch(ctx context.Context, from *image, volumes []runtime.Disk
 		c.add("-kernel", "%s", c.path(c.own(os.Open(kernel(d.cfg)))))
 		c.add("-initrd", "%s", c.path(c.own(d.initramfs())))
 		c.add("-append", "%s", kernelArgs+map[string]string{"tcg": emulatedKernelArgs}[d.Host.Accel])
-	case st.sandbox.Share:
+	case st.sandbox.Share && from.worthMapping():
 		shared, state = from, c.set(c.own(os.Open(from.path(devicesFile))))
 		st.record.SharedMemory = vmimage.Allocated(from.path(memoryFile))
 	default:
