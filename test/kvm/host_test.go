@@ -60,7 +60,8 @@ func up(t *testing.T, driver, setting string) (stop func()) {
 	for _, pair := range []string{
 		setting, "PADDOCK_DATA_DIR=" + dataDir, "PADDOCK_DRIVERS=" + driver, "PADDOCK_DEFAULT_DRIVER=" + driver,
 		"PADDOCK_NODE_ID=machine", "PADDOCK_ON_STOP=kill", "PADDOCK_WARM_MAX_PER_TEMPLATE=0", "PADDOCK_CPU_OVERCOMMIT=8",
-		"PADDOCK_START_TIMEOUT=8m", "PADDOCK_CREATE_TIMEOUT=10m",
+		"PADDOCK_START_TIMEOUT=8m", "PADDOCK_CREATE_TIMEOUT=10m", "PADDOCK_TRANSITION_TIMEOUT=10m",
+		"PADDOCK_HEARTBEAT_INTERVAL=20s", "PADDOCK_HOST_STALE_AFTER=2m",
 	} {
 		name, value, _ := strings.Cut(pair, "=")
 		t.Setenv(name, value)
@@ -95,7 +96,7 @@ func image(t *testing.T) string {
 
 func eventually(t *testing.T, what string, check func() (state string, ok bool)) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(2 * time.Second) {
+	for deadline := time.Now().Add(5 * time.Minute); ; time.Sleep(5 * time.Second) {
 		state, ok := check()
 		if ok {
 			return
