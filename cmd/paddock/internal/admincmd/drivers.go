@@ -41,7 +41,7 @@ func describeMicroVM(c config.MicroVM, h microvm.Host) []finding {
 	if !h.Complete {
 		list = append(list, finding{
 			Check:  "microvm features",
-			Detail: fmt.Sprintf("QEMU %s is older than 10, so these are unavailable: pause, snapshot, clone, rollback, commit, volumes, warm pools and booted templates", h.Version),
+			Detail: fmt.Sprintf("QEMU %s is older than 10, so these are unavailable: pause, snapshot, clone, rollback, commit, autosave, volumes, warm pools and booted templates", h.Version),
 			Remedy: installMicroVM + ", or set cubelet.microvm.qemu to QEMU 10 or newer",
 		})
 	}
