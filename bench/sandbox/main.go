@@ -21,6 +21,8 @@ import (
 
 type options struct {
 	bin, driver string
+	accel       string
+	drivers     string // with commas
 	released    string // directory of the last release's programs
 	peers       string // directory of stock runsc and containerd
 	rounds      int
@@ -33,6 +35,7 @@ type options struct {
 	clones      int
 	forkSize    int
 	filesMiB    int
+	smallFiles  int
 	densityMiB  int
 	cycles      int
 	killEvery   int
@@ -42,33 +45,48 @@ type options struct {
 
 // family is figures that are measured on one rig.
 type family struct {
-	name    string
-	gVisor  bool // its peer is runsc, or it needs memory snapshots
+	name string
+	scope
 	measure func(context.Context, options)
 }
 
+// scope has the drivers that can run a family, and those that run it without -only.
+type scope struct{ able, usual []string }
+
+var (
+	allDrivers = []string{"runsc", "oci", microVM}
+
+	gVisor     = scope{[]string{"runsc"}, []string{"runsc"}}
+	machines   = scope{[]string{microVM}, []string{microVM}}
+	withMemory = scope{[]string{"runsc", microVM}, []string{"runsc", microVM}}
+	anyDriver  = scope{allDrivers, []string{"runsc", "oci"}} // their default counts and sizes do not suit microVMs
+	onRequest  = scope{able: allDrivers}
+)
+
 var families = []family{
-	{"cold", true, onUp(measureCold)},
-	{"warm", false, measureWarm},
-	{"burst", false, onUp(measureBurst, pool(burstSize)...)},
-	{"first", true, onUp(measureFirstCommand, pool(1)...)},
-	{"containerd", true, measureContainerd},
-	{"work", true, onUp(measureWork)},
-	{"fork", true, measureFork},
-	{"share", true, onUp(measureShare)},
-	{"files", true, onUp(measureRestoreFiles)},
-	{"project", true, onUp(measureProject, "PADDOCK_WARM_MAX_PER_TEMPLATE=4")},
-	{"clonework", true, onUp(measureCloneWork)},
-	{"interpreter", true, onUp(measureInterpreter)},
-	{"resume", true, onUp(measureResume)},
-	{"growth", true, onUp(measureGrowth)},
-	{"restore", true, onUp(measureRestore, "PADDOCK_CHECKPOINT_TEMPLATES=cached")},
-	{"clone", false, onUp(measureClone)},
-	{"idle", true, onUp(measureIdle)},
-	{"density", false, onUp(measureDensity)},
-	{"proxy", false, onUp(measureProxy)},
-	{"released", false, measureReleased},
-	{"leaks", false, measureLeaks},
+	{"cold", gVisor, onUp(measureCold)},
+	{"boot", machines, measureBoot},
+	{"warm", anyDriver, measureWarm},
+	{"burst", anyDriver, onUp(measureBurst, pool(burstSize)...)},
+	{"first", gVisor, onUp(measureFirstCommand, pool(1)...)},
+	{"containerd", gVisor, measureContainerd},
+	{"work", gVisor, onUp(measureWork)},
+	{"drivers", onRequest, measureDrivers},
+	{"fork", gVisor, measureFork},
+	{"share", withMemory, onUp(measureShare)},
+	{"files", withMemory, onUp(measureRestoreFiles)},
+	{"project", gVisor, onUp(measureProject, "PADDOCK_WARM_MAX_PER_TEMPLATE=4")},
+	{"clonework", gVisor, onUp(measureCloneWork)},
+	{"interpreter", gVisor, onUp(measureInterpreter)},
+	{"resume", gVisor, onUp(measureResume)},
+	{"growth", gVisor, onUp(measureGrowth)},
+	{"restore", gVisor, onUp(measureRestore, "PADDOCK_CHECKPOINT_TEMPLATES=cached")},
+	{"clone", anyDriver, onUp(measureClone)},
+	{"idle", gVisor, onUp(measureIdle)},
+	{"density", anyDriver, onUp(measureDensity)},
+	{"proxy", anyDriver, onUp(measureProxy)},
+	{"released", anyDriver, measureReleased},
+	{"leaks", anyDriver, measureLeaks},
 }
 
 func main() { bench.Main("bench/sandbox", run) }
@@ -76,21 +94,24 @@ func main() { bench.Main("bench/sandbox", run) }
 func run(ctx context.Context) error {
 	o := options{figures: new([]bench.Figure)}
 	asJSON := flag.Bool("json", false, "print one JSON object for each figure")
-	only := flag.String("only", "", "families, with commas: "+familyNames()+" (default all)")
+	only := flag.String("only", "", "families, with commas: "+familyNames()+" (default: those that suit the driver, except drivers)")
 	levels := flag.String("concurrent", "1,10,50", "warm: creates at once")
 	flag.StringVar(&o.bin, "bin", cmp.Or(os.Getenv("PADDOCK_BIN"), "bin"), "directory of the paddock, paddock-guest and runsc to measure; also PADDOCK_BIN")
 	flag.StringVar(&o.peers, "peers", ".tools/peers", "first, containerd, work, project: directory of stock runsc and containerd, which `scripts/setup.sh bench` fills")
-	flag.StringVar(&o.work, "work", "", "work, clonework: kinds of work, with commas (default all)")
+	flag.StringVar(&o.work, "work", "", "work, drivers, clonework: kinds of work, with commas (default all)")
 	flag.IntVar(&o.growthFrom, "growth-from", 10, "growth: the smaller count of sandboxes; the larger is ten times that")
 	flag.StringVar(&o.released, "released", ".tools/released-0c01bd3c", "released: directory of the last release's programs, which scripts/released.sh builds")
 	flag.StringVar(&o.driver, "driver", "runsc", "runtime driver; many families need runsc")
+	flag.StringVar(&o.accel, "accel", "tcg", "accelerator of microVMs: kvm, or tcg for emulation")
+	flag.StringVar(&o.drivers, "drivers", strings.Join(allDrivers, ","), "drivers: those to compare with native work, with commas")
 	flag.IntVar(&o.rounds, "n", 11, "rounds; families whose rounds take seconds make at most 5")
 	flag.IntVar(&o.warmCreates, "warm-creates", 100, "warm: creates at each concurrency")
 	flag.BoolVar(&o.egress, "egress", false, "warm: give each sandbox an egress policy, which takes firewall rules")
 	flag.IntVar(&o.clones, "clones", 100, "clone: clones in one call")
 	flag.BoolVar(&o.unpacked, "unpacked", false, "interpreter: only unpack the template's packages, which is quicker but leaves Python's modules uncompiled")
 	flag.IntVar(&o.forkSize, "fork-size", 20, "fork: clones in one call")
-	flag.IntVar(&o.filesMiB, "files-mib", 1024, "files: size of the files in the snapshot")
+	flag.IntVar(&o.filesMiB, "files-mib", 1024, "files: size of the files in the snapshot, under runsc")
+	flag.IntVar(&o.smallFiles, "files", 50000, "files: number of small files in the snapshot, under microvm")
 	flag.IntVar(&o.densityMiB, "density-mib", 8192, "density: memory to fill")
 	flag.IntVar(&o.cycles, "cycles", 5000, "leaks: create/kill cycles")
 	flag.IntVar(&o.killEvery, "kill-every", 50, "leaks: mean number of cycles between two kill -9 of the cubelet")
@@ -103,8 +124,14 @@ func run(ctx context.Context) error {
 		}
 		o.levels = append(o.levels, n)
 	}
-	if min(o.rounds, o.growthFrom, o.warmCreates, o.clones, o.forkSize, o.filesMiB, o.densityMiB, o.cycles, o.killEvery, slices.Min(o.levels)) < 1 {
+	if min(o.rounds, o.growthFrom, o.warmCreates, o.clones, o.forkSize, o.filesMiB, o.smallFiles, o.densityMiB, o.cycles, o.killEvery, slices.Min(o.levels)) < 1 {
 		return errors.New("every count and size must be at least 1")
+	}
+	if o.accel != "kvm" && o.accel != "tcg" {
+		return errors.New("-accel must be kvm or tcg")
+	}
+	if !slices.Contains(allDrivers, o.driver) {
+		return fmt.Errorf("-driver must be one of %s", strings.Join(allDrivers, ", "))
 	}
 	chosen := bench.Must(choose(*only, o.driver))
 	for _, dir := range []*string{&o.bin, &o.released, &o.peers} {
@@ -131,11 +158,11 @@ func familyNames() string {
 // fewRounds is the number of rounds of a family whose rounds take seconds.
 func (o options) fewRounds() int { return min(o.rounds, 5) }
 
-// choose returns the families named in only; without a name, all that the driver can run.
+// choose returns the families named in only; without a name, the driver's usual ones.
 func choose(only, driver string) (chosen []family, err error) {
-	able := slices.DeleteFunc(slices.Clone(families), func(f family) bool { return f.gVisor && driver != "runsc" })
+	able := slices.DeleteFunc(slices.Clone(families), func(f family) bool { return !slices.Contains(f.able, driver) })
 	if only == "" {
-		return able, nil
+		return slices.DeleteFunc(able, func(f family) bool { return !slices.Contains(f.usual, driver) }), nil
 	}
 	for name := range strings.SplitSeq(only, ",") {
 		i := slices.IndexFunc(able, func(f family) bool { return f.name == name })
@@ -148,7 +175,7 @@ func choose(only, driver string) (chosen []family, err error) {
 }
 
 func (o options) report(name string, value float64, unit string, n int, note string) {
-	*o.figures = append(*o.figures, bench.Figure{Name: name, Value: value, Unit: unit, N: n, Note: note})
+	*o.figures = append(*o.figures, bench.Figure{Name: name, Value: value, Unit: unit, N: n, Note: o.label(o.driver) + note})
 }
 
 func (o options) median(name string, s samples, note string) {

@@ -30,8 +30,9 @@ import (
 
 const (
 	template = "bench"
-	writable = 64 << 20        // bytes of each writable layer: hundreds must fit the disk
-	waitTime = 3 * time.Minute // bounds every wait
+	writable = 64 << 20         // bytes of each writable layer: hundreds must fit the disk
+	waitTime = 3 * time.Minute  // bounds every wait
+	execTime = 30 * time.Minute // bounds every command; emulation is slow
 )
 
 // rig is a whole Paddock with one template. Warm pools are off unless a family turns them on.
@@ -94,7 +95,7 @@ func (r *rig) configure(ctx context.Context, env []string) {
 		"CLOUD_CONTROL_GRPC_ADDR=127.0.0.1:0", "CLOUD_CONTROL_HTTP_ADDR=127.0.0.1:0",
 		"PADDOCK_ON_STOP=kill", "PADDOCK_WARM_MAX_PER_TEMPLATE=0", "PADDOCK_DRIVERS="+r.driver, "PADDOCK_DEFAULT_DRIVER="+r.driver,
 		"PADDOCK_CPU_OVERCOMMIT=20", "PADDOCK_MEM_OVERCOMMIT=3", "PADDOCK_MAX_SANDBOXES=4096",
-		"PADDOCK_START_TIMEOUT=2m", "PADDOCK_CREATE_TIMEOUT=4m")
+		"PADDOCK_START_TIMEOUT=2m", "PADDOCK_CREATE_TIMEOUT=4m", "PADDOCK_TRANSITION_TIMEOUT=20m", "PADDOCK_MICROVM_ACCEL="+r.accel)
 	r.env = append(r.env, env...)
 }
 
@@ -219,7 +220,7 @@ func (r *rig) add(ctx context.Context, q client.SandboxCreateRequest) string {
 
 // exec runs a command through the master; it must succeed.
 func (r *rig) exec(ctx context.Context, id string, command ...string) error {
-	exit, err := r.api.Exec(ctx, client.ExecRequest{SandboxID: id, Command: command}, io.Discard, io.Discard)
+	exit, err := r.api.Exec(ctx, client.ExecRequest{SandboxID: id, Command: command, TimeoutMS: execTime.Milliseconds()}, io.Discard, io.Discard)
 	if err == nil && exit.Code != 0 {
 		err = fmt.Errorf("%s in sandbox %s: exit status %d", command[0], id, exit.Code)
 	}

@@ -41,8 +41,8 @@ func measureShare(ctx context.Context, r *rig) {
 		bench.Check(fmt.Errorf("the clones map only %d MiB, less than one copy of what they have read", read>>20))
 	}
 	r.report("sandbox.clone_memory_share", float64(read)/(sharedClones*sharedBytes), "x", sharedClones, fmt.Sprintf(
-		"PSS of ten clones that have read 256 MiB, over ten copies: %d MiB, %d before reading; their statistics report %d; bound 0.25",
-		read>>20, idle>>20, bench.Must(r.memory(ctx, clones...))>>20))
+		"PSS of ten clones that have read 256 MiB, over ten copies: %d MiB, %d before reading; their statistics report %d; bound %g",
+		read>>20, idle>>20, bench.Must(r.memory(ctx, clones...))>>20, r.bound(0.25, 0.35)))
 }
 
 // proportionalBytes returns the PSS of all host processes of sandboxes that did not come from a pool.
@@ -84,14 +84,23 @@ func sameAddressSpace(a, b int) bool {
 // writeFiles writes $0 files of 1 MiB.
 const writeFiles = `set -e; mkdir /files; cd /files; head -c 1048576 /dev/urandom >1; for i in $(seq 2 "$0"); do cp 1 $i; done`
 
+// writeSmallFiles writes $0 files of one line, without a process for each.
+const writeSmallFiles = `set -e; mkdir /files; cd /files; for i in $(seq "$0"); do echo small >$i; done`
+
 func measureRestoreFiles(ctx context.Context, r *rig) {
-	q, count := plain, fmt.Sprint(r.filesMiB)
-	q.WritableLayerSize = fmt.Sprintf("%dMi", r.filesMiB+64)
+	q, count, write, kind, mib := plain, fmt.Sprint(r.filesMiB), writeFiles, "files of 1 MiB", r.filesMiB
+	if r.driver == microVM {
+		count, write, kind, mib = fmt.Sprint(r.smallFiles), writeSmallFiles, "small files", r.smallFiles/50 // room for their inodes
+	}
+	q.WritableLayerSize = fmt.Sprintf("%dMi", mib+64)
 	parents := [2]string{r.add(ctx, q), r.add(ctx, q)} // with files, and empty
-	bench.Check(r.exec(ctx, parents[0], "/bin/sh", "-c", writeFiles, count))
+	bench.Check(r.exec(ctx, parents[0], "/bin/sh", "-c", write, count))
 	var from [2]client.SandboxCreateRequest
+	var save [2]samples
 	for i, id := range parents {
-		from[i].SnapshotID = bench.Must(r.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})).SnapshotID
+		save[i].take(func() {
+			from[i].SnapshotID = bench.Must(r.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})).SnapshotID
+		})
 		bench.Check(r.api.DeleteSandbox(ctx, id))
 	}
 	var cpu [2]samples
@@ -109,7 +118,8 @@ func measureRestoreFiles(ctx context.Context, r *rig) {
 		}
 	}
 	r.ratio("sandbox.restore_files_vs_empty", cpu[0], cpu[1], fmt.Sprintf(
-		"CPU time of server and sandbox for a create from a snapshot, until it is idle, with %s files of 1 MiB (%s) over none; bound 2", count, bench.Range(cpu[0])))
+		"CPU time of server and sandbox for a create from a snapshot, until it is idle, with %s %s (%s) over none; bound %g", count, kind, bench.Range(cpu[0]), r.bound(2, 1.3)))
+	r.median("sandbox.snapshot_files_ms", save[0], fmt.Sprintf("the snapshot with %s %s; %.0f ms with none", count, kind, bench.P50(save[1])))
 }
 
 // serverCPU returns the CPU time that `paddock up` has used, without that of its children.
@@ -122,9 +132,13 @@ func (r *rig) serverCPU() time.Duration {
 
 // settledCPU returns the CPU time that a sandbox had used when it fell idle, and so includes any loading in the background.
 func (r *rig) settledCPU(ctx context.Context, id string) (used time.Duration) {
+	idle := 10 * time.Millisecond
+	if r.driver == microVM && r.accel == "tcg" {
+		idle *= 10 // an idle emulated machine takes about 30 ms for each poll
+	}
 	bench.Check(poll(ctx, time.Second, func() bool {
 		now := time.Duration(bench.Must(r.api.GetSandboxUsage(ctx, id))[0].CPUMicros) * time.Microsecond
-		if used > 0 && now-used < 10*time.Millisecond {
+		if used > 0 && now-used < idle {
 			return true
 		}
 		used = now

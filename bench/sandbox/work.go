@@ -74,7 +74,7 @@ func onHost(name string, prefix ...string) place {
 
 func (r *rig) inSandbox(id string) place {
 	return place{"paddock", func(ctx context.Context, stdout, stderr io.Writer, args ...string) error {
-		exit, err := r.api.Exec(ctx, client.ExecRequest{SandboxID: id, Command: args}, stdout, stderr)
+		exit, err := r.api.Exec(ctx, client.ExecRequest{SandboxID: id, Command: args, TimeoutMS: execTime.Milliseconds()}, stdout, stderr)
 		if err == nil && exit.Code != 0 {
 			err = fmt.Errorf("exit status %d", exit.Code)
 		}
@@ -113,8 +113,11 @@ func measureWork(ctx context.Context, r *rig) {
 	}))
 }
 
-// compare reports the time of each job in each place over that in the first.
-func (r *rig) compare(ctx context.Context, chosen []job, places []place) {
+const everydayNote = "geometric mean of copy, grep, processes, git and python, over a chroot"
+
+// timeJobs passes the samples of each job in each place to done. For each place it returns the
+// geometric mean of the everyday jobs' times over those in the first.
+func (r *rig) timeJobs(ctx context.Context, chosen []job, places []place, done func(job, []samples)) (means []float64) {
 	logSums, everyday := make([]float64, len(places)), 0
 	for _, j := range chosen {
 		took := make([]samples, len(places))
@@ -126,27 +129,34 @@ func (r *rig) compare(ctx context.Context, chosen []job, places []place) {
 				}
 			}
 		}
-		var peers []string
-		for i, p := range places {
-			ratio := bench.P50(took[i]) / bench.P50(took[0])
-			if j.everyday {
-				logSums[i] += math.Log(ratio)
-			}
-			if i > 1 {
-				peers = append(peers, fmt.Sprintf("%s %.2f", p.name, ratio))
-			}
-		}
 		if j.everyday {
 			everyday++
+			for i := range places {
+				logSums[i] += math.Log(bench.P50(took[i]) / bench.P50(took[0]))
+			}
+		}
+		done(j, took)
+	}
+	for _, sum := range logSums {
+		means = append(means, math.Exp(sum/float64(everyday)))
+	}
+	return means
+}
+
+// compare reports the time of each job in each place over that in the first.
+func (r *rig) compare(ctx context.Context, chosen []job, places []place) {
+	means := r.timeJobs(ctx, chosen, places, func(j job, took []samples) {
+		var peers []string
+		for i := 2; i < len(places); i++ {
+			peers = append(peers, fmt.Sprintf("%s %.2f", places[i].name, bench.P50(took[i])/bench.P50(took[0])))
 		}
 		r.ratio("sandbox.work_vs_native."+j.name, took[1], took[0], "over a chroot; "+strings.Join(peers, ", "))
-	}
+	})
 	if r.work != "" {
 		return
 	}
-	mean := func(i int) float64 { return math.Exp(logSums[i] / float64(everyday)) }
-	r.report("sandbox.work_vs_native", mean(1), "x", r.fewRounds(), "geometric mean of copy, grep, processes, git and python, over a chroot; bound 1.8")
+	r.report("sandbox.work_vs_native", means[1], "x", r.fewRounds(), everydayNote+"; bound 1.8")
 	for i := 2; i < len(places); i++ {
-		r.report("sandbox.work_peer_vs_native."+places[i].name, mean(i), "x", r.fewRounds(), "the same for a peer")
+		r.report("sandbox.work_peer_vs_native."+places[i].name, means[i], "x", r.fewRounds(), "the same for a peer")
 	}
 }
