@@ -62,7 +62,7 @@ func (w walker) tree(ctx context.Context, parent *os.File, name string) error {
 		return err
 	}
 	at := PathIn(parent, path.Base(name))
-	enter, err := w.entry(at, name)
+	enter, err := w.entry(parent, at, name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a running sandbox may have removed it
 		return fmt.Errorf("%.200q: %w", "/"+name, err)
 	}
@@ -82,9 +82,9 @@ func (w walker) tree(ctx context.Context, parent *os.File, name string) error {
 }
 
 // entry visits one file, and reports whether it is a directory to enter.
-func (w walker) entry(at, name string) (enter bool, err error) {
+func (w walker) entry(parent *os.File, at, name string) (enter bool, err error) {
 	var st unix.Stat_t
-	if err := unix.Lstat(at, &st); err != nil {
+	if err := unix.Fstatat(int(parent.Fd()), path.Base(name), &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return false, err
 	}
 	kind := st.Mode & unix.S_IFMT
@@ -104,6 +104,7 @@ func (w walker) entry(at, name string) (enter bool, err error) {
 		return false, w.visit(h, body)
 	}
 	h.ModTime, h.AccessTime = time.Unix(st.Mtim.Unix()), time.Unix(st.Atim.Unix())
+	list := func() (int, error) { return unix.Llistxattr(at, nil) }
 	switch kind {
 	case unix.S_IFLNK:
 		h.Linkname, err = os.Readlink(at)
@@ -112,12 +113,14 @@ func (w walker) entry(at, name string) (enter bool, err error) {
 	case unix.S_IFCHR, unix.S_IFBLK:
 		h.Devmajor, h.Devminor = int64(unix.Major(st.Rdev)), int64(unix.Minor(st.Rdev))
 	case unix.S_IFREG, unix.S_IFDIR:
-		var f *os.File
-		if f, err = os.OpenFile(at, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0); err != nil {
+		var fd int
+		if fd, err = unix.Openat(int(parent.Fd()), path.Base(name), unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0); err != nil {
 			return false, err
 		}
+		f := os.NewFile(uintptr(fd), at)
+		list = func() (int, error) { return unix.Flistxattr(fd, nil) }
 		defer f.Close()
-		if flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS); err == nil && flags&userFlags != 0 {
+		if flags, err := unix.IoctlGetUint32(fd, unix.FS_IOC_GETFLAGS); err == nil && flags&userFlags != 0 {
 			setRecord(h, lostRecord, "chattr flags")
 		}
 		if kind == unix.S_IFREG {
@@ -125,7 +128,10 @@ func (w walker) entry(at, name string) (enter bool, err error) {
 			body, err = fileBody(h, f)
 		}
 	}
-	if err := errors.Join(err, w.readXattrs(h, at)); err != nil {
+	if size, listErr := list(); size != 0 || listErr != nil { // asking for the size spares the kernel a large buffer
+		err = errors.Join(err, w.readXattrs(h, at))
+	}
+	if err != nil {
 		return false, err
 	}
 	if st.Nlink > 1 && kind != unix.S_IFDIR {

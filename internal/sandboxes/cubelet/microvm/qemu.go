@@ -21,8 +21,8 @@ const (
 	// A panic or reboot ends QEMU. The timer check fails on a busy host. Huge pages would make a clone copy
 	// far more than it writes.
 	kernelArgs = "console=ttyS0 quiet panic=-1 reboot=t no_timer_check nowatchdog cryptomgr.notests transparent_hugepage=madvise swiotlb=noforce"
-	// An emulated CPU does not speculate, and its other clocks are slow to read.
-	emulatedKernelArgs = " mitigations=off tsc=reliable"
+	// Emulation is no security boundary, so it goes without costly hardening. Its other clocks are slow to read.
+	emulatedKernelArgs = " mitigations=off init_on_alloc=0 tsc=reliable"
 )
 
 // hiddenFeatures are nested virtualization, which would expose more of the host's kernel, and five-level paging.
@@ -31,18 +31,19 @@ var hiddenFeatures = []string{"vmx", "svm", "la57"}
 // boardArgs describes a stopped machine without devices. The board is q35: QEMU's "microvm" board has no
 // versions, so its saved state need not load after an upgrade.
 func (h Host) boardArgs(memBytes int64) []string {
-	board, accel := "q35", h.Accel
+	board, accel, cpu := "q35", h.Accel, "max,"+strings.Join(hiddenFeatures, "=off,")+"=off"
 	if h.Complete {
 		board = "pc-q35-10.0"
 	}
 	if accel == "tcg" {
 		accel += fmt.Sprint(",tb-size=", h.translationBytes(memBytes)>>20)
+		cpu += ",erms=off,fsrm=off" // emulated, these string instructions move one byte at a time
 	}
 	return []string{
 		"-S", "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",
 		"-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny",
 		"-machine", board + ",sata=off,smbus=off,smm=off,vmport=off,i8042=off,mem-merge=off,dump-guest-core=off",
-		"-accel", accel, "-cpu", "max," + strings.Join(hiddenFeatures, "=off,") + "=off",
+		"-accel", accel, "-cpu", cpu,
 	}
 }
 

@@ -41,9 +41,9 @@ func FormatLayer(ctx context.Context, image string, size, bytesPerInode int64) (
 	if err := f.Truncate(withOverhead(size, bytesPerInode)); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	// The layer is discarded after a crash, so it needs no journal. No blocks are reserved for root, which
+	// The layer is discarded after a crash, so it needs no journal or checksums. No blocks are reserved for root, which
 	// is the sandbox's own user.
-	mkfs := child.Command(ctx, "mke2fs", "-q", "-F", "-t", "ext4", "-b", "4096", "-m", "0", "-i", fmt.Sprint(bytesPerInode), "-O", "^has_journal,^resize_inode", "-E", "nodiscard,lazy_itable_init=1", image)
+	mkfs := child.Command(ctx, "mke2fs", "-q", "-F", "-t", "ext4", "-b", "4096", "-m", "0", "-i", fmt.Sprint(bytesPerInode), "-O", "^has_journal,^resize_inode,^metadata_csum,^metadata_csum_seed,uninit_bg", "-E", "nodiscard,lazy_itable_init=1", image)
 	if out, err := mkfs.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("mke2fs: %w: %s", errors.Join(ctx.Err(), err, f.Close()), out)
 	}

@@ -167,6 +167,9 @@ func (s Spec) limitFiles() error {
 // as root get exactly the bounding set. The thread stays locked, so it exits with the goroutine.
 func (s Spec) confineThread() error {
 	runtime.LockOSThread()
+	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(50*time.Microsecond), 0, 0, 0); err != nil { // Linux's default: see relaxTimers
+		return os.NewSyscallError("timer slack", err)
+	}
 	for n := range uintptr(64) {
 		if s.Capabilities&(1<<n) != 0 {
 			continue

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -37,7 +38,7 @@ func powerOff(words ...any) {
 
 // run returns only on failure. Its files and goroutines end with the machine.
 func run() (err error) {
-	if err := inOrder(mountKernel, loadModules, mountDisks, tuneKernel, prepareNetwork); err != nil {
+	if err := inOrder(mountKernel, loadModules, mountDisks, tuneKernel, relaxTimers, prepareNetwork); err != nil {
 		return err
 	}
 	m := &machine{}
@@ -84,6 +85,16 @@ func tuneKernel() error {
 		set("/proc/sys/vm/dirty_expire_centisecs", 500),
 		unix.Setrlimit(unix.RLIMIT_NPROC, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}),
 	)
+}
+
+// relaxTimers lets init's timers fire late. While it is busy, the Go runtime sets one every 20 µs, and each
+// needs the hypervisor.
+func relaxTimers() error {
+	threads, err := os.ReadDir("/proc/self/task")
+	for _, thread := range threads {
+		err = errors.Join(err, set("/proc/"+thread.Name()+"/timerslack_ns", (5*time.Millisecond).Nanoseconds()))
+	}
+	return err
 }
 
 // set writes a setting of the kernel.
