@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/test/forks/memop"
+	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -23,6 +24,12 @@ func TestForksMatchTheirModels(t *testing.T) {
 			h.run(tier.Size(2, 2, 8))
 		})
 	}
+}
+
+func TestForksOnMicroVM(t *testing.T) {
+	tier.Long(t)
+	h := &history{family: startFamily(t, service.DriverEnv("microvm")...), random: rand.New(rand.NewPCG(tier.Seed(t), 2))}
+	h.run(2, h.interruptions()...)
 }
 
 func TestForksSurviveKillsDuringOperations(t *testing.T) {
