@@ -90,13 +90,25 @@ print(s.recv(1500)[20])'
 raw_allowed() { prints 0 raw_ping; }
 
 denied() {
-	fails 403 docker pull 203.0.113.2/busybox
+	fails 'not allowed by the network policy' docker pull 203.0.113.2/busybox
 	fails 403 docker run --rm "$app" wget -qO- 203.0.113.2/hello
 	fails 403 docker run --rm --privileged --network host "$app" wget -qO- 203.0.113.2/hello
 	fails 403 docker compose exec -T client wget -qO- 203.0.113.2/hello
 	fails 'bad address' docker compose exec -T client wget -qO- outside.example/hello
 	prints 3 raw_ping # unreachable
-	# Ethernet frames cannot be sent at all.
+}
+
+# With a Linux kernel, Docker uses its defaults and enforces limits.
+stock() {
+	[[ $(sudo iptables --version) = *nf_tables* ]]
+	prints 33554432 docker run --rm --memory 32m --cpus 0.5 "$app" cat /sys/fs/cgroup/memory.max
+}
+
+remember() { docker compose exec -T client sh -c 'echo kept >/dev/shm/note'; }
+remembered() { prints kept docker compose exec -T client cat /dev/shm/note; }
+
+# Under gVisor, Ethernet frames cannot be sent at all.
+no_frames() {
 	fails 'Invalid argument|not supported' sudo python3 -c '
 import socket
 socket.socket(socket.AF_PACKET, socket.SOCK_RAW).sendto(bytes(60), ("lo", 0x800))'

@@ -19,17 +19,29 @@ import (
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
-const dockerGrant = "PADDOCK_RUNSC_CAPABILITIES_ALLOWED=CAP_NET_ADMIN,CAP_NET_RAW,CAP_SYS_ADMIN"
+const (
+	microVMGrant = "PADDOCK_MICROVM_CAPABILITIES_ALLOWED=CAP_NET_ADMIN,CAP_NET_RAW,CAP_SYS_ADMIN,CAP_SYS_PTRACE,CAP_SYS_RESOURCE"
+	dockerGrant  = "PADDOCK_RUNSC_CAPABILITIES_ALLOWED=CAP_NET_ADMIN,CAP_NET_RAW,CAP_SYS_ADMIN"
+)
 
-// TestDocker follows one sandbox through the steps of docker.sh and each way of saving it.
 func TestDocker(t *testing.T) {
 	tier.Long(t)
-	c := cluster.Start(t, cluster.Options{Env: []string{
-		"DEBIAN_MIRROR=" + service.DebianMirror(t), "DEBIAN_SECURITY_MIRROR=none", dockerGrant,
-		"PADDOCK_RESOLV_CONF=" + serveNames(t), "PADDOCK_AUTOSAVE_INTERVAL=1m",
-	}})
+	node(t, docker(t, "runsc", dockerGrant), "docker.mjs")
+}
+
+func TestDockerOnMicroVM(t *testing.T) {
+	tier.Long(t)
+	docker(t, "microvm", microVMGrant)
+}
+
+// docker follows one sandbox through the steps of docker.sh and each way of saving it.
+func docker(t *testing.T, driver, grant string) *cluster.Cluster {
+	c := cluster.Start(t, cluster.Options{Env: service.DriverEnv(driver,
+		"DEBIAN_MIRROR="+service.DebianMirror(t), "DEBIAN_SECURITY_MIRROR=none", grant,
+		"PADDOCK_RESOLV_CONF="+serveNames(t), "PADDOCK_AUTOSAVE_INTERVAL=1m",
+	)})
 	serveRegistry(t, c)
-	shell(t, c, "paddock tpl starter docker")
+	shell(t, c, "paddock tpl starter docker --driver "+driver)
 	script, err := os.ReadFile("docker.sh")
 	c.Check(err)
 	sandbox := func(args ...string) string {
@@ -49,12 +61,25 @@ func TestDocker(t *testing.T) {
 	}
 
 	refused("capability_denied", "create", "docker", "--driver", "oci")
-	id := sandbox("create", "docker", "--allow-out", "outside.example", "--port", "8080", "--on-timeout", "pause")
+	id := sandbox("create", "docker", "--allow-out", "outside.example", "--port", "8080", "--on-timeout", "pause", "--timeout", "1h")
 	steps(id, "pull", "build", "layers", "reload", "layers", "egress", "up", "services")
 	checkPublished(t, c, id)
 
-	for _, save := range []string{"pause", "snapshot", "clone"} {
-		refused("Remedy: stop its containers", save, id)
+	if driver == "runsc" {
+		for _, save := range []string{"pause", "snapshot", "clone"} {
+			refused("Remedy: stop its containers", save, id)
+		}
+		steps(id, "no_frames")
+	} else {
+		steps(id, "stock", "remember")
+		sandbox("pause", id)
+		sandbox("resume", id)
+		clone := sandbox("clone", id)
+		for _, restored := range []string{id, clone} {
+			steps(restored, "remembered", "services")
+			checkPublished(t, c, restored)
+		}
+		sandbox("delete", clone)
 	}
 	sandbox("snapshot", id, "--memory=false")
 	steps(id, "services")
@@ -74,8 +99,10 @@ func TestDocker(t *testing.T) {
 	steps(id, "served_on_host", "egress")
 	clone := sandbox("clone", id)
 	steps(clone, "served_on_host", "up", "services")
-	sandbox("timeout", clone, "1s")
-	c.Eventually("the idle pause is refused", func() bool { return strings.Contains(sandbox("info", clone), "networks of their own") })
+	if driver == "runsc" {
+		sandbox("timeout", clone, "1s")
+		c.Eventually("the idle pause is refused", func() bool { return strings.Contains(sandbox("info", clone), "networks of their own") })
+	}
 	checkPublished(t, c, clone)
 	sandbox("delete", clone)
 
@@ -84,8 +111,7 @@ func TestDocker(t *testing.T) {
 	id = sandbox("create", "with-images")
 	steps(id, "layers")
 	sandbox("delete", id)
-
-	node(t, c, "docker.mjs")
+	return c
 }
 
 // checkPublished requests the port that Compose has published, through the proxy.

@@ -41,6 +41,9 @@ func TestMissingStarterAndBadInput(t *testing.T) {
 		"DEBIAN_MIRROR: a mirror is":          {"base", "--mirror", "/srv/debian"},
 		"DEBIAN_SECURITY_MIRROR: a mirror is": {"base", "--security-mirror", "off"},
 		dockerGrant:                           {"docker"},
+		microVMGrant:                          {"docker", "--driver", "microvm"},
+		"use runsc or microvm":                {"docker", "--driver", "oci"},
+		"must be one of":                      {"base", "--driver", "kata"},
 		"HTTP status 404":                     {"base"},
 	} {
 		r := c.Try(append([]string{"tpl", "starter", "--mirror", empty.URL, "--security-mirror", "none"}, args...)...)
