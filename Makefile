@@ -49,7 +49,7 @@ test-ui: build ## Test the web console in Chromium [SPEC=area]
 test-real: build ## Let OpenCode and Codex fix published projects, and test Python harnesses, everyday tools and Gitea [ONLY=node-codex] [ONLY=harnesses] [ONLY=everyday] [ONLY=forge]
 	@[[ '$(ONLY)' = harnesses* || '$(ONLY)' = everyday* || '$(ONLY)' = forge ]] || scripts/setup.sh real
 	@[[ '$(or $(ONLY),forge)' != forge ]] || scripts/setup.sh forge
-	@[[ '$(or $(ONLY),everyday)' != everyday* ]] || scripts/setup.sh everyday
+	@[[ '$(or $(ONLY),everyday)' != everyday* ]] || { scripts/setup.sh everyday && scripts/setup.sh microvm; }
 	@[[ '$(or $(ONLY),harnesses)' != harnesses* ]] || scripts/setup.sh harnesses
 	@scripts/test-real.sh '$(ONLY)'
 

@@ -7,7 +7,7 @@ only=${1:-}
 export TEST_REAL=1 CGO_ENABLED=0
 [[ $only = harnesses* || $only = everyday* || $only = forge ]] || go_test -v -timeout 60m ./test/real -run "/(${only:-.})"
 [[ ${only:-harnesses} != harnesses* ]] || go_test -v -timeout 60m ./test/harnesses -run "TestHarnesses${only#harnesses}"
-[[ ${only:-everyday} != everyday* ]] || go_test -v -timeout 60m ./test/everyday -run "TestEverydayTools${only#everyday}"
+[[ ${only:-everyday} != everyday* ]] || go_test -v -timeout 120m ./test/everyday -run "Test(Everyday|MicroVM)Tools${only#everyday}"
 if [ "${only:-forge}" = forge ]; then
 	mapfile -t packages < <(grep -rl --include='*_test.go' 'service\.NewGitea' ./test ./internal | xargs dirname | sort -u)
 	go_test -v -timeout 30m "${packages[@]}" -run Gitea

@@ -1,4 +1,4 @@
-// Package everyday_test runs Debian's programs under gVisor with Paddock's default settings. It is the
+// Package everyday_test runs Debian's programs under gVisor and in microVMs with Paddock's default settings. It is the
 // evidence for docs/guides/tools.md.
 package everyday_test
 
@@ -22,23 +22,35 @@ import (
 	"github.com/paddock-dev/paddock/test/service"
 )
 
-func TestEverydayTools(t *testing.T) {
+func TestEverydayTools(t *testing.T) { everydayTools(t, "runsc") }
+
+func TestMicroVMTools(t *testing.T) { everydayTools(t, "microvm") }
+
+func everydayTools(t *testing.T, driver string) {
 	if os.Getenv("TEST_REAL") == "" {
 		t.Skip("needs the image with the tools: run make test-real")
 	}
 	service.ServeOutside(t, http.NotFoundHandler())
 	internet := rig.NewInternet(t)
-	c := cluster.Start(t, cluster.Options{Defaults: true, Env: append(internet.Env, "PADDOCK_CAPABILITIES_ALLOWED=CAP_SYS_ADMIN,CAP_NET_RAW")})
+	env := service.DriverEnv(driver, "PADDOCK_CAPABILITIES_ALLOWED=CAP_SYS_ADMIN,CAP_NET_RAW")
+	c := cluster.Start(t, cluster.Options{Defaults: true, Env: append(env, internet.Env...)})
 	image := c.Registry + "/tools:latest"
-	config := v1.Config{Env: []string{"PATH=/usr/sbin:/usr/bin", "OUTSIDE=" + service.OutsideAddress}}
+	config := v1.Config{Env: []string{"PATH=/usr/sbin:/usr/bin", "DRIVER=" + driver, "OUTSIDE=" + service.OutsideAddress}}
 	c.Check(ociimage.Push(t.Context(), image, ociimage.File(service.Downloaded(t, "everyday-image.sh")), gzip.NoCompression, config))
 	c.MustSlowly(c.Dir, "tpl", "create-from-image", "--image", image, "--alias", "tools", "--writable-layer-size", "2Gi")
 
 	for name, flags := range map[string][]string{
-		"capabilities": nil, "bubblewrap": nil, "terminals": nil, "debuggers": nil, "servers": nil, "chromium": nil,
+		"capabilities": nil, "bubblewrap": nil, "terminals": nil, "debuggers": nil, "servers": nil,
 		"ping": {"--allow-out", service.OutsideAddress}, "raw-sockets": {"--cap-add", "NET_RAW"},
 	} {
+		if name == "ping" && driver != "runsc" { // see capabilities.sh
+			flags = append(flags, "--cap-add", "NET_RAW")
+		}
 		t.Run(name, func(t *testing.T) { create(t, c, "tools", flags...).script(name) })
+	}
+	if driver == "runsc" { // these are too slow under emulation
+		t.Run("chromium", func(t *testing.T) { create(t, c, "tools").script("chromium") })
+		t.Run("egress", func(t *testing.T) { egress(t, c.For(t), internet) })
 	}
 	t.Run("fuse", func(t *testing.T) {
 		s := create(t, c, "tools", "--cap-add", "SYS_ADMIN")
@@ -46,18 +58,24 @@ func TestEverydayTools(t *testing.T) {
 		s.pauseAndResume()
 		s.want("ok", "cat /b/f")
 	})
-	t.Run("egress", func(t *testing.T) { egress(t, c.For(t), internet) })
-	t.Run("sizes", func(t *testing.T) { sizes(t, c) })
-	t.Run("files", func(t *testing.T) { files(t, c) })
+	t.Run("sizes", func(t *testing.T) { sizes(t, c, driver) })
+	t.Run("files", func(t *testing.T) {
+		if driver == "runsc" {
+			files(t, c)
+		} else {
+			create(t, c, "tools").script("many-files")
+		}
+	})
 }
 
-func sizes(t *testing.T, c *cluster.Cluster) {
+func sizes(t *testing.T, c *cluster.Cluster, driver string) {
 	s := create(t, c, "tools")
 	s.Must("sandbox", "cp", runtimetest.Build(t, "internal/sandboxes/cubelet/runtime/runtimetest/probe"), s.id+":/usr/bin/probe")
 	s.script("sizes", "512", "1")
 	s.pauseAndResume()
 	s.script("sizes", "512", "1")
-	snapshot := strings.TrimSpace(s.Must("sandbox", "snapshot", s.id))
+	// A microVM with memory cannot grow.
+	snapshot := strings.TrimSpace(s.Must("sandbox", "snapshot", s.id, fmt.Sprint("--memory=", driver == "runsc")))
 	s.Must("sandbox", "pause", s.id) // frees its CPU
 	create(t, c, snapshot, "--memory", "1Gi", "--cpu", "1500m").script("sizes", "1024", fmt.Sprint(min(2, runtime.NumCPU())))
 }

@@ -17,3 +17,5 @@ eventually() {
 }
 
 as() { runuser -u "$1" -- "${@:2}"; }
+
+gvisor() { [ "$DRIVER" = runsc ]; }

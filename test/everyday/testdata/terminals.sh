@@ -11,9 +11,10 @@ prints pts/ ps -o tty= -C sleep
 tmux send-keys 'cat >typed' Enter
 runs cat
 tmux send-keys wrong C-u 'good bad' C-w linx BSpace e Enter
-tmux send-keys C-v C-r C-s C-q Enter C-d # Linux would act on these four
+tmux send-keys C-v C-r C-s C-q Enter C-d # Linux acts on these four
 runs bash
-prints $'^good line\n\x16\x12\x13\x11$' cat typed
+if gvisor; then kept=$'\x16\x12\x13\x11'; else kept=$'\x12'; fi
+prints $'^good line\n'"$kept\$" cat typed
 
 tmux resize-window -x 100
 eventually prints '^24 100$' stty -F "$(tmux display -p '#{pane_tty}')" size
