@@ -1,11 +1,13 @@
 package master_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 func TestPauseOnTimeoutNeedsADriverThatPauses(t *testing.T) {
@@ -49,4 +51,20 @@ func TestPauseOnTimeoutAvoidsHostsThatCannotPause(t *testing.T) {
 	}
 	_, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "box", Driver: "oci", OnTimeout: "pause"})
 	refused(t, err, fault.DriverMissing)
+}
+
+func TestCrashWithAnAutosave(t *testing.T) {
+	t.Parallel()
+	r, h := lively(t, sqlite(t))
+	resumed, left := r.live(), r.live()
+	for _, id := range []string{resumed, left} {
+		h.set(func(h *fakeHost) { h.boxes[id].State, h.boxes[id].Reason = boxPaused, sandbox.ExitCrashed })
+	}
+	must(t, errOf(r.api.ResumeSandbox(t.Context(), client.ResumeRequest{SandboxID: resumed})))
+	if got := h.stateOf(resumed); got != boxRunning {
+		t.Errorf("after a resume that follows the crash at once, the host has it as %s", got)
+	}
+	if r.stands(left, "PAUSED"); !strings.Contains(r.info(left).Reason, "last autosave") {
+		t.Errorf("the reason is %q", r.info(left).Reason)
+	}
 }

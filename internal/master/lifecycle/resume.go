@@ -48,12 +48,15 @@ func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s 
 	id, timeout, traffic := sandbox.ID(req.SandboxID), req.Timeout, req.Reason == roleapi.ReasonTraffic
 	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
-	for {
+	for first := true; ; first = false {
 		if s, err = svc.awaitStable(ctx, id); err != nil {
 			return s, false, err
 		}
 		switch s.State {
 		case sandbox.Running:
+			if first && svc.noticeCrash(ctx, s) {
+				continue
+			}
 			if req.AllowOutdated {
 				err = svc.checkHostResponds(ctx, s)
 			}
@@ -106,6 +109,15 @@ func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s 
 			return s, false, capacityError(s, err)
 		}
 	}
+}
+
+// noticeCrash records that a running sandbox has crashed, which the reconciler would
+// see only later, and reports whether it did.
+func (svc *Service) noticeCrash(ctx context.Context, s sandbox.Sandbox) bool {
+	asking, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	resp, err := hostconn.CallByID(asking, svc.Hosts, s.HostID, hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
+	return err == nil && resp.GetSandbox().GetReason() == sandbox.ExitCrashed && svc.ReconcileSandbox(ctx, s, resp.GetSandbox(), time.Now()) == nil
 }
 
 // checkHostResponds keeps a request for the outdated copy of a running sandbox from succeeding, with no

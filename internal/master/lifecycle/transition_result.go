@@ -164,6 +164,8 @@ func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, s sandbox.San
 		s.Reason = what + ": " + cause.Error()
 	} else if on == sandbox.OnPaused && errors.Is(cause, fault.MemoryImageDamaged) {
 		s.Reason = cause.Error()
+	} else if on == sandbox.OnPaused && reported.GetReason() == sandbox.ExitCrashed {
+		s.Reason = sandbox.ExitCrashed + "; its files are those of its last autosave"
 	}
 	if on == sandbox.OnPaused || on == sandbox.OnResumeFailed || on == sandbox.OnRollbackPaused {
 		// A paused sandbox does not expire.

@@ -108,7 +108,9 @@ func (c *Cubelet) openDrivers() error {
 		if !ok {
 			return fault.New(fault.BadConfig, "%s requires driver %q, which this version does not support", who, name)
 		}
-		if c.drivers[name], err = kind.open(c, filepath.Join(c.runDir, name)); err != nil {
+		if c.drivers[name], err = kind.open(c, filepath.Join(c.runDir, name)); errors.Is(err, fault.BadConfig) {
+			return err
+		} else if err != nil {
 			return fault.Wrap(fault.ToolMissing, err, "%s requires driver %s: check %s", who, name, kind.setting)
 		}
 	}

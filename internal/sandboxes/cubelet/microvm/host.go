@@ -54,7 +54,7 @@ func Installed(cfg config.MicroVM) error {
 		}
 	}
 	if _, err := os.Stat(kernel(cfg)); err != nil {
-		return fmt.Errorf("%w: run `scripts/setup.sh microvm` to download a kernel", err)
+		return fmt.Errorf("%w: run `scripts/setup.sh microvm` to download a kernel, or correct cubelet.microvm.kernel_dir", err)
 	}
 	_, err := os.Stat("/dev/net/tun")
 	return err
@@ -67,12 +67,18 @@ func Inspect(ctx context.Context, cfg config.MicroVM) (Host, error) {
 	if err := Installed(cfg); err != nil {
 		return Host{}, err
 	}
-	if cfg.Accel != "auto" {
-		return inspect(ctx, cfg.QEMU, cfg.Accel)
+	if cfg.Accel == "tcg" {
+		return inspect(ctx, cfg.QEMU, "tcg")
 	}
 	h, noKVM := inspect(ctx, cfg.QEMU, "kvm")
 	if noKVM == nil {
 		return h, nil
+	}
+	if cfg.Accel == "kvm" {
+		return h, &fault.Error{
+			Code: fault.BadConfig, Message: "cubelet.microvm.accel is kvm", Cause: noKVM,
+			Remedy: "let a group other than root's write /dev/kvm; `paddock doctor` checks that",
+		}
 	}
 	h, err := inspect(ctx, cfg.QEMU, "tcg")
 	h.NoKVM = noKVM
