@@ -32,7 +32,7 @@ func TestSmallFiles(t *testing.T) {
 func TestOnlyTheClaimReusesTheWarmAddress(t *testing.T) {
 	g := &Guest{root: t.TempDir()}
 	hosts := func(name string, final bool) string {
-		err := errors.Join(os.MkdirAll(filepath.Join(g.root, "etc"), 0o700), g.setHostname(name, final))
+		err := errors.Join(os.MkdirAll(filepath.Join(g.root, "etc"), 0o700), g.setHostname(name, final, false))
 		b, read := os.ReadFile(filepath.Join(g.root, "etc", "hosts"))
 		if err := errors.Join(err, read); err != nil {
 			t.Fatal(err)
