@@ -1,13 +1,10 @@
 package cubelet
 
 import (
-	"context"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 )
 
 // Networks returns the network pool.
@@ -67,39 +64,6 @@ func (c *Cubelet) TakeAddresses() (release func()) {
 			c.nets.Release(n)
 		}
 	}
-}
-
-// ObserveSave calls reach before ("diff") and after ("diffed") the layer of a gVisor sandbox is written.
-func (c *Cubelet) ObserveSave(id string, hook func(step string)) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s := c.sandboxes[id]
-	s.driver = observed{s.driver.(*runsc.Driver), hook}
-}
-
-type observed struct {
-	*runsc.Driver
-	hook func(step string)
-}
-
-func (o observed) Diff(ctx context.Context, id, path string, limit int64) error {
-	o.hook("diff")
-	defer o.hook("diffed")
-	return o.Driver.Diff(ctx, id, path, limit)
-}
-
-// FailCheckpoints makes runsc fail at each checkpoint of a gVisor sandbox.
-func (c *Cubelet) FailCheckpoints(id string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s := c.sandboxes[id]
-	s.driver = unwritable{s.driver.(*runsc.Driver)}
-}
-
-type unwritable struct{ *runsc.Driver }
-
-func (u unwritable) Checkpoint(ctx context.Context, id, _ string, stay bool) error {
-	return u.Driver.Checkpoint(ctx, id, "/dev/null/image", stay)
 }
 
 // WrittenBytes returns the disk space that a sandbox has of its own.
@@ -164,22 +128,4 @@ func (c *Cubelet) HoldOperations(id string) (release func()) {
 	s, _ := c.Find(id)
 	s.opMu.Lock()
 	return s.opMu.Unlock
-}
-
-// AfterVMDiff calls hook when a microVM has written its layer.
-func (c *Cubelet) AfterVMDiff(id string, hook func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s := c.sandboxes[id]
-	s.driver = observedVM{s.driver.(*microvm.Driver), hook}
-}
-
-type observedVM struct {
-	*microvm.Driver
-	hook func()
-}
-
-func (o observedVM) Diff(ctx context.Context, id, path string, limit int64) error {
-	defer o.hook()
-	return o.Driver.Diff(ctx, id, path, limit)
 }

@@ -50,7 +50,7 @@ func vmCrash(t *testing.T, f *fixture) {
 	f.awaitExit(unsaved, sandbox.ExitCrashed)
 
 	pid := f.cube.KernelPID(id)
-	f.cube.AfterVMDiff(id, func() { check(t, unix.Kill(pid, unix.SIGKILL)) })
+	f.cube.AfterDiff(id, func() { check(t, unix.Kill(pid, unix.SIGKILL)) })
 	wantFault(t, "a crash during a pause", f.pause(id, 2, true), fault.MemoryImageDamaged)
 	f.mustResumeFromFiles(id, 3)
 
@@ -88,7 +88,7 @@ func vmFullDisk(t *testing.T, f *fixture) {
 	defer leaveFree(t, f.path(), 3<<30)
 	id := f.createWithNote()
 	check(t, errors.Join(f.pause(id, 2, true), f.resume(id, 3))) // on tmpfs, even reading a shared image's holes takes space
-	f.cube.AfterVMDiff(id, func() { leaveFree(t, f.path(), 8<<20) })
+	f.cube.AfterDiff(id, func() { leaveFree(t, f.path(), 8<<20) })
 	wantFault(t, "a pause", f.pause(id, 4, true), fault.DiskFull)
 	f.mustHaveNote(id, "precious")
 

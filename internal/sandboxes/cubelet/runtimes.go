@@ -43,7 +43,10 @@ func runtimeStore(dir string) runsc.Store { return runsc.Store(filepath.Join(dir
 
 // keepRuntime stores a copy of runsc, for the memory images that outlive its upgrade.
 func (c *Cubelet) keepRuntime() {
-	if d, ok := c.drivers[host.DriverRunsc].(*runsc.Driver); ok {
+	type storeUser interface {
+		UseStore(store runsc.Store, minFree int64) error
+	}
+	if d, ok := c.drivers[host.DriverRunsc].(storeUser); ok {
 		if err := d.UseStore(runtimeStore(c.dir), diskbudget.MinFree); err != nil {
 			c.log.Warn("failed to keep a copy of runsc, which saved memory needs after an upgrade; the next start retries", slog.String("error", err.Error()))
 		}
