@@ -60,11 +60,22 @@ func TestCrashWithAnAutosave(t *testing.T) {
 	for _, id := range []string{resumed, left} {
 		h.set(func(h *fakeHost) { h.boxes[id].State, h.boxes[id].Reason = boxPaused, sandbox.ExitCrashed })
 	}
-	must(t, errOf(r.api.ResumeSandbox(t.Context(), client.ResumeRequest{SandboxID: resumed})))
+	resume := func(id string, wantWarning bool) {
+		t.Helper()
+		var warnings string
+		api := r.api.With(client.WithWarningHandler(func(w []string) { warnings = strings.Join(w, "\n") }))
+		must(t, errOf(api.ResumeSandbox(t.Context(), client.ResumeRequest{SandboxID: id})))
+		if strings.Contains(warnings, "last autosave") != wantWarning {
+			t.Errorf("warnings %q; want one about lost writes: %v", warnings, wantWarning)
+		}
+	}
+	resume(resumed, true)
 	if got := h.stateOf(resumed); got != boxRunning {
 		t.Errorf("after a resume that follows the crash at once, the host has it as %s", got)
 	}
 	if r.stands(left, "PAUSED"); !strings.Contains(r.info(left).Reason, "last autosave") {
 		t.Errorf("the reason is %q", r.info(left).Reason)
 	}
+	resume(left, true)
+	resume(left, false)
 }

@@ -22,14 +22,14 @@ import (
 // maxRelocations limits the moves of one resume, whose new host may turn out to be full.
 const maxRelocations = 3
 
-// Resume returns when a sandbox is usable. It prefers the host that has the saved state, and moves a
-// durable sandbox if that host is gone, unreachable, full or unable to restore it.
-func (svc *Service) Resume(ctx context.Context, req client.ResumeRequest) (sandbox.Sandbox, bool, error) {
+// Resume returns a sandbox when it is usable, with warnings for its user. It prefers the host that has the saved
+// state, and moves a durable sandbox if that host is gone, unreachable, full or unable to restore it.
+func (svc *Service) Resume(ctx context.Context, req client.ResumeRequest) (sandbox.Sandbox, []string, error) {
 	id := sandbox.ID(req.SandboxID)
 	for {
 		s, stranded, isDurable, err := svc.locate(ctx, req)
 		if err != nil {
-			return s, false, err
+			return s, nil, err
 		}
 		if !stranded && !isDurable {
 			return svc.resume(ctx, req)
@@ -38,36 +38,36 @@ func (svc *Service) Resume(ctx context.Context, req client.ResumeRequest) (sandb
 		done := make(chan struct{})
 		other, busy := svc.resuming.LoadOrStore(id, done)
 		if !busy {
-			s, already, err := svc.resumeAnywhere(ctx, s, stranded, req)
+			s, warnings, err := svc.resumeAnywhere(ctx, s, stranded, req)
 			svc.resuming.Delete(id)
 			close(done)
-			return s, already, err
+			return s, warnings, err
 		}
 		select {
 		case <-other.(chan struct{}): // the map has no other type
 		case <-ctx.Done():
-			return s, false, ctx.Err()
+			return s, nil, ctx.Err()
 		}
 	}
 }
 
-func (svc *Service) resumeAnywhere(ctx context.Context, s sandbox.Sandbox, stranded bool, req client.ResumeRequest) (_ sandbox.Sandbox, already bool, err error) {
+func (svc *Service) resumeAnywhere(ctx context.Context, s sandbox.Sandbox, stranded bool, req client.ResumeRequest) (_ sandbox.Sandbox, warnings []string, err error) {
 	if stranded && s.HostID != "" {
 		err = fault.New(fault.HostUnreachable, "sandbox %s is paused on host %s", s.ID, s.HostID)
 	}
 	for moves := 0; ; moves++ {
 		if moves > 0 || !stranded {
-			s, already, err = svc.resume(ctx, req)
+			s, warnings, err = svc.resume(ctx, req)
 			mayMove := errors.Is(err, fault.InsufficientCapacity) || moves == 0 && errors.Is(err, fault.ResumeFailed)
 			if !mayMove || s.State != sandbox.Paused || moves == maxRelocations {
-				return s, already, err
+				return s, warnings, err
 			}
 		}
 		switch moveErr := svc.relocate(ctx, s, req); {
 		case err != nil && placement.IsNoFit(moveErr):
-			return s, false, fmt.Errorf("%w; no other host can take it: %w", err, moveErr)
+			return s, nil, fmt.Errorf("%w; no other host can take it: %w", err, moveErr)
 		case moveErr != nil && !errors.Is(moveErr, fault.SandboxNotReady): // otherwise resume has the answer
-			return s, false, moveErr
+			return s, nil, moveErr
 		}
 	}
 }

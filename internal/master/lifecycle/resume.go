@@ -35,22 +35,19 @@ func (svc *Service) serveResume(r *http.Request, req client.ResumeRequest) (resp
 		return resp, fault.New(fault.InvalidInput, "reason %.64q: must be %s or empty", req.Reason, roleapi.ReasonTraffic)
 	}
 	req.SandboxID = string(id)
-	s, already, err := svc.Resume(r.Context(), req)
-	if already {
-		return svc.sandboxResponse(r, req.RequestID, s, err, alreadyDone+"the sandbox is running")
-	}
-	return svc.sandboxResponse(r, req.RequestID, s, err)
+	s, warnings, err := svc.Resume(r.Context(), req)
+	return svc.sandboxResponse(r, req.RequestID, s, err, warnings...)
 }
 
 // resume resumes a sandbox on the host that has its saved state, and returns when it is usable. It
 // first waits for a pause in progress. Traffic resumes only sandboxes with auto_resume.
-func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s sandbox.Sandbox, already bool, err error) {
+func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s sandbox.Sandbox, warnings []string, err error) {
 	id, timeout, traffic := sandbox.ID(req.SandboxID), req.Timeout, req.Reason == roleapi.ReasonTraffic
 	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
 	for first := true; ; first = false {
 		if s, err = svc.awaitStable(ctx, id); err != nil {
-			return s, false, err
+			return s, nil, err
 		}
 		switch s.State {
 		case sandbox.Running:
@@ -63,10 +60,13 @@ func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s 
 			if err == nil && timeout != nil {
 				s, err = svc.extendTimeout(ctx, id, *timeout)
 			}
-			return s, true, err
+			return s, []string{alreadyDone + "the sandbox is running"}, err
 		case sandbox.Paused:
+			if s.Reason == reasonCrashed {
+				warnings = []string{s.Reason}
+			}
 		default:
-			return s, false, StateError(s)
+			return s, nil, StateError(s)
 		}
 		var raced bool
 		s, raced, err = svc.requestTransition(ctx, id, sandbox.OnResumeRequested, func(tx *store.Tx, s *sandbox.Sandbox) (err error) {
@@ -106,7 +106,7 @@ func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s 
 			s, err = svc.awaitTransition(ctx, s, sandbox.Running)
 		}
 		if err != nil || !raced {
-			return s, false, capacityError(s, err)
+			return s, warnings, capacityError(s, err)
 		}
 	}
 }

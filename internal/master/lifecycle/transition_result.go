@@ -147,6 +147,9 @@ var failureReasons = map[sandbox.Event]string{
 	sandbox.OnRollbackPaused: "rolled back, but not resumed",
 }
 
+// reasonCrashed is the reason of a sandbox that its host has paused after a crash.
+const reasonCrashed = sandbox.ExitCrashed + "; its files are those of its last autosave"
+
 // applyResult moves a sandbox to a stable state and stores what its host reports.
 func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, reported *hostpb.Sandbox, cause error) (sandbox.Sandbox, error) {
 	pending := s.Lifecycle.Pending
@@ -165,7 +168,7 @@ func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, s sandbox.San
 	} else if on == sandbox.OnPaused && errors.Is(cause, fault.MemoryImageDamaged) {
 		s.Reason = cause.Error()
 	} else if on == sandbox.OnPaused && reported.GetReason() == sandbox.ExitCrashed {
-		s.Reason = sandbox.ExitCrashed + "; its files are those of its last autosave"
+		s.Reason = reasonCrashed
 	}
 	if on == sandbox.OnPaused || on == sandbox.OnResumeFailed || on == sandbox.OnRollbackPaused {
 		// A paused sandbox does not expire.
