@@ -79,3 +79,14 @@ func TestCrashWithAnAutosave(t *testing.T) {
 	resume(left, true)
 	resume(left, false)
 }
+
+func TestResumeRightAfterAHostsReboot(t *testing.T) {
+	t.Parallel()
+	r, h := lively(t, sqlite(t))
+	id := r.live()
+	h.set(func(h *fakeHost) { h.boxes[id].State, h.boxes[id].Reason = boxPaused, "the host shut down" })
+	must(t, errOf(r.api.ResumeSandbox(t.Context(), client.ResumeRequest{SandboxID: id})))
+	if got := h.stateOf(id); got != boxRunning {
+		t.Errorf("the resume succeeded, but the host has it as %s", got)
+	}
+}

@@ -51,7 +51,7 @@ func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s 
 		}
 		switch s.State {
 		case sandbox.Running:
-			if first && svc.noticeCrash(ctx, s) {
+			if first && svc.noticeStop(ctx, s) {
 				continue
 			}
 			if req.AllowOutdated {
@@ -111,13 +111,15 @@ func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s 
 	}
 }
 
-// noticeCrash records that a running sandbox has crashed, which the reconciler would
-// see only later, and reports whether it did.
-func (svc *Service) noticeCrash(ctx context.Context, s sandbox.Sandbox) bool {
+// noticeStop records that a running sandbox has crashed or that its host has paused it, which the
+// reconciler would see only later, and reports whether it did.
+func (svc *Service) noticeStop(ctx context.Context, s sandbox.Sandbox) bool {
 	asking, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	resp, err := hostconn.CallByID(asking, svc.Hosts, s.HostID, hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
-	return err == nil && resp.GetSandbox().GetReason() == sandbox.ExitCrashed && svc.ReconcileSandbox(ctx, s, resp.GetSandbox(), time.Now()) == nil
+	reported := resp.GetSandbox()
+	pausedByHost := reported.GetState() == hostpb.SandboxState_SANDBOX_STATE_PAUSED && reported.GetGeneration() == int64(s.Lifecycle.Generation)
+	return err == nil && (pausedByHost || reported.GetReason() == sandbox.ExitCrashed) && svc.ReconcileSandbox(ctx, s, reported, time.Now()) == nil
 }
 
 // checkHostResponds keeps a request for the outdated copy of a running sandbox from succeeding, with no
