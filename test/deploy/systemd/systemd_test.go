@@ -15,6 +15,7 @@ func TestSystemd(t *testing.T) {
 		run  func(*testing.T)
 	}{
 		{"OneMachine", m.oneMachine},
+		{"MicroVMs", m.microVMs},
 		{"Failures", m.failures},
 		{"UpgradeFromRelease", m.upgradeFromRelease},
 		{"FirstMachine", m.firstMachine},

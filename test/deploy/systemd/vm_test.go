@@ -78,7 +78,7 @@ func boot(t *testing.T) *vm {
 	dir := t.TempDir()
 	root := filepath.Join(dir, "root")
 	outside(t, `mkdir "$1" && tar -xf "$("$2"/scripts/systemd-image.sh)" -C "$1"
-		cp "$3"/paddock_*_amd64.deb "$3"/paddock-[0-9]*.x86_64.rpm "$1/root/"
+		cp "$3"/paddock{,-microvm}_*_amd64.deb "$3"/paddock-[0-9]*.x86_64.rpm "$1/root/"
 		cp -r "$4" "$1/root/released"
 		cp "$5" "$1/usr/local/bin/"
 		rm -f "$1"/etc/resolv.conf "$1"/etc/systemd/system/timers.target.wants/*`, root, repository, m.dist, service.Tool("released"), service.Busybox(t))

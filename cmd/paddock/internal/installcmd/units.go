@@ -147,7 +147,8 @@ TasksMax=infinity
 WantedBy=multi-user.target
 `
 
-// The unit stops after the cubelet's, and pauses whatever that one left running.
+// The unit stops after the cubelet's, and pauses whatever that one left running. It waits for udev,
+// because a cubelet that starts before /dev/kvm is ready would fail or choose emulation.
 const sandboxesTemplate = unitHeader + `[Unit]
 Description=Paddock sandboxes
 After=network.target nftables.service
@@ -155,6 +156,7 @@ After=network.target nftables.service
 
 [Service]
 Type=exec
+ExecStartPre=-/bin/udevadm settle --timeout=60
 ExecStart=/bin/sleep infinity
 ExecStop="%[2]s" ` + pauseAllCommand + `
 Delegate=yes
