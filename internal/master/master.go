@@ -142,7 +142,7 @@ func New(d Deps) (m *Master, err error) {
 	fetcher := &templates.Fetcher{Tasks: m.tasks} // completed below: trials need creates, and creates need fetches
 	m.durable = durable.New(durable.Config{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Tasks: m.tasks, Hosts: m.hostConns, Fleet: m.fleet, Placer: m.placer, Routing: m.routing,
-		Transfer: transfer.New(transfer.Config{Store: c.ArtifactStore, Hosts: m.hostConns, Key: m.keys.Material, CheckIdentity: durable.SameStore(m.db)}), Fetch: fetcher.FetchArtifact,
+		Transfer: transfer.New(transfer.Config{Store: c.ArtifactStore, Hosts: m.hostConns, Keys: m.keys.Materials, Finalized: m.db.Finalized, CheckIdentity: durable.SameStore(m.db)}), Fetch: fetcher.FetchArtifact,
 		HostStaleAfter: c.Master.HostStaleAfter, Timeout: c.Master.DurableTimeout, Interval: max(c.Master.SweepInterval, time.Second),
 	})
 	m.uploader = &durable.Uploader{Service: m.durable, Mode: c.Master.DurableState}

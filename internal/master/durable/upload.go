@@ -91,6 +91,7 @@ func (svc *Service) planUpload(ctx context.Context, o sandbox.Object, u upload) 
 
 func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbox.Copy, err error) {
 	req := transfer.Upload{Tenant: sub.Tenant, Name: transfer.NewName(), Kind: transfer.Kind(sub.Kind), ID: sub.ID, Verify: sub.stored.Damage != ""}
+	req.Family = cmp.Or(string(sub.snapshot.SandboxID), sub.ID)
 	if u.autosave {
 		req.Kind = transfer.Autosave
 	}

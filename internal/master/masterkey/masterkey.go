@@ -35,6 +35,13 @@ func (k *Keys) Material(ctx context.Context, purpose, owner string) (config.Secr
 	return config.Secret(hex.EncodeToString(root.MAC(purpose + "\x00" + owner))), nil
 }
 
+// Materials returns the material under every root key: the current one first, and the installation's
+// original one last.
+func (k *Keys) Materials(ctx context.Context, purpose, owner string) ([]config.Secret, error) {
+	material, err := k.Material(ctx, purpose, owner)
+	return []config.Secret{material}, err
+}
+
 // Key returns the key for a purpose and a tenant.
 func (k *Keys) Key(ctx context.Context, purpose, owner string) (*secrets.Key, error) {
 	material, err := k.Material(ctx, purpose, owner)

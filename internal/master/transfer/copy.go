@@ -95,11 +95,11 @@ type vault struct {
 }
 
 func (s *Service) vault(ctx context.Context, tenant string) (v vault, _ error) {
-	secret, err := s.cfg.Key(ctx, sealingPurpose, tenant)
+	keys, err := s.cfg.Keys(ctx, sealingPurpose, tenant)
 	if err != nil {
 		return v, err
 	}
-	if v.key, err = secrets.Derive(secret, sealingPurpose); err != nil {
+	if v.key, err = secrets.Derive(keys[0], sealingPurpose); err != nil {
 		return v, err
 	}
 	_, v.Store, err = s.open(ctx)
@@ -135,6 +135,27 @@ func (v vault) write(ctx context.Context, name string, state statelink.State, fr
 		_ = v.Remove(ctx, f.Name) // otherwise List shows it
 	}
 	return Copy{}, err
+}
+
+// Verify checks that a copy opens and that all of its chunks exist. With read, it also decrypts them.
+func (s *Service) Verify(ctx context.Context, tenant, name string, read bool) error {
+	v, err := s.vault(ctx, tenant)
+	if err != nil {
+		return err
+	}
+	state, err := v.read(ctx, name)
+	if err != nil {
+		return err
+	}
+	if !read {
+		return v.CheckSealed(ctx, state.Index)
+	}
+	for _, at := range state.Index.Distinct() {
+		if err := v.ReadSealed(ctx, v.key, state.Index[at[0]], func([]byte) error { return nil }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Describe reads the manifest of a copy, and checks that all of its chunks exist.

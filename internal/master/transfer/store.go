@@ -25,7 +25,7 @@ import (
 // s3Prefix separates the copies from the chunks of templates, which have their own collector.
 const s3Prefix = "saved-state"
 
-var manifestKey = lazyregexp.New(`^[a-z0-9-]{1,128}\.manifest$`)
+var manifestKey = lazyregexp.New(`^[a-z0-9-]{1,128}\.(manifest|record|deleted)$`)
 
 var namespace = blob.Namespace{
 	Noun: "saved state", DirSetting: "artifact_store.state_dir", Unavailable: fault.StoreUnavailable,
@@ -44,8 +44,11 @@ var namespace = blob.Namespace{
 type Config struct {
 	Store config.ArtifactStore
 	Hosts *hostconn.Pool
-	// Key returns a secret that is independent for each purpose and tenant.
-	Key func(ctx context.Context, purpose, tenant string) (config.Secret, error)
+	// Keys returns secrets that are independent for each purpose and tenant: the current one first, and the
+	// original one last.
+	Keys func(ctx context.Context, purpose, tenant string) ([]config.Secret, error)
+	// Finalized reports whether copies may have a format that version 0.3.0 cannot read.
+	Finalized func(ctx context.Context) (bool, error)
 	// CheckIdentity, if set, may reject the store before each operation.
 	CheckIdentity func(ctx context.Context, identity string) error
 }

@@ -25,9 +25,10 @@ type Upload struct {
 	Name       string // from NewName
 	Kind       Kind
 	ID         string
-	Generation int64 // that a sandbox must have on the host
-	MinVersion int64 // that a volume must have there
-	Verify     bool  // an earlier copy was damaged: read the chunks that exist
+	Family     string // the ID of the sandbox or volume, or of a snapshot's source
+	Generation int64  // that a sandbox must have on the host
+	MinVersion int64  // that a volume must have there
+	Verify     bool   // an earlier copy was damaged: read the chunks that exist
 }
 
 // Upload stores state of a host, and returns when the copy is durable. It fails with
@@ -37,11 +38,11 @@ func (s *Service) Upload(ctx context.Context, from host.Record, u Upload) (c Cop
 	if err != nil {
 		return c, err
 	}
-	naming, err := s.cfg.Key(ctx, namingPurpose, u.Tenant)
+	naming, err := s.cfg.Keys(ctx, namingPurpose, u.Tenant)
 	if err != nil {
 		return c, err
 	}
-	export := &hostpb.StateExport{Kind: protoKinds[u.Kind], Id: u.ID, Generation: u.Generation, MinVersion: u.MinVersion, NamingKey: naming.Reveal()}
+	export := &hostpb.StateExport{Kind: protoKinds[u.Kind], Id: u.ID, Generation: u.Generation, MinVersion: u.MinVersion, NamingKey: naming[len(naming)-1].Reveal()}
 	err = s.withLink(ctx, from, s.uploads, func(ctx context.Context, link *statelink.Link) error {
 		link.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Export{Export: export}})
 		state, err := link.Accept()

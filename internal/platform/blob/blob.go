@@ -22,6 +22,7 @@ type Store interface {
 	Writer
 	Describer
 	Bulk
+	Owned
 }
 
 // Writer changes the data of a store.

@@ -100,6 +100,7 @@ func (c *Config) checkMaster(k *checker) {
 	k.positive("master.fetch_timeout", m.FetchTimeout)
 	k.oneOf("master.durable_state", m.DurableState, "auto", "on", "off")
 	k.positive("master.durable_timeout", m.DurableTimeout)
+	k.positive("master.durable_retention", m.DurableRetention)
 	k.positive("master.transition_timeout", m.TransitionTimeout)
 	k.positive("master.distribute_timeout", m.DistributeTimeout)
 	k.positive("master.sweep_interval", m.SweepInterval)

@@ -117,6 +117,7 @@ type Master struct {
 	FetchTimeout       time.Duration `yaml:"fetch_timeout" env:"PADDOCK_FETCH_TIMEOUT" doc:"how long a create waits for its host to fetch an on-demand template, in addition to create_timeout"`
 	DurableState       string        `yaml:"durable_state" env:"PADDOCK_DURABLE_STATE" doc:"whether paused sandboxes, snapshots, autosaves and free volumes are copied to the object store in the background: on, off, or auto, which is on with two or more hosts unless the database is from 0.2.0 or earlier"`
 	DurableTimeout     time.Duration `yaml:"durable_timeout" env:"PADDOCK_DURABLE_TIMEOUT" doc:"time limit of one upload of saved state, or of its move to another host"`
+	DurableRetention   time.Duration `yaml:"durable_retention" env:"PADDOCK_DURABLE_RETENTION" doc:"how long a durable copy is kept after a newer one has replaced it, so that a backup of the database can still use it"`
 	SweepInterval      time.Duration `yaml:"sweep_interval" env:"PADDOCK_SWEEP_INTERVAL" doc:"interval between sweeps for stuck jobs and sandboxes"`
 	HealRebuild        bool          `yaml:"heal_rebuild" env:"PADDOCK_HEAL_REBUILD" doc:"automatically rebuild an artifact that is missing from the artifact store, if its image needs no credentials"`
 	BuiltStaleAfter    time.Duration `yaml:"built_stale_after" env:"CUBE_MASTER_BUILT_STALE_AFTER" doc:"time after which a built job whose distribution has stalled is resumed"`

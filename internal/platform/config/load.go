@@ -40,6 +40,7 @@ func Default() Config {
 			FetchTimeout:      30 * time.Minute,
 			DurableState:      "auto",
 			DurableTimeout:    time.Hour,
+			DurableRetention:  24 * time.Hour,
 			SweepInterval:     5 * time.Second,
 			HealRebuild:       true,
 			BuiltStaleAfter:   time.Minute,

@@ -37,10 +37,10 @@ type stateStore struct {
 func newStateStore(t *testing.T) stateStore {
 	pool, dir := hostconn.NewPool(nil, "token", nil), t.TempDir()
 	t.Cleanup(func() { check(t, pool.Close()) })
-	key := func(_ context.Context, purpose, tenant string) (config.Secret, error) {
-		return config.Secret(purpose + tenant), nil
+	keys := func(_ context.Context, purpose, tenant string) ([]config.Secret, error) {
+		return []config.Secret{config.Secret(purpose + tenant)}, nil
 	}
-	return stateStore{transfer.New(transfer.Config{Store: config.ArtifactStore{StateDir: dir}, Hosts: pool, Key: key}), t, dir}
+	return stateStore{transfer.New(transfer.Config{Store: config.ArtifactStore{StateDir: dir}, Hosts: pool, Keys: keys}), t, dir}
 }
 
 // record gives each start of a cubelet its own ID, and so its own connection: it may reuse a port.

@@ -1,0 +1,86 @@
+package client
+
+import (
+	"context"
+	"net/http"
+)
+
+// Installation describes what an installation's database says about itself.
+type Installation struct {
+	ID string `json:"id"`
+	// Format is the newest format of stored data that may be written. It is below
+	// LatestFormat until [Client.FinalizeUpgrade].
+	Format       int          `json:"format"`
+	LatestFormat int          `json:"latest_format"`
+	Suspensions  []Suspension `json:"suspensions,omitempty"`
+}
+
+// Suspension is a reason why Paddock deletes nothing. [Client.Recover] ends it.
+type Suspension struct {
+	Location string `json:"location"` // a store or a host
+	Problem  string `json:"problem"`  // "rewound" or "foreign"
+	Message  string `json:"message"`
+}
+
+// InstallationResponse holds the installation.
+type InstallationResponse struct {
+	Envelope
+	Installation Installation `json:"installation"`
+}
+
+// Installation returns the installation. It needs the operator's key.
+func (c *Client) Installation(ctx context.Context) (Installation, error) {
+	resp, err := callFor[InstallationResponse](ctx, c, http.MethodGet, "/cube/installation", nil)
+	return resp.Installation, err
+}
+
+// FinalizeUpgrade lets the installation write formats that the previous release
+// cannot read. It cannot be undone.
+func (c *Client) FinalizeUpgrade(ctx context.Context) (Installation, error) {
+	resp, err := callFor[InstallationResponse](ctx, c, http.MethodPost, "/cube/installation/finalize", nil)
+	return resp.Installation, err
+}
+
+// RecoverRequest brings a restored database up to date with the object store.
+type RecoverRequest struct {
+	RequestID string `json:"requestID"`
+	DryRun    bool   `json:"dry_run,omitempty"`
+	// TakeOver claims the stores and hosts that belong to another database.
+	TakeOver bool `json:"take_over,omitempty"`
+	// Discard deletes the data in stores that is still unknown afterwards.
+	Discard bool `json:"discard,omitempty"`
+}
+
+// Values of [RecoveredItem.Action].
+const (
+	RecoverAdopt   = "adopt"   // the stored state becomes the object's copy
+	RecoverDelete  = "delete"  // its user deleted the object after the backup
+	RecoverKeep    = "keep"    // it cannot be adopted, and stays in the store
+	RecoverDiscard = "discard" // it cannot be adopted, and is deleted
+)
+
+// RecoveredItem is a difference between the object store and the database.
+type RecoveredItem struct {
+	Action string `json:"action"`         // such as RecoverAdopt
+	Kind   string `json:"kind,omitempty"` // such as HostItemVolume; empty if the copy is unreadable
+	ID     string `json:"id"`
+	Name   string `json:"name,omitempty"`
+	Tenant string `json:"tenant,omitempty"`
+	AsOf   string `json:"as_of,omitempty"` // when the state was saved
+	Note   string `json:"note,omitempty"`
+}
+
+// RecoverResponse lists what a recovery did, or would do.
+type RecoverResponse struct {
+	Envelope
+	Items []RecoveredItem `json:"items"`
+	// Ended and Remaining are the suspensions that the recovery ends, and the others.
+	Ended     []Suspension `json:"ended,omitempty"`
+	Remaining []Suspension `json:"remaining,omitempty"`
+}
+
+// Recover adopts the durable state that is newer than the database, and lets
+// Paddock delete data again. It can be repeated.
+func (c *Client) Recover(ctx context.Context, req RecoverRequest) (RecoverResponse, error) {
+	return callFor[RecoverResponse](ctx, c, http.MethodPost, "/cube/installation/recover", req)
+}

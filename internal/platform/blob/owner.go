@@ -1,0 +1,85 @@
+package blob
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
+)
+
+// OwnerPrefix begins the name of the object that says who owns a namespace. That name is not a valid key.
+const OwnerPrefix = ".owner-"
+
+const maxOwner = 4 << 10
+
+// Owned keeps a small note on who owns a namespace of the store.
+type Owned interface {
+	// Name identifies the namespace and its store. It sends no request.
+	Name(ctx context.Context) (string, error)
+	// Owner returns the note, or nil if there is none.
+	Owner(ctx context.Context) ([]byte, error)
+	// SetOwner replaces the note durably.
+	SetOwner(ctx context.Context, note []byte) error
+}
+
+func (n Namespace) ownerKey() string { return OwnerPrefix + strings.ReplaceAll(n.Noun, " ", "-") }
+
+// Name implements Owned. It needs EnsureIdentity.
+func (d *Dir) Name(ctx context.Context) (string, error) {
+	identity, err := d.Identity(ctx)
+	return d.ns.Noun + " store " + identity, err
+}
+
+// Owner implements Owned.
+func (d *Dir) Owner(context.Context) ([]byte, error) {
+	note, err := os.ReadFile(filepath.Join(d.path, d.ns.ownerKey()))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return note, d.wrapError(err, d.ns.ownerKey())
+}
+
+// SetOwner implements Owned.
+func (d *Dir) SetOwner(_ context.Context, note []byte) error {
+	return d.ns.wrap(atomicfile.Replace(filepath.Join(d.path, d.ns.ownerKey()), note), false, d.ns.ownerKey(), d.path)
+}
+
+// Name implements Owned.
+func (s *S3) Name(context.Context) (string, error) {
+	return s.ns.Noun + " store s3:" + s.client.EndpointURL().Host + "/" + filepath.Join(s.bucket, s.prefix), nil
+}
+
+// Owner implements Owned.
+func (s *S3) Owner(ctx context.Context) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	key := s.ns.ownerKey()
+	body, _, _, err := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, s.Location(key), minio.GetObjectOptions{})
+	if isMissing(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, s.wrapError(err, key)
+	}
+	defer body.Close()
+	note, err := io.ReadAll(io.LimitReader(body, maxOwner))
+	return note, s.wrapError(err, key)
+}
+
+// SetOwner implements Owned.
+func (s *S3) SetOwner(ctx context.Context, note []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	key := s.ns.ownerKey()
+	_, err := s.client.PutObject(ctx, s.bucket, s.Location(key), bytes.NewReader(note), int64(len(note)),
+		minio.PutObjectOptions{ContentType: "application/json", DisableContentSha256: true, DisableMultipart: true, SendContentMd5: true})
+	return s.wrapError(err, key)
+}

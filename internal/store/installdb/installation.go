@@ -1,0 +1,59 @@
+// Package installdb stores the installation's identity and format, and the counters that reveal whether the
+// database is the latest one of its stores and hosts.
+package installdb
+
+import (
+	"context"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// The formats of stored data.
+const (
+	Format3 = 3 // version 0.3.0
+	Format4 = 4 // version 0.4.0
+	Latest  = Format4
+)
+
+// Installation is the row that every database has.
+type Installation struct {
+	ID     string
+	Format int // the newest one that may be written
+	// RecoveredAt is when a suspension last ended. Deadlines and unfinished work from before it may be those
+	// of a backup.
+	RecoveredAt time.Time
+	// DiscardBefore is an operator's intent to delete older data in stores that has no row.
+	DiscardBefore time.Time
+}
+
+// Get returns the installation. A time that was never set is the start of 1970. Callers must not keep the
+// result, because a restore can replace it under a running process.
+func Get(ctx context.Context, tx *store.Tx) (i Installation, _ error) {
+	var recovered, discard int64
+	found, err := tx.Row(ctx, `SELECT name, format, recovered_us, discard_us FROM installation WHERE id = 1`, nil, &i.ID, &i.Format, &recovered, &discard)
+	if err == nil && !found {
+		err = fault.New(fault.StoreUnavailable, "the database has no installation; a restore may be in progress")
+	}
+	i.RecoveredAt, i.DiscardBefore = time.UnixMicro(recovered), time.UnixMicro(discard)
+	return i, err
+}
+
+// Finalized reports whether data may be written in a format.
+func Finalized(ctx context.Context, tx *store.Tx, format int) (bool, error) {
+	i, err := Get(ctx, tx)
+	return i.Format >= format, err
+}
+
+// Finalize allows the latest format, and reports whether that is a change.
+func Finalize(ctx context.Context, tx *store.Tx) (bool, error) {
+	n, err := tx.Exec(ctx, `UPDATE installation SET format = ? WHERE id = 1 AND format < ?`, Latest, Latest)
+	return n > 0, err
+}
+
+// Discard sets Installation.DiscardBefore to now.
+func Discard(ctx context.Context, tx *store.Tx) error {
+	_, err := tx.Exec(ctx, `UPDATE installation SET discard_us = ? WHERE id = 1`, tx.Now.UnixMicro())
+	return err
+}
