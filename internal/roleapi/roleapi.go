@@ -67,6 +67,7 @@ const (
 	PathSandboxCommit    = "/cube/sandbox/commit"
 	PathSandboxRevoke    = "/cube/sandbox/revoke"
 	PathSecret           = "/cube/secret"
+	PathEncryptionKey    = "/internal/meta/encryption-key"
 	PathSecrets          = "/cube/secrets"
 	PathEgress           = "/cube/egress"
 	PathSandboxEgress    = "/cube/sandbox/egress"

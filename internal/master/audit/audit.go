@@ -50,6 +50,9 @@ const (
 	ActionHostLabel           = "host.label"
 	ActionHostQuota           = "host.quota"
 
+	ActionEncryptionKeyRotate = "encryption_key.rotate"
+	ActionEncryptionKeyReset  = "encryption_key.reset"
+
 	ActionTenantCreate = "tenant.create"
 	ActionTenantUpdate = "tenant.update"
 	ActionTenantDelete = "tenant.delete"

@@ -10,6 +10,8 @@ type WorkspaceAPI struct {
 	JWT    JWT      `yaml:"jwt"`
 
 	EncryptionKey Secret `yaml:"encryption_key" env:"PADDOCK_ENCRYPTION_KEY" doc:"random text of at least 32 bytes that encrypts secrets, durable state, model keys and Git credentials; every master and cloud process needs the same one; empty: generated in secrets/encryption-key in the data directory"`
+
+	PreviousEncryptionKey Secret `yaml:"previous_encryption_key" env:"PADDOCK_PREVIOUS_ENCRYPTION_KEY" doc:"the key that encryption_key replaces; it stays in use until you run paddock encryption-key rotate, and can then be removed"`
 }
 
 // JWT configures which JSON Web Tokens are trusted. By default none are.
@@ -33,6 +35,8 @@ func (c WorkspaceAPI) check(k *checker) {
 	k.require(c.Tenant != "", "workspace_api.tenant", c.Tenant, "must be set")
 	k.require(c.User != "", "workspace_api.user", c.User, "must be set")
 	k.require(c.EncryptionKey == "" || len(c.EncryptionKey) >= 32, "workspace_api.encryption_key", c.EncryptionKey.String(), "must be at least 32 bytes long")
+	previous := c.PreviousEncryptionKey
+	k.require(previous == "" || c.EncryptionKey != "", "workspace_api.previous_encryption_key", previous.String(), "needs the new key in workspace_api.encryption_key")
 	k.require(c.JWT.Audience != "", "workspace_api.jwt.audience", c.JWT.Audience, "must be set")
 	k.require(c.JWT.GatewayKeysFile+c.JWT.GatewayJWKSURL == "" || c.JWT.UserKeysFile+c.JWT.UserJWKSURL != "", "workspace_api.jwt.user_keys_file", "", "must be set when gateways have keys, unless user_jwks_url is set")
 	k.jwksURL("workspace_api.jwt.user_jwks_url", c.JWT.UserJWKSURL)

@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
 // secretsName is the subdirectory that holds secrets. Its presence identifies a data directory.
@@ -174,6 +175,29 @@ func (d *Dir) EncryptionKey() (config.Secret, error) {
 		return "", fault.Wrap(fault.DataDirUnusable, err, "secret encryption-key")
 	}
 	return config.Secret(v), nil
+}
+
+// EncryptionKeys reads the generated encryption key, and the one that it replaced, if any.
+func (d *Dir) EncryptionKeys() (key, previous config.Secret, _ error) {
+	// ReplaceEncryptionKey writes in the opposite order, so a reader cannot miss the key in use.
+	current, err := os.ReadFile(filepath.Join(d.Path, secretsName, "encryption-key"))
+	replaced, errReplaced := os.ReadFile(filepath.Join(d.Path, secretsName, "previous-encryption-key"))
+	if err = errors.Join(err, ignore.NotExist(errReplaced)); err != nil {
+		return "", "", fault.Wrap(fault.DataDirUnusable, err, "secret encryption-key")
+	}
+	return config.Secret(strings.TrimSpace(string(current))), config.Secret(strings.TrimSpace(string(replaced))), nil
+}
+
+// ReplaceEncryptionKey saves the key in use as the previous one, and generates a new one.
+func (d *Dir) ReplaceEncryptionKey(inUse config.Secret) error {
+	err := atomicfile.Replace(filepath.Join(d.Path, secretsName, "previous-encryption-key"), []byte(inUse.Reveal()+"\n"))
+	if err == nil {
+		err = atomicfile.Replace(filepath.Join(d.Path, secretsName, "encryption-key"), []byte(id.Secret("", 32)+"\n"))
+	}
+	if err != nil {
+		return fault.Wrap(fault.DataDirUnusable, err, "secret encryption-key")
+	}
+	return nil
 }
 
 func (d *Dir) secret(name string, generate func() string) (string, error) {
