@@ -1,31 +1,41 @@
 #!/usr/bin/env bash
-# Builds the releases from git history, once, for the upgrade tests in test/compat/upgrade.
+# Builds releases from git history, once, for the upgrade tests in test/compat/upgrade.
+# The microVM kernel and QEMU are not pinned, so the tests give every release the current ones.
+# usage: released.sh [all]; without "all", the newest release and the guest of the first
 . "$(dirname "$0")/lib.sh"
+[ "${1:-all}" = all ] || die "usage: released.sh [all]"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# release VERSION COMMIT DIR
+# release VERSION COMMIT DIR PROGRAM...: builds the programs that DIR lacks.
 release() {
-	local name=$1 commit=$2 out=$3 tree=$work/$1
-	[ "$(cat "$out/commit" 2>/dev/null)" != "$commit" ] || return 0
-	git -C "$ROOT" cat-file -e "$commit^{commit}" 2>/dev/null ||
-		die "release $name is not in this repository's history: clone it in full, or run git fetch --unshallow"
-
-	mkdir -p "$tree/bin" "$out"
-	git -C "$ROOT" archive "$commit" | tar -x -C "$tree"
-	# With the flags of make build, packages that have not changed come from the build cache.
-	quiet "paddock of release $name" env -C "$tree" CGO_ENABLED=0 GOFLAGS=-mod=readonly \
-		go build -trimpath -ldflags "-s -w -X main.version=$name" -o bin/ ./cmd/paddock ./cmd/paddock-guest
-	if [ "$(runsc_stamp "$tree")" = "$(cat "$ROOT/bin/runsc.stamp" 2>/dev/null)" ]; then
-		cp "$ROOT/bin/runsc" "$tree/bin/"
-	else
-		quiet "runsc of release $name" "$tree/scripts/runsc.sh" "$tree/bin/runsc"
-	fi
-
-	rm -f "$out/commit"
-	mv -f "$tree"/bin/* "$out/"
-	echo "$commit" >"$out/commit" # last, so that an interrupted build is repeated
+	local name=$1 commit=$2 out=$3 tree=$work/$1 program
+	for program in "${@:4}"; do
+		[ ! -x "$out/$program" ] || continue
+		if [ ! -d "$tree" ]; then
+			git -C "$ROOT" cat-file -e "$commit^{commit}" 2>/dev/null ||
+				die "release $name is not in this repository's history: clone it in full, or run git fetch --unshallow"
+			mkdir -p "$tree/bin" "$out"
+			git -C "$ROOT" archive "$commit" | tar -x -C "$tree"
+		fi
+		if [ "$program" != runsc ]; then
+			# With the flags of make build, packages that have not changed come from the build cache.
+			quiet "$program of release $name" env -C "$tree" CGO_ENABLED=0 GOFLAGS=-mod=readonly \
+				go build -trimpath -ldflags "-s -w -X main.version=$name" -o bin/ "./cmd/$program"
+		elif [ "$(runsc_stamp "$tree")" = "$(cat "$ROOT/bin/runsc.stamp" 2>/dev/null)" ]; then
+			cp "$ROOT/bin/runsc" "$tree/bin/"
+		else
+			quiet "runsc of release $name" "$tree/scripts/runsc.sh" "$tree/bin/runsc"
+		fi
+		mv -f "$tree/bin/$program" "$out/$program.new" # a move between file systems is not atomic
+		mv -f "$out/$program.new" "$out/$program"
+	done
 }
 
-release 0.1.0 f21c6855f8089e72444a1d059ae3d74a853db581 "$TOOLS/released"
-release 0.2.0 0c01bd3c51ab4b4b25bfd84f64df3f37a89298f0 "$TOOLS/released-0c01bd3c"
+first=(0.1.0 f21c6855f8089e72444a1d059ae3d74a853db581 "$TOOLS/released")
+release 0.3.0 a708f9d6c754b15d7f0044ecd3642ccceaaae218 "$TOOLS/released-a708f9d6" paddock paddock-guest paddock-vminit runsc
+release "${first[@]}" paddock-guest # test/egress and test/runs need an outdated guest
+if [ "${1:-}" = all ]; then
+	release 0.2.0 0c01bd3c51ab4b4b25bfd84f64df3f37a89298f0 "$TOOLS/released-0c01bd3c" paddock paddock-guest runsc
+	release "${first[@]}" paddock runsc
+fi
