@@ -28,7 +28,7 @@ func TestCrashAtEachFailpoint(t *testing.T) {
 	for _, place := range tier.Sample(t, failpoints) {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t)
+			c := newCrashCluster(t)
 			clean := c.env
 			c.env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")
 			c.start("up")
@@ -54,7 +54,7 @@ func TestCrashAtRandomMoments(t *testing.T) {
 	t.Parallel()
 	registry := service.Registry(t)
 	image := busybox(t, registry, "box:1")
-	c := newCluster(t)
+	c := newCrashCluster(t)
 	seed := tier.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, seed))
 	for round := range tier.Size(0, 5, 40) {

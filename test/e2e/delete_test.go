@@ -27,7 +27,7 @@ func TestCrashInADelete(t *testing.T) {
 	for _, place := range tier.Sample(t, deleteSteps) {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t)
+			c := newCrashCluster(t)
 			clean := c.env
 			c.env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")
 			c.start("up")

@@ -28,7 +28,7 @@ import (
 // The tests mostly wait, often for a dead process's lease to expire, so more of them
 // run at once than a small machine has cores. -parallel overrides this.
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "7"); err != nil {
+	if err := flag.Set("test.parallel", "4"); err != nil {
 		panic(err)
 	}
 	m.Run()
@@ -83,11 +83,20 @@ func newCluster(t *testing.T) *cluster {
 		"PADDOCK_DATA_DIR="+filepath.Join(dir, "data"), "PADDOCK_MASTER_LISTEN="+master, "CUBE_TEMPLATE_CENTER_LISTEN="+centre, "CUBE_TEMPLATE_CENTER_ADDR=http://"+centre,
 		"PADDOCK_CUBELET_LISTEN="+service.FreeAddr(t), "PADDOCK_CUBELET_METRICS_LISTEN="+service.FreeAddr(t), "PADDOCK_PROXY_LISTEN="+service.FreeAddr(t), "PADDOCK_ON_STOP=kill", "PADDOCK_NETWORK_POOL=2", "PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s", "PADDOCK_CREATE_TIMEOUT=30s",
 		"CLOUD_CONTROL_GRPC_ADDR=127.0.0.1:0", "CLOUD_CONTROL_HTTP_ADDR=127.0.0.1:0",
-		"CUBE_TEMPLATE_CENTER_RECONCILE_RUNNING_STALE_AFTER=5s", "CUBE_TEMPLATE_CENTER_RECONCILE_PENDING_STALE_AFTER=20s", "CUBE_TEMPLATE_CENTER_RECONCILE_INTERVAL=1s")
+		"CUBE_TEMPLATE_CENTER_RECONCILE_INTERVAL=1s")
 	t.Cleanup(func() {
 		c.stop()
 		c.checkClean()
 	})
+	return c
+}
+
+// newCrashCluster returns a cluster that soon gives up on the jobs of a dead process. Tests that kill
+// no builder keep the default deadlines, because a live one may miss these on a busy machine.
+func newCrashCluster(t *testing.T) *cluster {
+	t.Helper()
+	c := newCluster(t)
+	c.env = append(c.env, "CUBE_TEMPLATE_CENTER_RECONCILE_RUNNING_STALE_AFTER=5s", "CUBE_TEMPLATE_CENTER_RECONCILE_PENDING_STALE_AFTER=20s")
 	return c
 }
 

@@ -40,7 +40,7 @@ type member struct {
 func newFleet(t *testing.T) *fleet {
 	t.Helper()
 	registry := service.Registry(t)
-	f := &fleet{cluster: newCluster(t), image: busybox(t, registry, "box:1"), s3: service.S3(t), members: map[string]*member{}}
+	f := &fleet{cluster: newCrashCluster(t), image: busybox(t, registry, "box:1"), s3: service.S3(t), members: map[string]*member{}}
 	var masterAt, centreAt []string
 	for range 2 {
 		masterAt, centreAt = append(masterAt, service.FreeAddr(t)), append(centreAt, service.FreeAddr(t))

@@ -31,7 +31,7 @@ func TestAnotherCentreBuildsWhatADeadOneHad(t *testing.T) {
 	}) {
 		t.Run(at.place, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t)
+			c := newCrashCluster(t)
 			c.env = append(c.env, "PADDOCK_DATABASE_DSN="+service.MariaDB(t))
 			c.spawn("centre-a", "templatecenter", "PADDOCK_FAILPOINTS="+at.place+"=crash", "CUBE_TEMPLATE_CENTER_ARTIFACT_WORK_DIR="+filepath.Join(c.dir, "work-a"), "PADDOCK_LAYER_CACHE_DIR="+filepath.Join(c.dir, "layers-a"))
 			c.start("master", "cubelet")

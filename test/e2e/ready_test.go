@@ -60,7 +60,7 @@ func TestATemplateIsReadyWhenItsProgramServes(t *testing.T) {
 func TestKilledInATrial(t *testing.T) {
 	t.Parallel()
 	registry := service.Registry(t)
-	c := newCluster(t)
+	c := newCrashCluster(t)
 	c.spawn("up", "up", "PADDOCK_FAILPOINTS=cubelet.create.probe=hang") // the trial lasts until the kill
 	c.hosts(1)
 	image := busybox(t, registry, "web:1")

@@ -61,7 +61,7 @@ func TestCrashInARedo(t *testing.T) {
 	for _, place := range tier.Sample(t, redoSteps) {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t)
+			c := newCrashCluster(t)
 			c.env = append(c.env, "PADDOCK_HEAL_REBUILD=false") // else it needs no redo
 			clean := c.env
 			c.template(image)
@@ -101,7 +101,7 @@ func TestCrashInAMove(t *testing.T) {
 	for _, place := range tier.Sample(t, moveSteps) {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
-			c, s3 := newCluster(t), service.S3(t)
+			c, s3 := newCrashCluster(t), service.S3(t)
 			c.template(image)
 			clean := append(c.env, "CUBE_ARTIFACT_STORE_BACKEND=s3", "CUBE_S3_ENDPOINT="+s3.Endpoint, "CUBE_S3_BUCKET="+s3.Bucket, "CUBE_S3_ACCESS_KEY="+s3.AccessKey, "CUBE_S3_SECRET_KEY="+s3.SecretKey, "CUBE_S3_REGION="+s3.Region, "CUBE_S3_USE_PATH_STYLE=true", "CUBE_S3_USE_SSL=false")
 			c.env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")
