@@ -24,7 +24,10 @@ func TestEgress(t *testing.T) {
 	w.run("rules added later", checkUpdates)
 	w.run("read-only root", checkReadOnlyRoot)
 	w.run("crashes", checkCrashes)
-	w.run("upgraded installation", checkUpgraded) // last: it changes the settings
+	w.run("upgraded installation", func(w world) { // last: it changes the settings
+		tier.Long(w.t) // needs a build of 0.1.0
+		checkUpgraded(w)
+	})
 }
 
 func TestEgressOnMicroVM(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/client/workspaces"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // shell runs a script as root in a sandbox, and returns its output.
@@ -98,7 +99,10 @@ var quotedCommand = regexp.MustCompile("`paddock ([^`]+)`")
 func TestStandaloneControllers(t *testing.T) {
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Roles: cluster.SplitRoles, Env: []string{"CLOUD_CONTROL_LEASE_TIME=4s"}})
-	t.Run("outdated guest", func(t *testing.T) { outdatedGuestNamesItsFix(t, c.For(t)) })
+	t.Run("outdated guest", func(t *testing.T) {
+		tier.Long(t) // needs a build of 0.1.0
+		outdatedGuestNamesItsFix(t, c.For(t))
+	})
 	t.Run("standby", func(t *testing.T) { standbyTakesOver(t, c.For(t)) })
 	if !t.Failed() {
 		c.CheckReleased()
