@@ -29,6 +29,7 @@ type Host struct {
 	Allocated      Resources         `json:"allocated"`
 	Sandboxes      int               `json:"sandboxes"`
 	Quarantined    int               `json:"quarantined,omitempty"`     // see ListQuarantined
+	Warnings       []string          `json:"warnings,omitempty"`        // what needs an operator, with the remedy
 	Artifacts      []string          `json:"local_templates,omitempty"` // IDs of the artifacts on the host
 	CPUUtil        float64           `json:"cpu_util"`
 	Usage          HostUsage         `json:"usage"`

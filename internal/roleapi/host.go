@@ -39,6 +39,26 @@ type HostRegisterRequest struct {
 	MicroVMCapabilities []string `json:"microvm_capabilities,omitempty"`
 	// Restore is set if the host can transfer saved state.
 	Restore *host.Restore `json:"restore,omitempty"`
+	HostOrigin
+}
+
+// HostOrigin says which machine reports, and to which database its data belongs. An older cubelet sends none of it.
+type HostOrigin struct {
+	Machine host.Machine `json:"machine,omitempty"`
+	Mark    host.Mark    `json:"mark,omitzero"`      // the latest that a master has sent
+	HasData bool         `json:"has_data,omitempty"` // any sandbox, snapshot, volume or artifact
+}
+
+// HostMarkAnswer is the master's response to a HostOrigin. An older master sends none of it.
+type HostMarkAnswer struct {
+	Mark      host.Mark `json:"mark,omitzero"`       // absent: the host keeps its mark
+	Suspended string    `json:"suspended,omitempty"` // why that mark does not match the database
+}
+
+// HostRegisterAnswer is the response to a registration.
+type HostRegisterAnswer struct {
+	client.Envelope
+	HostMarkAnswer
 }
 
 // UnmarshalJSON also accepts the fields of other cubelet implementations: memory in MiB, and allocatable
@@ -109,6 +129,7 @@ type HostStatusRequest struct {
 	// Secrets has the version of the secrets that the host holds for each running sandbox with injection
 	// rules, by ID. It is 0 if the host has none, as after a restart.
 	Secrets map[string]int64 `json:"secrets,omitempty"`
+	HostOrigin
 }
 
 // UnmarshalJSON also accepts the allocation fields of other cubelet implementations.
@@ -139,6 +160,7 @@ type HostStatusAnswer struct {
 	Warm  []WarmTemplate `json:"warm,omitempty"` // one for each of keep_warm
 	// DeletedTemplates lists the templates in the request's Warm that can no longer be used.
 	DeletedTemplates []string `json:"deleted_templates,omitempty"`
+	HostMarkAnswer
 }
 
 // WarmTemplate is what a host needs to start sandboxes of a template before the first create.
@@ -165,7 +187,15 @@ func NewHostClient(base, token string) *HostClient {
 
 // Register registers the host.
 func (c *HostClient) Register(ctx context.Context, r HostRegisterRequest) error {
-	return c.Call(ctx, http.MethodPost, PathHostRegister, r, nil)
+	_, err := c.RegisterWithAnswer(ctx, r)
+	return err
+}
+
+// RegisterWithAnswer is like Register, but also returns the host's next mark.
+func (c *HostClient) RegisterWithAnswer(ctx context.Context, r HostRegisterRequest) (HostRegisterAnswer, error) {
+	var resp HostRegisterAnswer
+	err := c.Call(ctx, http.MethodPost, PathHostRegister, r, &resp)
+	return resp, err
 }
 
 // Report sends a heartbeat. After fault.HostUnknown, the host must register.

@@ -61,6 +61,7 @@ type Registration struct {
 	MicroVMCapabilities []string `json:",omitempty"`
 	// Restore is nil on an older cubelet, which cannot transfer saved state.
 	Restore *Restore `json:",omitempty"`
+	Machine Machine  `json:",omitempty"`
 }
 
 // Status is the content of a cubelet's heartbeat.

@@ -12,6 +12,8 @@ type Settings struct {
 	Moves  MoveReport        `json:"moves,omitzero"`
 	// Quarantined counts the sandboxes, snapshots and volumes that await an operator's decision.
 	Quarantined int `json:"quarantined,omitempty"`
+	// Duplicates are the machines that were refused this ID, the latest last.
+	Duplicates []Duplicate `json:"duplicates,omitempty"`
 	// Version counts the changes of these settings and of the cordon.
 	Version int64 `json:"-"`
 }

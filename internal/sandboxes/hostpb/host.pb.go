@@ -2746,7 +2746,9 @@ type ListSandboxesResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Sandboxes []*Sandbox             `protobuf:"bytes,1,rep,name=sandboxes,proto3" json:"sandboxes,omitempty"`
 	// Absent if the cubelet is too old to report its volumes.
-	Volumes       *VolumeList `protobuf:"bytes,10,opt,name=volumes,proto3" json:"volumes,omitempty"`
+	Volumes *VolumeList `protobuf:"bytes,10,opt,name=volumes,proto3" json:"volumes,omitempty"`
+	// The machine that responds, as in its registration; empty from an older cubelet.
+	Machine       string `protobuf:"bytes,11,opt,name=machine,proto3" json:"machine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2793,6 +2795,13 @@ func (x *ListSandboxesResponse) GetVolumes() *VolumeList {
 		return x.Volumes
 	}
 	return nil
+}
+
+func (x *ListSandboxesResponse) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
 }
 
 type VolumeList struct {
@@ -4628,7 +4637,10 @@ type StateInstall struct {
 	// The same for each volume, by ID. A volume that the host created has generation 0.
 	VolumeGenerations map[string]int64 `protobuf:"bytes,3,rep,name=volume_generations,json=volumeGenerations,proto3" json:"volume_generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Leave out a sandbox's memory.
-	FilesOnly     bool `protobuf:"varint,4,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
+	FilesOnly bool `protobuf:"varint,4,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
+	// The sandbox and volumes of which the master knows no data on this host. If the host
+	// has a later state of one than the copy, the install fails with stale_generation.
+	ProtectedIds  []string `protobuf:"bytes,5,rep,name=protected_ids,json=protectedIds,proto3" json:"protected_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4689,6 +4701,13 @@ func (x *StateInstall) GetFilesOnly() bool {
 		return x.FilesOnly
 	}
 	return false
+}
+
+func (x *StateInstall) GetProtectedIds() []string {
+	if x != nil {
+		return x.ProtectedIds
+	}
+	return nil
 }
 
 // SavedState describes the content of a transfer. It is also a stored format.
@@ -7140,11 +7159,12 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\"H\n" +
 	"\x12GetSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\"\x16\n" +
-	"\x14ListSandboxesRequest\"\x86\x01\n" +
+	"\x14ListSandboxesRequest\"\xa0\x01\n" +
 	"\x15ListSandboxesResponse\x126\n" +
 	"\tsandboxes\x18\x01 \x03(\v2\x18.paddock.host.v1.SandboxR\tsandboxes\x125\n" +
 	"\avolumes\x18\n" +
-	" \x01(\v2\x1b.paddock.host.v1.VolumeListR\avolumes\"\x88\x02\n" +
+	" \x01(\v2\x1b.paddock.host.v1.VolumeListR\avolumes\x12\x18\n" +
+	"\amachine\x18\v \x01(\tR\amachine\"\x88\x02\n" +
 	"\n" +
 	"VolumeList\x12<\n" +
 	"\x05sizes\x18\x01 \x03(\v2&.paddock.host.v1.VolumeList.SizesEntryR\x05sizes\x12E\n" +
@@ -7331,7 +7351,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\n" +
 	"naming_key\x18\x04 \x01(\tR\tnamingKey\x12\x1f\n" +
 	"\vmin_version\x18\x05 \x01(\x03R\n" +
-	"minVersion\"\x8c\x02\n" +
+	"minVersion\"\xb1\x02\n" +
 	"\fStateInstall\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -7339,7 +7359,8 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"generation\x12c\n" +
 	"\x12volume_generations\x18\x03 \x03(\v24.paddock.host.v1.StateInstall.VolumeGenerationsEntryR\x11volumeGenerations\x12\x1d\n" +
 	"\n" +
-	"files_only\x18\x04 \x01(\bR\tfilesOnly\x1aD\n" +
+	"files_only\x18\x04 \x01(\bR\tfilesOnly\x12#\n" +
+	"\rprotected_ids\x18\x05 \x03(\tR\fprotectedIds\x1aD\n" +
 	"\x16VolumeGenerationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xae\x04\n" +
