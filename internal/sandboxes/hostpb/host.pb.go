@@ -4395,6 +4395,7 @@ type StateFrame struct {
 	//	*StateFrame_Want
 	//	*StateFrame_Chunk
 	//	*StateFrame_Done
+	//	*StateFrame_Order
 	Message       isStateFrame_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4500,6 +4501,15 @@ func (x *StateFrame) GetDone() *StateDone {
 	return nil
 }
 
+func (x *StateFrame) GetOrder() []byte {
+	if x != nil {
+		if x, ok := x.Message.(*StateFrame_Order); ok {
+			return x.Order
+		}
+	}
+	return nil
+}
+
 type isStateFrame_Message interface {
 	isStateFrame_Message()
 }
@@ -4534,6 +4544,12 @@ type StateFrame_Done struct {
 	Done *StateDone `protobuf:"bytes,7,opt,name=done,proto3,oneof"`
 }
 
+type StateFrame_Order struct {
+	// Before state, in parts: positions in the index, as big-endian 32-bit numbers, in
+	// the order in which the sender reads them fastest. A receiver may ignore it.
+	Order []byte `protobuf:"bytes,8,opt,name=order,proto3,oneof"`
+}
+
 func (*StateFrame_Export) isStateFrame_Message() {}
 
 func (*StateFrame_Install) isStateFrame_Message() {}
@@ -4547,6 +4563,8 @@ func (*StateFrame_Want) isStateFrame_Message() {}
 func (*StateFrame_Chunk) isStateFrame_Message() {}
 
 func (*StateFrame_Done) isStateFrame_Message() {}
+
+func (*StateFrame_Order) isStateFrame_Message() {}
 
 type StateExport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -7331,7 +7349,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"generation\"\x7f\n" +
 	"\x17RollbackSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x120\n" +
-	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xd4\x02\n" +
+	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xec\x02\n" +
 	"\n" +
 	"StateFrame\x126\n" +
 	"\x06export\x18\x01 \x01(\v2\x1c.paddock.host.v1.StateExportH\x00R\x06export\x129\n" +
@@ -7340,7 +7358,8 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\v2\x1b.paddock.host.v1.SavedStateH\x00R\x05state\x12\x14\n" +
 	"\x04want\x18\x05 \x01(\rH\x00R\x04want\x123\n" +
 	"\x05chunk\x18\x06 \x01(\v2\x1b.paddock.host.v1.StateChunkH\x00R\x05chunk\x120\n" +
-	"\x04done\x18\a \x01(\v2\x1a.paddock.host.v1.StateDoneH\x00R\x04doneB\t\n" +
+	"\x04done\x18\a \x01(\v2\x1a.paddock.host.v1.StateDoneH\x00R\x04done\x12\x16\n" +
+	"\x05order\x18\b \x01(\fH\x00R\x05orderB\t\n" +
 	"\amessage\"\xad\x01\n" +
 	"\vStateExport\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.paddock.host.v1.StateKindR\x04kind\x12\x0e\n" +
@@ -7880,6 +7899,7 @@ func file_paddock_host_v1_host_proto_init() {
 		(*StateFrame_Want)(nil),
 		(*StateFrame_Chunk)(nil),
 		(*StateFrame_Done)(nil),
+		(*StateFrame_Order)(nil),
 	}
 	file_paddock_host_v1_host_proto_msgTypes[73].OneofWrappers = []any{
 		(*ExecRequest_Start)(nil),
