@@ -75,7 +75,7 @@ func commandTree(a *cli.App, s serverCommands) *cobra.Command {
 		cli.Group{Title: "Run Paddock", Commands: s.run},
 		cli.Group{Title: "Run a single role", Commands: s.roles},
 		cli.Group{Title: "Operate a cluster", Commands: append(s.operate, tenantcmd.Command(a), tenantcmd.KeyCommand(a), hostcmd.Command(a), schedulecmd.Command(a), schedulecmd.SimCommand(a), reportcmd.UsageCommand(a), reportcmd.AuditCommand(a))},
-		cli.Group{Title: "Back up and diagnose", Commands: s.diagnose},
+		cli.Group{Title: "Back up and diagnose", Commands: append(s.diagnose, reportcmd.VerifyCommand(a))},
 		cli.Group{Title: "Develop a controller", Commands: append(s.develop, ctlcmd.Command(a))},
 	)
 }

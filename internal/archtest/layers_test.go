@@ -38,7 +38,7 @@ var layers = map[string][][]string{
 		{"durable"},
 		{"lifecycle", "templates", "volumes"},
 		{"access", "create", "hosts", "reconcile"},
-		{"builds", "overview"},
+		{"builds", "overview", "verify"},
 		{"."},
 	},
 }

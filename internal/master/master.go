@@ -181,7 +181,7 @@ func New(d Deps) (m *Master, err error) {
 	m.drainer = &hosts.Drainer{DB: m.db, Log: d.Log, Outbox: m.outbox, Lifecycle: m.lifecycle}
 
 	m.verifier = &templates.Verifier{
-		DB: m.db, Log: d.Log, Center: center,
+		DB: m.db, Log: d.Log, Center: center, Tasks: m.tasks, Heal: c.Master.HealRebuild,
 		DistributeTimeout: c.Master.DistributeTimeout, LocalArtifactDir: c.ArtifactStore.Dir,
 	}
 	m.distributor = templates.NewDistributor(templates.DistributorConfig{
@@ -191,6 +191,8 @@ func New(d Deps) (m *Master, err error) {
 		CallbackToken: c.Auth.CallbackToken,
 	})
 	fetcher.Distributor, fetcher.Verifier = m.distributor, m.verifier
+	m.verifier.Distributor = m.distributor
+	m.durable.EnsureImage, m.durable.Secrets, m.hosts.CheckCopies = m.verifier.Ensure, m.egress.SecretsFor, m.durable.CheckHost
 	m.cleaner = templates.NewCleaner(templates.CleanerConfig{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet,
 		Center: center, HostStaleAfter: c.Master.HostStaleAfter, DistributeWorkers: c.Master.DistributeWorkers,
@@ -241,6 +243,7 @@ func (m *Master) Run(ctx context.Context) error {
 	loops.Go(func() { m.expirer.Run(ctx) })
 	loops.Go(func() { m.mover.Run(ctx) })
 	loops.Go(func() { m.repairer.Run(ctx) })
+	loops.Go(func() { (&durable.Checker{Service: m.durable}).Run(ctx) })
 	loops.Go(func() { m.uploader.Run(ctx) })
 	loops.Go(func() { m.stateGC.Run(ctx) })
 	loops.Go(func() { m.placer.Run(ctx) })

@@ -124,9 +124,31 @@ const (
 // StatArtifact returns the location and size of an artifact's data, and with verify also its hash. Only
 // fault.ArtifactNotFound proves that the data is gone.
 func (c *CenterClient) StatArtifact(ctx context.Context, id string, verify bool) (a TCArtifactAnswer, err error) {
-	q := url.Values{"artifact_id": {id}}
 	if verify {
+		return c.CheckArtifact(ctx, id, CheckContent)
+	}
+	return c.CheckArtifact(ctx, id, CheckSize)
+}
+
+// CheckDepth is how thoroughly the template center checks an artifact. Version 0.3.0 treats CheckReadable
+// and CheckChunks as CheckSize.
+type CheckDepth string
+
+// The depths.
+const (
+	CheckSize     CheckDepth = ""         // in a directory, also that every chunk exists
+	CheckReadable CheckDepth = "readable" // CheckChunks, unless that is costly and has succeeded recently
+	CheckChunks   CheckDepth = "chunks"   // every chunk exists, or the single object can be read
+	CheckContent  CheckDepth = "content"  // reads everything, and returns the hash
+)
+
+// CheckArtifact is StatArtifact at any depth.
+func (c *CenterClient) CheckArtifact(ctx context.Context, id string, depth CheckDepth) (a TCArtifactAnswer, err error) {
+	q := url.Values{"artifact_id": {id}}
+	if depth == CheckContent {
 		q.Set("verify", "true")
+	} else if depth != CheckSize {
+		q.Set("depth", string(depth))
 	}
 	return a, c.Call(ctx, http.MethodGet, PathTCArtifactStat+"?"+q.Encode(), nil, &a)
 }

@@ -78,6 +78,7 @@ var masterRoutes = map[string]probe{
 	"GET /cube/schedule/trace":                              {operator, ""},
 	"GET /cube/template/compat":                             {operator, ""},
 	"POST /cube/template/compat":                            {operator, `{"action":"rescan"}`},
+	"POST /cube/verify":                                     {operator, ""},
 	"POST /cube/template/gc":                                {operator, "{}"},
 	"GET /cube/template/migrate":                            {operator, "?job_id=JOB"},
 	"POST /cube/template/migrate":                           {operator, templateBody},
@@ -259,6 +260,7 @@ const workspacePrefix = "/api/v1/tenants/{tenant}"
 
 var workspaceRoutes = map[string]probe{
 	"POST /api/v1/tenants": {writeOwn, `{"name":"first","slug":"first"}`},
+	"GET /api/v1/verify":   {operator, ""},
 	"GET ~":                {list, ""},
 	"GET ~/members":        {list, ""},
 	"PUT ~/members/{user}": {writeOwn, `{"role":"admin"}`},

@@ -226,7 +226,7 @@ func (svc *Service) install(ctx context.Context, c sandbox.Copy, to host.ID, req
 	})
 	if isDamage(err) {
 		err = errors.Join(err, svc.setDamage(ctx, c, err.Error()))
-	} else if err == nil && c.Damage != "" && c.Kind != sandbox.KindSnapshot && !req.FilesOnly { // those may not have read all of it
+	} else if err == nil && isCorrupt(c) && c.Kind != sandbox.KindSnapshot && !req.FilesOnly { // those may not have read all of it
 		err = svc.setDamage(ctx, c, "")
 	}
 	if err != nil {

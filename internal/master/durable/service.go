@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/transfer"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
+	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -53,6 +54,10 @@ type Config struct {
 	Fetch func(context.Context, template.Artifact, host.Record) error
 	// SendNetwork sends a sandbox's current policy, ports and token to the host that its row names.
 	SendNetwork func(context.Context, sandbox.Sandbox) error
+	// EnsureImage is templates.Verifier.Ensure.
+	EnsureImage func(context.Context, template.ArtifactID, roleapi.CheckDepth) (string, error)
+	// Secrets decrypts what a sandbox's host needs for its injection rules.
+	Secrets func(context.Context, sandbox.Sandbox) (*hostpb.EgressSecrets, error)
 
 	HostStaleAfter time.Duration
 	Timeout        time.Duration // of one transfer

@@ -96,9 +96,7 @@ func (svc *Service) dropSpare(ctx context.Context, f host.Record, p sandbox.Spar
 	}
 	return svc.ifIdle(ctx, locks, func(ctx context.Context) error {
 		if last.ID != "" {
-			if _, err := svc.Transfer.Describe(ctx, last.Tenant, last.Manifest); isDamage(err) {
-				return svc.setDamage(ctx, last, err.Error())
-			} else if err != nil || !last.Durable() {
+			if ok, err := svc.replacesHostData(ctx, last); !ok {
 				return err
 			}
 		}

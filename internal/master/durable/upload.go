@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/paddock-dev/paddock/client"
@@ -18,7 +19,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
-	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
@@ -33,12 +33,14 @@ type upload struct {
 	// move exempts the upload from the storage quota, which must not block a drain. It also repeats the
 	// upload of a volume: unlike a sandbox, a volume cannot show that it changed after a database backup.
 	move bool
+	// confirm makes it fail unless the stores show that the copy and its dependencies exist.
+	confirm bool
 }
 
 // Persist returns when the object store has the latest state of a paused sandbox, a snapshot or a free
 // volume.
 func (svc *Service) Persist(ctx context.Context, o sandbox.Object) (*client.Durability, error) {
-	c, err := svc.persist(ctx, o, upload{})
+	c, err := svc.persist(ctx, o, upload{confirm: true})
 	if err != nil {
 		return nil, err
 	}
@@ -48,6 +50,9 @@ func (svc *Service) Persist(ctx context.Context, o sandbox.Object) (*client.Dura
 }
 
 func (svc *Service) persist(ctx context.Context, o sandbox.Object, u upload) (c sandbox.Copy, err error) {
+	if err := svc.recheck(ctx, o, u); err != nil {
+		return c, err
+	}
 	sub, needed, err := svc.planUpload(ctx, o, u)
 	if !needed {
 		return sub.stored, err
@@ -79,7 +84,11 @@ func (svc *Service) planUpload(ctx context.Context, o sandbox.Object, u upload) 
 	}
 	switch {
 	case sub.holder != "":
-		return sub, !sub.stored.Durable() || u.move && sub.Kind == sandbox.KindVolume, nil
+		if sub.stored.Current && lacksDependency(sub.stored) { // found since recheck
+			return sub, false, fault.New(fault.NotDurable, "%s is saved on host %s only: %s", o, sub.holder, sub.stored.Damage)
+		}
+		copies, err := svc.copiesOf(ctx, sub)
+		return sub, err == nil && (!sub.stored.Current || slices.ContainsFunc(copies, isCorrupt) || u.move && sub.Kind == sandbox.KindVolume), err
 	case sub.stored.Outdated():
 		return sub, false, sub.outdatedError()
 	case sub.stored.Damage != "":
@@ -90,7 +99,7 @@ func (svc *Service) planUpload(ctx context.Context, o sandbox.Object, u upload) 
 }
 
 func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbox.Copy, err error) {
-	req := transfer.Upload{Tenant: sub.Tenant, Name: transfer.NewName(), Kind: transfer.Kind(sub.Kind), ID: sub.ID, Verify: sub.stored.Damage != ""}
+	req := transfer.Upload{Tenant: sub.Tenant, Name: transfer.NewName(), Kind: transfer.Kind(sub.Kind), ID: sub.ID}
 	req.Family = cmp.Or(string(sub.snapshot.SandboxID), sub.ID)
 	if u.autosave {
 		req.Kind = transfer.Autosave
@@ -98,6 +107,11 @@ func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbo
 	if _, err := svc.constraints(ctx, sub); err != nil {
 		return c, err
 	}
+	earlier, err := svc.copiesOf(ctx, sub)
+	if err != nil {
+		return c, err
+	}
+	req.Verify = slices.ContainsFunc(earlier, isCorrupt)
 	if err := svc.Transfer.Check(ctx); err != nil {
 		return c, err
 	}
@@ -122,6 +136,12 @@ func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbo
 	})
 	if err != nil {
 		return c, err
+	}
+	if sub.Kind != sandbox.KindVolume {
+		// An unreachable template center stops neither a drain nor the uploads in the background.
+		if err := svc.Inspect(false).dependencies(ctx, sub.Object, sent); isDamage(err) || err != nil && u.confirm {
+			return c, err
+		}
 	}
 	if err := svc.Failpoint("master.durable.after_upload"); err != nil {
 		return c, err
@@ -185,7 +205,7 @@ func publish(ctx context.Context, tx *store.Tx, sub subject, sent transfer.Copy,
 	if sub.Kind == sandbox.KindVolume {
 		writer, err = durabledb.LastWriter(ctx, tx, sub.Object)
 	} else {
-		err = checkArtifact(ctx, tx, template.ArtifactID(sent.ArtifactID))
+		err = checkArtifact(ctx, tx, sent)
 	}
 	if err != nil {
 		return err
@@ -225,19 +245,14 @@ func publishPart(ctx context.Context, tx *store.Tx, c sandbox.Copy, part transfe
 	return c.Bytes - earlier.Bytes, durabledb.Put(ctx, tx, c)
 }
 
-// checkArtifact rejects state that no other host could restore, because its template's image is gone.
-func checkArtifact(ctx context.Context, tx *store.Tx, id template.ArtifactID) error {
-	a, err := templatedb.GetArtifact(ctx, tx, id)
-	if err == nil && a.State != template.ArtifactReady {
-		err = fault.New(fault.ArtifactNotFound, "its template's artifact %s is %s", id, a.State)
-	}
-	return err
-}
-
 // uploadFailed records the cause for the object's status, and returns the error for the caller.
 func (svc *Service) uploadFailed(ctx context.Context, sub subject, cause error) error {
 	if errors.Is(cause, errOtherStore) { // a record would delay the uploads of the other masters
 		return fault.Wrap(fault.NotDurable, cause, "%s is saved on host %s only", sub.Object, sub.holder)
+	}
+	limit := maxRetryIntervals * svc.Interval
+	if errors.Is(cause, errDependency) { // it may last, and each attempt costs requests
+		limit = 24 * minCheckIntervals * svc.Interval
 	}
 	ctx, cancel := svc.Tasks.Detach(ctx, hostconn.CallTimeout)
 	defer cancel()
@@ -245,7 +260,7 @@ func (svc *Service) uploadFailed(ctx context.Context, sub subject, cause error) 
 		if err := sub.track(ctx, tx); err != nil {
 			return err
 		}
-		return durabledb.RecordFailure(ctx, tx, sub.ID, cause.Error(), backoff.Delay(svc.Interval, maxRetryIntervals*svc.Interval, sub.stored.Failures))
+		return durabledb.RecordFailure(ctx, tx, sub.ID, cause.Error(), backoff.Delay(svc.Interval, limit, sub.stored.Failures))
 	})
 	if class := fault.Of(err).Class; err != nil && (class == fault.ClassConflict || class == fault.ClassNotFound) {
 		return errors.Join(err, svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return durabledb.DeletePending(ctx, tx, sub.ID) }))

@@ -35,11 +35,12 @@ type Uploader struct {
 
 // Run uploads until ctx ends. Each host has its own worker, so a large upload delays only that host.
 func (u *Uploader) Run(ctx context.Context) {
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	workers.Go(func() { u.runRepairs(ctx) })
 	if u.Mode == "off" {
 		return
 	}
-	var workers sync.WaitGroup
-	defer workers.Wait()
 	slots := make(chan struct{}, backgroundUploads)
 	periodic.Run(ctx, u.Service.Interval, func(ctx context.Context) {
 		hosts, err := u.hosts(ctx)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -71,9 +72,26 @@ func (svc *Service) checkRemovable(ctx context.Context, tx *store.Tx, f host.Rec
 	return nil
 }
 
+// checkBeforeRemoval records the damage of the copies that a removal is about to report as kept, and returns
+// why others could not be checked.
+func (svc *Service) checkBeforeRemoval(ctx context.Context, id host.ID, force bool) (map[string]error, error) {
+	f, err := svc.DB.Host(ctx, id)
+	if err == nil {
+		err = svc.DB.View(ctx, func(tx *store.Tx) error { return svc.checkRemovable(ctx, tx, f, force) })
+	}
+	if err != nil {
+		return nil, err
+	}
+	return svc.CheckCopies(ctx, id)
+}
+
 // removeHost deregisters and revokes a host, and gives up what is not durable. If the host registers
 // again, its lost volumes are usable and its lost sandboxes and snapshots are quarantined.
 func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) (kept, lost []client.HostItem, err error) {
+	unchecked, err := svc.checkBeforeRemoval(ctx, id, force)
+	if err != nil {
+		return nil, nil, err
+	}
 	var ended []sandbox.Sandbox
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		f, err := sandboxdb.GetHost(ctx, tx, id)
@@ -124,6 +142,11 @@ func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) (kep
 	})
 	if err != nil {
 		return nil, nil, err
+	}
+	for i, item := range kept {
+		if cause := unchecked[item.ID]; cause != nil {
+			kept[i].Reason = strings.TrimPrefix(item.Reason+"; its copy could not be checked, so keep the host's disk until `paddock verify` passes: "+cause.Error(), "; ")
+		}
 	}
 	for _, s := range ended {
 		svc.Fleet.Ledger.Release(s.ID)

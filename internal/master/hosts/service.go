@@ -39,6 +39,8 @@ type Service struct {
 	StartMoves           func()
 	// ReleaseHost takes what is durable off a lost host, and returns it.
 	ReleaseHost func(context.Context, *store.Tx, host.ID) ([]client.HostItem, error)
+	// CheckCopies is durable.Service.CheckHost.
+	CheckCopies func(context.Context, host.ID) (map[string]error, error)
 
 	TLS       *mtls.Keyring // nil: plain text, and hosts have no identities
 	TLSConfig config.TLS

@@ -223,7 +223,7 @@ func (svc *Service) readTargets(ctx context.Context, tx *store.Tx, req client.Re
 // changed nothing, if a required rebuild is impossible or the store cannot be checked.
 func (svc *Service) decideRebuild(ctx context.Context, req client.RedoRequest, r *redoState) error {
 	if r.rebuildReason == "" {
-		state, reason, err := svc.Verifier.locate(ctx, r.artifact, false)
+		state, reason, err := svc.Verifier.locate(ctx, r.artifact, roleapi.CheckSize)
 		switch {
 		case err != nil:
 			return err

@@ -80,7 +80,8 @@ func NewRepairer(c RepairerConfig) *Repairer {
 	}
 }
 
-// repairKey identifies a missing replica or, without a template, an unresponsive host.
+// repairKey identifies a missing replica; without a template, an unresponsive host; and without a host, a
+// lost artifact.
 type repairKey struct {
 	template template.ID
 	host     host.ID
@@ -109,6 +110,9 @@ func (rp *Repairer) Run(ctx context.Context) {
 
 // repairable lists the template states that repair applies to.
 var repairable = []template.State{template.Ready, template.PartiallyReady, template.Failed}
+
+// keepsState has the event that leaves a template in each of those states.
+var keepsState = map[template.State]template.Event{template.Ready: template.OnAllReady, template.PartiallyReady: template.OnSomeReady, template.Failed: template.OnNoneReady}
 
 // repairReplicas examines the next batch of templates, in ID order so that none starves, and
 // restores up to maxRepairsPerRound missing replicas.
@@ -322,13 +326,26 @@ func (rp *Repairer) repairArtifacts(ctx context.Context) error {
 	})
 	errs = append(errs, err)
 	for _, a := range lost {
-		errs = append(errs, rp.rebuild(ctx, a))
+		if !rp.restored(ctx, a) {
+			errs = append(errs, rp.rebuild(ctx, a))
+		}
 	}
 	rp.lastLost = ""
 	if len(lost) == repairBatchSize {
 		rp.lastLost = lost[repairBatchSize-1].ID
 	}
 	return errors.Join(errs...)
+}
+
+// restored reports whether a host, which may have returned, could supply a lost artifact.
+func (rp *Repairer) restored(ctx context.Context, a template.Artifact) bool {
+	key := repairKey{template: template.ID(a.ID)}
+	if !rp.HealRebuild || !wasBuilt(a) || rp.inBackoff(key) {
+		return false
+	}
+	err := rp.Verifier.restore(ctx, a)
+	rp.updateBackoff(key, err)
+	return err == nil
 }
 
 // maxScanErrors ends a round's scan, on the assumption that the template center or its store is
@@ -416,9 +433,8 @@ func (rp *Repairer) recordLoss(ctx context.Context, name template.ID, a template
 		if err != nil || d.ArtifactID != a.ID || d.Error == message || !slices.Contains(repairable, d.State) {
 			return err
 		}
-		on := map[template.State]template.Event{template.Ready: template.OnAllReady, template.PartiallyReady: template.OnSomeReady, template.Failed: template.OnNoneReady}[d.State]
 		d.Error = message
-		_, err = templatedb.MoveDefinition(ctx, tx, d, on)
+		_, err = templatedb.MoveDefinition(ctx, tx, d, keepsState[d.State])
 		return err
 	})
 }

@@ -6,11 +6,16 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"sync"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -18,15 +23,21 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-// Verifier checks that an artifact's data is in the store, and marks the artifact as
-// lost if it is not.
+// Verifier checks that an artifact's data is in the store. If it is not, it restores the data from
+// a host, or marks the artifact as lost.
 type Verifier struct {
-	DB     *masterdb.DB
-	Log    *slog.Logger
-	Center *roleapi.CenterClient
+	DB          *masterdb.DB
+	Log         *slog.Logger
+	Center      *roleapi.CenterClient
+	Tasks       *background.Group
+	Distributor *Distributor
 
 	DistributeTimeout time.Duration
 	LocalArtifactDir  string
+	Heal              bool // master.heal_rebuild; without it, only Ensure restores
+
+	restoring singleflight.Group
+	corrupt   sync.Map // fetchKey to time.Time; see recentlyCorrupt
 }
 
 type dataState int
@@ -57,16 +68,16 @@ func (vf *Verifier) hasLocalCopy(ctx context.Context, a template.Artifact) bool 
 	return err == nil && info.Size == a.SizeBytes
 }
 
-// locate asks the template center whether an artifact's data is complete and, with verify, whether
-// its hash matches. After an error the data's state is unknown.
-func (vf *Verifier) locate(ctx context.Context, a template.Artifact, verify bool) (state dataState, reason string, err error) {
+// locate asks the template center whether an artifact's data is intact. After an error the data's
+// state is unknown.
+func (vf *Verifier) locate(ctx context.Context, a template.Artifact, depth roleapi.CheckDepth) (state dataState, reason string, err error) {
 	limit := centerCallTimeout
-	if verify {
+	if depth == roleapi.CheckContent || depth == roleapi.CheckChunks {
 		limit = vf.DistributeTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	s, err := vf.Center.StatArtifact(ctx, string(a.ID), verify)
+	s, err := vf.Center.CheckArtifact(ctx, string(a.ID), depth)
 	switch {
 	case errors.Is(err, fault.ArtifactNotFound), errors.Is(err, fault.BytesElsewhere):
 		switch {
@@ -101,24 +112,21 @@ func (vf *Verifier) recheck(ctx context.Context, r *distribution) {
 	}
 }
 
-// check marks an artifact as lost if its data is gone. That prevents its reuse, and the next repair
-// round rebuilds it if possible.
+// check restores an artifact whose data is gone, or marks it as lost. That prevents its reuse, and the next
+// repair round rebuilds it if possible.
 func (vf *Verifier) check(ctx context.Context, a template.Artifact, verify bool) error {
-	state, reason, err := vf.locate(ctx, a, verify)
+	depth := roleapi.CheckSize
+	if verify {
+		depth = roleapi.CheckContent
+	}
+	state, reason, err := vf.locate(ctx, a, depth)
 	if err != nil || state != dataLost {
 		return err
 	}
-	vf.Log.WarnContext(ctx, "artifact lost", slog.String("artifact_id", string(a.ID)), slog.String("why", reason))
-	return vf.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		current, err := templatedb.GetArtifact(ctx, tx, a.ID)
-		if errors.Is(err, fault.ArtifactNotFound) || err == nil && (current.State != template.ArtifactReady || current.Version != a.Version) {
-			return nil // it changed since the check
-		}
-		if err != nil {
-			return err
-		}
-		return markLost(ctx, tx, current, reason)
-	})
+	if !vf.Heal {
+		return vf.recordLost(ctx, a, reason)
+	}
+	return ignore.Error(vf.restoreOrMark(ctx, a, reason), fault.ArtifactLost)
 }
 
 // markLost records that a ready artifact's data is gone.

@@ -46,6 +46,7 @@ type Copy struct {
 	SavedAt         time.Time  `json:"saved_at"` // by the host's clock
 	TemplateID      string     `json:"template_id,omitempty"`
 	ArtifactID      string     `json:"artifact_id,omitempty"`
+	ArtifactSHA256  string     `json:"artifact_sha256,omitempty"`
 	Driver          string     `json:"driver,omitempty"`
 	WithMemory      bool       `json:"with_memory,omitempty"`
 	HostMounts      bool       `json:"host_mounts,omitempty"` // whose data is not included
@@ -61,6 +62,7 @@ func describe(name string, s statelink.State) Copy {
 		Name: name, ID: s.GetId(), Generation: s.GetGeneration(), NetworkRevision: s.GetNetworkRevision(), SavedAt: s.GetSavedAt().AsTime(),
 		TemplateID: s.GetTemplateId(), ArtifactID: s.GetArtifactId(), Driver: s.GetDriver(), WithMemory: s.GetWithMemory(), HostMounts: s.GetHostMounts(), Needs: s.Needs(),
 	}
+	c.ArtifactSHA256 = s.GetArtifactSha256()
 	for kind, number := range protoKinds {
 		if number == s.GetKind() {
 			c.Kind = kind

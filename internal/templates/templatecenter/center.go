@@ -81,6 +81,8 @@ type Center struct {
 	cache     *blobcache.Cache
 	work      *os.File // holds the lock on the work directory
 	closers   []io.Closer
+
+	complete sync.Map // set of the checksums of images; see checkChunks
 }
 
 // New returns a template center. It defers all I/O to Run.

@@ -95,7 +95,11 @@ func (c *Center) requireArtifact(ctx context.Context, id string) (a template.Art
 // serveStat reports the location and size of an artifact's data.
 func (c *Center) serveStat(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	resp, err := c.stat(r.Context(), q.Get("artifact_id"), q.Get("verify") == "true")
+	depth := roleapi.CheckDepth(q.Get("depth"))
+	if q.Get("verify") == "true" {
+		depth = roleapi.CheckContent
+	}
+	resp, err := c.stat(r.Context(), q.Get("artifact_id"), depth)
 	serve.Reply(w, r, resp, err)
 }
 
@@ -104,7 +108,7 @@ func (c *Center) artifactResponse(id template.ArtifactID, status string) roleapi
 	return roleapi.TCArtifactAnswer{Status: status, ArtifactID: string(id), Backend: c.artifacts.Backend(), ObjectKey: key, Path: c.artifacts.Location(key)}
 }
 
-func (c *Center) stat(ctx context.Context, id string, verify bool) (s roleapi.TCArtifactAnswer, err error) {
+func (c *Center) stat(ctx context.Context, id string, depth roleapi.CheckDepth) (s roleapi.TCArtifactAnswer, err error) {
 	a, err := c.requireArtifact(ctx, id)
 	if err != nil {
 		return s, err
@@ -117,10 +121,10 @@ func (c *Center) stat(ctx context.Context, id string, verify bool) (s roleapi.TC
 	if err == nil {
 		defer data.Close()
 		s.SizeBytes = info.Size
-		if verify {
+		if depth == roleapi.CheckContent {
 			s.SHA256, _, err = sumOf(ctx, buffered(data))
-		} else if f, ok := data.(*chunks.File); ok && (s.Legacy || s.Backend == "dir") {
-			err = f.Check() // masters ask regularly, and on S3 each chunk would be a request
+		} else {
+			err = c.checkPresent(ctx, a, data, s.Legacy || s.Backend == "dir", depth)
 		}
 	}
 	return s, c.confirmMissing(ctx, a, corruptAsMissing(err))
@@ -156,8 +160,9 @@ func (c *Center) serveMove(w http.ResponseWriter, r *http.Request) {
 	serve.Reply(w, r, resp, err)
 }
 
-// withReady calls do with the row of a ready artifact, while holding its lock.
-func (c *Center) withReady(ctx context.Context, id string, do func(context.Context, template.Artifact) (roleapi.TCArtifactAnswer, error)) (s roleapi.TCArtifactAnswer, err error) {
+// withReady calls do with the row of an artifact that is ready or in one of the other states, while
+// holding its lock.
+func (c *Center) withReady(ctx context.Context, id string, do func(context.Context, template.Artifact) (roleapi.TCArtifactAnswer, error), others ...template.ArtifactState) (s roleapi.TCArtifactAnswer, err error) {
 	a, err := c.requireArtifact(ctx, id)
 	if err != nil {
 		return s, err
@@ -166,7 +171,7 @@ func (c *Center) withReady(ctx context.Context, id string, do func(context.Conte
 		if a, err = c.requireArtifact(ctx, id); err != nil {
 			return err
 		}
-		if a.State != template.ArtifactReady {
+		if a.State != template.ArtifactReady && !slices.Contains(others, a.State) {
 			return fault.New(fault.StateConflict, "artifact %s is %s", a.ID, a.State)
 		}
 		s, err = do(ctx, a)
@@ -268,7 +273,8 @@ func (c *Center) copyImage(ctx context.Context, a template.Artifact, data io.Rea
 	return c.artifacts.PutFile(ctx, objectKey(a.ID), file)
 }
 
-// serveUpload receives an artifact's data from a master that has it on its local disk.
+// serveUpload receives an artifact's data from a master that has it on its local disk, or reads it
+// from a host after the store has lost it.
 func (c *Center) serveUpload(w http.ResponseWriter, r *http.Request) {
 	resp, err := c.upload(r)
 	serve.Reply(w, r, resp, err)
@@ -291,7 +297,7 @@ func (c *Center) upload(r *http.Request) (s roleapi.TCArtifactAnswer, err error)
 	}
 	return c.withReady(r.Context(), string(id), func(ctx context.Context, a template.Artifact) (roleapi.TCArtifactAnswer, error) {
 		return c.uploadLocked(ctx, form, a)
-	})
+	}, template.ArtifactFailed)
 }
 
 // nextPart returns the next part of a form, which must have one of the names.

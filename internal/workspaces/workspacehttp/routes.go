@@ -104,7 +104,7 @@ func routes() []route {
 			write(post, runPath+"/thread/end", accepted, "Ask the agent to finish", endThread, showRun),
 			eventsRoute(),
 		),
-		tagged("files", fileRoutes()...),
+		tagged("files", append(fileRoutes(), verifyRoute())...),
 	)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/client/workspaces"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
@@ -34,6 +35,15 @@ func (a *App) WithWorkspaces(do func(*workspaces.Client) error) error {
 	}
 	return do(workspaces.New(t.address, t.key, cmp.Or(tenant, t.tenant),
 		workspaces.WithTLSConfig(t.trust), workspaces.WithRetryHandler(func(error) { a.Warnf("the Workspace API is unavailable; retrying") })))
+}
+
+// SeparateCloud returns client.VerifyOptions.Cloud, which is nil unless the user gave the cloud role's address.
+func (a *App) SeparateCloud() (*client.Client, error) {
+	if a.givenCloudAddress() == "" {
+		return nil, nil
+	}
+	t, err := a.cloudTarget()
+	return client.New(t.address, t.key, client.WithTLSConfig(t.trust)), err
 }
 
 // OwnTenant names the tenant of the credential.

@@ -1,0 +1,52 @@
+// Package verify serves the master's part of `paddock verify`: it checks and repairs the images of
+// templates and the durable copies.
+package verify
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/templates"
+	"github.com/paddock-dev/paddock/internal/platform/openapi"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/tenantdb"
+	"github.com/paddock-dev/paddock/internal/verification"
+)
+
+// Service serves the verification.
+type Service struct {
+	DB      *masterdb.DB
+	Durable *durable.Service
+	Images  *templates.Verifier
+}
+
+// Routes returns the route of a page.
+func (svc Service) Routes() []httpapi.Route {
+	return httpapi.Tagged("overview", httpapi.Operator.Route("POST", "/cube/verify", "Check and repair the next page of the installation's stored data.",
+		httpapi.Handler{Serve: httpapi.OrError(svc.serve), Out: openapi.JSON(client.VerifyResponse{})}, verification.Params...))
+}
+
+func (svc Service) serve(w http.ResponseWriter, r *http.Request) error {
+	objects, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]string, error) { return tenantdb.ObjectsAfter(r.Context(), tx, "", 1) })
+	if err != nil {
+		return err
+	}
+	return verification.Serve(w, r, svc.sections, func(page client.VerifyPage) any {
+		return client.VerifyResponse{Envelope: httpapi.OK(r, ""), VerifyPage: page, CloudObjects: len(objects) > 0}
+	})
+}
+
+// sections returns the checks of one page. Images come first, because copies depend on them.
+func (svc Service) sections(read bool) []verification.Section {
+	return []verification.Section{svc.images(read), svc.copies(read)}
+}
+
+func (svc Service) counter(count func(context.Context, *store.Tx) (int, error)) func(context.Context) (int, error) {
+	return func(ctx context.Context) (int, error) {
+		return store.Read(ctx, svc.DB, func(tx *store.Tx) (int, error) { return count(ctx, tx) })
+	}
+}
