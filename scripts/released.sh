@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds releases from git history, once, for the upgrade tests in test/compat/upgrade.
 # The microVM kernel and QEMU are not pinned, so the tests give every release the current ones.
-# usage: released.sh [all]; without "all", the newest release and the guest of the first
+# usage: released.sh [all]; without "all", only the newest release
 . "$(dirname "$0")/lib.sh"
 [ "${1:-all}" = all ] || die "usage: released.sh [all]"
 work=$(mktemp -d)
@@ -32,10 +32,8 @@ release() {
 	done
 }
 
-first=(0.1.0 f21c6855f8089e72444a1d059ae3d74a853db581 "$TOOLS/released")
 release 0.3.0 a708f9d6c754b15d7f0044ecd3642ccceaaae218 "$TOOLS/released-a708f9d6" paddock paddock-guest paddock-vminit runsc
-release "${first[@]}" paddock-guest # test/egress and test/runs need an outdated guest
 if [ "${1:-}" = all ]; then
 	release 0.2.0 0c01bd3c51ab4b4b25bfd84f64df3f37a89298f0 "$TOOLS/released-0c01bd3c" paddock paddock-guest runsc
-	release "${first[@]}" paddock runsc
+	release 0.1.0 f21c6855f8089e72444a1d059ae3d74a853db581 "$TOOLS/released" paddock paddock-guest runsc
 fi
