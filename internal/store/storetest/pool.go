@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
 // pool holds the DSNs of the migrated MySQL databases that no test is using.
@@ -58,9 +59,12 @@ func withStore(dsn string, migrate bool, fn func(context.Context, *store.Tx) err
 	return errors.Join(s.Update(ctx, func(tx *store.Tx) error { return fn(ctx, tx) }), s.Close())
 }
 
-// deleteRows empties every table except those that record the migrations.
+// deleteRows empties every table except those that the migrations fill.
 func deleteRows(ctx context.Context, tx *store.Tx) error {
-	tables, err := store.Collect(ctx, tx, store.ScanValue[string], `SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name NOT IN ('schema_step', 'goose_db_version')`)
+	tables, err := store.Collect(ctx, tx, store.ScanValue[string], `SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name NOT IN ('schema_step', 'goose_db_version', 'installation')`)
+	if err == nil {
+		_, err = tx.Exec(ctx, `UPDATE installation SET format = ?, recovered_us = 0, discard_us = 0`, installdb.Latest)
+	}
 	if err == nil {
 		_, err = tx.Exec(ctx, `SET foreign_key_checks = 0`)
 	}
