@@ -45,14 +45,14 @@ type HostRegisterRequest struct {
 // HostOrigin says which machine reports, and to which database its data belongs. An older cubelet sends none of it.
 type HostOrigin struct {
 	Machine host.Machine `json:"machine,omitempty"`
-	Mark    host.Mark    `json:"mark,omitzero"`      // the latest that a master has sent
-	HasData bool         `json:"has_data,omitempty"` // any sandbox, snapshot, volume or artifact
+	Mark    host.Mark    `json:"mark,omitempty,omitzero"` // the latest that a master has sent
+	HasData bool         `json:"has_data,omitempty"`      // any sandbox, snapshot, volume or artifact
 }
 
 // HostMarkAnswer is the master's response to a HostOrigin. An older master sends none of it.
 type HostMarkAnswer struct {
-	Mark      host.Mark `json:"mark,omitzero"`       // absent: the host keeps its mark
-	Suspended string    `json:"suspended,omitempty"` // why that mark does not match the database
+	Mark      host.Mark `json:"mark,omitempty,omitzero"` // absent: the host keeps its mark
+	Suspended string    `json:"suspended,omitempty"`     // why that mark does not match the database
 }
 
 // HostRegisterAnswer is the response to a registration.

@@ -4655,10 +4655,7 @@ type StateInstall struct {
 	// The same for each volume, by ID. A volume that the host created has generation 0.
 	VolumeGenerations map[string]int64 `protobuf:"bytes,3,rep,name=volume_generations,json=volumeGenerations,proto3" json:"volume_generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Leave out a sandbox's memory.
-	FilesOnly bool `protobuf:"varint,4,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
-	// The sandbox and volumes of which the master knows no data on this host. If the host
-	// has a later state of one than the copy, the install fails with stale_generation.
-	ProtectedIds  []string `protobuf:"bytes,5,rep,name=protected_ids,json=protectedIds,proto3" json:"protected_ids,omitempty"`
+	FilesOnly     bool `protobuf:"varint,4,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4719,13 +4716,6 @@ func (x *StateInstall) GetFilesOnly() bool {
 		return x.FilesOnly
 	}
 	return false
-}
-
-func (x *StateInstall) GetProtectedIds() []string {
-	if x != nil {
-		return x.ProtectedIds
-	}
-	return nil
 }
 
 // SavedState describes the content of a transfer. It is also a stored format.
@@ -7370,7 +7360,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\n" +
 	"naming_key\x18\x04 \x01(\tR\tnamingKey\x12\x1f\n" +
 	"\vmin_version\x18\x05 \x01(\x03R\n" +
-	"minVersion\"\xb1\x02\n" +
+	"minVersion\"\x8c\x02\n" +
 	"\fStateInstall\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -7378,8 +7368,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"generation\x12c\n" +
 	"\x12volume_generations\x18\x03 \x03(\v24.paddock.host.v1.StateInstall.VolumeGenerationsEntryR\x11volumeGenerations\x12\x1d\n" +
 	"\n" +
-	"files_only\x18\x04 \x01(\bR\tfilesOnly\x12#\n" +
-	"\rprotected_ids\x18\x05 \x03(\tR\fprotectedIds\x1aD\n" +
+	"files_only\x18\x04 \x01(\bR\tfilesOnly\x1aD\n" +
 	"\x16VolumeGenerationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xae\x04\n" +
