@@ -24,7 +24,7 @@ var layers = map[string][][]string{
 		{"internal/login", "internal/jsonc"},
 		{"internal/buildcontext", "internal/cli", "internal/gitrepo"},
 		{"internal/devcontainer", "internal/mcpconfig"},
-		{"internal/clitest", "internal/localimage", "internal/imagecmd", "internal/hostcmd", "internal/schedulecmd", "internal/ctlcmd", "internal/admincmd", "internal/connectcmd", "internal/reportcmd", "internal/mcpcmd", "internal/tenantcmd", "internal/server"},
+		{"internal/clitest", "internal/localimage", "internal/imagecmd", "internal/hostcmd", "internal/schedulecmd", "internal/ctlcmd", "internal/admincmd", "internal/connectcmd", "internal/reportcmd", "internal/recovercmd", "internal/mcpcmd", "internal/tenantcmd", "internal/server"},
 		{"internal/templatecmd", "internal/agentcmd", "internal/installcmd"},
 		{"internal/sandboxcmd"},
 		{"internal/runcmd", "internal/workspacecmd"},
@@ -38,7 +38,7 @@ var layers = map[string][][]string{
 		{"durable"},
 		{"lifecycle", "templates", "volumes"},
 		{"access", "create", "hosts", "reconcile"},
-		{"builds", "overview", "verify"},
+		{"builds", "overview", "recovery", "verify"},
 		{"."},
 	},
 }

@@ -143,7 +143,7 @@ func New(d Deps) (m *Master, err error) {
 	m.durable = durable.New(durable.Config{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Tasks: m.tasks, Hosts: m.hostConns, Fleet: m.fleet, Placer: m.placer, Routing: m.routing,
 		Transfer: transfer.New(transfer.Config{Store: c.ArtifactStore, Hosts: m.hostConns, Keys: m.keys.Materials, Finalized: m.db.Finalized, CheckIdentity: durable.SameStore(m.db)}), Fetch: fetcher.FetchArtifact,
-		HostStaleAfter: c.Master.HostStaleAfter, Timeout: c.Master.DurableTimeout, Interval: max(c.Master.SweepInterval, time.Second),
+		HostStaleAfter: c.Master.HostStaleAfter, Timeout: c.Master.DurableTimeout, Retention: c.Master.DurableRetention, Interval: max(c.Master.SweepInterval, time.Second),
 	})
 	m.uploader = &durable.Uploader{Service: m.durable, Mode: c.Master.DurableState}
 	m.stateGC = &durable.Collector{Service: m.durable}

@@ -32,11 +32,15 @@ func reboot(u *user, h *rig.Host) {
 }
 
 var failures = map[string]failure{
-	"killed master":  {func(w *world, _ *rig.Host) { w.Master.Kill() }, func(u *user, _ *rig.Host) { u.Master.Start(rig.Impatient) }},
-	"killed cubelet": {func(_ *world, h *rig.Host) { h.Cubelet.Kill() }, func(_ *user, h *rig.Host) { h.Cubelet.Start() }},
-	"store outage":   {func(w *world, _ *rig.Host) { w.S3.Partition() }, func(u *user, _ *rig.Host) { u.S3.Heal() }},
-	"power loss":     {func(_ *world, h *rig.Host) { h.PowerOff() }, reboot},
-	"wiped disk":     {wipe, reboot},
+	"killed master":    {func(w *world, _ *rig.Host) { w.Master.Kill() }, func(u *user, _ *rig.Host) { u.Master.Start(rig.Impatient) }},
+	"killed cubelet":   {func(_ *world, h *rig.Host) { h.Cubelet.Kill() }, func(_ *user, h *rig.Host) { h.Cubelet.Start() }},
+	"store outage":     {func(w *world, _ *rig.Host) { w.S3.Partition() }, func(u *user, _ *rig.Host) { u.S3.Heal() }},
+	"power loss":       {func(_ *world, h *rig.Host) { h.PowerOff() }, reboot},
+	"wiped disk":       {wipe, reboot},
+	"rewound database": {stopControl, (*user).rewindDatabase},
+	"empty database":   {stopControl, (*user).startOnEmptyDatabase},
+	"rotated key":      {rotateKey, func(*user, *rig.Host) {}},
+	lostObject:         {loseObject, (*user).repairCopies},
 	"replaced host": {wipe, func(u *user, h *rig.Host) {
 		u.remove(h)
 		h.Boot()
@@ -75,6 +79,10 @@ var firstRounds = []round{
 	{user: 1, action: "durable pause", failure: "partition"},
 	{user: 0, action: "durable snapshot or volume", failure: "replaced host"},
 	{user: 1, action: "durable snapshot or volume", failure: "wiped disk"},
+	{user: 1, action: "durable pause", failure: "rotated key"},
+	{user: 1, action: "durable snapshot or volume", failure: "rewound database"},
+	{user: 0, action: "durable pause", failure: "empty database"},
+	{user: 2, action: "durable pause", failure: lostObject},
 }
 
 func TestDurableStateSurvivesFailures(t *testing.T) {
@@ -82,7 +90,8 @@ func TestDurableStateSurvivesFailures(t *testing.T) {
 	rounds, rng := slices.Clone(firstRounds), rand.New(rand.NewPCG(tier.Seed(t), 0))
 	pick := func(names []string) string { return names[rng.IntN(len(names))] }
 	w := newWorld(t)
-	for len(rounds) < tier.Size(0, len(firstRounds)+4, 200) {
+	w.rng = rand.New(rand.NewPCG(tier.Seed(t), 1))
+	for len(rounds) < tier.Size(0, len(firstRounds)+4, 300) {
 		rounds = append(rounds, round{
 			user: rng.IntN(len(w.users)), action: pick(slices.Sorted(maps.Keys(actions))), failure: pick(slices.Sorted(maps.Keys(failures))),
 			delay: time.Duration(rng.IntN(600)-100) * time.Millisecond, offset: max(0, rng.IntN(8)-5),
@@ -101,7 +110,12 @@ func TestDurableStateSurvivesFailures(t *testing.T) {
 
 func (w *world) play(r round) {
 	u := w.users[r.user]
-	u.settle()
+	for _, other := range w.users {
+		if other == u || r.failure == lostObject { // only what a host has can be repaired
+			other.settle()
+		}
+	}
+	w.backUp()
 	sandbox, home := u.sandbox, w.Host(u.host)
 
 	ctx, giveUp := context.WithTimeout(w.t.Context(), rig.Patience)

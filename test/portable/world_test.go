@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -25,12 +26,14 @@ type world struct {
 	lost    []string // IDs that the removal of a host listed as lost
 	counter int64
 	logged  string
+	rng     *rand.Rand
+	backups []backup // of the last rounds
 
 	wroteOnFormerHolder bool
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{t: t, Cluster: rig.New(t, rig.Options{Hosts: 3, Shared: true, Env: []string{"PADDOCK_DURABLE_STATE=on", "PADDOCK_SWEEP_INTERVAL=500ms"}})}
+	w := &world{t: t, Cluster: rig.New(t, rig.Options{Hosts: 3, Shared: true, Env: []string{"PADDOCK_DURABLE_STATE=on", "PADDOCK_DURABLE_RETENTION=20s", "PADDOCK_SWEEP_INTERVAL=500ms"}})}
 	w.Master.Start(rig.Impatient)
 	w.users = []*user{{world: w}, {world: w, hasVolume: true}, {world: w, hasVolume: true}}
 	return w
@@ -144,10 +147,10 @@ func (w *world) deleteReturned() error {
 }
 
 // storedObjects lists the manifests and chunks of saved state in the bucket. It omits the empty marker
-// of a killed collection, which expires after hours.
+// of a killed collection, which expires after hours, and what the store always keeps.
 func (w *world) storedObjects() (paths []string) {
 	w.Check(filepath.WalkDir(filepath.Join(w.StoreDir, "saved-state"), func(path string, d fs.DirEntry, err error) error {
-		if err == nil && !d.IsDir() && !strings.HasSuffix(path, "store-id") && !strings.HasSuffix(path, ".sweep") {
+		if err == nil && !d.IsDir() && !strings.HasPrefix(d.Name(), ".") && !strings.HasSuffix(path, ".keys") && !strings.HasSuffix(path, ".sweep") {
 			paths = append(paths, path)
 		}
 		return ignore.NotExist(err)
@@ -165,6 +168,7 @@ func (w *world) finish() {
 		w.t.Fatal("the search for leaks misses the objects that exist")
 	}
 	w.Eventually("empty hosts", w.deleteAll)
+	w.Master.Start("PADDOCK_DURABLE_RETENTION=100ms") // for the tombstones
 	w.Eventually("an empty store", func() error {
 		if left := w.storedObjects(); len(left) > 0 {
 			return fmt.Errorf("%d objects, such as %s", len(left), left[0])

@@ -83,6 +83,12 @@ const (
 	ActionStatePersist    = "state.persist"
 	ActionStateMove       = "state.move"
 
+	ActionStateAdopt      = "state.adopt"
+	ActionStateErase      = "state.erase"
+	ActionStateExpire     = "state.expire"
+	ActionRecover         = "installation.recover"
+	ActionUpgradeFinalize = "upgrade.finalize"
+
 	ActionOrphanRemove     = "orphan.remove"
 	ActionOrphanQuarantine = "orphan.quarantine"
 	ActionOrphanRecover    = "orphan.recover"

@@ -31,6 +31,9 @@ func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest, 
 	if err := svc.prepare(ctx, &req); err != nil {
 		return &plan{rules: svc.Placer.Rules.Load()}, err
 	}
+	if len(req.NamedVolumes) > 0 {
+		svc.Durable.AwaitSurvey(ctx)
+	}
 	p := svc.newPlan(ctx, req, svc.Placer.Rules.Load())
 	p.ownWritable = writable
 	update := func(fn func(tx *store.Tx) error) error {

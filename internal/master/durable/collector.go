@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
@@ -25,12 +26,6 @@ const (
 	// These list the whole store, so they run only after so many times Config.Interval.
 	chunkIntervals = 12
 	auditIntervals = 720
-
-	// unknownRetention is how long a manifest that the database lacks is kept. It may be the only copy of
-	// something that a newer backup of the database has.
-	unknownRetention = 30 * 24 * time.Hour
-
-	missingManifest = "the object store no longer has the copy"
 )
 
 // Collector removes the copies of deleted objects and the remains of transfers, and compares the object
@@ -38,7 +33,7 @@ const (
 type Collector struct {
 	Service *Service
 
-	collectedAt, auditedAt time.Time
+	comparedAt, collectedAt, auditedAt time.Time
 }
 
 // Run collects until ctx ends. An unreachable store does not delay the work on hosts.
@@ -62,6 +57,9 @@ func (svc *Service) repeat(ctx context.Context, lock, failure string, step func(
 
 func (gc *Collector) cleanHosts(ctx context.Context) error {
 	svc := gc.Service
+	if err := svc.checkDelete(ctx, ""); err != nil {
+		return ignore.Error(err, fault.DeletionSuspended)
+	}
 	var ended []sandbox.Copy
 	var hosts []host.ID
 	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
@@ -71,11 +69,29 @@ func (gc *Collector) cleanHosts(ctx context.Context) error {
 		return err
 	})
 	if err == nil {
-		err = inBatches(ctx, svc.DB, ended, func(tx *store.Tx, c sandbox.Copy) error { return durabledb.Delete(ctx, tx, c.ID) })
+		err = inBatches(ctx, svc.DB, ended, func(tx *store.Tx, c sandbox.Copy) error { return release(ctx, tx, c) })
 	}
 	errs := make([]error, len(hosts))
 	hostconn.Each(hosts, 2, func(i int, id host.ID) { errs[i] = svc.dropSpares(ctx, id) })
 	return errors.Join(errors.Join(errs...), err)
+}
+
+// release gives up the copies of an object that has ended. One without a copy may have been lost rather than
+// deleted, so it gets no tombstone.
+func release(ctx context.Context, tx *store.Tx, c sandbox.Copy) error {
+	if err := durabledb.Lock(ctx, tx, c.Object); err != nil {
+		return err
+	}
+	if now, err := durabledb.Get(ctx, tx, c.ID); err != nil || now.Manifest != c.Manifest { // a recovery or Erase came first
+		return err
+	}
+	if c.Manifest == "" {
+		return durabledb.Delete(ctx, tx, c.ID)
+	}
+	if err := durabledb.Erase(ctx, tx, c.ID); err != nil {
+		return err
+	}
+	return audit.Record(audit.For(audit.AsComponent(ctx, "collector"), c.Tenant), tx, audit.ActionStateErase, c.ID, "kind", string(c.Kind), "reason", "ended")
 }
 
 func inBatches[T any](ctx context.Context, db *masterdb.DB, items []T, write func(*store.Tx, T) error) error {
@@ -98,34 +114,63 @@ func inBatches[T any](ctx context.Context, db *masterdb.DB, items []T, write fun
 func (gc *Collector) cleanStore(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, gc.Service.Timeout)
 	defer cancel()
-	return errors.Join(gc.collect(ctx), gc.audit(ctx))
+	svc := gc.Service
+	if time.Since(gc.comparedAt) >= chunkIntervals*svc.Interval {
+		if err := svc.compareIfUsed(ctx); err != nil {
+			return err
+		}
+		if gc.comparedAt = time.Now(); svc.surveyed.Load() != nil && !svc.advanced.Load() {
+			svc.advanceStore(ctx)
+		}
+	}
+	var err error
+	if time.Since(gc.auditedAt) >= min(auditIntervals*svc.Interval, svc.Retention) {
+		if err = svc.Audit(ctx); err == nil {
+			gc.auditedAt = time.Now()
+		}
+	}
+	return errors.Join(err, ignore.Error(gc.collect(ctx), fault.DeletionSuspended))
 }
 
 // collect advances each unused manifest by one status, and frees the chunks of the deleted ones.
 func (gc *Collector) collect(ctx context.Context) error {
 	svc := gc.Service
 	list, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]durabledb.Manifest, error) {
-		return durabledb.Unpublished(ctx, tx, tx.Now.Add(-unknownRetention))
+		return durabledb.Unpublished(ctx, tx, tx.Now.Add(-svc.Retention))
+	})
+	if err != nil {
+		return err
+	}
+	erased := map[string]bool{}
+	for _, m := range list { // also while nothing may be deleted
+		if m.Status == durabledb.Erased && !erased[m.Object] {
+			if err := svc.putTombstone(ctx, m.Object); err != nil {
+				return err
+			}
+			erased[m.Object] = true
+		}
+	}
+	allowed := sync.OnceValues(func() (guardedStore, error) {
+		s, err := svc.openStore(ctx)
+		if err == nil {
+			err = s.CheckDelete(ctx)
+		}
+		return s, err
 	})
 	var deleted []string
 	for _, m := range list {
-		switch m.Status {
-		case durabledb.Deleted:
+		if m.Status == durabledb.Deleted {
 			deleted = append(deleted, m.Name)
-		case durabledb.Retired:
-			if err = svc.Transfer.Delete(ctx, m.Name); err == nil {
-				err = gc.markDeleted(ctx, m)
-			}
-		default:
-			err = svc.ifIdle(ctx, []string{m.Lock}, func(ctx context.Context) error { return gc.retire(ctx, m) })
-		}
-		if err != nil {
+		} else if err := gc.advance(ctx, m, allowed); err != nil {
 			return err
 		}
 	}
 	// A later pass frees the chunks that an upload in progress protected.
 	since := int64(time.Since(gc.collectedAt) / svc.Interval)
-	if since < chunkIntervals || len(deleted) == 0 && (gc.collectedAt.IsZero() || since < auditIntervals) {
+	if since < chunkIntervals || len(deleted) == 0 && (svc.surveyed.Load() == nil || since < auditIntervals) {
+		return nil
+	}
+	if _, err := allowed(); err != nil {
 		return err
 	}
 	_, err = svc.Transfer.Collect(ctx)
@@ -149,47 +194,38 @@ func (gc *Collector) retire(ctx context.Context, m durabledb.Manifest) error {
 	})
 }
 
-func (gc *Collector) markDeleted(ctx context.Context, m durabledb.Manifest) error {
-	return gc.Service.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		_, err := durabledb.MoveManifest(ctx, tx, m.Name, m.Status, durabledb.Deleted)
-		return err
-	})
-}
-
-// audit marks the copies that the store lacks, and records the manifests that the database lacks. Both
-// arise when one of them is restored from a backup. A database without copies leaves the store alone.
-func (gc *Collector) audit(ctx context.Context) error {
+// advance retires an abandoned upload, or deletes a manifest that is due.
+func (gc *Collector) advance(ctx context.Context, m durabledb.Manifest, allowed func() (guardedStore, error)) error {
 	svc := gc.Service
-	if time.Since(gc.auditedAt) < auditIntervals*svc.Interval {
+	if m.Status == durabledb.Erased {
 		return nil
 	}
-	// Read the rows first: a copy that is published during the listing must not look missing.
-	copies, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Copy, error) { return durabledb.Stored(ctx, tx) })
-	if err != nil || len(copies) == 0 {
-		return err
-	}
-	listed := map[string]bool{}
-	if err := svc.Transfer.List(ctx, func(name string, _ time.Time) error { listed[name] = true; return nil }); err != nil {
-		return err
-	}
-	var errs []error
-	for _, c := range copies {
-		if listed[c.Manifest] && c.Damage == missingManifest {
-			errs = append(errs, svc.setDamage(ctx, c, ""))
-		} else if !listed[c.Manifest] && c.Damage == "" {
-			errs = append(errs, svc.setDamage(ctx, c, missingManifest))
-		}
-		delete(listed, c.Manifest)
-	}
-	for name := range listed {
-		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-			return durabledb.AddManifest(ctx, tx, durabledb.Manifest{Name: name, Status: durabledb.Unknown})
+	if m.Status == durabledb.Uploading {
+		return svc.ifIdle(ctx, []string{m.Lock}, func(ctx context.Context) error {
+			if _, err := allowed(); err != nil {
+				return err
+			}
+			return gc.retire(ctx, m)
 		})
-		if errs = append(errs, ignore.Error(err, fault.AlreadyExists)); err == nil {
-			svc.Log.WarnContext(ctx, "the object store has saved state that the database lacks; it will be deleted in 30 days", slog.String("manifest", name))
-		}
 	}
-	gc.auditedAt = time.Now()
-	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return durabledb.PruneSpares(ctx, tx, tx.Now.Add(-unknownRetention)) })
-	return errors.Join(append(errs, err)...)
+	s, err := allowed()
+	if err != nil {
+		return err
+	}
+	if err := svc.Transfer.Delete(ctx, m.Name); err != nil {
+		return err
+	}
+	if err := s.Remove(ctx, m.Name); err != nil {
+		return err
+	}
+	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		if moved, err := durabledb.MoveManifest(ctx, tx, m.Name, m.Status, durabledb.Deleted); !moved || m.Status != durabledb.Replaced {
+			return err
+		}
+		c, err := durabledb.Get(ctx, tx, m.Object)
+		if err != nil {
+			return err
+		}
+		return audit.Record(audit.For(audit.AsComponent(ctx, "collector"), c.Tenant), tx, audit.ActionStateExpire, m.Object, "copy", m.Name)
+	})
 }

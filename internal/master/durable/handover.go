@@ -37,6 +37,9 @@ var errPolicyChanged = errors.New("the network policy changed")
 // holds the object's moveLock.
 func (svc *Service) handOver(ctx context.Context, sub subject, c placement.Choice, opts Options) error {
 	h := &handover{opts: opts, choice: c, to: c.Decision.Host}
+	if err := svc.checkLaterState(ctx, sub, h.to); err != nil {
+		return err
+	}
 	if len(sub.volumes) > 0 {
 		_ = svc.dropSpares(ctx, h.to) // an earlier sandbox may hold a volume there; the install reports that
 	}
@@ -61,6 +64,9 @@ func (svc *Service) handOver(ctx context.Context, sub subject, c placement.Choic
 			}
 		}
 		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return svc.commit(ctx, tx, h, there.Lifecycle.Revision) })
+		if err == nil {
+			svc.advanceStore(ctx)
+		}
 		if !errors.Is(err, errPolicyChanged) {
 			return err
 		}
@@ -159,6 +165,9 @@ func (svc *Service) moveSandbox(ctx context.Context, tx *store.Tx, h *handover) 
 		return err
 	}
 	for _, part := range h.parts("") { // an outdated copy is the latest state from now on
+		if err := durabledb.WaiveNewer(ctx, tx, part.ID); err != nil {
+			return err
+		}
 		if err := durabledb.Stamp(ctx, tx, part.ID, s.ID, h.generation()); err != nil {
 			return err
 		}

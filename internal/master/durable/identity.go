@@ -3,20 +3,37 @@ package durable
 import (
 	"context"
 	"errors"
+	"log/slog"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/installation"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/transfer"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
 // errOtherStore includes its remedy, because it reaches logs and users as the cause of other errors.
-var errOtherStore = errors.New("all masters must share artifact_store.state_dir or the bucket; if the store was lost or moved, see docs/guides/durable.md")
+var errOtherStore = errors.New("all masters must share artifact_store.state_dir or the bucket; if the store was lost or moved, run `paddock recover --take-over`")
+
+// IsOtherStore reports whether err says that the database names another store than this master's.
+func IsOtherStore(err error) bool { return errors.Is(err, errOtherStore) }
+
+type anyStoreKey struct{}
+
+// WithAnyStore makes SameStore accept every store, for the dry run of a change of stores.
+func WithAnyStore(ctx context.Context) context.Context {
+	return context.WithValue(ctx, anyStoreKey{}, true)
+}
 
 // SameStore returns a check that accepts only the first store that any master has used.
 func SameStore(db *masterdb.DB) func(ctx context.Context, identity string) error {
 	return func(ctx context.Context, identity string) error {
-		pinned, err := store.Read(ctx, db, func(tx *store.Tx) (string, error) { return durabledb.PinnedStore(ctx, tx) })
+		if ctx.Value(anyStoreKey{}) != nil {
+			return nil
+		}
+		pinned, err := pinnedStore(ctx, db)
 		if err == nil && pinned == "" {
 			err = db.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 				pinned, err = durabledb.PinStore(ctx, tx, identity)
@@ -27,5 +44,91 @@ func SameStore(db *masterdb.DB) func(ctx context.Context, identity string) error
 			return err
 		}
 		return fault.Wrap(fault.StoreUnavailable, errOtherStore, "this master has the store %s, but durable copies are in %s", identity, pinned)
+	}
+}
+
+func pinnedStore(ctx context.Context, db *masterdb.DB) (string, error) {
+	return store.Read(ctx, db, func(tx *store.Tx) (string, error) { return durabledb.PinnedStore(ctx, tx) })
+}
+
+// StoreInUse reports whether this database or another has used the store. Until then nothing touches it, so
+// an operator can still choose another.
+func (svc *Service) StoreInUse(ctx context.Context) (bool, error) {
+	if pinned, err := pinnedStore(ctx, svc.DB); err != nil || pinned != "" || !svc.Transfer.Exists() {
+		return pinned != "", err
+	}
+	records, err := svc.Transfer.Records(ctx)
+	if err != nil {
+		return false, err
+	}
+	l, err := records.List(ctx)
+	return len(l.Copies)+len(l.Tombstones) > 0, err
+}
+
+// guardedStore is the store that the database names.
+type guardedStore struct {
+	transfer.Records
+	*installation.Guard
+}
+
+func (svc *Service) openStore(ctx context.Context) (s guardedStore, err error) {
+	if s.Records, err = svc.Transfer.Records(ctx); err != nil {
+		return s, err
+	}
+	identity, err := s.Identity(ctx)
+	if err != nil {
+		return s, err
+	}
+	svc.guard.CompareAndSwap(nil, &installation.Guard{DB: svc.DB.Store, Log: svc.Log, Store: s.Records, Recognize: svc.recognize})
+	s.Guard = svc.guard.Load()
+	return s, SameStore(svc.DB)(ctx, identity)
+}
+
+// recognize reports whether the store is empty, or has a copy that this database made.
+func (svc *Service) recognize(ctx context.Context) (bool, error) {
+	_, l, known, err := svc.list(ctx)
+	for name := range l.Copies {
+		if m, ok := known[name]; ok && m.Status != durabledb.Unknown {
+			return true, err
+		}
+	}
+	return len(l.Copies) == 0, err
+}
+
+// CompareStore checks the store's mark. If that reveals a problem, it returns only after a survey.
+func (svc *Service) CompareStore(ctx context.Context) (installdb.Location, error) {
+	s, err := svc.openStore(ctx)
+	if err != nil {
+		return installdb.Location{}, err
+	}
+	l, err := s.Check(ctx)
+	if last := svc.surveyed.Load(); err == nil && l.Problem != "" && (last == nil || last.Seen != l.Seen || last.Counter != l.Counter) {
+		err = svc.survey(ctx)
+	}
+	if err == nil {
+		svc.surveyed.Store(&l)
+	}
+	return l, err
+}
+
+// checkWritable keeps this database from writing to another's store.
+func (svc *Service) checkWritable(ctx context.Context) error {
+	l, err := svc.CompareStore(ctx)
+	if l.Problem == installdb.Foreign {
+		return l.Err()
+	}
+	return err
+}
+
+// advanceStore makes the backups from before a committed change count as rewound.
+func (svc *Service) advanceStore(ctx context.Context) {
+	ctx, cancel := svc.Tasks.Detach(ctx, briefTimeout)
+	defer cancel()
+	s, err := svc.openStore(ctx)
+	if err == nil {
+		err = s.Advance(ctx)
+	}
+	if svc.advanced.Store(err == nil); err != nil {
+		svc.Log.WarnContext(ctx, "failed to update the mark of the store of saved state; will retry", slog.String("error", err.Error()))
 	}
 }

@@ -83,8 +83,9 @@ func (svc *Service) Move(ctx context.Context, item client.HostItem) (to host.ID,
 // Stranded reports whether a paused sandbox must move before it can resume, and whether its copy would
 // let it. It asks the host first, because a resume without a response would outdate the copy.
 func (svc *Service) Stranded(ctx context.Context, s sandbox.Sandbox) (stranded, durable bool, _ error) {
+	svc.AwaitSurvey(ctx)
 	c, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(ctx, tx, s.ID) })
-	if err != nil || s.HostID == "" || !c.Durable() {
+	if err != nil || s.HostID == "" || !c.Durable() && c.HostGeneration <= s.Lifecycle.Generation {
 		return s.HostID == "", c.Durable(), err
 	}
 	// A resume would cancel a move in progress. This needs no slot, so it brings its own.
@@ -93,12 +94,12 @@ func (svc *Service) Stranded(ctx context.Context, s sandbox.Sandbox) (stranded, 
 	}
 	reported, err := svc.inspect(ctx, s.HostID, s.ID)
 	if errors.Is(err, fault.HostUnreachable) || errors.Is(err, fault.HostUnknown) {
-		return true, true, nil
+		return c.Durable(), c.Durable(), nil
 	}
 	if err == nil && reported.GetGeneration() < int64(c.HostGeneration) {
 		err = fault.New(fault.SandboxNotFound, "host %s has an older state of sandbox %s", s.HostID, s.ID)
 	}
-	return false, reported.GetGeneration() <= int64(s.Lifecycle.Generation), err
+	return false, c.Durable() && reported.GetGeneration() <= int64(s.Lifecycle.Generation), err
 }
 
 // Relocate installs the copy of a paused sandbox or a snapshot on another host than from, unless it has
@@ -136,7 +137,7 @@ func (svc *Service) leave(ctx context.Context, o sandbox.Object, from host.ID, o
 		if last == nil {
 			return c.Decision.Host, nil
 		}
-		if ctx.Err() != nil || isDamage(last) || errors.Is(last, fault.StoreUnavailable) {
+		if ctx.Err() != nil || isDamage(last) || errors.Is(last, fault.StoreUnavailable) || errors.Is(last, fault.CopyOutdated) {
 			break
 		}
 		if !errors.Is(last, fault.StateConflict) { // which is not the target's failure

@@ -9,11 +9,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/singleflight"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/installation"
 	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
@@ -29,6 +31,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
@@ -62,6 +65,7 @@ type Config struct {
 	HostStaleAfter time.Duration
 	Timeout        time.Duration // of one transfer
 	Interval       time.Duration // of background work
+	Retention      time.Duration // of replaced copies
 }
 
 // Service uploads and moves paused sandboxes, snapshots and volumes.
@@ -70,6 +74,12 @@ type Service struct {
 
 	uploads, installs chan struct{} // semaphores
 	caching           singleflight.Group
+
+	guard     atomic.Pointer[installation.Guard]
+	surveying singleflight.Group
+	surveyed  atomic.Pointer[installdb.Location] // the last result of CompareStore
+	compared  atomic.Bool                        // this process has tried CompareStore
+	advanced  atomic.Bool                        // the store's mark covers all changes
 }
 
 // New returns a Service.

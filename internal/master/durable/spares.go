@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
 // How long a host keeps a cached snapshot after its last use, in units of Config.Interval.
@@ -39,6 +40,9 @@ func (svc *Service) dropSpares(ctx context.Context, on host.ID) error {
 	f, err := svc.responsive(ctx, on)
 	if err != nil {
 		return ignore.Error(ignore.Error(err, fault.HostUnreachable), fault.HostUnknown)
+	}
+	if err := svc.checkDelete(ctx, installdb.Host(on)); err != nil {
+		return ignore.Error(err, fault.DeletionSuspended)
 	}
 	spares, err := svc.unneeded(ctx, f)
 	for _, p := range spares {

@@ -3,7 +3,6 @@ package durable
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -20,7 +19,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
-	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
 // maxRetryIntervals caps the backoff after failed uploads, in units of Config.Interval.
@@ -115,6 +113,9 @@ func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbo
 	if err := svc.Transfer.Check(ctx); err != nil {
 		return c, err
 	}
+	if err := svc.checkWritable(ctx); err != nil {
+		return c, err
+	}
 	if sub.Kind == sandbox.KindVolume {
 		req.MinVersion = int64(sub.stored.HostGeneration)
 	}
@@ -143,6 +144,9 @@ func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbo
 			return c, err
 		}
 	}
+	if err := svc.putRecords(ctx, sub, sent); err != nil {
+		return c, err
+	}
 	if err := svc.Failpoint("master.durable.after_upload"); err != nil {
 		return c, err
 	}
@@ -152,6 +156,9 @@ func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbo
 		}
 		return err
 	})
+	if err == nil {
+		svc.advanceStore(ctx)
+	}
 	return c, err
 }
 
@@ -172,8 +179,8 @@ func beginUpload(ctx context.Context, tx *store.Tx, sub subject, name string, u 
 			return err
 		}
 	}
-	for manifest := range sub.parts(name) {
-		if err := durabledb.AddManifest(ctx, tx, durabledb.Manifest{Name: manifest, Status: durabledb.Uploading, Lock: uploadLock(sub.ID)}); err != nil {
+	for manifest, o := range sub.parts(name) {
+		if err := durabledb.AddManifest(ctx, tx, durabledb.Manifest{Name: manifest, Status: durabledb.Uploading, Lock: uploadLock(sub.ID), Object: o.ID}); err != nil {
 			return err
 		}
 	}
@@ -237,9 +244,10 @@ func publishPart(ctx context.Context, tx *store.Tx, c sandbox.Copy, part transfe
 	if err != nil {
 		return 0, err
 	}
-	c.Manifest, c.AsOf, c.Bytes, c.WithMemory, c.ArtifactID = part.Name, part.SavedAt, part.Bytes, part.WithMemory, template.ArtifactID(part.ArtifactID)
-	c.HostGeneration = sandbox.Generation(part.Generation)
-	if c.Needs, err = json.Marshal(part.Needs); err != nil {
+	if c.Kind == sandbox.KindSandbox && earlier.Damage == "" && part.Generation < int64(earlier.HostGeneration) {
+		return 0, fault.New(fault.CopyOutdated, "the object store has a later state of %s than its host", c.Object)
+	}
+	if c, err = Describing(c, part); err != nil {
 		return 0, err
 	}
 	return c.Bytes - earlier.Bytes, durabledb.Put(ctx, tx, c)

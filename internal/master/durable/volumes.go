@@ -83,6 +83,9 @@ func RestoreVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox
 	if v, err = moveVolume(ctx, tx, v, "", tx.Now.UnixMicro()); err != nil {
 		return v, err
 	}
+	if err := durabledb.WaiveNewer(ctx, tx, c.ID); err != nil {
+		return v, err
+	}
 	writer, err := durabledb.LastWriter(ctx, tx, v.Object())
 	if err != nil {
 		return v, err

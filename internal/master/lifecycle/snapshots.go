@@ -285,6 +285,7 @@ func (svc *Service) DeleteSnapshot(ctx context.Context, id sandbox.SnapshotID) (
 	if err != nil {
 		return nil, err
 	}
+	svc.Durable.Erase(ctx, string(id))
 	if err := svc.Failpoint("master.snapshot_delete.after_commit"); err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -32,28 +33,28 @@ func (rc *Reconciler) distrustCopy(ctx context.Context, f host.Record, o orphan)
 	}
 	return rc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		c, err := durabledb.Get(ctx, tx, o.ID)
-		if err != nil || !c.Durable() {
+		if err != nil || !c.Current {
 			return err
 		}
-		if c.Kind == sandbox.KindSandbox {
-			if o.sandbox.GetGeneration() <= int64(c.Generation) {
-				return nil
+		if spares, err := spareIDs(ctx, tx, f.ID); err != nil || spares[o.ID] {
+			return err
+		}
+		if c.Kind == sandbox.KindVolume {
+			if v, err := sandboxdb.GetVolume(ctx, tx, c.Tenant, c.Name); err != nil || v.HostID != "" {
+				return err
 			}
-			return durabledb.Stamp(ctx, tx, c.ID, c.Writer, sandbox.NoGeneration)
 		}
-		spares, err := spareIDs(ctx, tx, f.ID)
-		if err != nil || spares[o.ID] {
-			return err
-		}
-		v, err := sandboxdb.GetVolume(ctx, tx, c.Tenant, c.Name)
-		if err != nil || v.HostID != "" || v.State != sandbox.VolumeReady {
-			return err
-		}
-		if _, err := sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeHostRemoved); err != nil {
-			return err
-		}
-		return durabledb.Stamp(ctx, tx, c.ID, c.Writer, sandbox.NoGeneration)
+		return durable.OutdateIfLater(ctx, tx, o.ID, durable.Held{Version: o.version})
 	})
+}
+
+// checkNotOlder keeps an orphan from replacing a later state that is intact in the object store.
+func checkNotOlder(ctx context.Context, tx *store.Tx, o orphan) error {
+	c, err := durabledb.Get(ctx, tx, o.ID)
+	if err != nil || c.Kind == sandbox.KindSnapshot || c.Damage != "" || o.version >= int64(c.HostGeneration) {
+		return err
+	}
+	return &fault.Error{Code: fault.StateConflict, Message: "the object store has a later state of " + c.String(), Remedy: "run `paddock recover`, and delete the quarantined item"}
 }
 
 // reclaimVolume points a volume's row, if it has one, at the data on a host. It refuses a volume that has
@@ -67,17 +68,20 @@ func reclaimVolume(ctx context.Context, tx *store.Tx, at host.ID, id string, hol
 		return v, true, nil
 	}
 	c, err := durabledb.Get(ctx, tx, id)
-	if err != nil || c.Manifest == "" {
+	if err != nil || c.Manifest == "" && v.State != sandbox.VolumeLost {
 		return v, false, err
 	}
 	spares, err := spareIDs(ctx, tx, at)
 	untouched := v.HostID == "" && holder != "" && v.Holder == holder
-	if err != nil || !untouched && (spares[id] || v.State != sandbox.VolumeLost && (v.HostID != "" || c.Damage == "")) {
+	if err != nil || !untouched && (spares[id] || v.State != sandbox.VolumeLost && v.HostID != "") {
 		return v, true, cmp.Or[error](err, &fault.Error{
 			Code: fault.StateConflict, Message: "volume " + v.Name + " has continued from its durable copy", Remedy: "delete the quarantined item",
 		})
 	}
 	if err := durabledb.ForgetSpare(ctx, tx, id, at); err != nil {
+		return v, true, err
+	}
+	if err := durabledb.Stamp(ctx, tx, id, c.Writer, sandbox.NoGeneration); err != nil { // the host's data may differ
 		return v, true, err
 	}
 	if err := durabledb.AcceptOlder(ctx, tx, id); err != nil {

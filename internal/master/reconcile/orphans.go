@@ -25,6 +25,7 @@ type orphan struct {
 	client.HostItem
 	sandbox  *hostpb.Sandbox  // nil for other kinds
 	snapshot *hostpb.Snapshot // likewise
+	version  int64            // see durable.Held
 	// disposable is set if it holds no data, or its row shows that it was meant to go. Every other
 	// orphan is quarantined: only an operator deletes it.
 	disposable bool

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -84,6 +85,9 @@ func (rc *Reconciler) recoverOrphan(ctx context.Context, q quarantine, o orphan)
 	}
 	o.Tenant, o.Name = from.Tenant, from.Name
 	err = rc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		if err := checkNotOlder(ctx, tx, o); err != nil {
+			return err
+		}
 		items = []client.HostItem{o.HostItem}
 		switch o.Kind {
 		case client.HostItemSandbox:
@@ -161,6 +165,9 @@ func (rc *Reconciler) recoverSandbox(ctx context.Context, tx *store.Tx, q quaran
 	if err := sandboxdb.RecoverSandbox(ctx, tx, s); err != nil {
 		return nil, err
 	}
+	if err := durabledb.AcceptOlder(ctx, tx, o.ID); err != nil {
+		return nil, err
+	}
 	if err := reclaimSandbox(ctx, tx, s, b.GetVolumeIds()); err != nil {
 		return nil, err
 	}
@@ -208,13 +215,19 @@ func recoverVolume(ctx context.Context, tx *store.Tx, at host.ID, item client.Ho
 		return v, err
 	}
 	v = sandbox.Volume{Tenant: item.Tenant, Name: item.Name, ID: sandbox.VolumeID(item.ID), HostID: at, Bytes: item.SizeBytes}
-	if _, err := sandboxdb.GetVolume(ctx, tx, v.Tenant, v.Name); err == nil {
-		v.Name = item.ID
-	} else if !errors.Is(err, fault.VolumeNotFound) {
+	switch named, err := sandboxdb.GetVolume(ctx, tx, v.Tenant, v.Name); {
+	case ignore.Error(err, fault.VolumeNotFound) != nil:
 		return v, err
-	}
-	if v, err = sandboxdb.AddVolume(ctx, tx, v); err != nil {
-		return v, err
+	case named.State == sandbox.VolumeUnplaced && named.Holder == "" && named.Bytes == v.Bytes: // the database is from before its first mount
+		named.ID, named.HostID = v.ID, at
+		v = named
+	default:
+		if err == nil {
+			v.Name = item.ID
+		}
+		if v, err = sandboxdb.AddVolume(ctx, tx, v); err != nil {
+			return v, err
+		}
 	}
 	if v, err = sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumePlaced); err != nil {
 		return v, err

@@ -97,7 +97,7 @@ func (rc *Reconciler) reconcileHost(ctx context.Context, f host.Record) ([]orpha
 	for _, id := range slices.Sorted(maps.Keys(onHost)) {
 		s := onHost[id]
 		state := strings.ToLower(strings.TrimPrefix(s.GetState().String(), "SANDBOX_STATE_"))
-		orphans = append(orphans, orphan{HostItem: client.HostItem{Kind: client.HostItemSandbox, ID: id, State: state, SizeBytes: s.GetKeptBytes()}, sandbox: s})
+		orphans = append(orphans, orphan{HostItem: client.HostItem{Kind: client.HostItemSandbox, ID: id, State: state, SizeBytes: s.GetKeptBytes()}, sandbox: s, version: s.GetGeneration()})
 	}
 	ofSnapshots, snapshotsErr := rc.reconcileSnapshots(ctx, f)
 	ofVolumes, volumesErr := rc.reconcileVolumes(ctx, volumes, copies, resp.GetVolumes())
@@ -129,7 +129,7 @@ func (rc *Reconciler) reconcileVolumes(ctx context.Context, rows []sandbox.Volum
 		delete(sizes, string(v.ID))
 	}
 	for _, id := range slices.Sorted(maps.Keys(sizes)) {
-		orphans = append(orphans, orphan{HostItem: client.HostItem{Kind: client.HostItemVolume, ID: id, SizeBytes: sizes[id]}})
+		orphans = append(orphans, orphan{HostItem: client.HostItem{Kind: client.HostItemVolume, ID: id, SizeBytes: sizes[id]}, version: durable.VolumeVersion(list, id)})
 	}
 	return orphans, err
 }

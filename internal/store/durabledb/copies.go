@@ -94,13 +94,14 @@ func Put(ctx context.Context, tx *store.Tx, c sandbox.Copy) error {
 		c.WithMemory, string(c.ArtifactID), store.NotNull(c.Needs), []byte{}, []byte{})
 }
 
-// Delete removes the copy of an object, if it has one, and retires its manifest.
+// Delete removes the copy of an object, if it has one, and marks its manifest as replaced.
 func Delete(ctx context.Context, tx *store.Tx, id string) error {
-	var manifest string
-	if found, err := tx.Row(ctx, `SELECT manifest FROM durable_copy WHERE id = ?`+tx.ForUpdate(), []any{id}, &manifest); !found {
+	var manifest, artifact string
+	if found, err := tx.Row(ctx, `SELECT manifest, artifact_id FROM durable_copy WHERE id = ?`+tx.ForUpdate(), []any{id}, &manifest, &artifact); !found {
 		return err
 	}
-	if _, err := MoveManifest(ctx, tx, manifest, Published, Retired); err != nil {
+	if _, err := tx.Exec(ctx, `UPDATE durable_manifest`+tx.ByKey()+` SET status = ?, changed_us = ?, object_id = ?, artifact_id = ? WHERE name = ? AND status = ?`,
+		string(Replaced), tx.Now.UnixMicro(), id, artifact, manifest, string(Published)); err != nil {
 		return err
 	}
 	_, err := tx.Exec(ctx, `DELETE FROM durable_copy WHERE id = ?`, id)
@@ -161,10 +162,7 @@ func Due(ctx context.Context, tx *store.Tx, on host.ID, limit int) (due []sandbo
 		{`'volume', v.id, v.tenant, v.name FROM volume v LEFT JOIN durable_copy c ON c.id = v.id LEFT JOIN sandbox s ON s.id = v.sandbox_id
 			WHERE v.host_id = ? AND v.state = 'ready' AND COALESCE(s.state, 'terminated') = 'terminated'`, volumeCurrent},
 	} {
-		list, err := store.Collect(ctx, tx, func(r store.Scanner) (o sandbox.Object, err error) {
-			err = r.Scan(&o.Kind, &o.ID, &o.Tenant, &o.Name)
-			return o, err
-		}, `SELECT `+q.objects+` AND COALESCE(c.retry_us, 0) <= ? AND (c.manifest <> '' AND LENGTH(c.damage) = 0 AND `+q.current+`) IS NOT TRUE
+		list, err := store.Collect(ctx, tx, scanObject, `SELECT `+q.objects+` AND COALESCE(c.retry_us, 0) <= ? AND (c.manifest <> '' AND LENGTH(c.damage) = 0 AND `+q.current+`) IS NOT TRUE
 			ORDER BY COALESCE(c.failures, 0), COALESCE(c.as_of_us, 0), 2 LIMIT ?`, []byte(on), tx.Now.UnixMicro(), limit)
 		if err != nil {
 			return nil, err
@@ -178,6 +176,21 @@ func Due(ctx context.Context, tx *store.Tx, on host.ID, limit int) (due []sandbo
 func DeletePending(ctx context.Context, tx *store.Tx, id string) error {
 	_, err := tx.Exec(ctx, `DELETE FROM durable_copy WHERE id = ? AND manifest = ''`, id)
 	return err
+}
+
+// RequireNewer outdates a copy, and also any data on a host that is below the given generation or version.
+func RequireNewer(ctx context.Context, tx *store.Tx, id string, least int64) error {
+	_, err := tx.Exec(ctx, `UPDATE durable_copy SET generation = ?, host_generation = CASE WHEN host_generation < ? THEN ? ELSE host_generation END WHERE id = ?`,
+		int64(sandbox.NoGeneration), least, least, id)
+	return err
+}
+
+// WaiveNewer undoes RequireNewer for hosts, when a user has accepted the outdated copy.
+func WaiveNewer(ctx context.Context, tx *store.Tx, id string) error {
+	if unknown, err := tx.Row(ctx, `SELECT 1 FROM durable_manifest WHERE object_id = ? AND status = ? LIMIT 1`, []any{id, string(Unknown)}, new(int)); !unknown {
+		return err
+	}
+	return AcceptOlder(ctx, tx, id)
 }
 
 // AcceptOlder lets a host's data count as an object's latest state even if its copy is newer.

@@ -19,3 +19,9 @@ func PinStore(ctx context.Context, tx *store.Tx, identity string) (string, error
 	}
 	return identity, tx.Insert(ctx, store.ErrLostRace, `INSERT INTO durable_store (id, store_id) VALUES (1, ?)`, identity)
 }
+
+// UnpinStore lets the next use record another store.
+func UnpinStore(ctx context.Context, tx *store.Tx) error {
+	_, err := tx.Exec(ctx, `DELETE FROM durable_store WHERE id = 1`)
+	return err
+}

@@ -1,10 +1,10 @@
 package durabledb
 
 import (
+	"cmp"
 	"context"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
@@ -15,7 +15,9 @@ type Status string
 const (
 	Uploading Status = "uploading" // recorded before the upload, so that a crash leaks nothing
 	Published Status = "published" // a copy names it
-	Unknown   Status = "unknown"   // found in the object store without a row
+	Unknown   Status = "unknown"   // found in the object store without a row; kept for an operator
+	Replaced  Status = "replaced"  // kept for a time, because a backup may name it
+	Erased    Status = "erased"    // its object was deleted, and needs a tombstone
 	Retired   Status = "retired"   // due for deletion
 	Deleted   Status = "deleted"   // its chunks are due for collection
 )
@@ -25,12 +27,52 @@ type Manifest struct {
 	Name   string
 	Status Status
 	Lock   string // held by its upload
+	// Object and Artifact are IDs. They are empty in a row of version 0.3.0, and for an unreadable manifest.
+	Object, Artifact string
+	ChangedAt        time.Time // zero in a write: now
 }
 
-// AddManifest stores m, or returns fault.AlreadyExists.
+const selectManifests = `SELECT name, status, lock_name, object_id, artifact_id, changed_us FROM durable_manifest`
+
+func scanManifest(r store.Scanner) (m Manifest, err error) {
+	var changed int64
+	err = r.Scan(&m.Name, &m.Status, &m.Lock, &m.Object, &m.Artifact, &changed)
+	m.ChangedAt = time.UnixMicro(changed)
+	return m, err
+}
+
+// AddManifest stores m, which has a new name.
 func AddManifest(ctx context.Context, tx *store.Tx, m Manifest) error {
-	return tx.Insert(ctx, fault.New(fault.AlreadyExists, "manifest %s", m.Name),
-		`INSERT INTO durable_manifest (name, status, lock_name, changed_us) VALUES (?, ?, ?, ?)`, m.Name, string(m.Status), m.Lock, tx.Now.UnixMicro())
+	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO durable_manifest (name, status, lock_name, object_id, artifact_id, changed_us) VALUES (?, ?, ?, ?, ?, ?)`,
+		m.Name, string(m.Status), m.Lock, m.Object, m.Artifact, cmp.Or(m.ChangedAt, tx.Now).UnixMicro())
+}
+
+// GetManifest returns a row, or the zero Manifest.
+func GetManifest(ctx context.Context, tx *store.Tx, name string) (Manifest, error) {
+	m, _, err := store.First(ctx, tx, scanManifest, selectManifests+` WHERE name = ?`, name)
+	return m, err
+}
+
+// Manifests returns all rows, by name.
+func Manifests(ctx context.Context, tx *store.Tx) (map[string]Manifest, error) {
+	list, err := store.Collect(ctx, tx, scanManifest, selectManifests)
+	byName := make(map[string]Manifest, len(list))
+	for _, m := range list {
+		byName[m.Name] = m
+	}
+	return byName, err
+}
+
+// ClaimUnknown stores m and returns true, if its row is missing, unknown or that of an unfinished upload.
+func ClaimUnknown(ctx context.Context, tx *store.Tx, m Manifest) (bool, error) {
+	if _, err := tx.Exec(ctx, `DELETE FROM durable_manifest WHERE name = ? AND status IN (?, ?)`, m.Name, string(Unknown), string(Uploading)); err != nil {
+		return false, err
+	}
+	if other, err := GetManifest(ctx, tx, m.Name); err != nil || other.Name != "" {
+		return false, err
+	}
+	err := AddManifest(ctx, tx, m)
+	return err == nil, err
 }
 
 // MoveManifest changes a manifest's status, and reports whether it was from.
@@ -39,14 +81,11 @@ func MoveManifest(ctx context.Context, tx *store.Tx, name string, from, to Statu
 	return n > 0, err
 }
 
-// Unpublished returns the manifests that no copy names, except for the unknown ones that were found
-// after the given time.
-func Unpublished(ctx context.Context, tx *store.Tx, foundBefore time.Time) ([]Manifest, error) {
-	return store.Collect(ctx, tx, func(r store.Scanner) (m Manifest, err error) {
-		err = r.Scan(&m.Name, &m.Status, &m.Lock)
-		return m, err
-	}, `SELECT name, status, lock_name FROM durable_manifest WHERE status IN (?, ?, ?) OR status = ? AND changed_us < ?`,
-		string(Uploading), string(Retired), string(Deleted), string(Unknown), foundBefore.UnixMicro())
+// Unpublished returns the manifests that no copy names, except for the unknown ones and those that were
+// replaced after the given time.
+func Unpublished(ctx context.Context, tx *store.Tx, replacedBefore time.Time) ([]Manifest, error) {
+	return store.Collect(ctx, tx, scanManifest, selectManifests+` WHERE status IN (?, ?, ?, ?) OR status = ? AND changed_us < ?`,
+		string(Uploading), string(Erased), string(Retired), string(Deleted), string(Replaced), replacedBefore.UnixMicro())
 }
 
 // ForgetManifest removes the row of a deleted manifest.

@@ -20,7 +20,20 @@ const onNoHost = `SELECT 1` + copiesFrom + ` LEFT JOIN snapshot n ON n.id = c.id
 // outdated. It stays in that host's quarantine until the object has a holder again or is deleted.
 const withheld = `p.lock_name = '' AND EXISTS (` + onNoHost + ` AND (LENGTH(c.damage) > 0 OR c.kind = 'sandbox' AND NOT (` + sandboxCurrent + `)))`
 
-const selectSpares = `SELECT p.kind, p.id, p.host_id, p.generation, p.lock_name, p.used_us FROM durable_spare p WHERE NOT (` + withheld + `)`
+const (
+	selectAllSpares = `SELECT p.kind, p.id, p.host_id, p.generation, p.lock_name, p.used_us FROM durable_spare p`
+	selectSpares    = selectAllSpares + ` WHERE NOT (` + withheld + `)`
+)
+
+// AllSpares returns the spares of all hosts, including the withheld ones.
+func AllSpares(ctx context.Context, tx *store.Tx) ([]sandbox.Spare, error) {
+	return store.Collect(ctx, tx, scanSpare, selectAllSpares)
+}
+
+// HasSpare reports whether a host is known to have data of an object that it does not hold.
+func HasSpare(ctx context.Context, tx *store.Tx, id string, on host.ID) (bool, error) {
+	return tx.Row(ctx, `SELECT 1 FROM durable_spare WHERE id = ? AND host_id = ?`, []any{id, []byte(on)}, new(int))
+}
 
 // IsLastLocal reports whether a former holder has the data of an object that no host holds.
 func IsLastLocal(ctx context.Context, tx *store.Tx, id string, on host.ID) (bool, error) {

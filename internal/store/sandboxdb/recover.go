@@ -39,3 +39,29 @@ func SetGeneration(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
 	_, err := updateSandbox(ctx, tx, s, `generation = ?, ip = ?`, int64(s.Lifecycle.Generation), []byte(s.IP))
 	return err
 }
+
+// ReplaceSandbox is RecoverSandbox in place of a row in any state.
+func ReplaceSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
+	if _, err := tx.Exec(ctx, `DELETE FROM sandbox WHERE id = ?`, string(s.ID)); err != nil {
+		return err
+	}
+	return RecoverSandbox(ctx, tx, s)
+}
+
+// ReplaceSnapshot is RecoverSnapshot in place of a row in any state. It keeps the time of creation.
+func ReplaceSnapshot(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) error {
+	if _, err := tx.Exec(ctx, `DELETE FROM snapshot WHERE id = ?`, string(n.ID)); err != nil {
+		return err
+	}
+	if err := RecoverSnapshot(ctx, tx, n); err != nil {
+		return err
+	}
+	return tx.ExecVersioned(ctx, `UPDATE snapshot SET created_us = ? WHERE id = ?`, n.CreatedAt.UnixMicro(), string(n.ID))
+}
+
+// ReplaceVolume overwrites a row that a restore has outdated. A row that has changed is fault.VersionConflict.
+func ReplaceVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, holder sandbox.ID) error {
+	tx.LogTransition("volume", v.Name, "recovered", "", string(v.State))
+	return writeVolume(ctx, tx, v, `UPDATE volume`+tx.ByKey()+` SET version = version + 1, state = ?, id = ?, host_id = ?, size_bytes = ?, sandbox_id = ?`,
+		string(v.State), string(v.ID), []byte(v.HostID), v.Bytes, string(holder))
+}

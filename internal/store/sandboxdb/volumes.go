@@ -79,7 +79,7 @@ func ListVolumes(ctx context.Context, tx *store.Tx, f VolumeFilter) ([]sandbox.V
 // a later volume with the same name and version.
 const sameVolume = ` WHERE tenant = ? AND name = ? AND version = ? AND created_us = ?`
 
-// MoveVolume is the only function that changes a volume's state. It also writes the ID and the
+// MoveVolume changes a volume's state, as nothing else does but a recovery. It also writes the ID and the
 // host, and deletes the row in the final state. A row that has changed is fault.VersionConflict.
 func MoveVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, on sandbox.VolumeEvent) (sandbox.Volume, error) {
 	to, err := sandbox.VolumeMachine.Step(v.State, on, fsm.None{})

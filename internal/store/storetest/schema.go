@@ -53,6 +53,10 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{24, `ALTER TABLE definition DROP COLUMN superseded_us`},
 		{27, `ALTER TABLE durable_copy DROP COLUMN host_generation`},
 		{28, `ALTER TABLE tenant_secret DROP COLUMN headers`},
+		{30, `DROP INDEX durable_manifest_object_id`},
+		{30, `DROP INDEX durable_manifest_artifact_id`},
+		{30, `ALTER TABLE durable_manifest DROP COLUMN object_id`},
+		{30, `ALTER TABLE durable_manifest DROP COLUMN artifact_id`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {

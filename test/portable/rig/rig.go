@@ -53,6 +53,7 @@ type Cluster struct {
 	StoreDir string // has the objects of the store, on S3 too
 	API      *client.Client
 	URL      string // of the master
+	DSN      string // of MariaDB; empty unless Options.Shared
 	Master   *Process
 	Center   *Process
 	Hosts    []*Host
@@ -99,8 +100,9 @@ func New(tb testing.TB, o Options) *Cluster {
 		s3 := service.S3(tb)
 		c.S3, c.StoreDir = c.newRelay(ip+":9000", strings.TrimPrefix(s3.Endpoint, "http://")), filepath.Join(s3.Dir, s3.Bucket)
 		c.env = append(c.env, "PADDOCK_ALLOWED_REDIRECTS="+ip+":9000")
+		c.DSN = service.MariaDB(tb)
 		storage = []string{
-			"PADDOCK_DATABASE_DSN=" + service.MariaDB(tb), "CUBE_ARTIFACT_STORE_BACKEND=s3", "CUBE_S3_ENDPOINT=http://" + ip + ":9000",
+			"PADDOCK_DATABASE_DSN=" + c.DSN, "CUBE_ARTIFACT_STORE_BACKEND=s3", "CUBE_S3_ENDPOINT=http://" + ip + ":9000",
 			"CUBE_S3_BUCKET=" + s3.Bucket, "CUBE_S3_ACCESS_KEY=" + s3.AccessKey, "CUBE_S3_SECRET_KEY=" + s3.SecretKey, "CUBE_S3_REGION=" + s3.Region,
 		}
 	}

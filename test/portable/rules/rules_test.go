@@ -14,7 +14,6 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
-	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/test/portable/rig"
 	"github.com/paddock-dev/paddock/test/tier"
 )
@@ -319,8 +318,7 @@ func restoredDatabase(c *cluster) {
 	c.Must("volume", "create", "data", "--size", "16Mi")
 	id := c.createOnFirst(rig.Template, "--volume", "data:/data")
 	c.Check(c.pauseDurably(id))
-	file, backup := filepath.Join(c.Dir, "control", "paddock.db"), filepath.Join(c.Dir, "backup.db")
-	c.Check(store.CopySQLite(ctx, file, backup))
+	backup := c.backUp()
 
 	c.Hosts[0].Cubelet.Kill()
 	c.Must("sandbox", "resume", id)
@@ -331,23 +329,12 @@ func restoredDatabase(c *cluster) {
 	snapshot, err := c.API.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: other, Durable: true})
 	c.Check(err)
 	c.Must("sandbox", "delete", other)
-	unknown := c.manifest(snapshot.SnapshotID)
 
-	c.Master.Kill()
-	c.Center.Kill()
-	c.Check(errors.Join(c.db.Close(), os.RemoveAll(file+"-wal"), os.RemoveAll(file+"-shm"), os.Rename(backup, file)))
-	c.db, err = store.Open(ctx, store.Options{DSN: "sqlite:" + file})
-	c.Check(err)
-	c.Master.Start()
+	c.restore(backup)
 	c.await(id, "PAUSED nowhere OUTDATED")
 	c.recoverPaused("host1", id)
 	c.shell(id, "cat /data/file", "later")
 	c.Check(c.volumeIs("data", "IN_USE host1 OUTDATED"))
 
-	c.sql(`UPDATE durable_manifest SET lock_name = '' WHERE status = 'unknown'`) // waits for the row
-	_, err = os.Stat(unknown)
-	c.Check(err)
-	c.sql(`UPDATE durable_manifest SET changed_us = 0 WHERE status = 'unknown'`)
-	_, err = c.API.DeleteQuarantined(ctx, snapshot.HostID, snapshot.SnapshotID)
-	c.Check(err)
+	c.recovers(nil, "adopt "+snapshot.SnapshotID)
 }

@@ -67,8 +67,10 @@ func otherStore(c *cluster) {
 
 	c.Master.Kill()
 	c.Check(os.RemoveAll(c.stateDir()))
-	c.sql(`DELETE FROM durable_store`)
 	c.Master.Start()
+	c.soon("recover", "--take-over", "--dry-run")
+	c.failsWith(c.pauseDurably(local), "not_durable", "--take-over")
+	c.Must("recover", "--take-over")
 	c.await(stored, "PAUSED host0 FAILED")
 	c.soon("sandbox", "pause", "--durable", stored)
 	c.Check(c.is(stored, "PAUSED host0 DURABLE"))

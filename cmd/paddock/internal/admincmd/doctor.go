@@ -115,6 +115,7 @@ func runChecks(ctx context.Context, a *cli.App) []finding {
 	if datadir.Holder(l.DataDir, "master") != 0 {
 		list = append(list, checkDomainFilter(ctx, a)...)
 	}
+	list = append(list, checkInstallation(ctx, a)...)
 	return append(list, checkResources(l.Config)...)
 }
 

@@ -291,6 +291,11 @@ func (p *process) openMaster(ctx context.Context, listeners map[string]net.Liste
 	if err != nil {
 		return err
 	}
+	if listeners["cubelet"] != nil {
+		if err := p.finalizeIfAlone(ctx, db); err != nil {
+			return err
+		}
+	}
 	if err := p.resolveOpenGuests(ctx, db); err != nil {
 		return err
 	}

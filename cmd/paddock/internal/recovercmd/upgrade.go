@@ -1,0 +1,26 @@
+package recovercmd
+
+import (
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+)
+
+// UpgradeCommand returns `paddock upgrade`.
+func UpgradeCommand(a *cli.App) *cobra.Command {
+	c := &cobra.Command{Use: "upgrade", Short: "Finish the upgrade of a cluster"}
+	c.AddCommand(&cobra.Command{
+		Use: "finalize", Short: "Allow formats that the previous release cannot read", Args: cli.Args(0, 0),
+		Long: `An upgraded cluster writes only what the previous release can read, until this command has run.
+Run it when every role has the new version. It cannot be undone.`,
+		Example: "  paddock upgrade finalize",
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
+			own, err := api.FinalizeUpgrade(c.Context())
+			return a.ShowResult(own, err, func(w io.Writer) { cli.Printf(w, "the installation writes format %d\n", own.Format) })
+		}),
+	})
+	return c
+}

@@ -1,0 +1,47 @@
+package durable
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
+)
+
+// Erase follows the commit of a user's delete. It frees the quota of the object's copies, and tells the store,
+// so that no restored database adopts them. The Collector finishes what fails here.
+func (svc *Service) Erase(ctx context.Context, id string) {
+	if err := svc.erase(ctx, id); err != nil {
+		svc.Log.WarnContext(ctx, "failed to record a delete in the object store; will retry", slog.String("id", id), slog.String("error", err.Error()))
+	}
+}
+
+func (svc *Service) erase(ctx context.Context, id string) error {
+	ctx, cancel := svc.Tasks.Detach(ctx, briefTimeout)
+	defer cancel()
+	if stored, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (bool, error) { return durabledb.HasCopies(ctx, tx, id) }); !stored {
+		return err
+	}
+	if err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return durabledb.Erase(ctx, tx, id) }); err != nil {
+		return err
+	}
+	return svc.putTombstone(ctx, id)
+}
+
+// putTombstone records an object's deletion in the store, and then lets the Collector remove its copies.
+func (svc *Service) putTombstone(ctx context.Context, id string) error {
+	s, err := svc.openStore(ctx)
+	if err != nil {
+		return err
+	}
+	if err := svc.checkWritable(ctx); err != nil {
+		return err
+	}
+	if err := s.PutTombstone(ctx, id); err != nil {
+		return err
+	}
+	if err := s.Advance(ctx); err != nil {
+		svc.advanced.Store(false) // a full store must still be able to free space
+	}
+	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return durabledb.RetireErased(ctx, tx, id) })
+}

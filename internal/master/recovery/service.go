@@ -1,0 +1,71 @@
+// Package recovery brings a restored database up to date with the object store, ends the suspension of
+// deletions, and finalizes upgrades.
+package recovery
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/lifecycle"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
+)
+
+// Service serves the routes of the installation.
+type Service struct {
+	DB        *masterdb.DB
+	Durable   *durable.Service
+	Lifecycle *lifecycle.Service
+}
+
+// Routes returns the routes of the installation.
+func (svc *Service) Routes() []httpapi.Route {
+	return httpapi.Tagged("installation",
+		httpapi.Operator.Route("GET", "/cube/installation", "Get the installation's ID and format, and the reasons why nothing is deleted.", httpapi.NoBody(svc.serveGet)),
+		httpapi.Operator.Route("POST", "/cube/installation/finalize", "Allow formats that the previous release cannot read.", httpapi.NoBody(svc.serveFinalize)),
+		httpapi.Operator.Route("POST", "/cube/installation/recover", "Adopt durable state that is newer than the database, and allow deletions again.", httpapi.JSON(httpapi.Strict, svc.serveRecover)),
+	)
+}
+
+func (svc *Service) serveGet(r *http.Request) (client.InstallationResponse, error) {
+	ctx := r.Context()
+	return store.Read(ctx, svc.DB, func(tx *store.Tx) (resp client.InstallationResponse, _ error) {
+		own, err := installdb.Get(ctx, tx)
+		if err != nil {
+			return resp, err
+		}
+		resp.Envelope, resp.Installation = httpapi.OK(r, ""), client.Installation{ID: own.ID, Format: own.Format, LatestFormat: installdb.Latest}
+		problems, err := installdb.Problems(ctx, tx)
+		for _, l := range problems {
+			resp.Installation.Suspensions = append(resp.Installation.Suspensions, suspension(l))
+		}
+		return resp, err
+	})
+}
+
+func suspension(l installdb.Location) client.Suspension {
+	return client.Suspension{Location: l.Name, Problem: string(l.Problem), Message: l.Err().Error()}
+}
+
+func (svc *Service) serveFinalize(r *http.Request) (client.InstallationResponse, error) {
+	if err := Finalize(r.Context(), svc.DB.Store); err != nil {
+		return client.InstallationResponse{}, err
+	}
+	return svc.serveGet(r)
+}
+
+// Finalize lets the installation write the latest format.
+func Finalize(ctx context.Context, db *store.Store) error {
+	return db.Update(ctx, func(tx *store.Tx) error {
+		if changed, err := installdb.Finalize(ctx, tx); !changed {
+			return err
+		}
+		return audit.Record(ctx, tx, audit.ActionUpgradeFinalize, "format "+strconv.Itoa(installdb.Latest))
+	})
+}

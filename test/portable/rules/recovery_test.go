@@ -1,0 +1,268 @@
+package rules
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/portable/rig"
+	"github.com/paddock-dev/paddock/test/tier"
+)
+
+func TestRecoverOnEmptyHost(t *testing.T) { play(t, backupAndStoreOnly) }
+
+func TestRecoverBesideHosts(t *testing.T) {
+	tier.Long(t)
+	play(t, retainedCopy, failedCreateAfterRestore, damagedNewerCopy, emptyDatabase)
+}
+
+func (c *cluster) databaseFile() string { return filepath.Join(c.Dir, "control", "paddock.db") }
+
+func (c *cluster) backUp() string {
+	backup := filepath.Join(c.Dir, "backup.db")
+	c.Check(store.CopySQLite(c.t.Context(), c.databaseFile(), backup))
+	return backup
+}
+
+// restore restarts the control roles on a backup, or on an empty database.
+func (c *cluster) restore(backup string, env ...string) {
+	c.Master.Kill()
+	c.Center.Kill()
+	file := c.databaseFile()
+	err := errors.Join(c.db.Close(), os.RemoveAll(file+"-wal"), os.RemoveAll(file+"-shm"), os.Remove(file))
+	if c.Check(err); backup != "" {
+		c.Check(os.Rename(backup, file))
+	}
+	c.Master.Start(env...)
+	c.Center.Start()
+	c.db, err = store.Open(c.t.Context(), store.Options{DSN: "sqlite:" + file})
+	c.Check(err)
+}
+
+// awaitSuspension waits until the master has compared these locations.
+func (c *cluster) awaitSuspension(locations ...string) {
+	c.t.Helper()
+	c.Eventually("a suspension", func() error {
+		own, err := c.API.Installation(c.t.Context())
+		for _, l := range locations {
+			if !strings.Contains(fmt.Sprint(own.Suspensions), l) {
+				return errors.Join(err, fmt.Errorf("%v lacks %s", own.Suspensions, l))
+			}
+		}
+		return nil
+	})
+}
+
+// recovers checks the items of a dry run, and then of the recovery itself.
+func (c *cluster) recovers(flags []string, want ...string) {
+	c.t.Helper()
+	slices.Sort(want)
+	for _, dryRun := range []bool{true, false} {
+		out, _, err := c.Try(append([]string{"recover", "-o", "json", fmt.Sprint("--dry-run=", dryRun)}, flags...)...)
+		if fails := !dryRun && strings.Contains(fmt.Sprint(want), "keep "); fails != (err != nil) {
+			c.t.Fatalf("dry run %v: %v\n%s", dryRun, err, out)
+		}
+		var resp client.RecoverResponse
+		c.Check(json.NewDecoder(strings.NewReader(out)).Decode(&resp))
+		var got []string
+		for _, item := range resp.Items {
+			if item.Kind != "template" {
+				got = append(got, item.Action+" "+cmp.Or(item.Name, item.ID))
+			}
+		}
+		if slices.Sort(got); !slices.Equal(got, want) {
+			c.t.Fatalf("dry run %v: got %s, want %q", dryRun, out, want)
+		}
+	}
+}
+
+// useVolume runs a script with a volume at /data, and makes the volume durable.
+func (c *cluster) useVolume(name, script, want string) {
+	c.t.Helper()
+	id := c.create(rig.Template, "--volume", name+":/data")
+	c.shell(id, script, want)
+	c.Must("sandbox", "delete", id)
+	c.Must("volume", "persist", name)
+}
+
+func (c *cluster) mount(name string) error {
+	_, err := c.API.CreateSandbox(c.t.Context(), client.SandboxCreateRequest{TemplateID: rig.Template, NamedVolumes: []client.NamedVolumeMount{{Name: name, Path: "/data"}}})
+	return err
+}
+
+func (c *cluster) storedFiles(suffix string) []string {
+	files, err := filepath.Glob(filepath.Join(c.stateDir(), "*"+suffix))
+	c.Check(err)
+	return files
+}
+
+// The only host and the database are lost. Every kind of change has followed the backup.
+func backupAndStoreOnly(c *cluster) {
+	ctx := c.t.Context()
+	c.Must("host", "cordon", "host1")
+	for _, name := range []string{"held", "unused", "deleted"} {
+		c.Must("volume", "create", name, "--size", "16Mi")
+	}
+	c.useVolume("deleted", "true", "")
+	changed := c.create(rig.Template, "--volume", "held:/data")
+	c.Check(c.pauseDurably(changed))
+	backup := c.backUp()
+
+	c.Must("sandbox", "resume", changed)
+	c.shell(changed, "echo later >/data/file; httpd -p 8080", "")
+	c.Check(c.pauseDurably(changed))
+	c.useVolume("unused", "echo first >/data/file", "")
+	info, err := c.API.GetTemplate(ctx, rig.Template)
+	c.Check(err)
+	c.Must("tpl", "create-from-image", "--image", info.ImageInfo, "--alias", "newer", "--writable-layer-size", "96Mi", "--distribution", "on_demand")
+	c.Must("tpl", "share", "newer")
+	c.Must("tenant", "create", "acme")
+	created, err := client.New(c.URL, c.Must("key", "create", "--tenant", "acme", "--name", "test")).CreateSandbox(ctx, client.SandboxCreateRequest{
+		TemplateID: "newer", Containers: []client.Container{{Resources: &client.ResourceSpec{CPU: "1", Mem: "128Mi"}}},
+	})
+	c.Check(err)
+	added := created.SandboxID
+	c.shell(added, "echo added >/root/file", "")
+	snapshot, unwanted := c.Must("sandbox", "snapshot", "--durable", added), c.Must("sandbox", "snapshot", "--durable", added)
+	c.Check(c.pauseDurably(added))
+	c.Master.Start("PADDOCK_SWEEP_INTERVAL=1h") // so that the deleted data stays in the store
+	c.soon("volume", "delete", "deleted")
+	c.Must("snapshot", "delete", unwanted)
+
+	c.Hosts[0].Wipe()
+	stored := c.storedFiles(".manifest")
+	c.restore(backup, rig.Impatient, "PADDOCK_DURABLE_RETENTION=1ms")
+	c.awaitSuspension("saved state", "artifact", "host1")
+	c.soon("host", "remove", "--force", "host0")
+	c.Must("host", "uncordon", "host1")
+	c.failsWith(c.resume(client.ResumeRequest{SandboxID: changed}), "copy_outdated")
+	c.failsWith(c.mount("unused"), "volume_lost")
+	if left := c.storedFiles(".manifest"); !slices.Equal(left, stored) {
+		c.t.Fatalf("the restored database left %q of %q", left, stored)
+	}
+
+	c.Master.Start()
+	c.recovers(nil, "adopt "+changed, "adopt held", "adopt unused", "adopt "+added, "adopt "+snapshot, "delete deleted")
+	c.recovers(nil)
+	c.useVolume("unused", "cat /data/file", "first")
+	c.soon("sandbox", "resume", changed)
+	c.shell(changed, "pidof httpd >/dev/null; cat /data/file", "later")
+	c.Check(c.volumeIs("held", "IN_USE host1 OUTDATED"))
+	c.soon("sandbox", "resume", added)
+	c.shell(added, "cat /root/file; rm /root/file", "added")
+	c.Must("sandbox", "rollback", added, snapshot)
+	c.shell(added, "cat /root/file", "added")
+	c.failsWith(c.mount("deleted"), "volume_not_found")
+	c.Must("sandbox", "delete", added)
+	c.Must("snapshot", "delete", snapshot)
+	if usage, err := c.API.GetTenantUsage(ctx, client.TenantUsageQuery{Tenant: "acme"}); err != nil || usage.Data[0].Current.StorageBytes != 0 {
+		c.t.Fatalf("deleted copies still count: %+v, %v", usage, err)
+	}
+	c.Hosts[0].Boot()
+}
+
+// A replaced copy stays for its retention, and its removal is audited.
+func retainedCopy(c *cluster) {
+	id := c.create(rig.Template)
+	c.Check(c.pauseDurably(id))
+	first := c.manifest(id)
+	c.Must("sandbox", "resume", id)
+	c.Check(c.pauseDurably(id))
+	gone := func(file string) {
+		c.Eventually("the removal of "+file, func() error {
+			if _, err := os.Stat(file); err == nil {
+				return errors.New("it exists")
+			}
+			return nil
+		})
+	}
+	other := c.create(rig.Template) // its removal shows that the collector has run
+	c.Check(c.pauseDurably(other))
+	deleted := c.manifest(other)
+	c.Must("sandbox", "delete", other)
+	gone(deleted)
+	_, err := os.Stat(first)
+	c.Check(err)
+	c.Master.Start("PADDOCK_DURABLE_RETENTION=1s")
+	gone(first)
+	c.sql(`UPDATE audit SET action = action WHERE action = 'state.expire'`) // waits for the entry
+	c.Master.Start()
+}
+
+// A volume has moved and changed since the backup, and only its new host has those writes.
+func failedCreateAfterRestore(c *cluster) {
+	c.Must("volume", "create", "data", "--size", "16Mi")
+	c.Must("host", "cordon", "host1")
+	c.useVolume("data", "echo first >/data/file", "")
+	c.Must("host", "uncordon", "host1")
+	backup := c.backUp()
+	c.Hosts[0].Cubelet.Kill()
+	c.Must("host", "cordon", "host0")
+	id := c.create(rig.Template, "--volume", "data:/data")
+	c.shell(id, "echo second >/data/file", "")
+	c.Must("sandbox", "delete", id)
+
+	c.restore(backup, rig.Impatient, "PADDOCK_SWEEP_INTERVAL=1h")
+	c.awaitSuspension("host1")
+	c.soon("host", "remove", "--force", "host0")
+	if c.mount("data") == nil {
+		c.t.Fatal("the older copy was mounted")
+	}
+	c.Master.Start()
+	c.recovers(nil)
+	c.soon("host", "quarantine", "recover", "host1", "--all")
+	c.useVolume("data", "cat /data/file", "second")
+	c.Hosts[0].Wipe()
+	c.Hosts[0].Boot()
+	c.Hosts[0].Await("healthy")
+}
+
+// A copy that cannot be adopted stays until an operator discards it, and the backup's copy needs consent.
+func damagedNewerCopy(c *cluster) {
+	id := c.createOnFirst(rig.Template)
+	c.shell(id, "echo first >/root/file", "")
+	c.Check(c.pauseDurably(id))
+	backup := c.backUp()
+	c.Must("sandbox", "resume", id)
+	c.Check(c.pauseDurably(id))
+	c.Hosts[0].Wipe()
+	c.Check(os.Truncate(c.manifest(id), 40))
+	c.restore(backup)
+	c.awaitSuspension("saved state", "host1")
+	c.removeFirst()
+	c.recovers(nil, "keep "+id)
+	c.recovers([]string{"--discard"}, "discard "+id)
+	c.failsWith(c.resume(client.ResumeRequest{SandboxID: id}), "copy_outdated")
+	c.soon("sandbox", "resume", "--allow-outdated", id)
+	c.shell(id, "cat /root/file", "first")
+	c.Check(c.pauseDurably(id))
+	c.Hosts[0].Boot()
+	c.Hosts[0].Await("healthy")
+}
+
+// The database is lost without a backup.
+func emptyDatabase(c *cluster) {
+	id := c.createOnFirst(rig.Template)
+	c.Check(c.pauseDurably(id))
+	c.Must("sandbox", "resume", id)
+	c.shell(id, "echo later >/root/file", "")
+	c.restore("")
+	c.awaitSuspension("saved state", "artifact", "host0")
+	c.Hosts[0].Await("healthy")
+	c.Hosts[1].Await("healthy")
+	if _, stderr, err := c.Try("recover"); err == nil || !strings.Contains(stderr, "--take-over") {
+		c.t.Fatalf("an empty database has claimed the store: %v: %s", err, stderr)
+	}
+	c.recovers([]string{"--take-over"}, "adopt "+id)
+	c.soon("sandbox", "resume", id)
+	c.shell(id, "cat /root/file", "later")
+	c.create(rig.Template)
+}
