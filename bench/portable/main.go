@@ -1,5 +1,5 @@
-// Command portable measures durable pauses and resumes on another host, through the real programs and with
-// the store in a directory. The data is random, so compression saves nothing.
+// Command portable measures durable pauses and resumes on another host, through the real programs: times
+// with the store in a directory, and requests on S3. The data is random, so compression saves nothing.
 package main
 
 import (
@@ -10,14 +10,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
 )
 
 type options struct {
-	bin         string
-	mib, rounds int
+	bin                  string
+	mib, rounds, uploads int
 }
 
 func main() { bench.Main("bench/portable", run) }
@@ -28,24 +29,32 @@ func run(ctx context.Context) error {
 	flag.StringVar(&o.bin, "bin", cmp.Or(os.Getenv("PADDOCK_BIN"), "bin"), "directory of the paddock, paddock-guest and runsc to measure; also PADDOCK_BIN")
 	flag.IntVar(&o.mib, "mib", 512, "size of the memory, of the files and of the volume's data, a multiple of 64; the disk needs about ten times that")
 	flag.IntVar(&o.rounds, "n", 3, "rounds")
-	only := flag.String("only", "", "volume: only move a volume, which needs no memory and less than half of the disk space")
+	flag.IntVar(&o.uploads, "uploads", 50, "uploads before the late resume on S3")
+	only := flag.String("only", "", "dir or s3: only that store; volume: only move a volume, which needs no memory and less than half of the disk space")
 	flag.Parse()
-	if o.rounds < 1 || o.mib < blockMiB || o.mib%blockMiB != 0 || *only != "" && *only != "volume" {
-		return errors.New("-n must be positive, -mib a multiple of 64, and -only empty or volume")
+	if o.rounds < 1 || o.uploads < 1 || o.mib < blockMiB || o.mib%blockMiB != 0 || !slices.Contains([]string{"", "dir", "s3", "volume"}, *only) {
+		return errors.New("-n and -uploads must be positive, -mib a multiple of 64, and -only empty, dir, s3 or volume")
 	}
 	bench.Check(bench.Isolate())
 	o.bin = bench.Must(filepath.Abs(o.bin))
-	r, figures := newRig(ctx, o), []bench.Figure(nil)
-	err := bench.Try("measure", func() {
-		if r.open(); *only == "" {
-			figures = r.measureSandbox()
-		}
-		figures = append(figures, r.measureVolume())
-	})
-	if err := errors.Join(err, r.close()); err != nil {
-		return err
+	var figures []bench.Figure
+	measure := func(prefix string, do func(*rig) []bench.Figure) {
+		r := newRig(ctx, o)
+		bench.Check(errors.Join(bench.Try("measure", func() { figures = append(figures, do(r)...) }), r.close()))
+		figures = append(figures, r.memory(prefix+"master_memory", "master"), r.memory(prefix+"host_memory", hosts...))
 	}
-	return bench.Print(os.Stdout, *asJSON, append(figures, r.memory("portable.master_memory", "master"), r.memory("portable.host_memory", hosts...))...)
+	if *only != "s3" {
+		measure("portable.", func(r *rig) (figures []bench.Figure) {
+			if r.open(); *only != "volume" {
+				figures = r.measureSandbox()
+			}
+			return append(figures, r.measureVolume())
+		})
+	}
+	if *only == "" || *only == "s3" {
+		measure("portable.s3_", (*rig).measureS3)
+	}
+	return bench.Print(os.Stdout, *asJSON, figures...)
 }
 
 // memory reports the growth of processes that have ended.

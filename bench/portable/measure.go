@@ -45,9 +45,9 @@ func (r *rig) create(memoryMiB int, volumes ...client.NamedVolumeMount) string {
 
 // pause returns the sandbox's host, and the bytes that the pause added to the store.
 func (r *rig) pause(s *samples, q client.PauseRequest) (host string, added float64) {
-	before := r.files("master", "saved-state")
+	before := r.files(r.store)
 	r.take(s, func() { host = bench.Must(r.api.PauseSandbox(r.ctx, q)).HostID })
-	for path, size := range r.files("master", "saved-state") {
+	for path, size := range r.files(r.store) {
 		added += float64(size - before[path])
 	}
 	return host, added

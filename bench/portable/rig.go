@@ -43,6 +43,7 @@ type rig struct {
 	options
 	ctx       context.Context
 	dir       string
+	store     string // the files of saved state, below dir
 	env       []string
 	api       *client.Client
 	processes map[string]*exec.Cmd
@@ -53,7 +54,7 @@ type rig struct {
 func newRig(ctx context.Context, o options) *rig {
 	dir, key := bench.Must(os.MkdirTemp("", "paddock-bench-")), id.New("e2b_")
 	return &rig{
-		options: o, ctx: ctx, dir: dir, api: client.New("http://"+master, key), processes: map[string]*exec.Cmd{}, peakKiB: map[string]int64{}, idleKiB: map[string]int64{},
+		options: o, ctx: ctx, dir: dir, store: "master/saved-state", api: client.New("http://"+master, key), processes: map[string]*exec.Cmd{}, peakKiB: map[string]int64{}, idleKiB: map[string]int64{},
 		env: append(os.Environ(),
 			"PADDOCK_DATA_DIR="+filepath.Join(dir, "master"), "PADDOCK_MASTER_LISTEN="+master, "PADDOCK_API_KEY="+key,
 			"PADDOCK_HOST_TOKEN="+id.New("host-token-"), "CUBE_TEMPLATE_CALLBACK_TOKEN="+id.New("callback-"),

@@ -71,11 +71,13 @@ func list(t *testing.T, dir string) (names []string) {
 func TestHostState(t *testing.T) {
 	kept := []string{
 		"artifacts/.store-id", "artifacts/a.ext4", "artifacts/b.ext4.manifest", "artifacts/chunks/0/0a",
+		"saved-state/copy-1.record", "saved-state/sb-1.deleted",
 		"saved-state/.store-id", "saved-state/chunks/0/0a", "saved-state/copy-1.manifest", "cubelet/volumes/free.generation", "cubelet/volumes/free.loan",
 		"cubelet/images/a.ext4", "cubelet/quota.json", "cubelet/sandboxes/paused/kept-2/kept.json",
 		"cubelet/sandboxes/paused/kept-2/layer.tar", "cubelet/snapshots/s/kept.json", "cubelet/volumes/free.ext4", "objects/revisions/r/bundle", "secrets/tls/ca.key",
 	}
 	from := newDir(t, append(kept,
+		"saved-state/.owner-saved-state", "saved-state/packs/writers/copy-2.draft", "saved-state/packs/queue/any.copy-1.1",
 		"artifacts/chunks/pending/1.sweep", "artifacts/chunks/pending/c.ext4.1.draft",
 		"artifacts/.put-1", "layers/blob", "work/scratch", "master.lock", "cli.json", "cubelet/tag", "cubelet/revision", "cubelet/images/b.part",
 		"cubelet/sandboxes/paused/runtime/state", "cubelet/sandboxes/torn/journal.json", "cubelet/sandboxes/saved/autosave.tar",

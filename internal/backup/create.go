@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/blob"
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/clientfile"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -34,6 +35,7 @@ type creator struct {
 	*writer
 	manifest Manifest
 	pins     map[string]pin // by the name of the manifest
+	release  func()         // ends the hold on packs, or is nil
 }
 
 // Create writes an archive to out. The roles may be running.
@@ -56,7 +58,7 @@ func Create(ctx context.Context, out io.Writer, o Options) (Manifest, error) {
 	}
 	c := &creator{o, w, Manifest{
 		Format: format, Version: o.Version, CreatedAt: time.Now().UTC().Truncate(time.Second), DataDir: cfg.DataDir, NodeID: cfg.Cubelet.NodeID, Omitted: []string{},
-	}, map[string]pin{}}
+	}, map[string]pin{}, nil}
 	defer c.unpinDurable()
 	// The cubelet may get its ID from a variable that this command does not have.
 	if id, err := os.ReadFile(c.local("cubelet/" + config.NodeIDFile)); err == nil && len(id) > 0 {
@@ -80,9 +82,10 @@ func Create(ctx context.Context, out io.Writer, o Options) (Manifest, error) {
 	return c.manifest, nil
 }
 
-// complete excludes the temporary files of writes in progress.
+// complete excludes the temporary files of writes in progress, and the mark of a store's owner, which
+// may be ahead of the saved database.
 func complete(base string) bool {
-	return !slices.ContainsFunc([]string{".put-", ".new-", ".store-id-"}, func(prefix string) bool { return strings.HasPrefix(base, prefix) })
+	return !slices.ContainsFunc([]string{".put-", ".new-", ".store-id-", blob.OwnerPrefix}, func(prefix string) bool { return strings.HasPrefix(base, prefix) })
 }
 
 // stored also excludes the markers of the chunk store's operations in progress.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"maps"
@@ -10,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/blob"
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
@@ -24,10 +27,31 @@ type pin struct {
 	manifest []byte // only if the store did not accept the draft
 }
 
-// pinDurable copies the manifests of durable state to drafts, whose chunks no collector removes. The
-// master may replace a copy that the saved database names at any time.
+// packStore returns the store of durable state, or nil if it has no directory.
+func (c *creator) packStore() *chunks.Store {
+	dir := blob.FindDir(c.Config.ArtifactStore.StateDir, blob.Namespace{
+		Noun: "saved state", Unavailable: fault.BackupFailed, CheckKey: func(string) error { return nil },
+		Missing: func(key, _ string) error { return errNotStored(key) },
+	})
+	if dir == nil {
+		return nil
+	}
+	return chunks.New(dir, chunks.Faults{Missing: fault.DurableCopyMissing, Corrupt: fault.DurableCopyDamaged, Unavailable: fault.BackupFailed})
+}
+
+func errNotStored(key string) error {
+	return fault.New(fault.DurableCopyMissing, "%s is not in the store", key)
+}
+
+// pinDurable holds the packs, and copies the manifests of durable state to drafts, whose loose chunks no
+// collector removes. The master may replace a copy that the saved database names at any time.
 func (c *creator) pinDurable() error {
 	dir := c.Config.ArtifactStore.StateDir
+	if _, err := os.Stat(filepath.Join(dir, chunks.PacksDir)); err == nil && c.release == nil {
+		if store := c.packStore(); store != nil {
+			c.release, _ = store.Hold(c.ctx) // durableCopy warns if a pack goes meanwhile
+		}
+	}
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		if _, pinned := c.pins[e.Name()]; pinned || !strings.HasSuffix(e.Name(), chunks.ManifestSuffix) {
@@ -53,6 +77,9 @@ func (c *creator) pinDurable() error {
 }
 
 func (c *creator) unpinDurable() {
+	if c.release != nil {
+		c.release()
+	}
 	for _, p := range c.pins {
 		if p.draft != "" {
 			_ = os.Remove(p.draft) // otherwise it expires
@@ -60,21 +87,45 @@ func (c *creator) unpinDurable() {
 	}
 }
 
-// durable adds the pinned copies.
+// durable adds the pinned copies, and the records beside them.
 func (c *creator) durable() error {
-	err := c.tree(durableDir, c.Config.ArtifactStore.StateDir, func(base string) bool {
-		return stored(base) && !strings.HasSuffix(base, chunks.ManifestSuffix)
+	dir, added := c.Config.ArtifactStore.StateDir, map[string]bool{}
+	err := walk(dir, func(key string) error {
+		if !stored(path.Base(key)) || strings.HasSuffix(key, chunks.ManifestSuffix) || chunks.IsPackKey(key) && !chunks.IsTrimKey(key) {
+			return nil
+		}
+		return c.path(path.Join(durableDir, key), filepath.Join(dir, key))
 	})
 	for _, name := range slices.Sorted(maps.Keys(c.pins)) {
 		if err == nil {
-			err = c.durableCopy(name, c.pins[name])
+			err = c.durableCopy(name, c.pins[name], added)
 		}
 	}
 	return err
 }
 
+// packs adds the objects of a packed copy that are not in added. A walk could miss a pack that is being trimmed.
+func (c *creator) packs(name string, manifest []byte, added map[string]bool) error {
+	store := c.packStore()
+	if store == nil {
+		return errNotStored(name)
+	}
+	return store.EachObject(c.ctx, strings.TrimSuffix(name, chunks.ManifestSuffix), manifest, func(key string) error {
+		if added[key] {
+			return nil
+		}
+		f, err := openRegular(filepath.Join(c.Config.ArtifactStore.StateDir, key))
+		if f == nil {
+			return cmp.Or(err, errNotStored(key))
+		}
+		defer f.Close()
+		added[key] = true
+		return c.file(path.Join(durableDir, key), f)
+	})
+}
+
 // durableCopy adds a manifest after its chunks, and counts the copy if it is complete.
-func (c *creator) durableCopy(name string, p pin) (err error) {
+func (c *creator) durableCopy(name string, p pin, added map[string]bool) (err error) {
 	if p.draft != "" {
 		if p.manifest, err = os.ReadFile(p.draft); err != nil { // an expired draft has not protected its chunks
 			return err
@@ -85,7 +136,11 @@ func (c *creator) durableCopy(name string, p pin) (err error) {
 		_, err := os.Stat(filepath.Join(c.Config.ArtifactStore.StateDir, key))
 		return err != nil
 	})
-	switch {
+	switch err := c.packs(name, p.manifest, added); {
+	case errors.Is(err, fault.DurableCopyMissing), errors.Is(err, fault.DurableCopyDamaged):
+		c.omit("a part of the durable copy %s (%v): keep your earlier backups", name, err)
+	case err != nil:
+		return err
 	case !ok:
 		c.omit("the durable copy %s, whose manifest is damaged: keep your earlier backups", name)
 	case missing >= 0:

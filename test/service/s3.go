@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -24,18 +25,43 @@ type S3Config struct {
 }
 
 // S3 returns how to reach a fresh bucket on a fresh S3 server, which checks
-// signatures.
+// signatures. It is versitygw, unless TEST_SEAWEEDFS names SeaweedFS's program.
 func S3(tb testing.TB) S3Config {
 	tb.Helper()
 	tier.Integration(tb)
+	c := S3Config{Region: "us-east-1", Bucket: "paddock", AccessKey: "paddock", SecretKey: word()}
+	if weed := os.Getenv("TEST_SEAWEEDFS"); weed != "" {
+		return seaweedFS(tb, weed, c)
+	}
 	server, err := Program("versitygw")
 	must(tb, err)
-	c := S3Config{Region: "us-east-1", Bucket: "paddock", AccessKey: "paddock", SecretKey: word()}
 	command := func(dir string, port int) ([]string, []string, error) {
 		data := filepath.Join(dir, "data")
 		c.Dir = data
 		env := []string{"ROOT_ACCESS_KEY=" + c.AccessKey, "ROOT_SECRET_KEY=" + c.SecretKey}
 		return env, []string{server, "--port", address(port), "--region", c.Region, "posix", data}, os.Mkdir(data, 0o700)
+	}
+	c.Endpoint = "http://" + run(tb, "s3", command, func(ctx context.Context, _ string, port int) error {
+		return makeBucket(ctx, address(port), c)
+	})
+	return c
+}
+
+// seaweedFS leaves c.Dir empty, because it keeps no file for each object.
+func seaweedFS(tb testing.TB, weed string, c S3Config) S3Config {
+	command := func(dir string, port int) ([]string, []string, error) {
+		args := []string{
+			weed, "-logtostderr", "server", "-dir=" + dir, "-ip=127.0.0.1", "-master.telemetry=false", "-master.peers=none", "-master.volumeSizeLimitMB=256", "-volume.max=32",
+			"-s3", fmt.Sprint("-s3.port=", port), "-s3.port.iceberg=0", "-s3.localSocket=" + dir + "/s3.sock", "-filer.localSocket=" + dir + "/filer.sock",
+		}
+		for _, flag := range []string{"master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc"} {
+			other, err := freePort()
+			if err != nil {
+				return nil, nil, err
+			}
+			args = append(args, fmt.Sprintf("-%s=%d", flag, other))
+		}
+		return []string{"AWS_ACCESS_KEY_ID=" + c.AccessKey, "AWS_SECRET_ACCESS_KEY=" + c.SecretKey}, args, nil
 	}
 	c.Endpoint = "http://" + run(tb, "s3", command, func(ctx context.Context, _ string, port int) error {
 		return makeBucket(ctx, address(port), c)

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -30,7 +31,7 @@ var manifestKey = lazyregexp.New(`^[a-z0-9-]{1,128}\.(manifest|record|deleted)$`
 var namespace = blob.Namespace{
 	Noun: "saved state", DirSetting: "artifact_store.state_dir", Unavailable: fault.StoreUnavailable,
 	CheckKey: func(key string) error {
-		if key == "chunks" || chunks.IsKey(key) || manifestKey.MatchString(key) {
+		if key == "chunks" || chunks.IsKey(key) || chunks.IsPackKey(key) || manifestKey.MatchString(key) {
 			return nil
 		}
 		return fault.New(fault.InvalidInput, "saved state key %.200q", key)
@@ -58,9 +59,11 @@ type Service struct {
 	cfg Config
 	// A resume never waits for an upload.
 	uploads, installs chan struct{}
+	bucket            atomic.Pointer[string] // the identity of a bucket that was seen to exist
 
 	mu    sync.Mutex
 	blobs blob.Store // nil until the first use
+	store *chunks.Store
 }
 
 // New returns a Service. It does no I/O, so a master starts without its store.
@@ -79,7 +82,7 @@ func (s *Service) connect(ctx context.Context) (blob.Store, error) {
 		if err != nil {
 			return nil, fault.Wrap(fault.StoreUnavailable, err, "the store of saved state")
 		}
-		s.blobs = blobs
+		s.blobs, s.store = blobs, chunks.New(blobs, chunks.Faults{Missing: fault.DurableCopyMissing, Corrupt: fault.DurableCopyDamaged, Unavailable: fault.StoreUnavailable})
 	}
 	return s.blobs, nil
 }
@@ -89,14 +92,26 @@ func (s *Service) open(ctx context.Context) (blob.Store, *chunks.Store, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	identity, err := blobs.Identity(ctx)
+	identity, err := s.identity(ctx, blobs)
 	if err == nil && s.cfg.CheckIdentity != nil {
 		err = s.cfg.CheckIdentity(ctx, identity)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	return blobs, chunks.New(blobs, chunks.Faults{Missing: fault.DurableCopyMissing, Corrupt: fault.DurableCopyDamaged, Unavailable: fault.StoreUnavailable}), nil
+	return blobs, s.store, nil
+}
+
+// identity asks for a bucket only once after each Check. Reads and listings notice if it goes.
+func (s *Service) identity(ctx context.Context, blobs blob.Store) (string, error) {
+	if known := s.bucket.Load(); known != nil {
+		return *known, nil
+	}
+	identity, err := blobs.Identity(ctx)
+	if err == nil && blobs.Backend() == "s3" {
+		s.bucket.Store(&identity)
+	}
+	return identity, err
 }
 
 func openBlobs(ctx context.Context, c config.ArtifactStore) (blob.Store, error) {
@@ -119,6 +134,7 @@ func openBlobs(ctx context.Context, c config.ArtifactStore) (blob.Store, error) 
 
 // Check returns an error if the store is unreachable, or Config.CheckIdentity rejects it.
 func (s *Service) Check(ctx context.Context) error {
+	s.bucket.Store(nil)
 	_, _, err := s.open(ctx)
 	return err
 }
@@ -129,7 +145,11 @@ func (s *Service) Delete(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return store.Remove(ctx, name)
+	packed, err := s.cfg.Finalized(ctx)
+	if err != nil {
+		return err
+	}
+	return store.RemoveSealed(ctx, name, !packed)
 }
 
 // List calls each for every copy.
@@ -146,15 +166,20 @@ func (s *Service) List(ctx context.Context, each func(name string, stored time.T
 	})
 }
 
-// Collect removes the chunks that no copy and no upload needs.
+// Collect removes the chunks that no copy and no upload needs. It may put off some for chunks.EraseAfter, or
+// until an upload ends, so it must also be called regularly when nothing was deleted.
 func (s *Service) Collect(ctx context.Context) (chunks.Collected, error) {
 	_, store, err := s.open(ctx)
 	if err != nil {
 		return chunks.Collected{}, err
 	}
-	removed, err := store.Collect(ctx)
+	packed, err := s.cfg.Finalized(ctx)
+	if err != nil {
+		return chunks.Collected{}, err
+	}
+	removed, err := store.CollectSealed(ctx, !packed)
 	if errors.Is(err, fault.DurableCopyDamaged) {
-		err = fmt.Errorf("%w; no space is freed until you restore or remove that object", err)
+		err = fmt.Errorf("%w; some space is not freed until you restore or remove that object", err)
 	}
 	return removed, err
 }

@@ -42,6 +42,10 @@ func (s *Service) Upload(ctx context.Context, from host.Record, u Upload) (c Cop
 	if err != nil {
 		return c, err
 	}
+	packed, err := s.cfg.Finalized(ctx)
+	if err != nil {
+		return c, err
+	}
 	export := &hostpb.StateExport{Kind: protoKinds[u.Kind], Id: u.ID, Generation: u.Generation, MinVersion: u.MinVersion, NamingKey: naming[len(naming)-1].Reveal()}
 	err = s.withLink(ctx, from, s.uploads, func(ctx context.Context, link *statelink.Link) error {
 		link.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Export{Export: export}})
@@ -52,7 +56,7 @@ func (s *Service) Upload(ctx context.Context, from host.Record, u Upload) (c Cop
 		if state.GetKind() != export.GetKind() || state.GetId() != u.ID {
 			return fault.New(fault.StateConflict, "host %s sent other state than %s %s", from.ID, u.Kind, u.ID)
 		}
-		if c, err = v.write(ctx, u.Name, state, chunks.Source{Fetch: link.Fetch, Repair: u.Verify}); err == nil {
+		if c, err = v.write(ctx, u, packed, state, chunks.Source{Fetch: link.Fetch, Repair: u.Verify}); err == nil {
 			link.Done(nil)
 			_, _ = link.Next() // waits for the end of the call, so that the host has released the state
 		}
@@ -77,16 +81,18 @@ func (s *Service) Install(ctx context.Context, to host.Record, i Install) (truth
 	}
 	install := &hostpb.StateInstall{Name: i.Name, Generation: i.Generation, VolumeGenerations: i.VolumeGenerations, FilesOnly: i.FilesOnly}
 	err = s.withLink(ctx, to, s.installs, func(ctx context.Context, link *statelink.Link) error {
-		state, err := v.read(ctx, i.Name)
+		state, f, err := v.read(ctx, i.Name)
 		if err != nil {
 			return err
 		}
+		reader, err := v.NewReader(ctx, v.keys, f)
+		if err != nil {
+			return err
+		}
+		defer reader.Close()
 		link.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Install{Install: install}})
-		limiter := chunks.NewLimiter()
-		truth, err = link.Offer(state, statelink.Window, func(position int, use func([]byte) error) error {
-			defer limiter.Enter()()
-			return v.ReadSealed(ctx, v.key, state.Index[position], use)
-		})
+		state.Order = reader.Order()
+		truth, err = link.Offer(state, statelink.Window, reader.Read)
 		return err
 	})
 	return truth, err

@@ -22,6 +22,7 @@ type Store interface {
 	Writer
 	Describer
 	Bulk
+	Streamer
 	Owned
 }
 
@@ -37,7 +38,8 @@ type Writer interface {
 
 // Reader reads the data of a store.
 type Reader interface {
-	// Open returns the data at key, which the caller must close.
+	// Open returns the data at key, which the caller must close. A store may refuse the data only at the
+	// first read, which can be empty.
 	Open(ctx context.Context, key string) (io.ReadSeekCloser, Info, error)
 	// Stat returns the metadata of key.
 	Stat(ctx context.Context, key string) (Info, error)

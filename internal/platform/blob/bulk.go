@@ -77,7 +77,7 @@ func (s *S3) Has(ctx context.Context, key string) (bool, error) {
 	if err := s.ns.check(key); err != nil {
 		return false, err
 	}
-	_, err := s.client.StatObject(ctx, s.bucket, s.Location(key), minio.StatObjectOptions{})
+	_, err := s.head(ctx, key)
 	if isMissing(err) {
 		return false, nil
 	}
@@ -89,7 +89,7 @@ func (s *S3) Get(ctx context.Context, key string) (io.ReadCloser, int64, error) 
 	if err := s.ns.check(key); err != nil {
 		return nil, 0, err
 	}
-	body, info, _, err := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, s.Location(key), minio.GetObjectOptions{})
+	body, info, err := s.get(ctx, key, minio.GetObjectOptions{})
 	if err == nil && info.Size < 0 {
 		err = errors.Join(errors.New("the response has no Content-Length"), body.Close())
 	}
@@ -101,10 +101,7 @@ func (s *S3) Set(ctx context.Context, key string, data []byte) error {
 	if err := s.ns.check(key); err != nil {
 		return err
 	}
-	body := bytes.NewReader(bytes.Clone(data)) // the HTTP transport may outlive a failed call
-	_, err := s.client.PutObject(ctx, s.bucket, s.Location(key), body, body.Size(),
-		minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true, DisableMultipart: true, SendContentMd5: true})
-	return s.wrapError(err, key)
+	return s.set(ctx, key, bytes.Clone(data))
 }
 
 // Sync does nothing, because S3 acknowledges only durable writes.

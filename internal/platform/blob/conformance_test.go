@@ -36,6 +36,7 @@ func conformance(t *testing.T, open func(t *testing.T) blob.Store) {
 		"ReplaceIsAtomic":     replaceIsAtomic,
 		"OpenOutlivesAPut":    openOutlivesAPut,
 		"ListNamesEachKey":    listNamesEachKey,
+		"Streams":             streams,
 		"FreeIsPositive":      freeIsPositive,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, open(t)) })
@@ -89,6 +90,30 @@ func putThenRead(t *testing.T, s blob.Store) {
 	info, err := s.Stat(t.Context(), "rfs-1.ext4")
 	if err != nil || info.Size != int64(len(body)) || info.Modified.IsZero() {
 		t.Errorf("stat %+v, %v", info, err)
+	}
+}
+
+func streams(t *testing.T, s blob.Store) {
+	for _, failure := range []error{nil, errors.New("the source failed")} {
+		err := s.SetFrom(t.Context(), "a/b/c/k", func(w io.Writer) error {
+			_, err := fmt.Fprint(w, "ok:", failure == nil)
+			return errors.Join(err, failure)
+		})
+		if !errors.Is(err, failure) || errors.Is(err, fault.StoreUnavailable) {
+			t.Fatalf("got %v, want %v", err, failure)
+		}
+	}
+	for offset, want := range map[int64]string{0: "ok:", 3: "tru", 5: "ue", 9: ""} {
+		r, err := s.GetRange(t.Context(), "a/b/c/k", offset, 3)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := io.ReadAll(r); errors.Join(err, r.Close()) != nil || string(got) != want {
+			t.Errorf("at %d: %q, %v", offset, got, err)
+		}
+	}
+	if _, err := s.GetRange(t.Context(), "absent", 0, 1); !errors.Is(err, fault.NotFound) {
+		t.Error(err)
 	}
 }
 

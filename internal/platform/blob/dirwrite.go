@@ -152,13 +152,20 @@ func (d *Dir) createTemp() (*os.File, error) {
 	}
 }
 
-func (d *Dir) publish(file, key string, place placeFunc) error {
-	if dir := path.Dir(key); dir != "." && d.exists() { // never recreate a store that is not mounted
-		if err := os.MkdirAll(d.Location(dir), 0o700); err != nil {
-			return err
+func (d *Dir) publish(file, key string, place placeFunc) (err error) {
+	dir := path.Dir(key)
+	if dir == "." || !d.exists() { // never recreate a store that is not mounted
+		return place(file, d.Location(key))
+	}
+	for range 3 { // a concurrent Remove may take the directory while it is empty
+		if err = os.MkdirAll(d.Location(dir), 0o700); err == nil {
+			err = place(file, d.Location(key))
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			break
 		}
 	}
-	return place(file, d.Location(key))
+	return err
 }
 
 func (d *Dir) syncParents(key string) (err error) {

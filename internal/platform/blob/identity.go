@@ -74,7 +74,7 @@ func (d *Dir) Identity(context.Context) (string, error) {
 func (s *S3) Identity(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	exists, err := s.client.BucketExists(ctx, s.bucket)
+	exists, err := s.bucketExists(ctx)
 	switch {
 	case err != nil && ctx.Err() == nil, errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return "", fault.Wrap(s.ns.Unavailable, err, "bucket %s", s.bucket)

@@ -62,7 +62,7 @@ func (s *S3) Owner(ctx context.Context) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	key := s.ns.ownerKey()
-	body, _, _, err := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, s.Location(key), minio.GetObjectOptions{})
+	body, _, err := s.get(ctx, key, minio.GetObjectOptions{})
 	if isMissing(err) {
 		return nil, nil
 	}
@@ -78,8 +78,5 @@ func (s *S3) Owner(ctx context.Context) ([]byte, error) {
 func (s *S3) SetOwner(ctx context.Context, note []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	key := s.ns.ownerKey()
-	_, err := s.client.PutObject(ctx, s.bucket, s.Location(key), bytes.NewReader(note), int64(len(note)),
-		minio.PutObjectOptions{ContentType: "application/json", DisableContentSha256: true, DisableMultipart: true, SendContentMd5: true})
-	return s.wrapError(err, key)
+	return s.set(ctx, s.ns.ownerKey(), bytes.Clone(note))
 }

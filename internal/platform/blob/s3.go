@@ -45,25 +45,13 @@ func (s *S3) Backend() string { return "s3" }
 func (s *S3) Location(key string) string { return path.Join(s.prefix, key) }
 
 // Put stores body, which must have o's size and digest, and replaces any object at its key.
-// It streams one request, so the limit is S3's 5 GiB.
+// It sends one request, so the limit is S3's 5 GiB.
 func (s *S3) Put(ctx context.Context, o Object, body io.Reader) error {
-	if err := s.ns.check(o.Key); err != nil {
-		return err
-	}
 	size := int64(o.Size) // the caller limits it
-	// The pipe keeps the HTTP transport, which may outlive a failed call, from reading body.
-	from, to := io.Pipe()
-	stored := make(chan error, 1)
-	go func() {
-		_, err := minio.Core{Client: s.client}.PutObject(ctx, s.bucket, s.Location(o.Key), from, size, "", o.SHA256,
-			minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true})
-		from.CloseWithError(err)
-		stored <- err
-	}()
-	checked := newCheckedBody(body, size, size, o.SHA256)
-	_, err := io.Copy(to, checked)
-	to.CloseWithError(err)
-	return cmp.Or(checked.err, s.wrapError(<-stored, o.Key))
+	return s.spool(ctx, o.Key, o.SHA256, func(w io.Writer) error {
+		_, err := io.Copy(w, newCheckedBody(body, size, size, o.SHA256))
+		return err
+	})
 }
 
 // PutFile uploads file as key and removes the file. The object appears atomically.
@@ -82,59 +70,32 @@ func (s *S3) Copy(ctx context.Context, key, file string) error {
 	if err := s.ns.check(key); err != nil {
 		return err
 	}
-	_, err := s.client.FPutObject(ctx, s.bucket, s.Location(key), file, minio.PutObjectOptions{ContentType: "application/octet-stream"})
-	if err != nil {
-		return s.wrapError(err, key)
-	}
-	return nil
-}
-
-// Open returns the data at key, which the caller must close.
-func (s *S3) Open(ctx context.Context, key string) (io.ReadSeekCloser, Info, error) {
-	info, err := s.Stat(ctx, key)
-	if err != nil {
-		return nil, info, err
-	}
-	o, err := s.client.GetObject(ctx, s.bucket, s.Location(key), minio.GetObjectOptions{})
-	if err != nil {
-		return nil, info, s.wrapError(err, key)
-	}
-	return &object{o, s, key}, info, nil
-}
-
-// object adds fault codes to the read errors of an open object.
-type object struct {
-	*minio.Object
-	s   *S3
-	key string
-}
-
-func (o *object) Read(b []byte) (int, error) {
-	n, err := o.Object.Read(b)
-	if err != nil && !errors.Is(err, io.EOF) {
-		err = o.s.wrapError(err, o.key)
-	}
-	return n, err
+	return s.wrapError(retry(ctx, func() error {
+		_, err := s.client.FPutObject(ctx, s.bucket, s.Location(key), file, minio.PutObjectOptions{ContentType: "application/octet-stream"})
+		return err
+	}), key)
 }
 
 // Stat returns the metadata of key.
 func (s *S3) Stat(ctx context.Context, key string) (Info, error) {
+	o, err := s.stat(ctx, key)
+	return Info{Size: o.Size, Modified: o.LastModified}, err
+}
+
+func (s *S3) stat(ctx context.Context, key string) (minio.ObjectInfo, error) {
 	if err := s.ns.check(key); err != nil {
-		return Info{}, err
+		return minio.ObjectInfo{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	o, err := s.client.StatObject(ctx, s.bucket, s.Location(key), minio.StatObjectOptions{})
+	o, err := s.head(ctx, key)
 	if err != nil && isMissing(err) {
 		// A HEAD has no body: the bucket itself may be what is missing.
-		if exists, err := s.client.BucketExists(ctx, s.bucket); err != nil || !exists {
-			return Info{}, fault.Wrap(s.ns.Unavailable, orNoBucket(err), "bucket %s", s.bucket)
+		if exists, err := s.bucketExists(ctx); err != nil || !exists {
+			return o, fault.Wrap(s.ns.Unavailable, orNoBucket(err), "bucket %s", s.bucket)
 		}
 	}
-	if err != nil {
-		return Info{}, s.wrapError(err, key)
-	}
-	return Info{Size: o.Size, Modified: o.LastModified}, nil
+	return o, s.wrapError(err, key)
 }
 
 func orNoBucket(err error) error {
@@ -151,7 +112,7 @@ func isMissing(err error) bool {
 
 // wrapError adds a fault code that distinguishes a missing key from an unavailable store.
 func (s *S3) wrapError(err error, key string) error {
-	return s.ns.wrap(err, isMissing(err), key, "bucket "+s.bucket)
+	return s.ns.wrap(withReason(err), isMissing(err), key, "bucket "+s.bucket)
 }
 
 // Remove removes key if it exists.
@@ -161,7 +122,9 @@ func (s *S3) Remove(ctx context.Context, key string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	err := s.client.RemoveObject(ctx, s.bucket, s.Location(key), minio.RemoveObjectOptions{})
+	err := retry(ctx, func() error {
+		return s.client.RemoveObject(ctx, s.bucket, s.Location(key), minio.RemoveObjectOptions{})
+	})
 	if err != nil && !isMissing(err) {
 		return s.wrapError(err, key)
 	}
@@ -180,17 +143,30 @@ func (s *S3) List(ctx context.Context, dir string, each func(key string, i Info)
 	if dir != "" {
 		options.Prefix, options.Recursive = s.Location(dir)+"/", true
 	}
-	for o := range s.client.ListObjectsIter(ctx, s.bucket, options) {
-		if o.Err != nil {
-			return s.wrapError(o.Err, options.Prefix)
-		}
-		if key := strings.TrimPrefix(o.Key, s.listPrefix()); s.ns.check(key) == nil {
-			if err := each(key, Info{Size: o.Size, Modified: o.LastModified}); err != nil {
-				return err
+	var stopped error
+	for more := true; more; {
+		err := retry(ctx, func() error {
+			from := options.StartAfter
+			for o := range s.client.ListObjectsIter(ctx, s.bucket, options) {
+				if isBusy(o.Err) && options.StartAfter != from {
+					return nil // after progress, the time for retries starts again
+				} else if o.Err != nil {
+					return o.Err
+				}
+				if key := strings.TrimPrefix(o.Key, s.listPrefix()); s.ns.check(key) == nil {
+					if options.StartAfter, stopped = o.Key, each(key, Info{Size: o.Size, Modified: o.LastModified}); stopped != nil {
+						break
+					}
+				}
 			}
+			more = false
+			return nil
+		})
+		if err != nil {
+			return s.wrapError(err, options.Prefix)
 		}
 	}
-	return ctx.Err()
+	return cmp.Or(stopped, ctx.Err())
 }
 
 // verifyTimeout bounds the reading of one object.
@@ -205,7 +181,7 @@ func (s *S3) Verify(ctx context.Context, o Object) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
 	// Unlike a HEAD, a GET distinguishes a missing key from a missing bucket.
-	body, info, _, err := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, s.Location(o.Key), minio.GetObjectOptions{Checksum: true})
+	body, info, err := s.get(ctx, o.Key, minio.GetObjectOptions{Checksum: true})
 	if isMissing(err) {
 		return false, nil
 	}
@@ -229,7 +205,16 @@ func (s *S3) Verify(ctx context.Context, o Object) (bool, error) {
 
 // AbortUploads aborts the incomplete multipart uploads that started before the given time and whose keys
 // match, and returns their number. The server would otherwise keep their parts forever.
-func (s *S3) AbortUploads(ctx context.Context, before time.Time, match func(key string) bool) (int, error) {
+func (s *S3) AbortUploads(ctx context.Context, before time.Time, match func(key string) bool) (aborted int, err error) {
+	err = retry(ctx, func() error {
+		n, err := s.abortUploads(ctx, before, match)
+		aborted += n
+		return err
+	})
+	return aborted, err
+}
+
+func (s *S3) abortUploads(ctx context.Context, before time.Time, match func(key string) bool) (int, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // stops the listing on an early return
 	prefix, aborted := s.listPrefix(), 0

@@ -7,7 +7,15 @@
 //	chunks/pending/NAME.ID.draft  the manifest of a file that is being written
 //	chunks/pending/ID.sweep       present while a collector removes chunks
 //
-// A [Sealed] file is encrypted, and its chunks have keyed names in place of SHA-256 sums.
+// A [Sealed] file is encrypted, and its chunks have keyed names in place of SHA-256 sums. They are either
+// loose, as above, or in packs, which use these keys; see [Store.CollectSealed]:
+//
+//	packs/data/FAMILY/NAME_N.SLOTS.pack         chunks that the write of NAME added
+//	packs/data/FAMILY/NAME.LINEAGE.SERIAL.refs  the packs and slots that NAME uses
+//	packs/data/FAMILY/NAME.dead                 no new write may build on those refs
+//	packs/writers/NAME.draft                    the families of a write in progress
+//	packs/queue/FAMILY.NAME.ID                  NAME was removed
+//	packs/queue/FAMILY.trim                     the family has garbage that can wait
 //
 // Any number of processes may read, write and collect at once. They need no lock, only a store whose
 // listings show every completed write; see [Store.Collect].
@@ -47,6 +55,11 @@ var keyPattern = lazyregexp.New(`^chunks/([0-9a-f]/[0-9a-f]+|pending(/[a-z0-9._-
 // blob store must accept.
 func IsKey(key string) bool { return keyPattern.MatchString(key) }
 
+var packKeyPattern = lazyregexp.New(`^packs/(writers|queue|data(/[0-9a-f]+)?)(/[a-z0-9._-]+)?$`)
+
+// IsPackKey is like IsKey, for the keys of packed files.
+func IsPackKey(key string) bool { return packKeyPattern.MatchString(key) }
+
 // IsPending reports whether a key, or its last element, only marks an operation in progress.
 func IsPending(key string) bool {
 	return strings.HasSuffix(key, draftSuffix) || strings.HasSuffix(key, sweepSuffix)
@@ -64,6 +77,7 @@ type Store struct {
 	blobs   blob.Store
 	faults  Faults
 	guesses guesses
+	scans   scans
 }
 
 // New returns the chunk store in blobs.
@@ -105,9 +119,14 @@ func (s *Store) readFull(ctx context.Context, key string, r io.Reader, b []byte)
 
 // each calls do for 0 to n-1 concurrently, and stops at the first error.
 func each(ctx context.Context, n int, do func(i int) error) error {
+	return eachOf(ctx, n, workers, do)
+}
+
+// eachOf is like each, with at most limit calls at once.
+func eachOf(ctx context.Context, n, limit int, do func(i int) error) error {
 	var next atomic.Int64
 	group, ctx := errgroup.WithContext(ctx)
-	for range min(n, workers) {
+	for range min(n, limit) {
 		group.Go(func() error {
 			for i := int(next.Add(1)); i <= n; i = int(next.Add(1)) {
 				if err := ctx.Err(); err != nil {

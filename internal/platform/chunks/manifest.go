@@ -117,8 +117,11 @@ func (s *Store) readSums(ctx context.Context, key string) (sums []byte, _ error)
 }
 
 func decodeSums(b []byte) (sums []byte, _ bool) {
-	if names, _, ok := splitSealed(b); ok {
+	if names, _, ok := splitSealed(b, sealedMagic); ok {
 		return names, true
+	}
+	if len(familiesOf(b)) > 0 {
+		return nil, true
 	}
 	m, ok := decodeManifest(b)
 	for _, c := range m {
@@ -127,7 +130,7 @@ func decodeSums(b []byte) (sums []byte, _ bool) {
 	return sums, ok
 }
 
-// KeysOf returns the keys of the chunks that a manifest of either kind uses, or false if it is damaged.
+// KeysOf returns the keys of the loose chunks that a manifest uses, or false if it is damaged.
 func KeysOf(encoded []byte) (keys []string, ok bool) {
 	sums, ok := decodeSums(encoded)
 	for used := range slices.Chunk(sums, len(sum{})) {

@@ -48,14 +48,18 @@ func (s *Store) publish(ctx context.Context, name string, encoded []byte, putChu
 	if err := s.blobs.Set(ctx, key, encoded); err != nil {
 		return err
 	}
-	// If the draft is still there, the chunks were protected all the time.
+	return s.confirm(ctx, name, draft)
+}
+
+// confirm makes a stored manifest durable. If its draft is still there, the chunks were protected all the time.
+func (s *Store) confirm(ctx context.Context, name, draft string) error {
 	switch protected, err := s.blobs.Has(ctx, draft); {
 	case err != nil:
 		return err
 	case !protected:
 		return fault.New(s.faults.Unavailable, "%s was removed while it was being stored", name)
 	}
-	return s.blobs.Sync(key)
+	return s.blobs.Sync(name + ManifestSuffix)
 }
 
 // putChunks makes every chunk of m durable.

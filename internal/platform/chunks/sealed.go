@@ -7,6 +7,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -17,8 +18,33 @@ import (
 // A sealed manifest is the magic, a field with the names of its chunks, the ciphertext, and the CRC-32C of
 // all that. So a collector needs no key. The ciphertext is bound to the file's name, and holds a field with
 // the metadata and then the index. A field begins with its length. A stored chunk is its packed form,
-// encrypted and bound to its name.
-const sealedMagic = "paddock sealed 1"
+// encrypted and bound to its name. The manifest of a file in packs has its families in place of the names.
+const (
+	sealedMagic = "paddock sealed 1"
+	packedMagic = "paddock sealed 2"
+)
+
+// Keys open sealed files. The first one also seals new data.
+type Keys []*secrets.Key
+
+func (k Keys) find(id string) *secrets.Key {
+	for _, key := range k {
+		if key.ID() == id {
+			return key
+		}
+	}
+	return nil
+}
+
+// open appends to dst, which must not overlap sealed: a wrong key clears its output.
+func (k Keys) open(dst, sealed, binding []byte) ([]byte, bool) {
+	for _, key := range k {
+		if plain, ok := key.OpenBytes(dst, sealed, binding); ok {
+			return plain, true
+		}
+	}
+	return nil, false
+}
 
 // chunkTimeout keeps a connection that stalls in the middle of a chunk from holding up a transfer.
 const chunkTimeout = 2 * time.Minute
@@ -28,17 +54,31 @@ type Sealed struct {
 	Name     string
 	Metadata []byte
 	Index    Index
+
+	families []string // that have its packs; none if its chunks are loose
 }
 
-func (f Sealed) encode(key *secrets.Key, distinct [][]int32) []byte {
-	plain := f.Index.Encode(append(binary.BigEndian.AppendUint32(nil, uint32(len(f.Metadata))), f.Metadata...))
-	names := len(distinct) * len(Name{})
-	b := slices.Grow(binary.BigEndian.AppendUint32([]byte(sealedMagic), uint32(names)), names+len(plain)+secrets.Overhead+crc32.Size)
+func (f Sealed) encodeLoose(keys Keys, distinct [][]int32) []byte {
+	names := make([]byte, 0, len(distinct)*len(Name{}))
 	for _, at := range distinct {
-		b = append(b, f.Index[at[0]].Name[:]...)
+		names = append(names, f.Index[at[0]].Name[:]...)
 	}
-	b = key.SealBytes(b, plain, []byte(f.Name+ManifestSuffix))
+	return f.encode(keys, sealedMagic, names)
+}
+
+func (f Sealed) encodePacked(keys Keys, families ...string) []byte {
+	return f.encode(keys, packedMagic, []byte(strings.Join(families, "")))
+}
+
+func (f Sealed) encode(keys Keys, magic string, public []byte) []byte {
+	plain := f.Index.Encode(appendField(nil, f.Metadata))
+	b := slices.Grow(appendField([]byte(magic), public), len(plain)+secrets.Overhead+crc32.Size)
+	b = keys[0].SealBytes(b, plain, []byte(f.Name+ManifestSuffix))
 	return binary.BigEndian.AppendUint32(b, checksum(b))
+}
+
+func appendField(b, field []byte) []byte {
+	return append(binary.BigEndian.AppendUint32(b, uint32(len(field))), field...)
 }
 
 func cutField(b []byte) (field, rest []byte, ok bool) {
@@ -49,13 +89,20 @@ func cutField(b []byte) (field, rest []byte, ok bool) {
 	return b[4:end], b[end:], true
 }
 
-func splitSealed(b []byte) (names, ciphertext []byte, ok bool) {
-	end := len(b) - crc32.Size
-	if end < len(sealedMagic) || !bytes.HasPrefix(b, []byte(sealedMagic)) || checksum(b[:end]) != binary.BigEndian.Uint32(b[end:]) {
-		return nil, nil, false
+func splitSealed(b []byte, magic string) (public, ciphertext []byte, ok bool) {
+	b, _ = unframe(b, magic) // a failure leaves no field
+	public, ciphertext, ok = cutField(b)
+	return public, ciphertext, ok && len(public)%len(Name{}) == 0
+}
+
+// familiesOf returns nothing unless a manifest is that of a file in packs, and intact.
+func familiesOf(manifest []byte) (families []string) {
+	if public, _, ok := splitSealed(manifest, packedMagic); ok {
+		for id := range slices.Chunk(public, familyDigits) {
+			families = append(families, string(id))
+		}
 	}
-	names, ciphertext, ok = cutField(b[len(sealedMagic):end])
-	return names, ciphertext, ok && len(names)%len(Name{}) == 0
+	return families
 }
 
 // Source supplies the chunks of a sealed file.
@@ -66,9 +113,24 @@ type Source struct {
 	Repair bool
 }
 
-// PutSealed stores f durably, and returns the size of the chunks that it added. It also stores parts, which
-// are files that use only chunks of f. After an error, any of the manifests may exist.
-func (s *Store) PutSealed(ctx context.Context, key *secrets.Key, f Sealed, parts []Sealed, from Source) (int64, error) {
+// fetchSealed lends the sealed form of a chunk of f to use.
+func (s *Store) fetchSealed(keys Keys, f Sealed, position int, from Source, use func(sealed []byte) error) error {
+	packed, err := from.Fetch(position)
+	if err != nil {
+		return err
+	}
+	r := f.Index[position]
+	if len(packed) > int(r.Size) || r.Unpack(packed, discard) != nil {
+		return fault.New(s.faults.Unavailable, "%s: a chunk was damaged on its way to the store", f.Name)
+	}
+	buf, release := borrow(len(packed))
+	defer release()
+	return use(keys[0].SealBytes(buf[:0], packed, r.Name[:]))
+}
+
+// PutSealed stores f durably as loose chunks, and returns the size of those that it added. It also stores
+// parts, which are files that use only chunks of f. After an error, any of the manifests may exist.
+func (s *Store) PutSealed(ctx context.Context, keys Keys, f Sealed, parts []Sealed, from Source) (int64, error) {
 	var added atomic.Int64
 	distinct, limiter := f.Index.Distinct(), NewLimiter()
 	putChunk := func(i int) error {
@@ -79,25 +141,16 @@ func (s *Store) PutSealed(ctx context.Context, key *secrets.Key, f Sealed, parts
 		}
 		defer limiter.Enter()()
 		if has {
-			if err := s.ReadSealed(ctx, key, r, func([]byte) error { return nil }); !errors.Is(err, s.faults.Corrupt) {
+			if err := s.readLoose(ctx, keys, r, discard); !errors.Is(err, s.faults.Corrupt) {
 				return err
 			}
 		}
-		packed, err := from.Fetch(int(distinct[i][0]))
-		if err != nil {
-			return err
-		}
-		if len(packed) > int(r.Size) || r.Unpack(packed, func([]byte) error { return nil }) != nil {
-			return fault.New(s.faults.Unavailable, "%s: a chunk was damaged on its way to the store", f.Name)
-		}
-		buf, release := borrow(len(packed))
-		defer release()
-		added.Add(int64(len(packed) + secrets.Overhead))
-		return bounded(ctx, func(ctx context.Context) error {
-			return s.blobs.Set(ctx, sum(r.Name).key(), key.SealBytes(buf[:0], packed, r.Name[:]))
+		return s.fetchSealed(keys, f, int(distinct[i][0]), from, func(sealed []byte) error {
+			added.Add(int64(len(sealed)))
+			return bounded(ctx, func(ctx context.Context) error { return s.blobs.Set(ctx, sum(r.Name).key(), sealed) })
 		})
 	}
-	err := s.publish(ctx, f.Name, f.encode(key, distinct), func() error {
+	err := s.publish(ctx, f.Name, f.encodeLoose(keys, distinct), func() error {
 		if err := each(ctx, len(distinct), putChunk); err != nil {
 			return err
 		}
@@ -105,7 +158,7 @@ func (s *Store) PutSealed(ctx context.Context, key *secrets.Key, f Sealed, parts
 			return err
 		}
 		for _, part := range parts { // synced with the manifest of f, in the same directory
-			if err := s.blobs.Set(ctx, part.Name+ManifestSuffix, part.encode(key, part.Index.Distinct())); err != nil {
+			if err := s.blobs.Set(ctx, part.Name+ManifestSuffix, part.encodeLoose(keys, part.Index.Distinct())); err != nil {
 				return err
 			}
 		}
@@ -132,48 +185,41 @@ func keyOfEachDir(x Index) (keys []string) {
 }
 
 // OpenSealed reads the manifest of a sealed file.
-func (s *Store) OpenSealed(ctx context.Context, key *secrets.Key, name string) (Sealed, error) {
+func (s *Store) OpenSealed(ctx context.Context, keys Keys, name string) (Sealed, error) {
 	b, err := s.readEncoded(ctx, name+ManifestSuffix)
 	if err != nil {
 		return Sealed{}, err
 	}
-	_, ciphertext, intact := splitSealed(b)
-	plain, authentic := key.OpenBytes(nil, ciphertext, []byte(name+ManifestSuffix))
+	magic, families := sealedMagic, familiesOf(b)
+	if len(families) > 0 {
+		magic = packedMagic
+	}
+	_, ciphertext, intact := splitSealed(b, magic)
+	plain, authentic := keys.open(nil, ciphertext, []byte(name+ManifestSuffix))
+	if intact && !authentic {
+		return Sealed{}, fault.New(s.faults.Corrupt, "manifest %s is damaged, or sealed with an unknown encryption key", s.blobs.Location(name+ManifestSuffix))
+	}
 	metadata, entries, complete := cutField(plain)
 	index, valid := Index(nil).AppendEncoded(entries)
-	if !intact || !authentic || !complete || !valid {
+	if !intact || !complete || !valid {
 		return Sealed{}, s.errManifest(name + ManifestSuffix)
 	}
-	return Sealed{name, bytes.Clone(metadata), index}, nil
+	return Sealed{name, bytes.Clone(metadata), index, families}, nil
 }
 
-// CheckSealed fails with the code Corrupt unless every chunk of x exists. It reads none.
-func (s *Store) CheckSealed(ctx context.Context, x Index) error {
-	distinct := x.Distinct()
-	return each(ctx, len(distinct), func(i int) error {
-		r := x[distinct[i][0]]
-		if has, err := s.blobs.Has(ctx, sum(r.Name).key()); has || err != nil {
-			return err
-		}
-		return s.errSealedChunk(r, "missing")
-	})
-}
-
-// ReadSealed lends the packed form of a chunk to use. key must have opened its manifest. A chunk that is
-// damaged in two reads is removed, so that the next PutSealed stores it again.
-func (s *Store) ReadSealed(ctx context.Context, key *secrets.Key, r Ref, use func(packed []byte) error) error {
+// readLoose lends the packed form of a chunk to use. It reads a damaged chunk twice.
+func (s *Store) readLoose(ctx context.Context, keys Keys, r Ref, use func(packed []byte) error) error {
 	buf, release := borrow(int(r.Size))
 	defer release()
 	var packed []byte
 	err := bounded(ctx, func(ctx context.Context) (err error) {
-		if packed, err = s.loadSealed(ctx, key, r, buf); errors.Is(err, errDamaged) {
-			packed, err = s.loadSealed(ctx, key, r, buf)
+		if packed, err = s.loadSealed(ctx, keys, r, buf); errors.Is(err, errDamaged) {
+			packed, err = s.loadSealed(ctx, keys, r, buf)
 		}
 		return err
 	})
 	switch {
 	case errors.Is(err, errDamaged):
-		_ = s.blobs.Remove(ctx, sum(r.Name).key()) // the next read tries again
 		return s.errSealedChunk(r, "damaged")
 	case errors.Is(err, s.faults.Missing):
 		return s.errSealedChunk(r, "missing")
@@ -183,7 +229,9 @@ func (s *Store) ReadSealed(ctx context.Context, key *secrets.Key, r Ref, use fun
 	return use(packed)
 }
 
-func (s *Store) loadSealed(ctx context.Context, key *secrets.Key, r Ref, buf []byte) ([]byte, error) {
+func (s *Store) loadSealed(ctx context.Context, keys Keys, r Ref, out []byte) ([]byte, error) {
+	buf, release := borrow(int(r.Size))
+	defer release()
 	data, size, err := s.blobs.Get(ctx, sum(r.Name).key())
 	if err != nil {
 		return nil, err
@@ -195,7 +243,7 @@ func (s *Store) loadSealed(ctx context.Context, key *secrets.Key, r Ref, buf []b
 	if err := s.readFull(ctx, sum(r.Name).key(), data, buf[:size]); err != nil {
 		return nil, err
 	}
-	if packed, ok := key.OpenBytes(buf[:0], buf[:size], r.Name[:]); ok {
+	if packed, ok := keys.open(out[:0], buf[:size], r.Name[:]); ok {
 		return packed, nil
 	}
 	return nil, errDamaged

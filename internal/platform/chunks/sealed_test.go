@@ -23,7 +23,7 @@ func (f fixture) putSealed(key *secrets.Key, name string, data []byte) (added in
 	check(f.t, err)
 	index, err := chunks.Index(nil).AppendData(f.t.Context(), bytes.NewReader(data), 0, int64(len(data)), fingerprint)
 	check(f.t, err)
-	added, err = f.PutSealed(f.t.Context(), key, chunks.Sealed{Name: name, Metadata: []byte("private"), Index: index}, nil, chunks.Source{Repair: name == "repair", Fetch: func(position int) (packed []byte, err error) {
+	added, err = f.PutSealed(f.t.Context(), chunks.Keys{key}, chunks.Sealed{Name: name, Metadata: []byte("private"), Index: index}, nil, chunks.Source{Repair: name == "repair", Fetch: func(position int) (packed []byte, err error) {
 		f.collect() // must spare the chunks of this write
 		offset, _ := index[:position].Size()
 		err = index[position].Pack(bytes.NewReader(data), offset, func(b []byte) error { packed = bytes.Clone(b); return nil })
@@ -34,17 +34,7 @@ func (f fixture) putSealed(key *secrets.Key, name string, data []byte) (added in
 }
 
 func (f fixture) readSealed(key *secrets.Key, name string) (data []byte, _ error) {
-	file, err := f.OpenSealed(f.t.Context(), key, name)
-	for _, r := range file.Index {
-		if r.Hole() {
-			data = append(data, make([]byte, r.Size)...)
-			continue
-		}
-		err = errors.Join(err, f.ReadSealed(f.t.Context(), key, r, func(packed []byte) error {
-			return r.Unpack(packed, func(b []byte) error { data = append(data, b...); return nil })
-		}))
-	}
-	return data, err
+	return readSealed(f.t.Context(), f.Store, chunks.Keys{key}, name)
 }
 
 func TestSealedFilesArePrivateToTheirKey(t *testing.T) {
@@ -83,9 +73,10 @@ func TestMisplacedSealedChunkIsDetectedAndStoredAgain(t *testing.T) {
 	if _, err := f.readSealed(key, "a"); !errors.Is(err, faults.Corrupt) {
 		t.Error(err)
 	}
-	f.putSealed(key, "b", data)
-	_, err := f.readSealed(key, "a")
-	check(t, errors.Join(err, os.Truncate(files[0], 100), os.Truncate(files[1], 0))) // which no read has noticed
+	if left, _ := f.stored(); len(left) != len(files)-1 {
+		t.Errorf("a read left %d of %d chunks", len(left), len(files)-1)
+	}
+	check(t, os.Truncate(files[2], 100))
 	f.putSealed(key, "repair", data)
 	if got, err := f.readSealed(key, "a"); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("read %d of %d bytes, or other data: %v", len(got), len(data), err)

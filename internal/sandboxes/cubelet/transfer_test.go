@@ -30,8 +30,9 @@ import (
 // stateStore is the master's side of transfers.
 type stateStore struct {
 	*transfer.Service
-	t   *testing.T
-	dir string
+	t     *testing.T
+	dir   string
+	loose *bool // write the format of version 0.3.0
 }
 
 func newStateStore(t *testing.T) stateStore {
@@ -40,7 +41,9 @@ func newStateStore(t *testing.T) stateStore {
 	keys := func(_ context.Context, purpose, tenant string) ([]config.Secret, error) {
 		return []config.Secret{config.Secret(purpose + tenant)}, nil
 	}
-	return stateStore{transfer.New(transfer.Config{Store: config.ArtifactStore{StateDir: dir}, Hosts: pool, Keys: keys}), t, dir}
+	loose := new(false)
+	finalized := func(context.Context) (bool, error) { return !*loose, nil }
+	return stateStore{transfer.New(transfer.Config{Store: config.ArtifactStore{StateDir: dir}, Hosts: pool, Keys: keys, Finalized: finalized}), t, dir, loose}
 }
 
 // record gives each start of a cubelet its own ID, and so its own connection: it may reuse a port.
@@ -50,7 +53,7 @@ func (f *fixture) record() host.Record {
 }
 
 func (s stateStore) tryUpload(f *fixture, kind transfer.Kind, id string, generation int64) (transfer.Copy, error) {
-	return s.Upload(f.ctx(), f.record(), transfer.Upload{Tenant: "one", Name: transfer.NewName(), Kind: kind, ID: id, Generation: generation})
+	return s.Upload(f.ctx(), f.record(), transfer.Upload{Tenant: "one", Name: transfer.NewName(), Kind: kind, ID: id, Family: "all", Generation: generation})
 }
 
 func (s stateStore) upload(f *fixture, kind transfer.Kind, id string, generation int64) transfer.Copy {
@@ -78,7 +81,9 @@ func (s stateStore) drop(f *fixture, id string, generation int64) error {
 func (s stateStore) chunks() []string {
 	files, err := filepath.Glob(filepath.Join(s.dir, "chunks", "*", "*"))
 	check(s.t, err)
-	return files
+	packs, err := filepath.Glob(filepath.Join(s.dir, "packs", "data", "*", "*.pack"))
+	check(s.t, err)
+	return append(files, packs...)
 }
 
 // link opens a transfer that the test drives itself.
@@ -140,8 +145,10 @@ func TestSandboxMovesWithItsVolumeAndReturns(t *testing.T) {
 	wantFault(t, "a late drop", store.drop(b, box, 2), fault.StaleGeneration)
 	check(t, b.write(box, "/work/space/note", []byte("on b")))
 	check(t, b.pause(box, 4, false))
+	*store.loose = true
 	second := store.upload(b, transfer.Sandbox, box, 4)
 
+	*store.loose = false
 	_, failure := a.stalledUpload(hostpb.StateKind_STATE_KIND_SANDBOX, box, 2)
 	check(t, a.resume(box, 3))
 	wantFault(t, "an upload during a resume", failure(), fault.StaleGeneration)
@@ -194,7 +201,7 @@ func TestAutosaveIncludesVolumesAndSurvivesFailedInstalls(t *testing.T) {
 	check(t, os.WriteFile(chunk, intact[1:], 0o600))
 	wantFault(t, "an altered chunk", store.install(a, saved, 3), fault.DurableCopyDamaged)
 	_, err = store.Describe(t.Context(), "one", saved.Name)
-	wantFault(t, "a missing chunk", err, fault.DurableCopyDamaged)
+	wantFault(t, "a truncated pack", err, fault.DurableCopyDamaged)
 	check(t, os.WriteFile(chunk, intact, 0o600))
 	check(t, os.Rename(store.dir, store.dir+".away"))
 	_, err = store.tryUpload(a, transfer.Autosave, box, 3)

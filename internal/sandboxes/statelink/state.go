@@ -1,6 +1,7 @@
 package statelink
 
 import (
+	"encoding/binary"
 	"iter"
 	"slices"
 
@@ -19,6 +20,29 @@ const (
 type State struct {
 	*hostpb.SavedState
 	Index chunks.Index
+	// Order has first positions of chunks, as the sender reads them fastest. It may be incomplete.
+	Order []int32
+}
+
+// Wants returns the positions of each chunk, in the order in which to ask for them.
+func (s State) Wants() [][]int32 {
+	rank, wants := make([]int32, len(s.Index)), s.Index.Distinct()
+	for i, position := range s.Order {
+		rank[position] = int32(i)
+	}
+	slices.SortStableFunc(wants, func(a, b []int32) int { return int(rank[a[0]] - rank[b[0]]) })
+	return wants
+}
+
+// addOrder adds the content of a frame, which comes after the index.
+func (s *State) addOrder(encoded []byte) error {
+	for b := range slices.Chunk(encoded, 4) {
+		if len(b) < 4 || int(binary.BigEndian.Uint32(b)) >= len(s.Index) || len(s.Order) == len(s.Index) {
+			return errProtocol("the order does not match the index")
+		}
+		s.Order = append(s.Order, int32(binary.BigEndian.Uint32(b)))
+	}
+	return nil
 }
 
 // Needs returns what a host must have to restore s.
@@ -58,6 +82,10 @@ func (l *Link) Offer(s State, readers int, read ReadFunc) (*hostpb.HostTruth, er
 	for part := range slices.Chunk(s.Index, refsPerFrame) {
 		l.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Index{Index: part.Encode(nil)}})
 	}
+	for part := range slices.Chunk(s.Order, refsPerFrame) { // version 0.3.0 takes these for empty frames
+		encoded, _ := binary.Append(nil, binary.BigEndian, part) // cannot fail for numbers
+		l.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Order{Order: encoded}})
+	}
 	l.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_State{State: s.SavedState}})
 	return l.serve(s.Index, readers, read)
 }
@@ -71,6 +99,12 @@ func (l *Link) Accept() (s State, _ error) {
 		}
 		if s.SavedState = frame.GetState(); s.SavedState != nil {
 			return s, s.check()
+		}
+		if order := frame.GetOrder(); len(order) > 0 {
+			if err := s.addOrder(order); err != nil {
+				return s, err
+			}
+			continue
 		}
 		var ok bool
 		if s.Index, ok = s.Index.AppendEncoded(frame.GetIndex()); !ok || len(frame.GetIndex()) == 0 {

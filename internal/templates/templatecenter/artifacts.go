@@ -47,7 +47,7 @@ func (c *Center) serveDownload(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if f, ok := data.(*chunks.File); ok {
-		c.serveChunks(w, r, a, f, info.Modified)
+		c.serveHeld(w, r, a, f, info.Modified)
 		return
 	}
 	_, local := data.(*os.File) // with S3, it is in the legacy directory
@@ -55,6 +55,10 @@ func (c *Center) serveDownload(w http.ResponseWriter, r *http.Request) {
 		if err := c.redirectToStore(w, r, s, a); err != nil {
 			serve.WriteError(w, r, err)
 		}
+		return
+	}
+	if !local {
+		c.serveHeld(w, r, a, data, info.Modified)
 		return
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")

@@ -15,16 +15,16 @@ import (
 
 var downloadBuffers = sync.Pool{New: func() any { return new([chunks.ReadSize]byte) }}
 
-// serveChunks serves an image that is stored as chunks. A bad chunk near the start of the response gives a
-// coded error. A later one cuts the response short, and the client gets the code when it resumes.
-func (c *Center) serveChunks(w http.ResponseWriter, r *http.Request, a template.Artifact, f *chunks.File, modified time.Time) {
+// serveHeld serves an image that is stored as chunks or in S3. A failed read near the start of the response
+// gives a coded error. A later one cuts the response short, and the client gets the code when it resumes.
+func (c *Center) serveHeld(w http.ResponseWriter, r *http.Request, a template.Artifact, data io.ReadSeeker, modified time.Time) {
 	held := &heldResponse{to: &countingWriter{w, c}, header: http.Header{"Content-Type": {"application/octet-stream"}}}
 	setArtifactHeaders(held.header, a)
-	if r.Header.Get("Range") == "" && c.artifacts.Backend() == "dir" {
+	if f, ok := data.(*chunks.File); ok && r.Header.Get("Range") == "" && c.artifacts.Backend() == "dir" {
 		held.err = f.Check()
 	}
 	if held.err == nil {
-		http.ServeContent(held, r, "", modified, f)
+		http.ServeContent(held, r, "", modified, data)
 	}
 	switch {
 	case held.err == nil:

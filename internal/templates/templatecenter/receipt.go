@@ -59,6 +59,8 @@ func (c *Center) writeReceipt(w http.ResponseWriter, r *http.Request, id string)
 	}
 	defer data.Close()
 	w.Header().Set("Content-Type", "application/json")
-	http.ServeContent(w, r, "", info.Modified, data)
+	if serve.Readable(w, r, data) {
+		http.ServeContent(w, r, "", info.Modified, data)
+	}
 	return nil
 }

@@ -160,7 +160,7 @@ func (c *cluster) awaitNoCopies() {
 	c.t.Helper()
 	c.Eventually("an empty store", func() error {
 		return filepath.WalkDir(c.stateDir(), func(path string, d fs.DirEntry, err error) error {
-			if err == nil && (strings.HasSuffix(path, ".manifest") || len(d.Name()) == 64) {
+			if err == nil && (strings.HasSuffix(path, ".manifest") || len(d.Name()) == 64 || !d.IsDir() && strings.Contains(path, "/packs/")) {
 				err = fmt.Errorf("it has %s", path)
 			}
 			return err

@@ -52,9 +52,10 @@ func unavailableStore(c *cluster) {
 
 // The store's disk fills up during an upload.
 func fullStore(c *cluster) {
-	chunks := filepath.Join(c.stateDir(), "chunks")
-	c.Check(syscall.Mount("tmpfs", chunks, "tmpfs", 0, "size=1m"))
-	unmount := sync.OnceFunc(func() { c.Check(syscall.Unmount(chunks, syscall.MNT_DETACH)) })
+	c.awaitNoCopies()
+	dir := c.stateDir()
+	c.Check(exec.Command("sh", "-ec", `mkdir $0.small; mount -t tmpfs -o size=1m tmpfs $0.small; cp -a $0/. $0.small; mount --bind $0.small $0; umount $0.small`, dir).Run())
+	unmount := sync.OnceFunc(func() { c.Check(syscall.Unmount(dir, syscall.MNT_DETACH)) })
 	defer unmount()
 	id := c.createOnFirst(rig.Template)
 	c.shell(id, "head -c 4000000 /dev/urandom >/root/file", "")
@@ -265,7 +266,7 @@ func damagedCopies(c *cluster) {
 	snapshot := c.Must("sandbox", "snapshot", "--durable", other)
 	c.Must("sandbox", "delete", other)
 	c.removeFirst()
-	c.Check(os.RemoveAll(filepath.Join(c.stateDir(), "chunks")))
+	c.Check(os.RemoveAll(filepath.Join(c.stateDir(), "packs")))
 	c.Hosts[0].Cubelet.Start()
 	c.await(id, "PAUSED nowhere FAILED")
 	c.failsWith(c.resume(client.ResumeRequest{SandboxID: id}), "durable_copy_damaged")

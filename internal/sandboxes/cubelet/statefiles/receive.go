@@ -28,7 +28,7 @@ func Receive(ctx context.Context, link *statelink.Link, state statelink.State, p
 			return err
 		}
 	}
-	if err := fill(ctx, link, state.Index, placesOf(state, set.files)); err != nil {
+	if err := fill(ctx, link, state, placesOf(state, set.files)); err != nil {
 		return err
 	}
 	for i, f := range state.GetFiles() {
@@ -58,10 +58,10 @@ func create(path string, index chunks.Index) (*os.File, error) {
 }
 
 // fill fetches each chunk once, and writes it to all of its places.
-func fill(ctx context.Context, link *statelink.Link, index chunks.Index, places []place) error {
+func fill(ctx context.Context, link *statelink.Link, state statelink.State, places []place) error {
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(statelink.Window)
-	for _, positions := range index.Distinct() {
+	for _, positions := range state.Wants() {
 		positions = slices.DeleteFunc(positions, func(p int32) bool { return places[p].file == nil })
 		if len(positions) == 0 || running.Err() != nil {
 			continue
@@ -71,7 +71,7 @@ func fill(ctx context.Context, link *statelink.Link, index chunks.Index, places 
 			if err != nil {
 				return err
 			}
-			return index[positions[0]].Unpack(packed, func(data []byte) error {
+			return state.Index[positions[0]].Unpack(packed, func(data []byte) error {
 				for _, p := range positions {
 					if err := places[p].write(data); err != nil {
 						return err

@@ -1,8 +1,10 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"encoding/xml"
 	"io"
 	"net/http"
 	"net/url"
@@ -200,10 +202,12 @@ func grantedRequest(ctx context.Context, method string, granted grant) (*http.Re
 	return req, nil
 }
 
-// storeError describes a store's response without its text, which may quote the grant.
+// storeError describes a store's response by its code, without its text, which may quote the grant.
 func storeError(resp *http.Response, what string) error {
 	var body struct{ Error fault.Detail }
-	_ = json.NewDecoder(io.LimitReader(resp.Body, maxErrorBody)).Decode(&body) // only the directory store sends JSON
+	var s3 struct{ Code string }
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody)) // the status is enough
+	_, _ = json.Unmarshal(text, &body), xml.Unmarshal(text, &s3)   // the directory store sends JSON
 	code := fault.ObjectStoreUnavailable
 	switch status := resp.StatusCode; {
 	case status == http.StatusInsufficientStorage, body.Error.Code == fault.DiskFull.Name:
@@ -215,5 +219,5 @@ func storeError(resp *http.Response, what string) error {
 	case status == http.StatusBadRequest:
 		code = fault.InvalidInput
 	}
-	return fault.New(code, "%s: the object store returned HTTP %d (%s)", what, resp.StatusCode, code.Meaning)
+	return fault.New(code, "%s: the object store returned HTTP %d (%s)", what, resp.StatusCode, cmp.Or(fault.Clip(s3.Code, 100), code.Meaning))
 }

@@ -1,0 +1,154 @@
+package blob
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/md5"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/paddock-dev/paddock/internal/platform/diskspace"
+)
+
+// Streamer is like Bulk, for objects that are too large to hold in memory.
+type Streamer interface {
+	// GetRange returns size bytes from offset, or fewer if the object ends earlier. size must be positive.
+	// The caller must close the result.
+	GetRange(ctx context.Context, key string, offset, size int64) (io.ReadCloser, error)
+	// SetFrom is like Set, with the data that fill writes. It calls fill once, and returns its error unchanged.
+	SetFrom(ctx context.Context, key string, fill func(io.Writer) error) error
+}
+
+type writerFunc func([]byte) (int, error)
+
+func (w writerFunc) Write(b []byte) (int, error) { return w(b) }
+
+// GetRange implements Streamer.
+func (d *Dir) GetRange(ctx context.Context, key string, offset, size int64) (io.ReadCloser, error) {
+	f, _, err := d.Open(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := f.Seek(offset, io.SeekStart); err != nil {
+		return nil, errors.Join(d.wrapError(err, key), f.Close())
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.LimitReader(f, size), f}, nil
+}
+
+// SetFrom implements Streamer.
+func (d *Dir) SetFrom(_ context.Context, key string, fill func(io.Writer) error) error {
+	if err := d.ns.check(key); err != nil {
+		return err
+	}
+	var failed error
+	err := d.stage(key, os.Rename, func(f *os.File) error {
+		failed = fill(writerFunc(func(b []byte) (n int, err error) {
+			if err = diskspace.Check(d.path, int64(len(b))); err == nil {
+				n, err = f.Write(b)
+			}
+			return n, d.wrapError(err, key)
+		}))
+		return failed
+	})
+	return cmp.Or(failed, d.wrapError(err, key))
+}
+
+// GetRange implements Streamer.
+func (s *S3) GetRange(ctx context.Context, key string, offset, size int64) (io.ReadCloser, error) {
+	if err := s.ns.check(key); err != nil {
+		return nil, err
+	}
+	var options minio.GetObjectOptions
+	options.Set("Range", fmt.Sprintf("bytes=%d-%d", offset, offset+size-1))
+	body, _, err := s.get(ctx, key, options)
+	if minio.ToErrorResponse(err).StatusCode == http.StatusRequestedRangeNotSatisfiable {
+		return http.NoBody, nil
+	}
+	return body, s.wrapError(err, key)
+}
+
+// SetFrom implements Streamer.
+func (s *S3) SetFrom(ctx context.Context, key string, fill func(io.Writer) error) error {
+	return s.spool(ctx, key, "", fill)
+}
+
+// spool uploads through a temporary file, so that the request has a length and can be repeated. The store
+// checks sha256hex, or without that an MD5.
+func (s *S3) spool(ctx context.Context, key, sha256hex string, fill func(io.Writer) error) error {
+	if err := s.ns.check(key); err != nil {
+		return err
+	}
+	local := func(err error) error {
+		if err == nil {
+			return nil
+		}
+		return s.wrapError(fmt.Errorf("buffer the upload in TMPDIR: %w", err), key)
+	}
+	f, err := os.CreateTemp("", "paddock-upload-")
+	if err != nil {
+		return local(err)
+	}
+	defer f.Close()
+	if err := os.Remove(f.Name()); err != nil { // so that a crash leaves nothing
+		return local(err)
+	}
+	digest, size, md5base64 := md5.New(), int64(0), ""
+	err = fill(writerFunc(func(b []byte) (int, error) {
+		n, err := f.Write(b)
+		if size += int64(n); sha256hex == "" {
+			digest.Write(b[:n])
+		}
+		return n, local(err)
+	}))
+	if err != nil {
+		return err
+	}
+	if sha256hex == "" {
+		md5base64 = base64.StdEncoding.EncodeToString(digest.Sum(nil))
+	}
+	return s.put(ctx, key, f, size, md5base64, sha256hex)
+}
+
+// set stores data, which must not change afterwards: the HTTP transport may outlive a failed call.
+func (s *S3) set(ctx context.Context, key string, data []byte) error {
+	sum := md5.Sum(data)
+	return s.put(ctx, key, bytes.NewReader(data), int64(len(data)), base64.StdEncoding.EncodeToString(sum[:]), "")
+}
+
+func (s *S3) put(ctx context.Context, key string, data io.ReaderAt, size int64, md5base64, sha256hex string) error {
+	tries := 0
+	temporary := func(err error) bool {
+		// A busy store may close the connection before it has read the body, and its response is then lost.
+		e, ok := errors.AsType[*net.OpError](err)
+		return isBusy(err) || ok && e.Op != "dial" && size > earlyReplySize || tries < maxTries && isTransport(err)
+	}
+	return s.wrapError(retryIf(ctx, temporary, func() error {
+		tries++
+		// Without Seek, the library tries once. It would rewind a body that the transport may still be reading.
+		body := struct{ io.Reader }{io.NewSectionReader(data, 0, size)}
+		_, err := minio.Core{Client: s.client}.PutObject(ctx, s.bucket, s.Location(key), body, size, md5base64, sha256hex,
+			minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true})
+		return err
+	}), key)
+}
+
+// earlyReplySize is about the largest body that is sent whole before a server can reply.
+const earlyReplySize = 64 << 10
+
+// isTransport reports whether a request got no response.
+func isTransport(err error) bool {
+	_, ok := errors.AsType[*url.Error](err)
+	return ok
+}
