@@ -52,6 +52,7 @@ func seaweedFS(tb testing.TB, weed string, c S3Config) S3Config {
 	command := func(dir string, port int) ([]string, []string, error) {
 		args := []string{
 			weed, "-logtostderr", "server", "-dir=" + dir, "-ip=127.0.0.1", "-master.telemetry=false", "-master.peers=none", "-master.volumeSizeLimitMB=256", "-volume.max=32",
+			"-s3.domainName=" + os.Getenv("VGW_VIRTUAL_DOMAIN"), // which a test sets for versitygw
 			"-s3", fmt.Sprint("-s3.port=", port), "-s3.port.iceberg=0", "-s3.localSocket=" + dir + "/s3.sock", "-filer.localSocket=" + dir + "/filer.sock",
 		}
 		for _, flag := range []string{"master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc"} {

@@ -215,6 +215,9 @@ func TestS3OutageIsUnavailable(t *testing.T) {
 	wrongKey.SecretKey = "wrong"
 	for name, c := range map[string]config.S3{"unreachable": unreachable, "no bucket": noBucket, "wrong key": wrongKey} {
 		t.Run(name, func(t *testing.T) {
+			if name == "no bucket" && os.Getenv("TEST_SEAWEEDFS") != "" {
+				t.Skip("SeaweedFS creates a bucket at the first write")
+			}
 			s := openS3(t, c)
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 			defer cancel()

@@ -227,6 +227,15 @@ func (s *S3) abortUploads(ctx context.Context, before time.Time, match func(key 
 		if s.ns.check(key) != nil || !match(key) || !u.Initiated.Before(before) {
 			continue
 		}
+		if u.Initiated.IsZero() { // SeaweedFS dates only the parts
+			list, err := core.ListObjectParts(ctx, s.bucket, u.Key, u.UploadID, 0, 1)
+			if err != nil && !isNoUpload(err) {
+				return aborted, s.wrapError(err, key)
+			}
+			if parts := list.ObjectParts; len(parts) == 0 || parts[0].LastModified.IsZero() || !parts[0].LastModified.Before(before) {
+				continue
+			}
+		}
 		if err := core.AbortMultipartUpload(ctx, s.bucket, u.Key, u.UploadID); err != nil && !isNoUpload(err) {
 			return aborted, s.wrapError(err, key)
 		}
