@@ -98,6 +98,8 @@ func TestForeignDatabase(t *testing.T) {
 	other.expect(t.TempDir(), true)
 	owner.expect(dir, true)
 	other.accept()
+	other.expect(dir, false) // the owner has written since
+	other.accept()
 	other.expect(dir, true)
 	owner.expect(dir, false)
 }
