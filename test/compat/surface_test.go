@@ -1,5 +1,5 @@
 // Package compat checks that everything in the released surface still exists:
-// routes, commands, settings, fault codes, metrics and protos. It reads today's
+// routes, commands, settings, fault codes, metrics, protos and Go packages. It reads today's
 // surface from the code, never from generated documents.
 package compat
 
@@ -85,7 +85,7 @@ func parse(text string) surface {
 func TestReleasedSurface(t *testing.T) {
 	release := os.Getenv("RELEASE") != ""
 	for kind, read := range map[string]func(*testing.T) surface{
-		"routes": routes, "commands": commands, "settings": settings, "faults": faults, "metrics": metrics, "protos": protos,
+		"routes": routes, "commands": commands, "settings": settings, "faults": faults, "metrics": metrics, "protos": protos, "packages": packages,
 	} {
 		t.Run(kind, func(t *testing.T) {
 			path := filepath.Join("baseline", kind+".txt")
