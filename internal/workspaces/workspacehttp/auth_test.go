@@ -169,7 +169,7 @@ func TestWithoutConfiguredCredentialsEveryRouteIsClosed(t *testing.T) {
 	signed := token(t, "EdDSA", newKey(t), nil)
 	for _, u := range []user{r.as(""), r.admin, r.as(signed), r.as(signed).with(headerUserToken, signed)} {
 		for _, rt := range routes() {
-			u.in("").send(rt.Method, strings.TrimPrefix(rt.Path, tenantsPath), "").expect(401, "code=unauthenticated")
+			u.atRoot().send(rt.Method, rt.Path, "").expect(401, "code=unauthenticated")
 		}
 	}
 }

@@ -126,6 +126,7 @@ func exerciseFiles(r *rig, project string) {
 	u.downloads(run+"/revision/history", "history")
 	u.get(run+"/revision/diff").expect(200, "filesChanged=0")
 	u.get(run+"/egress").expect(200, "dropped=0")
+	u.atRoot().get("/api/v1/verify").expect(200)
 	if events := u.raw("GET", run+"/thread/events", 200).Body.String(); !strings.HasSuffix(events, "event: end\ndata: {}\n\n") {
 		r.t.Errorf("the events of a run that is done: %s", events)
 	}

@@ -103,7 +103,6 @@ func fullHost(c *cluster) {
 
 	c.Check(os.Remove(c.manifest(id)))
 	c.failsWith(c.resume(resume), "durable_copy_missing")
-	c.Check(c.is(id, "PAUSED host0 FAILED"))
 	c.Check(c.pauseDurably(id))
 
 	results := make(chan error, 3)

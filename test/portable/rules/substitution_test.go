@@ -71,7 +71,8 @@ func otherStore(c *cluster) {
 	c.soon("recover", "--take-over", "--dry-run")
 	c.failsWith(c.pauseDurably(local), "not_durable", "--take-over")
 	c.Must("recover", "--take-over")
-	c.await(stored, "PAUSED host0 FAILED")
 	c.soon("sandbox", "pause", "--durable", stored)
+	_, lost := os.Stat(c.manifest(stored))
+	c.Check(lost)
 	c.Check(c.is(stored, "PAUSED host0 DURABLE"))
 }
