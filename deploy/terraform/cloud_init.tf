@@ -10,7 +10,7 @@ locals {
 
   control_config = {
     auth          = { api_key = var.secrets.api_key, host_token = var.secrets.host_token, callback_token = var.secrets.callback_token }
-    workspace_api = { encryption_key = var.secrets.encryption_key }
+    workspace_api = { for name in ["encryption_key", "previous_encryption_key"] : name => var.secrets[name] if var.secrets[name] != "" }
     tls           = merge({ join_token = var.secrets.join_token }, local.has_ca ? { ca_file = local.ca_file, ca_key_file = local.ca_key_file } : {})
     proxy         = { domain = var.domain }
     cubelet       = { subnet = var.sandbox_subnet }

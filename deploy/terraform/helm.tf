@@ -28,7 +28,7 @@ locals {
       config      = var.settings
       auth = {
         apiKey        = var.secrets.api_key, hostToken = var.secrets.host_token, callbackToken = var.secrets.callback_token,
-        encryptionKey = var.secrets.encryption_key, joinToken = var.secrets.join_token,
+        encryptionKey = var.secrets.encryption_key, previousEncryptionKey = var.secrets.previous_encryption_key, joinToken = var.secrets.join_token,
       }
       master  = merge(local.replicas.master, local.service, { externalUrl = var.master_url == null ? "" : var.master_url })
       proxy   = merge(local.replicas.proxy, local.service, { domain = var.domain })

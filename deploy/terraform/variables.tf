@@ -3,8 +3,8 @@ terraform {
 }
 
 variable "secrets" {
-  description = "Paddock's shared secrets. Keep them stable: encryption_key protects stored model keys."
-  type        = object({ api_key = string, host_token = string, callback_token = string, encryption_key = string, join_token = string })
+  description = "Paddock's shared secrets. Keep them stable. previous_encryption_key is set only during a rotation of encryption_key."
+  type        = object({ api_key = string, host_token = string, callback_token = string, encryption_key = string, join_token = string, previous_encryption_key = optional(string, "") })
   sensitive   = true
   nullable    = false
 
@@ -21,7 +21,7 @@ variable "secrets" {
     error_message = "secrets.encryption_key must be at least 32 ASCII characters without whitespace."
   }
   validation {
-    condition     = length(distinct(values(var.secrets))) == 5
+    condition     = length(distinct(values(var.secrets))) == 6
     error_message = "The five secrets must differ, because roles receive only those that they need."
   }
 }

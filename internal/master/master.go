@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/keyring"
 	"github.com/paddock-dev/paddock/internal/master/access"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/background"
@@ -38,6 +39,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/reconcile"
 	"github.com/paddock-dev/paddock/internal/master/retention"
+	"github.com/paddock-dev/paddock/internal/master/rotation"
 	"github.com/paddock-dev/paddock/internal/master/routing"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/master/templates"
@@ -63,6 +65,7 @@ type Deps struct {
 	// Progress reports the progress of pulls. If nil, the configured Redis is used, if any.
 	Progress templates.ProgressCache
 	TLS      *mtls.Keyring // nil: plain text
+	Keys     *keyring.Ring // nil: the configured encryption keys
 }
 
 // Master is the control plane. Create one with New.
@@ -73,6 +76,7 @@ type Master struct {
 
 	db          *masterdb.DB
 	keys        *masterkey.Keys
+	rotation    *rotation.Service
 	tasks       *background.Group
 	sweeper     *sweep.Sweeper
 	audit       *audit.Log
@@ -121,7 +125,11 @@ func New(d Deps) (m *Master, err error) {
 	}
 
 	m.db = &masterdb.DB{Store: d.Store, Operator: tenant.Operator(c.WorkspaceAPI.Tenant)}
-	m.keys = masterkey.New(m.db, c.WorkspaceAPI.EncryptionKey)
+	if m.keys = (&masterkey.Keys{DB: m.db, Ring: d.Keys}); d.Keys == nil {
+		if m.keys.Ring, err = keyring.New(c.WorkspaceAPI.EncryptionKey, c.WorkspaceAPI.PreviousEncryptionKey); err != nil {
+			return nil, err
+		}
+	}
 	m.tasks = background.NewGroup()
 	m.sweeper = sweep.New(d.Store, d.Log, c.Master.SweepInterval)
 	m.audit = audit.NewLog(m.db, d.Log)
@@ -153,6 +161,7 @@ func New(d Deps) (m *Master, err error) {
 		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout,
 		TransitionTimeout: c.Master.TransitionTimeout, PauseAttempts: c.Master.PauseAttempts, Durable: m.durable,
 	})
+	m.keys.Archive, m.rotation = m.durable.Transfer, rotation.New(m.keys, m.egress, d.Log)
 	m.egress.Send = m.lifecycle.SendNetwork
 	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Durable: m.durable})
 	uptime := lifecycle.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
@@ -240,6 +249,7 @@ func (m *Master) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	loops.Go(func() { m.outbox.Run(ctx) })
 	loops.Go(func() { m.sweeper.Run(ctx, m.sweepSteps()) })
+	loops.Go(func() { m.rotation.Run(ctx) })
 	loops.Go(func() { m.expirer.Run(ctx) })
 	loops.Go(func() { m.mover.Run(ctx) })
 	loops.Go(func() { m.repairer.Run(ctx) })

@@ -157,6 +157,10 @@ var masterRoutes = map[string]probe{
 	"GET /cube/snapshot":    {read, "?snapshot_id=SNAPSHOT"},
 	"DELETE /cube/snapshot": {write, `{"snapshot_id":"SNAPSHOT"}`},
 
+	"GET /internal/meta/encryption-key":         {operator, ""},
+	"POST /internal/meta/encryption-key/rotate": {operator, ""},
+	"POST /internal/meta/encryption-key/reset":  {operator, ""},
+
 	"GET /cube/secrets":        {list, ""},
 	"GET /cube/secret":         {read, "?name=SECRET"},
 	"POST /cube/secret":        {write, `{"name":"SECRET","value":"v","exists":true}`},

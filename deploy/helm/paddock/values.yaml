@@ -26,7 +26,8 @@ auth:
   apiKey: "" # e2b_ followed by at least 16 lowercase hex digits
   hostToken: ""
   callbackToken: ""
-  encryptionKey: "" # encrypts secrets, durable state, model keys and Git credentials; never change it
+  encryptionKey: "" # encrypts secrets, durable state, model keys and Git credentials; to change it, see docs/guides/encryption-key.md
+  previousEncryptionKey: "" # only during a rotation; in existingSecret, previous-encryption-key
   joinToken: "" # lets a cubelet request its certificate
 
 # TLS between roles and on every listener, from one certificate authority.

@@ -148,7 +148,7 @@ func (svc *Service) newBatch(ctx context.Context, req *client.SandboxBatchReques
 			}
 		}
 		one.RequestID = ""
-		if err := svc.prepare(ctx, &one); err != nil {
+		if _, err := svc.prepare(ctx, &one); err != nil {
 			return nil, fmt.Errorf("requests[%d]: %w", i, err)
 		}
 		if err := b.checkStored(one, copies, n); err != nil {

@@ -26,7 +26,7 @@ const dryRunID = "(dry run)"
 // dryPlan merges a request with its template without storing anything.
 func (svc *Service) dryPlan(ctx context.Context, req client.SandboxCreateRequest) (*plan, error) {
 	p := svc.newPlan(ctx, req, svc.Placer.Rules.Load())
-	if err := svc.prepare(ctx, &p.req); err != nil {
+	if _, err := svc.prepare(ctx, &p.req); err != nil {
 		return nil, err
 	}
 	return p, svc.DB.View(ctx, func(tx *store.Tx) (err error) {

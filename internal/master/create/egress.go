@@ -10,13 +10,15 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
-// prepare validates a request and encrypts its literal header values, before any of it is stored.
-func (svc *Service) prepare(ctx context.Context, r *client.SandboxCreateRequest) (err error) {
+// prepare validates a request and encrypts its literal header values, before any of it is stored. It returns
+// the policy as it was before that.
+func (svc *Service) prepare(ctx context.Context, r *client.SandboxCreateRequest) (plain *client.NetworkConfig, err error) {
 	if err := checkCreate(r); err != nil {
-		return err
+		return nil, err
 	}
-	r.Network, err = svc.Egress.Seal(ctx, auth.PrincipalOf(ctx).Tenant, r.Network)
-	return err
+	plain = r.Network
+	r.Network, err = svc.Egress.Seal(ctx, auth.PrincipalOf(ctx).Tenant, plain)
+	return plain, err
 }
 
 // requestWithSecrets returns the call that creates the sandbox on f.

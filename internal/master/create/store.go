@@ -1,9 +1,11 @@
 package create
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"strings"
 
 	"github.com/paddock-dev/paddock/client"
@@ -12,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/quota"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -28,7 +31,8 @@ const creator = "sandbox_create"
 // begin stores the sandbox's row. A create is idempotent by request ID: a repeated request finds
 // the earlier row, and the same ID with other content is a conflict.
 func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest, writable int64) (*plan, error) {
-	if err := svc.prepare(ctx, &req); err != nil {
+	plain, err := svc.prepare(ctx, &req)
+	if err != nil {
 		return &plan{rules: svc.Placer.Rules.Load()}, err
 	}
 	if len(req.NamedVolumes) > 0 {
@@ -42,15 +46,29 @@ func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest, 
 	if req.RequestID == "" {
 		return p, update(func(tx *store.Tx) error { return p.store(ctx, tx) })
 	}
-	body, err := json.Marshal(req)
-	if err != nil {
+	submit := func(policy *client.NetworkConfig) error {
+		content := req
+		content.Network = policy
+		body, err := json.Marshal(content)
+		if err != nil {
+			return err
+		}
+		sum := sha256.Sum256(body)
+		return update(func(tx *store.Tx) error {
+			return p.storeOnce(ctx, tx, store.Submission{Holder: masterdb.Holder(ctx, creator), ID: req.RequestID, Fingerprint: sum[:]})
+		})
+	}
+	if err = submit(req.Network); !errors.Is(err, fault.SubmissionConflict) {
 		return p, err
 	}
-	sum := sha256.Sum256(body)
-	err = update(func(tx *store.Tx) error {
-		return p.storeOnce(ctx, tx, store.Submission{Holder: masterdb.Holder(ctx, creator), ID: req.RequestID, Fingerprint: sum[:]})
-	})
-	return p, err
+	// The first attempt may have preceded a rotation of the encryption key.
+	earlier, errSeal := svc.Egress.SealEarlier(ctx, auth.PrincipalOf(ctx).Tenant, plain)
+	for _, policy := range earlier {
+		if err = submit(policy); !errors.Is(err, fault.SubmissionConflict) {
+			break
+		}
+	}
+	return p, cmp.Or(errSeal, err)
 }
 
 // storeOnce stores the sandbox unless an earlier attempt did. A failed attempt is ignored.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/masterkey"
 	"github.com/paddock-dev/paddock/internal/platform/certs"
-	"github.com/paddock-dev/paddock/internal/platform/secrets"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/secretdb"
@@ -31,9 +31,9 @@ const authorityYears = 30
 
 var errTenantDeleted error = fault.New(fault.TenantNotFound, "the tenant was deleted")
 
-// tenantKey returns the key of a tenant's secrets, and creates its certificate authority if it has none.
-func (svc *Service) tenantKey(ctx context.Context, owner string) (*secrets.Key, error) {
-	key, err := svc.Keys.Key(ctx, keyPurpose, owner)
+// tenantKeys returns the keys of a tenant's secrets, and creates its certificate authority if it has none.
+func (svc *Service) tenantKeys(ctx context.Context, owner string) (masterkey.Set, error) {
+	keys, err := svc.Keys.For(ctx, keyPurpose, owner)
 	if err != nil {
 		return nil, err
 	}
@@ -42,9 +42,9 @@ func (svc *Service) tenantKey(ctx context.Context, owner string) (*secrets.Key, 
 		return a.SecretsVersion != 0, err
 	}
 	if ok, err := store.Read(ctx, svc.DB, exists); ok || err != nil {
-		return key, err
+		return keys, err
 	}
-	return key, svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+	return keys, svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		if err := tenantdb.Lock(ctx, tx, tenant.ID(owner)); err != nil {
 			return err
 		}
@@ -55,11 +55,11 @@ func (svc *Service) tenantKey(ctx context.Context, owner string) (*secrets.Key, 
 			return err
 		}
 		// Trust stores find a CA by its subject, so each tenant's differs.
-		subject := pkix.Name{Organization: []string{"Paddock"}, CommonName: "Paddock egress CA " + key.ID()}
+		subject := pkix.Name{Organization: []string{"Paddock"}, CommonName: "Paddock egress CA " + keys[0].ID()}
 		certificate, private, err := certs.NewAuthority(subject, tx.Now.AddDate(-1, 0, 0), tx.Now.AddDate(authorityYears, 0, 0))
 		if err != nil {
 			return err
 		}
-		return secretdb.AddAuthority(ctx, tx, owner, certificate, key.Seal(string(private), authorityBinding))
+		return secretdb.AddAuthority(ctx, tx, owner, certificate, keys[0].Seal(string(private), authorityBinding))
 	})
 }

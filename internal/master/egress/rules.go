@@ -7,6 +7,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/masterkey"
 	"github.com/paddock-dev/paddock/internal/platform/secrets"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -21,10 +22,33 @@ func (svc *Service) Seal(ctx context.Context, owner string, c *client.NetworkCon
 	if len(netpolicy.Injections(c)) == 0 {
 		return c, nil
 	}
-	key, err := svc.Keys.Key(ctx, keyPurpose, owner)
+	keys, err := svc.Keys.For(ctx, keyPurpose, owner)
 	if err != nil {
 		return nil, err
 	}
+	return sealWith(keys[0], keys, c)
+}
+
+// SealEarlier returns what Seal may have returned under the other encryption keys.
+func (svc *Service) SealEarlier(ctx context.Context, owner string, c *client.NetworkConfig) (list []*client.NetworkConfig, _ error) {
+	if len(netpolicy.Injections(c)) == 0 {
+		return nil, nil
+	}
+	keys, err := svc.Keys.For(ctx, keyPurpose, owner)
+	if err != nil {
+		return nil, err
+	}
+	for _, key := range keys[1:] {
+		sealed, err := sealWith(key, keys, c)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, sealed)
+	}
+	return list, nil
+}
+
+func sealWith(key *secrets.Key, keys masterkey.Set, c *client.NetworkConfig) (*client.NetworkConfig, error) {
 	sealed := *c
 	sealed.Inject = slices.Clone(c.Inject)
 	for i, r := range c.Inject {
@@ -34,7 +58,7 @@ func (svc *Service) Seal(ctx context.Context, owner string, c *client.NetworkCon
 			case netpolicy.PartLiteral:
 				parts[j] = netpolicy.ValuePart{Kind: netpolicy.PartSealed, Text: base64.RawURLEncoding.EncodeToString(key.SealDeterministic(p.Text, literalBinding(r)))}
 			case netpolicy.PartSealed:
-				if _, ok := openLiteral(key, r, p); !ok {
+				if _, ok := openLiteral(keys, r, p); !ok {
 					return nil, fault.New(fault.InvalidInput, "injection rule for %s: its sealed value belongs to another rule or tenant; give the value again", r.Domain)
 				}
 			}
@@ -44,9 +68,9 @@ func (svc *Service) Seal(ctx context.Context, owner string, c *client.NetworkCon
 	return netpolicy.Normalize(&sealed) // the values have grown
 }
 
-func openLiteral(key *secrets.Key, r client.InjectRule, p netpolicy.ValuePart) (string, bool) {
+func openLiteral(keys masterkey.Set, r client.InjectRule, p netpolicy.ValuePart) (string, bool) {
 	data, err := base64.RawURLEncoding.DecodeString(p.Text)
-	text, ok := key.Open(data, literalBinding(r))
+	text, ok := keys.Open(data, literalBinding(r))
 	return text, ok && err == nil
 }
 

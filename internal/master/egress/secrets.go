@@ -40,7 +40,7 @@ func (svc *Service) serveSet(r *http.Request, req client.SecretSetRequest) (resp
 	}
 	ctx := r.Context()
 	owner := auth.PrincipalOf(ctx).Tenant
-	key, err := svc.tenantKey(ctx, owner)
+	keys, err := svc.tenantKeys(ctx, owner)
 	if err != nil {
 		return resp, err
 	}
@@ -49,7 +49,7 @@ func (svc *Service) serveSet(r *http.Request, req client.SecretSetRequest) (resp
 		if s, err = nextVersion(ctx, tx, owner, req); err != nil {
 			return err
 		}
-		s.Sealed = key.Seal(req.Value, secretBinding(s))
+		s.Sealed = keys[0].Seal(req.Value, secretBinding(s))
 		if err := secretdb.Put(ctx, tx, s); err != nil {
 			return err
 		}

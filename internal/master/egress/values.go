@@ -7,8 +7,8 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/masterkey"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/secrets"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -36,7 +36,7 @@ func (svc *Service) SecretsFor(ctx context.Context, s sandbox.Sandbox) (*hostpb.
 	if len(rules) == 0 {
 		return nil, nil
 	}
-	key, err := svc.tenantKey(ctx, s.Tenant)
+	keys, err := svc.tenantKeys(ctx, s.Tenant)
 	if err != nil {
 		return nil, err
 	}
@@ -45,11 +45,11 @@ func (svc *Service) SecretsFor(ctx context.Context, s sandbox.Sandbox) (*hostpb.
 		if err != nil {
 			return nil, err
 		}
-		private, ok := key.Open(a.SealedKey, authorityBinding)
+		private, ok := keys.Open(a.SealedKey, authorityBinding)
 		if !ok {
 			return nil, fault.New(fault.RecordDamaged, "the certificate authority for sandbox %s cannot be decrypted", s.ID)
 		}
-		opened, err := openSecrets(ctx, tx, key, s.Tenant, netpolicy.SecretNames(rules...))
+		opened, err := openSecrets(ctx, tx, keys, s.Tenant, netpolicy.SecretNames(rules...))
 		if err != nil {
 			return nil, err
 		}
@@ -69,14 +69,14 @@ func (svc *Service) SecretsFor(ctx context.Context, s sandbox.Sandbox) (*hostpb.
 
 // openedSecrets are decrypted secrets of one tenant, by name.
 type openedSecrets struct {
-	key      *secrets.Key
+	keys     masterkey.Set
 	values   map[string]string
 	bindings map[string]tenant.Secret
 	skipped  int
 }
 
-func openSecrets(ctx context.Context, tx *store.Tx, key *secrets.Key, owner string, names []string) (openedSecrets, error) {
-	o := openedSecrets{key: key, values: map[string]string{}, bindings: map[string]tenant.Secret{}}
+func openSecrets(ctx context.Context, tx *store.Tx, keys masterkey.Set, owner string, names []string) (openedSecrets, error) {
+	o := openedSecrets{keys: keys, values: map[string]string{}, bindings: map[string]tenant.Secret{}}
 	list, err := secretdb.Named(ctx, tx, owner, names)
 	room := maxValueBytes
 	for _, s := range list {
@@ -84,7 +84,7 @@ func openSecrets(ctx context.Context, tx *store.Tx, key *secrets.Key, owner stri
 		if err != nil {
 			return o, err
 		}
-		if value, ok := key.Open(sealed, secretBinding(s)); ok && len(value) <= room {
+		if value, ok := keys.Open(sealed, secretBinding(s)); ok && len(value) <= room {
 			o.values[s.Name], o.bindings[s.Name], room = value, s, room-len(value)
 		} else {
 			o.skipped++
@@ -105,7 +105,7 @@ func (o openedSecrets) render(r client.InjectRule) (string, bool) {
 		case netpolicy.PartSecret:
 			text, ok = o.values[p.Text]
 		case netpolicy.PartSealed:
-			text, ok = openLiteral(o.key, r, p)
+			text, ok = openLiteral(o.keys, r, p)
 		}
 		if !ok {
 			return "", false

@@ -26,7 +26,7 @@ import (
 // s3Prefix separates the copies from the chunks of templates, which have their own collector.
 const s3Prefix = "saved-state"
 
-var manifestKey = lazyregexp.New(`^[a-z0-9-]{1,128}\.(manifest|record|deleted)$`)
+var manifestKey = lazyregexp.New(`^[a-z0-9-]{1,128}\.(manifest|keys|record|deleted)$`)
 
 var namespace = blob.Namespace{
 	Noun: "saved state", DirSetting: "artifact_store.state_dir", Unavailable: fault.StoreUnavailable,

@@ -32,11 +32,3 @@ func Advance(ctx context.Context, tx *store.Tx, owner string) error {
 	_, err := tx.Exec(ctx, `UPDATE tenant_authority SET secrets_version = CASE WHEN secrets_version < ? THEN ? ELSE secrets_version + 1 END WHERE tenant_id = ?`, now, now, owner)
 	return err
 }
-
-// PinKey returns the ID of the installation's encryption key, which becomes id if there is none.
-func PinKey(ctx context.Context, tx *store.Tx, id string) (pinned string, _ error) {
-	if found, err := tx.Row(ctx, `SELECT key_id FROM master_key WHERE id = 1`, nil, &pinned); found || err != nil {
-		return pinned, err
-	}
-	return id, tx.Insert(ctx, fault.VersionConflict, `INSERT INTO master_key (id, key_id) VALUES (1, ?)`, id)
-}

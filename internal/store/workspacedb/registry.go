@@ -34,6 +34,11 @@ func (r Registry[T]) Page(ctx context.Context, u *Unit, t workspace.TenantID, p 
 	return r.page(ctx, u, p, `tenant_id = ?`, t)
 }
 
+// PageOfAll lists the records of all tenants.
+func (r Registry[T]) PageOfAll(ctx context.Context, u *Unit, p Page) (List[*T], error) {
+	return r.page(ctx, u, p, `1 = 1`)
+}
+
 // Of returns all of a tenant's records, by name.
 func (r Registry[T]) Of(ctx context.Context, u *Unit, t workspace.TenantID) ([]*T, error) {
 	return r.list(ctx, u, `WHERE tenant_id = ? ORDER BY id`, t)

@@ -117,7 +117,7 @@ func (s *Store) PushTarget(ctx context.Context, job *PublishJob) (target PushTar
 			return err
 		}
 		target = PushTarget{URL: project.Repository, Forge: c.Forge, Username: c.Username}
-		target.Password, err = s.Vault.open(c.Password, credentialPurpose(c))
+		target.Password, err = t.openSecret(ctx, c.Password, credentialPurpose(c))
 		return err
 	})
 	return target, err

@@ -89,7 +89,7 @@ func (t *txn) repository(ctx context.Context, tenant workspace.TenantID, url, na
 	if c == nil {
 		return Repository{URL: url}, err
 	}
-	password, err := t.s.Vault.open(c.Password, credentialPurpose(c))
+	password, err := t.openSecret(ctx, c.Password, credentialPurpose(c))
 	return Repository{URL: url, Username: c.Username, Password: password, credential: c.Name}, err
 }
 
@@ -121,7 +121,7 @@ func (c GetSessionModel) run(ctx context.Context, t *txn) (none SessionModel, _ 
 	}
 	out := SessionModel{ModelSpec: m.ModelSpec, OperatorAdded: m.OperatorAdded, TokensUsed: a.Run.Usage.Tokens()}
 	out.TokenBudget = m.Budget(a.Run.Options.TokenBudget)
-	out.Key, err = t.s.Vault.open(m.Key, modelPurpose(m))
+	out.Key, err = t.openSecret(ctx, m.Key, modelPurpose(m))
 	return out, err
 }
 

@@ -62,11 +62,7 @@ func DoRequest[A any](ctx context.Context, s *Store, caller Caller, req Request[
 		if !workspace.ValidID(caller.Key) {
 			return fault.New(fault.InvalidSubmission, "invalid idempotency key of %d bytes", len(caller.Key))
 		}
-		content := []any{actionOf(req), req}
-		if r, ok := req.(interface{ secret() config.Secret }); ok { // its JSON hides the secret
-			content = append(content, s.Vault.fingerprint(r.secret()))
-		}
-		return t.once(ctx, "workspace-api", caller, content, &resp, func() (err error) {
+		write := func() (err error) {
 			if err := t.checkStorage(ctx, req); err != nil {
 				return err
 			}
@@ -74,7 +70,12 @@ func DoRequest[A any](ctx context.Context, s *Store, caller Caller, req Request[
 				return err
 			}
 			return t.flush(ctx, nil)
-		})
+		}
+		once := func(content ...any) error { return t.once(ctx, "workspace-api", caller, content, &resp, write) }
+		if r, ok := req.(interface{ secret() config.Secret }); ok { // its JSON hides the secret
+			return t.withFingerprint(ctx, r.secret(), func(fingerprint []byte) error { return once(actionOf(req), req, fingerprint) })
+		}
+		return once(actionOf(req), req)
 	}
 	err := s.users.do(ctx, caller.Tenant, cmp.Or(s.CallTimeout, defaultCallTimeout), func() error { return s.transact(ctx, required.writes, serve) })
 	if errors.Is(err, fault.SubmissionConflict) {

@@ -35,7 +35,7 @@ func (c OpenForge) run(ctx context.Context, t *txn) (none ForgeLogin, _ error) {
 	if k == nil {
 		return none, err
 	}
-	token, err := t.s.Vault.open(k.Password, credentialPurpose(k))
+	token, err := t.openSecret(ctx, k.Password, credentialPurpose(k))
 	return ForgeLogin{Forge: k.Forge, Token: token}, err
 }
 

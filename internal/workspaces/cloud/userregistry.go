@@ -74,7 +74,7 @@ func (c PutModel) run(ctx context.Context, t *txn) (*workspace.Model, error) {
 		return nil, err
 	}
 	m.OperatorAdded = c.Operator
-	if m.Key, err = t.s.Vault.seal(c.Key, modelPurpose(m)); err != nil {
+	if m.Key, err = t.sealSecret(ctx, c.Key, modelPurpose(m)); err != nil {
 		return nil, err
 	}
 	err = put(ctx, t, workspacedb.Models, "model", c.Name, *m)
@@ -105,7 +105,7 @@ func (c OpenModel) run(ctx context.Context, t *txn) (none SessionModel, _ error)
 	if err != nil {
 		return none, err
 	}
-	key, err := t.s.Vault.open(m.Key, modelPurpose(m))
+	key, err := t.openSecret(ctx, m.Key, modelPurpose(m))
 	return SessionModel{ModelSpec: m.ModelSpec, Key: key, OperatorAdded: m.OperatorAdded}, err
 }
 
@@ -148,7 +148,7 @@ func (c PutCredential) run(ctx context.Context, t *txn) (*workspace.Credential, 
 	if err != nil {
 		return nil, err
 	}
-	if k.Password, err = t.s.Vault.seal(c.Password, credentialPurpose(k)); err != nil {
+	if k.Password, err = t.sealSecret(ctx, c.Password, credentialPurpose(k)); err != nil {
 		return nil, err
 	}
 	err = put(ctx, t, workspacedb.Credentials, "credential", c.Name, *k)

@@ -105,7 +105,7 @@ func (t *txn) agentAndModel(ctx context.Context, agentName, modelName string) (*
 	}
 	model, err := agent.ChooseModel(models, modelName)
 	if model != nil { // a wrong encryption key must fail the request, not the session
-		_, err = t.s.Vault.open(model.Key, modelPurpose(model))
+		_, err = t.openSecret(ctx, model.Key, modelPurpose(model))
 	}
 	return agent, model, err
 }

@@ -19,10 +19,10 @@ func TestReleasedSecretOpens(t *testing.T) {
 	}
 	m := &workspace.Model{}
 	m.Tenant, m.Name, m.URL = "t", "m", "https://model.example"
-	if got, err := v.open(workspace.Sealed{KeyID: "da5d2ab0b0a3fece", Data: data}, modelPurpose(m)); err != nil || got != "model key" {
+	if got, err := openWith(v.Ring.Configured(), workspace.Sealed{KeyID: "da5d2ab0b0a3fece", Data: data}, modelPurpose(m)); err != nil || got != "model key" {
 		t.Errorf("got %q, %v", got.Reveal(), err)
 	}
-	if got := hex.EncodeToString(v.fingerprint("model key")); got != "ea69d6c6fbfdb48fdaebe0e3c6ba2df95d09239e146847035f40563e70439f8b" {
+	if got := hex.EncodeToString(secretFingerprint(v.Ring.Configured()[0], "model key")); got != "ea69d6c6fbfdb48fdaebe0e3c6ba2df95d09239e146847035f40563e70439f8b" {
 		t.Errorf("fingerprint %s", got)
 	}
 }

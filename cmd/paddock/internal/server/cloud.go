@@ -47,9 +47,7 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 	}
 	hub := signals.New(signals.Options{DB: db, Poll: c.PollInterval, Redis: p.cfg.Redis, Log: log, Metrics: p.metrics})
 	s := &cloud.Store{DB: db, Signals: hub, LeaseTTL: c.LeaseTime, Log: log}
-	if s.Vault, err = cloud.NewVault(p.cfg.WorkspaceAPI.EncryptionKey); err != nil {
-		return err
-	}
+	s.Vault = &cloud.Vault{Ring: p.encryptionKeys}
 	mux := http.NewServeMux()
 	if err := p.openObjects(s, mux, web); err != nil {
 		return err
@@ -81,6 +79,7 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 	p.parts = append(p.parts,
 		serve.Named{Name: "cloud.signals", Service: hub},
 		serve.Named{Name: "cloud", Service: s},
+		serve.Named{Name: "cloud.keys", Service: s.KeyHolder()},
 		serve.Named{Name: "cloud.objects", Service: serve.Func(s.RunCollector)},
 		serve.Named{Name: "cloud.publisher", Service: publisher},
 		serve.Named{Name: "cloud.servers", Service: drainThenStop(hub, endStreams, serve.GRPCOn(control, contract), serve.HTTPOn(web, log, handler))},

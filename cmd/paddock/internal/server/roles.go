@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/frontends/cubecli"
+	"github.com/paddock-dev/paddock/internal/keyring"
 	"github.com/paddock-dev/paddock/internal/master"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -103,6 +104,8 @@ type process struct {
 	// Both are nil without TLS, and each if the process runs no role of its kind.
 	controlKeys, hostKeys *mtls.Keyring
 
+	encryptionKeys *keyring.Ring // nil without a master or cloud role
+
 	keyConfigured bool             // the API key comes from the configuration, not from the data directory
 	cubelet       *cubelet.Cubelet // nil if the process does not run that role
 }
@@ -142,12 +145,12 @@ func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err
 	if cfg.Auth, err = dir.Secrets(cfg.Auth); err != nil {
 		return err
 	}
-	if api := &cfg.WorkspaceAPI; api.EncryptionKey == "" && (slices.Contains(roles, "cloud") || slices.Contains(roles, "master")) {
-		if api.EncryptionKey, err = dir.EncryptionKey(); err != nil {
+	p := &process{version: a.Version, cfg: cfg, keyConfigured: loaded.Config.Auth.APIKey != "", log: logs.New(a.Stderr, cfg.Log.Level, cfg.Log.Format), metrics: telemetry.NewRegistry()}
+	if slices.Contains(roles, "cloud") || slices.Contains(roles, "master") {
+		if p.encryptionKeys, err = keyring.Open(cfg.WorkspaceAPI, dir); err != nil {
 			return err
 		}
 	}
-	p := &process{version: a.Version, cfg: cfg, keyConfigured: loaded.Config.Auth.APIKey != "", log: logs.New(a.Stderr, cfg.Log.Level, cfg.Log.Format), metrics: telemetry.NewRegistry()}
 	for _, n := range loaded.Notices {
 		p.log.WarnContext(ctx, "configuration", slog.String("notice", n))
 	}
@@ -302,7 +305,7 @@ func (p *process) openMaster(ctx context.Context, listeners map[string]net.Liste
 	if p.cfg.Master.DomainFilter, err = egress.ResolveFilter(ctx, db, p.cfg.Master.DomainFilter); err != nil {
 		return err
 	}
-	d := master.Deps{Config: p.cfg, TLS: p.controlKeys, Store: db, Log: p.log.With("role", "master"), Metrics: p.metrics}
+	d := master.Deps{Config: p.cfg, Keys: p.encryptionKeys, TLS: p.controlKeys, Store: db, Log: p.log.With("role", "master"), Metrics: p.metrics}
 	if p.progress != nil {
 		d.Progress = p.progress
 	}

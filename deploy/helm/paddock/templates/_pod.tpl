@@ -45,6 +45,11 @@ whose health route depends on another server has no LIVE-PATH: an outage must no
 - {name: {{ index . 1 }}, valueFrom: {secretKeyRef: {{ toJson $ref }}}}
 {{- end -}}
 
+{{/* For the checksums of the pods that a rotation of the encryption key must not restart. */}}
+{{- define "paddock.authWithoutKeys" -}}
+{{- set (omit .Values.auth "previousEncryptionKey") "encryptionKey" "" | toJson -}}
+{{- end -}}
+
 {{/* (list $ KEY) */}}
 {{- define "paddock.authEnv" -}}
 {{- $variables := dict "api-key" "PADDOCK_API_KEY" "host-token" "PADDOCK_HOST_TOKEN" "callback-token" "CUBE_TEMPLATE_CALLBACK_TOKEN" "encryption-key" "PADDOCK_ENCRYPTION_KEY" "join-token" "PADDOCK_JOIN_TOKEN" -}}
@@ -58,6 +63,9 @@ whose health route depends on another server has no LIVE-PATH: an outage must no
 {{- $keys := dict "master" "api-key host-token callback-token encryption-key" "templatecenter" "callback-token" "cloud" "api-key encryption-key" "controller" "api-key" "e2b" "host-token" "proxy" "api-key host-token" -}}
 {{- range get $keys $role | splitList " " }}
 {{ include "paddock.authEnv" (list $ .) }}
+{{- end }}
+{{- if and (has $role (list "master" "cloud")) (or $.Values.auth.existingSecret $.Values.auth.previousEncryptionKey) }}
+- {name: PADDOCK_PREVIOUS_ENCRYPTION_KEY, valueFrom: {secretKeyRef: {name: {{ $.Values.auth.existingSecret | default (include "paddock.fullname" $) | quote }}, key: previous-encryption-key, optional: true}}}
 {{- end }}
 {{- if and (eq $role "master") $.Values.tls.enabled }}
 {{ include "paddock.authEnv" (list $ "join-token") }}

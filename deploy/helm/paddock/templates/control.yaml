@@ -2,7 +2,7 @@
 {{- $fullname := include "paddock.fullname" . }}
 {{- $config := "" }}
 {{- if .Values.control.enabled }}{{ $config = include "paddock.controlConfig" . }}{{ end }}
-{{- $secrets := list .Values.auth .Values.mysql.password .Values.redis.password .Values.redis.sentinelPassword .Values.s3.accessKey .Values.s3.secretKey .Values.tls.caCert | toJson }}
+{{- $secrets := list (include "paddock.authWithoutKeys" . | fromJson) .Values.mysql.password .Values.redis.password .Values.redis.sentinelPassword .Values.s3.accessKey .Values.s3.secretKey .Values.tls.caCert | toJson }}
 {{- /* The ports of each role, and its routes for liveness and readiness. */}}
 {{- $table := dict
   "master" (dict "ports" (dict "http" 8089) "live" "/notify/health" "ready" "/notify/health")
@@ -48,7 +48,7 @@ spec:
         {{- end }}
         {{- with $v.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
-        paddock.dev/checksum: {{ print $config $secrets | sha256sum | quote }}
+        paddock.dev/checksum: {{ print $config $secrets (ternary (toJson $.Values.auth) "" (has $role (list "master" "cloud"))) | sha256sum | quote }}
         {{- with $v.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       {{- include "paddock.pod" (list $ $v) | nindent 6 }}

@@ -4,6 +4,7 @@
 {{- $given := dict }}
 {{- if not $v.auth.existingSecret }}
   {{- $given = dict "api-key" $v.auth.apiKey "host-token" $v.auth.hostToken "callback-token" $v.auth.callbackToken "encryption-key" $v.auth.encryptionKey "join-token" $v.auth.joinToken }}
+  {{- with $v.auth.previousEncryptionKey }}{{ $_ := set $given "previous-encryption-key" . }}{{ end }}
   {{- if not $v.control.enabled }}{{ $given = pick $given (ternary "join-token" "host-token" $v.tls.enabled) }}{{ end }}
 {{- end }}
 {{- if and (include "paddock.hasMySQL" .) (not $v.mysql.existingSecret) }}{{ $_ := set $given "mysql-password" $v.mysql.password }}{{ end }}

@@ -1,0 +1,53 @@
+package secretdb
+
+import (
+	"context"
+	"strings"
+
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/tenant"
+)
+
+// Owners returns the tenants that have an authority or a secret.
+func Owners(ctx context.Context, tx *store.Tx) ([]string, error) {
+	return store.Collect(ctx, tx, store.ScanValue[string], `SELECT tenant_id FROM tenant_authority UNION SELECT tenant_id FROM tenant_secret ORDER BY 1`)
+}
+
+// Ciphertexts returns a tenant's encrypted values with their bindings. The one without a name is the key of
+// its authority.
+func Ciphertexts(ctx context.Context, tx *store.Tx, owner string) ([]tenant.Secret, error) {
+	list, err := store.Collect(ctx, tx, func(r store.Scanner) (s tenant.Secret, err error) {
+		var domains, headers string
+		err = r.Scan(&s.Name, &domains, &headers, &s.Sealed)
+		s.Owner, s.Domains, s.Headers = owner, strings.Fields(domains), strings.Fields(headers)
+		return s, err
+	}, `SELECT name, domains, headers, sealed FROM tenant_secret WHERE tenant_id = ? ORDER BY name`, owner)
+	if err != nil {
+		return nil, err
+	}
+	a, err := GetAuthority(ctx, tx, owner)
+	if a.SecretsVersion != 0 {
+		list = append(list, tenant.Secret{Owner: owner, Sealed: a.SealedKey})
+	}
+	return list, err
+}
+
+// ReplaceCiphertext stores another encryption of one of Ciphertexts, unless that has changed.
+func ReplaceCiphertext(ctx context.Context, tx *store.Tx, s tenant.Secret, sealed []byte) (err error) {
+	if s.Name == "" {
+		_, err = tx.Exec(ctx, `UPDATE tenant_authority SET sealed_key = ? WHERE tenant_id = ? AND sealed_key = ?`, sealed, s.Owner, s.Sealed)
+	} else {
+		_, err = tx.Exec(ctx, `UPDATE tenant_secret SET sealed = ? WHERE tenant_id = ? AND name = ? AND sealed = ?`, sealed, s.Owner, s.Name, s.Sealed)
+	}
+	return err
+}
+
+// DeleteCiphertext removes the row of one of Ciphertexts, unless that has changed.
+func DeleteCiphertext(ctx context.Context, tx *store.Tx, s tenant.Secret) (err error) {
+	if s.Name == "" {
+		_, err = tx.Exec(ctx, `DELETE FROM tenant_authority WHERE tenant_id = ? AND sealed_key = ?`, s.Owner, s.Sealed)
+	} else {
+		_, err = tx.Exec(ctx, `DELETE FROM tenant_secret WHERE tenant_id = ? AND name = ? AND sealed = ?`, s.Owner, s.Name, s.Sealed)
+	}
+	return err
+}
