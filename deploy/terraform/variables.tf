@@ -22,7 +22,7 @@ variable "secrets" {
   }
   validation {
     condition     = length(distinct(values(var.secrets))) == 6
-    error_message = "The five secrets must differ, because roles receive only those that they need."
+    error_message = "The secrets must differ, because roles receive only those that they need."
   }
 }
 

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"slices"
@@ -147,6 +148,18 @@ func TestChangesRestartOnlyTheirPlane(t *testing.T) {
 	} {
 		a, b := checksums(values)
 		equal(t, "restart of the control plane and the cubelets for "+values, [2]bool{a != control, b != compute}, want)
+	}
+}
+
+func TestKeyRotationRestartsOnlyItsHolders(t *testing.T) {
+	t.Parallel()
+	const bundled = `mysql: {bundled: {enabled: true}}, redis: {bundled: {enabled: true}}`
+	before := template(t, `{`+bundled+`}`)
+	during := template(t, `{`+bundled+`, auth: {encryptionKey: new-0123456789abcdef0123456789abcdef, previousEncryptionKey: old-0123456789abcdef0123456789abcdef}}`)
+	for role, holds := range map[string]bool{"master": true, "cloud": true, "proxy": false, "cubelet": false, "mysql": false, "redis": false} {
+		a, b := before.workload(t, role).Spec.Template, during.workload(t, role).Spec.Template
+		equal(t, "restart of "+role, a.Metadata.Annotations["paddock.dev/checksum"] != b.Metadata.Annotations["paddock.dev/checksum"], holds)
+		equal(t, "previous key in "+role, strings.Contains(fmt.Sprint(b), "PADDOCK_PREVIOUS_ENCRYPTION_KEY"), holds)
 	}
 }
 

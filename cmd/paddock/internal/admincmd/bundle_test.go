@@ -26,12 +26,13 @@ database: {dsn: 'mysql://app:planted@"db<@tcp(127.0.0.1:1)/paddock'}
 redis: {url: "redis://app:planted%2Fredis@127.0.0.1:1"}
 master: {download_base_url: "http://user:planted-url@127.0.0.1:1"}
 telemetry: {otlp_endpoint: "http://127.0.0.1:1/v1/traces?api_key=planted-query"}
+workspace_api: {encryption_key: planted-0123456789abcdef0123456789, previous_encryption_key: planted-previous-key}
 `,
 		"paddock.env":             "PADDOCK_ENCRYPTION_KEY='planted-in-the-unit'\n",
 		"data/secrets/host-token": "planted-host-token\n",
 		"data/secrets/tls/ca.key": "-----BEGIN PRIVATE KEY-----\nplanted\n-----END PRIVATE KEY-----\n",
 		"server.log": `level=ERROR msg="a line worth keeping" sandbox_id=i123
-bare planted-host-token planted/redis planted-proxy planted-in-the-unit planted/aws+key planted%2Faws%2Bkey
+bare planted-previous-key planted-host-token planted/redis planted-proxy planted-in-the-unit planted/aws+key planted%2Faws%2Bkey
 text="planted@\"db<" {"json":"planted@\"db\u003c"}
 tenant e2b_feedfacefeedface0123 Authorization: Bearer planted-bearer eyJplanted.planted.planted sk-ant-planted-0123456789
 GET /a?X-Amz-Signature=planted1&access_token=planted2 password="two planted words" {"envd_access_token":"planted3"}
