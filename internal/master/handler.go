@@ -28,7 +28,7 @@ func (m *Master) routes(c config.Config, center *url.URL, metrics http.Handler) 
 		httpapi.Public.Route("GET", roleapi.PathMetrics, "Metrics in the Prometheus text format.", httpapi.Handler{Serve: metrics.ServeHTTP, Out: openapi.Bytes("text/plain")}),
 		httpapi.Public.Route("GET", roleapi.PathOpenAPI, "This document.", httpapi.Handler{Out: openapi.Bytes("application/yaml")}),
 	)
-	own = append(verify.Service{DB: m.db, Durable: m.durable, Images: m.verifier}.Routes(), own...)
+	own = append(verify.Service{DB: m.db, Durable: m.durable, Images: m.verifier, Keys: m.keys}.Routes(), own...)
 	return slices.Concat(
 		m.templates.Routes(center), m.templates.TagRoutes(), m.builds.Routes(), m.gc.Routes(), m.create.Routes(), m.lifecycle.Routes(), m.access.Routes(),
 		m.volumes.Routes(), m.placer.Routes(), m.hosts.Routes(), m.reconciler.Routes(), m.tenants.Routes(), quota.Reporter{DB: m.db}.Routes(), m.audit.Routes(), m.overview.Routes(),

@@ -219,6 +219,12 @@ func TestLostKeyReset(t *testing.T) {
 		refused(t, m.rotate(), fault.EncryptionKeyMismatch)
 		refused(t, old.reset(lost), fault.StateConflict)
 		refused(t, m.reset(lost), fault.StateConflict)
+		for asked, want := range map[*client.Client]int{old.Client: 0, m.Client: 3} { // the key, the authority and the secret
+			report, err := asked.Verify(t.Context(), client.VerifyOptions{})
+			if err != nil || report.Checked["secrets"] != 3 || strings.Count(fmt.Sprint(report.Findings), client.VerifyAtRisk) != want {
+				t.Errorf("%+v, %v", report, err)
+			}
+		}
 		old.stop()
 		refused(t, m.reset(""), fault.InvalidInput)
 		r.expectClosedTo("new", 2)

@@ -2,6 +2,7 @@ package egress
 
 import (
 	"context"
+	"math"
 
 	"github.com/paddock-dev/paddock/internal/keyring"
 	"github.com/paddock-dev/paddock/internal/master/masterkey"
@@ -10,6 +11,20 @@ import (
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
+func ciphertextBinding(s tenant.Secret) string {
+	if s.Name == "" {
+		return authorityBinding
+	}
+	return secretBinding(s)
+}
+
+// Opens reports whether any of the roots decrypts one of secretdb.Ciphertexts.
+func Opens(roots []*keyring.Root, s tenant.Secret) bool {
+	keys, err := masterkey.Derive(roots, keyPurpose, s.Owner)
+	_, ok := keys.Open(s.Sealed, ciphertextBinding(s))
+	return ok && err == nil
+}
+
 // Rekey returns those of all tenants' secretdb.Ciphertexts that no known key opens. After a rotation, it
 // re-encrypts the others with the current key.
 func (svc *Service) Rekey(ctx context.Context, s keyring.State) (unreadable []tenant.Secret, _ error) {
@@ -17,7 +32,7 @@ func (svc *Service) Rekey(ctx context.Context, s keyring.State) (unreadable []te
 	if write {
 		roots = s.Roots()
 	}
-	owners, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]string, error) { return secretdb.Owners(ctx, tx) })
+	owners, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]string, error) { return secretdb.Owners(ctx, tx, "", math.MaxInt32) })
 	for _, owner := range owners {
 		list, err := svc.rekeyTenant(ctx, owner, roots, write)
 		if err != nil {
@@ -36,10 +51,7 @@ func (svc *Service) rekeyTenant(ctx context.Context, owner string, roots []*keyr
 	list, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]tenant.Secret, error) { return secretdb.Ciphertexts(ctx, tx, owner) })
 	resealed := map[int][]byte{}
 	for i, s := range list {
-		binding := authorityBinding
-		if s.Name != "" {
-			binding = secretBinding(s)
-		}
+		binding := ciphertextBinding(s)
 		if value, ok := keys.Open(s.Sealed, binding); !ok {
 			unreadable = append(unreadable, s)
 		} else if _, current := keys[0].Open(s.Sealed, binding); write && !current {

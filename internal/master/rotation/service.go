@@ -90,37 +90,9 @@ func (svc *Service) scan(ctx context.Context, s keyring.State) ([]string, error)
 	return names, err
 }
 
-// Unreadable names the stored secrets that do not open. For model keys and Git credentials, it relies on
-// the reports of the running cloud processes.
-func (svc *Service) Unreadable(ctx context.Context) ([]string, error) {
-	s, err := svc.keys.Load(ctx)
-	if err != nil {
-		return nil, err
-	}
-	names, err := svc.scan(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	holders, err := svc.holders(ctx)
-	for _, h := range holders {
-		if h.Role == svc.holder.Role {
-			continue
-		}
-		if names = append(names, h.Examples...); h.Unreadable > len(h.Examples) {
-			names = append(names, fmt.Sprintf("%d more model keys and Git credentials", h.Unreadable-len(h.Examples)))
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names), err
-}
-
-func (svc *Service) holders(ctx context.Context) ([]client.EncryptionKeyHolder, error) {
-	return store.Read(ctx, svc.db, func(tx *store.Tx) ([]client.EncryptionKeyHolder, error) { return keyring.Holders(ctx, tx) })
-}
-
 // processes names the running processes that have a key, and those that lack it.
 func (svc *Service) processes(ctx context.Context, keyID string) (with, without []string, _ error) {
-	holders, err := svc.holders(ctx)
+	holders, err := store.Read(ctx, svc.db, func(tx *store.Tx) ([]client.EncryptionKeyHolder, error) { return keyring.Holders(ctx, tx) })
 	for _, h := range holders {
 		if name := fmt.Sprintf("%s on %s (process %d)", h.Role, h.Machine, h.PID); slices.Contains(h.KeyIDs, keyID) {
 			with = append(with, name)

@@ -1,5 +1,5 @@
 // Package verify serves the master's part of `paddock verify`: it checks and repairs the images of
-// templates and the durable copies.
+// templates and the durable copies, and checks that the secrets open.
 package verify
 
 import (
@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/masterkey"
 	"github.com/paddock-dev/paddock/internal/master/templates"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -21,6 +22,7 @@ import (
 type Service struct {
 	DB      *masterdb.DB
 	Durable *durable.Service
+	Keys    *masterkey.Keys
 	Images  *templates.Verifier
 }
 
@@ -42,7 +44,7 @@ func (svc Service) serve(w http.ResponseWriter, r *http.Request) error {
 
 // sections returns the checks of one page. Images come first, because copies depend on them.
 func (svc Service) sections(read bool) []verification.Section {
-	return []verification.Section{svc.images(read), svc.copies(read)}
+	return []verification.Section{svc.images(read), svc.copies(read), svc.secrets()}
 }
 
 func (svc Service) counter(count func(context.Context, *store.Tx) (int, error)) func(context.Context) (int, error) {

@@ -8,9 +8,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
-// Owners returns the tenants that have an authority or a secret.
-func Owners(ctx context.Context, tx *store.Tx) ([]string, error) {
-	return store.Collect(ctx, tx, store.ScanValue[string], `SELECT tenant_id FROM tenant_authority UNION SELECT tenant_id FROM tenant_secret ORDER BY 1`)
+// Owners returns the tenants that have an authority or a secret, in order, starting at from.
+func Owners(ctx context.Context, tx *store.Tx, from string, limit int) ([]string, error) {
+	return store.Collect(ctx, tx, store.ScanValue[string],
+		`SELECT tenant_id FROM tenant_authority WHERE tenant_id >= ? UNION SELECT tenant_id FROM tenant_secret WHERE tenant_id >= ? ORDER BY 1 LIMIT ?`, from, from, limit)
 }
 
 // Ciphertexts returns a tenant's encrypted values with their bindings. The one without a name is the key of

@@ -2,11 +2,15 @@ package cloud
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/keyring"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
+	"github.com/paddock-dev/paddock/internal/verification"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
@@ -28,9 +32,9 @@ type vaultScan struct {
 
 func (s *Store) rekey(ctx context.Context, keys keyring.State) ([]string, error) {
 	scan := &vaultScan{store: s, keys: keys}
-	err := rekeyTable(ctx, scan, workspacedb.Models, func(m *workspace.Model) (*workspace.Sealed, purpose) { return &m.Key, modelPurpose(m) })
+	err := rekeyTable(ctx, scan, workspacedb.Models, modelSecret)
 	if err == nil {
-		err = rekeyTable(ctx, scan, workspacedb.Credentials, func(c *workspace.Credential) (*workspace.Sealed, purpose) { return &c.Password, credentialPurpose(c) })
+		err = rekeyTable(ctx, scan, workspacedb.Credentials, credentialSecret)
 	}
 	if err == nil {
 		s.Vault.opensNothing.Store(scan.readable == 0 && len(scan.unreadable) > 0)
@@ -40,6 +44,12 @@ func (s *Store) rekey(ctx context.Context, keys keyring.State) ([]string, error)
 
 // secretField locates the secret of a record.
 type secretField[T any] func(*T) (*workspace.Sealed, purpose)
+
+func modelSecret(m *workspace.Model) (*workspace.Sealed, purpose) { return &m.Key, modelPurpose(m) }
+
+func credentialSecret(c *workspace.Credential) (*workspace.Sealed, purpose) {
+	return &c.Password, credentialPurpose(c)
+}
 
 func rekeyTable[T any](ctx context.Context, scan *vaultScan, in workspacedb.Registry[T], field secretField[T]) error {
 	for page := (Page{Limit: sweepPage}); ; {
@@ -88,4 +98,27 @@ func reseal[T any](ctx context.Context, s *Store, in workspacedb.Registry[T], id
 		}
 		return t.flush(ctx, nil)
 	})
+}
+
+// secretSection checks that the secrets of a table open.
+func secretSection[T any](s *Store, name string, in workspacedb.Registry[T], field secretField[T]) verification.Section {
+	return verification.Section{Name: name, List: func(ctx context.Context, after string) (checks []verification.Check, next string, _ error) {
+		err := s.transact(ctx, false, func(ctx context.Context, t *txn) error {
+			list, err := in.PageOfAll(ctx, t.u, Page{After: after, Limit: sweepPage})
+			checks, next = nil, list.Next
+			for _, record := range list.Items {
+				sealed, p := field(record)
+				_, cause := t.openSecret(ctx, *sealed, p)
+				checks = append(checks, func(ctx context.Context) *client.VerifyFinding {
+					f := s.finding(ctx, dependent{kind: p.kind, id: p.Name, tenant: p.Tenant}, cause)
+					if f != nil && errors.Is(cause, fault.SecretUnreadable) {
+						f.Status = client.VerifyAtRisk
+					}
+					return f
+				})
+			}
+			return err
+		})
+		return checks, next, err
+	}}
 }

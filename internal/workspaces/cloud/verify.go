@@ -79,6 +79,8 @@ func (s *Store) VerifySections(read bool) []verification.Section {
 		sectionOf(s, "plugins", read, workspacedb.LivePlugins(), func(e *workspace.CatalogEntry) dependent {
 			return dependent{kind: "plugin", id: e.ID + "@" + e.Version, tenant: e.Tenant}.needsPlugin(&e.Plugin)
 		}),
+		secretSection(s, "models", workspacedb.Models, modelSecret),
+		secretSection(s, "credentials", workspacedb.Credentials, credentialSecret),
 	}
 	if read {
 		sections = append(sections, verification.Section{Name: "uploads", List: s.listUploadChecks})
