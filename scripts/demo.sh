@@ -222,7 +222,7 @@ fi
 paddock tpl delete demo
 # The bytes go after the answer, by the outbox.
 # A directory of artifacts keeps its name.
-bytes_gone() { [ -z "$(find "$data/artifacts" -type f ! -name .store-id)" ]; }
+bytes_gone() { [ -z "$(find "$data/artifacts" -type f ! -name .store-id ! -name .owner-artifact)" ]; }
 await "the deletion of the artifact's files" 60 bytes_gone
 stop
 trap - EXIT
@@ -230,7 +230,7 @@ trap - EXIT
 # Only the host's own files may remain: its identity, its disk reservation and its copy of runsc.
 left=$(
 	leftovers
-	find "$data/cubelet" "$data/artifacts" "$data/work" -type f ! -name .store-id 2>/dev/null |
+	find "$data/cubelet" "$data/artifacts" "$data/work" -type f ! -name .store-id ! -name .owner-artifact 2>/dev/null |
 		grep -vE '/cubelet/(revision|tag|node-id|reserved|runtimes/[^/]+)$' || true
 )
 rm -rf "$work"

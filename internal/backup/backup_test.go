@@ -79,6 +79,7 @@ func TestHostState(t *testing.T) {
 	from := newDir(t, append(kept,
 		"saved-state/.owner-saved-state", "saved-state/packs/writers/copy-2.draft", "saved-state/packs/queue/any.copy-1.1",
 		"artifacts/chunks/pending/1.sweep", "artifacts/chunks/pending/c.ext4.1.draft",
+		"artifacts/.owner-artifact", "objects/.owner-object",
 		"artifacts/.put-1", "layers/blob", "work/scratch", "master.lock", "cli.json", "cubelet/tag", "cubelet/revision", "cubelet/images/b.part",
 		"cubelet/sandboxes/paused/runtime/state", "cubelet/sandboxes/torn/journal.json", "cubelet/sandboxes/saved/autosave.tar",
 		"cubelet/snapshots/t.tmp/kept.json", "cubelet/snapshots/deleted/layer.tar", "cubelet/volumes/busy.ext4",

@@ -222,7 +222,7 @@ func New(d Deps) (m *Master, err error) {
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Sweeper: m.sweeper, Cleaner: m.cleaner,
 		ArtifactGCAfter: c.Master.ArtifactGCAfter,
 	})
-	m.superseded = &templates.SupersededPruner{DB: m.db, Log: d.Log, Retention: c.Master.SupersededRetention}
+	m.superseded = &templates.SupersededPruner{DB: m.db, Log: d.Log, Retention: c.Master.SupersededRetention, Started: time.Now()}
 	m.repairer = templates.NewRepairer(templates.RepairerConfig{
 		DB: m.db, Log: d.Log, Fleet: m.fleet, Verifier: m.verifier, Distributor: m.distributor, Redo: m.templates.Redo,
 		HealRebuild: c.Master.HealRebuild,

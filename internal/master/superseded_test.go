@@ -34,6 +34,7 @@ func TestSupersededTemplatesExpire(t *testing.T) {
 		r.execSQL(`UPDATE definition SET superseded_us = 1 WHERE superseded_us > 0 AND id <> '` + young + `'`)
 		awaitDelete(lostTag)
 		awaitDelete(lostAlias)
+		r.awaitCollectorAudit("template.delete", lostAlias)
 		for i, id := range []string{inUse, neverNamed, tagged, untagged, young, current} {
 			if got := r.shown(id); got.Status != client.StatusReady {
 				t.Errorf("template %d is %s", i, got.Status)

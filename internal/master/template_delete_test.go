@@ -12,7 +12,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
-	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
 // noRows demands that nothing tells of a template any more.
@@ -229,19 +228,6 @@ func TestADeleteAndCreatesAgree(t *testing.T) {
 }
 
 // A crash between a host and its row leaves bytes that no row knows.
-func TestStrayArtifactsAreRemoved(t *testing.T) {
-	t.Parallel()
-	r, hosts := ready(t, sqlite(t), 1, plenty)
-	stray := string(template.ArtifactIDOf(sum([]byte("stray"))))
-	hosts[0].set(func(h *fakeHost) { h.artifacts[stray] = true })
-	eventually(t, "the stray goes", func() bool { return !hosts[0].holds(stray) })
-	d, err := r.api.GetTemplate(t.Context(), "base")
-	must(t, err)
-	if !hosts[0].holds(d.ArtifactID) {
-		t.Error("the template's own bytes went too")
-	}
-}
-
 func TestAnAliasMoves(t *testing.T) {
 	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, plenty)

@@ -391,5 +391,7 @@ func TestBadInputIsCoded(t *testing.T) {
 func isEmpty(dir string) bool {
 	left, err := os.ReadDir(dir)
 	chunks, _ := filepath.Glob(filepath.Join(dir, "chunks", "*", "*"))
-	return err == nil && len(chunks) == 0 && !slices.ContainsFunc(left, func(e os.DirEntry) bool { return e.Name() != ".store-id" && e.Name() != "chunks" })
+	return err == nil && len(chunks) == 0 && !slices.ContainsFunc(left, func(e os.DirEntry) bool {
+		return e.Name() != ".store-id" && e.Name() != ".owner-artifact" && e.Name() != "chunks"
+	})
 }

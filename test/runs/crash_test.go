@@ -315,7 +315,7 @@ func (k *killer) checkNoLeaks() {
 	c.Eventually("a store with only Revisions", func() bool {
 		left = nil
 		err := filepath.WalkDir(objects, func(path string, entry fs.DirEntry, err error) error {
-			if key := strings.TrimPrefix(path, objects); err == nil && !entry.IsDir() && !known[key] && !strings.HasPrefix(key, "uploads/") {
+			if key := strings.TrimPrefix(path, objects); err == nil && !entry.IsDir() && !known[key] && !strings.HasPrefix(key, "uploads/") && !strings.HasPrefix(key, ".") {
 				left = append(left, path)
 			}
 			return err

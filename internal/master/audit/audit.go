@@ -39,6 +39,7 @@ const (
 	ActionTagRemove           = "tag.remove"
 	ActionAliasClear          = "alias.clear"
 	ActionArtifactGC          = "artifact.gc"
+	ActionArtifactDiscard     = "artifact.discard"
 	ActionHostRemove          = "host.remove"
 	ActionHostToken           = "host.token"
 	ActionHostJoin            = "host.join"

@@ -24,6 +24,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
@@ -139,9 +140,10 @@ func (cl *Cleaner) deferArtifact(ctx context.Context, a template.Artifact) error
 	return cl.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return templatedb.DeferArtifact(ctx, tx, a) })
 }
 
-// loadHolders returns an artifact and, only if it awaits cleanup, its holders.
+// loadHolders returns an artifact and, only if it awaits cleanup, its holders. It cancels a release that
+// no longer holds.
 func (cl *Cleaner) loadHolders(ctx context.Context, id template.ArtifactID) (a template.Artifact, list []holder, err error) {
-	err = cl.DB.View(ctx, func(tx *store.Tx) error {
+	err = cl.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		list = nil
 		a, err = templatedb.GetArtifact(ctx, tx, id)
 		if errors.Is(err, fault.ArtifactNotFound) {
@@ -149,6 +151,10 @@ func (cl *Cleaner) loadHolders(ctx context.Context, id template.ArtifactID) (a t
 			return nil
 		}
 		if err != nil || a.State != template.ArtifactCleanup {
+			return err
+		}
+		if revived, err := templatedb.ReviveIfOvertaken(ctx, tx, a); err != nil || revived {
+			a.State = template.ArtifactReady
 			return err
 		}
 		placements, err := templatedb.ListPlacements(ctx, tx, id)
@@ -172,6 +178,10 @@ func (cl *Cleaner) holdersOf(ctx context.Context, tx *store.Tx, placements []tem
 		} else if err == nil && host.HealthOf(h.host, tx.Now, cl.HostStaleAfter) == host.Unknown {
 			// Skip the host: waiting for it would delay the others.
 			h.skipReason = "no heartbeat for " + tx.Now.Sub(h.host.HeartbeatAt).Round(time.Second).String()
+		} else if err == nil {
+			if err = installdb.CheckDelete(ctx, tx, installdb.Host(p.HostID)); errors.Is(err, fault.DeletionSuspended) {
+				h.skipReason, err = fault.DetailOf(err).Message, nil
+			}
 		}
 		if err != nil {
 			return nil, err
@@ -228,6 +238,9 @@ func (cl *Cleaner) enqueueDelete(ctx context.Context, id template.ArtifactID) er
 		if err != nil {
 			return err
 		}
+		if revived, err := templatedb.ReviveIfOvertaken(ctx, tx, a); err != nil || revived {
+			return err
+		}
 		placements, err := templatedb.ListPlacements(ctx, tx, id)
 		if err != nil {
 			return err
@@ -259,8 +272,8 @@ func (cl *Cleaner) removeFromHost(ctx context.Context, f host.Record, id templat
 func (cl *Cleaner) deleteFromStore(ctx context.Context, msg store.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, centerCallTimeout)
 	defer cancel()
-	err := cl.Center.DeleteArtifact(ctx, msg.Key)
-	return ignore.Error(err, fault.StateConflict) // the artifact is in use again
+	err := ignore.Error(cl.Center.DeleteArtifact(ctx, msg.Key), fault.DeletionSuspended) // the center's sweep continues
+	return ignore.Error(err, fault.StateConflict)                                        // the artifact is in use again
 }
 
 // sweepDeletes continues the deletes that were waiting for a host.
@@ -277,6 +290,9 @@ func (cl *Cleaner) sweepDeletes(ctx context.Context) error {
 	for _, a := range stuck {
 		// The outbox message is dead or the deletion keeps failing: start over.
 		err := cl.DB.Update(ctx, func(tx *store.Tx) error {
+			if revived, err := templatedb.ReviveIfOvertaken(ctx, tx, a); err != nil || revived {
+				return err
+			}
 			_, err := templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactDeleteFailed)
 			return err
 		})

@@ -15,9 +15,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
@@ -27,6 +29,10 @@ const (
 	gcLock = "cubemaster_templatecenter_artifact_gc_v1"
 	// gcLockWait is how long an API call waits for gcLock.
 	gcLockWait = 10 * time.Second
+	// tombstoneRetention is how long a host may be away and still learn that an artifact was deleted.
+	tombstoneRetention = 90 * 24 * time.Hour
+	// discardWindow is how long an operator's discard applies to hosts, which do not report an artifact's age.
+	discardWindow = time.Hour
 )
 
 type CollectorConfig struct {
@@ -46,11 +52,13 @@ type Collector struct {
 	OrphanRowGrace time.Duration // minimum age of an orphaned row; a younger one may still be in use
 
 	LastRun time.Time // of the last periodic collection; only the sweep uses it
+	started time.Time
 }
 
 func NewCollector(c CollectorConfig) *Collector {
 	return &Collector{
 		CollectorConfig: c,
+		started:         time.Now(),
 		Interval:        10 * time.Minute,
 		OrphanRowGrace:  10 * time.Minute,
 	}
@@ -80,11 +88,27 @@ func (gc *Collector) sweepGC(ctx context.Context) error {
 	if time.Since(gc.LastRun) < gc.Interval {
 		return nil
 	}
-	_, err := gc.collect(ctx, false)
+	_, err := gc.collect(audit.AsComponent(ctx, collectorActor), false)
 	if err == nil {
 		gc.LastRun = time.Now()
 	}
-	return err
+	return ignore.Error(err, fault.DeletionSuspended)
+}
+
+// dueArtifacts returns the unused artifacts whose retention is over, or that an operator has discarded.
+func (gc *Collector) dueArtifacts(ctx context.Context, tx *store.Tx) ([]template.Artifact, error) {
+	cutoff, err := retentionCutoff(ctx, tx, gc.started, gc.ArtifactGCAfter)
+	if err != nil {
+		return nil, err
+	}
+	inst, err := installdb.Get(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	if inst.DiscardBefore.After(cutoff) && !inst.LacksHistory() {
+		cutoff = inst.DiscardBefore
+	}
+	return templatedb.UnusedArtifacts(ctx, tx, cutoff, sweep.BatchSize+1)
 }
 
 // collect releases unused artifacts, oldest first. The Cleaner's sweep then removes them from the
@@ -97,7 +121,7 @@ func (gc *Collector) collect(ctx context.Context, dryRun bool) (client.GCRespons
 	var views []client.GCArtifact
 	err := gc.DB.View(ctx, func(tx *store.Tx) (err error) {
 		views = nil
-		if list, err = templatedb.UnusedArtifacts(ctx, tx, tx.Now.Add(-gc.ArtifactGCAfter), sweep.BatchSize+1); err != nil {
+		if list, err = gc.dueArtifacts(ctx, tx); err != nil {
 			return err
 		}
 		if resp.More = len(list) > sweep.BatchSize; resp.More {
@@ -175,8 +199,8 @@ func (gc *Collector) collectOne(ctx context.Context, a template.Artifact) (relea
 	return released && err == nil, err
 }
 
-// dropOrphans removes replicas that were recorded after their template's delete, and placements of
-// artifacts that do not exist.
+// dropOrphans removes replicas that were recorded after their template's delete, placements of
+// deleted artifacts, and old tombstones.
 func (gc *Collector) dropOrphans(ctx context.Context, replicas []template.Replica, orphans []holder) error {
 	err := gc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		for _, p := range replicas {
@@ -184,7 +208,7 @@ func (gc *Collector) dropOrphans(ctx context.Context, replicas []template.Replic
 				return err
 			}
 		}
-		return nil
+		return templatedb.PruneTombstones(ctx, tx, tx.Now.Add(-tombstoneRetention))
 	})
 	errs := []error{err}
 	for _, h := range orphans {
@@ -201,8 +225,8 @@ func (gc *Collector) dropOrphans(ctx context.Context, replicas []template.Replic
 }
 
 // ReconcileArtifacts compares a host's reported artifacts with its placements, which differ if a
-// distribution stopped between the copy and the database write. It removes orphans from the host
-// and records the others, so that a delete finds them. It drops the placements of evicted artifacts.
+// distribution stopped between the copy and the database write. It removes deleted artifacts from the host
+// and records the known ones, so that a delete finds them. It drops the placements of evicted artifacts.
 func (gc *Collector) ReconcileArtifacts(ctx context.Context, f host.Record) error {
 	var orphans []template.ArtifactID
 	err := gc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
@@ -251,14 +275,45 @@ func (gc *Collector) ReconcileArtifacts(ctx context.Context, f host.Record) erro
 	return errors.Join(errs...)
 }
 
-// removeOrphan removes an artifact that has no row from a host.
+// mayDrop reports whether an intent covers a host's copy of an artifact that has no row.
+func mayDrop(ctx context.Context, tx *store.Tx, h host.ID, id template.ArtifactID) (drop, discarded bool, _ error) {
+	inst, err := installdb.Get(ctx, tx)
+	if err != nil {
+		return false, false, err
+	}
+	deleted, err := templatedb.DeletedAfter(ctx, tx, id, inst.VoidUntil())
+	if err != nil || !deleted && (tx.Now.Sub(inst.DiscardBefore) > discardWindow || inst.LacksHistory()) {
+		return false, false, err
+	}
+	if err := installdb.CheckDelete(ctx, tx, installdb.Host(h)); err != nil {
+		return false, false, ignore.Error(err, fault.DeletionSuspended)
+	}
+	users, err := templatedb.ArtifactReferences(ctx, tx, id)
+	return users == 0, !deleted, err
+}
+
+// removeOrphan removes an artifact that has no row from a host, if it was deleted or discarded.
 func (gc *Collector) removeOrphan(ctx context.Context, f host.Record, id template.ArtifactID) error {
 	if !strings.HasPrefix(string(id), template.ArtifactPrefix) {
 		return nil // not created by Paddock
 	}
+	var drop, discarded bool
+	err := gc.DB.View(ctx, func(tx *store.Tx) (err error) {
+		drop, discarded, err = mayDrop(ctx, tx, f.ID, id)
+		return err
+	})
+	if err != nil || !drop {
+		return err
+	}
 	return gc.ifOrphaned(ctx, id, func(ctx context.Context) error {
 		gc.Log.InfoContext(ctx, "removing an orphaned artifact from a host", slog.String("artifact_id", string(id)), slog.String("host_id", string(f.ID)))
-		return gc.Cleaner.removeFromHost(ctx, f, id)
+		if err := gc.Cleaner.removeFromHost(ctx, f, id); err != nil || !discarded {
+			return err
+		}
+		return gc.DB.Update(ctx, func(tx *store.Tx) error {
+			return errors.Join(templatedb.PutTombstone(ctx, tx, id),
+				audit.Record(audit.AsComponent(ctx, collectorActor), tx, audit.ActionArtifactDiscard, string(id), "host", string(f.ID)))
+		})
 	})
 }
 

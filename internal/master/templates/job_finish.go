@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
@@ -146,6 +147,10 @@ func rollBack(ctx context.Context, tx *store.Tx, j template.Job) error {
 	}
 	if err != nil {
 		return err
+	}
+	// After a recovery, the store may have had the artifact before the job, for users that the database lacks.
+	if inst, err := installdb.Get(ctx, tx); err != nil || inst.LacksHistory() {
+		return err // left to garbage collection
 	}
 	return releaseIfUnused(ctx, tx, j.ArtifactID)
 }

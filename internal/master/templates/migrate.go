@@ -11,6 +11,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/installation"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -18,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/artifact"
 	"github.com/paddock-dev/paddock/internal/templates/template"
@@ -285,6 +287,12 @@ func (svc *Service) removeLocalCopy(ctx context.Context, a template.Artifact, mo
 		return nil
 	}
 	dir := svc.Verifier.localDir()
+	if _, foreign, err := installation.Peek(ctx, svc.DB.Store, dir); err != nil || foreign {
+		return err
+	}
+	if err := svc.DB.View(ctx, func(tx *store.Tx) error { return installdb.CheckDelete(ctx, tx, "") }); err != nil {
+		return err
+	}
 	file := dir.Location(artifactKey(a.ID))
 	if _, err := os.Lstat(file); errors.Is(err, os.ErrNotExist) {
 		return svc.removeLocalChunks(ctx, dir, a)

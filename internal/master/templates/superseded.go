@@ -8,8 +8,10 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
@@ -23,6 +25,7 @@ type SupersededPruner struct {
 	DB        *masterdb.DB
 	Log       *slog.Logger
 	Retention time.Duration // 0: forever
+	Started   time.Time     // of this master
 
 	after template.ID // where the next sweep continues, so that templates in use do not hide others
 }
@@ -35,25 +38,29 @@ func (pr *SupersededPruner) SweepSteps() []sweep.Step {
 }
 
 func (pr *SupersededPruner) sweep(ctx context.Context) error {
-	ids, err := store.Read(ctx, pr.DB, func(tx *store.Tx) ([]template.ID, error) {
-		return templatedb.Superseded(ctx, tx, pr.Retention, pr.after, sweep.BatchSize)
+	var cutoff time.Time
+	ids, err := store.Read(ctx, pr.DB, func(tx *store.Tx) (_ []template.ID, err error) {
+		if cutoff, err = retentionCutoff(ctx, tx, pr.Started, pr.Retention); err != nil {
+			return nil, ignore.Error(err, fault.DeletionSuspended)
+		}
+		return templatedb.Superseded(ctx, tx, cutoff, pr.after, sweep.BatchSize)
 	})
 	if pr.after = ""; len(ids) == sweep.BatchSize {
 		pr.after = ids[len(ids)-1]
 	}
 	errs := []error{err}
 	for _, id := range ids {
-		if err := pr.delete(ctx, id); !errors.Is(err, fault.TemplateInUse) && !errors.Is(err, fault.AttemptInProgress) {
+		if err := pr.delete(audit.AsComponent(ctx, collectorActor), id, cutoff); !errors.Is(err, fault.TemplateInUse) && !errors.Is(err, fault.AttemptInProgress) {
 			errs = append(errs, err)
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (pr *SupersededPruner) delete(ctx context.Context, id template.ID) error {
+func (pr *SupersededPruner) delete(ctx context.Context, id template.ID, cutoff time.Time) error {
 	var due bool
 	err := pr.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		if due, err = templatedb.LockSuperseded(ctx, tx, pr.Retention, id); err != nil || !due {
+		if due, err = templatedb.LockSuperseded(ctx, tx, cutoff, id); err != nil || !due {
 			return err
 		}
 		return new(deletion).apply(ctx, tx, client.TemplateDeleteRequest{TemplateID: string(id)})

@@ -100,12 +100,15 @@ func RemoveArtifact(ctx context.Context, tx *store.Tx, a template.Artifact) erro
 	if err = DeleteStore(ctx, tx, a.ID); err != nil {
 		return err
 	}
+	if err = PutTombstone(ctx, tx, a.ID); err != nil {
+		return err
+	}
 	_, err = tx.Exec(ctx, `DELETE FROM artifact WHERE id = ? AND version = ?`, string(a.ID), a.Version)
 	return err
 }
 
 // ArtifactReferences counts the users of an artifact: templates that are not being deleted, active jobs,
-// snapshots and durable sandboxes.
+// snapshots and durable copies.
 func ArtifactReferences(ctx context.Context, tx *store.Tx, id template.ArtifactID) (int64, error) {
 	var definitions, jobs, snapshots, copies int64
 	_, err := tx.Row(ctx, `SELECT COUNT(*) FROM definition WHERE artifact_id = ? AND state NOT IN ('deleting', 'gone')`, []any{string(id)}, &definitions)
@@ -116,7 +119,7 @@ func ArtifactReferences(ctx context.Context, tx *store.Tx, id template.ArtifactI
 		_, err = tx.Row(ctx, `SELECT COUNT(*) FROM snapshot WHERE artifact_id = ? AND state IN ('creating', 'ready')`, []any{string(id)}, &snapshots)
 	}
 	if err == nil {
-		_, err = tx.Row(ctx, `SELECT COUNT(*) `+sandboxCopiesOf+`?`, []any{string(id)}, &copies)
+		copies, err = CopiesNeeding(ctx, tx, id)
 	}
 	return definitions + jobs + snapshots + copies, err
 }

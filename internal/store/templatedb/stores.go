@@ -9,7 +9,7 @@ import (
 )
 
 // PutStore records which store has, or is about to receive, an artifact's data. Only that store can report
-// the data as missing.
+// the data as missing. While the artifact has no row, the record is the intent to remove that data.
 func PutStore(ctx context.Context, tx *store.Tx, id template.ArtifactID, identity string) error {
 	n, err := tx.Exec(ctx, `UPDATE artifact_store SET store = ?, noted_us = ? WHERE artifact_id = ?`, []byte(identity), tx.Now.UnixMicro(), string(id))
 	if err != nil || n > 0 {
@@ -20,8 +20,38 @@ func PutStore(ctx context.Context, tx *store.Tx, id template.ArtifactID, identit
 
 // StoreOf returns the identity of the store that has an artifact's data, or "" if none is recorded.
 func StoreOf(ctx context.Context, tx *store.Tx, id template.ArtifactID) (identity string, err error) {
-	_, err = tx.Row(ctx, `SELECT store FROM artifact_store WHERE artifact_id = ?`, []any{string(id)}, &identity)
-	return identity, err
+	r, err := GetStoreRecord(ctx, tx, id)
+	return r.Identity, err
+}
+
+// StoreRecord is what PutStore wrote.
+type StoreRecord struct {
+	Identity string // empty if there is no record
+	At       time.Time
+}
+
+// GetStoreRecord returns the store record of an artifact.
+func GetStoreRecord(ctx context.Context, tx *store.Tx, id template.ArtifactID) (r StoreRecord, err error) {
+	var at int64
+	_, err = tx.Row(ctx, `SELECT store, noted_us FROM artifact_store WHERE artifact_id = ?`, []any{string(id)}, &r.Identity, &at)
+	r.At = time.UnixMicro(at)
+	return r, err
+}
+
+// RenameStore moves the records of a store to its copy.
+func RenameStore(ctx context.Context, tx *store.Tx, from, to string) error {
+	_, err := tx.Exec(ctx, `UPDATE artifact_store SET store = ? WHERE store = ?`, []byte(to), []byte(from))
+	return err
+}
+
+// KnownArtifacts returns the IDs that have a row or a store record.
+func KnownArtifacts(ctx context.Context, tx *store.Tx) ([]string, error) {
+	return store.Collect(ctx, tx, store.ScanValue[string], `SELECT id FROM artifact UNION SELECT artifact_id FROM artifact_store`)
+}
+
+// ArtifactsInStore returns the IDs whose records name a store.
+func ArtifactsInStore(ctx context.Context, tx *store.Tx, identity string) ([]string, error) {
+	return store.Collect(ctx, tx, store.ScanValue[string], `SELECT artifact_id FROM artifact_store WHERE store = ?`, []byte(identity))
 }
 
 // DeleteStore deletes the store record of an artifact.

@@ -20,12 +20,12 @@ func MarkSuperseded(ctx context.Context, tx *store.Tx, tenant string, id templat
 	return err
 }
 
-// Superseded returns the templates that were superseded at least age ago, with IDs greater than after, in order.
-func Superseded(ctx context.Context, tx *store.Tx, age time.Duration, after template.ID, limit int) ([]template.ID, error) {
-	return store.Collect(ctx, tx, store.ScanValue[template.ID], selectSuperseded+` AND id > ? ORDER BY id LIMIT ?`, tx.Now.Add(-age).UnixMicro(), string(after), limitOf(limit))
+// Superseded returns the templates that were superseded by the given time, with IDs greater than after, in order.
+func Superseded(ctx context.Context, tx *store.Tx, by time.Time, after template.ID, limit int) ([]template.ID, error) {
+	return store.Collect(ctx, tx, store.ScanValue[template.ID], selectSuperseded+` AND id > ? ORDER BY id LIMIT ?`, by.UnixMicro(), string(after), limitOf(limit))
 }
 
 // LockSuperseded reports whether Superseded would still return a template, and locks its row.
-func LockSuperseded(ctx context.Context, tx *store.Tx, age time.Duration, id template.ID) (bool, error) {
-	return tx.Row(ctx, selectSuperseded+` AND id = ?`+tx.ForUpdate(), []any{tx.Now.Add(-age).UnixMicro(), string(id)}, new(string))
+func LockSuperseded(ctx context.Context, tx *store.Tx, by time.Time, id template.ID) (bool, error) {
+	return tx.Row(ctx, selectSuperseded+` AND id = ?`+tx.ForUpdate(), []any{by.UnixMicro(), string(id)}, new(string))
 }

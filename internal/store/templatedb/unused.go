@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -21,13 +22,18 @@ func UnusedArtifacts(ctx context.Context, tx *store.Tx, before time.Time, limit 
 		AND NOT EXISTS (SELECT 1 FROM job j WHERE j.artifact_id = a.id AND j.state NOT IN ('ready', 'failed'))
 		AND NOT EXISTS (SELECT 1 FROM snapshot s WHERE s.artifact_id = a.id AND s.state IN ('creating', 'ready'))
 		AND NOT EXISTS (SELECT 1 `+sandboxCopiesOf+`a.id)
+		AND NOT EXISTS (SELECT 1 `+retainedCopiesOf+`a.id)
 		ORDER BY changed_us, id LIMIT ?`, before.UnixMicro(), limitOf(limit))
 }
 
 // DeferArtifact moves a blocked artifact to the back of the queue for its state. It does nothing if a is
-// stale.
+// stale, or if a recovery has voided its release.
 func DeferArtifact(ctx context.Context, tx *store.Tx, a template.Artifact) error {
-	_, err := tx.Exec(ctx, `UPDATE artifact SET changed_us = ? WHERE id = ? AND state = ? AND version = ?`, tx.Now.UnixMicro(), string(a.ID), string(a.State), a.Version)
+	inst, err := installdb.Get(ctx, tx)
+	if err != nil || inst.Voids(a.ChangedAt) {
+		return err
+	}
+	_, err = tx.Exec(ctx, `UPDATE artifact SET changed_us = ? WHERE id = ? AND state = ? AND version = ?`, tx.Now.UnixMicro(), string(a.ID), string(a.State), a.Version)
 	return err
 }
 

@@ -91,7 +91,7 @@ func ExpiredUploads(ctx context.Context, tx *store.Tx, usedBefore, abandonedBefo
 		abandonedBefore.UnixMicro(), usedBefore.UnixMicro(), limitOf(limit))
 }
 
-// RemoveUpload removes the row of a retired upload whose data is gone.
+// RemoveUpload removes the row of a retired upload.
 func RemoveUpload(ctx context.Context, tx *store.Tx, key string) error {
 	_, err := tx.Exec(ctx, `DELETE FROM template_upload WHERE object_key = ? AND used_us = 0`, key)
 	return err

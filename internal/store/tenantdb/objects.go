@@ -44,3 +44,19 @@ func ReleaseObject(ctx context.Context, tx *store.Tx, id, key string, minAge tim
 func ObjectKeys(ctx context.Context, tx *store.Tx, id string) ([]string, error) {
 	return store.Collect(ctx, tx, store.ScanValue[string], `SELECT object_key FROM stored_object WHERE tenant_id = ?`, id)
 }
+
+// An object that was only found in the store is charged with a time of zero. Its row is no intent to
+// delete it, because its users may be missing from the database too.
+
+// RecordFoundObject charges a tenant for an object that was found, unless it has a row by now.
+func RecordFoundObject(ctx context.Context, tx *store.Tx, id, key string, size int64) error {
+	if exists, err := tx.Row(ctx, `SELECT 1 FROM stored_object WHERE tenant_id = ? AND object_key = ?`, []any{id, key}, new(int)); err != nil || exists {
+		return err
+	}
+	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO stored_object (size_bytes, changed_us, tenant_id, object_key) VALUES (?, 0, ?, ?)`, size, id, key)
+}
+
+// OwnObjectKeys is ObjectKeys without the objects that were only found.
+func OwnObjectKeys(ctx context.Context, tx *store.Tx, id string) ([]string, error) {
+	return store.Collect(ctx, tx, store.ScanValue[string], `SELECT object_key FROM stored_object WHERE tenant_id = ? AND changed_us > 0`, id)
+}

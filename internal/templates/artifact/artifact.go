@@ -37,3 +37,6 @@ func OpenDir(path string) (*blob.Dir, error) {
 
 // NewS3 returns the blobs of the store in c's bucket, without contacting it.
 func NewS3(c config.S3) (*blob.S3, error) { return blob.NewS3(c, namespace) }
+
+// LocationPrefix precedes a store's identity in the name of its installation mark.
+const LocationPrefix = "artifact store "

@@ -164,7 +164,17 @@ func (c *Center) delete(ctx context.Context, id template.ArtifactID) error {
 // remove deletes a released artifact's data, receipt and row, in that order. If the store fails, it records
 // the error in the row, which must then be released again. The caller holds the artifact's lock.
 func (c *Center) remove(ctx context.Context, a template.Artifact) error {
-	defer c.gc.removed.Fire()
+	if err := c.guard.CheckDelete(ctx); err != nil {
+		return err
+	}
+	var revived bool
+	err := c.db.Update(ctx, func(tx *store.Tx) (err error) {
+		revived, err = templatedb.ReviveIfOvertaken(ctx, tx, a)
+		return err
+	})
+	if err != nil || revived {
+		return err
+	}
 	if failed := c.discard(ctx, a.ID); failed != nil {
 		a.Error = failed.Error()
 		err := c.db.Update(context.WithoutCancel(ctx), func(tx *store.Tx) error {
@@ -176,5 +186,10 @@ func (c *Center) remove(ctx context.Context, a template.Artifact) error {
 	if err := fail.Point("templatecenter.delete.after_bytes"); err != nil {
 		return err
 	}
-	return c.db.Update(ctx, func(tx *store.Tx) error { return templatedb.RemoveArtifact(ctx, tx, a) })
+	return c.db.Update(ctx, func(tx *store.Tx) error {
+		if err := templatedb.RemoveArtifact(ctx, tx, a); err != nil {
+			return err
+		}
+		return auditDeletion(ctx, tx, actionArtifactDelete, "", string(a.ID), a.SizeBytes)
+	})
 }

@@ -11,10 +11,8 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
@@ -204,39 +202,6 @@ func TestFailedDeleteKeepsRow(t *testing.T) {
 		}
 		return err
 	})
-}
-
-func TestSweepRemovesOrphans(t *testing.T) {
-	r := newRig(t, open(t, sqlite(t)), nil)
-	out := r.mustBuild(r.image("app", "1"))
-	r.stop()
-	dir := r.deps.Config.ArtifactStore.Dir
-	old := time.Now().Add(-2 * time.Hour)
-	orphans := []string{"rfs-cccccccccccccccccccccccc.ext4.manifest", "rfs-0123456789abcdef01234567.ext4", "rfs-0123456789abcdef01234567.receipt.json", "rfs-bbbbbbbbbbbbbbbbbbbbbbbb.receipt.json"}
-	const fresh = "rfs-aaaaaaaaaaaaaaaaaaaaaaaa.ext4"
-	stay := []string{fresh, "notes.txt", "rfs-1.receipt.json", out.ObjectKey + ".manifest", out.ArtifactID + ".receipt.json"}
-	names := append(slices.Clone(orphans), stay...)
-	for _, n := range names {
-		f, err := os.OpenFile(filepath.Join(dir, n), os.O_CREATE|os.O_RDWR, 0o600)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := f.Close(); err != nil {
-			t.Fatal(err)
-		}
-		if n != fresh {
-			if err := os.Chtimes(filepath.Join(dir, n), old, old); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	r.start()
-	eventually(t, "the orphans are removed", func() bool { _, stored := r.listFiles(); return len(stored) <= len(stay) })
-	for _, n := range stay {
-		if _, err := os.Stat(filepath.Join(dir, n)); err != nil {
-			t.Error(err)
-		}
-	}
 }
 
 // The work directory is exclusive to one process, which cleans it on startup.

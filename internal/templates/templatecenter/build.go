@@ -306,6 +306,9 @@ func (c *Center) buildAndReport(ctx context.Context, j claim, im *rootfs.Image, 
 		if err = rep.built(done); err == nil {
 			// The row exists and cannot be removed while the lock is held.
 			c.recordGuestVersion(ctx, template.ArtifactID(done.ArtifactID), im.GuestSHA256())
+			if c.guard.Advance(ctx) != nil { // at once, because a backup may hold the intent to remove this artifact
+				c.guard.AfterWrite()
+			}
 			return fail.Point("templatecenter.built")
 		}
 		// An artifact that is being deleted cannot be used. The next attempt removes and rebuilds it.
@@ -336,12 +339,7 @@ func (c *Center) discardIfRejected(ctx context.Context, done roleapi.JobReport, 
 func (c *Center) discardUnregistered(ctx context.Context, id template.ArtifactID) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
-	if _, found, err := c.findArtifact(ctx, id); err != nil || found {
-		return // left to the sweep
-	}
-	defer c.gc.removed.Fire()
-	dbErr := c.db.Update(ctx, func(tx *store.Tx) error { return templatedb.DeleteStore(ctx, tx, id) })
-	if err := errors.Join(dbErr, c.abortUploadsOf(ctx, objectKey(id)), c.discard(ctx, id)); err != nil {
+	if err := c.removeRemains(ctx, id); err != nil {
 		c.log.WarnContext(ctx, "failed to remove unused artifact data; the sweep will retry", slog.String("artifact_id", string(id)), slog.String("error", err.Error()))
 	}
 }
@@ -413,12 +411,12 @@ func (c *Center) ensureArtifact(ctx context.Context, j claim, im *rootfs.Image, 
 	if err := ctx.Err(); err != nil {
 		return done, err // Put may not check ctx
 	}
-	if j.Epoch > 1 { // an earlier builder may have left an incomplete upload
+	if j.Epoch > 1 && c.guard.CheckDelete(ctx) == nil { // an earlier builder may have left an incomplete upload
 		if err := c.abortUploadsOf(ctx, objectKey(id)); err != nil {
 			return done, err
 		}
 	}
-	if err := c.recordStore(ctx, id, c.artifacts); err != nil {
+	if err := c.beginStore(ctx, id); err != nil {
 		return done, err
 	}
 	if err := c.storeReceipt(ctx, id, res.Receipt, file+".receipt"); err != nil {
@@ -467,7 +465,10 @@ func (c *Center) findReusable(ctx context.Context, id template.ArtifactID) (*tem
 	case err != nil || !found:
 		return nil, err
 	case a.State == template.ArtifactDeleting:
-		return nil, c.remove(ctx, a)
+		if err = c.remove(ctx, a); errors.Is(err, fault.DeletionSuspended) {
+			err = c.db.Update(ctx, func(tx *store.Tx) error { return templatedb.ReviveArtifact(ctx, tx, a) })
+		}
+		return nil, err
 	case a.State != template.ArtifactReady:
 		return nil, nil
 	}

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/installation"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -69,6 +70,7 @@ type Center struct {
 	ready   atomic.Bool
 	health  healthCache
 	gc      chunkCollector
+	unknown atomic.Int64 // items in the store without a row, as last logged
 
 	registries *source.Registries
 	chunks     rootfs.KnownChunks
@@ -77,7 +79,8 @@ type Center struct {
 
 	openMu    sync.Mutex
 	artifacts *artifact.Store
-	legacy    *artifact.Store // the directory used before a switch to S3; may be nil
+	guard     *installation.Writer // of artifacts
+	legacy    *artifact.Store      // the directory used before a switch to S3; may be nil
 	cache     *blobcache.Cache
 	work      *os.File // holds the lock on the work directory
 	closers   []io.Closer
@@ -142,6 +145,7 @@ func (c *Center) open() (err error) {
 	}
 	c.legacy = findLegacy(c.cfg.ArtifactStore)
 	c.artifacts = artifacts
+	c.guard = &installation.Writer{Guard: installation.Guard{DB: c.db, Log: c.log, Store: markedStore{artifacts, c.db}, Recognize: c.recognize}}
 	return nil
 }
 
@@ -184,7 +188,8 @@ func (c *Center) Run(ctx context.Context) error {
 	}
 	var loops sync.WaitGroup
 	loops.Go(func() { c.queue.run(ctx) })
-	loops.Go(func() { c.gc.run(ctx, c.artifacts, c.legacy) })
+	loops.Go(func() { c.gc.run(ctx, c.collectable) })
+	loops.Go(func() { c.guard.Run(ctx) })
 	c.sweepLoop(ctx)
 	loops.Wait()
 	c.queue.stop()

@@ -24,14 +24,26 @@ type chunkCollector struct {
 	removed wake.Signal
 }
 
-// run collects in the stores that are not nil, until ctx is done.
-func (gc chunkCollector) run(ctx context.Context, stores ...*artifact.Store) {
+// collectable returns the stores from which data may be deleted now.
+func (c *Center) collectable(ctx context.Context) ([]*artifact.Store, error) {
+	if err := c.guard.CheckDelete(ctx); err != nil {
+		return nil, err
+	}
+	if own, err := c.ownsLegacy(ctx); !own {
+		return []*artifact.Store{c.artifacts}, err
+	}
+	return []*artifact.Store{c.artifacts, c.legacy}, nil
+}
+
+// run collects in the stores that collectable returns, until ctx is done.
+func (gc chunkCollector) run(ctx context.Context, collectable func(context.Context) ([]*artifact.Store, error)) {
 	for ctx.Err() == nil {
 		began, next := time.Now(), collectInterval
+		stores, err := collectable(ctx)
+		if err != nil { // the sweep and the guard log the cause
+			next = collectRetry
+		}
 		for _, s := range stores {
-			if s == nil {
-				continue
-			}
 			freed, err := s.Collect(ctx)
 			if freed.Chunks > 0 {
 				gc.log.InfoContext(ctx, "removed unused chunks", slog.Int("chunks", freed.Chunks), slog.Int64("bytes", freed.Bytes))

@@ -32,6 +32,7 @@ func (c *Center) storeReceipt(ctx context.Context, id template.ArtifactID, r *ro
 // discard removes an artifact's data and then its receipt, so that data that cannot be removed keeps its
 // receipt. It is idempotent.
 func (c *Center) discard(ctx context.Context, id template.ArtifactID) error {
+	defer c.gc.removed.Fire()
 	for _, key := range []string{objectKey(id), receiptKey(id)} {
 		if err := errors.Join(c.artifacts.Remove(ctx, key), c.removeLegacy(ctx, key)); err != nil {
 			return err

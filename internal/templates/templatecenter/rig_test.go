@@ -471,7 +471,7 @@ func (r *rig) listFiles() (work, stored []string) {
 			r.t.Fatal(err)
 		}
 		for _, e := range list {
-			if e.Name() != ".store-id" && e.Name() != "chunks" && !strings.HasPrefix(e.Name(), ".put-") { // chunks are collected in the background
+			if e.Name() != "chunks" && !strings.HasPrefix(e.Name(), ".") { // chunks are collected in the background
 				*into = append(*into, e.Name())
 			}
 		}

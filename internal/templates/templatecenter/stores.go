@@ -3,11 +3,15 @@ package templatecenter
 import (
 	"context"
 	"errors"
+	"strings"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/templates/artifact"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -33,7 +37,7 @@ func (c *Center) confirmMissing(ctx context.Context, a template.Artifact, err er
 	if !errors.Is(err, fault.ArtifactNotFound) {
 		return err
 	}
-	recorded, lookupErr := store.Read(ctx, c.db, func(tx *store.Tx) (string, error) { return templatedb.StoreOf(ctx, tx, a.ID) })
+	record, inst, lookupErr := c.storeRecord(ctx, a.ID)
 	if lookupErr != nil {
 		return lookupErr
 	}
@@ -41,13 +45,15 @@ func (c *Center) confirmMissing(ctx context.Context, a template.Artifact, err er
 	if identityErr != nil {
 		return identityErr
 	}
-	legacy := ""
+	recorded, legacy := record.Identity, ""
 	if c.legacy != nil {
 		legacy, _ = c.legacy.Identity(ctx) // a directory without an identity matches no record
 	}
 	switch {
 	case a.Backend == "s3" && c.artifacts.Backend() == "dir": // regardless of the record
 	case recorded == current:
+		return err
+	case record.At.Before(inst.DiscardBefore) && strings.HasPrefix(recorded, "s3:") && c.abandoned(ctx, recorded, inst.DiscardBefore):
 		return err
 	case recorded == "":
 		return fault.New(fault.BytesElsewhere, "artifact %s is not in %s, and its storage location was not recorded", a.ID, current)
@@ -57,7 +63,16 @@ func (c *Center) confirmMissing(ctx context.Context, a template.Artifact, err er
 	return fault.New(fault.BytesElsewhere, "artifact %s was stored in %s, but this template center uses %s", a.ID, recorded, current)
 }
 
-// backfillStoreRecords records the store of artifacts that an older version wrote without a record, if
+// abandoned reports whether no template center has used a store since an operator's discard. That is how a
+// lost bucket is given up: unlike a directory, its replacement cannot take its identity.
+func (c *Center) abandoned(ctx context.Context, identity string, discarded time.Time) bool {
+	l, err := store.Read(ctx, c.db, func(tx *store.Tx) (installdb.Location, error) {
+		return installdb.GetLocation(ctx, tx, artifact.LocationPrefix+identity)
+	})
+	return err == nil && l.ComparedAt.Before(discarded)
+}
+
+// backfillStoreRecords records the store of artifacts that were written without a record, if
 // their data is found here.
 func (c *Center) backfillStoreRecords(ctx context.Context) error {
 	var errs []error
@@ -99,22 +114,13 @@ func (c *Center) recordStoreIfPresent(ctx context.Context, a template.Artifact) 
 	return err
 }
 
-// pruneStoreRecords removes the store records of artifacts that were never registered, because their
-// builder crashed after writing the record.
-func (c *Center) pruneStoreRecords(ctx context.Context) error {
-	list, err := store.Read(ctx, c.db, func(tx *store.Tx) ([]template.ArtifactID, error) {
-		return templatedb.OrphanStores(ctx, tx, tx.Now.Add(-orphanAfter), sweepLimit)
+// storeRecord returns an artifact's store record, and the installation whose times apply to it.
+func (c *Center) storeRecord(ctx context.Context, id template.ArtifactID) (r templatedb.StoreRecord, inst installdb.Installation, err error) {
+	err = c.db.View(ctx, func(tx *store.Tx) (err error) {
+		if r, err = templatedb.GetStoreRecord(ctx, tx, id); err == nil {
+			inst, err = installdb.Get(ctx, tx)
+		}
+		return err
 	})
-	errs := []error{err}
-	for _, id := range list {
-		// If the lock is held, the artifact is being built.
-		_, err := c.db.WithLock(ctx, lockOf(id), 0, func(ctx context.Context) error {
-			if _, found, err := c.findArtifact(ctx, id); err != nil || found {
-				return err
-			}
-			return c.db.Update(ctx, func(tx *store.Tx) error { return templatedb.DeleteStore(ctx, tx, id) })
-		})
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
+	return r, inst, err
 }

@@ -7,9 +7,8 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/blob"
+	"github.com/paddock-dev/paddock/internal/installation"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
-	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
@@ -22,7 +21,7 @@ const (
 	sweepTimeout = 5 * time.Minute
 	// deletingAfter is how long the sweep waits for the master to delete a released artifact.
 	deletingAfter = 5 * time.Minute
-	// orphanAfter is the age at which data without a row is removed. It far exceeds the time between
+	// orphanAfter is the age at which the remains of a build are removed. It far exceeds the time between
 	// storing and registering an artifact.
 	orphanAfter = time.Hour
 	// uploadAfter is the minimum age at which an incomplete upload is aborted. The upload must also be
@@ -41,16 +40,24 @@ func (c *Center) sweep(ctx context.Context) {
 			c.sweepStalled(ctx, template.JobQueued, anyPhase, t.PendingStaleAfter),
 			c.sweepStalled(ctx, template.JobBuilding, pulling, t.PullingStaleAfter),
 			c.sweepStalled(ctx, template.JobBuilding, func(p template.Phase) bool { return !pulling(p) }, t.RunningStaleAfter),
-			c.finishDeletes(ctx),
-			c.removeOrphans(ctx),
-			c.expireUploads(ctx),
-			c.backfillStoreRecords(ctx),
-			c.pruneStoreRecords(ctx),
-			c.abortUploads(ctx))
+			c.sweepStore(ctx),
+			c.backfillStoreRecords(ctx))
 	})
 	if err != nil && !errors.Is(err, context.Canceled) {
 		c.log.WarnContext(ctx, "sweep failed", slog.String("error", err.Error()))
 	}
+}
+
+// sweepStore runs the steps that delete data. The guard logs a suspension.
+func (c *Center) sweepStore(ctx context.Context) error {
+	if err := c.guard.CheckDelete(ctx); err != nil {
+		return ignore.Error(err, fault.DeletionSuspended)
+	}
+	inst, err := installation.Get(ctx, c.db)
+	if err != nil {
+		return err
+	}
+	return errors.Join(c.finishDeletes(ctx), c.sweepRemains(ctx), c.expireUploads(ctx, inst), c.sweepUnknown(ctx, inst.DiscardBefore), c.abortUploads(ctx))
 }
 
 // sweepStalled fails the jobs that are neither running nor waiting for their turn, and have been unchanged
@@ -149,51 +156,6 @@ func (c *Center) finishDeletes(ctx context.Context) error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-var objectKeyPattern = lazyregexp.New(`^(rfs-[0-9a-f]{24})\.(ext4|ext4\.manifest|receipt\.json)$`)
-
-// removeOrphans removes data and receipts that have no row, because their builder crashed between storing
-// and reporting.
-func (c *Center) removeOrphans(ctx context.Context) error {
-	var old, uploads []string
-	err := c.artifacts.List(ctx, "", func(key string, i blob.Info) error {
-		if objectKeyPattern.MatchString(key) && time.Since(i.Modified) > orphanAfter {
-			old = append(old, key)
-		}
-		if uploadKeyPattern.MatchString(key) && time.Since(i.Modified) > orphanAfter {
-			uploads = append(uploads, key)
-		}
-		return nil
-	})
-	errs := []error{err, c.removeOrphanUploads(ctx, uploads)}
-	for _, key := range old {
-		errs = append(errs, c.removeOrphan(ctx, key))
-	}
-	return errors.Join(errs...)
-}
-
-func (c *Center) removeOrphan(ctx context.Context, key string) error {
-	id := template.ArtifactID(objectKeyPattern.FindStringSubmatch(key)[1])
-	if _, found, err := c.findArtifact(ctx, id); err != nil || found {
-		return err
-	}
-	// A build may be creating the artifact, so check again under its lock.
-	_, err := c.db.WithLock(ctx, lockOf(id), 0, func(ctx context.Context) error {
-		if _, found, err := c.findArtifact(ctx, id); err != nil || found {
-			return err
-		}
-		if i, err := c.artifacts.Store.Stat(ctx, key); err != nil || time.Since(i.Modified) <= orphanAfter {
-			return ignore.Error(err, fault.ArtifactNotFound)
-		}
-		c.log.WarnContext(ctx, "removing orphaned artifact data", slog.String("key", key))
-		defer c.gc.removed.Fire()
-		if err := c.artifacts.Store.Remove(ctx, key); err != nil {
-			return err
-		}
-		return c.db.Update(ctx, func(tx *store.Tx) error { return templatedb.DeleteStore(ctx, tx, id) })
-	})
-	return err
 }
 
 // multipartStore is a store that keeps the parts of an interrupted upload until it is aborted. A directory

@@ -158,6 +158,9 @@ func (c *Center) keepUpload(ctx context.Context, tenant, name, source string) er
 // storeUpload reserves quota for u, lets write create a file with its data, and stores that file.
 func (c *Center) storeUpload(ctx context.Context, u template.Upload, write func(file string) (sha256hex string, err error)) (_ template.Upload, err error) {
 	u.Key = uploadKeyPrefix + strings.ToLower(rand.Text())
+	if err := c.guard.BeforeWrite(ctx); err != nil {
+		return u, err
+	}
 	if err := c.reserveUpload(ctx, u); err != nil {
 		return u, err
 	}
@@ -167,7 +170,7 @@ func (c *Center) storeUpload(ctx context.Context, u template.Upload, write func(
 		stop()
 		_ = os.Remove(file) // already gone if Put succeeded
 		if err != nil {
-			c.dropUpload(ctx, u.Key)
+			c.dropUpload(ctx, u, "")
 		}
 	}()
 	if u.SHA256, err = write(file); err != nil {
@@ -176,16 +179,42 @@ func (c *Center) storeUpload(ctx context.Context, u template.Upload, write func(
 	if err := c.artifacts.PutFile(ctx, u.Key, file); err != nil {
 		return u, err
 	}
-	err = c.db.Update(ctx, func(tx *store.Tx) error {
-		u.UsedAt = tx.Now
-		return templatedb.FinishUpload(ctx, tx, u)
-	})
-	return u, err
+	return c.finishUpload(ctx, u)
 }
 
-// reserveUpload adds the row of an arriving upload, and evicts others if the quota requires it.
+// reserveUpload adds the row of an arriving upload, if evictions could make it fit.
 func (c *Center) reserveUpload(ctx context.Context, u template.Upload) error {
+	return c.withEvictions(ctx, u, false, func(ctx context.Context, tx *store.Tx, _ []template.Upload) error {
+		return templatedb.BeginUpload(ctx, tx, u)
+	})
+}
+
+// finishUpload gives a stored upload its reference. It evicts others only now, so that a failed upload
+// destroys nothing.
+func (c *Center) finishUpload(ctx context.Context, u template.Upload) (template.Upload, error) {
 	var evicted []template.Upload
+	err := c.withEvictions(ctx, u, true, func(ctx context.Context, tx *store.Tx, evict []template.Upload) error {
+		for _, e := range evict {
+			if retired, err := retireUpload(ctx, tx, e, actionUploadEvict); err != nil || !retired {
+				return cmp.Or(err, error(store.ErrLostRace)) // it has just been used
+			}
+		}
+		u.UsedAt, evicted = tx.Now, evict
+		return templatedb.FinishUpload(ctx, tx, u)
+	})
+	if err != nil {
+		return u, err
+	}
+	c.guard.AfterWrite()
+	for _, e := range evicted {
+		c.dropUpload(ctx, e, "")
+	}
+	return u, nil
+}
+
+// withEvictions calls do, under the lock of the tenant's quota, with the uploads that must go for u to fit.
+// Once u has arrived, uploads in progress do not count: each makes its own room.
+func (c *Center) withEvictions(ctx context.Context, u template.Upload, arrived bool, do func(context.Context, *store.Tx, []template.Upload) error) error {
 	locked, err := c.db.WithLock(ctx, "uploads_"+u.Tenant, quotaLockWait, func(ctx context.Context) error {
 		return c.db.Update(ctx, func(tx *store.Tx) error {
 			storage, err := tenantdb.LockStorage(ctx, tx, u.Tenant)
@@ -200,33 +229,22 @@ func (c *Center) reserveUpload(ctx context.Context, u template.Upload) error {
 			if err != nil {
 				return err
 			}
+			held = slices.DeleteFunc(held, func(h template.Upload) bool { return arrived && h.Ref == "" })
 			oldest, err := templatedb.OldestActiveJob(ctx, tx, u.Tenant)
 			if err != nil {
 				return err
 			}
-			if evicted, err = template.SelectEvictions(held, u, quota, oldest.Add(-uploadGrace)); err != nil {
+			evict, err := template.SelectEvictions(held, u, quota, oldest.Add(-uploadGrace))
+			if err != nil {
 				return cmp.Or(storage.Fit(u.Charge()), err)
 			}
-			for _, e := range evicted {
-				if retired, err := templatedb.RetireUpload(ctx, tx, e.Key, e.UsedAt); err != nil {
-					return err
-				} else if !retired {
-					return store.ErrLostRace // it has just been used
-				}
-			}
-			return templatedb.BeginUpload(ctx, tx, u)
+			return do(ctx, tx, evict)
 		})
 	})
-	switch {
-	case err != nil:
-		return err
-	case !locked:
-		return fault.New(fault.TooManyWaiting, "upload %s: too many of the tenant's uploads are starting", u.Ref)
+	if err == nil && !locked {
+		return fault.New(fault.TooManyWaiting, "upload %s: too many of the tenant's uploads are in progress", u.Ref)
 	}
-	for _, e := range evicted {
-		c.dropUpload(ctx, e.Key)
-	}
-	return nil
+	return err
 }
 
 // startUploadHeartbeat protects an upload in progress from the sweep until stop is called.
@@ -287,7 +305,7 @@ func (c *Center) readUpload(ctx context.Context, tenant, ref string) (*verifiedR
 // uploadLost removes an upload whose data is missing or damaged, so that its client sends it again.
 func (c *Center) uploadLost(ctx context.Context, u template.Upload) error {
 	c.log.WarnContext(ctx, "the data of an upload is missing or damaged", slog.String("key", u.Key))
-	c.dropUpload(ctx, u.Key)
+	c.dropUpload(ctx, u, actionUploadLost)
 	return templatedb.NoUpload(u.Ref)
 }
 
@@ -314,65 +332,6 @@ func (r *verifiedReader) Read(p []byte) (int, error) {
 		r.matched()
 	}
 	return n, err
-}
-
-// dropUpload removes an upload even if ctx has ended. The sweep repeats a removal that fails.
-func (c *Center) dropUpload(ctx context.Context, key string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
-	defer cancel()
-	if err := c.removeUpload(ctx, key, time.UnixMicro(1<<62)); err != nil {
-		c.log.WarnContext(ctx, "failed to remove an upload; the sweep will retry", slog.String("key", key), slog.String("error", err.Error()))
-	}
-}
-
-// removeUpload removes an upload's data and then its row, unless it was used after usedBy.
-func (c *Center) removeUpload(ctx context.Context, key string, usedBy time.Time) error {
-	var retired bool
-	err := c.db.Update(ctx, func(tx *store.Tx) (err error) {
-		retired, err = templatedb.RetireUpload(ctx, tx, key, usedBy)
-		return err
-	})
-	if err != nil || !retired {
-		return err
-	}
-	if err := c.abortUploadsOf(ctx, key); err != nil {
-		c.log.WarnContext(ctx, "failed to abort an incomplete upload", slog.String("key", key), slog.String("error", err.Error()))
-	}
-	if err := errors.Join(c.artifacts.Remove(ctx, key), c.removeLegacy(ctx, key)); err != nil {
-		return err
-	}
-	return c.db.Update(ctx, func(tx *store.Tx) error { return templatedb.RemoveUpload(ctx, tx, key) })
-}
-
-// expireUploads removes uploads that are unused, replaced or abandoned.
-func (c *Center) expireUploads(ctx context.Context) error {
-	list, err := store.Read(ctx, c.db, func(tx *store.Tx) ([]template.Upload, error) {
-		return templatedb.ExpiredUploads(ctx, tx, tx.Now.Add(-c.cfg.TemplateCenter.UploadTTL), tx.Now.Add(-abandonedAfter), sweepLimit)
-	})
-	errs := []error{err}
-	for _, u := range list {
-		errs = append(errs, c.removeUpload(ctx, u.Key, u.UsedAt))
-	}
-	return errors.Join(errs...)
-}
-
-// removeOrphanUploads removes those of the store's keys that have no row, as after a restore of the
-// database. A row is written before its data, so none of them is still arriving.
-func (c *Center) removeOrphanUploads(ctx context.Context, keys []string) error {
-	if len(keys) == 0 {
-		return nil
-	}
-	known, err := store.Read(ctx, c.db, func(tx *store.Tx) ([]string, error) { return templatedb.UploadKeys(ctx, tx) })
-	if err != nil {
-		return err
-	}
-	slices.Sort(known)
-	for _, key := range keys {
-		if _, found := slices.BinarySearch(known, key); !found {
-			err = errors.Join(err, c.artifacts.Remove(ctx, key))
-		}
-	}
-	return err
 }
 
 // uploadedBlobs returns the blobs of an image that the tenant uploaded, or nil for other images.

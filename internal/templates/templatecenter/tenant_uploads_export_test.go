@@ -2,7 +2,6 @@ package templatecenter
 
 import (
 	"context"
-	"errors"
 	"io"
 
 	"github.com/paddock-dev/paddock/internal/templates/template"
@@ -24,10 +23,8 @@ func (c *Center) ReadUpload(ctx context.Context, tenant, ref string) (string, er
 	return string(data), err
 }
 
-// ExpireUploads runs the steps of the sweep that remove uploads.
-func (c *Center) ExpireUploads(ctx context.Context) error {
-	return errors.Join(c.expireUploads(ctx), c.removeOrphans(ctx))
-}
+// SweepStore runs the steps of the sweep that delete data.
+func (c *Center) SweepStore(ctx context.Context) error { return c.sweepStore(ctx) }
 
 // ArtifactLayer writes the tree of an artifact.
 func (c *Center) ArtifactLayer(ctx context.Context, a template.Artifact, w io.Writer) error {

@@ -57,13 +57,13 @@ func TestTenantUploads(t *testing.T) {
 		first, second := newRig(t, db, configure), newRig(t, db, configure)
 		for tenant, test := range map[string]func(uploadRig, *testing.T){
 			"shared by centers": uploadRig.sharedByCenters, "rejected": uploadRig.rejected, "interrupted": uploadRig.interrupted, "eviction": uploadRig.eviction,
-			"exact quota": uploadRig.exactQuota, "expiry": uploadRig.expiry, "lost data": uploadRig.lostData, "lost row": uploadRig.lostRow, "image": uploadRig.uploadedImage,
+			"exact quota": uploadRig.exactQuota, "expiry": uploadRig.expiry, "lost data": uploadRig.lostData, "image": uploadRig.uploadedImage,
 		} {
 			t.Run(tenant, func(t *testing.T) {
 				r := uploadRig{first, second, dir, tenant}
 				test(r, t)
 				r.exec(t, `UPDATE template_upload SET used_us = 0, ref = NULL`)
-				succeed(t, r.center.ExpireUploads(t.Context()))
+				succeed(t, r.center.SweepStore(t.Context()))
 				eventually(t, "an empty store", func() bool { return r.traces(t) == 0 })
 			})
 		}
@@ -150,7 +150,7 @@ func (r uploadRig) sharedByCenters(t *testing.T) {
 			}
 		}
 	}
-	succeed(t, r.center.ExpireUploads(ctx))
+	succeed(t, r.center.SweepStore(ctx))
 	eventually(t, "three rows and three objects", func() bool { return r.traces(t) == 6 })
 }
 
@@ -203,12 +203,12 @@ func (r uploadRig) interrupted(t *testing.T) {
 
 	// What a killed center leaves: a row without a reference, and perhaps the data.
 	r.exec(t, `UPDATE template_upload SET ref = NULL`)
-	succeed(t, r.second.center.ExpireUploads(t.Context()))
+	succeed(t, r.second.center.SweepStore(t.Context()))
 	if r.traces(t) != 2 {
 		t.Error("the sweep removed an upload that may still be arriving")
 	}
 	r.age(t, 5*time.Minute)
-	succeed(t, r.second.center.ExpireUploads(t.Context()))
+	succeed(t, r.second.center.SweepStore(t.Context()))
 	eventually(t, "no trace", func() bool { return r.traces(t) == 0 })
 }
 
@@ -229,6 +229,10 @@ func (r uploadRig) eviction(t *testing.T) {
 	}
 	_, err := r.client.GetUpload(t.Context(), r.tenant, "a")
 	succeed(t, err)
+	if err := r.put(t, source.DigestOf(nil), data); !errors.Is(err, fault.ChecksumMismatch) {
+		t.Errorf("a wrong digest: %v", err)
+	}
+	r.wantRefs(t, "a b c")
 	succeed(t, r.put(t, "d", data))
 	r.wantRefs(t, "a c d")
 }
@@ -261,7 +265,7 @@ func (r uploadRig) expiry(t *testing.T) {
 	_, err := r.center.ReadUpload(t.Context(), r.tenant, "used")
 	succeed(t, err)
 	r.age(t, 2*day)
-	succeed(t, r.center.ExpireUploads(t.Context()))
+	succeed(t, r.center.SweepStore(t.Context()))
 	r.wantRefs(t, "used")
 
 	// A job with credentials stays queued until the master hands them over.
@@ -269,7 +273,7 @@ func (r uploadRig) expiry(t *testing.T) {
 	r.exec(t, `UPDATE job SET created_us = created_us - ? WHERE id = ?`, (20 * day).Microseconds(), job.JobID)
 	succeed(t, r.put(t, "large", strings.Repeat("x", 2*mebibyte)))
 	r.age(t, 10*day)
-	succeed(t, r.center.ExpireUploads(t.Context()))
+	succeed(t, r.center.SweepStore(t.Context()))
 	if err := r.put(t, "next", strings.Repeat("x", mebibyte)); !errors.Is(err, fault.QuotaExceeded) {
 		t.Errorf("an upload that would evict those of a queued job: %v", err)
 	}
@@ -288,19 +292,6 @@ func (r uploadRig) lostData(t *testing.T) {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
 		r.wantRefs(t, "") // so the client sends it again
-	}
-}
-
-func (r uploadRig) lostRow(t *testing.T) {
-	succeed(t, r.put(t, "kept", "data"))
-	succeed(t, r.put(t, "forgotten", "data"))
-	for _, u := range r.held(t) {
-		succeed(t, os.Chtimes(filepath.Join(r.dir, u.Key), time.Time{}, time.Now().Add(-2*time.Hour)))
-	}
-	r.exec(t, `DELETE FROM template_upload WHERE ref = 'forgotten'`)
-	succeed(t, r.center.ExpireUploads(t.Context()))
-	if got, err := r.center.ReadUpload(t.Context(), r.tenant, "kept"); err != nil || got != "data" || r.traces(t) != 2 {
-		t.Errorf("%q, %v, and %d rows and files", got, err, r.traces(t))
 	}
 }
 

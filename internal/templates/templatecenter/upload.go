@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/installation"
 	"github.com/paddock-dev/paddock/internal/platform/blob"
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -69,10 +70,19 @@ func (c *Center) statData(ctx context.Context, key string) (info blob.Info, lega
 	return info, false, err
 }
 
-// removeLegacy removes key from the legacy directory, if there is one.
-func (c *Center) removeLegacy(ctx context.Context, key string) error {
+// ownsLegacy reports whether there is a legacy directory, and no other installation has marked it.
+func (c *Center) ownsLegacy(ctx context.Context) (bool, error) {
 	if c.legacy == nil {
-		return nil
+		return false, nil
+	}
+	_, foreign, err := installation.Peek(ctx, c.db, c.legacy)
+	return err == nil && !foreign, err
+}
+
+// removeLegacy removes key from this installation's legacy directory, if there is one.
+func (c *Center) removeLegacy(ctx context.Context, key string) error {
+	if own, err := c.ownsLegacy(ctx); !own {
+		return err
 	}
 	return c.legacy.Remove(ctx, key)
 }
@@ -167,6 +177,10 @@ func (c *Center) withReady(ctx context.Context, id string, do func(context.Conte
 	if err != nil {
 		return s, err
 	}
+	if err := c.guard.BeforeWrite(ctx); err != nil {
+		return s, err
+	}
+	defer c.guard.AfterWrite()
 	locked, err := c.db.WithLock(ctx, lockOf(a.ID), moveWait, func(ctx context.Context) error {
 		if a, err = c.requireArtifact(ctx, id); err != nil {
 			return err
@@ -200,7 +214,10 @@ func (c *Center) moveLocked(ctx context.Context, a template.Artifact) (s roleapi
 	if err := c.recordStore(ctx, a.ID, c.artifacts); err != nil { // an earlier call may have crashed after copying
 		return s, err
 	}
-	if a.Backend == c.artifacts.Backend() {
+	if a.Backend == c.artifacts.Backend() && c.legacy != nil {
+		if err := c.guard.CheckDelete(ctx); err != nil {
+			return s, err
+		}
 		// The row refers to the new store, so the legacy copy is no longer needed.
 		defer c.gc.removed.Fire()
 		return s, errors.Join(c.removeLegacy(ctx, objectKey(a.ID)), c.removeLegacy(ctx, receiptKey(a.ID)))

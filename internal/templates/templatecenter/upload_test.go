@@ -137,7 +137,7 @@ func names(t *testing.T, dir string) (list []string) {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		if e.Name() == ".store-id" || e.Name() == "chunks" || strings.HasPrefix(e.Name(), ".put-") { // as in listFiles
+		if e.Name() == "chunks" || strings.HasPrefix(e.Name(), ".") { // as in listFiles
 			continue
 		}
 		list = append(list, e.Name())

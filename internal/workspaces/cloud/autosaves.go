@@ -2,8 +2,12 @@ package cloud
 
 import (
 	"context"
+	"sync"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/blob"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
@@ -63,19 +67,29 @@ func (c FinishAutosave) run(ctx context.Context, t *txn) (None, error) {
 	return None{}, a.FinishAutosave(e, c.AutosaveResult, t.verdict)
 }
 
+// mayBeLatest reports whether an autosave that r has given up may have succeeded in a history that the
+// database lacks, and so hold the run's latest work.
+func mayBeLatest(inst installdb.Installation, r *workspace.Run, autosave blob.Info) bool {
+	return inst.Voids(autosave.Modified) && !r.SavedSince(autosave.Modified)
+}
+
 // trimAutosaves removes the superseded autosaves of the runs in t, which has committed. The collector
 // removes what it misses.
 func (s *Store) trimAutosaves(ctx context.Context, t *txn) {
 	ctx, cancel := context.WithTimeout(ctx, objectTimeout)
 	defer cancel()
+	checkDelete := sync.OnceValues(func() (installdb.Installation, error) { return s.checkDelete(ctx) })
 	for _, a := range t.aggregates {
 		r := a.Run
 		if r == nil || r.Autosaves.Number == 0 || s.Files.Store == nil {
 			continue
 		}
-		err := s.Files.Store.List(ctx, r.AutosaveDir(), func(key string, _ blob.Info) error {
+		err := s.Files.Store.List(ctx, r.AutosaveDir(), func(key string, info blob.Info) error {
 			if !r.SupersededAutosave(key) {
 				return nil
+			}
+			if inst, err := checkDelete(); err != nil || mayBeLatest(inst, r, info) {
+				return ignore.Error(err, fault.DeletionSuspended)
 			}
 			defer s.refreshUsage(ctx, key)
 			return s.Files.Store.Remove(ctx, key)

@@ -17,16 +17,19 @@ import (
 	"errors"
 	"log/slog"
 	"reflect"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/installation"
 	"github.com/paddock-dev/paddock/internal/platform/blob"
 	"github.com/paddock-dev/paddock/internal/platform/lease"
 	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
+	"github.com/paddock-dev/paddock/internal/tenant"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
@@ -64,6 +67,8 @@ type Store struct {
 	Log         *slog.Logger  // nil: no logging
 
 	Files Files
+	// Operator is the tenant whose entries in the audit log have no owner.
+	Operator tenant.Operator
 	// SetupCacheBytes bounds the cached setups of each tenant, which need Files.Store. 0 turns the cache off.
 	SetupCacheBytes int64
 	// DeliverOnDemand limits delivery to runs that were created after an agent was added. Other
@@ -74,6 +79,9 @@ type Store struct {
 	users   limiter
 	writers writers
 	cache   workspacedb.Cache // used by group commits
+
+	guardOnce   sync.Once
+	objectGuard *installation.Writer // see guard
 }
 
 // Page selects a page of a list.

@@ -7,12 +7,15 @@ import (
 	"fmt"
 	"path"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/blob"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspaces/gitsource"
@@ -29,6 +32,11 @@ const (
 func (s *Store) RunCollector(ctx context.Context) error {
 	deletions, stop := s.wakers.Subscribe(runDeleted)
 	defer stop()
+	var advancer sync.WaitGroup
+	defer advancer.Wait()
+	if s.Files.Store != nil {
+		advancer.Go(func() { s.guard().Run(ctx) })
+	}
 	for {
 		start := time.Now()
 		if err := s.Collect(ctx); err != nil && ctx.Err() == nil && s.Log != nil {
@@ -53,22 +61,31 @@ func (s *Store) resumeWindow() time.Duration {
 }
 
 // Collect removes the objects of deleted runs that no other run needs, superseded autosaves, and unreferenced uploads whose grace
-// period has expired. It ignores objects whose run or tenant is not in the database.
+// period has expired. It keeps objects that the database does not know, unless an operator has discarded them.
 func (s *Store) Collect(ctx context.Context) (failed error) {
 	if s.Files.Store == nil {
 		return nil
 	}
+	inst, err := s.checkDelete(ctx)
+	if err != nil {
+		return ignore.Error(err, fault.DeletionSuspended) // the guard logs it
+	}
 	tenants, err := store.Read(ctx, s.DB, func(tx *store.Tx) ([]workspace.TenantID, error) { return tenantdb.IDs(ctx, tx) })
+	if err != nil {
+		return err
+	}
 	for _, t := range tenants {
-		if err := s.collect(ctx, t); err != nil {
+		if err := s.collect(ctx, inst, t); err != nil {
 			failed = cmp.Or(failed, fmt.Errorf("tenant %s: %w", t, err))
 		}
 	}
-	return cmp.Or(err, failed)
+	return cmp.Or(failed, s.discardUnknown(ctx, inst.DiscardBefore, tenants))
 }
 
 // references describes which objects a tenant's records still need.
 type references struct {
+	runs    map[workspace.RunID]bool // all of them
+	own     map[string]bool          // keys of the objects that this database stored or has used
 	deleted map[workspace.RunID]bool // runs whose objects can be removed
 	bundles map[string]bool          // keys of the Revisions that other runs resumed
 	urls    map[string]bool          // repository and plugin URLs
@@ -89,17 +106,25 @@ func (r references) addPlugin(p *workspace.Plugin) {
 }
 
 func (s *Store) references(ctx context.Context, tenant workspace.TenantID) (references, error) {
-	refs := references{map[workspace.RunID]bool{}, map[string]bool{}, map[string]bool{}, map[workspace.RunID]*workspace.Run{}}
+	refs := references{
+		runs: map[workspace.RunID]bool{}, own: map[string]bool{}, deleted: map[workspace.RunID]bool{},
+		bundles: map[string]bool{}, urls: map[string]bool{}, autosaved: map[workspace.RunID]*workspace.Run{},
+	}
 	var deletedBy time.Time
-	err := s.transact(ctx, false, func(_ context.Context, t *txn) error {
+	err := s.transact(ctx, false, func(ctx context.Context, t *txn) error {
 		deletedBy = t.Now.Add(-s.resumeWindow())
-		return nil
+		keys, err := tenantdb.OwnObjectKeys(ctx, t.tx, string(tenant))
+		for _, key := range keys {
+			refs.own[key] = true
+		}
+		return err
 	})
 	if err != nil {
 		return refs, err
 	}
 	return refs, cmp.Or(
 		scan(ctx, s, workspacedb.AllRuns(tenant), func(r *workspace.Run) {
+			refs.runs[r.ID] = true
 			if r.Discarded(deletedBy) && (r.PluginVersion != "" || !s.Files.KeepPluginRuns) {
 				refs.deleted[r.ID] = true
 				return
@@ -126,23 +151,29 @@ func (s *Store) references(ctx context.Context, tenant workspace.TenantID) (refe
 	)
 }
 
-func (s *Store) collect(ctx context.Context, tenant workspace.TenantID) error {
+func (s *Store) collect(ctx context.Context, inst installdb.Installation, tenant workspace.TenantID) error {
 	refs, err := s.references(ctx, tenant)
 	if err != nil {
 		return err
 	}
-	return cmp.Or(s.collectUploads(ctx, tenant, refs), s.collectRevisions(ctx, tenant, refs), s.reconcileStorage(ctx, tenant), s.trimSetups(ctx, tenant, s.SetupCacheBytes))
+	return cmp.Or(s.collectUploads(ctx, inst, tenant, refs), s.collectRevisions(ctx, inst, tenant, refs), s.reconcileStorage(ctx, tenant), s.trimSetups(ctx, tenant, s.SetupCacheBytes))
 }
 
 // collectUploads reads an upload's last use after refs: a writer that adds a reference records a use first.
-func (s *Store) collectUploads(ctx context.Context, tenant workspace.TenantID, refs references) error {
+func (s *Store) collectUploads(ctx context.Context, inst installdb.Installation, tenant workspace.TenantID, refs references) error {
 	dir := uploadsOf(tenant) + "/"
-	recent := func(t time.Time) bool { return time.Since(t) <= s.Files.grace()+s.Files.markAfter() }
+	cutoff := inst.Cutoff(time.Now(), s.Files.grace()+s.Files.markAfter())
+	recent := func(t time.Time) bool { return !t.Before(cutoff) }
 	live, unused := map[string]bool{}, map[string]bool{} // by digest
 	err := s.Files.Store.List(ctx, uploadsOf(tenant), func(key string, info blob.Info) error {
-		switch digest := strings.TrimSuffix(strings.TrimPrefix(key, dir), usedSuffix); { // a marker is retained or removed with its upload
+		digest := strings.TrimSuffix(strings.TrimPrefix(key, dir), usedSuffix) // a marker is retained or removed with its upload
+		referenced, unknown := refs.urls[workspace.UploadURL(digest)], key == dir+digest && !refs.own[key]
+		if referenced && unknown {
+			s.adoptUpload(ctx, dir, digest)
+		}
+		switch {
 		case !gitsource.IsDigest(digest):
-		case live[digest] || refs.urls[workspace.UploadURL(digest)] || recent(info.Modified):
+		case live[digest] || referenced || recent(info.Modified) || unknown && !info.Modified.Before(inst.DiscardBefore):
 			live[digest] = true
 			delete(unused, digest)
 		default:
@@ -178,7 +209,11 @@ func (s *Store) collectUploads(ctx context.Context, tenant workspace.TenantID, r
 			delete(unused, digest)
 			err = retainParts(digest)
 		} else if err == nil {
-			err = cmp.Or(s.remove(ctx, dir+digest), s.Files.Store.Remove(ctx, dir+digest+usedSuffix))
+			action := actionUploadExpire
+			if !refs.own[dir+digest] {
+				action = actionObjectDiscard
+			}
+			err = cmp.Or(s.removeAudited(ctx, action, dir+digest), s.Files.Store.Remove(ctx, dir+digest+usedSuffix))
 		}
 		if err != nil {
 			return err
@@ -192,18 +227,32 @@ func (s *Store) collectUploads(ctx context.Context, tenant workspace.TenantID, r
 	})
 }
 
-func (s *Store) collectRevisions(ctx context.Context, tenant workspace.TenantID, refs references) error {
+// adoptUpload records a referenced upload and its parts as this database's, so that they go with their last
+// reference.
+func (s *Store) adoptUpload(ctx context.Context, dir, digest string) {
+	if m, err := s.Files.readManifest(ctx, dir+digest); err == nil {
+		for _, part := range m.Parts() {
+			s.refreshUsage(ctx, dir+part)
+		}
+	}
+	s.refreshUsage(ctx, dir+digest)
+}
+
+func (s *Store) collectRevisions(ctx context.Context, inst installdb.Installation, tenant workspace.TenantID, refs references) error {
 	if len(refs.deleted)+len(refs.autosaved) == 0 {
 		return nil
 	}
 	dir := "revisions/" + string(tenant)
-	return s.Files.Store.List(ctx, dir, func(key string, _ blob.Info) error {
-		run, _, _ := strings.Cut(strings.TrimPrefix(key, dir+"/"), "/")
-		r := refs.autosaved[workspace.RunID(run)]
-		if unused := refs.deleted[workspace.RunID(run)] || r != nil && r.SupersededAutosave(key); !unused || refs.bundles[key] {
-			return nil
+	return s.Files.Store.List(ctx, dir, func(key string, info blob.Info) error {
+		_, _, run := splitKey(key)
+		switch r := refs.autosaved[workspace.RunID(run)]; {
+		case refs.bundles[key]:
+		case refs.deleted[workspace.RunID(run)]:
+			return s.removeAudited(ctx, actionObjectDelete, key)
+		case r != nil && r.SupersededAutosave(key) && !mayBeLatest(inst, r, info):
+			return s.remove(ctx, key)
 		}
-		return s.remove(ctx, key)
+		return nil
 	})
 }
 

@@ -95,6 +95,9 @@ func (s *Store) Control(ctx context.Context, req ControlRequest) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", req.Action, err)
 	}
+	if verdict == workspace.ObjectsMatch && s.Files.Store != nil {
+		s.guard().AfterWrite()
+	}
 	if req.class.trims || verdict == workspace.ObjectsMatch {
 		s.trimAutosaves(ctx, last)
 	}

@@ -77,6 +77,9 @@ func (s *Store) RecordEgress(ctx context.Context, from Envelope, id workspace.ID
 	if err != nil || previous == "" || previous == o.Key { // an unused log is removed with its run
 		return err
 	}
+	if err := s.guard().CheckDelete(ctx); err != nil {
+		return ignore.Error(err, fault.DeletionSuspended)
+	}
 	defer s.refreshUsage(ctx, previous)
 	return s.Files.Store.Remove(ctx, previous)
 }

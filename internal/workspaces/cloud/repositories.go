@@ -9,6 +9,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/blob"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/workspaces/gitsource"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
@@ -58,7 +59,7 @@ func (s *Store) useUpload(ctx context.Context, caller Caller, digest string) err
 		}
 	}
 	for _, key := range m.Keys {
-		if err := s.Files.offer(ctx, path.Join(repositoriesOf(caller.Tenant), key), digest); err != nil && s.Log != nil {
+		if err := s.offer(ctx, path.Join(repositoriesOf(caller.Tenant), key), digest); err != nil && s.Log != nil {
 			s.Log.WarnContext(ctx, "failed to record an upload for reuse", "error", err)
 		}
 	}
@@ -66,12 +67,19 @@ func (s *Store) useUpload(ctx context.Context, caller Caller, digest string) err
 }
 
 // offer makes digest the newest marker in dir, and removes the oldest.
-func (f Files) offer(ctx context.Context, dir, digest string) error {
+func (s *Store) offer(ctx context.Context, dir, digest string) error {
+	f := s.Files
 	if err := f.touch(ctx, dir+"/"+digest); err != nil {
 		return err
 	}
 	markers, err := f.newestFirst(ctx, dir)
-	for _, key := range markers[min(len(markers), recentUploads):] {
+	if err != nil || len(markers) <= recentUploads {
+		return err
+	}
+	if err := s.guard().CheckDelete(ctx); err != nil {
+		return ignore.Error(err, fault.DeletionSuspended)
+	}
+	for _, key := range markers[recentUploads:] {
 		err = errors.Join(err, f.Store.Remove(ctx, key))
 	}
 	return err

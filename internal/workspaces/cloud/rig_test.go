@@ -112,7 +112,8 @@ func onMariaDB(t *testing.T, test func(rig)) {
 		w.ok(err)
 		w.dsn = func() string { return fmt.Sprintf("%s?timestamp=%d", dsn, w.now.Unix()) }
 		w.open()
-		w.ok(w.sql(mapSlice(slices.Concat([]string{"tenant_settings", "stored_object"}, tables, []string{"submission", "lease"}), func(t string) string { return "DELETE FROM " + t })...))
+		w.ok(w.sql(mapSlice(slices.Concat([]string{"tenant_settings", "stored_object", "installation_location", "audit"}, tables, []string{"submission", "lease"}), func(t string) string { return "DELETE FROM " + t })...))
+		w.ok(w.sql(`UPDATE installation SET recovered_us = 0, discard_us = 0`))
 		test(w.newRig())
 	})
 }

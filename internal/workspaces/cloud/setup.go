@@ -97,6 +97,12 @@ func (s *Store) RemoveSetup(ctx context.Context, r *workspace.Run) error {
 }
 
 func (s *Store) removeSetup(ctx context.Context, key string) error {
+	if err := s.guard().CheckDelete(ctx); errors.Is(err, fault.DeletionSuspended) {
+		// A controller would retry that code, and its message is for operators.
+		return fault.New(fault.StateConflict, "the setup cache cannot remove entries while deletion is suspended")
+	} else if err != nil {
+		return err
+	}
 	return errors.Join(s.Files.Store.Remove(ctx, key+usedSuffix), s.remove(ctx, key))
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -31,16 +30,28 @@ func (t *txn) checkStorage(ctx context.Context, req any) error {
 	return nil
 }
 
-// putWithinQuota stores an upload if it fits in the tenant's quota.
-func (s *Store) putWithinQuota(ctx context.Context, tenant workspace.TenantID, o blob.Object, body io.Reader) error {
-	err := s.DB.Update(ctx, func(tx *store.Tx) error {
-		return tenantdb.ReserveObject(ctx, tx, string(tenant), o.Key, int64(o.Size)) // objects.max_upload_mib bounds it
-	})
+// putWithinQuota stores an upload if it fits in the tenant's quota. The reservation is also the intent to
+// remove it once it is unused, so a failed request must not leave one for an upload that exists.
+func (s *Store) putWithinQuota(ctx context.Context, tenant workspace.TenantID, o blob.Object, exists bool, body io.Reader) error {
+	err := s.guard().BeforeWrite(ctx)
+	if err == nil && !exists {
+		err = s.DB.Update(ctx, func(tx *store.Tx) error {
+			return tenantdb.ReserveObject(ctx, tx, string(tenant), o.Key, int64(o.Size)) // objects.max_upload_mib bounds it
+		})
+	}
 	if err != nil {
 		return err
 	}
-	defer s.refreshUsage(ctx, o.Key)
-	return s.Files.Store.Put(ctx, o, body)
+	if err = s.Files.Store.Put(ctx, o, body); err == nil || !exists {
+		s.refreshUsage(ctx, o.Key)
+	}
+	return err
+}
+
+// isCharged reports whether key is a user's data, and not a cache or a marker.
+func isCharged(key string) bool {
+	kind, _, name := splitKey(key)
+	return kind == "revisions" || kind == "uploads" && gitsource.IsDigest(name)
 }
 
 // refreshUsage updates the recorded size of an object that was written or removed, even if ctx is done.
@@ -50,29 +61,34 @@ func (s *Store) refreshUsage(ctx context.Context, key string) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cmp.Or(s.CallTimeout, defaultCallTimeout))
 	defer cancel()
-	if err := s.recordSize(ctx, key, 0); err != nil && s.Log != nil {
+	defer s.guard().AfterWrite()
+	if err := s.recordSize(ctx, key, false); err != nil && s.Log != nil {
 		s.Log.WarnContext(ctx, "failed to record the size of an object; the collector will retry", "key", key, "error", err)
 	}
 }
 
-// recordSize records an object's size. If the object is missing, it releases any reservation that is at
-// least minAge old.
-func (s *Store) recordSize(ctx context.Context, key string, minAge time.Duration) error {
-	kind, rest, _ := strings.Cut(key, "/")
-	tenant, _, _ := strings.Cut(rest, "/")
-	if kind != "revisions" && (kind != "uploads" || !gitsource.IsDigest(strings.TrimPrefix(rest, tenant+"/"))) {
-		return nil // a cache or a marker
+// recordSize records an object's size, or releases its charge if it is missing. found means that the caller
+// neither wrote nor removed the object, so a recent reservation stays.
+func (s *Store) recordSize(ctx context.Context, key string, found bool) error {
+	if !isCharged(key) {
+		return nil
 	}
+	_, tenant, _ := splitKey(key)
 	info, err := s.Files.Store.Stat(ctx, key)
 	missing := errors.Is(err, fault.NotFound)
 	if err != nil && !missing {
 		return err
 	}
 	return s.DB.Update(ctx, func(tx *store.Tx) error {
-		if missing {
-			return tenantdb.ReleaseObject(ctx, tx, tenant, key, minAge)
+		switch {
+		case missing && found:
+			return tenantdb.ReleaseObject(ctx, tx, string(tenant), key, reservationLifetime)
+		case missing:
+			return tenantdb.ReleaseObject(ctx, tx, string(tenant), key, 0)
+		case found:
+			return tenantdb.RecordFoundObject(ctx, tx, string(tenant), key, info.Size)
 		}
-		return tenantdb.RecordObject(ctx, tx, tenant, key, info.Size)
+		return tenantdb.RecordObject(ctx, tx, string(tenant), key, info.Size)
 	})
 }
 
@@ -96,7 +112,7 @@ func (s *Store) reconcileStorage(ctx context.Context, tenant workspace.TenantID)
 	}
 	for key, wrong := range differs {
 		if wrong && err == nil {
-			err = s.recordSize(ctx, key, reservationLifetime)
+			err = s.recordSize(ctx, key, true)
 		}
 	}
 	return err

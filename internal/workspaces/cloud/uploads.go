@@ -99,12 +99,19 @@ func (s *Store) PutUpload(ctx context.Context, caller Caller, digest string, siz
 	case size > limit:
 		return Upload{}, fault.New(fault.ObjectTooLarge, "upload %s has %d bytes, and objects.max_upload_mib allows %d", digest, size, limit)
 	}
-	_, err = s.findUpload(ctx, caller.Tenant, digest)
+	stored, err := s.findUpload(ctx, caller.Tenant, digest)
 	if err != nil && !errors.Is(err, fault.NotFound) {
 		return Upload{}, err
 	}
+	if err == nil && stored.size != size { // the request is wrong or the stored file is damaged
+		if intact, err := s.Files.Store.Verify(ctx, blob.Object{Key: key, Size: uint64(stored.size), SHA256: digest}); err != nil {
+			return Upload{}, err
+		} else if intact {
+			return Upload{}, fault.New(fault.ChecksumMismatch, "upload %s has %d bytes, but the request has %d", digest, stored.size, size)
+		}
+	}
 	u := Upload{SHA256: digest, URL: workspace.UploadURL(digest), Size: size, Existed: err == nil}
-	return u, s.putWithinQuota(ctx, caller.Tenant, blob.Object{Key: key, Size: uint64(size), SHA256: digest}, body)
+	return u, s.putWithinQuota(ctx, caller.Tenant, blob.Object{Key: key, Size: uint64(size), SHA256: digest}, u.Existed, body)
 }
 
 // CheckUpload returns the size of a file of the caller's tenant, or fault.NotFound. It renews the

@@ -44,7 +44,7 @@ func OpenDir(o DirOptions) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Dir{dir, o}, nil
+	return &Dir{dir, o}, dir.EnsureIdentity()
 }
 
 // GrantUpload signs a PUT that creates key and cannot overwrite it. Unless sha256hex is empty, the

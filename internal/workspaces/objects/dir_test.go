@@ -92,6 +92,7 @@ func (d *servedDir) wantEntries(want ...string) {
 	d.t.Helper()
 	entries, err := os.ReadDir(d.path)
 	must(d.t, err)
+	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return e.Name() == ".store-id" })
 	if !slices.EqualFunc(entries, want, func(e os.DirEntry, name string) bool { return e.Name() == name }) {
 		d.t.Errorf("the directory holds %v, want %q", entries, want)
 	}

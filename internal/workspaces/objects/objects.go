@@ -18,10 +18,10 @@ var namespace = blob.Namespace{
 	Missing: func(key, _ string) error { return fault.New(fault.NotFound, "object %s", key) },
 }
 
-// checkKey confines objects to revisions/, uploads/ and setups/. No artifact key has a slash, so
+// checkKey confines objects to revisions/, uploads/ and setups/, and lets those be listed. No artifact is there, so
 // a grant cannot reach an artifact, and a sweep of artifacts cannot reach a Revision.
 func checkKey(key string) error {
-	if !strings.HasPrefix(key, "revisions/") && !strings.HasPrefix(key, "uploads/") && !strings.HasPrefix(key, "setups/") || !fs.ValidPath(key) {
+	if top, _, _ := strings.Cut(key, "/"); top != "revisions" && top != "uploads" && top != "setups" || !fs.ValidPath(key) {
 		return fault.New(fault.InvalidInput, "object key %q: must be a clean path under revisions/, uploads/ or setups/", key)
 	}
 	return nil

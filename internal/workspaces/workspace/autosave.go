@@ -1,6 +1,7 @@
 package workspace
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -36,10 +37,17 @@ func (r *Run) AutosaveDir() string { return r.ObjectDir() + "/autosave" }
 func (r *Run) SupersededAutosave(key string) bool {
 	name, _, _ := strings.Cut(strings.TrimPrefix(key, r.AutosaveDir()+"/"), ".")
 	number, err := strconv.ParseInt(name, 10, 64)
-	if err != nil || r.Autosaves.Latest.has(key) || r.Delivery.Revision.has(key) {
+	// An autosave that r never began is from a history that a restored database lacks.
+	if err != nil || number > r.Autosaves.Number || r.Autosaves.Latest.has(key) || r.Delivery.Revision.has(key) {
 		return false
 	}
 	return r.Settled() || number < r.Autosaves.Number || number == r.Autosaves.Number && r.Autosaves.Began.IsZero()
+}
+
+// SavedSince reports whether r has delivered its work, or has an autosave that began after t.
+func (r *Run) SavedSince(t time.Time) bool {
+	v := cmp.Or(r.Delivery.Revision, r.Autosaves.Latest)
+	return v != nil && (v.AutosavedAt.IsZero() || v.AutosavedAt.After(t))
 }
 
 func (v *Revision) has(key string) bool {

@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/outbound"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
+	"github.com/paddock-dev/paddock/internal/tenant"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud/signals"
 	"github.com/paddock-dev/paddock/internal/workspaces/controlgrpc"
@@ -46,7 +47,7 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 		return err
 	}
 	hub := signals.New(signals.Options{DB: db, Poll: c.PollInterval, Redis: p.cfg.Redis, Log: log, Metrics: p.metrics})
-	s := &cloud.Store{DB: db, Signals: hub, LeaseTTL: c.LeaseTime, Log: log}
+	s := &cloud.Store{DB: db, Signals: hub, LeaseTTL: c.LeaseTime, Log: log, Operator: tenant.Operator(p.cfg.WorkspaceAPI.Tenant)}
 	s.Vault = &cloud.Vault{Ring: p.encryptionKeys}
 	mux := http.NewServeMux()
 	if err := p.openObjects(s, mux, web); err != nil {
