@@ -106,6 +106,13 @@ func TestFailedJobKeepsItsArtifactAfterARecovery(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.execSQL(`UPDATE installation SET recovered_us = 1`)
-	r.host(0, plenty)
-	// FAIL
+	r.host(0, plenty).set(func(h *fakeHost) {
+		h.ensure = func(context.Context) error { return fault.New(fault.InvalidInput, "injected error") }
+	})
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
+	must(t, err)
+	j = r.ended(j.JobID)
+	if a, err := r.api.GetArtifact(t.Context(), j.ArtifactID); j.Status != client.StatusFailed || err != nil || a.Status != client.StatusReady {
+		t.Errorf("the job is %s; artifact %+v, %v", j.Status, a, err)
+	}
 }
