@@ -22,7 +22,6 @@ type Store interface {
 	Writer
 	Describer
 	Bulk
-	Streamer
 	Owned
 }
 

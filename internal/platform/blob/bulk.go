@@ -13,7 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/diskspace"
 )
 
-// Bulk is for many small objects whose integrity the caller checks. It computes no digests, and needs at
+// Bulk is for many objects whose integrity the caller checks. It computes no digests, and needs at
 // most one request for each call.
 type Bulk interface {
 	// Has reports whether key exists. A missing bucket has no keys.
@@ -24,6 +24,7 @@ type Bulk interface {
 	Set(ctx context.Context, key string, data []byte) error
 	// Sync makes the keys durable, also if another process has set them.
 	Sync(keys ...string) error
+	Streamer
 }
 
 // Has implements Bulk.

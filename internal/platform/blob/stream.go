@@ -19,7 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/diskspace"
 )
 
-// Streamer is like Bulk, for objects that are too large to hold in memory.
+// Streamer is the part of Bulk for objects that are too large to hold in memory.
 type Streamer interface {
 	// GetRange returns size bytes from offset, or fewer if the object ends earlier. size must be positive.
 	// The caller must close the result.
