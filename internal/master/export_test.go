@@ -232,3 +232,6 @@ func (m *Master) CreatesInFlight() int {
 	_, _, n := m.placer.Admission.Counts()
 	return n
 }
+
+// StartedLongAgo makes a master take an old heartbeat as a host's silence, and not as its own outage.
+func (m *Master) StartedLongAgo() { m.hosts.Uptime.Started = time.Now().Add(-time.Hour) }

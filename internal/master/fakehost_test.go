@@ -55,6 +55,7 @@ type fakeHost struct {
 	most      host.Resources // the most that it ever held at once
 	ensured   []*hostpb.EnsureArtifactRequest
 
+	origin         roleapi.HostOrigin // zero on a host that predates it
 	templateCache  bool
 	defaultDriver  string
 	volumeDrivers  []string
@@ -246,21 +247,31 @@ func (h *fakeHost) once(ctx context.Context, registered *bool) {
 }
 
 func (h *fakeHost) register(ctx context.Context) error {
-	return h.tell.Register(ctx, roleapi.HostRegisterRequest{
+	var origin roleapi.HostOrigin
+	h.locked(func(h *fakeHost) { origin = h.origin })
+	answer, err := h.tell.RegisterWithAnswer(ctx, roleapi.HostRegisterRequest{
 		Zone: h.zone, NodeID: string(h.id), HostIP: "127.0.0.1", GRPCPort: h.port, InstanceType: "cubebox", Capacity: h.room, Allocatable: h.room, Version: "test", EgressProxy: h.egressProxy, Revision: h.count64(),
-		Drivers: h.drivers, DefaultDriver: h.defaultDriver, VolumeDrivers: h.volumeDrivers, TemplateCache: h.templateCache, RunscCapabilities: h.capabilities, MicroVMCapabilities: h.vmCapabilities, Restore: h.restore,
+		Drivers: h.drivers, DefaultDriver: h.defaultDriver, VolumeDrivers: h.volumeDrivers, TemplateCache: h.templateCache, RunscCapabilities: h.capabilities, MicroVMCapabilities: h.vmCapabilities, Restore: h.restore, HostOrigin: origin,
 	})
+	h.keepMark(answer.Mark)
+	return err
+}
+
+func (h *fakeHost) keepMark(m host.Mark) {
+	h.locked(func(h *fakeHost) { h.origin.Mark = cmp.Or(m, h.origin.Mark) })
 }
 
 func (h *fakeHost) say(ctx context.Context) error {
 	h.mu.Lock()
 	h.revision++
-	q := roleapi.HostStatusRequest{Ready: true, Allocated: h.used(), Sandboxes: len(h.boxes), Artifacts: slices.Collect(maps.Keys(h.artifacts)), Revision: h.revision}
+	q := roleapi.HostStatusRequest{Ready: true, Allocated: h.used(), Sandboxes: len(h.boxes), Artifacts: slices.Collect(maps.Keys(h.artifacts)), Revision: h.revision, HostOrigin: h.origin}
 	if h.report != nil {
 		h.report(&q)
 	}
 	h.mu.Unlock()
-	return h.tell.Report(ctx, h.id, q)
+	answer, err := h.tell.Exchange(ctx, h.id, q)
+	h.keepMark(answer.Mark)
+	return err
 }
 
 // next counts a report that a test sends for it.
@@ -493,5 +504,5 @@ func (h *fakeHost) ListSandboxes(context.Context, *hostpb.ListSandboxesRequest) 
 	for _, b := range h.boxes {
 		list = append(list, proto.CloneOf(b))
 	}
-	return &hostpb.ListSandboxesResponse{Sandboxes: list}, nil
+	return &hostpb.ListSandboxesResponse{Sandboxes: list, Machine: string(h.origin.Machine)}, nil
 }

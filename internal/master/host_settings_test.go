@@ -394,7 +394,7 @@ func tellRaw(t *testing.T, r *rig, path, body string) {
 func TestAHostIsCalledAtItsPort(t *testing.T) {
 	t.Parallel()
 	r, h, id := one(t, sqlite(t))
-	h.server.Stop()
+	h.away()
 	h.hush()
 	h.listen() // nobody answers on the old port
 	must(t, h.register(t.Context()))

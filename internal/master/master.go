@@ -26,6 +26,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/master/builds"
 	"github.com/paddock-dev/paddock/internal/master/create"
+	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
@@ -155,17 +156,18 @@ func New(d Deps) (m *Master, err error) {
 	})
 	m.uploader = &durable.Uploader{Service: m.durable, Mode: c.Master.DurableState}
 	m.stateGC = &durable.Collector{Service: m.durable}
+	uptime := lifecycle.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
+	onHosts := deletion.Guard{HeardSince: uptime.HeardSince}
 	m.lifecycle = lifecycle.New(lifecycle.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper,
 		Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing, Egress: m.egress,
 		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout,
-		TransitionTimeout: c.Master.TransitionTimeout, PauseAttempts: c.Master.PauseAttempts, Durable: m.durable,
+		TransitionTimeout: c.Master.TransitionTimeout, PauseAttempts: c.Master.PauseAttempts, Durable: m.durable, Deletion: onHosts,
 	})
 	m.keys.Archive, m.rotation = m.durable.Transfer, rotation.New(m.keys, m.egress, d.Log)
 	m.egress.Send = m.lifecycle.SendNetwork
-	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Durable: m.durable})
-	uptime := lifecycle.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
-	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Uptime: uptime}
+	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Durable: m.durable, Deletion: onHosts})
+	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Uptime: uptime, Deletion: onHosts}
 	m.create = create.New(create.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns,
 		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Egress: m.egress, Lifecycle: m.lifecycle, Durable: m.durable,
@@ -182,12 +184,12 @@ func New(d Deps) (m *Master, err error) {
 		Interval: c.Master.SweepInterval, HostStaleAfter: c.Master.HostStaleAfter,
 	}
 	m.hosts = &hosts.Service{
-		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Fleet: m.fleet, Routing: m.routing,
+		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing,
 		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates, Prefetch: fetcher.Prefetch, Egress: m.egress,
 		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr, Uptime: uptime, StartMoves: m.mover.Wake.Fire, ReleaseHost: m.durable.ReleaseHost,
 		HostStaleAfter: c.Master.HostStaleAfter,
 	}
-	m.drainer = &hosts.Drainer{DB: m.db, Log: d.Log, Outbox: m.outbox, Lifecycle: m.lifecycle}
+	m.drainer = &hosts.Drainer{DB: m.db, Log: d.Log, Outbox: m.outbox, Lifecycle: m.lifecycle, Deletion: onHosts}
 
 	m.verifier = &templates.Verifier{
 		DB: m.db, Log: d.Log, Center: center, Tasks: m.tasks, Heal: c.Master.HealRebuild,
@@ -230,7 +232,7 @@ func New(d Deps) (m *Master, err error) {
 
 	m.reconciler = reconcile.New(reconcile.Config{
 		DB: m.db, Log: d.Log, Hosts: m.hostConns, Lifecycle: m.lifecycle, ReconcileArtifacts: m.gc.ReconcileArtifacts, Routing: m.routing,
-		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout,
+		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout, Deletion: onHosts,
 	})
 	m.pruner = retention.New(m.db, d.Metrics, c.Master.AuditRetention)
 	m.handler, err = m.newHandler(d)

@@ -245,7 +245,9 @@ func (m *model) freeDisk() {
 
 // restart waits until the database has followed the host and no sandbox is in transition.
 func (m *model) restart() {
-	m.start([]string{"keep", "pause"}[m.random.IntN(2)])
+	if h := m.start([]string{"keep", "pause"}[m.random.IntN(2)]); len(h.Warnings) > 0 {
+		m.t.Fatalf("a false alarm: %q", h.Warnings)
+	}
 	m.Eventually("stable sandboxes", func() bool {
 		orphans, err := m.Master.ListQuarantined(m.t.Context(), hostID) // also reconciles
 		return err == nil && len(orphans) == 0 && !slices.ContainsFunc(m.boxes, func(b *box) bool {
@@ -330,7 +332,9 @@ func (m *model) loseRows() {
 		m.write(b)
 		m.pause(b)
 	})
+	m.mentions(m.Must("host", "info", hostID), "paddock recover")
 	m.Must("host", "quarantine", "recover", hostID, "--all")
+	m.Must("recover")
 	m.restart()
 	m.deleteBox(b)
 	m.deleteVolume(b.volume)

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/quota"
@@ -44,7 +45,7 @@ func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest, 
 		return masterdb.RetryConflicts(ctx, func() error { return svc.DB.UpdateShared(ctx, fn) })
 	}
 	if req.RequestID == "" {
-		return p, update(func(tx *store.Tx) error { return p.store(ctx, tx) })
+		return p, update(func(tx *store.Tx) error { return p.store(ctx, tx, svc.Lifecycle.Deletion) })
 	}
 	submit := func(policy *client.NetworkConfig) error {
 		content := req
@@ -55,7 +56,7 @@ func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest, 
 		}
 		sum := sha256.Sum256(body)
 		return update(func(tx *store.Tx) error {
-			return p.storeOnce(ctx, tx, store.Submission{Holder: masterdb.Holder(ctx, creator), ID: req.RequestID, Fingerprint: sum[:]})
+			return p.storeOnce(ctx, tx, store.Submission{Holder: masterdb.Holder(ctx, creator), ID: req.RequestID, Fingerprint: sum[:]}, svc.Lifecycle.Deletion)
 		})
 	}
 	if err = submit(req.Network); !errors.Is(err, fault.SubmissionConflict) {
@@ -72,12 +73,12 @@ func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest, 
 }
 
 // storeOnce stores the sandbox unless an earlier attempt did. A failed attempt is ignored.
-func (p *plan) storeOnce(ctx context.Context, tx *store.Tx, sub store.Submission) error {
+func (p *plan) storeOnce(ctx context.Context, tx *store.Tx, sub store.Submission, guard deletion.Guard) error {
 	for {
 		p.repeated = true
 		resp, err := tx.Once(ctx, sub, func() ([]byte, error) {
 			p.repeated = false
-			err := p.store(ctx, tx)
+			err := p.store(ctx, tx, guard)
 			return []byte(p.row.ID), err
 		})
 		if err != nil || !p.repeated {
@@ -101,7 +102,7 @@ type pinKey struct {
 
 // store resolves the template and stores the sandbox, in a transaction that keeps the template from
 // being deleted.
-func (p *plan) store(ctx context.Context, tx *store.Tx) (err error) {
+func (p *plan) store(ctx context.Context, tx *store.Tx, guard deletion.Guard) (err error) {
 	account, err := quota.Open(ctx, tx, p.owner)
 	if err != nil {
 		return err
@@ -130,7 +131,7 @@ func (p *plan) store(ctx context.Context, tx *store.Tx) (err error) {
 	if err := account.Take(quota.ForCreate(p.row.Resources)); err != nil {
 		return err
 	}
-	needs, err := p.volumes().Acquire(ctx, tx, p.row.ID)
+	needs, err := p.volumes().Acquire(ctx, tx, p.row.ID, guard)
 	if err != nil {
 		return err
 	}

@@ -6,9 +6,12 @@ import (
 	"log/slog"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/placement"
+	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -19,7 +22,7 @@ func (svc *Service) sweepAbandoned(ctx context.Context) error {
 	list, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
 		return sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
 			States:        []sandbox.State{sandbox.Allocating, sandbox.Starting},
-			ChangedBefore: tx.Now.Add(-svc.LostAfter), Limit: sweep.BatchSize, OldestFirst: true,
+			ChangedBefore: tx.Now.Add(-svc.LostAfter), Limit: sweep.MaxPages * sweep.BatchSize, OldestFirst: true, // those of an unreachable host remain
 		})
 	})
 	errs := []error{err}
@@ -38,9 +41,18 @@ func (svc *Service) terminateAbandoned(ctx context.Context, id sandbox.ID) error
 			return err
 		}
 		lost = (s.State == sandbox.Allocating || s.State == sandbox.Starting) && s.ChangedAt.Before(tx.Now.Add(-svc.LostAfter))
-		if lost {
-			_, err = svc.Lifecycle.TerminateTx(ctx, tx, id, ReasonLost, 0)
+		verdict, err := svc.Lifecycle.Deletion.Check(ctx, tx, s.HostID)
+		if lost = lost && verdict.Reported; !lost {
+			return err
 		}
+		reason := ReasonLost
+		if !verdict.Trusts(s.CreatedAt) { // the create may have succeeded, so its sandbox is left to the quarantine
+			reason = lifecycle.ReasonRestored
+			if err := (volumes.Mounts{Tenant: s.Tenant, List: spec.NamedVolumes(s)}).Confirm(ctx, tx, id); err != nil {
+				return err
+			}
+		}
+		_, err = svc.Lifecycle.TerminateTx(ctx, tx, id, reason, 0)
 		return err
 	})
 	if err != nil || !lost {

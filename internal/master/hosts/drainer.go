@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
@@ -24,6 +25,7 @@ type Drainer struct {
 	DB        *masterdb.DB
 	Log       *slog.Logger
 	Outbox    *outbox.Dispatcher
+	Deletion  deletion.Guard
 	Lifecycle interface {
 		TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, reason string, after time.Duration) (sandbox.Sandbox, error)
 	}
@@ -45,6 +47,11 @@ func (dr *Drainer) sweepDrains(ctx context.Context) error {
 		}
 		for _, f := range hosts {
 			if !f.Settings.Drain.Due(tx.Now) || len(left) >= sweep.BatchSize {
+				continue
+			}
+			if verdict, err := dr.Deletion.Check(ctx, tx, f.ID); err != nil {
+				return err
+			} else if !verdict.Allowed() {
 				continue
 			}
 			some, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
@@ -75,6 +82,15 @@ func (dr *Drainer) terminate(ctx context.Context, id sandbox.ID, at host.ID) err
 		}
 		if err != nil {
 			return err
+		}
+		verdict, err := dr.Deletion.Check(ctx, tx, at)
+		if err != nil || !verdict.Allowed() {
+			return err
+		}
+		if !verdict.Trusts(f.Settings.Drain.RequestedAt) {
+			dr.Log.WarnContext(ctx, "a forced drain from before the database's recovery deletes nothing; repeat it if it is still wanted", slog.String("host_id", string(at)))
+			f.Settings.Drain.Force = false
+			return sandboxdb.PutHostSettings(ctx, tx, f)
 		}
 		s, err := sandboxdb.GetSandbox(ctx, tx, id)
 		if err != nil {

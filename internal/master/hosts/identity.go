@@ -18,21 +18,28 @@ import (
 // admit checks that the caller's certificate may report as the host. It runs in the transaction of
 // the report, so a revocation by any master counts at once.
 func (svc *Service) admit(r *http.Request, tx *store.Tx, id host.ID) error {
-	if svc.TLS == nil {
-		return nil
-	}
-	p := mtls.PeerOf(r.TLS)
-	if p.HostID == "" || p.HostID != string(id) {
-		return fault.New(fault.IdentityRejected, "%s may not report as host %.128q", p, id)
+	if err := svc.checkPeer(r, id); err != nil || svc.TLS == nil {
+		return err
 	}
 	i, err := sandboxdb.LockIdentity(r.Context(), tx, id)
 	if err != nil {
 		return err
 	}
-	if err := i.Admit(p.JoinedKey); err != nil || i.Known {
+	if err := i.Admit(mtls.PeerOf(r.TLS).JoinedKey); err != nil || i.Known {
 		return err
 	}
 	return sandboxdb.PutIdentity(r.Context(), tx, i) // it did not join; from now on no token can take its id
+}
+
+// checkPeer checks that the caller's certificate names the host.
+func (svc *Service) checkPeer(r *http.Request, id host.ID) error {
+	if svc.TLS == nil {
+		return nil
+	}
+	if p := mtls.PeerOf(r.TLS); p.HostID == "" || p.HostID != string(id) {
+		return fault.New(fault.IdentityRejected, "%s may not report as host %.128q", p, id)
+	}
+	return nil
 }
 
 func (svc *Service) serveRevoke(r *http.Request) (client.Envelope, error) {
@@ -88,11 +95,15 @@ func (svc *Service) serveReadmit(r *http.Request) (client.Envelope, error) {
 		if err != nil {
 			return err
 		}
-		if !i.Revoked {
-			return &fault.Error{Code: fault.StateConflict, Message: "host " + fault.Clip(string(id), 128) + " is not revoked", Remedy: "check the id; to replace a host that lost its key, run `paddock host revoke` first"}
-		}
-		if err := sandboxdb.DeleteIdentity(ctx, tx, id); err != nil {
+		switch hadDuplicates, err := forgetDuplicates(ctx, tx, id); {
+		case err != nil:
 			return err
+		case i.Revoked:
+			if err := sandboxdb.DeleteIdentity(ctx, tx, id); err != nil {
+				return err
+			}
+		case !hadDuplicates:
+			return &fault.Error{Code: fault.StateConflict, Message: "host " + fault.Clip(string(id), 128) + " is not revoked", Remedy: "check the id; to replace a host that lost its key, run `paddock host revoke` first"}
 		}
 		return audit.Record(ctx, tx, audit.ActionHostReadmit, string(id))
 	})

@@ -3,6 +3,7 @@ package hosts
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"strconv"
 	"time"
@@ -78,8 +79,7 @@ func (svc *Service) serveCertificate(r *http.Request, req roleapi.HostCertificat
 			return cmp.Or(err, i.Admit(csr.KeySHA256))
 		})
 	} else {
-		standing := svc.isStandingToken(ctx, req.Token)
-		err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return join(ctx, tx, csr, req.Token, standing, r.RemoteAddr) })
+		err = svc.join(ctx, csr, req.Token, r.RemoteAddr)
 	}
 	if err != nil {
 		return resp, err
@@ -97,8 +97,26 @@ func (svc *Service) isStandingToken(ctx context.Context, token string) bool {
 	return standing != "" && auth.EqualSecret(token, standing.Reveal())
 }
 
-// join binds the host's id to its key. A refusal rolls back the use of the token.
-func join(ctx context.Context, tx *store.Tx, csr mtls.HostRequest, token string, standing bool, from string) error {
+// errReplacesKey reports that a valid token would replace a key that is still accepted.
+var errReplacesKey = errors.New("the join replaces a host's key")
+
+// join binds the host's id to its key. It calls a host that it would replace only once the token has proved valid.
+func (svc *Service) join(ctx context.Context, csr mtls.HostRequest, token, from string) error {
+	standing := svc.isStandingToken(ctx, token)
+	try := func(replace bool) error {
+		return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return joinTx(ctx, tx, csr, token, standing, replace, from) })
+	}
+	if err := try(false); !errors.Is(err, errReplacesKey) {
+		return err
+	}
+	if err := svc.checkStopped(ctx, host.ID(csr.HostID)); err != nil {
+		return err
+	}
+	return try(true)
+}
+
+// joinTx stores the key. A refusal rolls back the use of the token.
+func joinTx(ctx context.Context, tx *store.Tx, csr mtls.HostRequest, token string, standing, replace bool, from string) error {
 	i, err := sandboxdb.LockIdentity(ctx, tx, host.ID(csr.HostID))
 	if err != nil || i.Admit(csr.KeySHA256) == nil { // a repeated request
 		return err
@@ -110,6 +128,12 @@ func join(ctx context.Context, tx *store.Tx, csr mtls.HostRequest, token string,
 		}
 	}
 	if err := i.CheckJoin(tokenHost); err != nil {
+		return err
+	}
+	if i.Known && !i.Revoked && !replace {
+		return errReplacesKey
+	}
+	if _, err := forgetDuplicates(ctx, tx, i.ID); err != nil { // the key now decides
 		return err
 	}
 	i.JoinedKey, i.Revoked = csr.KeySHA256, false

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
@@ -57,9 +58,13 @@ func (svc *Service) serveHosts(r *http.Request) (client.HostListResponse, error)
 	if err == nil {
 		resp.Data, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]client.Host, error) {
 			found := []client.Host{}
+			problems, err := installdb.Problems(r.Context(), tx)
+			if err != nil {
+				return nil, err
+			}
 			list, err := sandboxdb.ListHosts(r.Context(), tx)
 			for _, facts := range list {
-				h, err := svc.hostView(r.Context(), tx, facts)
+				h, err := svc.hostView(r.Context(), tx, facts, problems)
 				if err != nil {
 					return nil, err
 				}

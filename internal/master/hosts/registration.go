@@ -1,11 +1,12 @@
 package hosts
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"time"
 
-	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/roleapi"
@@ -19,35 +20,54 @@ import (
 // maxWarmChecked bounds the query for a host's warm templates. A cubelet has no more pools than this.
 const maxWarmChecked = 256
 
-func (svc *Service) serveRegister(r *http.Request, req roleapi.HostRegisterRequest) (resp client.Envelope, err error) {
-	if err := checkRegistration(req); err != nil {
+func (svc *Service) serveRegister(r *http.Request, req roleapi.HostRegisterRequest) (resp roleapi.HostRegisterAnswer, err error) {
+	if err := cmp.Or(checkRegistration(req), checkOrigin(req.HostOrigin)); err != nil {
 		return resp, err
 	}
-	err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
-		if err := svc.admit(r, tx, host.ID(req.NodeID)); err != nil {
+	ctx := r.Context()
+	c, err := svc.newClaim(r, registrationOf(req))
+	if err != nil {
+		return resp, err
+	}
+	var refusal error
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		if err := svc.admit(r, tx, c.ID); err != nil {
 			return err
 		}
-		if err := volumes.HostRegistered(r.Context(), tx, host.ID(req.NodeID)); err != nil {
+		if refusal, err = svc.judgeClaim(ctx, tx, c); refusal != nil || err != nil {
 			return err
 		}
-		if err := sandboxdb.RestartIdleTimers(r.Context(), tx, host.ID(req.NodeID), tx.Now); err != nil { // its cubelet was down
+		if resp.HostMarkAnswer, err = svc.compareMark(ctx, tx, c.ID, req.HostOrigin); err != nil {
 			return err
 		}
-		return sandboxdb.PutHost(r.Context(), tx, host.Registration{
-			ID: host.ID(req.NodeID), IP: req.HostIP, GRPCPort: req.GRPCPort, InstanceType: req.InstanceType, ClusterLabel: req.ClusterLabel, Zone: req.Zone,
-			Labels: req.Labels, Capacity: req.Capacity, Allocatable: req.Allocatable, Version: req.Version, Revision: req.Revision,
-			Drivers: slices.Compact(slices.Sorted(slices.Values(req.Drivers))), DefaultDriver: req.DefaultDriver, Restore: req.Restore,
-			EgressProxy: req.EgressProxy, MicroVMCapabilities: req.MicroVMCapabilities,
-			VolumeDrivers: slices.Compact(slices.Sorted(slices.Values(req.VolumeDrivers))), TemplateCache: req.TemplateCache, RunscCapabilities: req.RunscCapabilities,
-		})
+		if err := volumes.HostRegistered(ctx, tx, c.ID); err != nil {
+			return err
+		}
+		if err := sandboxdb.RestartIdleTimers(ctx, tx, c.ID, tx.Now); err != nil { // its cubelet was down
+			return err
+		}
+		return sandboxdb.PutHost(ctx, tx, c.Registration)
 	})
-	svc.Fleet.Invalidate()
-	return httpapi.OK(r, req.RequestID), err
+	if refusal == nil {
+		svc.Fleet.Invalidate()
+	}
+	resp.Envelope = httpapi.OK(r, req.RequestID)
+	return resp, cmp.Or(err, refusal)
+}
+
+func registrationOf(req roleapi.HostRegisterRequest) host.Registration {
+	return host.Registration{
+		ID: host.ID(req.NodeID), IP: req.HostIP, GRPCPort: req.GRPCPort, InstanceType: req.InstanceType, ClusterLabel: req.ClusterLabel, Zone: req.Zone,
+		Labels: req.Labels, Capacity: req.Capacity, Allocatable: req.Allocatable, Version: req.Version, Revision: req.Revision,
+		Drivers: slices.Compact(slices.Sorted(slices.Values(req.Drivers))), DefaultDriver: req.DefaultDriver, Restore: req.Restore,
+		Machine: req.Machine, EgressProxy: req.EgressProxy, MicroVMCapabilities: req.MicroVMCapabilities,
+		VolumeDrivers: slices.Compact(slices.Sorted(slices.Values(req.VolumeDrivers))), TemplateCache: req.TemplateCache, RunscCapabilities: req.RunscCapabilities,
+	}
 }
 
 // serveHeartbeat stores a host's status and responds with its desired quota and warm templates.
 func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusRequest) (resp roleapi.HostStatusAnswer, err error) {
-	if err := checkStatus(req); err != nil {
+	if err := cmp.Or(checkStatus(req), checkOrigin(req.HostOrigin)); err != nil {
 		return resp, err
 	}
 	ctx, id, status := r.Context(), host.ID(r.PathValue("node_id")), statusOf(req)
@@ -67,17 +87,24 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	if err != nil {
 		return resp, err
 	}
-	var desired host.Settings
+	var f host.Record
+	var mark roleapi.HostMarkAnswer
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if err := svc.admit(r, tx, id); err != nil {
 			return err
+		}
+		if f, err = sandboxdb.GetHost(ctx, tx, id); err != nil {
+			return err
+		}
+		if f.Machine != req.Machine { // its registration decides whether it is a duplicate
+			return fault.New(fault.HostUnknown, "this machine has not registered as host %s", id)
 		}
 		if err := sandboxdb.RestartIdleTimers(ctx, tx, id, svc.Uptime.HeardSince(tx.Now)); err != nil {
 			return err
 		}
 		status.Usage.MetricAt = tx.Now.Add(-time.Duration(req.MetricAgeMS) * time.Millisecond)
 		if err = sandboxdb.RecordHeartbeat(ctx, tx, id, status); err == nil {
-			desired, err = sandboxdb.GetHostSettings(ctx, tx, id)
+			mark, err = svc.compareMark(ctx, tx, id, req.HostOrigin)
 		}
 		return err
 	})
@@ -91,7 +118,7 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 			svc.Prefetch(ctx, template.ID(t.TemplateID), id)
 		}
 	}
-	return roleapi.HostStatusAnswer{Envelope: httpapi.OK(r, req.RequestID), Quota: &desired.Quota, Warm: warm, DeletedTemplates: deleted}, nil
+	return roleapi.HostStatusAnswer{Envelope: httpapi.OK(r, req.RequestID), Quota: &f.Settings.Quota, Warm: warm, DeletedTemplates: deleted, HostMarkAnswer: mark}, nil
 }
 
 func statusOf(q roleapi.HostStatusRequest) host.Status {

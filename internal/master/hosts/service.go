@@ -5,11 +5,13 @@ package hosts
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -30,6 +32,7 @@ type Service struct {
 	Log                  *slog.Logger
 	Sweeper              *sweep.Sweeper
 	Outbox               *outbox.Dispatcher
+	Hosts                *hostconn.Pool
 	Fleet                *fleet.Cache
 	Routing              *routing.Publisher
 	Egress               *egress.Service
@@ -48,6 +51,8 @@ type Service struct {
 
 	HostStaleAfter time.Duration
 	Uptime         lifecycle.Uptime
+
+	suspended sync.Map // host.ID to the installdb.Problem that was last logged
 }
 
 func (svc *Service) Routes() []httpapi.Route {
@@ -73,7 +78,7 @@ func (svc *Service) Routes() []httpapi.Route {
 		httpapi.Operator.Route("POST", roleapi.PathJoinTokens, "Create a token with which hosts join.",
 			httpapi.JSON(httpapi.Optional.UpTo(maxJoinBytes), svc.serveJoinToken)),
 		httpapi.Operator.Route("PUT", roleapi.PathHostRevocation, "Revoke a host's identity.", httpapi.NoBody(svc.serveRevoke)),
-		httpapi.Operator.Route("DELETE", roleapi.PathHostRevocation, "Let a revoked host join again.", httpapi.NoBody(svc.serveReadmit)),
+		httpapi.Operator.Route("DELETE", roleapi.PathHostRevocation, "Let a revoked host join again, or a refused machine replace a stopped host.", httpapi.NoBody(svc.serveReadmit)),
 		httpapi.Public.Route("POST", roleapi.PathHostCertificate, "Join a host or renew its certificate. For cubelets; the body holds the credentials.",
 			httpapi.JSON(httpapi.Lenient.UpTo(maxJoinBytes), svc.serveCertificate)),
 		httpapi.HostToken.Route("POST", roleapi.PathHostRegister, "Register a host. For cubelets.",

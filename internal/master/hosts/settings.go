@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
@@ -210,6 +211,9 @@ func (svc *Service) serveHostDrain(r *http.Request, req client.HostDrainRequest)
 		}
 		f.Settings.Moves = host.MoveReport{Total: len(items)}
 		if req.Force {
+			if err := installdb.CheckDelete(r.Context(), tx, installdb.Host(f.ID)); err != nil { // the Drainer could not tell it from a restored drain
+				return nil, err
+			}
 			deletes = slices.DeleteFunc(items, func(item client.HostItem) bool { return item.Kind != client.HostItemSandbox })
 		}
 		f.Cordoned, f.Settings.Drain = true, d

@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
 const (
@@ -110,4 +111,11 @@ func checkAmounts(what string, r host.Resources) error {
 
 func capabilitiesFit(names []string) bool {
 	return len(names) <= maxCapabilities && !slices.ContainsFunc(names, func(c string) bool { return len(c) > spec.MaxTypeLength })
+}
+
+func checkOrigin(o roleapi.HostOrigin) error {
+	if len(o.Machine) > maxNameLength || !installdb.Mark(o.Mark).Valid() {
+		return fault.New(fault.InvalidInput, "machine must have at most %d characters, and mark must come from a master", maxNameLength)
+	}
+	return nil
 }

@@ -10,10 +10,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-func (svc *Service) hostView(ctx context.Context, tx *store.Tx, f host.Record) (_ client.Host, err error) {
+func (svc *Service) hostView(ctx context.Context, tx *store.Tx, f host.Record, problems []installdb.Location) (_ client.Host, err error) {
 	health := host.HealthOf(f, tx.Now, svc.HostStaleAfter)
 	h := client.Host{
 		NodeID: string(f.ID), HostIP: f.IP, GRPCPort: f.GRPCPort, InstanceType: f.InstanceType, Zone: f.Zone, ClusterLabel: f.ClusterLabel, Labels: f.Labels, OperatorLabels: f.Settings.Labels, Version: f.Registration.Version,
@@ -28,6 +29,7 @@ func (svc *Service) hostView(ctx context.Context, tx *store.Tx, f host.Record) (
 	if f.Settings.Drain.Requested() {
 		h.Drain, err = drainView(ctx, tx, f)
 	}
+	h.Warnings = append(suspensionWarnings(f.ID, problems), duplicateWarnings(f, tx.Now)...)
 	h.Reason = unschedulableReason(f, health, h.Drain, tx.Now)
 	if q := f.Settings.Quota; q.Revision > 0 || f.QuotaRevision > 0 {
 		h.Quota = &client.HostQuotaState{Desired: client.HostQuota(q), AppliedRevision: f.QuotaRevision, Drift: f.QuotaRevision != q.Revision}
@@ -56,6 +58,10 @@ func (svc *Service) hostResponse(r *http.Request, tx *store.Tx) (client.HostResp
 	if err != nil {
 		return client.HostResponse{}, err
 	}
-	h, err := svc.hostView(r.Context(), tx, f)
+	problems, err := installdb.Problems(r.Context(), tx)
+	if err != nil {
+		return client.HostResponse{}, err
+	}
+	h, err := svc.hostView(r.Context(), tx, f, problems)
 	return client.HostResponse{Envelope: httpapi.OK(r, ""), Data: &h}, err
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
@@ -30,8 +31,9 @@ type Expirer struct {
 		pauseAttemptsExhausted(attempts int) bool
 		reconcileState(ctx context.Context, row sandbox.Sandbox, reported *hostpb.Sandbox) error
 	}
-	Hosts  *hostconn.Pool
-	Uptime Uptime
+	Hosts    *hostconn.Pool
+	Uptime   Uptime
+	Deletion deletion.Guard
 }
 
 // Uptime tells an outage from idleness. A host that has no recent heartbeat, or none since this master
@@ -79,7 +81,7 @@ func (ex *Expirer) expireAll(ctx context.Context, deadlinesOnly bool) error {
 	}
 	errs := make([]error, len(byHost))
 	hostconn.Each(slices.Collect(maps.Values(byHost)), hostconn.MaxParallelCalls, func(i int, rows []sandbox.Sandbox) {
-		errs[i] = ex.expireOnHost(ctx, rows[:min(len(rows), sweep.BatchSize)])
+		errs[i] = ex.expireOnHost(ctx, rows)
 		ex.Outbox.Notify(outbox.TopicSandboxDelete, outbox.TopicTransition, outbox.TopicRoute)
 	})
 	return errors.Join(errors.Join(errs...), err)
@@ -91,6 +93,12 @@ const expiryListTimeout = 3 * time.Second
 // expireOnHost expires sandboxes of one host. It asks the host before it deletes a running one, because
 // a host that stops pauses its sandboxes without the master, and a paused sandbox never expires.
 func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) error {
+	verdict, err := store.Read(ctx, ex.DB, func(tx *store.Tx) (deletion.Verdict, error) { return ex.Deletion.Check(ctx, tx, rows[0].HostID) })
+	if err != nil {
+		return err
+	}
+	rows = slices.DeleteFunc(rows, func(s sandbox.Sandbox) bool { return !mayExpire(s, verdict) })
+	rows = rows[:min(len(rows), sweep.BatchSize)]
 	deletes := func(s sandbox.Sandbox) bool {
 		return s.State == sandbox.Running && s.Lifecycle.OnTimeout != sandbox.Pause
 	}
@@ -117,6 +125,14 @@ func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) err
 	return errors.Join(errs...)
 }
 
+// mayExpire reports whether the timeout of s applies now. A pause loses nothing, so it always does.
+func mayExpire(s sandbox.Sandbox, verdict deletion.Verdict) bool {
+	if s.State != sandbox.Running {
+		return verdict.Trusts(s.CreatedAt) // otherwise it ends as an abandoned create
+	}
+	return s.Lifecycle.OnTimeout == sandbox.Pause || verdict.Allowed()
+}
+
 // expire applies a sandbox's on_timeout action, unless it was used in the meantime. The transition
 // and its outbox message commit together, so an unavailable host is called when it returns.
 func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
@@ -125,11 +141,21 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 		if err != nil || !idleTimerRuns(s) {
 			return err
 		}
+		verdict, err := ex.Deletion.Check(ctx, tx, s.HostID)
+		if err != nil || !mayExpire(s, verdict) {
+			return err
+		}
 		over, err := sandboxdb.TakeExpired(ctx, tx, id, s.State)
 		if err != nil || !over {
 			return err
 		}
 		if s.Lifecycle.OnTimeout != sandbox.Pause || s.State != sandbox.Running {
+			// A restored database lacks the latest use, so the timeout starts again with the recovery.
+			restored := s.ExpiresAt.Before(verdict.RecoveredAt) || s.ChangedAt.Before(verdict.RecoveredAt)
+			if s.ExpiresAt = verdict.RecoveredAt.Add(s.Lifecycle.Timeout); restored && s.ExpiresAt.After(tx.Now) {
+				_, err = sandboxdb.SetTimeout(ctx, tx, s)
+				return err
+			}
 			_, err = ex.Lifecycle.TerminateTx(ctx, tx, id, reasonTimeout, 0)
 			return err
 		}

@@ -34,7 +34,7 @@ func (svc *Service) ReconcileSandbox(ctx context.Context, row sandbox.Sandbox, r
 	case row.State == sandbox.Terminating && now.Sub(row.ChangedAt) > svc.MaxCreateDuration():
 		// The outbox may have given up on the removal.
 		if reported != nil {
-			if err := svc.RemoveFromHost(ctx, row.ID, row.HostID, row.Reason); err != nil {
+			if err := svc.remove(ctx, removalOf(row)); err != nil {
 				return err
 			}
 		}

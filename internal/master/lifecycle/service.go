@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/internal/master/background"
+	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
@@ -37,6 +38,7 @@ type Config struct {
 	Routing   *routing.Publisher
 	Egress    *egress.Service
 	Durable   *durable.Service
+	Deletion  deletion.Guard
 
 	HostStaleAfter    time.Duration
 	CreateTimeout     time.Duration

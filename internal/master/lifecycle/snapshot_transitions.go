@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -131,6 +132,22 @@ func (svc *Service) eraseSnapshot(ctx context.Context, n sandbox.Snapshot) error
 	})
 }
 
+// expireSnapshot deletes a temporary or failed snapshot.
+func (svc *Service) expireSnapshot(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) error {
+	if verdict, err := svc.Deletion.Check(ctx, tx, n.HostID); err != nil || !verdict.Allowed() {
+		return err
+	}
+	deleting, err := svc.DeleteSnapshotTx(ctx, tx, n, 0)
+	switch {
+	case err != nil:
+	case WasLost(n.Error): // only the row goes
+		_, err = sandboxdb.MoveSnapshot(ctx, tx, deleting, sandbox.OnSnapRemoved)
+	case n.State == sandbox.SnapReady:
+		err = auditAutomatic(ctx, tx, n.Tenant, audit.ActionSnapshotDelete, string(n.ID), n.HostID, "expired")
+	}
+	return err
+}
+
 // sweepSnapshots deletes expired and old failed snapshots, enqueues stuck ones that have no outbox
 // message, and prunes rows past their retention.
 func (svc *Service) sweepSnapshots(ctx context.Context) error {
@@ -145,7 +162,7 @@ func (svc *Service) sweepSnapshots(ctx context.Context) error {
 				return err
 			}
 			for _, n := range list {
-				if _, err := svc.DeleteSnapshotTx(ctx, tx, n, 0); err != nil {
+				if err := svc.expireSnapshot(ctx, tx, n); err != nil {
 					return err
 				}
 			}

@@ -46,6 +46,15 @@ type Removal struct {
 	Last bool `json:"last"`
 }
 
+func removalOf(s sandbox.Sandbox) Removal {
+	return Removal{SandboxID: s.ID, HostID: s.HostID, Reason: s.Reason, Last: true}
+}
+
+// auditAutomatic records a deletion that no user has requested.
+func auditAutomatic(ctx context.Context, tx *store.Tx, tenant, action, subject string, on host.ID, reason string) error {
+	return audit.Record(audit.For(audit.AsComponent(ctx, "master"), tenant), tx, action, subject, "reason", reason, "host", string(on))
+}
+
 // EnqueueRemoval schedules the removal of a sandbox from a host, after the given
 // delay.
 func EnqueueRemoval(ctx context.Context, tx *store.Tx, r Removal, after time.Duration) error {
@@ -74,10 +83,15 @@ func (svc *Service) TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID
 			return s, err
 		}
 	}
+	if ran && reason != ReasonRequest {
+		if err := auditAutomatic(ctx, tx, s.Tenant, audit.ActionSandboxDelete, string(id), s.HostID, reason); err != nil {
+			return s, err
+		}
+	}
 	if s.HostID == "" {
 		return sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnGone)
 	}
-	return s, EnqueueRemoval(ctx, tx, Removal{SandboxID: id, HostID: s.HostID, Reason: reason, Last: true}, after)
+	return s, EnqueueRemoval(ctx, tx, removalOf(s), after)
 }
 
 // handleRemoval removes a sandbox from a host and records the confirmation.
@@ -95,7 +109,7 @@ func (svc *Service) handleRemoval(ctx context.Context, msg store.Message) error 
 			return err
 		}
 	}
-	if err := svc.RemoveFromHost(ctx, r.SandboxID, r.HostID, r.Reason); err != nil {
+	if err := svc.remove(ctx, r); err != nil {
 		return err
 	}
 	if !r.Last {
@@ -207,7 +221,7 @@ func (svc *Service) ConfirmRemoval(ctx context.Context, id sandbox.ID) error {
 		return err
 	}
 	if s.State == sandbox.Terminating {
-		if err := svc.RemoveFromHost(ctx, id, s.HostID, s.Reason); err != nil {
+		if err := svc.remove(ctx, removalOf(s)); err != nil {
 			return err
 		}
 		if err := svc.markTerminated(ctx, id); err != nil {

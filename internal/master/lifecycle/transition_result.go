@@ -94,6 +94,9 @@ func (svc *Service) finishTransitionTx(ctx context.Context, tx *store.Tx, s sand
 	filesOnly := on == sandbox.OnPauseFailed && s.Lifecycle.WithMemory && !pending.Memory && errors.Is(cause, fault.Unsupported)
 	s, err := svc.applyResult(ctx, tx, s, on, reported, cause)
 	if err == nil && !filesOnly && s.Lifecycle.Pending.CountedFailures > pending.CountedFailures && svc.pauseAttemptsExhausted(s.Lifecycle.Pending.CountedFailures) {
+		if verdict, err := svc.Deletion.Check(ctx, tx, s.HostID); err != nil || !verdict.Allowed() || errors.Is(cause, fault.StaleGeneration) {
+			return s, err
+		}
 		// A sandbox can make its own pause fail, and must not outlive its timeout that way.
 		svc.Log.WarnContext(ctx, "failed to pause a timed-out sandbox; deleting it",
 			slog.String("sandbox_id", string(s.ID)), slog.String("host_id", string(s.HostID)), slog.String("error", s.Reason))

@@ -131,6 +131,11 @@ func (svc *Service) handleTransition(ctx context.Context, msg store.Message) err
 	if err != nil || !isTransitional(s.State) || strconv.FormatInt(int64(s.Lifecycle.Generation), 10) != string(msg.Payload) {
 		return err
 	}
+	if s.State == sandbox.RollingBack {
+		if canceled, err := svc.cancelRestoredRollback(ctx, s); canceled || err != nil {
+			return err
+		}
+	}
 	next, err := svc.attemptTransition(ctx, s)
 	if err != nil && s.State == sandbox.Pausing && s.Lifecycle.Pending.Timeout {
 		svc.reportPauseFailure(ctx, s, next, err)

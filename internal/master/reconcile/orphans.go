@@ -5,13 +5,14 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -47,9 +48,6 @@ func quarantined(orphans []orphan) []orphan {
 	return slices.DeleteFunc(slices.Clone(orphans), func(o orphan) bool { return o.disposable })
 }
 
-// wasLost reports whether a row ended with this reason because its host or its data was missing.
-func wasLost(reason string) bool { return strings.HasPrefix(reason, "lost") }
-
 // classify drops the candidates that have a row by now, and marks the disposable ones.
 func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []orphan) ([]orphan, error) {
 	if len(candidates) == 0 {
@@ -72,7 +70,7 @@ func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []
 				if ignore.Error(err, fault.SandboxNotFound) != nil {
 					return nil, err
 				}
-				known, o.disposable = row.HostID == f.ID && row.State != sandbox.Terminated, isDisposable(o.sandbox, row)
+				known, o.disposable = row.HostID == f.ID && row.State != sandbox.Terminated, isDisposable(o.sandbox, f.ID, row)
 				o.superseded = row.State == sandbox.Paused && row.HostID == ""
 				known = known || o.superseded && o.disposable // a delete would bar its copy from this host
 			case client.HostItemSnapshot:
@@ -81,7 +79,7 @@ func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []
 					return nil, err
 				}
 				ended := row.State == sandbox.SnapFailed || row.State == sandbox.SnapGone
-				known, o.disposable = row.HostID == f.ID && !ended, ended && !wasLost(row.Error)
+				known, o.disposable = row.HostID == f.ID && !ended, ended && !lifecycle.WasLost(row.Error) && (row.HostID == f.ID || row.Error == "")
 			default:
 				known = slices.ContainsFunc(volumes, func(v sandbox.Volume) bool { return string(v.ID) == o.ID })
 			}
@@ -94,12 +92,14 @@ func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []
 }
 
 // isDisposable decides orphan.disposable for a sandbox. row is zero if there is none.
-func isDisposable(s *hostpb.Sandbox, row sandbox.Sandbox) bool {
+func isDisposable(s *hostpb.Sandbox, on host.ID, row sandbox.Sandbox) bool {
 	switch s.GetState() {
 	case hostpb.SandboxState_SANDBOX_STATE_UNSPECIFIED, hostpb.SandboxState_SANDBOX_STATE_STARTING, hostpb.SandboxState_SANDBOX_STATE_STOPPING, hostpb.SandboxState_SANDBOX_STATE_EXITED:
 		return true
 	case hostpb.SandboxState_SANDBOX_STATE_RUNNING:
-		return sandbox.IsValidation(s.GetSandboxId()) || row.State == sandbox.Terminated && !wasLost(row.Reason)
+		// An automatic termination covers only what the row knew of.
+		meant := row.Reason == lifecycle.ReasonRequest || row.HostID == on && !lifecycle.WasLost(row.Reason)
+		return sandbox.IsValidation(s.GetSandboxId()) || row.State == sandbox.Terminated && meant
 	default:
 		return sandbox.IsValidation(s.GetSandboxId())
 	}
@@ -134,6 +134,9 @@ func (rc *Reconciler) handleOrphan(ctx context.Context, f host.Record, o orphan)
 	}
 	ctx = audit.AsComponent(ctx, "reconciler")
 	if o.disposable {
+		if allowed, err := rc.mayDelete(ctx, f); !allowed {
+			return err
+		}
 		return rc.remove(ctx, f, o)
 	}
 	if !seen.audited {
@@ -146,11 +149,21 @@ func (rc *Reconciler) handleOrphan(ctx context.Context, f host.Record, o orphan)
 	if o.sandbox.GetState() != hostpb.SandboxState_SANDBOX_STATE_RUNNING {
 		return nil
 	}
-	seen.since = time.Now() // delays the next attempt
+	seen.since = time.Now()                                     // delays the next attempt
+	if !o.superseded && !f.SavesMemory(o.sandbox.GetDriver()) { // the pause would end its processes
+		if allowed, err := rc.mayDelete(ctx, f); !allowed {
+			return err
+		}
+	}
 	_, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.PauseSandbox, &hostpb.PauseSandboxRequest{
 		SandboxId: o.ID, Generation: o.sandbox.GetGeneration() + 1, WithMemory: f.SavesMemory(o.sandbox.GetDriver()), Reason: "quarantined",
 	})
 	return ignore.Error(err, fault.Unsupported)
+}
+
+func (rc *Reconciler) mayDelete(ctx context.Context, f host.Record) (bool, error) {
+	verdict, err := store.Read(ctx, rc.DB, func(tx *store.Tx) (deletion.Verdict, error) { return rc.Deletion.Check(ctx, tx, f.ID) })
+	return verdict.Allowed(), err
 }
 
 func (rc *Reconciler) remove(ctx context.Context, f host.Record, o orphan) (err error) {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/routing"
@@ -28,6 +29,7 @@ type Config struct {
 	Log                *slog.Logger
 	Hosts              *hostconn.Pool
 	Lifecycle          Lifecycle
+	Deletion           deletion.Guard
 	Routing            *routing.Publisher
 	ReconcileArtifacts func(context.Context, host.Record) error
 

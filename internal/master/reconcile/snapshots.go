@@ -50,7 +50,7 @@ func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Record) (or
 			errs = append(errs, rc.markSnapshotLost(ctx, n))
 		}
 		// A failed snapshot exists on the host if only the response was lost. It becomes an orphan.
-		if n.State != sandbox.SnapFailed || !wasLost(n.Error) && now.Sub(n.ChangedAt) < rc.OrphanGrace {
+		if n.State != sandbox.SnapFailed || !lifecycle.WasLost(n.Error) && now.Sub(n.ChangedAt) < rc.OrphanGrace {
 			delete(onHost, string(n.ID))
 		}
 	}

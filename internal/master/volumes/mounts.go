@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -37,8 +38,17 @@ func (ms Mounts) Check(ctx context.Context, tx *store.Tx) (Needs, error) {
 }
 
 // Acquire is Check, and makes a new sandbox the holder of the volumes.
-func (ms Mounts) Acquire(ctx context.Context, tx *store.Tx, holder sandbox.ID) (Needs, error) {
+func (ms Mounts) Acquire(ctx context.Context, tx *store.Tx, holder sandbox.ID, guard deletion.Guard) (Needs, error) {
 	return ms.resolve(ctx, tx, func(v sandbox.Volume, isDurable bool) error {
+		if v.State == sandbox.VolumeCreating {
+			verdict, err := guard.Check(ctx, tx, v.HostID)
+			if err == nil {
+				v, err = abandonEarlier(ctx, tx, v, verdict)
+			}
+			if err != nil {
+				return err
+			}
+		}
 		if err := sandboxdb.HoldVolume(ctx, tx, v, holder); err != nil || !isDurable {
 			return err
 		}
@@ -120,11 +130,24 @@ func (ms Mounts) eachCreating(ctx context.Context, tx *store.Tx, holder sandbox.
 	return nil
 }
 
+// abandonEarlier is abandon for the placement of an earlier create. If the database may have missed that
+// create's success, the data is left to the host's quarantine.
+func abandonEarlier(ctx context.Context, tx *store.Tx, v sandbox.Volume, verdict deletion.Verdict) (sandbox.Volume, error) {
+	if verdict.Trusts(v.CreatedAt) {
+		return abandon(ctx, tx, v)
+	}
+	return unplace(ctx, tx, v)
+}
+
+func unplace(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox.Volume, error) {
+	v.ID, v.HostID = "", ""
+	return sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeAbandoned)
+}
+
 // abandon makes v unplaced again and enqueues the removal of whatever its host has created.
 func abandon(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox.Volume, error) {
 	discarded := sandbox.Volume{Tenant: v.Tenant, Name: sandboxdb.DiscardedPrefix + string(v.ID), ID: v.ID, HostID: v.HostID, Bytes: v.Bytes}
-	v.ID, v.HostID = "", ""
-	v, err := sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeAbandoned)
+	v, err := unplace(ctx, tx, v)
 	if err != nil {
 		return v, err
 	}

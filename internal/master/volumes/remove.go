@@ -129,7 +129,10 @@ func (svc *Service) sweep(ctx context.Context) error {
 			continue
 		}
 		err := svc.DB.Update(ctx, func(tx *store.Tx) error {
-			_, err := abandon(ctx, tx, v)
+			verdict, err := svc.Deletion.Check(ctx, tx, v.HostID)
+			if verdict.Reported {
+				_, err = abandonEarlier(ctx, tx, v, verdict)
+			}
 			return err
 		})
 		if !errors.Is(err, fault.VersionConflict) { // a create or a delete has taken the volume

@@ -6,6 +6,7 @@
 package volumes
 
 import (
+	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
@@ -22,6 +23,7 @@ type Config struct {
 	Hosts     *hostconn.Pool
 	Fleet     *fleet.Cache
 	Durable   *durable.Service
+	Deletion  deletion.Guard
 }
 
 // Service serves the volume API and removes data from hosts.

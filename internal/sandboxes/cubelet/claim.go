@@ -70,6 +70,9 @@ func storedClaim(dir string) (c claim) {
 // claimTag chooses a tag that no other installation on the machine uses, and creates the run
 // directory and the parent cgroup for it.
 func claimTag(dir, cgroupParent string, j journal.Journal) (tag string, groups *cgroup.Parent, err error) {
+	if err := checkNotCopied(dir, j); err != nil {
+		return "", nil, err
+	}
 	c := storedClaim(dir)
 	if c.Mount, err = mount.Identify(dir); err != nil {
 		return "", nil, fault.Wrap(fault.DataDirUnusable, err, "cubelet")
@@ -113,6 +116,30 @@ func claimTag(dir, cgroupParent string, j journal.Journal) (tag string, groups *
 		return "", nil, fault.Wrap(fault.RuntimeFailed, err, "cgroups")
 	}
 	return c.Tag, groups, nil
+}
+
+// checkNotCopied refuses a copy of another data directory on this machine whose sandboxes still run. The copy's
+// cubelet would adopt them, and stop them when it stops.
+func checkNotCopied(dir string, j journal.Journal) error {
+	var c claim
+	b, _ := os.ReadFile(filepath.Join(dir, claimFile)) // absent at the first start
+	_ = json.Unmarshal(b, &c)                          // likewise
+	original, _ := os.Stat(c.Dir)                      // nil after a move
+	here, _ := os.Stat(dir)                            // the caller has created it
+	if original == nil || os.SameFile(original, here) || storedClaim(c.Dir).ID != c.ID {
+		return nil
+	}
+	entries, _, err := j.List()
+	if err != nil {
+		return fault.Wrap(fault.DataDirUnusable, err, "journal")
+	}
+	if slices.ContainsFunc(entries, func(e journal.Entry) bool { return e.Kernel.Alive() }) {
+		return &fault.Error{
+			Code: fault.HostIDTaken, Message: dir + " is a copy of " + c.Dir + ", whose sandboxes are running",
+			Remedy: "give a new host an empty data directory and its own cubelet.node_id",
+		}
+	}
+	return nil
 }
 
 // taken reports whether another installation has claimed c.Tag.

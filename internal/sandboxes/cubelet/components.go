@@ -60,7 +60,7 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 	master := roleapi.NewHostClient(c.cfg.Master.Addr, c.cfg.Auth.HostToken.Reveal()).WithTLS(c.tls.ClientTLS())
 	heartbeat := jobs.Heartbeat{
 		Host: host.ID(cfg.NodeID), Master: master, Interval: cfg.HeartbeatInterval, Log: c.log, Wake: c.heartbeatNow, Accepted: c.reported,
-		Registration: c.registration, Status: c.heartbeatRequest, Apply: c.applyHeartbeat,
+		Registration: c.registration, Registered: c.applyMark, Status: c.heartbeatRequest, Apply: c.applyHeartbeat,
 		Revoked: func() {
 			if c.refused != nil {
 				master.HTTP.CloseIdleConnections() // a connection keeps the certificate of its handshake

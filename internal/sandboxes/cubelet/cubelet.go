@@ -90,6 +90,7 @@ type Cubelet struct {
 	volumes volume.Store
 	metrics metrics
 	gate    startGate
+	origin  origin
 
 	baseCtx      context.Context // parent of background work; canceled at shutdown
 	cancelBase   context.CancelFunc
@@ -181,6 +182,9 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	}
 	if err := durable.Replace(filepath.Join(dir, config.NodeIDFile), []byte(c.cfg.Cubelet.NodeID)); err != nil { // for backups
 		return nil, fault.Wrap(fault.DataDirUnusable, err, "cubelet")
+	}
+	if c.origin, err = openOrigin(dir, storedClaim(named).ID); err != nil {
+		return nil, err
 	}
 	if c.volumeSizes, err = c.volumes.Open(); err != nil {
 		return nil, fault.Wrap(fault.DataDirUnusable, err, "volumes")

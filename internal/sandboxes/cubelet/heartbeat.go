@@ -21,6 +21,7 @@ func (c *Cubelet) heartbeatSoon() { c.heartbeatNow.Fire() }
 
 // applyHeartbeat applies the master's response to a heartbeat.
 func (c *Cubelet) applyHeartbeat(ctx context.Context, sent roleapi.HostStatusRequest, response roleapi.HostStatusAnswer) {
+	c.applyMark(ctx, response.HostMarkAnswer)
 	c.applyWarmPolicy(ctx, response.Warm, sent.Artifacts)
 	c.warm.dropTemplates(response.DeletedTemplates)
 	if response.Quota != nil {
@@ -34,12 +35,16 @@ func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
 	if err != nil {
 		return roleapi.HostRegisterRequest{}, err
 	}
+	artifacts, err := c.images.List()
+	if err != nil {
+		return roleapi.HostRegisterRequest{}, err
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.refreshDiskLocked()
 	return roleapi.HostRegisterRequest{
 		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(), Restore: restore,
-		Capacity: physical, Allocatable: c.allocatable, Version: c.version, Revision: c.revision.next,
+		Capacity: physical, Allocatable: c.allocatable, Version: c.version, Revision: c.revision.next, HostOrigin: c.originLocked(artifacts),
 		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true, EgressProxy: true, RunscCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverRunsc),
 		MicroVMCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverMicroVM),
 		VolumeDrivers:       slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return runtime.Lacks(c.drivers[name], "volumes") != nil }),
@@ -65,7 +70,7 @@ func (c *Cubelet) heartbeatRequest() (roleapi.HostStatusRequest, error) {
 	allocatable := c.allocatable
 	request.Revision, request.Allocated, request.Allocatable, request.QuotaRevision = c.revision.next, c.usedLocked(), &allocatable, c.quota.Revision
 	request.Creating, request.CreateLimit, request.MaxSandboxes = c.creatingLocked(), c.createLimit, allocatable.Slots
-	request.Secrets = c.heldSecretsLocked()
+	request.Secrets, request.HostOrigin = c.heldSecretsLocked(), c.originLocked(artifacts)
 	request.Warm, request.KeepWarm = c.warm.countLocked(), c.cfg.Cubelet.Warm.Names()
 	for _, s := range c.sandboxes {
 		if s.reserved {

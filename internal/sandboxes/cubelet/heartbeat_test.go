@@ -17,6 +17,7 @@ import (
 
 // fakeMaster implements the master's registration and heartbeat routes.
 type fakeMaster struct {
+	mark       host.Mark
 	mu         sync.Mutex
 	registered []roleapi.HostRegisterRequest
 	last       roleapi.HostStatusRequest
@@ -51,7 +52,7 @@ func (m *fakeMaster) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 			warm = append(warm, m.templates[name])
 		}
 		m.revisions = append(m.revisions, m.last.Revision)
-		serve.WriteJSON(rw, http.StatusOK, roleapi.HostStatusAnswer{Envelope: roleapi.OK(""), Quota: m.quota, Warm: warm, DeletedTemplates: m.deleted})
+		serve.WriteJSON(rw, http.StatusOK, roleapi.HostStatusAnswer{Envelope: roleapi.OK(""), Quota: m.quota, Warm: warm, DeletedTemplates: m.deleted, HostMarkAnswer: roleapi.HostMarkAnswer{Mark: m.mark}})
 		return
 	default:
 		http.NotFound(rw, r)

@@ -168,8 +168,10 @@ func (cubelet) ListSandboxes(context.Context, *hostpb.ListSandboxesRequest) (*ho
 }
 
 // serve starts the machine's gRPC server. The returned function calls it as the master, expecting host id.
-func (m machine) serve(t *testing.T) func(id string) error {
-	s, l := serve.NewGRPC("cubelet", discardLog, prometheus.NewRegistry(), m.keyring(t).HostServer(config.Auth{})...), listen(t)
+func (m machine) serve(t *testing.T) func(id string) error { return m.serveOn(t, listen(t)) }
+
+func (m machine) serveOn(t *testing.T, l net.Listener) func(id string) error {
+	s := serve.NewGRPC("cubelet", discardLog, prometheus.NewRegistry(), m.keyring(t).HostServer(config.Auth{})...)
 	hostpb.RegisterHostServiceServer(s, cubelet{})
 	run(t, serve.GRPCOn(l, s))
 	return func(id string) error {

@@ -3,6 +3,7 @@ package enroll_test
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"sync"
@@ -150,6 +151,15 @@ func testTakeover(t *testing.T, c *cluster) {
 	must(t, successor.serve(t)("taken"))
 	want(t, "the replaced host's heartbeat", report(t, old.client(t), "taken"), fault.HostRevoked)
 	want(t, "a call of the replaced host", old.serve(t)("taken"), fault.HostUnreachable)
+
+	// Neither a copy of its certificate nor a token displaces a host that responds.
+	l, live := listen(t), registration("taken")
+	successor.serveOn(t, l)
+	live.GRPCPort = l.Addr().(*net.TCPAddr).Port
+	must(t, successor.client(t).Register(t.Context(), live))
+	want(t, "a clone", successor.client(t).Register(t.Context(), registration("taken")), fault.HostIDTaken)
+	want(t, "a token for a live host", c.machine(t, "taken").join(t, c.token(t, client.JoinTokenRequest{NodeID: "taken"})), fault.HostIDTaken)
+	must(t, report(t, successor.client(t), "taken"))
 }
 
 func testRevocation(t *testing.T, c *cluster) {

@@ -154,21 +154,6 @@ func PutHostSettings(ctx context.Context, tx *store.Tx, f host.Record) error {
 	return err
 }
 
-// GetHostSettings returns a host's desired settings, or fault.HostUnknown.
-func GetHostSettings(ctx context.Context, tx *store.Tx, id host.ID) (host.Settings, error) {
-	w, ok, err := store.First(ctx, tx, func(r store.Scanner) (w host.Settings, err error) {
-		var settings []byte
-		if err = r.Scan(&settings, &w.Version); err == nil && settings != nil {
-			err = json.Unmarshal(settings, &w)
-		}
-		return w, err
-	}, `SELECT wish, wish_version FROM host WHERE id = ?`, []byte(id))
-	if err == nil && !ok {
-		err = fault.New(fault.HostUnknown, "host %.128q", id)
-	}
-	return w, err
-}
-
 // CountOnHost counts the sandboxes assigned to a host that have not terminated.
 func CountOnHost(ctx context.Context, tx *store.Tx, id host.ID) (int, error) {
 	n, _, err := store.First(ctx, tx, store.ScanValue[int], `SELECT COUNT(*) FROM sandbox WHERE host_id = ? AND state <> ?`, []byte(id), string(sandbox.Terminated))
@@ -179,4 +164,20 @@ func CountOnHost(ctx context.Context, tx *store.Tx, id host.ID) (int, error) {
 func DeleteHost(ctx context.Context, tx *store.Tx, id host.ID) error {
 	n, err := tx.Exec(ctx, `DELETE FROM host WHERE id = ?`, []byte(id))
 	return requireHost(id, n, err)
+}
+
+// LastHeartbeat returns when a host last registered or reported.
+func LastHeartbeat(ctx context.Context, tx *store.Tx, id host.ID) (at time.Time, registered bool, _ error) {
+	us, registered, err := store.First(ctx, tx, store.ScanValue[int64], `SELECT heard_us FROM host WHERE id = ?`, []byte(id))
+	return time.UnixMicro(us), registered, err
+}
+
+// KnowsHost reports whether a host is registered, or was removed and has left rows behind.
+func KnowsHost(ctx context.Context, tx *store.Tx, id host.ID) (bool, error) {
+	for _, from := range []string{"host WHERE id", "sandbox WHERE host_id", "volume WHERE host_id", "durable_spare WHERE host_id"} {
+		if found, err := tx.Row(ctx, `SELECT 1 FROM `+from+` = ? LIMIT 1`, []any{[]byte(id)}, new(int)); found || err != nil {
+			return found, err
+		}
+	}
+	return false, nil
 }

@@ -100,11 +100,6 @@ func hostSettingsPersist(t *testing.T, fresh Fresh) {
 		if !all[0].Cordoned || !maps.Equal(all[0].Labels, map[string]string{"rack": "1", "gpu": "a100"}) {
 			t.Errorf("cordoned %v, labels %v", all[0].Cordoned, all[0].Labels)
 		}
-		alone, err := sandboxdb.GetHostSettings(ctx, tx, "h1")
-		wantEqual(t, settings, alone)
-		if _, err := sandboxdb.GetHostSettings(ctx, tx, "h2"); !errors.Is(err, fault.HostUnknown) {
-			t.Errorf("settings of an unregistered host: got %v", err)
-		}
 		return err
 	})
 }

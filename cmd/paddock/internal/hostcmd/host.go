@@ -22,7 +22,14 @@ usage, quota and labels.`,
 		Example: "  paddock host list -o wide",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
 			all, err := api.ListHosts(c.Context())
+			warned := map[string]bool{}
 			for _, h := range all {
+				for _, warning := range h.Warnings {
+					if !warned[warning] {
+						a.Warnf("%s", warning)
+					}
+					warned[warning] = true
+				}
 				if h.Quarantined > 0 {
 					a.Warnf("host %s has data that the database lacks: see `paddock host quarantine list`", h.NodeID)
 				}
@@ -114,6 +121,9 @@ func printHost(w io.Writer, h *client.Host) {
 	line("sandboxes", "%d", h.Sandboxes)
 	if h.Quarantined > 0 {
 		line("quarantined", "%d", h.Quarantined)
+	}
+	for _, warning := range h.Warnings {
+		line("warning", "%s", warning)
 	}
 	line("creating", "%s", formatCreating(h.Usage))
 	line("templates", "%d", len(h.Artifacts))

@@ -56,7 +56,9 @@ func readmitCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "readmit HOST...", Short: "Let revoked or removed hosts join again", Args: cli.Args(1, -1),
 		Long: `Free the ids of revoked or removed hosts, so that any valid join token can take them. A cubelet
-with tls.join_token then joins again by itself, with a new key.`,
+with tls.join_token then joins again by itself, with a new key.
+
+This also lets a machine that was refused as a duplicate replace a host that has stopped.`,
 		Example: "  paddock host readmit worker-3",
 		RunE:    a.RunForEach("host readmitted", (*client.Client).ReadmitHost),
 	}

@@ -47,7 +47,7 @@ func (s *Server) GetSandbox(ctx context.Context, r *hostpb.GetSandboxRequest) (*
 
 // ListSandboxes returns all sandboxes of the host.
 func (s *Server) ListSandboxes(context.Context, *hostpb.ListSandboxesRequest) (*hostpb.ListSandboxesResponse, error) {
-	return &hostpb.ListSandboxesResponse{Sandboxes: s.c.List(), Volumes: s.c.Volumes()}, nil
+	return &hostpb.ListSandboxesResponse{Sandboxes: s.c.List(), Volumes: s.c.Volumes(), Machine: string(s.c.Machine())}, nil
 }
 
 // GetRecord returns what a master needs to recover a sandbox or snapshot.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/sysstat"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -23,7 +24,7 @@ const (
 
 // Master receives a host's registration and heartbeats.
 type Master interface {
-	Register(context.Context, roleapi.HostRegisterRequest) error
+	RegisterWithAnswer(context.Context, roleapi.HostRegisterRequest) (roleapi.HostRegisterAnswer, error)
 	Exchange(context.Context, host.ID, roleapi.HostStatusRequest) (roleapi.HostStatusAnswer, error)
 }
 
@@ -37,6 +38,7 @@ type Heartbeat struct {
 	Accepted chan<- struct{} // closed after the first successful heartbeat
 
 	Registration func() (roleapi.HostRegisterRequest, error)
+	Registered   func(context.Context, roleapi.HostMarkAnswer)
 	Status       func() (roleapi.HostStatusRequest, error)
 	Apply        func(context.Context, roleapi.HostStatusRequest, roleapi.HostStatusAnswer)
 	Revoked      func() // called when the master rejects the host's certificate
@@ -48,7 +50,8 @@ type Heartbeat struct {
 // Run registers the host and sends heartbeats until ctx ends: periodically, at once after
 // a change, and with exponential backoff while they fail.
 func (h *Heartbeat) Run(ctx context.Context) {
-	logged, retry := false, backoff.New(minHeartbeatBackoff, maxHeartbeatBackoff)
+	var logged *fault.Code
+	retry := backoff.New(minHeartbeatBackoff, maxHeartbeatBackoff)
 	accepted := sync.OnceFunc(func() { close(h.Accepted) })
 	h.load.Sample()
 	for {
@@ -58,7 +61,7 @@ func (h *Heartbeat) Run(ctx context.Context) {
 		switch {
 		case err == nil:
 			accepted()
-			logged, changed = false, h.Wake
+			logged, changed = nil, h.Wake
 			retry.Reset()
 		case errors.Is(err, fault.HostUnknown):
 			delay = minHeartbeatBackoff // the host only needs to register again
@@ -66,11 +69,11 @@ func (h *Heartbeat) Run(ctx context.Context) {
 			if errors.Is(err, fault.HostRevoked) {
 				h.Revoked()
 			}
-			// Log once per outage.
-			if !logged {
-				h.Log.WarnContext(ctx, "failed to send a heartbeat to the master", slog.String("error", err.Error()))
+			// Log once per outage and cause.
+			if logged != fault.Of(err) {
+				h.Log.WarnContext(ctx, "failed to send a heartbeat to the master", logs.Err(err))
 			}
-			logged, delay = true, retry.Next()
+			logged, delay = fault.Of(err), retry.Next()
 		}
 		// Add jitter so that hosts do not send heartbeats in lockstep.
 		delay += time.Duration((rand.Float64() - 0.5) * 0.2 * float64(delay))
@@ -91,9 +94,11 @@ func (h *Heartbeat) send(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := h.Master.Register(ctx, registration); err != nil {
+		answer, err := h.Master.RegisterWithAnswer(ctx, registration)
+		if err != nil {
 			return err
 		}
+		h.Registered(ctx, answer.HostMarkAnswer)
 		h.registered = true
 	}
 	status, err := h.Status()

@@ -124,9 +124,9 @@ type fakeMaster struct {
 	events []string
 }
 
-func (m *fakeMaster) Register(context.Context, roleapi.HostRegisterRequest) error {
+func (m *fakeMaster) RegisterWithAnswer(context.Context, roleapi.HostRegisterRequest) (roleapi.HostRegisterAnswer, error) {
 	m.events = append(m.events, "register")
-	return nil
+	return roleapi.HostRegisterAnswer{}, nil
 }
 
 func (m *fakeMaster) Exchange(context.Context, host.ID, roleapi.HostStatusRequest) (response roleapi.HostStatusAnswer, err error) {
@@ -156,6 +156,7 @@ func TestHeartbeatWithAPendingChange(t *testing.T) {
 				h := Heartbeat{
 					Master: m, Interval: time.Hour, Log: discard, Wake: signal, Accepted: accepted,
 					Registration: func() (roleapi.HostRegisterRequest, error) { return roleapi.HostRegisterRequest{}, nil },
+					Registered:   func(context.Context, roleapi.HostMarkAnswer) {},
 					Status:       func() (roleapi.HostStatusRequest, error) { return roleapi.HostStatusRequest{}, nil },
 					Apply: func(context.Context, roleapi.HostStatusRequest, roleapi.HostStatusAnswer) {
 						m.events = append(m.events, "apply")

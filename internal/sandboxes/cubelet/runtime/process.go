@@ -44,11 +44,11 @@ func lookUp(pid int) (p Process, zombie bool, err error) {
 	if len(fields) < 20 {
 		return p, false, nil
 	}
-	return Process{pid, fields[19] + "@" + bootID()}, fields[0] == "Z" || fields[0] == "X", nil
+	return Process{pid, fields[19] + "@" + BootID()}, fields[0] == "Z" || fields[0] == "X", nil
 }
 
-// bootID identifies the current boot. A PID and start time can recur after a reboot.
-var bootID = sync.OnceValue(func() string {
+// BootID identifies the current boot. A PID and start time can recur after a reboot.
+var BootID = sync.OnceValue(func() string {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return ""
@@ -58,7 +58,7 @@ var bootID = sync.OnceValue(func() string {
 
 // FromEarlierBoot reports whether the machine has rebooted since p started.
 func (p Process) FromEarlierBoot() bool {
-	return p.PID > 0 && !strings.HasSuffix(p.StartTime, "@"+bootID())
+	return p.PID > 0 && !strings.HasSuffix(p.StartTime, "@"+BootID())
 }
 
 // Alive reports whether p may still be running. It returns true when in doubt, because callers delete a

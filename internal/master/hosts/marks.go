@@ -1,0 +1,62 @@
+package hosts
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+
+	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// compareMark judges the mark of a host, and returns its next one. A registration must not be stored yet.
+func (svc *Service) compareMark(ctx context.Context, tx *store.Tx, id host.ID, from roleapi.HostOrigin) (answer roleapi.HostMarkAnswer, err error) {
+	if from.Machine == "" {
+		return answer, nil // an older cubelet keeps no mark
+	}
+	name, seen, recognized := installdb.Host(id), installdb.Mark(from.Mark), false
+	switch {
+	case !from.HasData:
+		own, err := installdb.Get(ctx, tx)
+		if err != nil {
+			return answer, err
+		}
+		if seen.Installation != own.ID { // it has nothing to lose, so it is claimed
+			seen = installdb.Mark{Installation: own.ID, Name: name}
+		}
+	case seen.Installation == "": // upgraded, or restored from a backup
+		l, err := installdb.GetLocation(ctx, tx, name)
+		if recognized = l.Name != ""; err == nil && !recognized {
+			recognized, err = sandboxdb.KnowsHost(ctx, tx, id)
+		}
+		if err != nil {
+			return answer, err
+		}
+	}
+	next, problem, err := installdb.Compare(ctx, tx, name, seen, recognized)
+	if err != nil {
+		return answer, err
+	}
+	suspension := installdb.Location{Name: name, Problem: problem, Seen: seen}.Err()
+	if suspension == nil {
+		svc.suspended.Delete(id)
+		return roleapi.HostMarkAnswer{Mark: host.Mark(next)}, nil
+	}
+	if logged, _ := svc.suspended.Swap(id, problem); logged != problem {
+		svc.Log.ErrorContext(ctx, "deletion is suspended", slog.String("host_id", string(id)), logs.Err(suspension))
+	}
+	return roleapi.HostMarkAnswer{Suspended: suspension.Error()}, nil
+}
+
+// suspensionWarnings says why nothing is deleted on a host, given all locations with a problem.
+func suspensionWarnings(id host.ID, problems []installdb.Location) []string {
+	i := slices.IndexFunc(problems, func(l installdb.Location) bool { return l.Problem == installdb.Rewound || l.Name == installdb.Host(id) })
+	if i < 0 {
+		return nil
+	}
+	return []string{problems[i].Err().Error()}
+}

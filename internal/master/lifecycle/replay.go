@@ -1,0 +1,62 @@
+package lifecycle
+
+import (
+	"context"
+	"strings"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/deletion"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// ReasonRestored ends a create that a restored database shows as unfinished.
+const ReasonRestored = "lost: the database was restored from before its create finished"
+
+// WasLost reports whether a row ended with this reason because its host or its data was missing. That is no
+// intent to delete: if the data turns up, it is quarantined.
+func WasLost(reason string) bool { return strings.HasPrefix(reason, "lost") }
+
+// remove carries out a recorded removal, which may be old. A termination is final, so repeating it is safe. But
+// a lost sandbox can turn up, and a sandbox can move to a host on which its create had failed.
+func (svc *Service) remove(ctx context.Context, r Removal) error {
+	if lost := WasLost(r.Reason); lost || !r.Last && r.Reason != ReasonRequest {
+		there, err := svc.findOnHost(ctx, r.SandboxID, r.HostID)
+		if err != nil || lost && there.GetState() != hostpb.SandboxState_SANDBOX_STATE_EXITED || !lost && there.GetGeneration() > 1 {
+			return err
+		}
+	}
+	return svc.RemoveFromHost(ctx, r.SandboxID, r.HostID, r.Reason)
+}
+
+// findOnHost returns nil if the host lacks the sandbox or is deregistered.
+func (svc *Service) findOnHost(ctx context.Context, id sandbox.ID, on host.ID) (*hostpb.Sandbox, error) {
+	resp, err := hostconn.CallByID(ctx, svc.Hosts, on, hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(id)})
+	return resp.GetSandbox(), ignore.Error(ignore.Error(err, fault.SandboxNotFound), fault.HostUnknown)
+}
+
+// cancelRestoredRollback fails a rollback that may come from a backup, and that its host has not begun. Its
+// user may have seen it fail, and worked on since. An error means that it is too early to tell.
+func (svc *Service) cancelRestoredRollback(ctx context.Context, s sandbox.Sandbox) (canceled bool, _ error) {
+	var recent bool // so its request may still reach the host
+	verdict, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (deletion.Verdict, error) {
+		recent = s.ChangedAt.After(svc.Deletion.HeardSince(tx.Now))
+		return svc.Deletion.Check(ctx, tx, s.HostID)
+	})
+	if err != nil || verdict.Trusts(s.ChangedAt) {
+		return false, err
+	}
+	there, err := svc.findOnHost(ctx, s.ID, s.HostID)
+	if err != nil || there == nil || there.GetGeneration() >= int64(s.Lifecycle.Generation) {
+		return false, err // a host does not repeat a generation
+	}
+	if !verdict.Reported || recent {
+		return false, fault.New(fault.SandboxNotReady, "the rollback of sandbox %s waits for host %s to confirm the database", s.ID, s.HostID)
+	}
+	_, err = svc.finishTransition(ctx, s, there, fault.New(fault.RollbackFailed, "the database was restored from before the rollback finished"))
+	return true, err
+}
