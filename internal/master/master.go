@@ -149,15 +149,15 @@ func New(d Deps) (m *Master, err error) {
 	m.egress = &egress.Service{DB: m.db, Log: d.Log, Keys: m.keys, Tasks: m.tasks, CheckNames: c.Master.DomainFilter == client.DomainFilterNames}
 
 	fetcher := &templates.Fetcher{Tasks: m.tasks} // completed below: trials need creates, and creates need fetches
+	uptime := lifecycle.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
+	onHosts := deletion.Guard{HeardSince: uptime.HeardSince}
 	m.durable = durable.New(durable.Config{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Tasks: m.tasks, Hosts: m.hostConns, Fleet: m.fleet, Placer: m.placer, Routing: m.routing,
 		Transfer: transfer.New(transfer.Config{Store: c.ArtifactStore, Hosts: m.hostConns, Keys: m.keys.Materials, Finalized: m.db.Finalized, CheckIdentity: durable.SameStore(m.db)}), Fetch: fetcher.FetchArtifact,
-		HostStaleAfter: c.Master.HostStaleAfter, Timeout: c.Master.DurableTimeout, Retention: c.Master.DurableRetention, Interval: max(c.Master.SweepInterval, time.Second),
+		HostStaleAfter: c.Master.HostStaleAfter, Timeout: c.Master.DurableTimeout, Retention: c.Master.DurableRetention, Deletion: onHosts, Interval: max(c.Master.SweepInterval, time.Second),
 	})
 	m.uploader = &durable.Uploader{Service: m.durable, Mode: c.Master.DurableState}
 	m.stateGC = &durable.Collector{Service: m.durable}
-	uptime := lifecycle.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
-	onHosts := deletion.Guard{HeardSince: uptime.HeardSince}
 	m.lifecycle = lifecycle.New(lifecycle.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper,
 		Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing, Egress: m.egress,

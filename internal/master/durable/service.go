@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/installation"
 	"github.com/paddock-dev/paddock/internal/master/background"
+	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -50,6 +51,7 @@ type Config struct {
 	Placer    *placement.Placer
 	Routing   *routing.Publisher
 	Transfer  *transfer.Service
+	Deletion  deletion.Guard
 
 	// Constraints returns what a sandbox requires of any host, or why it cannot leave its own.
 	Constraints func(context.Context, sandbox.Sandbox) (scheduler.Request, error)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -13,7 +14,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
 // How long a host keeps a cached snapshot after its last use, in units of Config.Interval.
@@ -41,8 +41,9 @@ func (svc *Service) dropSpares(ctx context.Context, on host.ID) error {
 	if err != nil {
 		return ignore.Error(ignore.Error(err, fault.HostUnreachable), fault.HostUnknown)
 	}
-	if err := svc.checkDelete(ctx, installdb.Host(on)); err != nil {
-		return ignore.Error(err, fault.DeletionSuspended)
+	verdict, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (deletion.Verdict, error) { return svc.Deletion.Check(ctx, tx, on) })
+	if !verdict.Allowed() {
+		return err
 	}
 	spares, err := svc.unneeded(ctx, f)
 	for _, p := range spares {
