@@ -206,6 +206,17 @@ func TestWrongKeyOnEmptyDatabase(t *testing.T) {
 	r.expectClosedTo("right", 0)
 }
 
+func TestReadingTheStoreDoesNotChooseTheKey(t *testing.T) {
+	t.Parallel()
+	r := keyRig(t, sqlite(t))
+	for _, name := range []string{"copy-1.manifest", "copy-1.record"} {
+		must(t, os.WriteFile(filepath.Join(r.cfg.ArtifactStore.StateDir, name), []byte("under another key"), 0o600))
+	}
+	wrong := r.startWithKeys("wrong", "")
+	must(t, errOf(wrong.Recover(t.Context(), client.RecoverRequest{TakeOver: true, DryRun: true})))
+	must(t, r.startWithKeys("right", "", wrong).set("one"))
+}
+
 func TestLostKeyReset(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {

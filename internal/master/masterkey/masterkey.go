@@ -35,7 +35,7 @@ func (k *Keys) Materials(ctx context.Context, purpose, owner string) (list []con
 	if err := k.Recall(ctx); err != nil { // without all keys, an intact copy could look damaged
 		return nil, err
 	}
-	s, err := k.Use(ctx)
+	s, err := k.forCopies(ctx)
 	if err != nil {
 		return nil, err
 	}

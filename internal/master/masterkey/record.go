@@ -19,6 +19,19 @@ func (k *Keys) Use(ctx context.Context) (keyring.State, error) {
 	return s, cmp.Or(err, s.Err())
 }
 
+// forCopies is Use, except on a database without copies. A master then only reads what it finds in the
+// store, and must not record a key that may be the wrong one.
+func (k *Keys) forCopies(ctx context.Context) (keyring.State, error) {
+	s, err := k.sync(ctx, false)
+	if err = cmp.Or(err, s.Err()); err != nil || s.Pinned != "" {
+		return s, err
+	}
+	if needed, err := store.Read(ctx, k.DB, func(tx *store.Tx) (bool, error) { return durabledb.NeedsKey(ctx, tx) }); !needed {
+		return s, err
+	}
+	return k.Use(ctx)
+}
+
 // Load returns the state, also if the key is wrong. It does not count as a use, so a master that merely
 // starts on an empty database does not choose the key.
 func (k *Keys) Load(ctx context.Context) (keyring.State, error) {

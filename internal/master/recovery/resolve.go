@@ -87,6 +87,11 @@ func (rc *run) tryAdopt(ctx context.Context, r durable.Record) error {
 	} else if err != nil {
 		return err
 	}
+	if !rc.req.DryRun { // the copy has opened, so an empty database may record this master's key
+		if _, err := rc.Keys.Use(ctx); err != nil {
+			return err
+		}
+	}
 	var a adoption
 	err := rc.update(ctx, func(tx *store.Tx) error {
 		a = adoption{run: rc, tx: tx}

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/masterkey"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
@@ -22,6 +23,7 @@ type Service struct {
 	DB        *masterdb.DB
 	Durable   *durable.Service
 	Lifecycle *lifecycle.Service
+	Keys      *masterkey.Keys
 }
 
 // Routes returns the routes of the installation.

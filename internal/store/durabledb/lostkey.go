@@ -22,3 +22,8 @@ func MarkKeyLost(ctx context.Context, tx *store.Tx) error {
 	_, err := tx.Exec(ctx, `UPDATE durable_copy SET damage = ?, retry_us = 0`+notMarkedYet, []byte(lostKey), []byte(lostKey))
 	return err
 }
+
+// NeedsKey reports whether the database records an upload or a copy.
+func NeedsKey(ctx context.Context, tx *store.Tx) (bool, error) {
+	return tx.Row(ctx, `SELECT 1 FROM durable_manifest WHERE status IN (?, ?) LIMIT 1`, []any{string(Uploading), string(Published)}, new(int))
+}

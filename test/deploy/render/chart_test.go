@@ -156,11 +156,15 @@ func TestKeyRotationRestartsOnlyItsHolders(t *testing.T) {
 	const bundled = `mysql: {bundled: {enabled: true}}, redis: {bundled: {enabled: true}}`
 	before := template(t, `{`+bundled+`}`)
 	during := template(t, `{`+bundled+`, auth: {encryptionKey: new-0123456789abcdef0123456789abcdef, previousEncryptionKey: old-0123456789abcdef0123456789abcdef}}`)
-	for role, holds := range map[string]bool{"master": true, "cloud": true, "proxy": false, "cubelet": false, "mysql": false, "redis": false} {
+	for role, holds := range map[string]bool{"master": true, "cloud": true, "proxy": false, "cubelet": false, "redis": false} {
 		a, b := before.workload(t, role).Spec.Template, during.workload(t, role).Spec.Template
 		equal(t, "restart of "+role, a.Metadata.Annotations["paddock.dev/checksum"] != b.Metadata.Annotations["paddock.dev/checksum"], holds)
 		equal(t, "previous key in "+role, strings.Contains(fmt.Sprint(b), "PADDOCK_PREVIOUS_ENCRYPTION_KEY"), holds)
 	}
+	database := func(r release) string {
+		return r.get(t, "StatefulSet/paddock-mysql").Spec.Template.Metadata.Annotations["paddock.dev/checksum"]
+	}
+	equal(t, "the database's checksum", database(during), database(before))
 }
 
 // Each run of Helm reports all problems of one kind, so the cases share runs.
