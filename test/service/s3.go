@@ -24,6 +24,14 @@ type S3Config struct {
 	Dir       string // in which the server keeps its buckets
 }
 
+// Env returns the settings with which Paddock keeps artifacts, durable state and objects in the bucket.
+func (c S3Config) Env() []string {
+	return []string{
+		"CUBE_ARTIFACT_STORE_BACKEND=s3", "CUBE_S3_ENDPOINT=" + c.Endpoint, "CUBE_S3_BUCKET=" + c.Bucket,
+		"CUBE_S3_ACCESS_KEY=" + c.AccessKey, "CUBE_S3_SECRET_KEY=" + c.SecretKey,
+	}
+}
+
 // S3 returns how to reach a fresh bucket on a fresh S3 server, which checks
 // signatures. It is versitygw, unless TEST_SEAWEEDFS names SeaweedFS's program.
 func S3(tb testing.TB) S3Config {

@@ -24,7 +24,7 @@ import (
 	"github.com/paddock-dev/paddock/test/service"
 )
 
-// installation is one `paddock up` with its programs and its data.
+// installation is one machine with its programs and its data.
 type installation struct {
 	t   *testing.T
 	dir string
@@ -33,7 +33,8 @@ type installation struct {
 
 	master, cloud, proxy string // addresses
 
-	server *exec.Cmd // nil while stopped
+	roles   []string    // a process for each
+	servers []*exec.Cmd // empty while stopped
 }
 
 var subnets atomic.Int32
@@ -42,6 +43,7 @@ func newInstallation(t *testing.T, dsn string) *installation {
 	subnet := fmt.Sprintf("10.236.%d.0/22", subnets.Add(4)%256)
 	dir := networktest.TempDir(t, "data")
 	in := &installation{t: t, dir: dir, git: service.NewGitServer(t), master: service.FreeAddr(t), cloud: service.FreeAddr(t), proxy: service.FreeAddr(t)}
+	in.roles = []string{"up"}
 	center := service.FreeAddr(t)
 	in.env = []string{
 		"PATH=" + os.Getenv("PATH"), "PADDOCK_DATA_DIR=" + in.path("data"), "PADDOCK_DATABASE_DSN=" + dsn, "PADDOCK_SANDBOX_SUBNET=" + subnet,
@@ -49,6 +51,7 @@ func newInstallation(t *testing.T, dsn string) *installation {
 		"PADDOCK_CUBELET_LISTEN=" + service.FreeAddr(t), "PADDOCK_PROXY_LISTEN=" + in.proxy,
 		"CLOUD_CONTROL_GRPC_ADDR=" + service.FreeAddr(t), "CLOUD_CONTROL_HTTP_ADDR=" + in.cloud,
 		"PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s", acmeKeySetting,
+		"PADDOCK_CUBELET_METRICS_LISTEN=" + service.FreeAddr(t),
 		"PADDOCK_CPU_OVERCOMMIT=20", "PADDOCK_CONTROLLER_ALLOWED_ADDRESSES=" + in.git.Host, "PADDOCK_CONTROLLER_UPSTREAM_CA_FILE=" + in.git.CAFile,
 	}
 	check(t, os.Mkdir(in.path("bin"), 0o755))
@@ -70,24 +73,40 @@ func (in *installation) path(elem ...string) string {
 // install replaces the programs in place, as an operator does.
 func (in *installation) install(from, remedy string) {
 	in.t.Helper()
-	for _, name := range []string{"paddock", "paddock-guest", "runsc"} {
+	names := []string{"paddock", "paddock-guest", "runsc"}
+	if _, err := os.Stat(in.path("bin", "microvm")); err == nil {
+		names = append(names, "paddock-vminit")
+	}
+	for _, name := range names {
 		if out, err := exec.CommandContext(in.t.Context(), "install", filepath.Join(from, name), in.path("bin")).CombinedOutput(); err != nil {
 			in.t.Fatalf("%v: %s: run %s", err, out, remedy)
 		}
 	}
 }
 
-// start starts the server and waits until this process reports a healthy host.
-func (in *installation) start(env ...string) {
+// spawn starts a role, and waits for its banner.
+func (in *installation) spawn(role string, env ...string) *exec.Cmd {
 	in.t.Helper()
-	log, err := os.Create(in.path("log"))
+	log, err := os.OpenFile(in.path("log"), os.O_WRONLY|os.O_APPEND, 0)
 	check(in.t, err)
 	defer log.Close()
-	began, server := time.Now(), exec.Command(in.path("bin", "paddock"), "up")
+	earlier, server := len(in.log()), exec.Command(in.path("bin", "paddock"), role)
 	server.Env, server.Stdout, server.Stderr = slices.Concat(in.env, env), log, log
 	server.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	check(in.t, server.Start())
-	in.server = server
+	in.servers = append(in.servers, server)
+	in.eventually("the start of "+role, func() bool { return strings.Contains(in.log()[earlier:], ", data in ") })
+	return server
+}
+
+// start starts the roles and waits until the host has registered again.
+func (in *installation) start(env ...string) {
+	in.t.Helper()
+	check(in.t, os.WriteFile(in.path("log"), nil, 0o600))
+	began := time.Now()
+	for _, role := range in.roles {
+		in.spawn(role, env...)
+	}
 	in.eventually("a healthy host", func() bool {
 		var hosts []struct {
 			Health     string    `json:"health"`
@@ -100,8 +119,14 @@ func (in *installation) start(env ...string) {
 
 func (in *installation) stop() {
 	in.t.Helper()
-	server := in.server
-	in.server = nil
+	for len(in.servers) > 0 {
+		in.stopServer(in.servers[len(in.servers)-1])
+	}
+}
+
+func (in *installation) stopServer(server *exec.Cmd) {
+	in.t.Helper()
+	in.servers = slices.DeleteFunc(in.servers, func(s *exec.Cmd) bool { return s == server })
 	check(in.t, server.Process.Signal(syscall.SIGTERM))
 	if err := server.Wait(); err != nil {
 		in.t.Errorf("stop: %v\n%s", err, in.log())
@@ -127,7 +152,7 @@ func (in *installation) log() string {
 
 func (in *installation) eventually(what string, holds func() bool) {
 	in.t.Helper()
-	for end := time.Now().Add(time.Minute); !holds(); <-time.After(100 * time.Millisecond) {
+	for end := time.Now().Add(3 * time.Minute); !holds(); <-time.After(100 * time.Millisecond) {
 		if time.Now().After(end) {
 			in.t.Fatalf("timed out waiting for %s\n%s", what, in.log())
 		}
@@ -141,14 +166,14 @@ func (in *installation) try(args ...string) (string, error) { return in.tryWith(
 type process struct{ dir, stdin string }
 
 func (in *installation) tryWith(p process, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 6*time.Minute)
 	defer cancel()
 	var problems strings.Builder
 	cmd := exec.CommandContext(ctx, in.path("bin", "paddock"), args...)
 	cmd.Env, cmd.Dir, cmd.Stdin, cmd.Stderr = in.env, p.dir, strings.NewReader(p.stdin), &problems
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("paddock %s: %w: %s", strings.Join(args, " "), err, &problems)
+		return "", fmt.Errorf("paddock %s: %w: %s%s", strings.Join(args, " "), err, out, &problems)
 	}
 	return strings.TrimSpace(string(out)), nil
 }
@@ -227,9 +252,7 @@ func (in *installation) leftovers() (left []string) {
 
 // remove has the server end whatever a failed test left running, and deletes the files.
 func (in *installation) remove() {
-	if in.server != nil {
-		in.stop()
-	}
+	in.stop()
 	if len(in.leftovers()) > 0 {
 		in.start("PADDOCK_ON_STOP=kill")
 		in.stop()

@@ -26,10 +26,21 @@ func (in *installation) want(what, got, part string) {
 }
 
 func (s *stored) addTenantAndRuns(in *installation) (check func()) {
-	checkRuns, checkTenant := s.addRuns(in), s.addTenant(in)
-	return func() {
-		checkTenant()
-		checkRuns()
+	clone := prepareRuns(in)
+	return inOrder(s.addTenant(in), s.addRuns(in, clone), func() { checkOutdatedGuest(in, clone) })
+}
+
+func checkOutdatedGuest(in *installation, clone process) {
+	// The template still has the release's Node. The second of these runs follows an upload by today's CLI.
+	for _, tag := range []string{"v1", "v2"} {
+		service.Git(in.t, clone.dir, "commit", "--allow-empty", "-m", tag)
+		service.Git(in.t, clone.dir, "tag", tag)
+		in.wantFiles(clone, in.finishRun(clone, "new", "--model", "openai"), "new")
+	}
+	shallow := process{dir: in.t.TempDir()}
+	service.Git(in.t, shallow.dir, "clone", "--depth=1", "file://"+clone.dir, ".")
+	if _, err := in.tryWith(shallow, "run", "--model", "openai", "say hello"); err == nil || !strings.Contains(err.Error(), "guest_outdated") {
+		in.t.Errorf("a shallow clone on the release's template: %v", err)
 	}
 }
 
@@ -79,11 +90,11 @@ func (s *stored) addTenant(in *installation) func() {
 
 // prepareRuns adds the default template and a model of each protocol, and returns a clone of the
 // repository "private". The model server and the Git server both require their secrets.
-func prepareRuns(in *installation) (clone process) {
+func prepareRuns(in *installation, more ...service.File) (clone process) {
 	const key = "sk-of-the-release"
 	model := httptest.NewServer(mockmodel.New(key))
 	in.t.Cleanup(model.Close)
-	in.run("tpl", "create-from-image", "--image", service.GitImage(in.t, service.Registry(in.t)), "--alias", "base")
+	in.run("tpl", "create-from-image", "--image", service.GitImage(in.t, service.Registry(in.t), more...), "--alias", "base")
 	for protocol, url := range map[string]string{"openai": model.URL + "/v1", "anthropic": model.URL} {
 		in.runWith(process{stdin: key}, "model", "add", protocol, "--protocol", protocol, "--url", url, "--model", "scripted", "--key-stdin")
 	}
@@ -101,20 +112,48 @@ func (in *installation) wantFiles(clone process, id, want string) {
 	}
 }
 
+// startRun starts a run that calls its model and writes a file.
+func (in *installation) startRun(clone process, file string, flags ...string) (id string) {
+	in.t.Helper()
+	return in.runWith(clone, append([]string{"run", "--detach", "--memory", "256Mi", "model @@say hello@@\nwrite " + file + " text"}, flags...)...)
+}
+
+func (in *installation) finishRun(clone process, file string, flags ...string) (id string) {
+	in.t.Helper()
+	id = in.startRun(clone, file, flags...)
+	in.run("run", "wait", id)
+	return id
+}
+
+// releasedRun waits until a run has released its Workspace, and returns its record.
+func (in *installation) releasedRun(id string) (record string) {
+	in.t.Helper()
+	in.eventually("the run's release", func() bool {
+		record = in.call(http.MethodGet, in.cloud+tenantAPI+"runs/"+id, "")
+		return field(in.t, record, "phase") == "done"
+	})
+	return record
+}
+
+// addCachedSetup caches a setup whose file would differ if it ran again. It needs the agent of addRuns.
+func addCachedSetup(in *installation, clone process) func() {
+	run := func(status string) (diff string) {
+		id := in.runWith(clone, "run", "--detach", "--memory", "256Mi", "--model", "openai", "--setup", "echo setup $RANDOM$RANDOM >~/installed", "run cp ~/installed found")
+		in.run("run", "wait", id)
+		in.want("the run", in.releasedRun(id), `"setupStatus":"`+status+`"`)
+		return in.runWith(clone, "run", "diff", id)
+	}
+	before := run("succeeded")
+	in.want("the diff", before, "+setup ")
+	return func() { in.want("the diff with a cached setup", run("cached"), before) }
+}
+
 // addRuns adds a Workspace, finished runs from an upload and from a URL, and a run that stays open.
-func (s *stored) addRuns(in *installation) func() {
-	clone := prepareRuns(in)
+func (s *stored) addRuns(in *installation, clone process) func() {
 	in.run("agent", "add", "script", "--dir", scriptagent.Build(in.t), "--", scriptagent.Command)
 	s.addProject(in)
-	start := func(file string, flags ...string) string {
-		return in.runWith(clone, append([]string{"run", "--detach", "--memory", "256Mi", "model @@say hello@@\nwrite " + file + " text"}, flags...)...)
-	}
-	finish := func(file string, flags ...string) string {
-		id := start(file, flags...)
-		in.run("run", "wait", id)
-		return id
-	}
-	open := start("old", "--model", "openai", "--keep-open")
+	finish := func(file string, flags ...string) string { return in.finishRun(clone, file, flags...) }
+	open := in.startRun(clone, "old", "--model", "openai", "--keep-open")
 	finished := []string{finish("old", "--model", "openai"), finish("old", "--model", "anthropic", "--repo", in.git.URL("private"))}
 	in.run("run", "wait", "--idle", open)
 	var created workspaces.ProjectChange
@@ -124,9 +163,7 @@ func (s *stored) addRuns(in *installation) func() {
 	in.run("workspace", "stop", "site")
 	paths := []string{"agents", "models", "credentials"}
 	for _, id := range finished {
-		in.eventually("the run's release", func() bool {
-			return field(in.t, in.call(http.MethodGet, in.cloud+tenantAPI+"runs/"+id, ""), "phase") == "done"
-		})
+		in.releasedRun(id)
 		paths = append(paths, "runs/"+id, "runs/"+id+"/thread")
 	}
 	for _, path := range paths {
@@ -143,17 +180,6 @@ func (s *stored) addRuns(in *installation) func() {
 			in.want("the diff", in.runWith(clone, "run", "diff", id), "+text")
 			in.wantFiles(clone, finish("resumed", "--resume", id), "old resumed")
 		}
-		// The template still has the release's Node. The second of these runs follows an upload by today's CLI.
-		for _, tag := range []string{"v1", "v2"} {
-			service.Git(in.t, clone.dir, "commit", "--allow-empty", "-m", tag)
-			service.Git(in.t, clone.dir, "tag", tag)
-			in.wantFiles(clone, finish("new", "--model", "openai"), "new")
-		}
-		shallow := process{dir: in.t.TempDir()}
-		service.Git(in.t, shallow.dir, "clone", "--depth=1", "file://"+clone.dir, ".")
-		if _, err := in.tryWith(shallow, "run", "--model", "openai", "say hello"); err == nil || !strings.Contains(err.Error(), "guest_outdated") {
-			in.t.Errorf("a shallow clone on the release's template: %v", err)
-		}
 		in.run("workspace", "start", "site")
 		in.want("the Workspace's file", in.run("workspace", "exec", "site", "--", "cat", "draft"), "unsaved")
 		in.run("workspace", "stop", "site")
@@ -162,9 +188,6 @@ func (s *stored) addRuns(in *installation) func() {
 		for _, id := range finished {
 			in.wantFiles(clone, finish("rebuilt", "--resume", id, "--template", "rebuilt"), "old rebuilt")
 		}
-		in.eventually("the removal of the runs' sandboxes", func() bool {
-			return !strings.Contains(in.run("sandbox", "list", "-o", "json"), "paddock.dev/")
-		})
 	}
 }
 
@@ -174,7 +197,7 @@ func TestKnownAgents(t *testing.T) {
 	tier.Long(t)
 	in := newInstallation(t, "")
 	in.env = append(in.env, "XDG_CACHE_HOME="+service.AgentCache(t))
-	in.install(service.Tool(second.programs), "scripts/released.sh")
+	in.install(service.Tool(second.programs), "scripts/released.sh all")
 	in.start()
 	clone, agents := prepareRuns(in), []string{"opencode", "codex"}
 	for _, agent := range agents {

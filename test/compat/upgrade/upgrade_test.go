@@ -13,8 +13,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const projects = "/api/v1/tenants/default/projects"
@@ -32,35 +34,73 @@ type stored struct {
 
 // release has what differs between the upgrades from the releases.
 type release struct {
-	commit, programs string
+	version, programs string
+	oldRuntime        bool // its gVisor is the one that today's runsc bundles
 	// populate stores what only this release's test covers, and returns its check.
 	populate    func(*stored, *installation) (check func())
 	checkGuests func(*stored, *installation)
 }
 
+// newestPrograms is the directory of 0.3.0 in .tools.
+const newestPrograms = "released-a708f9d6"
+
 var (
-	first  = release{"0.1.0", "released", (*stored).addWorkspaceTenant, (*stored).checkGuestsAreOpen}
-	second = release{"0.2.0", "released-0c01bd3c", (*stored).addTenantAndRuns, (*stored).checkNewGuestsAreClosed}
+	first  = release{"0.1.0", "released", true, (*stored).addWorkspaceTenant, (*stored).checkGuestsAreOpen}
+	second = release{"0.2.0", "released-0c01bd3c", true, (*stored).addTenantAndRuns, (*stored).checkNewGuestsAreClosed}
 )
 
 func TestUpgrade(t *testing.T) {
+	t.Parallel()
+	upgradeNewest(t, "")
+}
+
+// TestUpgradeOnMariaDB is not parallel, because a process can have one Internet at a time.
+func TestUpgradeOnMariaDB(t *testing.T) {
+	tier.Long(t)
+	upgradeNewest(t, service.MariaDB(t))
+}
+
+func upgradeNewest(t *testing.T, dsn string) {
+	internet, in := newInternet(t), newInstallation(t, dsn)
+	in.env = append(in.env, internet.Env...)
+	add := func(s *stored, in *installation) func() {
+		clone := prepareRuns(in, internet.Files()...)
+		return inOrder(s.addTenant(in), addSecrets(in), s.addForks(in), s.addRuns(in, clone), addCachedSetup(in, clone))
+	}
+	testUpgrade(in, release{"0.3.0", newestPrograms, false, add, (*stored).checkNewGuestsAreClosed}, busybox(t))
+}
+
+func TestUpgradeFromOlderReleases(t *testing.T) {
+	tier.Long(t)
+	onBothDatabases(t, second)
+	onBothDatabases(t, first)
+}
+
+func onBothDatabases(t *testing.T, from release) {
 	image := busybox(t)
-	for _, from := range []release{second, first} {
-		for _, database := range []string{"sqlite", "mariadb"} {
-			t.Run(from.commit+"/"+database, func(t *testing.T) {
-				t.Parallel()
-				dsn := ""
-				if database == "mariadb" {
-					dsn = service.MariaDB(t)
-				}
-				testUpgrade(newInstallation(t, dsn), from, image)
-			})
+	for _, database := range []string{"sqlite", "mariadb"} {
+		t.Run(from.version+"/"+database, func(t *testing.T) {
+			t.Parallel()
+			dsn := ""
+			if database == "mariadb" {
+				dsn = service.MariaDB(t)
+			}
+			testUpgrade(newInstallation(t, dsn), from, image)
+		})
+	}
+}
+
+// inOrder combines checks.
+func inOrder(checks ...func()) func() {
+	return func() {
+		for _, check := range checks {
+			check()
 		}
 	}
 }
 
 func testUpgrade(in *installation, from release, image string) {
-	in.install(service.Tool(from.programs), "scripts/released.sh")
+	in.install(service.Tool(from.programs), "scripts/released.sh all")
 	in.start("PADDOCK_ON_STOP=keep")
 	s := populate(in, image)
 	checkOwn := from.populate(s, in)
@@ -69,6 +109,11 @@ func testUpgrade(in *installation, from release, image string) {
 
 	s.checkRecords(in)
 	checkOwn()
+	in.eventually("the removal of the runs' sandboxes", func() bool {
+		return !strings.Contains(in.run("sandbox", "list", "-o", "json"), "paddock.dev/")
+	})
+	in.checkAdopted()
+	in.checkFinalized(true)
 	from.checkGuests(s, in)
 	s.use(in)
 	in.stop()
@@ -83,7 +128,9 @@ func testUpgrade(in *installation, from release, image string) {
 	in.start("PADDOCK_OPEN_GUESTS=false", "PADDOCK_ON_STOP=kill")
 	s.checkNewGuestsAreClosed(in)
 	s.checkPausedByTheStop(in)
-	s.retireRuntime(in)
+	if from.oldRuntime {
+		s.retireRuntime(in)
+	}
 	s.deleteAll(in)
 	in.stop()
 	for _, line := range in.leftovers() {
@@ -111,9 +158,13 @@ func field(t *testing.T, text, name string) string {
 	return match[1]
 }
 
+func addBox(in *installation, image string) {
+	in.run("tpl", "create-from-image", "--image", image, "--alias", "box", "--writable-layer-size", "32Mi", "--memory", "128Mi", "--cpu", "100m", "--env", "FROM=template")
+}
+
 func populate(in *installation, image string) *stored {
 	s := &stored{processes: map[string]string{}, records: map[string]string{}}
-	in.run("tpl", "create-from-image", "--image", image, "--alias", "box", "--writable-layer-size", "32Mi", "--memory", "128Mi", "--cpu", "100m", "--env", "FROM=template")
+	addBox(in, image)
 	create := func(flags ...string) (id, response string) {
 		response = in.run(append([]string{"sandbox", "create", "box", "-o", "json", "--label", "made=before", "--env", "OWN=value"}, flags...)...)
 		id = field(in.t, response, "sandbox_id")
@@ -134,17 +185,20 @@ func populate(in *installation, image string) *stored {
 
 // record saves the release's responses.
 func (s *stored) record(in *installation) {
+	audit := in.master + "/cube/audit"
 	for url, want := range map[string]string{
 		in.master + "/cube/template?template_id=box": `"alias":"box"`,
 		in.master + "/cube/sandbox/list":             s.pausedWithFiles,
 		in.master + "/cube/snapshots":                s.snapshot,
-		in.master + "/cube/audit":                    s.pausedWithMemory,
+		audit:                                        s.pausedWithMemory,
 		in.cloud + projects:                          `"name":"site"`,
 	} {
 		if s.records[url] = in.call(http.MethodGet, url, ""); !strings.Contains(s.records[url], want) {
 			in.t.Fatalf("%s lacks %s: %s", url, want, s.records[url])
 		}
 	}
+	s.records[audit+"?until="+time.Now().UTC().Format(time.RFC3339Nano)] = s.records[audit] // the upgrade adds entries
+	delete(s.records, audit)
 	s.metrics = metrics(in)
 }
 
@@ -194,7 +248,8 @@ func lost(path string, was, is any) (differences []string) {
 	case map[string]any:
 		now, _ := is.(map[string]any)
 		for name, value := range was {
-			if name != "requestID" {
+			postponed := name == "end_at" && now[name] != nil && fmt.Sprint(now[name]) > fmt.Sprint(value) // an outage is not idle time
+			if name != "requestID" && !postponed {
 				differences = append(differences, lost(path+"."+name, value, now[name])...)
 			}
 		}
@@ -244,7 +299,7 @@ func (s *stored) use(in *installation) {
 	s.checkState(in, s.pausedWithFiles, s.pausedWithFiles, false)
 	s.checkState(in, in.run("sandbox", "create", s.snapshot), s.running, true)
 
-	// These were started or saved by the release's runtime, and are restored by the bundled one.
+	// These were started or saved by the release's runtime, which may not be the installed one any more.
 	in.run("sandbox", "pause", s.running, s.pausedWithMemory)
 	in.run("sandbox", "resume", s.running, s.pausedWithMemory)
 	s.checkIntact(in, s.running)

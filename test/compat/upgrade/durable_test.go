@@ -1,0 +1,164 @@
+package upgrade
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+// durable is a paused sandbox with a volume, a snapshot and a free volume, which all hold their name.
+type durable struct{ name, sandbox, snapshot string }
+
+func addDurable(in *installation, name string) durable {
+	create := func(volume string) string {
+		args := []string{"sandbox", "create", "box"}
+		if volume != "" {
+			in.run("volume", "create", volume, "--size", "16Mi")
+			args = append(args, "--volume", volume+":/data")
+		}
+		id := in.run(args...)
+		in.shell(id, "for d in /dev/shm /root /data; do [ ! -d $d ] || echo "+name+" >$d/note; done")
+		return id
+	}
+	d, source, writer := durable{name: name, sandbox: create(name + "-held")}, create(""), create(name+"-free")
+	in.run("sandbox", "pause", "--durable", d.sandbox)
+	d.snapshot = field(in.t, in.run("sandbox", "snapshot", source, "--durable", "-o", "json"), "snapshot_id")
+	in.run("sandbox", "delete", source, writer)
+	in.run("volume", "persist", name+"-free")
+	return d
+}
+
+// check uses all three. Only a restore of the memory keeps /dev/shm.
+func (d durable) check(in *installation) {
+	in.t.Helper()
+	holds := func(id string, dirs ...string) {
+		in.t.Helper()
+		for _, dir := range dirs {
+			in.want(dir, in.shell(id, "cat "+dir+"/note"), d.name)
+		}
+	}
+	in.run("sandbox", "resume", d.sandbox)
+	holds(d.sandbox, "/dev/shm", "/root", "/data")
+	holds(in.run("sandbox", "create", d.snapshot), "/dev/shm", "/root")
+	holds(in.run("sandbox", "create", "box", "--volume", d.name+"-free:/data"), "/data")
+}
+
+// wipeHost restarts the roles with an empty host, so that templates and saved state must come from the stores.
+func (in *installation) wipeHost() {
+	in.t.Helper()
+	in.stop()
+	in.start("PADDOCK_ON_STOP=kill")
+	in.stop()
+	check(in.t, os.Rename(in.path("data", "cubelet"), in.path("wiped")))
+	check(in.t, os.RemoveAll(in.path("wiped")))
+	in.start("PADDOCK_ON_STOP=kill")
+}
+
+// doctor returns the report, whatever it says of this machine.
+func (in *installation) doctor() string { return fmt.Sprint(in.try("doctor")) }
+
+func (in *installation) checkFinalized(want bool) {
+	in.t.Helper()
+	if report := in.doctor(); strings.Contains(report, "paddock upgrade finalize") == want {
+		in.t.Errorf("finalized should be %t:\n%s", want, report)
+	}
+}
+
+// checkAdopted checks that the release's stores and host count as this database's.
+func (in *installation) checkAdopted() {
+	in.t.Helper()
+	if report := in.doctor() + in.log(); strings.Contains(report, "paddock recover") {
+		in.t.Errorf("deletion is suspended:\n%s", report)
+	}
+}
+
+// countFiles returns the number of files below dir that have part in their path.
+func countFiles(t *testing.T, dir, part string) (n int) {
+	check(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() && strings.Contains(strings.TrimPrefix(path, dir), part) {
+			n++
+		}
+		return ignore.NotExist(err)
+	}))
+	return n
+}
+
+// startWithDurable starts the newest release, with a template in chunks below store and with durable state.
+func startWithDurable(in *installation, store string) durable {
+	in.install(service.Tool(newestPrograms), "scripts/released.sh")
+	in.start()
+	addBox(in, busybox(in.t))
+	if countFiles(in.t, store, "/chunks/") == 0 {
+		in.t.Fatal("the release stored no chunks")
+	}
+	return addDurable(in, "old")
+}
+
+func TestUpFinalizesByItself(t *testing.T) {
+	t.Parallel()
+	in := newInstallation(t, "")
+	old := startWithDurable(in, in.path("data", "artifacts"))
+	in.upgrade()
+	in.checkAdopted()
+	in.checkFinalized(true)
+	in.wipeHost()
+	old.check(in)
+	old.checkNewFormat(in, in.path("data", "saved-state"))
+}
+
+// checkNewFormat replaces the release's copy of the sandbox, which must be running.
+func (d durable) checkNewFormat(in *installation, store string) {
+	in.t.Helper()
+	in.run("sandbox", "pause", "--durable", d.sandbox)
+	if countFiles(in.t, store, "/packs/") == 0 {
+		in.t.Error("a finalized installation wrote no packs")
+	}
+	in.run("verify")
+}
+
+func TestSeparateRolesWaitForFinalize(t *testing.T) {
+	t.Parallel()
+	s3 := service.S3(t)
+	in := newInstallation(t, service.MariaDB(t))
+	in.roles = []string{"master", "templatecenter", "cubelet", "cloud"}
+	in.env = append(append(in.env, s3.Env()...), "PADDOCK_ARTIFACT_LAYOUT=chunks")
+	old := startWithDurable(in, s3.Dir)
+
+	// A second master stays at the release. It could not start again on the new schema.
+	behind := *in
+	behind.servers, behind.env = nil, append(slices.Clone(in.env), "PADDOCK_MASTER_LISTEN="+service.FreeAddr(t), "PADDOCK_DATA_DIR="+in.path("behind"))
+	check(t, os.Mkdir(in.path("behind"), 0o700))
+	check(t, exec.CommandContext(t.Context(), "cp", "-a", in.path("data", "secrets"), in.path("behind")).Run())
+	t.Cleanup(behind.stop)
+	behind.spawn("master", "PADDOCK_SWEEP_INTERVAL=1h", "PADDOCK_HOST_STALE_AFTER=1h")
+	in.upgrade()
+	in.checkAdopted()
+	in.checkFinalized(false)
+	gated := addDurable(in, "gated")
+	in.run("tpl", "commit", in.run("sandbox", "create", "box"), "--alias", "gated")
+	if n := countFiles(t, s3.Dir, "/packs/"); n > 0 {
+		t.Errorf("%d packs before the upgrade was finalized", n)
+	}
+
+	// With today's master stopped, only the release can read the new copies.
+	in.wipeHost()
+	old.check(in)
+	in.stopServer(in.servers[0])
+	gated.check(&behind)
+	behind.stop()
+
+	in.spawn("master")
+	in.checkFinalized(false)
+	in.run("upgrade", "finalize")
+	in.checkFinalized(true)
+	in.checkAdopted()
+	old.checkNewFormat(in, s3.Dir)
+}
