@@ -1,9 +1,11 @@
-# Each target installs the tools it needs, except test-short, which installs nothing.
+# Each target installs the tools it needs, except test-short and test-status, which install nothing.
 SHELL := /bin/bash
 STAMP := -s -w -X main.version=$(shell VERSION="$(VERSION)" scripts/version.sh)
-GO_BUILD := CGO_ENABLED=0 go build -trimpath
+GO_BUILD := . scripts/lib.sh && CGO_ENABLED=0 with_progress "go build" go build -trimpath
+# Only `make demo` on its own may leave out the runtime of earlier releases.
+BUILD_SETUP := $(if $(filter-out demo,$(MAKECMDGOALS)),run,demo)
 
-.PHONY: help setup build package install demo up test-short test test-ui test-real test-slice test-long test-package test-deploy check generate bench clean
+.PHONY: help setup build package install demo up test-short test test-all test-status test-ui test-real test-slice test-long test-package test-deploy check generate bench clean
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
@@ -13,7 +15,7 @@ setup: ## Install packages, tools and the sandbox runtime
 	@scripts/setup.sh check
 
 build: ## Build paddock with its web console, the guest agent and the runtime into bin/ [CONSOLE=off]
-	@scripts/setup.sh run
+	@scripts/setup.sh $(BUILD_SETUP)
 	@scripts/console.sh build
 	@$(GO_BUILD) -ldflags "$(STAMP)" -o bin/paddock ./cmd/paddock
 	@$(GO_BUILD) -ldflags "$(STAMP)" -o bin/paddock-guest ./cmd/paddock-guest
@@ -37,9 +39,15 @@ up: build ## Run all roles in one process until Ctrl-C
 test-short: ## Run the tests that need no root and no services [PKG=./dir/...]
 	@CGO_ENABLED=0 go test -short -trimpath -vet=off -count=1 -toolexec "'$(CURDIR)/scripts/link-cache.sh'" $(or $(PKG),./...)
 
-test: build ## Run the unit and integration tests [PKG=./dir/...]
+test: build ## Run the unit and integration tests [PKG=./dir/...] [RACE=1]
 	@scripts/setup.sh test
 	@scripts/test.sh $(PKG)
+
+test-all: ## Run every shard of tests that has not passed on this source tree [SHARD='name glob-*'] [TEST_SEED=n]
+	@set -f; scripts/shards.sh run $(SHARD)
+
+test-status: ## List the shards, with the commit and seed of each one's last pass
+	@scripts/shards.sh status
 
 test-ui: build ## Test the web console in Chromium [SPEC=area]
 	@scripts/setup.sh ui
@@ -47,20 +55,17 @@ test-ui: build ## Test the web console in Chromium [SPEC=area]
 	@scripts/test-ui.sh $(SPEC)
 
 test-real: build ## Let OpenCode and Codex fix published projects, and test Python harnesses, everyday tools and Gitea [ONLY=node-codex] [ONLY=harnesses] [ONLY=everyday] [ONLY=forge]
-	@[[ '$(ONLY)' = harnesses* || '$(ONLY)' = everyday* || '$(ONLY)' = forge ]] || scripts/setup.sh real
+	@[[ '$(ONLY)' = harnesses* || '$(ONLY)' = everyday* || '$(ONLY)' = forge ]] || { scripts/setup.sh test && scripts/setup.sh real; }
 	@[[ '$(or $(ONLY),forge)' != forge ]] || scripts/setup.sh forge
 	@[[ '$(or $(ONLY),everyday)' != everyday* ]] || { scripts/setup.sh everyday && scripts/setup.sh microvm; }
 	@[[ '$(or $(ONLY),harnesses)' != harnesses* ]] || scripts/setup.sh harnesses
 	@scripts/test-real.sh '$(ONLY)'
 
-test-slice: build ## Run a seeded slice of the long tests, as CI does [TEST_SEED=n]
-	@scripts/setup.sh test
-	@scripts/test-long.sh slice
+test-slice: ## Run a seeded slice of the long tests [TEST_SEED=n]
+	@scripts/shards.sh run 'slice-*' fuzz-decode
 
-test-long: build ## Run the long model tests, fuzzing, soaks and emulated machines [TEST_SEED=n]
-	@scripts/setup.sh test
-	@scripts/setup.sh everyday
-	@scripts/test-long.sh long
+test-long: ## Run the long model tests, fuzzing, soaks and emulated machines [TEST_SEED=n]
+	@scripts/shards.sh run 'long-*' 'fuzz-*'
 
 test-package: build package ## Check the files in dist/, and run a sandbox from the tarball
 	@scripts/setup.sh test
@@ -68,6 +73,7 @@ test-package: build package ## Check the files in dist/, and run a sandbox from 
 
 test-deploy: build package ## Install the package under systemd in an emulated machine, and the chart on Kubernetes [PKG=./dir]
 	@scripts/setup.sh deploy
+	@scripts/setup.sh releases
 	@scripts/test-deploy.sh $(or $(PKG),./test/deploy/...)
 
 check: ## Check formatting, lint, generated code and modules

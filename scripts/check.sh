@@ -47,6 +47,7 @@ examples() (
 )
 
 quiet "format" formatted
+quiet "shards" scripts/shards.sh check
 quiet "Python" interpreter
 quiet "Python tests" python_tests
 quiet "workflows" actionlint .github/workflows/*.yml examples/ci/{github,gitea}.yml

@@ -11,6 +11,8 @@ model_key=${DEMO_MODEL_KEY:-}
 unset DEMO_MODEL_KEY
 [ -z "$model_key" ] || [[ ${DEMO_MODEL_URL:-} && ${DEMO_MODEL:-} ]] || die "DEMO_MODEL_KEY also needs DEMO_MODEL_URL and DEMO_MODEL"
 
+[ -e "$ROOT/bin/runsc" ] || export PADDOCK_RUNSC=${PADDOCK_RUNSC:-$TOOLS/demo/runsc}
+
 work=$(mktemp -d /tmp/paddock-demo-XXXXXX)
 data=$work/data
 label=demo=${work##*-}
@@ -124,7 +126,7 @@ trap 'exit 143' TERM
 
 image=${IMAGE:-}
 if [ -z "$image" ]; then
-	tar=$("$ROOT/scripts/image.sh")
+	tar=$(with_progress "base image" "$ROOT/scripts/image.sh")
 	port=$(free_port)
 	cat >"$work/registry.yml" <<-Y
 		version: 0.1
@@ -179,7 +181,7 @@ printf '%-22s %s ms\n%-22s %s ms\n%-22s %s ms\n\n' 'create to usable' "$create" 
 
 agent_run() {
 	local repo=$work/site cache run began
-	cache=$("$ROOT/scripts/agents.sh")
+	cache=$(with_progress "known agents" "$ROOT/scripts/agents.sh")
 	demo_git() { GIT_CONFIG_GLOBAL=/dev/null git -C "$repo" --no-pager -c user.name=Demo -c user.email=demo@localhost "$@"; }
 	mkdir "$repo"
 	printf '<h1>Paddock</h1>\n<p>Sandboxes for agents.</p>\n<footer>Copyrihgt 2026</footer>\n' >"$repo/index.html"

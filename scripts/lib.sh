@@ -7,12 +7,28 @@ export PATH=$TOOLS/bin:$ROOT/bin:/usr/sbin:/sbin:$PATH
 say() { printf '==> %s\n' "$*"; }
 die() { printf 'error: %s\n' "$*" >&2; exit 1; }
 
+# with_progress NAME COMMAND...: reports each minute that the command is still running.
+with_progress() {
+	local name=$1 began=$SECONDS status=0 pipe
+	shift
+	# The reporter ends when the pipe closes. It is not this shell's child, so `wait` ignores it.
+	exec {pipe}> >(
+		while read -rt 60 || [ $? -gt 128 ]; do echo "    $name: still running after $((SECONDS - began)) s"; done <&0 >&2 &
+	)
+	"$@" {pipe}>&- || status=$?
+	exec {pipe}>&-
+	return $status
+}
+
+# logged FILE COMMAND...
+logged() { "${@:2}" >"$1" 2>&1; }
+
 # quiet NAME COMMAND...: prints one line on success, and the command's output on failure.
 quiet() {
 	local name=$1 log began=$SECONDS
 	shift
 	log=$(mktemp)
-	if ! "$@" >"$log" 2>&1; then
+	if ! with_progress "$name" logged "$log" "$@"; then
 		cat "$log" >&2
 		rm -f "$log"
 		die "$name failed"
@@ -54,7 +70,7 @@ runsc_stamp() {
 
 # go_test ARGS...: runs tests without reusing results. `make check` runs vet.
 go_test() {
-	go test -trimpath -vet=off -count=1 -toolexec "'$ROOT/scripts/link-cache.sh'" -exec "'$ROOT/scripts/own-mounts.sh'" "$@"
+	with_progress tests go test -trimpath -vet=off -count=1 -toolexec "'$ROOT/scripts/link-cache.sh'" -exec "'$ROOT/scripts/own-mounts.sh'" "$@"
 }
 
 # isolate_tests ARGS...: restarts the calling script in a network namespace that has

@@ -3,7 +3,10 @@
 # It names each package first, removes none, and enables or starts no service.
 # Everything that the tests need is downloaded here, because they have no network.
 # It can be run again at any time; when all is there it takes a moment.
-# usage: setup.sh run|microvm|ui|real|harnesses|everyday|forge|test|bench|check|chart|package|deploy
+# usage: setup.sh LEVEL [--dry-run]; the flag only checks the level's name
+#   run, test, bench, check: for `make build` and the targets with those names
+#   demo: run, but with a gVisor for the demo alone unless bin/runsc exists
+#   release: the newest release; releases: all of them; mysql: MySQL 8; builds: the image with build tools
 #   microvm: run, with QEMU 10 and a kernel; chart: only Helm and OpenTofu
 #   ui: run, with Chromium and what else the console's tests need
 #   real: run, with the agents, projects and packages of test/real
@@ -14,7 +17,19 @@
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
+levels='run|demo|microvm|ui|real|harnesses|everyday|forge|test|release|releases|mysql|builds|bench|check|chart|package|deploy'
+[[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
+[ $# -lt 2 ] || exit 0
+runsc=$ROOT/bin/runsc build_runsc=runsc.sh
 case $level in
+demo)
+	programs=run level=run
+	[ -e "$runsc" ] || runsc=$TOOLS/demo/runsc build_runsc=demo-runsc.sh
+	;;
+release) exec "$ROOT/scripts/released.sh" ;;
+releases) exec "$ROOT/scripts/released.sh" all ;;
+mysql) from_conda mysql 'mysql-server=8.*' 'mysql-client=8.*'; exit ;;
+builds) quiet "image with build tools" "$ROOT/scripts/tools-image.sh"; exit ;;
 run | microvm) programs=$level level=run ;;
 test | bench | check) programs=test ;;
 chart) provide_chart_tools; exit ;;
@@ -67,7 +82,6 @@ deploy)
 	provide_kubernetes
 	exit
 	;;
-*) die "usage: setup.sh run|microvm|ui|real|harnesses|everyday|forge|test|bench|check|chart|package|deploy" ;;
 esac
 GO_NEEDED=go$(sed -n 's/^go //p' "$(dirname "$0")/../tools/nfpm/go.mod") # gVisor has its own: see gvisor_go
 
@@ -83,7 +97,7 @@ provide_programs $programs
 images() {
 	trap - INT # background jobs ignore Ctrl-C by default
 	quiet "E2B image" "$ROOT/scripts/e2b-image.sh"
-	quiet "image with build tools" "$ROOT/scripts/tools-image.sh"
+	[ "$level" != bench ] || quiet "image with build tools" "$ROOT/scripts/tools-image.sh"
 	[ "$level" != test ] || quiet "base image" "$ROOT/scripts/image.sh"
 }
 images_job=
@@ -131,12 +145,11 @@ if [ "$level" = package ]; then # package.sh builds its own gVisor, with the ver
 	exit
 fi
 
-runsc=$ROOT/bin/runsc
 pin=$(runsc_stamp "$ROOT")
 if ! [ -x "$runsc" ] || [ "$(cat "$runsc.stamp" 2>/dev/null)" != "$pin" ]; then
 	rm -f "$runsc" "$runsc.stamp" # they may be links to another checkout's
 	say "building gVisor; with empty Go caches, gVisor and Paddock each take several minutes"
-	quiet "tool runsc" "$ROOT/scripts/runsc.sh" "$runsc"
+	quiet "tool runsc" "$ROOT/scripts/$build_runsc" "$runsc"
 	echo "$pin" >"$runsc.stamp"
 fi
 [ "$level" = run ] || tool tools github.com/versity/versitygw/cmd/versitygw "$TOOLS/bin/versitygw"
@@ -158,8 +171,6 @@ fi
 [ "$level" = run ] || quiet "Go modules" go -C "$ROOT" mod download
 [ "$level" != test ] || quiet "packages of the starter templates" "$ROOT/scripts/debian-mirror.sh"
 [ "$level" != test ] || quiet "known agents" "$ROOT/scripts/agents.sh"
-# A shallow clone cannot build the releases. The other tests can still run.
-[ "$level" != test ] || "$ROOT/scripts/released.sh" || say "failed to build the releases, so test/compat/upgrade will fail"
 if [ "$level" = check ]; then
 	provide_python_checks
 	tool tools github.com/golangci/golangci-lint/v2/cmd/golangci-lint "$TOOLS/bin/golangci-lint"

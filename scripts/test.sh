@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Runs the unit and integration tests, most with the race detector. The tests start their
-# own servers.
+# Runs the unit and integration tests, which start their own servers. RACE=1 adds the race detector.
 # usage: test.sh [PACKAGE... [GO-TEST-FLAG...]]
 . "$(dirname "$0")/lib.sh"
 isolate_tests "$@"
@@ -22,43 +21,34 @@ export NODE_COMPILE_CACHE=$ROOT/.cache/node
 # modernc.org/sqlite: the linker may keep its uninstrumented copy of that generic code for
 # the whole program, and the detector then reports false races.
 uninstrumented=(-gcflags=modernc.org/{sqlite/lib,libc,memory}=-race=false -gcflags=modernc.org/sqlite=-d=checkptr=0)
-# Many tests mostly wait, so more packages run than there are CPUs.
-race_test() { go_test -timeout 30m -race "${uninstrumented[@]}" -p $(($(nproc) + 2)) "$@"; }
+race_test() { CGO_ENABLED=1 go_test -timeout 1h -race "${uninstrumented[@]}" -p "$(nproc)" "$@"; }
 
+# With the flags of `make build`, whose packages are in the build cache. Tests often wait, so one more
+# package runs than there are CPUs. More, or a higher priority for some, makes others miss deadlines.
+plain_test() { CGO_ENABLED=0 go_test -timeout 30m -p $(($(nproc) + 1)) "$@"; }
+
+run=plain_test
+[ "${RACE:-}" != 1 ] || run=race_test
 if [ $# -gt 0 ]; then
-	race_test "$@"
+	$run "$@"
 	exit
 fi
 
-# These packages and their tests start no goroutines, so the detector could only slow them down.
-# The exception is ext4's TestSameBytes, which runs again with it.
-sequential=(./internal/{archtest,templates/rootfs/{ext4,inflate},sandboxes/scheduler/sim} ./test/compat)
-if grep -rlE --include='*.go' --exclude=determinism_test.go '^\s*go \w|\.Go\(' "${sequential[@]}" --exclude-dir=upgrade; then
-	die "these files start goroutines: remove their package from the list of sequential ones in $0"
-fi
-listed=$(go list -find ./... && go list -find "${sequential[@]}" ./internal/master)
-mapfile -t others < <(sort <<<"$listed" | uniq -u)
-{
-	trap - INT # background jobs ignore Ctrl-C by default
-	CGO_ENABLED=0 go_test -timeout 30m -p 1 "${sequential[@]}" && race_test ./internal/templates/rootfs/ext4 -run '^TestSameBytes$'
-} &
-plain=$!
-
-# A master's loops use CPU time for as long as its test lasts, so those tests get priority.
-{
-	trap - INT
-	renice -n -10 $BASHPID >/dev/null || true
-	race_test ./internal/master
-} &
-master=$!
-
+# The upgrade tests need a build of an earlier release, so they are a shard of `make test-all`.
+listed=$(CGO_ENABLED=0 go list -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v '/test/compat/upgrade$')
+mapfile -t packages <<<"$listed"
 # The slowest packages start first, so that none of them runs alone at the end, and those that
 # mostly wait alternate with those that compute. go test ignores repeats.
-first=(./internal/{templates/templatecenter,store,workspaces/cloud,sandboxes/cubelet/runsc} ./test/e2e
+first=(./internal/{templates/templatecenter,master,store,workspaces/cloud,sandboxes/cubelet/runsc} ./test/e2e
 	./internal/sandboxes/{cubelet/oci,guest,cubelet,cubelet/images}
-	./test/{e2b,runs} ./cmd/paddock ./test/{builds,compat/upgrade,control,rootfs} ./internal/{workspaces/workspacehttp,templates/rootfs})
+	./test/{e2b,runs} ./cmd/paddock ./test/{builds,control,rootfs,portable/...,egress,tenants} ./internal/{workspaces/workspacehttp,templates/rootfs})
+say "testing ${#packages[@]} packages with TEST_SEED=${TEST_SEED:-1}, the slowest first"
 status=0
-race_test "${first[@]}" "${others[@]}" || status=$?
-wait $plain || status=$?
-wait $master || status=$?
+$run "${first[@]}" "${packages[@]}" || status=$?
+
+if [ $run = plain_test ]; then
+	# These are concurrent, and import little that must be compiled again.
+	say "testing a few packages with the race detector; make test-all SHARD='race-*' tests all"
+	race_test ./client ./internal/platform/{wake,lease,periodic,fail} ./internal/sandboxes/cubelet/diskbudget ./internal/workspaces/node/{journal,session} || status=$?
+fi
 [ $status = 0 ] || die "tests failed; see the lines with FAIL above"

@@ -10,10 +10,12 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/ci.yml
+  shards:
+    uses: ./.github/workflows/shards.yml
   scan:
     uses: ./.github/workflows/vulnerabilities.yml
   draft:
-    needs: [test, scan]
+    needs: [test, shards, scan]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:

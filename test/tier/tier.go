@@ -2,11 +2,12 @@
 //
 //	make test-short  every test that declares nothing (go test -short)
 //	make test        also tests that call Integration (go test)
-//	make test-slice  tests that call Slice, Size or Sample (TEST_TIER=slice); CI runs it
+//	make test-slice  tests that call Slice, Size or Sample (TEST_TIER=slice)
 //	make test-long   those, and tests that call Long (TEST_TIER=long)
 //
-// scripts/test-long.sh finds the last two groups in the source, so Slice, Long, Size
-// and Sample must be called in the body of the Test function, not in a helper.
+// scripts/find-tests.awk finds the last two groups in the source, and test/shards.txt divides
+// them into the shards of make test-all. Call Slice, Long, Size and Sample in the body of the Test
+// function: a call in a helper puts all tests of its package into the group.
 package tier
 
 import (

@@ -1,0 +1,118 @@
+#!/usr/bin/env bash
+# Runs the shards of test/shards.txt, and keeps their results and logs in .cache/shards.
+#   shards.sh run            runs each shard that has not passed on this source tree
+#   shards.sh run GLOB...    runs the matching shards, whether or not they have passed
+#   shards.sh status         shows each shard's last pass
+#   shards.sh names          lists the shards
+#   shards.sh tests          lists each test with its shard
+#   shards.sh check          fails if a test is in no shard, or a shard cannot start
+. "$(dirname "$0")/lib.sh"
+cd "$ROOT"
+table=test/shards.txt state=.cache/shards
+# These would narrow or change a shard, which would still count as passed.
+unset MAKEFLAGS MAKELEVEL PKG SPEC ONLY ROLES IMAGE ARCH RACE UPDATE TEST_TIER TEST_MYSQL
+
+rows() { grep -vE '^(#|$)' $table; }
+names() { rows | awk '{ print $1 }'; }
+
+# tests prints "SHARD SUITE DIRECTORY:TEST", with the shard "-" if none matches.
+tests() {
+	local files
+	mapfile -t files < <(find . \( -name '.?*' -o -name testdata -o -name node_modules \) -prune -o -name '*_test.go' -print)
+	awk -f scripts/find-tests.awk "${files[@]}" | LC_ALL=C sort -u | awk '
+		NR == FNR { name[++n] = $1; suite[n] = $2; pattern[n] = "^(" $4 ")"; next }
+		{
+			for (i = 1; i <= n; i++) if ($1 == suite[i] && $2 ~ pattern[i]) break
+			print (i <= n ? name[i] : "-"), $0
+		}' <(rows) -
+}
+
+# start NAME [--dry-run]: provides what a shard needs, and runs its part of $assigned.
+start() {
+	local suite setup selection level args
+	read -r _ suite setup selection < <(rows | awk -v name="$1" '$1 == name')
+	if [ "$suite" = make ]; then
+		read -ra args <<<"$selection"
+		make "${@:2}" "${args[@]}"
+		return
+	fi
+	mapfile -t args < <(awk -v name="$1" '$1 == name { print $3 }' <<<"$assigned")
+	[ ${#args[@]} -gt 0 ] || { echo "shard $1 selects no test" >&2; return 1; }
+	[ "${2:-}" ] || make build || return
+	for level in ${setup//,/ }; do scripts/setup.sh "$level" "${@:2}" || return; done
+	scripts/test-suite.sh "${@:2}" "$suite" "${args[@]}"
+}
+
+check() {
+	local name problems
+	assigned=$(tests)
+	problems=$(
+		awk '$1 == "-" { print $3, "is in no shard of the suite", $2 }' <<<"$assigned"
+		names | sort | uniq -d | sed 's/.*/shard & is listed twice/'
+		for name in $(names); do start "$name" --dry-run 2>&1 >/dev/null || echo "shard $name cannot start"; done
+	)
+	[ -z "$problems" ] || die "fix $table:"$'\n'"$problems"
+}
+
+# revision prints the commit, with a digest of any uncommitted changes.
+revision() {
+	local commit changes
+	commit=$(git rev-parse --short=8 HEAD) || die "the shards need a Git checkout"
+	changes=$(git diff --no-ext-diff --binary HEAD && git ls-files -z --others --exclude-standard | xargs -0r sha256sum)
+	echo "$commit${changes:++$(sha256sum <<<"$changes" | cut -c1-6)}"
+}
+
+# results REVISION prints a line for each shard. It has passed if its last run did, on that revision.
+results() {
+	mkdir -p $state
+	touch $state/results
+	names | awk -v revision="$1" '
+		NF > 1 {
+			result[$1] = $2 == "passed" && $3 != revision "" ? "outdated" : $2
+			if ($2 == "passed") pass[$1] = $3 " " $4 " " $5 " " $6
+			next
+		}
+		{ print $1, ($1 in result ? result[$1] : "never"), ($1 in pass ? pass[$1] : "- - - -") }' $state/results -
+}
+
+status() {
+	local at
+	at=$(revision)
+	{ echo SHARD STATE COMMIT SEED MINUTES DATE && results "$at"; } | xargs printf '%-22s %-9s %-16s %-11s %-8s %s\n'
+}
+
+run() {
+	local glob name matches at began result count=0 chosen=() failed=()
+	export TEST_SEED=${TEST_SEED:-$((RANDOM * 32768 + RANDOM))}
+	[[ $TEST_SEED =~ ^[0-9]{1,12}$ ]] || die "TEST_SEED is '$TEST_SEED': use a number of up to 12 digits"
+	for glob; do
+		matches=${#chosen[@]}
+		# shellcheck disable=SC2053 # a pattern
+		for name in $(names); do [[ $name != $glob ]] || chosen+=("$name"); done
+		[ ${#chosen[@]} -gt "$matches" ] || die "no shard matches '$glob': make test-status lists them"
+	done
+	if [ $# = 0 ]; then
+		check
+		at=$(revision)
+		mapfile -t chosen < <(results "$at" | awk '$2 != "passed" { print $1 }')
+		[ ${#chosen[@]} -gt 0 ] || say "every shard has passed on $at; SHARD='*' runs them again"
+	fi
+	mkdir -p $state
+	trap 'exit 130' INT
+	for name in "${chosen[@]}"; do
+		at=$(revision)
+		assigned=$(tests)
+		began=$SECONDS result=passed
+		say "shard $name ($((++count)) of ${#chosen[@]}) on $at with TEST_SEED=$TEST_SEED"
+		# tee outlives Ctrl-C, so that a shard can print while it cleans up.
+		start "$name" </dev/null 2>&1 | tee -i "$state/$name.log" || { result=failed && failed+=("$name"); }
+		echo "$name $result $at $TEST_SEED $(((SECONDS - began + 59) / 60)) $(date -u +%F)" >>$state/results
+		say "shard $name $result ($((SECONDS - began)) s)"
+	done
+	[ ${#failed[@]} = 0 ] || die "shards failed, with logs in $state. To repeat them: make test-all SHARD='${failed[*]}' TEST_SEED=$TEST_SEED"
+}
+
+case ${1:-} in
+run | status | names | tests | check) "$@" ;;
+*) die "usage: shards.sh run [GLOB...] | status | names | tests | check" ;;
+esac

@@ -1,0 +1,141 @@
+package setup
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/test/tier"
+)
+
+// checkout is a Git repository with the real scripts, and a table and a Makefile of its own.
+type checkout struct{ *system }
+
+func newCheckout(t *testing.T, table string) checkout {
+	t.Helper()
+	tier.Integration(t)
+	t.Parallel()
+	c := checkout{&system{t, t.TempDir()}}
+	must(t, os.CopyFS(c.path("scripts"), os.DirFS("../../scripts")))
+	write(t, c.path("test/shards.txt"), table+"\nrace race test .\n")
+	write(t, c.path("p/p_test.go"), "package p\n")
+	write(t, c.path(".gitignore"), "/.*\n")
+	write(t, c.path("Makefile"), `build:
+a b c:
+	@echo "ran $@$(PKG) with $$TEST_SEED"
+	@test ! -e .interrupt-$@ || kill -INT 0
+	@test ! -e .fail-$@
+`)
+	c.expect(true, "git init -q && git add . && git -c user.name=t -c user.email=t@example.invalid commit -qm first")
+	return c
+}
+
+// expect runs a script in the checkout, and checks whether it succeeds and what it prints.
+func (c checkout) expect(success bool, script string, patterns ...string) string {
+	c.t.Helper()
+	out, err := c.run("unset TEST_SEED; export GIT_CONFIG_GLOBAL=/dev/null; cd " + c.root + "; " + script)
+	if (err == nil) != success {
+		c.t.Fatalf("%s: error %v, want success %v\n%s", script, err, success, out)
+	}
+	for _, pattern := range patterns {
+		if !regexp.MustCompile("(?m)" + pattern).MatchString(out) {
+			c.t.Errorf("%s: no match for %q in\n%s", script, pattern, out)
+		}
+	}
+	return out
+}
+
+// runs is expect for the make targets that a script reaches.
+func (c checkout) runs(targets string, success bool, script string, patterns ...string) {
+	c.t.Helper()
+	out, got := c.expect(success, script, patterns...), ""
+	for _, match := range regexp.MustCompile(`(?m)^ran (\S+)`).FindAllStringSubmatch(out, -1) {
+		got += match[1]
+	}
+	if got != targets {
+		c.t.Errorf("%s ran %q, want %q\n%s", script, got, targets, out)
+	}
+}
+
+// withoutSetup keeps the shards from installing anything, and gives them a go that prints its arguments.
+func (c checkout) withoutSetup() checkout {
+	write(c.t, c.path("scripts/setup.sh"), "#!/bin/sh\necho setup $1\ntest ! -e .fail-setup\n")
+	write(c.t, c.path(".tools/bin/go"), "#!/bin/sh\necho \"go tier=$TEST_TIER seed=$TEST_SEED $*\"\ncase \"$*\" in *Broken*) exit 1; esac\n")
+	return c
+}
+
+// addTests writes a test file. The source has # for each dot, so that this file is in no such suite.
+func (c checkout) addTests(dir string, functions ...string) {
+	write(c.t, c.path(dir+"/added_test.go"), strings.ReplaceAll(strings.Join(functions, "\n"), "#", ".")+"\n")
+}
+
+const (
+	runShards   = "scripts/shards.sh run"
+	threeShards = "a make - a\nb make - b\nc make - c"
+)
+
+func TestShardsContinueAfterAFailure(t *testing.T) {
+	c := newCheckout(t, threeShards).withoutSetup()
+	c.runs("abc", false, "touch .fail-b; PKG=./narrow TEST_SEED=7 "+runShards, "ran a with 7", "SHARD='b' TEST_SEED=7")
+	c.expect(true, "scripts/shards.sh status", `^a +passed +[0-9a-f]{8}\+\w+ +7 `, `^b +failed +- `)
+	c.runs("b", true, "rm .fail-b; "+runShards)
+	c.runs("", true, runShards, "every shard has passed")
+
+	c.runs("a", false, "touch .fail-a; "+runShards+" a")
+	c.expect(true, "scripts/shards.sh status", `^a +failed +\S+ +7 `)
+	c.runs("a", true, "rm .fail-a; "+runShards)
+
+	c.expect(true, "echo new >file; scripts/shards.sh status", `^c +outdated `)
+	c.runs("abc", true, runShards)
+}
+
+func TestShardsContinueAfterAnInterrupt(t *testing.T) {
+	c := newCheckout(t, threeShards).withoutSetup()
+	c.runs("ab", false, "touch .interrupt-b; setsid --wait env --default-signal=INT "+runShards)
+	c.expect(true, "scripts/shards.sh status", `^b +never `)
+	c.runs("bc", true, "rm .interrupt-b; "+runShards)
+}
+
+func TestShardSelectionAndSeeds(t *testing.T) {
+	c := newCheckout(t, threeShards)
+	c.runs("ac", true, runShards+" '[ac]'", `TEST_SEED=\d+`)
+	c.runs("", false, runShards+" a typo", "no shard matches 'typo'")
+	c.runs("", false, "TEST_SEED=x "+runShards+" a", "use a number")
+	const seed = runShards + " a | grep ^ran"
+	if first, second := c.expect(true, seed), c.expect(true, seed); first == second {
+		t.Errorf("two runs had the same seed: %s", first)
+	}
+}
+
+func TestShardsRunTheirOwnTests(t *testing.T) {
+	c := newCheckout(t, "one long test,builds p:\nrest long test .\nfuzz fuzz test .").withoutSetup()
+	c.addTests("p", "func TestLong(t *testing#T) { tier#Long(t) }", "func TestQuick(t *testing#T) {}")
+	c.addTests("q", "func TestA(t *testing#T) {}", "func TestB(t *testing#T) {}", "func helper(t *testing#T) { tier#Long(t) }",
+		"func FuzzBroken(f *testing#F) {}", "func FuzzGood(f *testing#F) {}")
+	c.expect(true, "TEST_SEED=5 "+runShards+" one", "setup test\nsetup builds", `tier=long seed=5 .* -run \^\(TestLong\)\$ ./p$`)
+	c.expect(true, runShards+" rest", `-run \^\(TestA\|TestB\)\$ ./q$`)
+	c.expect(true, runShards+" race", ` -race .* ./p ./q$`)
+	c.expect(false, runShards+" fuzz", `-fuzz \^FuzzBroken`, `-fuzz \^FuzzGood`)
+	c.expect(false, "touch .fail-setup; "+runShards+" one", "setup test\n==> shard one failed")
+}
+
+func TestShardCheckNamesEachProblem(t *testing.T) {
+	c := newCheckout(t, threeShards)
+	c.runs("", true, "scripts/shards.sh check")
+	c.addTests("p", "func TestLong(t *testing#T) { tier#Long(t) }", "func FuzzNew(f *testing#F) {}")
+	write(t, c.path("test/shards.txt"), "a make - a\na make - b\ntarget make - typo\nlevel race typo .\nempty long test moved\n")
+	c.runs("", false, "scripts/shards.sh check", "p:TestLong is in no shard", "p:FuzzNew is in no shard", "shard a is listed twice",
+		"shard target cannot start", "shard level cannot start", "shard empty selects no test")
+}
+
+func TestOnlyTheDemoLeavesOutTheOlderRuntime(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	s := &system{t, t.TempDir()}
+	for goals, level := range map[string]string{"demo": "demo", "build": "run", "up": "run", "demo up": "run", "test": "run"} {
+		if out := s.must(`make -C "$ROOT" --dry-run ` + goals); !strings.Contains(out, "scripts/setup.sh "+level+"\n") {
+			t.Errorf("make %s does not set up the level %s:\n%s", goals, level, out)
+		}
+	}
+}
