@@ -2,10 +2,13 @@ package durable
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
 // Erase follows the commit of a user's delete. It frees the quota of the object's copies, and tells the store,
@@ -19,13 +22,37 @@ func (svc *Service) Erase(ctx context.Context, id string) {
 func (svc *Service) erase(ctx context.Context, id string) error {
 	ctx, cancel := svc.Tasks.Detach(ctx, briefTimeout)
 	defer cancel()
-	if stored, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (bool, error) { return durabledb.HasCopies(ctx, tx, id) }); !stored {
+	var stored bool
+	needed, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (_ bool, err error) {
+		if stored, err = durabledb.HasCopies(ctx, tx, id); stored || err != nil || id == "" {
+			return stored, err
+		}
+		return mayLackCopies(ctx, tx)
+	})
+	if !needed || err != nil {
 		return err
 	}
-	if err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return durabledb.Erase(ctx, tx, id) }); err != nil {
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		if !stored { // this row only asks for the tombstone
+			if _, err := durabledb.ClaimUnknown(ctx, tx, durabledb.Manifest{Name: id, Status: durabledb.Erased, Object: id}); err != nil {
+				return err
+			}
+		}
+		return durabledb.Erase(ctx, tx, id)
+	})
+	if err != nil {
 		return err
 	}
 	return svc.putTombstone(ctx, id)
+}
+
+// mayLackCopies reports whether the database is rewound, so that the store may have copies without a row.
+func mayLackCopies(ctx context.Context, tx *store.Tx) (bool, error) {
+	if err := installdb.CheckDelete(ctx, tx, ""); !errors.Is(err, fault.DeletionSuspended) {
+		return false, err
+	}
+	pinned, err := durabledb.PinnedStore(ctx, tx)
+	return pinned != "", err
 }
 
 // putTombstone records an object's deletion in the store, and then lets the Collector remove its copies.

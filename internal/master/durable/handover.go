@@ -151,6 +151,14 @@ func (svc *Service) commit(ctx context.Context, tx *store.Tx, h *handover, revis
 	if err != nil {
 		return err
 	}
+	for _, part := range h.parts("") {
+		if part.Kind == sandbox.KindSnapshot {
+			continue
+		}
+		if err := durabledb.MarkBypassed(ctx, tx, part.ID); err != nil {
+			return err
+		}
+	}
 	return audit.Record(audit.For(ctx, h.Tenant), tx, audit.ActionStateMove, cmp.Or(h.Name, h.ID),
 		"kind", string(h.Kind), "from", string(h.holder), "to", string(h.to), "outdated", strconv.FormatBool(now.stored.Outdated()))
 }

@@ -34,8 +34,11 @@ func SameStore(db *masterdb.DB) func(ctx context.Context, identity string) error
 			return nil
 		}
 		pinned, err := pinnedStore(ctx, db)
-		if err == nil && pinned == "" {
+		if err == nil && pinned != identity {
 			err = db.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+				if err := leaveForeignStore(ctx, tx, transfer.LocationOf(pinned)); err != nil {
+					return err
+				}
 				pinned, err = durabledb.PinStore(ctx, tx, identity)
 				return err
 			})
@@ -45,6 +48,17 @@ func SameStore(db *masterdb.DB) func(ctx context.Context, identity string) error
 		}
 		return fault.Wrap(fault.StoreUnavailable, errOtherStore, "this master has the store %s, but durable copies are in %s", identity, pinned)
 	}
+}
+
+// leaveForeignStore lets an operator correct the setting of an installation that began on another's store.
+func leaveForeignStore(ctx context.Context, tx *store.Tx, name string) error {
+	if l, err := installdb.GetLocation(ctx, tx, name); err != nil || l.Problem != installdb.Foreign {
+		return err
+	}
+	if left, err := durabledb.LeaveStore(ctx, tx); !left || err != nil {
+		return err
+	}
+	return installdb.Forget(ctx, tx, name)
 }
 
 func pinnedStore(ctx context.Context, db *masterdb.DB) (string, error) {

@@ -135,7 +135,16 @@ func distrustOlder(ctx context.Context, tx *store.Tx, r Record) error {
 	if newer, err := r.NewerThan(ctx, tx, c); !newer || err != nil {
 		return err
 	}
-	if err := durabledb.RequireNewer(ctx, tx, c.ID, r.Copy.Generation); err != nil || r.Object.Kind == sandbox.KindSandbox {
+	if c.ID == "" { // the backup is from before its first upload
+		sub, err := load(ctx, tx, r.Object)
+		if err == nil {
+			err = sub.track(ctx, tx)
+		}
+		if err != nil && fault.Of(err).Class != fault.ClassNotFound {
+			return err
+		}
+	}
+	if err := durabledb.RequireNewer(ctx, tx, r.Object.ID, r.Copy.Generation); err != nil || r.Object.Kind == sandbox.KindSandbox {
 		return err
 	}
 	v, err := sandboxdb.GetVolume(ctx, tx, r.Object.Tenant, cmp.Or(c.Name, r.Object.Name))

@@ -91,7 +91,7 @@ func (a *adoption) adoptSandbox(ctx context.Context, r durable.Record) error {
 	on, version := a.holder(r, r.Sandbox.HostID, row.HostID)
 	s, latest := row, a.isLatest(r, version)
 	if onHost := row.HostID != "" && !ended; onHost && row.HostID != on && row.State.Runs() && a.hosts[row.HostID][r.Object.ID].Kind != "" && row.ChangedAt.After(r.At) {
-		return refusal("it has continued from an earlier state on host " + string(row.HostID) + "; to give that up, pause it and recover again")
+		return errBypassed
 	} else if onHost && row.HostID == on && int64(row.Lifecycle.Generation) >= r.Copy.Generation && row.State != sandbox.Starting { // the row has caught up
 		latest = latest && row.State == sandbox.Paused && int64(row.Lifecycle.Generation) == version
 	} else {

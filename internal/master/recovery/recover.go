@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
@@ -150,6 +151,12 @@ func (rc *run) finish(ctx context.Context, tx *store.Tx) error {
 	}
 	rc.resp.Ended, rc.resp.Remaining = nil, nil
 	for _, l := range problems {
+		if l.Problem == installdb.Foreign && rc.isUnused(l, tx.Now) {
+			if err := installdb.Forget(ctx, tx, l.Name); err != nil {
+				return err
+			}
+			continue
+		}
 		if l.Problem == installdb.Foreign && !rc.req.TakeOver {
 			rc.resp.Remaining = append(rc.resp.Remaining, suspension(l))
 			continue
@@ -162,13 +169,26 @@ func (rc *run) finish(ctx context.Context, tx *store.Tx) error {
 	if len(rc.resp.Ended) > 0 {
 		err = rc.reviewSpares(ctx, tx)
 	}
-	if err == nil && rc.req.Discard {
+	if err == nil && rc.req.Discard && len(rc.resp.Remaining) == 0 {
 		err = installdb.Discard(ctx, tx)
 	}
 	if err != nil {
 		return err
 	}
 	return audit.Record(ctx, tx, audit.ActionRecover, "installation", "take_over", strconv.FormatBool(rc.req.TakeOver), "discard", strconv.FormatBool(rc.req.Discard))
+}
+
+// unusedAfter exceeds the interval at which each role compares its store.
+const unusedAfter = 2 * time.Hour
+
+// isUnused reports whether a foreign location is a removed host, or a store that no role has any more. If it
+// returns, its mark reveals the problem again.
+func (rc *run) isUnused(l installdb.Location, now time.Time) bool {
+	if id, isHost := strings.CutPrefix(l.Name, installdb.Host("")); isHost {
+		_, registered := rc.hosts[host.ID(id)]
+		return !registered
+	}
+	return l.Seen.Installation != "" && now.Sub(l.ComparedAt) > unusedAfter
 }
 
 // reviewSpares cancels the removals from hosts that the restored database had planned, unless the host shows

@@ -23,6 +23,8 @@ func reasonOf(err error) (string, bool) {
 	return string(r), ok
 }
 
+const errBypassed = refusal("it has continued from an earlier state since the restore; adopting this copy would undo that work")
+
 var (
 	errDeleted    = errors.New("the object was deleted")
 	errSuperseded = errors.New("the object has a later copy")
@@ -110,6 +112,8 @@ func (rc *run) tryAdopt(ctx context.Context, r durable.Record) error {
 func checkNewer(ctx context.Context, tx *store.Tx, r durable.Record) error {
 	if m, err := durabledb.GetManifest(ctx, tx, r.Copy.Name); err != nil || m.Status == durabledb.Erased || m.Status == durabledb.Retired {
 		return cmp.Or(err, errDeleted)
+	} else if m.Lock == durabledb.Abandoned {
+		return errBypassed
 	}
 	c, err := durabledb.Get(ctx, tx, r.Object.ID)
 	if err != nil {

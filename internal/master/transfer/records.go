@@ -45,8 +45,11 @@ func (s *Service) Records(ctx context.Context) (Records, error) {
 // Identity returns what Config.CheckIdentity gets, without a request.
 func (r Records) Identity(ctx context.Context) (string, error) {
 	name, err := r.Name(ctx)
-	return strings.TrimPrefix(name, namespace.Noun+" store "), err
+	return strings.TrimPrefix(name, LocationOf("")), err
 }
+
+// LocationOf returns the Name of the store with that identity.
+func LocationOf(identity string) string { return namespace.Noun + " store " + identity }
 
 func (r Records) set(ctx context.Context, key string, data []byte) error {
 	if err := r.blobs.Set(ctx, key, data); err != nil {

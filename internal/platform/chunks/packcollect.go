@@ -172,6 +172,9 @@ func (c *packCollection) sweep(ctx context.Context, fam *family, all bool) (clea
 	if err != nil {
 		return false, err
 	}
+	if err := c.checkRefsExist(ctx, fam, live); err != nil {
+		return false, err
+	}
 	var unused []version
 	var sparse []*table
 	clean = true
@@ -206,6 +209,23 @@ func (c *packCollection) sweep(ctx context.Context, fam *family, all bool) (clea
 		}
 	}
 	return clean, nil
+}
+
+// checkRefsExist returns errChanged if an unused pack is from a file that has a manifest but no refs. The store
+// has then lost those, and the family must stay as it is until they are restored or the file is removed.
+func (c *packCollection) checkRefsExist(ctx context.Context, fam *family, live map[string]*table) error {
+	checked := map[string]bool{}
+	for pack := range fam.packs {
+		file := writerOf(pack)
+		if _, dead := fam.dead[file]; live[pack] != nil || dead || fam.refs[file].key != "" || checked[file] {
+			continue
+		}
+		if exists, err := c.blobs.Has(ctx, file+ManifestSuffix); exists || err != nil {
+			return cmp.Or(err, errChanged)
+		}
+		checked[file] = true
+	}
+	return nil
 }
 
 func (c *packCollection) removeAll(ctx context.Context, versions []version) error {

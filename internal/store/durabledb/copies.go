@@ -174,7 +174,7 @@ func Due(ctx context.Context, tx *store.Tx, on host.ID, limit int) (due []sandbo
 
 // DeletePending removes the row of an object whose first upload is no longer wanted.
 func DeletePending(ctx context.Context, tx *store.Tx, id string) error {
-	_, err := tx.Exec(ctx, `DELETE FROM durable_copy WHERE id = ? AND manifest = ''`, id)
+	_, err := tx.Exec(ctx, `DELETE FROM durable_copy WHERE id = ? AND manifest = '' AND host_generation = 0`, id)
 	return err
 }
 

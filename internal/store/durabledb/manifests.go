@@ -88,6 +88,16 @@ func Unpublished(ctx context.Context, tx *store.Tx, replacedBefore time.Time) ([
 		string(Uploading), string(Erased), string(Retired), string(Deleted), string(Replaced), replacedBefore.UnixMicro())
 }
 
+// MarkBypassed follows the install of an object's copy. After WaiveNewer, it sets the Lock of the later, unknown
+// copies to Abandoned, because the object now has two histories.
+func MarkBypassed(ctx context.Context, tx *store.Tx, id string) error {
+	m, found, err := store.First(ctx, tx, scanManifest, selectManifests+` WHERE name = (SELECT manifest FROM durable_copy WHERE id = ? AND host_generation = 0)`, id)
+	if found {
+		_, err = tx.Exec(ctx, `UPDATE durable_manifest SET lock_name = ? WHERE object_id = ? AND status = ? AND changed_us > ?`, Abandoned, id, string(Unknown), m.ChangedAt.UnixMicro())
+	}
+	return err
+}
+
 // ForgetManifest removes the row of a deleted manifest.
 func ForgetManifest(ctx context.Context, tx *store.Tx, name string) error {
 	_, err := tx.Exec(ctx, `DELETE FROM durable_manifest WHERE name = ? AND status = ?`, name, string(Deleted))

@@ -145,12 +145,19 @@ func CheckDelete(ctx context.Context, tx *store.Tx, name string) error {
 	return err
 }
 
-// Accept ends the problem of a location, on an operator's request.
+// Forget removes the record of a location if it is foreign.
+func Forget(ctx context.Context, tx *store.Tx, name string) error {
+	_, err := tx.Exec(ctx, `DELETE FROM installation_location WHERE name = ? AND problem = ?`, []byte(name), string(Foreign))
+	return err
+}
+
+// Accept ends the problem of a location, on an operator's request. An earlier Discard did not cover what
+// that location has, so it is withdrawn.
 func Accept(ctx context.Context, tx *store.Tx, l Location) error {
 	_, err := tx.Exec(ctx, `UPDATE installation_location SET problem = '', accepted = 1, counter = ? WHERE name = ? AND problem = ?`,
 		max(l.Counter, l.Seen.Counter), []byte(l.Name), string(l.Problem))
 	if err == nil {
-		_, err = tx.Exec(ctx, `UPDATE installation SET recovered_us = ? WHERE id = 1`, tx.Now.UnixMicro())
+		_, err = tx.Exec(ctx, `UPDATE installation SET recovered_us = ?, discard_us = 0 WHERE id = 1`, tx.Now.UnixMicro())
 	}
 	return err
 }

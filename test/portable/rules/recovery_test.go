@@ -21,7 +21,7 @@ func TestRecoverOnEmptyHost(t *testing.T) { play(t, backupAndStoreOnly) }
 
 func TestRecoverBesideHosts(t *testing.T) {
 	tier.Long(t)
-	play(t, retainedCopy, failedCreateAfterRestore, damagedNewerCopy, emptyDatabase)
+	play(t, retainedCopy, failedCreateAfterRestore, damagedNewerCopy, restoredHostAndDatabase, consentBeforeRecovery, emptyDatabase)
 }
 
 func (c *cluster) databaseFile() string { return filepath.Join(c.Dir, "control", "paddock.db") }
@@ -74,9 +74,7 @@ func (c *cluster) recovers(flags []string, want ...string) {
 		c.Check(json.NewDecoder(strings.NewReader(out)).Decode(&resp))
 		var got []string
 		for _, item := range resp.Items {
-			if item.Kind != "template" {
-				got = append(got, item.Action+" "+cmp.Or(item.Name, item.ID))
-			}
+			got = append(got, item.Action+" "+cmp.Or(item.Name, item.ID))
 		}
 		if slices.Sort(got); !slices.Equal(got, want) {
 			c.t.Fatalf("dry run %v: got %s, want %q", dryRun, out, want)
@@ -248,6 +246,41 @@ func damagedNewerCopy(c *cluster) {
 	c.Hosts[0].Await("healthy")
 }
 
+// A host and the database both return to a time before a volume's first upload.
+func restoredHostAndDatabase(c *cluster) {
+	c.Must("volume", "create", "data", "--size", "16Mi")
+	c.Must("sandbox", "delete", c.createOnFirst(rig.Template, "--volume", "data:/data"))
+	c.whileOff(`cp -r $0/cubelet/volumes $0.volumes`)
+	backup := c.backUp()
+	c.useVolume("data", "echo later >/data/file", "")
+	c.Master.Kill()
+	c.whileOff(`cp $0.volumes/* $0/cubelet/volumes`)
+	c.restore(backup)
+	c.Hosts[0].Await("healthy")
+	c.awaitSuspension("saved state", "host0", "host1")
+	c.failsWith(c.mount("data"), "volume_lost")
+	c.recovers(nil, "adopt data")
+	c.useVolume("data", "cat /data/file", "later")
+}
+
+// A user continues from the backup's copy. Neither history may then replace the other unasked.
+func consentBeforeRecovery(c *cluster) {
+	id := c.createOnFirst(rig.Template)
+	c.Check(c.pauseDurably(id))
+	backup := c.backUp()
+	c.Must("sandbox", "resume", id)
+	c.Check(c.pauseDurably(id))
+	c.Hosts[0].Wipe()
+	c.restore(backup)
+	c.awaitSuspension("saved state", "host1")
+	c.removeFirst()
+	c.soon("sandbox", "resume", "--allow-outdated", id)
+	c.Check(c.pauseDurably(id))
+	c.recovers(nil, "keep "+id)
+	c.Hosts[0].Boot()
+	c.Hosts[0].Await("healthy")
+}
+
 // The database is lost without a backup.
 func emptyDatabase(c *cluster) {
 	id := c.createOnFirst(rig.Template)
@@ -258,10 +291,11 @@ func emptyDatabase(c *cluster) {
 	c.awaitSuspension("saved state", "artifact", "host0")
 	c.Hosts[0].Await("healthy")
 	c.Hosts[1].Await("healthy")
-	if _, stderr, err := c.Try("recover"); err == nil || !strings.Contains(stderr, "--take-over") {
+	if _, stderr, err := c.Try("recover", "--discard"); err == nil || !strings.Contains(stderr, "--take-over") {
 		c.t.Fatalf("an empty database has claimed the store: %v: %s", err, stderr)
 	}
 	c.recovers([]string{"--take-over"}, "adopt "+id)
+	c.sql(`UPDATE installation SET discard_us = 0 WHERE discard_us = 0`) // the failed command has left no intent
 	c.soon("sandbox", "resume", id)
 	c.shell(id, "cat /root/file", "later")
 	c.create(rig.Template)
