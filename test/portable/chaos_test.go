@@ -110,11 +110,10 @@ func TestDurableStateSurvivesFailures(t *testing.T) {
 
 func (w *world) play(r round) {
 	u := w.users[r.user]
-	for _, other := range w.users {
-		if other == u || r.failure == lostObject { // only what a host has can be repaired
-			other.settle()
-		}
+	if r.failure == lostObject {
+		w.bringAllToHosts()
 	}
+	u.settle()
 	w.backUp()
 	sandbox, home := u.sandbox, w.Host(u.host)
 

@@ -144,6 +144,21 @@ func rotateKey(w *world, _ *rig.Host) {
 	})
 }
 
+// bringAllToHosts precedes loseObject, because only what a host has can be repaired. The snapshots that remain
+// after settle are those of interrupted requests.
+func (w *world) bringAllToHosts() {
+	for _, u := range w.users {
+		u.settle()
+	}
+	w.Eventually("no snapshot", func() error {
+		snapshots, err := w.API.ListSnapshots(w.t.Context(), "")
+		for _, n := range snapshots {
+			err = errors.Join(err, w.API.DeleteSnapshot(w.t.Context(), n.SnapshotID))
+		}
+		return err
+	})
+}
+
 // loseObject removes a few of the objects that hold data.
 func loseObject(w *world, _ *rig.Host) {
 	for _, path := range w.storedObjects() {

@@ -20,7 +20,7 @@ import (
 
 var packTests = map[string]func(*testing.T, packRig){
 	"requests": requestsAreFew, "parts": partsShareWithTheirFamily, "erasure": sharedPacksAreTrimmed, "keys": keysRotate,
-	"damage": damageIsNotReused, "lost-manifest": lostManifestIsCollected, "concurrent": concurrentUse,
+	"damage": damageIsNotReused, "lost-manifest": lostManifestIsCollected, "lost-refs": lostRefsFreeNothing, "concurrent": concurrentUse,
 }
 
 func TestPacks(t *testing.T) {
@@ -315,5 +315,18 @@ func TestPackedWriteFailsIfItLosesItsDraft(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	r.drop("a")
+	r.expectEmpty()
+}
+
+func lostRefsFreeNothing(t *testing.T, r packRig) {
+	r.put("a1", 1, 2)
+	keys, _ := r.objects(".refs")
+	var lost []byte
+	r.alter(keys[0], func(b []byte) []byte { lost = b; return nil })
+	r.put("a2", 3)
+	r.drop("a2")
+	check(t, r.blobs.Set(t.Context(), keys[0], lost))
+	r.expect("a1", 1, 2)
+	r.drop("a1")
 	r.expectEmpty()
 }
