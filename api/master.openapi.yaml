@@ -107,6 +107,66 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/installation:
+    get:
+      operationId: getCubeInstallation
+      tags:
+        - installation
+      summary: Get the installation's ID and format, and the reasons why nothing is deleted.
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/InstallationResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/installation/finalize:
+    post:
+      operationId: postCubeInstallationFinalize
+      tags:
+        - installation
+      summary: Allow formats that the previous release cannot read.
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/InstallationResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/installation/recover:
+    post:
+      operationId: postCubeInstallationRecover
+      tags:
+        - installation
+      summary: Adopt durable state that is newer than the database, and allow deletions again.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/RecoverRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RecoverResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/key:
     post:
       operationId: postCubeKey
@@ -2472,6 +2532,37 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/verify:
+    post:
+      operationId: postCubeVerify
+      tags:
+        - overview
+      summary: Check and repair the next page of the installation's stored data.
+      parameters:
+        - name: cursor
+          in: query
+          description: that of the previous page; the last page has none
+          required: false
+          schema:
+            type: string
+        - name: quick
+          in: query
+          description: "true: check that the data exists, without reading it"
+          required: false
+          schema:
+            type: boolean
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/VerifyResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/volume:
     delete:
       operationId: deleteCubeVolume
@@ -2675,6 +2766,72 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /internal/meta/encryption-key:
+    get:
+      operationId: getInternalMetaEncryptionKey
+      tags:
+        - secrets
+      summary: Get the encryption key's ID, and the processes that have it.
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/EncryptionKeyStatus"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /internal/meta/encryption-key/reset:
+    post:
+      operationId: postInternalMetaEncryptionKeyReset
+      tags:
+        - secrets
+      summary: Give up a lost encryption key.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/EncryptionKeyResetRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/EncryptionKeyStatus"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /internal/meta/encryption-key/rotate:
+    post:
+      operationId: postInternalMetaEncryptionKeyRotate
+      tags:
+        - secrets
+      summary: Switch to a new encryption key.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/EncryptionKeyRotateRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/EncryptionKeyStatus"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /internal/meta/host-certificates:
     post:
       operationId: postInternalMetaHostCertificates
@@ -2782,7 +2939,7 @@ paths:
           content:
             application/json:
               schema:
-                $ref: "#/components/schemas/Envelope"
+                $ref: "#/components/schemas/HostRegisterAnswer"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -3086,7 +3243,7 @@ paths:
       operationId: deleteInternalMetaNodesNodeIdRevocation
       tags:
         - hosts
-      summary: Let a revoked host join again.
+      summary: Let a revoked host join again, or a refused machine replace a stopped host.
       parameters:
         - name: node_id
           in: path
@@ -4414,6 +4571,69 @@ components:
         - requestID
         - ret
         - domain_filter
+    EncryptionKeyHolder:
+      type: object
+      properties:
+        role:
+          type: string
+        machine:
+          type: string
+        pid:
+          type: integer
+        key_ids:
+          type: array
+          items:
+            type: string
+        checked_key_id:
+          type: string
+        unreadable:
+          type: integer
+        examples:
+          type: array
+          items:
+            type: string
+      required:
+        - role
+        - machine
+        - pid
+        - key_ids
+        - unreadable
+    EncryptionKeyResetRequest:
+      type: object
+      properties:
+        confirm:
+          type: string
+    EncryptionKeyRotateRequest:
+      type: object
+      properties:
+        force:
+          type: boolean
+    EncryptionKeyStatus:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        key_id:
+          type: string
+        next_key_id:
+          type: string
+        holders:
+          type: array
+          items:
+            $ref: "#/components/schemas/EncryptionKeyHolder"
+      required:
+        - requestID
+        - ret
+        - key_id
+        - holders
     Endpoints:
       type: object
       properties:
@@ -4812,6 +5032,10 @@ components:
           type: integer
         quarantined:
           type: integer
+        warnings:
+          type: array
+          items:
+            type: string
         local_templates:
           type: array
           items:
@@ -5104,6 +5328,26 @@ components:
         - desired
         - applied_revision
         - drift
+    HostRegisterAnswer:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        mark:
+          $ref: "#/components/schemas/Mark"
+        suspended:
+          type: string
+      required:
+        - requestID
+        - ret
     HostRegisterRequest:
       type: object
       properties:
@@ -5158,6 +5402,12 @@ components:
             type: string
         restore:
           $ref: "#/components/schemas/Restore"
+        machine:
+          type: string
+        mark:
+          $ref: "#/components/schemas/Mark"
+        has_data:
+          type: boolean
       required:
         - node_id
         - host_ip
@@ -5186,6 +5436,10 @@ components:
           type: array
           items:
             type: string
+        mark:
+          $ref: "#/components/schemas/Mark"
+        suspended:
+          type: string
       required:
         - requestID
         - ret
@@ -5254,6 +5508,12 @@ components:
           additionalProperties:
             type: integer
             format: int64
+        machine:
+          type: string
+        mark:
+          $ref: "#/components/schemas/Mark"
+        has_data:
+          type: boolean
       required:
         - cpu_load_usage
         - mem_load_mb_usage
@@ -5337,6 +5597,42 @@ components:
         - domain
         - header
         - value
+    Installation:
+      type: object
+      properties:
+        id:
+          type: string
+        format:
+          type: integer
+        latest_format:
+          type: integer
+        suspensions:
+          type: array
+          items:
+            $ref: "#/components/schemas/Suspension"
+      required:
+        - id
+        - format
+        - latest_format
+    InstallationResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        installation:
+          $ref: "#/components/schemas/Installation"
+      required:
+        - requestID
+        - ret
+        - installation
     IntValue:
       type: object
       properties:
@@ -5798,6 +6094,20 @@ components:
         - requestID
         - ret
         - data
+    Mark:
+      type: object
+      properties:
+        installation:
+          type: string
+        name:
+          type: string
+        counter:
+          type: integer
+          format: int64
+      required:
+        - installation
+        - name
+        - counter
     MigrateAnswer:
       type: object
       properties:
@@ -6109,6 +6419,66 @@ components:
         no_file:
           type: integer
           format: int64
+    RecoverRequest:
+      type: object
+      properties:
+        requestID:
+          type: string
+        dry_run:
+          type: boolean
+        take_over:
+          type: boolean
+        discard:
+          type: boolean
+    RecoverResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/RecoveredItem"
+        ended:
+          type: array
+          items:
+            $ref: "#/components/schemas/Suspension"
+        remaining:
+          type: array
+          items:
+            $ref: "#/components/schemas/Suspension"
+      required:
+        - requestID
+        - ret
+        - items
+    RecoveredItem:
+      type: object
+      properties:
+        action:
+          type: string
+        kind:
+          type: string
+        id:
+          type: string
+        name:
+          type: string
+        tenant:
+          type: string
+        as_of:
+          type: string
+        note:
+          type: string
+      required:
+        - action
+        - id
     RedoAnswer:
       type: object
       properties:
@@ -7262,6 +7632,19 @@ components:
         - requestID
         - ret
         - stats
+    Suspension:
+      type: object
+      properties:
+        location:
+          type: string
+        problem:
+          type: string
+        message:
+          type: string
+      required:
+        - location
+        - problem
+        - message
     TCAnswer:
       type: object
       properties:
@@ -8050,6 +8433,60 @@ components:
         - requestID
         - ret
         - data
+    VerifyFinding:
+      type: object
+      properties:
+        status:
+          type: string
+        kind:
+          type: string
+        id:
+          type: string
+        name:
+          type: string
+        tenant:
+          type: string
+        message:
+          type: string
+        remedy:
+          type: string
+      required:
+        - status
+        - kind
+        - message
+    VerifyResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        section:
+          type: string
+        checked:
+          type: integer
+        total:
+          type: integer
+        findings:
+          type: array
+          items:
+            $ref: "#/components/schemas/VerifyFinding"
+        cursor:
+          type: string
+        cloud_objects:
+          type: boolean
+      required:
+        - requestID
+        - ret
+        - section
+        - checked
+        - findings
     Volume:
       type: object
       properties:

@@ -249,6 +249,12 @@ paths:
           required: false
           schema:
             type: boolean
+        - name: depth
+          in: query
+          description: "chunks: check that every chunk exists; readable: the same, unless a costly check has succeeded within an hour"
+          required: false
+          schema:
+            type: string
       responses:
         "200":
           description: OK

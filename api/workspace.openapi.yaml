@@ -2448,6 +2448,37 @@ paths:
       security:
         - user: []
         - user2: []
+  /api/v1/verify:
+    get:
+      operationId: getApiV1Verify
+      tags:
+        - files
+      summary: Check the next page of all tenants' stored objects (operators)
+      parameters:
+        - name: cursor
+          in: query
+          description: that of the previous page; the last page has none
+          required: false
+          schema:
+            type: string
+        - name: quick
+          in: query
+          description: "true: check that the data exists, without reading it"
+          required: false
+          schema:
+            type: boolean
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/VerifyPage"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
 components:
   schemas:
     Agent:
@@ -3868,6 +3899,46 @@ components:
         - inputTokens
         - outputTokens
         - requests
+    VerifyFinding:
+      type: object
+      properties:
+        status:
+          type: string
+        kind:
+          type: string
+        id:
+          type: string
+        name:
+          type: string
+        tenant:
+          type: string
+        message:
+          type: string
+        remedy:
+          type: string
+      required:
+        - status
+        - kind
+        - message
+    VerifyPage:
+      type: object
+      properties:
+        section:
+          type: string
+        checked:
+          type: integer
+        total:
+          type: integer
+        findings:
+          type: array
+          items:
+            $ref: "#/components/schemas/VerifyFinding"
+        cursor:
+          type: string
+      required:
+        - section
+        - checked
+        - findings
     VersionRequest:
       type: object
       properties:
