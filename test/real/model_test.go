@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/paddock-dev/paddock/test/mockmodel"
@@ -17,11 +18,14 @@ type step struct{ command, output string }
 // finished is the model's answer when every step has had its output.
 const finished = "Every step went as planned."
 
-// addModel adds a model that follows steps, and refuses the requests that OpenAI refuses.
-func addModel(t *testing.T, c *cluster.Cluster, agent string, steps ...step) {
+// addModel adds a model that follows steps, and refuses the requests that OpenAI refuses. Storing
+// into the result replaces the steps.
+func addModel(t *testing.T, c *cluster.Cluster, agent string, steps ...step) *atomic.Pointer[[]step] {
 	t.Helper()
+	var script atomic.Pointer[[]step]
+	script.Store(&steps)
 	model := mockmodel.New(c.ModelKey)
-	model.Provider, model.Next = "openai", func(results []string) string { return next(agent, steps, results) }
+	model.Provider, model.Next = "openai", func(results []string) string { return next(agent, *script.Load(), results) }
 	server := httptest.NewServer(model)
 	t.Cleanup(server.Close)
 	add := c.Command("model", "add", "m", "--provider", "openai", "--url", server.URL, "--model", "gpt-5.4", "--key-stdin")
@@ -29,6 +33,7 @@ func addModel(t *testing.T, c *cluster.Cluster, agent string, steps ...step) {
 	if r := c.Exec(add); r.Code != 0 {
 		t.Fatalf("model add: %s", r.Stderr)
 	}
+	return &script
 }
 
 // Codex returns from a long command before it ends, and the model polls for the rest.

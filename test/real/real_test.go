@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/test/real/rig"
+	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -59,17 +60,7 @@ func (k task) solve(t *testing.T, r *rig.Rig, agent string) {
 	run := func(prompt, wantSetup string, steps ...step) (id string) {
 		t.Helper()
 		addModel(t, c, agent, steps...)
-		began := time.Now()
-		out := c.Exec(c.SlowCommand(dir, "run", "-v", "--agent", agent, "--setup-allow-out", service.OutsideAddress, prompt))
-		started := regexp.MustCompile(`Started run (\S+)`).FindStringSubmatch(out.Stderr + out.Stdout)
-		if out.Code != 0 || started == nil || !strings.Contains(out.Stdout, finished) {
-			t.Fatalf("%s: status %d\n%s%s", prompt, out.Code, out.Stdout, out.Stderr)
-		}
-		t.Logf("%s: %.0f s", prompt, time.Since(began).Seconds())
-		if got := c.WaitDone(started[1]).SetupStatus; got != wantSetup {
-			t.Errorf("%s: the setup's status is %q, want %s", prompt, got, wantSetup)
-		}
-		return started[1]
+		return runAgent(t, c, dir, prompt, wantSetup, "--agent", agent)
 	}
 
 	pass := exits(k.suite, 0, k.success)
@@ -92,6 +83,22 @@ func (k task) solve(t *testing.T, r *rig.Rig, agent string) {
 	if n := r.MirrorRequests.Load() - before; n > 0 {
 		t.Errorf("a run with a cached setup made %d requests to the mirror", n)
 	}
+}
+
+// runAgent runs an agent until its model has seen every step succeed.
+func runAgent(t *testing.T, c *cluster.Cluster, dir, prompt, wantSetup string, flags ...string) (id string) {
+	t.Helper()
+	began := time.Now()
+	out := c.Exec(c.SlowCommand(dir, append([]string{"run", "-v", "--setup-allow-out", service.OutsideAddress, prompt}, flags...)...))
+	started := regexp.MustCompile(`Started run (\S+)`).FindStringSubmatch(out.Stderr + out.Stdout)
+	if out.Code != 0 || started == nil || !strings.Contains(out.Stdout, finished) {
+		t.Fatalf("%s: status %d\n%s%s", prompt, out.Code, out.Stdout, out.Stderr)
+	}
+	t.Logf("%s: %.0f s", prompt, time.Since(began).Seconds())
+	if got := c.WaitDone(started[1]).SetupStatus; got != wantSetup {
+		t.Errorf("%s: the setup's status is %q, want %s", prompt, got, wantSetup)
+	}
+	return started[1]
 }
 
 // exits returns a step whose command must print a pattern and exit with a status.
