@@ -228,7 +228,7 @@ func TestAHostThatFallsSilentIsFoundOut(t *testing.T) {
 	r, h, id := one(t, sqlite(t))
 	through := newTunnel(t, h.address())
 	h.hush()
-	h.set(func(h *fakeHost) { h.port = through.port() })
+	h.set(func(h *fakeHost) { h.port, h.origin.Machine = through.port(), "a/1" }) // both addresses show one machine
 	must(t, h.register(t.Context()))
 	must(t, h.say(t.Context()))
 	// A sweep that still has the old address closes the connection to the new one.

@@ -386,12 +386,17 @@ func TestBadInputIsCoded(t *testing.T) {
 	c.empty("artifacts", "work", "cubelet/images")
 }
 
+// isMark matches a store's mark, also while it is being replaced.
+func isMark(name string) bool {
+	return strings.HasPrefix(name, ".owner-") || strings.HasPrefix(name, ".new-")
+}
+
 // isEmpty reports whether a directory has only what an empty store keeps: its identity, and the
 // directories of chunks.
 func isEmpty(dir string) bool {
 	left, err := os.ReadDir(dir)
 	chunks, _ := filepath.Glob(filepath.Join(dir, "chunks", "*", "*"))
 	return err == nil && len(chunks) == 0 && !slices.ContainsFunc(left, func(e os.DirEntry) bool {
-		return e.Name() != ".store-id" && e.Name() != ".owner-artifact" && e.Name() != "chunks"
+		return e.Name() != ".store-id" && !isMark(e.Name()) && e.Name() != "chunks"
 	})
 }

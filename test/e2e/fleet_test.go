@@ -222,7 +222,7 @@ func filesOf(dir string) (files []string, err error) {
 			return err
 		case d.IsDir() && strings.HasPrefix(d.Name(), ".sgw"):
 			return filepath.SkipDir
-		case !d.IsDir() && d.Name() != ".store-id" && !strings.HasPrefix(d.Name(), ".owner-"):
+		case !d.IsDir() && d.Name() != ".store-id" && !isMark(d.Name()):
 			files = append(files, path)
 		}
 		return nil

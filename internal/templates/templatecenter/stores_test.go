@@ -87,7 +87,7 @@ func TestSharedStoreConfirmsLoss(t *testing.T) {
 	other.stop()
 	other.start()
 	wantFault(t, other.stat(built.ArtifactID), fault.BytesElsewhere)
-	must(t, os.RemoveAll(dir))
+	must(t, os.Rename(dir, filepath.Join(t.TempDir(), "gone"))) // atomic, because a center may be writing its mark
 	must(t, os.Rename(aside, dir))
 	for _, c := range []*rig{r, other} {
 		must(t, c.stat(built.ArtifactID))
@@ -100,7 +100,7 @@ func TestSharedStoreConfirmsLoss(t *testing.T) {
 	// An operator declares a store permanently lost by giving its identity to the new one.
 	name, err := os.ReadFile(filepath.Join(dir, ".store-id"))
 	must(t, err)
-	must(t, os.RemoveAll(dir))
+	must(t, os.Rename(dir, filepath.Join(t.TempDir(), "gone"))) // atomic, because a center may be writing its mark
 	other.stop()
 	other.start()
 	wantFault(t, other.stat(built.ArtifactID), fault.BytesElsewhere)
