@@ -11,6 +11,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/test/portable/history"
 	"github.com/paddock-dev/paddock/test/portable/rig"
 	"github.com/paddock-dev/paddock/test/service"
 )
@@ -81,6 +82,9 @@ func (u *user) rewindDatabase(*rig.Host) {
 	age := u.rng.IntN(len(u.backups))
 	u.t.Logf("    the backup is %d rounds old", age)
 	u.restore(u.backups[len(u.backups)-1-age])
+	for _, other := range u.users {
+		other.note(history.Restored, 0)
+	}
 	u.startControl()
 	u.Eventually("the recovery", func() error {
 		out, warnings, err := u.Try("recover")

@@ -22,6 +22,7 @@ type Held struct {
 	Kind sandbox.Kind
 	// Version is a sandbox's generation or a volume's version. That of a mounted volume exceeds all others.
 	Version int64
+	Ended   bool // only a record remains, which shows that the sandbox reached that generation
 }
 
 // VolumeVersion returns Held.Version for a volume in a host's list.
@@ -50,12 +51,11 @@ func (svc *Service) holdings(ctx context.Context, on host.ID) (Holdings, error) 
 	}
 	has := Holdings{}
 	for _, s := range resp.GetSandboxes() {
-		if s.GetState() != hostpb.SandboxState_SANDBOX_STATE_EXITED && s.GetState() != hostpb.SandboxState_SANDBOX_STATE_STOPPING {
-			has[s.GetSandboxId()] = Held{sandbox.KindSandbox, s.GetGeneration()}
-		}
+		ended := s.GetState() == hostpb.SandboxState_SANDBOX_STATE_EXITED || s.GetState() == hostpb.SandboxState_SANDBOX_STATE_STOPPING
+		has[s.GetSandboxId()] = Held{Kind: sandbox.KindSandbox, Version: s.GetGeneration(), Ended: ended}
 	}
 	for id := range resp.GetVolumes().GetSizes() {
-		has[id] = Held{sandbox.KindVolume, VolumeVersion(resp.GetVolumes(), id)}
+		has[id] = Held{Kind: sandbox.KindVolume, Version: VolumeVersion(resp.GetVolumes(), id)}
 	}
 	for _, n := range snapshots.GetSnapshots() {
 		has[n.GetSnapshotId()] = Held{Kind: sandbox.KindSnapshot}
@@ -87,7 +87,22 @@ func OutdateIfLater(ctx context.Context, tx *store.Tx, id string, held Held) err
 	if err != nil || !c.Current || held.Version <= int64(latest) {
 		return err
 	}
+	if c.Kind == sandbox.KindVolume && c.Generation != sandbox.AnyGeneration { // its sandbox's copy includes it
+		if err := durabledb.RequireNewer(ctx, tx, string(c.Writer), 0); err != nil {
+			return err
+		}
+	}
 	return distrustOlder(ctx, tx, Record{At: tx.Now, Object: c.Object})
+}
+
+// OutdateIfRan outdates the copies of a sandbox that has exited in a later generation than theirs. Only a
+// restored database can still count them as current. exited may be nil.
+func OutdateIfRan(ctx context.Context, tx *store.Tx, exited *hostpb.Sandbox) error {
+	c, err := durabledb.Get(ctx, tx, exited.GetSandboxId())
+	if err != nil || !c.Current || exited.GetGeneration() <= int64(c.HostGeneration) {
+		return err
+	}
+	return durabledb.Outdate(ctx, tx, c.Writer)
 }
 
 // checkLaterState refuses to install a copy over a later state that the database does not know, or, after a
@@ -116,7 +131,7 @@ func (svc *Service) checkLaterState(ctx context.Context, sub subject, to host.ID
 				return err
 			}
 			for on, has := range all {
-				if held, ok := has[o.ID]; ok {
+				if held, ok := has[o.ID]; ok && (!held.Ended || part.stored.Current) {
 					if err := part.checkHeld(ctx, tx, on, held, restored); err != nil {
 						return err
 					}

@@ -122,6 +122,10 @@ func (svc *Service) ensureHost(ctx context.Context, id sandbox.ID) error {
 // blame, a durable copy keeps it paused.
 func (svc *Service) endOrRelease(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, reported *hostpb.Sandbox, reason string) (sandbox.Sandbox, error) {
 	if reported == nil || slices.Contains([]string{sandbox.ExitHostRestarted, sandbox.ExitImageDamaged, sandbox.ExitCrashed}, reported.GetReason()) {
+		if err := durable.OutdateIfRan(ctx, tx, reported); err != nil {
+			return s, err
+		}
+		s.Lifecycle.Generation = max(s.Lifecycle.Generation, sandbox.Generation(reported.GetGeneration()))
 		c, err := svc.Durable.ReleaseSandbox(ctx, tx, s)
 		if err != nil {
 			return s, err

@@ -28,7 +28,7 @@ func spareIDs(ctx context.Context, tx *store.Tx, on host.ID) (map[string]bool, e
 // distrustCopy outdates the copy of an object if an orphan may be a later state of it, as after the restore
 // of a database from before a move.
 func (rc *Reconciler) distrustCopy(ctx context.Context, f host.Record, o orphan) error {
-	if o.disposable || o.Kind == client.HostItemSnapshot {
+	if o.Kind == client.HostItemSnapshot {
 		return nil
 	}
 	return rc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {

@@ -60,7 +60,7 @@ func (a *adoption) adopt(ctx context.Context, r durable.Record) error {
 func (a *adoption) holder(r durable.Record, likely ...host.ID) (best host.ID, version int64) {
 	version = r.Copy.Generation
 	for _, id := range slices.Concat(likely, slices.Sorted(maps.Keys(a.hosts))) {
-		if held, ok := a.hosts[id][r.Object.ID]; ok && (held.Version > version || best == "" && (held.Version == version || held.Kind == sandbox.KindSnapshot)) {
+		if held, ok := a.hosts[id][r.Object.ID]; ok && !held.Ended && (held.Version > version || best == "" && (held.Version == version || held.Kind == sandbox.KindSnapshot)) {
 			best, version = id, max(version, held.Version)
 		}
 	}
@@ -74,6 +74,14 @@ func (a *adoption) holder(r durable.Record, likely ...host.ID) (best host.ID, ve
 
 // isLatest reports whether nothing is known to have followed r.
 func (a *adoption) isLatest(r durable.Record, version int64) bool {
+	for _, has := range a.hosts {
+		version = max(version, has[r.Object.ID].Version)
+		for _, v := range r.Copy.Volumes {
+			if has[v.ID].Version > v.Generation {
+				return false
+			}
+		}
+	}
 	return !r.Autosave && version == r.Copy.Generation && !a.blocked[r.Object.ID]
 }
 
@@ -168,6 +176,9 @@ func (a *adoption) adoptHeldVolume(ctx context.Context, name, id string, c sandb
 	}
 	if err != nil {
 		return err
+	}
+	if on == "" && c.Generation == sandbox.NoGeneration { // the volume may have survived its sandbox
+		on, _ = a.holder(r)
 	}
 	return a.placeVolume(ctx, r, v, c, on)
 }

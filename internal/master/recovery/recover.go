@@ -201,7 +201,7 @@ func (rc *run) reviewSpares(ctx context.Context, tx *store.Tx) error {
 			return err
 		}
 		has := rc.hosts[p.HostID]
-		if rc.deleted(p.ID) || has != nil && c.Damage == "" && has[p.ID].Version <= int64(max(c.HostGeneration, 0)) {
+		if rc.deleted(p.ID) || has[p.ID].Ended || has != nil && c.Damage == "" && has[p.ID].Version <= int64(max(c.HostGeneration, 0)) {
 			continue
 		}
 		if err := durabledb.ForgetSpare(ctx, tx, p.ID, p.HostID); err != nil {

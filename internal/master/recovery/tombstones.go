@@ -104,7 +104,7 @@ func (rc *run) checkFree(ctx context.Context, tx *store.Tx, v sandbox.Volume) er
 	if err != nil || s.State == sandbox.Terminating {
 		return err
 	}
-	if has := rc.hosts[s.HostID]; has != nil && has[string(s.ID)].Kind == "" && s.State != sandbox.Allocating && s.State != sandbox.Starting {
+	if has := rc.hosts[s.HostID]; has != nil && (has[string(s.ID)].Kind == "" || has[string(s.ID)].Ended) && s.State != sandbox.Allocating && s.State != sandbox.Starting {
 		if c, err := durabledb.Get(ctx, tx, s.ID); err != nil || c.Manifest == "" { // it is gone, as the next sweep will find
 			return err
 		}

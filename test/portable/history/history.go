@@ -20,6 +20,7 @@ const (
 	Durable   Kind = "durable"   // the API reported the current state as durable
 	Exposed   Kind = "exposed"   // its host lost its power or its disk, or was removed
 	Consented Kind = "consented" // the API asked for consent to older state, and the user gave it
+	Restored  Kind = "restored"  // the database returned to a backup
 	Lost      Kind = "lost"      // the API reported it as lost
 	Ran       Kind = "ran"       // Host itself reported that it runs generation Value
 	Routed    Kind = "routed"    // the master named Host as the holder of generation Value
@@ -82,6 +83,10 @@ func (r *register) apply(e Event) error {
 		r.stored = r.oldest
 	case Exposed:
 		r.exposed = true
+	case Restored:
+		if r.exposed { // with both the host and the database lost, no record of the later writes may remain
+			r.oldest, r.rewound = max(r.stored, 0), true
+		}
 	case Consented, Lost:
 		if e.Kind == Lost && r.stored >= 0 {
 			return ErrDurableLost

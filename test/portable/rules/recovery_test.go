@@ -263,6 +263,27 @@ func restoredHostAndDatabase(c *cluster) {
 	c.useVolume("data", "cat /data/file", "later")
 }
 
+// The sandbox ran after the backup, until its host lost power.
+func TestRestoreAfterPowerLoss(t *testing.T) {
+	tier.Long(t)
+	c := newCluster(t)
+	id := c.createOnFirst(rig.Template)
+	c.Check(c.pauseDurably(id))
+	backup := c.backUp()
+	c.Must("sandbox", "resume", id)
+	c.Master.Kill()
+	c.whileOff("true")
+	c.restore(backup)
+	c.Eventually("the loss of the sandbox", func() error {
+		s, err := c.API.GetSandbox(t.Context(), id)
+		if err == nil && s.HostID != "" {
+			err = errors.New("it has a host")
+		}
+		return err
+	})
+	c.Check(c.is(id, "PAUSED nowhere OUTDATED"))
+}
+
 // A user continues from the backup's copy. Neither history may then replace the other unasked.
 func consentBeforeRecovery(c *cluster) {
 	id := c.createOnFirst(rig.Template)
