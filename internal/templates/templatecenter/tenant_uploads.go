@@ -196,7 +196,7 @@ func (c *Center) finishUpload(ctx context.Context, u template.Upload) (template.
 	err := c.withEvictions(ctx, u, true, func(ctx context.Context, tx *store.Tx, evict []template.Upload) error {
 		for _, e := range evict {
 			if retired, err := retireUpload(ctx, tx, e, actionUploadEvict); err != nil || !retired {
-				return cmp.Or(err, error(store.ErrLostRace)) // it has just been used
+				return cmp.Or(err, store.ErrLostRace) // it has just been used
 			}
 		}
 		u.UsedAt, evicted = tx.Now, evict
