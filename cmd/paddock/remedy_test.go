@@ -17,6 +17,7 @@ func TestRemediesNameWhatExists(t *testing.T) {
 	root := newRoot(&cli.App{Version: version})
 	all := []*cobra.Command{root}
 	for i := 0; i < len(all); i++ {
+		all[i].InitDefaultHelpFlag()
 		all = append(all, all[i].Commands()...)
 	}
 	quoted, flag := regexp.MustCompile("`paddock ([^`]*)`"), regexp.MustCompile(`--[a-z][a-z-]+`)
@@ -31,7 +32,7 @@ func TestRemediesNameWhatExists(t *testing.T) {
 		}
 		for _, m := range quoted.FindAllStringSubmatch(c.Remedy, -1) {
 			found, rest, err := root.Find(strings.Fields(m[1]))
-			onlyGroups := found.HasSubCommands() && found.Use == found.Name()
+			onlyGroups := found.HasSubCommands() && found.Use == found.Name() && !slices.Equal(rest, []string{"--help"})
 			// A flag or a placeholder such as RUN may follow the command.
 			if err != nil || onlyGroups || len(rest) > 0 && !strings.HasPrefix(rest[0], "-") && rest[0] != strings.ToUpper(rest[0]) {
 				t.Errorf("%s: there is no `paddock %s`", c.Name, m[1])

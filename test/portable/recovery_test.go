@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/test/portable/history"
 	"github.com/paddock-dev/paddock/test/portable/rig"
@@ -115,7 +116,7 @@ func (w *world) emptyQuarantines() error {
 		if wanted {
 			_, err = w.API.RecoverQuarantined(ctx, h.ID, item.ID)
 		}
-		if e, ok := errors.AsType[*client.Error](err); !wanted || ok && strings.Contains(e.Remedy, "delete the quarantined item") {
+		if !wanted || errors.Is(err, fault.StateConflict) { // it has continued elsewhere; the next read shows whether that lost anything
 			w.t.Logf("    deleting %s from the quarantine of %s: %v", item.ID, h.ID, err)
 			_, err = w.API.DeleteQuarantined(ctx, h.ID, item.ID)
 		}

@@ -17,13 +17,14 @@ import (
 // withoutResult matches the commands that TestEveryChangePrintsJSON does not run.
 var withoutResult = regexp.MustCompile(`^(` + strings.Join([]string{
 	// These change nothing.
-	`.* (list|info|show|logs|wait)|(schedule|completion) .*|help|audit|usage|doctor|env|sim|image inspect|run (diff|egress)|sandbox (metrics|egress|ssh-config)|model test`,
+	`.* (list|info|show|logs|wait)|(schedule|completion) .*|help|audit|usage|doctor|env|sim|image inspect|run (diff|egress)|sandbox (metrics|egress|ssh-config)|model test|encryption-key status`,
 	`tpl (status|watch|build-status|build-watch|receipt|render)`,
 	// These are servers, or their output is that of another program.
 	`up|master|templatecenter|cubelet|proxy|e2b|cloud|controller|mcp|sandbox (port-forward|ssh)|(run|workspace) shell|workspace exec`,
 	// These need a whole machine, a dead host, Debian's archive, an earlier runtime or the controller's lease.
 	`install|uninstall|host remove|volume restore|tpl starter|runtime retire|ctl .*`,
-	`run publish`, // needs a forge; TestPublish checks its JSON
+	`encryption-key reset`, // needs a lost key
+	`run publish`,          // needs a forge; TestPublish checks its JSON
 }, "|") + `)$`)
 
 // changes has one command on each line. NAME=field in front saves a field of its result as $NAME,
@@ -110,6 +111,10 @@ login $MASTER --ca-file $CA
 logout
 certs ca --dir ca
 certs issue --dir ca --controller east
+upgrade finalize
+encryption-key rotate
+recover
+verify --quick
 support-bundle support.tar.gz
 backup backup.tar.zst
 restore backup.tar.zst --data-dir restored

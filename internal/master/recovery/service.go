@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/masterkey"
+	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
@@ -29,9 +30,9 @@ type Service struct {
 // Routes returns the routes of the installation.
 func (svc *Service) Routes() []httpapi.Route {
 	return httpapi.Tagged("installation",
-		httpapi.Operator.Route("GET", "/cube/installation", "Get the installation's ID and format, and the reasons why nothing is deleted.", httpapi.NoBody(svc.serveGet)),
-		httpapi.Operator.Route("POST", "/cube/installation/finalize", "Allow formats that the previous release cannot read.", httpapi.NoBody(svc.serveFinalize)),
-		httpapi.Operator.Route("POST", "/cube/installation/recover", "Adopt durable state that is newer than the database, and allow deletions again.", httpapi.JSON(httpapi.Strict, svc.serveRecover)),
+		httpapi.Operator.Route("GET", roleapi.PathInstallation, "Get the installation's ID and format, and the reasons why nothing is deleted.", httpapi.NoBody(svc.serveGet)),
+		httpapi.Operator.Route("POST", roleapi.PathFinalize, "Allow formats that the previous release cannot read.", httpapi.NoBody(svc.serveFinalize)),
+		httpapi.Operator.Route("POST", roleapi.PathRecover, "Adopt durable state that is newer than the database, and allow deletions again.", httpapi.JSON(httpapi.Strict, svc.serveRecover)),
 	)
 }
 

@@ -45,8 +45,8 @@ func (svc *Service) Run(ctx context.Context) { _ = svc.holder.Run(ctx) } // it l
 func (svc *Service) Routes() []httpapi.Route {
 	return httpapi.Tagged("secrets",
 		httpapi.Operator.Route("GET", roleapi.PathEncryptionKey, "Get the encryption key's ID, and the processes that have it.", httpapi.NoBody(svc.serveStatus)),
-		httpapi.Operator.Route("POST", roleapi.PathEncryptionKey+"/rotate", "Switch to a new encryption key.", httpapi.JSON(httpapi.Strict, svc.serveRotate)),
-		httpapi.Operator.Route("POST", roleapi.PathEncryptionKey+"/reset", "Give up a lost encryption key.", httpapi.JSON(httpapi.Strict, svc.serveReset)),
+		httpapi.Operator.Route("POST", roleapi.PathRotateKey, "Switch to a new encryption key.", httpapi.JSON(httpapi.Strict, svc.serveRotate)),
+		httpapi.Operator.Route("POST", roleapi.PathResetKey, "Give up a lost encryption key.", httpapi.JSON(httpapi.Strict, svc.serveReset)),
 	)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/masterkey"
 	"github.com/paddock-dev/paddock/internal/master/templates"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
+	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 	"github.com/paddock-dev/paddock/internal/verification"
@@ -28,7 +29,7 @@ type Service struct {
 
 // Routes returns the route of a page.
 func (svc Service) Routes() []httpapi.Route {
-	return httpapi.Tagged("overview", httpapi.Operator.Route("POST", "/cube/verify", "Check and repair the next page of the installation's stored data.",
+	return httpapi.Tagged("overview", httpapi.Operator.Route("POST", roleapi.PathVerify, "Check and repair the next page of the installation's stored data.",
 		httpapi.Handler{Serve: httpapi.OrError(svc.serve), Out: openapi.JSON(client.VerifyResponse{})}, verification.Params...))
 }
 

@@ -136,6 +136,7 @@ func backupAndStoreOnly(c *cluster) {
 	c.Must("snapshot", "delete", unwanted)
 
 	c.Hosts[0].Wipe()
+	c.Master.Kill()
 	stored := c.storedFiles(".manifest")
 	c.restore(backup, rig.Impatient, "PADDOCK_DURABLE_RETENTION=1ms")
 	c.awaitSuspension("saved state", "artifact", "host1")

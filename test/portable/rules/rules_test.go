@@ -38,7 +38,9 @@ func TestFailures(t *testing.T) {
 }
 
 func unavailableStore(c *cluster) {
-	c.Check(os.WriteFile(c.stateDir(), nil, 0o600))
+	c.Master.Kill()
+	c.Check(errors.Join(os.RemoveAll(c.stateDir()), os.WriteFile(c.stateDir(), nil, 0o600)))
+	c.Master.Start()
 	id := c.createOnFirst(rig.Template)
 	c.failsWith(c.pauseDurably(id), "not_durable", "host0")
 	c.Check(c.is(id, "PAUSED host0 FAILED"))

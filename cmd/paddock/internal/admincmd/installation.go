@@ -27,7 +27,7 @@ func checkInstallation(ctx context.Context, a *cli.App) []finding {
 	}
 	list := []finding{format}
 	for _, s := range own.Suspensions {
-		list = append(list, newFinding("database", false, s.Message, "run `paddock recover --dry-run`"))
+		list = append(list, finding{Check: "database", Detail: s.Message, Remedy: "`paddock recover --dry-run` shows what a recovery would do"})
 	}
 	return list
 }

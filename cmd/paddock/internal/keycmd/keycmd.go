@@ -49,7 +49,7 @@ as workspace_api.previous_encryption_key. Afterwards the new key alone suffices.
 			if err != nil {
 				return err
 			}
-			cli.Printf(a.Stderr, "the encryption key is now %s; keep a copy of it, because earlier backups lack it\n", s.KeyID)
+			cli.Printf(a.Stderr, "rotated to the key with ID %s; earlier backups lack it, so save the key itself: secrets/encryption-key, or workspace_api.encryption_key\n", s.KeyID)
 			return show(a, awaitHolders(c.Context(), api, s), nil)
 		}),
 	}
