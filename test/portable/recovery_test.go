@@ -83,6 +83,9 @@ func (u *user) rewindDatabase(*rig.Host) {
 	age := u.rng.IntN(len(u.backups))
 	u.t.Logf("    the backup is %d rounds old", age)
 	u.restore(u.backups[len(u.backups)-1-age])
+	for _, h := range u.Hosts {
+		h.ForgetStart()
+	}
 	for _, other := range u.users {
 		other.note(history.Restored, 0)
 	}

@@ -44,7 +44,7 @@ func check(t *testing.T, err error) {
 func TestDependencies(t *testing.T) {
 	for pkg, allowed := range map[string][]string{
 		"client": {
-			module + "/client", module + "/internal/platform/apicall", module + "/internal/fault",
+			module + "/client", module + "/internal/platform/apicall", module + "/internal/fault", module + "/internal/platform/backoff",
 		},
 		"client/workspaces": {
 			module + "/client", module + "/internal/platform/apicall", module + "/internal/fault", module + "/internal/platform/backoff",

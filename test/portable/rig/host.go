@@ -155,6 +155,9 @@ func (h *Host) Wipe() {
 	h.c.Check(os.RemoveAll(h.DataDir))
 }
 
+// ForgetStart lets Await accept an earlier registration, which a restored database has.
+func (h *Host) ForgetStart() { h.started = time.Time{} }
+
 // Await waits until the master shows that health for the latest cubelet of the host.
 func (h *Host) Await(health string) {
 	h.c.tb.Helper()
