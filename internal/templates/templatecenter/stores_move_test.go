@@ -61,7 +61,7 @@ func TestFailedMoveKeepsStoreRecord(t *testing.T) {
 	r.start()
 	wantFault(t, r.stat(built.ArtifactID), fault.BytesElsewhere)
 	r.stop()
-	must(t, os.Rename(dir, filepath.Join(t.TempDir(), "gone"))) // atomic, because a center may be writing its mark
+	must(t, os.RemoveAll(dir))
 	must(t, os.Rename(dir+".aside", dir))
 	r.start()
 	// If the data was copied but not recorded, the next call records it.
