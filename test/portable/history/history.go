@@ -84,7 +84,8 @@ func (r *register) apply(e Event) error {
 	case Exposed:
 		r.exposed = true
 	case Restored:
-		if r.exposed { // with both the host and the database lost, no record of the later writes may remain
+		if r.exposed { // with both the host and the database lost, no record of later writes and generations may remain
+			r.holders, r.routed = map[int64]string{}, 0
 			r.oldest, r.rewound = max(r.stored, 0), true
 		}
 	case Consented, Lost:

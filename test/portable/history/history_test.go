@@ -40,3 +40,20 @@ func TestCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreExcusesOnlyWhatALostHostHad(t *testing.T) {
+	before := []Event{{Kind: Wrote, Value: 1}, {Kind: Durable}, {Kind: Routed, Value: 3, Host: "a"}, {Kind: Wrote, Value: 2}}
+	for _, c := range []struct {
+		after []Event
+		want  error
+	}{
+		{[]Event{{Kind: Exposed}, {Kind: Restored}, {Kind: Routed, Value: 3, Host: "b"}, {Kind: Read, Value: 1}}, nil},
+		{[]Event{{Kind: Exposed}, {Kind: Restored}, {Kind: Read}}, ErrDurableLost},
+		{[]Event{{Kind: Restored}, {Kind: Read, Value: 1}}, ErrStaleRead},
+		{[]Event{{Kind: Restored}, {Kind: Routed, Value: 3, Host: "b"}}, ErrTwoHolders},
+	} {
+		if err := Check(append(before[:len(before):len(before)], c.after...)); !errors.Is(err, c.want) {
+			t.Errorf("%v: got %v, want %v", c.after, err, c.want)
+		}
+	}
+}
