@@ -10,8 +10,8 @@ import (
 	"os"
 
 	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/dockerfiles/rig"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
 )
 
 func main() { bench.Main("bench/build", run) }

@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"github.com/paddock-dev/paddock/bench"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 func main() { bench.Main("bench/console", run) }

@@ -10,7 +10,7 @@ import (
 	"os"
 
 	"github.com/paddock-dev/paddock/bench"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 type options struct{ rounds, burst, stored int }

@@ -11,8 +11,8 @@ import (
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/bench/workload"
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/e2b/rig"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
 )
 
 //go:embed client.mjs

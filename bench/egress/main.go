@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 type options struct {

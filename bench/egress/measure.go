@@ -8,7 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 // load runs test/egress/load in the sandbox, and returns its rate.

@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/bench"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 type options struct {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client/workspaces"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/test/cluster"
 	projects "github.com/paddock-dev/paddock/test/real/rig"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
 

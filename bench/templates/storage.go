@@ -20,8 +20,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
 	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/test/cluster"
 	dockerfiles "github.com/paddock-dev/paddock/test/dockerfiles/rig"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
 )
 
 // Each template adds a file of random data to each of these directories, 1 MB in all.

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 func TestBuilds(t *testing.T) {

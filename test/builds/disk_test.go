@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 func TestDiskSizes(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
 

@@ -12,9 +12,9 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/e2b/rig"
 	egress "github.com/paddock-dev/paddock/test/egress/rig"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	e2bapi "github.com/paddock-dev/paddock/internal/frontends/e2b"
 	"github.com/paddock-dev/paddock/internal/sandboxes/guest"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 type response struct {

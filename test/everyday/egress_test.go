@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/egress/rig"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/mockmodel"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
 )
 
 // step is a command, and a pattern that its output must match before the model goes on.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/client/workspaces"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
 

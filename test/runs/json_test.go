@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 // withoutResult matches the commands that TestEveryChangePrintsJSON does not run.

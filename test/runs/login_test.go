@@ -18,7 +18,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/scriptagent"
 	"github.com/paddock-dev/paddock/test/service"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 // The tests of internal/workspaces/node run on the host's kernel. These repeat what depends on the sandbox's.

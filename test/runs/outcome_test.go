@@ -3,7 +3,7 @@ package runs
 import (
 	"testing"
 
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 // unfinishedTurns checks turns that the agent ends without an error, and without finishing.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/mockmodel"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )

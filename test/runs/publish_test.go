@@ -10,8 +10,8 @@ import (
 
 	"github.com/paddock-dev/paddock/client/workspaces"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/mockforge"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
 

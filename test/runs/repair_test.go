@@ -3,7 +3,7 @@ package runs
 import (
 	"testing"
 
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 // repairedRunDelivers hides a committed file from git, so that no bundle can be made.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 // secretsOf returns the cluster's model key and Git password, in the forms in which they travel.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/client/workspaces"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 // finish waits for an operation, and ends the test unless it reaches the state.

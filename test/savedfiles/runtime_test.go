@@ -10,7 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
 

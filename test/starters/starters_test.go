@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/e2b/rig"
-	"github.com/paddock-dev/paddock/test/runs/cluster"
 )
 
 func TestMissingStarterAndBadInput(t *testing.T) {
