@@ -2,6 +2,8 @@
 # Sourced after lib.sh.
 export DEBIAN_FRONTEND=noninteractive
 DEBIAN_KEYRING=/usr/share/keyrings/debian-archive-keyring.gpg
+# The release from which QEMU and the guest kernel come. It must still get security updates.
+DEBIAN_SUITE=trixie DEBIAN_VERSION=13
 
 lists_updated=
 update_lists() {
@@ -77,36 +79,56 @@ launcher() {
 	mv "$script.new" "$script"
 }
 
-# source_notice DEB...: prints where the source code of these packages is.
-source_notice() {
+# describe_packages DIR DEB...: writes DIR/SOURCE, which says where the source code of these
+# packages is, and DIR/packages, which lists them for the SBOM in the format of dpkg's status file.
+describe_packages() {
 	local deb
-	echo "These files come from Debian's packages. See the file copyright for their licenses."
-	echo "Their complete source code is at:"
-	echo
-	for deb; do dpkg-deb --show --showformat '${source:Package} (= ${source:Version}),${Built-Using}\n' "$deb"; done |
-		tr , '\n' | sed -n 's|^ *\(.*\) (= \(.*\))|https://snapshot.debian.org/package/\1/\2/|p' | sort -u
+	{
+		echo "These files come from Debian's packages. See the file copyright for their licenses."
+		echo "Their complete source code is at:"
+		echo
+		for deb in "${@:2}"; do dpkg-deb --show --showformat '${source:Package} (= ${source:Version}),${Built-Using}\n' "$deb"; done |
+			tr , '\n' | sed -n 's|^ *\(.*\) (= \(.*\))|https://snapshot.debian.org/package/\1/\2/|p' | sort -u
+	} >"$1/SOURCE"
+	for deb in "${@:2}"; do
+		dpkg-deb --field "$deb" Package Source Version Architecture Maintainer
+		printf 'Status: install ok installed\n\n'
+	done >"$1/packages"
 }
 
-# use_debian DIR [SUFFIX...]: points apt, for the rest of this shell, at Debian, with its lists in DIR.
-# That is the machine's own mirror and release, or Debian 12 on another system, such as Ubuntu.
-# Each SUFFIX is appended to the release's name, and adds that suite.
+# machine_mirror LABEL DEFAULT: prints the address from which this machine's apt gets that archive.
+machine_mirror() {
+	apt-get indextargets --format '$(REPO_URI) $(LABEL)' 'Created-By: Packages' |
+		awk -v label="$1" -v uri="$2" 'NF == 2 && $2 == label && !found++ { uri = $1 } END { print uri }'
+}
+
+# use_debian DIR: points apt, for the rest of this shell, at DEBIAN_SUITE and its security updates,
+# whatever this machine runs. The lists go into DIR. The keys are Paddock's, because a machine's may be too old.
 use_debian() {
-	local dir=$1 source suffix
-	source=$(apt-get indextargets --format '$(ORIGIN) $(COMPONENT) $(RELEASE) $(CODENAME) $(REPO_URI)' 'Created-By: Packages' |
-		awk '$1 == "Debian" && $2 == "main" && $3 !~ /-/ && !found++ { print $5, $4 }')
+	local dir=$1 main security
+	command -v apt-get >/dev/null || die "apt-get is missing, so Debian's packages cannot be downloaded"
+	main=${DEBIAN_MIRROR:-$(machine_mirror Debian http://deb.debian.org/debian)}
+	security=${DEBIAN_SECURITY_MIRROR:-$(machine_mirror Debian-Security http://deb.debian.org/debian-security)}
 	mkdir -p "$dir/lists/partial"
-	for suffix in "${2:-}" "${@:3}"; do
-		echo "deb [signed-by=$DEBIAN_KEYRING] ${source:-${DEBIAN_MIRROR:-http://deb.debian.org/debian} bookworm}$suffix main"
-	done >"$dir/sources.list"
+	cat "$ROOT"/internal/templates/starter/debian/keys/*.gpg >"$dir/keys.gpg"
+	{
+		echo "deb [signed-by=$dir/keys.gpg] $main $DEBIAN_SUITE main"
+		[ "$security" = none ] || echo "deb [signed-by=$dir/keys.gpg] $security $DEBIAN_SUITE-security main"
+	} >"$dir/sources.list"
 	cat >"$dir/apt.conf" <<-EOF
 		Dir::Etc::SourceList "$dir/sources.list";
 		Dir::Etc::SourceParts "/dev/null";
+		Dir::Etc::Preferences "/dev/null";
+		Dir::Etc::PreferencesParts "/dev/null";
 		Dir::State::Lists "$dir/lists";
 		Dir::State::Status "/dev/null";
 		Dir::Cache "$dir";
 		APT::Sandbox::User "root";
 		APT::Update::Error-Mode "any";
+		Acquire::Languages "none";
+		Binary::apt-get::APT::Default-Release "";
+		Binary::apt-cache::APT::Default-Release "";
 	EOF
 	export APT_CONFIG=$dir/apt.conf
-	quiet "package lists of Debian${2:-}" apt-get update -q
+	quiet "package lists of Debian $DEBIAN_VERSION" apt-get update -q
 }

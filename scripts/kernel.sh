@@ -13,10 +13,9 @@ cd "$work"
 
 # The versioned package leaves the archive when the ABI changes; the metapackage
 # always depends on the current one.
-apt-get update -q
-[ -n "$(apt-cache show linux-image-cloud-amd64 2>/dev/null)" ] || use_debian "$work/apt"
+use_debian "$work/apt"
 package=$(apt-cache depends linux-image-cloud-amd64 | sed -n 's/^ *Depends: \(linux-image-.*\)/\1/p')
-[ -n "$package" ] || die "apt has no linux-image-cloud-amd64: see docs/guides/runtimes.md for using another kernel"
+[ -n "$package" ] || die "apt has no linux-image-cloud-amd64: see docs/guides/microvm.md for using another kernel"
 version=${package#linux-image-}
 apt-get download -q "$package"
 dpkg-deb -x ./*.deb tree
@@ -62,4 +61,6 @@ mkdir -p "$out"
 rm -rf "$out/version" "$out/modules" "$out/on-demand" "$out/lib"
 mv "$work/modules" "$work/on-demand" "$work/host/lib" "$out/"
 install -m 644 "$work/tree/boot/vmlinuz-$version" "$out/vmlinuz"
+install -m 644 "$work/tree/usr/share/doc/$package/copyright" "$out/"
+describe_packages "$out" "$work"/*.deb
 echo "$version" >"$out/version" # last: setup.sh takes it to mean complete

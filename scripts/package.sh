@@ -46,22 +46,12 @@ make_deb() { with_nfpm deb; }
 make_rpm() { with_nfpm rpm; }
 make_tar() { archive -C "$work" "${staged##*/}" | gzip -n >"$out/paddock-$VERSION-linux-$ARCH.tar.gz"; }
 
-# kernel_notices DIR: adds the license and the source notice to a kernel of kernel.sh.
-kernel_notices() (
-	package=linux-image-$(cat "$1/version")
-	apt-cache show "$package" &>/dev/null || use_debian "$work/apt"
-	quiet "license of the kernel" env -C "$work" apt-get download -q "$package"
-	dpkg-deb --fsys-tarfile "$work/$package"_*.deb | tar -xO "./usr/share/doc/$package/copyright" >"$1/copyright"
-	source_notice "$work/$package"_*.deb >"$1/SOURCE"
-)
-
 # stage_microvm DIR: fills DIR with bin/microvm and bin/qemu. Like the image's base, they are kept for a week.
 stage_microvm() {
 	local cache=$ROOT/.cache/package-microvm part
 	[ -n "$(find "$cache" -maxdepth 0 -mtime -7 2>/dev/null)" ] || rm -rf "$cache"
 	unpack_with kernel.sh "$cache/microvm" linux-image-cloud-amd64
-	[ "$cache/microvm/SOURCE" -nt "$cache/microvm/stamp" ] || kernel_notices "$cache/microvm"
-	unpack_with qemu.sh "$cache/qemu" "qemu-system-x86 of Debian's backports"
+	unpack_with qemu.sh "$cache/qemu" qemu-system-x86
 	mkdir -p "$1/bin"
 	tar -c -C "$cache" --exclude=stamp --exclude=microvm/lib microvm qemu | tar -x -C "$1/bin" # lib/ is for tests
 	# Debian's copyright files refer to these texts.
@@ -119,6 +109,11 @@ make_sbom() {
 	[ "${CONSOLE:-}" = off ] || cp "$ROOT/web/package-lock.json" "$work/sbom/"
 	# Syft finds no version for the patched gVisor, and does not see the bundled one.
 	(cd "$ROOT/tools" && cp --parents runsc/go.mod runsc/previous/go.mod "$work/sbom/")
+	if has_microvm; then # scanners need the release to look up a Debian package
+		mkdir -p "$work"/sbom/{etc,var/lib/dpkg}
+		cat "$staged_microvm"/bin/*/packages >"$work/sbom/var/lib/dpkg/status"
+		printf 'ID=debian\nVERSION_ID=%s\n' "$DEBIAN_VERSION" >"$work/sbom/etc/os-release"
+	fi
 	SYFT_CHECK_FOR_APP_UPDATE=false SYFT_GOLANG_USE_PACKAGES_LIB=false \
 		syft scan --quiet "dir:$work/sbom" --source-name paddock --source-version "$VERSION" \
 		--output "spdx-json=$out/paddock-$VERSION-linux-$ARCH.spdx.json"
@@ -184,7 +179,7 @@ if [[ ${kinds[*]} =~ deb|rpm|tar|image|sbom ]]; then
 	stage "$staged"
 	[[ -f $console/index.html || ${BIN:-} || ${CONSOLE:-} = off ]] || die "the web console was not built: set CONSOLE=off to package Paddock without it"
 fi
-if has_microvm && [[ ${kinds[*]} =~ microvm|image ]]; then stage_microvm "$staged_microvm"; fi
+if has_microvm && [[ ${kinds[*]} =~ microvm|image|sbom ]]; then stage_microvm "$staged_microvm"; fi
 for kind in "${kinds[@]}"; do
 	began=$SECONDS
 	"make_$kind" >"$work/log" # not through quiet, which would turn errexit off

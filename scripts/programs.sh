@@ -86,15 +86,15 @@ provide_new_e2fsck() {
 		ln -sf "$(command -v e2fsck)" "$e2fsck"
 		return
 	fi
-	update_lists e2fsprogs
 	(
 		lists=$(mktemp -d)
 		trap 'rm -rf "$lists"' EXIT
-		use_debian "$lists" -backports
-		extract "$TOOLS/debian/e2fsprogs" e2fsprogs libext2fs2 libcom-err2
+		use_debian "$lists"
+		extract "$TOOLS/debian/e2fsprogs" e2fsprogs libext2fs2t64 libcom-err2 libblkid1 libuuid1 libc6
 	)
-	launcher e2fsprogs/e2fsck e2fsprogs "$(find "$TOOLS/debian/e2fsprogs" -path '*/sbin/e2fsck' -printf %P)"
-	is_new_e2fsck "$e2fsck" || die "Debian's backports have no e2fsprogs 1.47.2 or newer"
+	# It needs a newer C library than this machine may have, and so that library's loader.
+	launcher e2fsprogs/e2fsck e2fsprogs "$(find "$TOOLS/debian/e2fsprogs" -type f -name 'ld-linux*.so.*' -printf %P)" '"$root/usr/sbin/e2fsck" "$@"'
+	is_new_e2fsck "$e2fsck" || die "the e2fsck of Debian $DEBIAN_VERSION does not run here"
 }
 
 is_new_e2fsck() {
@@ -102,10 +102,10 @@ is_new_e2fsck() {
 	version=$("$1" -V 2>&1 | awk 'NR == 1 { print $2 }') && printf '%s\n' 1.47.2 "$version" | sort -CV
 }
 
-# unpack_with SCRIPT DIR WHAT: fills DIR with scripts/SCRIPT, once for each version of that script.
+# unpack_with SCRIPT DIR WHAT: fills DIR with scripts/SCRIPT, once for each version of that script and its sources.
 unpack_with() {
 	local script=$ROOT/scripts/$1 dir=$2 stamp
-	stamp=$(sha256sum <"$script" | cut -c1-16)
+	stamp=$(cat "$script" - <<<"$DEBIAN_SUITE ${DEBIAN_SECURITY_MIRROR:-}" | sha256sum | cut -c1-16)
 	[ "$(cat "$dir/stamp" 2>/dev/null)" != "$stamp" ] || return 0
 	say "unpacking into ${dir#"$ROOT"/}, without installing: $3"
 	quiet "$3" "$script" "$dir"
@@ -115,13 +115,11 @@ unpack_with() {
 # provide_microvm puts a kernel into bin/microvm, and QEMU into bin/qemu unless the machine's is new enough.
 provide_microvm() {
 	unpack_with kernel.sh "$ROOT/bin/microvm" linux-image-cloud-amd64
-	is_new_qemu qemu-system-x86_64 || unpack_with qemu.sh "$ROOT/bin/qemu" "qemu-system-x86 of Debian's backports"
+	# Paddock prefers bin/qemu, so one that exists is kept current.
+	[ ! -e "$ROOT/bin/qemu" ] && is_new_qemu qemu-system-x86_64 || unpack_with qemu.sh "$ROOT/bin/qemu" qemu-system-x86
 }
 
-is_new_qemu() {
-	local version
-	version=$("$1" --version 2>/dev/null | awk 'NR == 1 { print $4 }') && printf '%s\n' 10 "$version" | sort -CV
-}
+is_new_qemu() { "$1" -machine help 2>/dev/null | grep '^pc-q35-10\.0 ' >/dev/null; }
 
 # provide_node22 puts Node 22.19 or newer, which E2B's newest SDK needs, into
 # .tools/node22: the machine's if it is that new, else conda-forge's.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Unpacks QEMU from Debian's backports with its firmware and all of its libraries. DIR can
+# Unpacks Debian's current QEMU with its firmware and all of its libraries. DIR can
 # be moved, also to another distribution, and any user can run DIR/qemu-system-x86_64.
 # Nothing is installed on this machine. Run it again to update QEMU.
 # usage: qemu.sh DIR
@@ -11,11 +11,9 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 
-update_lists qemu-system-x86
-use_debian "$work/apt" -backports ""
-backports=$(awk 'NR == 1 { print $4 }' apt/sources.list)
-plan=$(LC_ALL=C apt-get install --simulate --no-remove --no-install-recommends --target-release "$backports" qemu-system-x86 2>&1) ||
-	die "apt cannot provide QEMU from $backports"$'\n'"$plan"
+use_debian "$work/apt"
+plan=$(LC_ALL=C apt-get install --simulate --no-remove --no-install-recommends qemu-system-x86 2>&1) ||
+	die "apt cannot provide QEMU from Debian $DEBIAN_VERSION"$'\n'"$plan"
 mapfile -t packages < <(awk '$1 == "Inst" && $2 ~ /^(z?lib|qemu-system-|seabios|gcc-.*-base)/ { print $2 "=" substr($3, 2) }' <<<"$plan")
 apt-get download -q "${packages[@]}"
 mkdir tree
@@ -37,7 +35,7 @@ while read -r name arrow path _; do
 	take "$path" "lib/$name"
 done <needed
 take "$(find tree -name libgcc_s.so.1)" lib/libgcc_s.so.1 # the C library loads it when a thread exits
-for file in tree/usr/share/{seabios/bios{,-256k,-microvm}.bin,qemu/{kvmvapic.bin,linuxboot{,_dma}.bin,pvh.bin,qboot.rom}}; do
+for file in tree/usr/share/{seabios/bios{,-256k,-microvm}.bin,qemu/{kvmvapic.bin,linuxboot_dma.bin,pvh.bin,qboot.rom}}; do
 	take "$file" "firmware/${file##*/}"
 done
 cat >new/qemu-system-x86_64 <<'EOF'
@@ -46,7 +44,7 @@ exec "${0%/*}/libexec/qemu-system-x86_64" --inhibit-cache --library-path "${0%/*
 EOF
 
 mapfile -t used < <(grep -lFxf taken ./*.files)
-source_notice "${used[@]%.files}" >new/SOURCE
+describe_packages new "${used[@]%.files}"
 for deb in "${used[@]%.files}"; do
 	name=$(dpkg-deb -f "$deb" Package)
 	printf '\n======== %s ========\n\n' "$name"
@@ -54,7 +52,7 @@ for deb in "${used[@]%.files}"; do
 done >new/copyright
 chmod -R a=,u+rwX,go+rX new
 chmod 755 new/qemu-system-x86_64 new/libexec/*
-is_new_qemu new/qemu-system-x86_64 || die "$backports has no QEMU 10 or newer that runs here"
+is_new_qemu new/qemu-system-x86_64 || die "the QEMU of Debian $DEBIAN_VERSION does not run here, or lacks the machine type pc-q35-10.0"
 
 mkdir -p "$(dirname "$out")"
 rm -rf "$out"

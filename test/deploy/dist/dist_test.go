@@ -68,7 +68,7 @@ func TestEveryFormatHoldsTheSamePrograms(t *testing.T) {
 func TestTheSBOMListsWhatIsShipped(t *testing.T) {
 	needPackage(t)
 	listed := "\n" + shell(t, ".", `jq -r '.packages[] | "\(.name) \(.versionInfo)"' "$PADDOCK_DIST"/*-linux-amd64.spdx.json`)
-	for _, want := range []string{"gvisor.dev/gvisor v0.0.0-", "google.golang.org/grpc v", "stdlib go", "react "} {
+	for _, want := range []string{"gvisor.dev/gvisor v0.0.0-", "google.golang.org/grpc v", "stdlib go", "react ", "qemu-system-x86 1:", "linux-image-", "libc6 2."} {
 		if !strings.Contains(listed, "\n"+want) {
 			t.Errorf("the SBOM lacks %q", want)
 		}
