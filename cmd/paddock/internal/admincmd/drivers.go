@@ -41,8 +41,8 @@ func describeMicroVM(c config.MicroVM, h microvm.Host) []finding {
 	if !h.Complete {
 		list = append(list, finding{
 			Check:  "microvm features",
-			Detail: fmt.Sprintf("QEMU %s is older than 10, so these are unavailable: pause, snapshot, clone, rollback, commit, autosave, volumes, warm pools and booted templates", h.Version),
-			Remedy: installMicroVM + ", or set cubelet.microvm.qemu to QEMU 10 or newer",
+			Detail: fmt.Sprintf("QEMU %s lacks the machine type %s, so these are unavailable: pause, snapshot, clone, rollback, commit, autosave, volumes, warm pools and booted templates", h.Version, microvm.MachineType),
+			Remedy: installMicroVM + ", or set cubelet.microvm.qemu to a QEMU 10 or newer that has it",
 		})
 	}
 	const check, emulated = "microvm accelerator", "microVMs use emulation, which is slow and not a security boundary: "

@@ -1,27 +1,21 @@
 package microvm
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
-// completeMajor is the first version of QEMU with which the driver saves machines. In 7.2, a clone can
-// damage the memory that it shares.
-const completeMajor = 10
+// MachineType is the virtual hardware of machines that can be saved. QEMU has it since version 10, except in
+// Red Hat's builds. In 7.2, a clone can damage the memory that it shares.
+const MachineType = "pc-q35-10.0"
 
 // Host describes the QEMU of this machine.
 type Host struct {
@@ -29,7 +23,7 @@ type Host struct {
 	Complete bool   // it can save and restore machines
 	Accel    string // kvm or tcg
 	NoKVM    error  // why the setting auto chose tcg
-	cpu      []string
+	cpu      processor
 }
 
 // runtime names the virtual hardware and the format of a memory image. It is empty if there can be none.
@@ -44,7 +38,7 @@ func (h Host) runtime() string {
 func (d *Driver) Versions() []string { return strings.Fields(d.Host.runtime()) }
 
 // CPUFeatures implements runtime.Portable.
-func (d *Driver) CPUFeatures() []string { return d.Host.cpu }
+func (d *Driver) CPUFeatures() []string { return d.Host.cpu.Features }
 
 // Installed returns an error that names the first program or file that is missing.
 func Installed(cfg config.MicroVM) error {
@@ -83,58 +77,4 @@ func Inspect(ctx context.Context, cfg config.MicroVM) (Host, error) {
 	h, err := inspect(ctx, cfg.QEMU, "tcg")
 	h.NoKVM = noKVM
 	return h, err
-}
-
-func inspect(ctx context.Context, qemu, accel string) (Host, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
-	defer cancel()
-	h := Host{Accel: accel}
-	var out, errs bytes.Buffer
-	run := func(command []string) error {
-		c := child.Command(ctx, command[0], slices.Concat(command[1:], h.boardArgs(0), []string{"-m", "16", "-qmp", "stdio"})...)
-		c.Stdout, c.Stderr, c.Env = &out, &errs, qemuEnv()
-		in, err := c.StdinPipe() // stays open, because QEMU drops its queued commands at the end of the input
-		if err == nil {
-			_, err = io.WriteString(in, `{"execute":"qmp_capabilities"} {"execute":"query-version"}
-				{"execute":"query-cpu-model-expansion","arguments":{"type":"static","model":{"name":"max"}}} {"execute":"quit"}`+"\n")
-		}
-		if err != nil {
-			return err
-		}
-		return c.Run()
-	}
-	var err error
-	if os.Geteuid() == 0 {
-		err = confined(qemu, accel, firstUID, run)
-	} else {
-		err = run([]string{qemu})
-	}
-	if err != nil {
-		return h, fmt.Errorf("QEMU does not start with accelerator %s: %w: %s", accel, err, fault.ClipEnd(strings.Join(strings.Fields(errs.String()), " "), 300))
-	}
-	var all struct { // the replies, merged
-		Return struct {
-			QEMU  struct{ Major, Minor, Micro int }
-			Model struct{ Props map[string]any }
-		}
-	}
-	for replies := json.NewDecoder(&out); replies.More(); {
-		if err := replies.Decode(&all); err != nil {
-			return h, fmt.Errorf("the output of %s: %w", qemu, err)
-		}
-	}
-	v := all.Return.QEMU
-	if v.Major == 0 {
-		return h, fmt.Errorf("%s does not report a version of QEMU", qemu)
-	}
-	h.Version, h.Complete = fmt.Sprintf("%d.%d.%d", v.Major, v.Minor, v.Micro), v.Major >= completeMajor
-	for name, value := range all.Return.Model.Props {
-		if name == "vendor" {
-			h.cpu = append(h.cpu, fmt.Sprint(accel, ":", value))
-		} else if value == true && !slices.ContainsFunc(hiddenFeatures, func(hidden string) bool { return strings.HasPrefix(name, hidden) }) {
-			h.cpu = append(h.cpu, accel+":"+name)
-		}
-	}
-	slices.Sort(h.cpu)
-	return h, nil
 }

@@ -27,11 +27,11 @@ var imageFiles = []string{manifestFile, devicesFile, memoryFile, diskFile}
 
 // image is a saved machine. Its exported fields are in manifestFile.
 type image struct {
-	dir         string
-	Runtime     string   `json:"runtime"`
-	CPU         []string `json:"cpu_features"`
-	Shape       shape    `json:"shape"`
-	PagesOffset int64    `json:"pages_offset"` // in memoryFile
+	dir     string
+	Runtime string `json:"runtime"`
+	processor
+	Shape       shape `json:"shape"`
+	PagesOffset int64 `json:"pages_offset"` // in memoryFile
 	// Disks has the fingerprints of the template and the volumes, parts of which are cached in the memory.
 	Disks []string `json:"disks"`
 }
@@ -46,7 +46,7 @@ func (i *image) worthMapping() bool {
 
 // writeImage saves the machine in dir, and leaves it stopped.
 func (m *machine) writeImage(ctx context.Context, r record, dir string) error {
-	i := image{dir: dir, Runtime: r.Runtime, CPU: r.CPU, Shape: r.Shape}
+	i := image{dir: dir, Runtime: r.Runtime, processor: r.processor, Shape: r.Shape}
 	f, err := os.OpenFile(i.path(memoryFile), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -100,9 +100,12 @@ func (d *Driver) openImage(ctx context.Context, dir string, shared bool) (*image
 
 // checkFits returns why the machine that r describes cannot continue from i.
 func (i *image) checkFits(r record) error {
-	here := host.Restore{Runtimes: []string{r.Runtime}, CPUFeatures: r.CPU}
-	if why := here.Lacks(host.Needs{Runtime: i.Runtime, CPUFeatures: i.CPU}); why != "" {
+	here := host.Restore{Runtimes: []string{r.Runtime}, CPUFeatures: r.Features}
+	if why := here.Lacks(host.Needs{Runtime: i.Runtime, CPUFeatures: i.Features}); why != "" {
 		return fault.New(fault.MemoryIncompatible, "this host cannot restore the memory: %s", why)
+	}
+	if err := i.checkAddresses(r.processor); err != nil {
+		return err
 	}
 	if has, want := i.Shape, r.Shape; want.MemBytes != has.MemBytes || want.WritableBytes != has.WritableBytes || want.CPULimit > has.CPULimit {
 		return &fault.Error{
@@ -126,5 +129,5 @@ func (d *Driver) WrittenBy(dir string) string { return d.Needs(dir).Runtime }
 func (d *Driver) Needs(dir string) host.Needs {
 	var i image
 	_ = readJSON(filepath.Join(dir, manifestFile), &i) // a restore reports the damage
-	return host.Needs{Runtime: i.Runtime, CPUFeatures: i.CPU}
+	return host.Needs{Runtime: i.Runtime, CPUFeatures: i.Features}
 }

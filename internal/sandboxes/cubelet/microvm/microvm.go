@@ -97,7 +97,7 @@ func (d *Driver) Lacks(feature string) error {
 	}
 	return &fault.Error{
 		Code:    fault.Unsupported,
-		Message: fmt.Sprintf("driver microvm needs QEMU %d or newer for %s, and the host has QEMU %s", completeMajor, feature, d.Host.Version),
+		Message: fmt.Sprintf("driver microvm needs QEMU 10 or newer for %s, with the machine type %s, which the host's QEMU %s lacks", feature, MachineType, d.Host.Version),
 		Remedy:  "upgrade QEMU on the host and restart its cubelet, or use another driver",
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -25,25 +24,21 @@ const (
 	emulatedKernelArgs = " mitigations=off init_on_alloc=0 tsc=reliable"
 )
 
-// hiddenFeatures are nested virtualization, which would expose more of the host's kernel, and five-level paging.
-var hiddenFeatures = []string{"vmx", "svm", "la57"}
-
 // boardArgs describes a stopped machine without devices. The board is q35: QEMU's "microvm" board has no
 // versions, so its saved state need not load after an upgrade.
-func (h Host) boardArgs(memBytes int64) []string {
-	board, accel, cpu := "q35", h.Accel, "max,"+strings.Join(hiddenFeatures, "=off,")+"=off"
+func (h Host) boardArgs(memBytes int64, cpu processor) []string {
+	board, accel := "q35", h.Accel
 	if h.Complete {
-		board = "pc-q35-10.0"
+		board = MachineType
 	}
 	if accel == "tcg" {
 		accel += fmt.Sprint(",tb-size=", h.translationBytes(memBytes)>>20)
-		cpu += ",erms=off,fsrm=off" // emulated, these string instructions move one byte at a time
 	}
 	return []string{
 		"-S", "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",
 		"-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny",
 		"-machine", board + ",sata=off,smbus=off,smm=off,vmport=off,i8042=off,mem-merge=off,dump-guest-core=off",
-		"-accel", accel, "-cpu", cpu,
+		"-accel", accel, "-cpu", h.cpuOption(cpu),
 	}
 }
 
@@ -128,7 +123,7 @@ func (c *commandLine) addLinks(m *machine, tap, log *os.File) {
 	c.add("-chardev", "socket,id=control,fd=%d,server=on,wait=off", c.pass(c.own(listen(m.path(controlSocket)))))
 	c.add("-device", "virtserialport,chardev=control,name=%s", vminit.ControlPort)
 	c.add("-chardev", "socket,id=monitor,fd=%d,server=on,wait=off", c.pass(c.own(listen(m.path(monitorSocket)))))
-	c.add("-mon", "chardev=monitor,mode=control")
+	c.add("-qmp", "chardev:monitor")
 }
 
 // addMemory adds memory that is empty, or else a private mapping of an image that QEMU cannot write.
@@ -147,7 +142,7 @@ func (c *commandLine) addMemory(size int64, shared *image) {
 // launch starts QEMU inside the sandbox's cgroup, detached from this process. The machine continues from
 // an image or, if that is nil, boots.
 func (st *start) launch(ctx context.Context, from *image, volumes []runtime.Disk) error {
-	d, c := st.driver, &commandLine{args: st.driver.Host.boardArgs(st.sandbox.MemBytes)}
+	d, c := st.driver, &commandLine{args: st.driver.Host.boardArgs(st.sandbox.MemBytes, st.record.processor)}
 	defer c.close()
 	log := c.own(openLog(st.sandbox.Log))
 	c.add("-name", "%s", st.dir) // leak detection looks for this path

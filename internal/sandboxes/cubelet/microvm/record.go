@@ -14,9 +14,9 @@ import (
 
 // record describes a machine that has started.
 type record struct {
-	Shape   shape    `json:"shape"`
-	Runtime string   `json:"runtime"` // see Host.runtime
-	CPU     []string `json:"cpu_features"`
+	Shape   shape  `json:"shape"`
+	Runtime string `json:"runtime"` // see Host.runtime
+	processor
 
 	Template string   `json:"template"`
 	Volumes  []string `json:"volumes,omitempty"`

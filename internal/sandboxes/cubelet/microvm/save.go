@@ -92,7 +92,7 @@ func (d *Driver) Checkpoint(ctx context.Context, id, dir string, leaveRunning bo
 	wasFrozen := exists(filepath.Join(d.root, id, frozenFile))
 	err := d.useToSave(ctx, id, func(m *machine, r record) error {
 		if r.Runtime == "" {
-			return fault.New(fault.Unsupported, "sandbox %s: its memory cannot be saved, because a QEMU older than %d started it", id, completeMajor)
+			return fault.New(fault.Unsupported, "sandbox %s: its memory cannot be saved, because a QEMU without the machine type %s started it", id, MachineType)
 		}
 		if err := m.freeze(ctx); err != nil {
 			return err

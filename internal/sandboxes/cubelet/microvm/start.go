@@ -104,7 +104,7 @@ func (d *Driver) start(ctx context.Context, s runtime.Sandbox, run func(*start) 
 	if d.Host.NoKVM != nil {
 		note(s.Log, "the host cannot use KVM, so this sandbox is emulated, which is slow and not a security boundary")
 	}
-	st := &start{sandbox: s, record: record{Shape: shapeOf(s), Runtime: d.Host.runtime(), CPU: d.Host.cpu, Template: s.Image, Disk: filepath.Join(s.Dir, diskFile)}}
+	st := &start{sandbox: s, record: record{Shape: shapeOf(s), Runtime: d.Host.runtime(), processor: d.Host.cpu, Template: s.Image, Disk: filepath.Join(s.Dir, diskFile)}}
 	for _, disk := range s.Disks {
 		st.record.Volumes = append(st.record.Volumes, disk.File.Name())
 	}
@@ -142,7 +142,10 @@ func (st *start) boot(ctx context.Context, volumes []runtime.Disk) error {
 
 // restore starts a machine from an image, whose directory may be removed afterwards.
 func (st *start) restore(ctx context.Context, from *image) (err error) {
-	st.record.Shape = from.Shape
+	st.record.Shape, st.record.Model = from.Shape, from.Model
+	if from.Model != nil { // otherwise programs may start to use any feature of this host
+		st.record.Features = from.Features
+	}
 	disk, backing := from.path(diskFile), filepath.Join(st.driver.backings, st.id)
 	if st.sandbox.Share && vmimage.Allocated(disk) > maxCopiedDisk && os.Link(disk, backing) == nil {
 		st.record.Backing = backing
