@@ -119,7 +119,7 @@ func (w *world) emptyQuarantines() error {
 		if wanted {
 			_, err = w.API.RecoverQuarantined(ctx, h.ID, item.ID)
 		}
-		if !wanted || errors.Is(err, fault.StateConflict) { // it has continued elsewhere; the next read shows whether that lost anything
+		if !wanted || errors.Is(err, fault.StateConflict) && !strings.Contains(err.Error(), "cannot be checked") { // it has continued elsewhere; the next read shows whether that lost anything
 			w.t.Logf("    deleting %s from the quarantine of %s: %v", item.ID, h.ID, err)
 			_, err = w.API.DeleteQuarantined(ctx, h.ID, item.ID)
 		}

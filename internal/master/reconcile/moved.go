@@ -3,10 +3,12 @@ package reconcile
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -46,6 +48,61 @@ func (rc *Reconciler) distrustCopy(ctx context.Context, f host.Record, o orphan)
 		}
 		return durable.OutdateIfLater(ctx, tx, o.ID, durable.Held{Version: o.version})
 	})
+}
+
+// reconcileListedHosts corrects the rows that place an orphan or its volumes on other hosts. After a restore
+// they may be from before a move, and would make the only copy look like a duplicate.
+func (rc *Reconciler) reconcileListedHosts(ctx context.Context, at host.ID, o orphan) error {
+	listed, err := store.Read(ctx, rc.DB, func(tx *store.Tx) (map[host.ID]bool, error) { return listedHosts(ctx, tx, o) })
+	if err != nil {
+		return err
+	}
+	for id := range listed {
+		if id == "" || id == at {
+			continue
+		}
+		f, err := rc.DB.Host(ctx, id)
+		if err == nil {
+			_, err = rc.reconcileHost(ctx, f)
+		}
+		if err != nil {
+			return &fault.Error{
+				Code: fault.StateConflict, Message: fmt.Sprintf("the database lists %s or its volume on another host, %s, which cannot be checked (%v)", o.ID, id, err),
+				Remedy: "keep the quarantined item, and retry when that host is back or removed; if it is this machine, restore its cubelet.node_id",
+			}
+		}
+	}
+	return nil
+}
+
+func listedHosts(ctx context.Context, tx *store.Tx, o orphan) (map[host.ID]bool, error) {
+	hosts, volumes := map[host.ID]bool{}, []string{o.ID}
+	switch o.Kind {
+	case client.HostItemSnapshot:
+		n, err := sandboxdb.GetSnapshot(ctx, tx, sandbox.SnapshotID(o.ID))
+		if n.State == sandbox.SnapReady {
+			hosts[n.HostID] = true
+		}
+		return hosts, ignore.Error(err, fault.SnapshotNotFound)
+	case client.HostItemSandbox:
+		s, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(o.ID))
+		if ignore.Error(err, fault.SandboxNotFound) != nil {
+			return nil, err
+		}
+		if volumes = o.sandbox.GetVolumeIds(); s.State != sandbox.Terminated {
+			hosts[s.HostID] = true
+		}
+	}
+	for _, id := range volumes {
+		rows, err := sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{ID: sandbox.VolumeID(id), State: sandbox.VolumeReady})
+		if err != nil {
+			return nil, err
+		}
+		for _, v := range rows {
+			hosts[v.HostID] = true
+		}
+	}
+	return hosts, nil
 }
 
 // checkNotOlder keeps an orphan from replacing a later state that is intact in the object store.

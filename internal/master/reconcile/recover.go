@@ -79,6 +79,9 @@ func (rc *Reconciler) recoverOrphan(ctx context.Context, q quarantine, o orphan)
 			return nil, fault.New(fault.VolumeInUse, "volume %s is held by the quarantined sandbox %s, and is recovered with it", o.ID, holder.ID)
 		}
 	}
+	if err := rc.reconcileListedHosts(ctx, q.host.ID, o); err != nil {
+		return nil, err
+	}
 	from, err := rc.originOf(ctx, q.host, o)
 	if err != nil {
 		return nil, err
@@ -108,7 +111,7 @@ func (rc *Reconciler) recoverOrphan(ctx context.Context, q quarantine, o orphan)
 		return audit.Record(audit.For(ctx, o.Tenant), tx, audit.ActionOrphanRecover, o.ID, "host", string(q.host.ID))
 	})
 	if errors.Is(err, fault.AlreadyExists) {
-		err = &fault.Error{Code: fault.StateConflict, Message: "the database lists " + o.ID + " on another host", Remedy: "give this host its earlier cubelet.node_id, or remove the other host first"}
+		err = &fault.Error{Code: fault.StateConflict, Message: "the database lists " + o.ID + " on another host", Remedy: "that host has it too: delete the quarantined item, or remove the other host first"}
 	}
 	return rc.DB.NameTenants(ctx, items), err
 }

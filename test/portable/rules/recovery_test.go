@@ -21,7 +21,7 @@ func TestRecoverOnEmptyHost(t *testing.T) { play(t, backupAndStoreOnly) }
 
 func TestRecoverBesideHosts(t *testing.T) {
 	tier.Long(t)
-	play(t, retainedCopy, failedCreateAfterRestore, damagedNewerCopy, restoredHostAndDatabase, consentBeforeRecovery, emptyDatabase)
+	play(t, retainedCopy, failedCreateAfterRestore, damagedNewerCopy, restoredHostAndDatabase, consentBeforeRecovery, movedAfterBackup, emptyDatabase)
 }
 
 func (c *cluster) databaseFile() string { return filepath.Join(c.Dir, "control", "paddock.db") }
@@ -301,6 +301,28 @@ func consentBeforeRecovery(c *cluster) {
 	c.recovers(nil, "keep "+id)
 	c.Hosts[0].Boot()
 	c.Hosts[0].Await("healthy")
+}
+
+// The operator recovers a moved sandbox before the master has learned that its former host lacks it.
+func movedAfterBackup(c *cluster) {
+	c.Must("volume", "create", "moved", "--size", "16Mi")
+	id := c.createOnFirst(rig.Template, "--volume", "moved:/data")
+	backup := c.backUp()
+	c.Must("host", "drain", "host0", "--move")
+	c.await(id, "RUNNING host1 OUTDATED")
+	c.Eventually("an empty host0", c.Hosts[0].CheckEmpty)
+	c.shell(id, "echo later >/data/file", "")
+	c.Hosts[0].Cubelet.Kill()
+	c.restore(backup, "PADDOCK_SWEEP_INTERVAL=1h")
+	c.awaitSuspension("host1")
+	_, err := c.API.RecoverQuarantined(c.t.Context(), "host1", id)
+	c.failsWith(err, "state_conflict", "host0", "keep the quarantined item")
+	c.Hosts[0].Cubelet.Start()
+	c.soon("host", "quarantine", "recover", "host1", id)
+	c.shell(id, "cat /data/file", "later")
+	c.Master.Start()
+	c.awaitSuspension("host0")
+	c.Must("recover")
 }
 
 // The database is lost without a backup.
