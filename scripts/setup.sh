@@ -28,7 +28,7 @@ demo)
 	;;
 release) exec "$ROOT/scripts/released.sh" ;;
 releases) exec "$ROOT/scripts/released.sh" all ;;
-mysql) from_conda mysql 'mysql-server=8.*' 'mysql-client=8.*'; exit ;;
+mysql) from_conda mysql mysql-server=8.4.2 mysql-client=8.4.2; exit ;;
 builds) quiet "image with build tools" "$ROOT/scripts/tools-image.sh"; exit ;;
 run | microvm) programs=$level level=run ;;
 test | bench | check) programs=test ;;
