@@ -16,6 +16,7 @@ import (
 // the sandbox running and returns fault.DiskFull or fault.DiskFailed if the host's disk is the
 // cause, otherwise fault.PauseFailed. After fault.MemoryImageDamaged, it is paused without its memory.
 func (c *Cubelet) Pause(ctx context.Context, id string, generation int64, withMemory bool, reason string) error {
+	c.awaitFinishing(ctx, id, generation)
 	c.mu.Lock()
 	s, t, owner, err := c.requestTransitionLocked(id, journal.Pausing, generation, running)
 	saving := err == nil && owner && s.state == running

@@ -17,6 +17,7 @@ import (
 // resume returns fault.ResumeFailed and leaves the sandbox paused; the saved state is removed only
 // after success.
 func (c *Cubelet) Resume(ctx context.Context, id string, generation int64, filesOnly bool) error {
+	c.awaitFinishing(ctx, id, generation)
 	for {
 		c.mu.Lock()
 		s, t, owner, err := c.requestTransitionLocked(id, journal.Resuming, generation, paused)

@@ -13,6 +13,7 @@ import (
 // there leaves the sandbox as it was. It then resumes the sandbox; a failure there leaves it paused
 // with the snapshot's state. Both are fault.RollbackFailed.
 func (c *Cubelet) Rollback(ctx context.Context, id, snapshotID string, generation int64) error {
+	c.awaitFinishing(ctx, id, generation)
 	c.mu.Lock()
 	s, t, owner, err := c.requestTransitionLocked(id, journal.RollingBack, generation, running, paused)
 	var snap *statestore.Snapshot

@@ -22,6 +22,18 @@ type transition struct {
 	err            error // set before done is closed
 }
 
+// awaitFinishing waits for an earlier transition that has reached its state and is only cleaning up.
+// The host already reports that state, so a caller may rely on it.
+func (c *Cubelet) awaitFinishing(ctx context.Context, id string, generation int64) {
+	c.mu.Lock()
+	s, t := c.sandboxes[id], c.transitions[id]
+	finishing := s != nil && t != nil && t.generation < generation && (s.state == paused || s.state == running)
+	c.mu.Unlock()
+	if finishing {
+		_ = t.wait(ctx) // its own caller gets the result
+	}
+}
+
 // requestTransitionLocked checks the requested generation against the sandbox's, then begins a
 // transition from one of the given states or joins an identical one. If owner is true, the caller
 // must run it. The transition is nil if the sandbox is already in the target state at that

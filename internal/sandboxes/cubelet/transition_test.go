@@ -259,6 +259,19 @@ func TestSnapshotRollbackAndClone(t *testing.T) {
 	f.mustBeEmpty()
 }
 
+// A sandbox is listed as paused before its pause has released its resources.
+func TestResumeAsSoonAsListedAsPaused(t *testing.T) {
+	f := newFixture(t).open().withImage()
+	id := f.create(counterRequest()).GetSandboxId()
+	pause := make(chan error, 1)
+	go func() { pause <- f.pause(id, 2, true) }()
+	for listed := false; !listed && len(pause) == 0; {
+		listed = f.state(id) == hostpb.SandboxState_SANDBOX_STATE_PAUSED
+	}
+	check(t, errors.Join(f.resume(id, 3), <-pause))
+	f.delete(id)
+}
+
 // A failed transition leaves the sandbox usable, and a retry of the same generation returns the same error.
 func TestFailedTransitionPreservesSandbox(t *testing.T) {
 	f := newFixture(t).open().withImage()

@@ -261,7 +261,13 @@ func restoredHostAndDatabase(c *cluster) {
 	c.awaitSuspension("saved state", "host0", "host1")
 	c.failsWith(c.mount("data"), "volume_lost")
 	c.recovers(nil, "adopt data")
+	c.Must("host", "cordon", "host0") // a mount there would replace the older data
 	c.useVolume("data", "cat /data/file", "later")
+	if _, stderr, _ := c.Try("host", "quarantine", "recover", "host0", "--all"); !strings.Contains(stderr, "has a later state") {
+		c.t.Fatalf("the recovery of the older data: %q", stderr)
+	}
+	c.Must("host", "quarantine", "delete", "host0", "--all")
+	c.Must("host", "uncordon", "host0")
 }
 
 // The sandbox ran after the backup, until its host lost power.
