@@ -71,6 +71,9 @@ provide_busybox() {
 
 # provide_browser provides the programs of the console's tests, and the fonts of their screenshots.
 provide_browser() {
+	if ! has "${CHROMIUM:-chromium}" && grep -qsx ID=ubuntu /etc/os-release; then
+		die "Ubuntu has Chromium only as a snap, which would start a service and cannot read the tests' files: install Chrome, and set CHROMIUM to its path"
+	fi
 	install_missing "${CHROMIUM:-chromium}=chromium" jq=jq
 	! has apt-get || install_missing /usr/share/fonts/opentype/inter=fonts-inter /usr/share/fonts/truetype/dejavu=fonts-dejavu-core
 	provide_busybox
