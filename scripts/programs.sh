@@ -56,7 +56,17 @@ provide_programs() {
 		extract "$TOOLS/debian/promtool" "$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus)"
 		launcher bin/promtool promtool usr/bin/promtool
 	fi
+	provide_balancers
 	provide_busybox
+}
+
+provide_balancers() {
+	local name
+	for name in haproxy nginx; do
+		! has $name || continue
+		unpack $name $name
+		launcher bin/$name $name usr/sbin/$name
+	done
 }
 
 # Tests copy BusyBox into images, so it must be static. That package would replace

@@ -1,21 +1,18 @@
-// Package cluster runs the built programs for tests and benchmarks of agent runs: Paddock's roles
-// as real processes, with gVisor, a Git server, a scripted model and a scripted agent.
+// Package cluster runs Paddock's roles as real processes, for tests and benchmarks. [Prepare]
+// configures a cluster, [Start] also runs it, and [New] also adds what agent runs need.
 //
 // A test package that uses it must call networktest.IsolateProcess. A benchmark gets its
-// testing.TB from [Standalone].
+// testing.TB from [Standalone] or [NewTB].
 package cluster
 
 import (
-	"cmp"
 	"crypto/rand"
 	"crypto/tls"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -39,28 +36,16 @@ const (
 	PrivateRepo = "private" // the same, but it needs Credential
 )
 
-// SplitRoles are the roles of `paddock up` that runs need.
-var SplitRoles = []string{"master", "templatecenter", "cubelet", "cloud", "controller"}
-
-// Options configures a cluster.
-type Options struct {
-	// Roles are started as processes, each named after its role. The default is "up".
-	Roles []string
-	// Env has settings for all processes. They override the cluster's own.
-	Env []string
-	// TLS sets tls.enabled.
-	TLS bool
-	// NoExec puts the data directory on a noexec mount.
-	NoExec bool
-	// Defaults keeps Paddock's own sizes, capacity and intervals, in place of those that make tests fast.
-	Defaults bool
-}
-
-// Cluster is one data directory, the processes that use it, and the servers that runs talk to.
-// It is safe for concurrent use; a subtest calls [Cluster.For] first.
+// Cluster is an installation: its directories, its processes, and the servers that they talk to.
+// It is safe for concurrent use while Env does not change; a subtest calls [Cluster.For] first.
 type Cluster struct {
-	Dir      string // has the logs and DataDir
-	DataDir  string
+	Dir     string // has the logs and the data directories
+	DataDir string
+	Bin     string           // has the programs
+	Env     []string         // of later processes and commands
+	S3      service.S3Config // only with replicas of the master or the template center
+
+	// Prepare leaves these empty.
 	Registry string
 	Git      *service.GitServer
 	Mock     *mockmodel.Server
@@ -70,19 +55,17 @@ type Cluster struct {
 	APIKey   string
 	CloudURL string
 	API      *workspaces.Client
-	Master   *client.Client
+	Master   *client.Client // through the balancer, if there is one
 
-	tb        testing.TB
-	web       *http.Client // trusts the cluster's CA
-	program   string
-	env       []string
-	processes *processes
+	tb         testing.TB
+	web        *http.Client // trusts the cluster's CA
+	current    string       // has the programs of this build
+	members    []member
+	replicaEnv map[string][]string // by name
+	processes  *processes
 }
 
-var subnets atomic.Int32
-
 // New starts a cluster and adds a template, an agent, a model, a credential and two repositories.
-// When the test ends, it stops the processes and fails the test if they leave anything behind.
 func New(tb testing.TB, o Options) *Cluster {
 	tb.Helper()
 	c := Start(tb, o)
@@ -97,70 +80,69 @@ func New(tb testing.TB, o Options) *Cluster {
 	return c
 }
 
-// Start is [New] without the additions.
+// Start runs a cluster with a registry, a Git server and a scripted model. When the test ends, it
+// stops the processes and fails the test if they leave anything behind.
 func Start(tb testing.TB, o Options) *Cluster {
 	tb.Helper()
+	registry, git := service.Registry(tb), service.NewGitServer(tb)
+	o.Env = append([]string{
+		"PADDOCK_CONTROLLER_ALLOWED_ADDRESSES=" + git.Host, "PADDOCK_CONTROLLER_UPSTREAM_CA_FILE=" + git.CAFile,
+		"GIT_CONFIG_GLOBAL=/dev/null", "GIT_SSL_CAINFO=" + git.CAFile,
+	}, o.Env...)
+	c := Prepare(tb, o)
+	c.Registry, c.Git, c.ModelKey = registry, git, "sk-"+rand.Text()
+	c.Mock = mockmodel.New(c.ModelKey)
+	model := httptest.NewServer(c.Mock)
+	tb.Cleanup(model.Close)
+	c.ModelURL = model.URL
+	tb.Cleanup(c.stopAndCheck)
+	c.Up()
+	return c
+}
+
+// Prepare configures a cluster and starts its storage and balancers, but no role. When the test
+// ends, it stops the processes that still run, and prints the logs if the test has failed.
+func Prepare(tb testing.TB, o Options) *Cluster {
+	tb.Helper()
+	switch {
+	case o.TLS && (o.hasReplicas() || o.Balancer != ""):
+		tb.Fatal("cluster: TLS excludes replicas and a balancer")
+	case o.Masters+o.Centers > 0 && o.Database != MariaDB:
+		tb.Fatal("cluster: replicas of the master or the template center need MariaDB")
+	}
 	c := &Cluster{
-		tb: tb, Registry: service.Registry(tb), Git: service.NewGitServer(tb), processes: &processes{},
-		ModelKey: "sk-" + rand.Text(), APIKey: "e2b_" + strings.Repeat("ab", 20),
+		Dir: o.Dir, Env: os.Environ(), APIKey: "e2b_" + strings.Repeat("ab", 20),
+		tb: tb, members: o.members(), replicaEnv: map[string][]string{}, processes: &processes{},
 	}
-	var err error
-	c.program, err = filepath.Abs(filepath.Join(cmp.Or(os.Getenv("PADDOCK_BIN"), service.Tool("..", "bin")), "paddock"))
-	c.Check(err)
-	if _, err := os.Stat(c.program); err != nil {
-		tb.Fatalf("%v: run `make build`", err)
+	if c.Dir == "" {
+		c.Dir = networktest.TempDir(tb, append(c.hostReplicas(), "data")...)
 	}
-	c.Dir = networktest.TempDir(tb, "data")
 	c.DataDir = filepath.Join(c.Dir, "data")
 	if o.NoExec {
 		c.Check(syscall.Mount(c.Dir, c.Dir, "", syscall.MS_BIND, ""))
 		tb.Cleanup(func() { c.Check(syscall.Unmount(c.Dir, syscall.MNT_DETACH)) })
 		c.Check(syscall.Mount("", c.Dir, "", syscall.MS_BIND|syscall.MS_REMOUNT|syscall.MS_NOEXEC|syscall.MS_NOSUID|syscall.MS_NODEV, ""))
 	}
+	c.choosePrograms(o)
+	c.addSettings(o)
+	c.addStorage(o)
+	master := c.connect(o)
 
-	c.Mock = mockmodel.New(c.ModelKey)
-	model := httptest.NewServer(c.Mock)
-	tb.Cleanup(model.Close)
-	c.ModelURL = model.URL
-
-	master, cloud, n := service.FreeAddr(tb), service.FreeAddr(tb), subnets.Add(1)
 	scheme, trust := "http://", (*tls.Config)(nil)
 	if o.TLS {
 		dir := config.TLSDir(c.DataDir)
 		c.Check(mtls.EnsureCA(dir))
+		var err error
 		trust, err = client.TrustCA(filepath.Join(dir, mtls.CAFile))
 		c.Check(err)
-		scheme, o.Env = "https://", append(o.Env, "PADDOCK_TLS=true")
+		scheme = "https://"
+		c.Setenv("PADDOCK_TLS=true")
 	}
-	c.CloudURL, c.web = scheme+cloud, &http.Client{Transport: &http.Transport{TLSClientConfig: trust}}
+	c.CloudURL, c.web = scheme+c.Getenv("CLOUD_CONTROL_HTTP_ADDR"), &http.Client{Transport: &http.Transport{TLSClientConfig: trust}}
 	c.API = workspaces.New(c.CloudURL, c.APIKey, "default", workspaces.WithTLSConfig(trust))
 	c.Master = client.New(scheme+master, c.APIKey, client.WithTLSConfig(trust))
-	c.env = append(os.Environ(),
-		"PADDOCK_DATA_DIR="+c.DataDir, "PADDOCK_API_KEY="+c.APIKey, "PADDOCK_MASTER_LISTEN="+master, "CLOUD_CONTROL_HTTP_ADDR="+cloud,
-		fmt.Sprintf("PADDOCK_SANDBOX_SUBNET=10.252.%d.0/22", n%64*4), "PADDOCK_ON_STOP=kill",
-		"PADDOCK_CONTROLLER_ALLOWED_ADDRESSES="+c.Git.Host, "PADDOCK_CONTROLLER_UPSTREAM_CA_FILE="+c.Git.CAFile,
-		"GIT_CONFIG_GLOBAL=/dev/null", "GIT_SSL_CAINFO="+c.Git.CAFile)
-	if !o.Defaults {
-		c.env = append(c.env, "PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s",
-			// The sandboxes are mostly idle, so a small machine can admit many.
-			"PADDOCK_CPU_OVERCOMMIT=20", "PADDOCK_CONTROLLER_CPU_MILLIS=1000", "PADDOCK_CONTROLLER_MEMORY_MIB=256", "PADDOCK_CONTROLLER_VOLUME_MIB=512")
-	}
-	for _, name := range []string{
-		"CUBE_TEMPLATE_CENTER_LISTEN", "PADDOCK_CUBELET_LISTEN", "PADDOCK_CUBELET_METRICS_LISTEN", "PADDOCK_PROXY_LISTEN",
-		"CLOUD_CONTROL_GRPC_ADDR", "PADDOCK_CONTROLLER_LISTEN",
-	} {
-		c.env = append(c.env, name+"="+service.FreeAddr(tb))
-	}
-	c.env = append(c.env, o.Env...)
-
+	c.Setenv(o.Env...)
 	tb.Cleanup(c.close)
-	if len(o.Roles) == 0 {
-		o.Roles = []string{"up"}
-	}
-	for _, role := range o.Roles {
-		c.Spawn(role, role)
-	}
-	c.WaitReady()
 	return c
 }
 

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -29,8 +30,13 @@ func (c *Cluster) SlowCommand(dir string, args ...string) *exec.Cmd {
 func (c *Cluster) command(timeout time.Duration, args []string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(c.tb.Context(), timeout)
 	c.tb.Cleanup(cancel)
-	cmd := exec.CommandContext(ctx, c.program, args...)
-	cmd.Env, cmd.Dir = slices.Clone(c.env), c.Dir
+	return c.CommandContext(ctx, args...)
+}
+
+// CommandContext is [Cluster.Command] for a command that is killed only when ctx ends.
+func (c *Cluster) CommandContext(ctx context.Context, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, filepath.Join(c.Bin, "paddock"), args...)
+	cmd.Env, cmd.Dir = slices.Clone(c.Env), c.Dir
 	return cmd
 }
 

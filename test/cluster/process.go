@@ -27,11 +27,12 @@ const Patience = 3 * time.Minute
 type Process struct {
 	Name, Role string
 	PID        int
+	Started    time.Time
 	// Exited is closed when the process has ended, for example at a failpoint.
 	Exited <-chan struct{}
 
 	cmd     *exec.Cmd
-	started time.Time
+	log     string
 	logFrom int64 // offset of its output in the log
 }
 
@@ -59,6 +60,18 @@ func (p *Process) Killed() bool {
 	status, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
 	return ok && status.Signaled() && status.Signal() == syscall.SIGKILL
 }
+
+// State describes how the process ended. It must have exited.
+func (p *Process) State() string { return p.cmd.ProcessState.String() }
+
+// Output returns what has been written to the log since the process started.
+func (p *Process) Output() string {
+	text, _ := os.ReadFile(p.log) // a missing log shows as empty
+	return string(text[min(p.logFrom, int64(len(text))):])
+}
+
+func (p *Process) hasBanner() bool { return strings.Contains(p.Output(), ", data in ") }
+func (p *Process) pastStart() bool { return !p.Running() || p.hasBanner() }
 
 // processes holds the latest process of each name, in the order of their first start.
 type processes struct {
@@ -92,9 +105,37 @@ func (c *Cluster) Process(name string) *Process {
 	return nil
 }
 
+// Up starts all processes that the options ask for, and waits until the cluster is ready.
+func (c *Cluster) Up() {
+	c.tb.Helper()
+	for _, m := range c.members {
+		c.Spawn(m.name, m.role)
+	}
+	for _, m := range c.members {
+		c.WaitStarted(c.Process(m.name))
+	}
+	c.WaitReady()
+}
+
+// Launch is [Cluster.Spawn] for a process that the options ask for.
+func (c *Cluster) Launch(name string, env ...string) *Process {
+	c.tb.Helper()
+	i := slices.IndexFunc(c.members, func(m member) bool { return m.name == name })
+	if i < 0 {
+		c.tb.Fatalf("the cluster has no process %q", name)
+	}
+	return c.Spawn(name, c.members[i].role, env...)
+}
+
 // Spawn starts a role with additional settings, and does not wait until it is ready. If a process
 // with that name is running, Spawn kills it first. The output is appended to NAME.log in Dir.
 func (c *Cluster) Spawn(name, role string, env ...string) *Process {
+	c.tb.Helper()
+	return c.SpawnWith((*exec.Cmd).Start, name, role, env...)
+}
+
+// SpawnWith is [Cluster.Spawn] with a function that starts the command, for example in other namespaces.
+func (c *Cluster) SpawnWith(start func(*exec.Cmd) error, name, role string, env ...string) *Process {
 	c.tb.Helper()
 	if old := c.Process(name); old != nil {
 		old.Kill()
@@ -104,17 +145,17 @@ func (c *Cluster) Spawn(name, role string, env ...string) *Process {
 	defer log.Close()
 	logFrom, err := log.Seek(0, io.SeekEnd)
 	c.Check(err)
-	cmd := exec.Command(c.program, role)
-	cmd.Env, cmd.Stdout, cmd.Stderr = slices.Concat(c.env, env), log, log
+	cmd := exec.Command(filepath.Join(c.Bin, "paddock"), role)
+	cmd.Env, cmd.Stdout, cmd.Stderr = slices.Concat(c.Env, c.replicaEnv[name], env), log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	started := time.Now()
-	c.Check(cmd.Start())
+	c.Check(start(cmd))
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
 		_ = cmd.Wait() // the status is in ProcessState
 	}()
-	p := &Process{Name: name, Role: role, PID: cmd.Process.Pid, Exited: exited, cmd: cmd, started: started, logFrom: logFrom}
+	p := &Process{Name: name, Role: role, PID: cmd.Process.Pid, Exited: exited, cmd: cmd, Started: started, log: log.Name(), logFrom: logFrom}
 	c.processes.put(p)
 	return p
 }
@@ -124,9 +165,9 @@ func (c *Cluster) Spawn(name, role string, env ...string) *Process {
 func (c *Cluster) Stop(name string) {
 	c.tb.Helper()
 	p := c.Process(name)
-	if !c.pastStart(p) {
+	if !p.pastStart() {
 		p.Signal(syscall.SIGCONT)
-		c.poll(func() bool { return c.pastStart(p) })
+		c.poll(p.pastStart)
 	}
 	p.Signal(syscall.SIGTERM)
 	p.Signal(syscall.SIGCONT)
@@ -138,32 +179,50 @@ func (c *Cluster) Stop(name string) {
 	}
 }
 
-// pastStart reports whether a process has printed its banner, or has ended.
-func (c *Cluster) pastStart(p *Process) bool {
-	text, err := os.ReadFile(filepath.Join(c.Dir, p.Name+".log"))
-	return !p.Running() || err == nil && strings.Contains(string(text[p.logFrom:]), ", data in ")
+// WaitStarted waits for a process's banner, and ends the test if the process exits without one.
+func (c *Cluster) WaitStarted(p *Process) {
+	c.tb.Helper()
+	c.Eventually("the banner of "+p.Name, p.pastStart)
+	if !p.hasBanner() {
+		c.tb.Fatalf("%s did not start: %s", p.Name, p.State())
+	}
 }
 
-// WaitReady waits until the Workspace API responds and the master has a healthy host. A
+// WaitReady waits until the hosts are healthy and the Workspace API, if there is one, responds. A
 // restarted host still looks healthy until it registers again, so WaitReady waits for that too.
 // It also waits for each process's banner, which follows the files that the CLI reads.
 func (c *Cluster) WaitReady() {
 	c.tb.Helper()
 	for _, p := range c.processes.all() {
-		c.Eventually("the banner of "+p.Name, func() bool { return c.pastStart(p) })
+		c.Eventually("the banner of "+p.Name, p.pastStart)
 	}
-	cubelet := cmp.Or(c.Process("cubelet"), c.Process("up"), &Process{})
-	c.Eventually("a healthy host and the Workspace API", func() bool {
-		hosts, err := c.Master.ListHosts(c.tb.Context())
-		if err != nil || len(hosts) == 0 || hosts[0].Health != "healthy" {
-			return false
+	for _, name := range c.hostReplicas() {
+		if p := c.Process(name); p != nil && p.Running() {
+			c.Eventually(name+" to be healthy", func() bool {
+				host, err := c.Master.GetHost(c.tb.Context(), name)
+				return err == nil && p.isHealthy(host.Health, host.RegisteredAt)
+			})
 		}
-		if registered, err := time.Parse(time.RFC3339, hosts[0].RegisteredAt); err != nil || registered.Before(cubelet.started) {
-			return false
-		}
+	}
+	if p := cmp.Or(c.Process("cubelet"), c.Process("up")); p != nil {
+		c.Eventually("a healthy host", func() bool {
+			hosts, err := c.Master.ListHosts(c.tb.Context())
+			return err == nil && len(hosts) > 0 && p.isHealthy(hosts[0].Health, hosts[0].RegisteredAt)
+		})
+	}
+	if cmp.Or(c.Process("cloud"), c.Process("up")) == nil {
+		return
+	}
+	c.Eventually("the Workspace API", func() bool {
 		resp, err := c.web.Get(c.CloudURL + "/healthz")
 		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
 	})
+}
+
+// isHealthy reports whether a host is healthy and has registered since this process started.
+func (p *Process) isHealthy(health, registeredAt string) bool {
+	registered, err := time.Parse(time.RFC3339, registeredAt)
+	return err == nil && health == "healthy" && !registered.Before(p.Started)
 }
 
 // Eventually polls until ok returns true, and ends the test after [Patience].
@@ -184,55 +243,56 @@ func (c *Cluster) poll(ok func() bool) bool {
 	return true
 }
 
-var debugLine = regexp.MustCompile(`(?m)^\S+ level=DEBUG .*\n`)
+var (
+	debugLine = regexp.MustCompile(`(?m)^\S+ level=DEBUG .*\n`)
+	// routineLine matches what does not help to explain a failure.
+	routineLine = regexp.MustCompile(`(?m)^\S+ level=(DEBUG|INFO.* (msg=configuration|route="GET)) .*\n`)
+)
 
 // Logs returns the end of each process's output, without debug messages.
-func (c *Cluster) Logs() string {
+func (c *Cluster) Logs() string { return c.logsWithout(debugLine) }
+
+func (c *Cluster) logsWithout(lines *regexp.Regexp) string {
 	var b strings.Builder
 	for _, p := range c.processes.all() {
-		text, _ := os.ReadFile(filepath.Join(c.Dir, p.Name+".log")) // a missing log shows as empty
-		text = debugLine.ReplaceAll(text, nil)
+		text, _ := os.ReadFile(p.log) // a missing log shows as empty
+		text = lines.ReplaceAll(text, nil)
 		fmt.Fprintf(&b, "--- %s\n%s\n", p.Name, text[max(0, len(text)-6000):])
 	}
 	return b.String()
 }
 
-// close stops all processes and checks that the machine is clean.
 func (c *Cluster) close() {
 	for _, p := range slices.Backward(c.processes.all()) {
-		if !p.Running() && (p.Role == "cubelet" || p.Role == "up") {
-			c.reclaim()
-		} else if p.Running() {
+		if p.Running() {
 			c.Stop(p.Name)
 		}
 	}
-	ofSandboxes, ofHost, err := leftovers.Find(c.DataDir)
-	if err != nil || len(ofSandboxes)+len(ofHost) > 0 {
-		c.tb.Errorf("left behind: %q %q (%v)", ofSandboxes, ofHost, err)
-	}
 	if c.tb.Failed() {
-		c.tb.Log(c.Logs())
+		c.tb.Log(c.logsWithout(routineLine))
 	}
 }
 
-// reclaim runs a cubelet once more, because only a cubelet removes the sandboxes of one that was killed.
-func (c *Cluster) reclaim() {
-	p := c.Spawn("reclaim", "cubelet")
-	c.poll(func() bool {
-		resp, err := http.Get("http://" + c.Getenv("PADDOCK_CUBELET_METRICS_LISTEN") + "/metrics")
-		return err == nil && resp.Body.Close() == nil || !p.Running()
-	})
-	c.Stop(p.Name)
-}
-
-// Getenv returns a setting of the cluster's processes, such as a listen address.
-func (c *Cluster) Getenv(name string) string {
-	for _, entry := range slices.Backward(c.env) {
-		if value, ok := strings.CutPrefix(entry, name+"="); ok {
-			return value
+// stopAndCheck stops all processes and checks that the machine is clean.
+func (c *Cluster) stopAndCheck() {
+	for _, p := range slices.Backward(c.processes.all()) {
+		if p.Running() {
+			c.Stop(p.Name)
+		} else if p.Role == "cubelet" || p.Role == "up" {
+			// Only a cubelet removes the sandboxes of one that was killed.
+			c.Stop(c.Spawn("reclaim", "cubelet", c.replicaEnv[p.Name]...).Name)
 		}
 	}
-	return ""
+	dataDirs := []string{c.DataDir}
+	for _, name := range c.hostReplicas() {
+		dataDirs = append(dataDirs, filepath.Join(c.Dir, name))
+	}
+	for _, dir := range dataDirs {
+		ofSandboxes, ofHost, err := leftovers.Find(dir)
+		if err != nil || len(ofSandboxes)+len(ofHost) > 0 {
+			c.tb.Errorf("left behind: %q %q (%v)", ofSandboxes, ofHost, err)
+		}
+	}
 }
 
 // Metric returns the value of a series at a role's listen address, or 0 if the role is down or

@@ -17,20 +17,26 @@ type TB = testing.TB
 // Standalone calls f outside of a test, runs its cleanups, and returns its failures. f must use
 // the TB from one goroutine, and only the methods that this package and test/service use.
 func Standalone(ctx context.Context, f func(TB)) error {
+	tb, finish := NewTB(ctx)
+	untilFatal(func() { f(tb) })
+	return finish()
+}
+
+// NewTB is [Standalone] for a goroutine that Fatal may end, such as that of bench.Try. The caller
+// must defer finish, which runs the cleanups and returns the failures.
+func NewTB(ctx context.Context) (tb TB, finish func() error) {
 	testing.Init()
-	if err := flag.CommandLine.Parse(nil); err != nil { // testing.Short requires it
-		return err
-	}
 	ctx, cancel := context.WithCancel(ctx)
-	s := &standalone{ctx: ctx}
-	untilFatal(func() { f(s) })
-	cancel()
-	for len(s.cleanups) > 0 {
-		last := s.cleanups[len(s.cleanups)-1]
-		s.cleanups = s.cleanups[:len(s.cleanups)-1]
-		untilFatal(last)
+	s := &standalone{ctx: ctx, err: flag.CommandLine.Parse(nil)} // testing.Short requires parsed flags
+	return s, func() error {
+		cancel()
+		for len(s.cleanups) > 0 {
+			last := s.cleanups[len(s.cleanups)-1]
+			s.cleanups = s.cleanups[:len(s.cleanups)-1]
+			untilFatal(last)
+		}
+		return s.err
 	}
-	return s.err
 }
 
 func untilFatal(f func()) {

@@ -1,5 +1,5 @@
 // Package service starts the real servers that tests need: MariaDB, Redis, a
-// container registry and an S3 server.
+// container registry, an S3 server and load balancers.
 //
 // Each listens on 127.0.0.1 at a free port, keeps its files in a directory of
 // its own, and is gone with both when the test ends, or when the test process

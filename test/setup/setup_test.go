@@ -37,6 +37,8 @@ var archive = []deb{
 	{"mariadb-client-core", "1", []string{"Conflicts: virtual-mysql-client-core"}, programs("usr/bin/mariadb")},
 	{"liburing2", "1", nil, map[string]string{"usr/lib/liburing.so.2": ""}},
 	{"redis-tools", "1", nil, programs("usr/bin/redis-check-rdb")},
+	{"haproxy", "1", nil, programs("usr/sbin/haproxy")},
+	{"nginx", "1", nil, programs("usr/sbin/nginx")},
 	{"skopeo", "1", nil, programs("usr/bin/skopeo")},
 	{"busybox-static", "1", []string{"Conflicts: busybox", "Replaces: busybox"}, programs("bin/busybox")},
 }
@@ -44,7 +46,7 @@ var archive = []deb{
 // onlyOwnPrograms hides the host's copies of the archive's programs. The system
 // is taken to have all others.
 const onlyOwnPrograms = `has() {
-	case $1 in runc | nft | docker-registry | mariadbd | redis-server | skopeo | busybox)
+	case $1 in runc | nft | docker-registry | mariadbd | redis-server | haproxy | nginx | skopeo | busybox)
 		PATH=$TOOLS/bin:$DPKG_ROOT/usr/bin:$DPKG_ROOT/usr/sbin command -v "$1" >/dev/null
 	esac
 }; `

@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"cmp"
+	"os"
+	"os/exec"
+	"path/filepath"
+
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+// NewestRelease is the version that scripts/released.sh builds by default.
+const NewestRelease = "0.3.0"
+
+// releases has the directory of each release in .tools.
+var releases = map[string]string{"0.1.0": "released", "0.2.0": "released-0c01bd3c", "0.3.0": "released-a708f9d6"}
+
+// choosePrograms sets Bin. A release is copied, so that an upgrade can replace it.
+func (c *Cluster) choosePrograms(o Options) {
+	c.tb.Helper()
+	var err error
+	c.current, err = filepath.Abs(cmp.Or(o.Bin, os.Getenv("PADDOCK_BIN"), service.Tool("..", "bin")))
+	c.Check(err)
+	if _, err := os.Stat(filepath.Join(c.current, "paddock")); err != nil {
+		c.tb.Fatalf("%v: run `make build`", err)
+	}
+	if o.Release == "" {
+		c.Bin = c.current
+		return
+	}
+	dir, ok := releases[o.Release]
+	if !ok {
+		c.tb.Fatalf("unknown release %q", o.Release)
+	}
+	c.Bin = filepath.Join(c.Dir, "bin")
+	c.Check(os.Mkdir(c.Bin, 0o755))
+	if o.Driver == "microvm" {
+		for _, name := range []string{"microvm", "qemu"} { // a release pins neither the kernel nor QEMU
+			c.Check(os.Symlink(filepath.Join(c.current, name), filepath.Join(c.Bin, name)))
+		}
+	}
+	c.install(service.Tool(dir), "scripts/released.sh all")
+}
+
+// InstallCurrent replaces the programs of Options.Release with this build's, in place, as an
+// operator does. It restarts no process.
+func (c *Cluster) InstallCurrent() {
+	c.tb.Helper()
+	c.install(c.current, "make build")
+}
+
+func (c *Cluster) install(from, remedy string) {
+	c.tb.Helper()
+	names := []string{"paddock", "paddock-guest", "runsc"}
+	if _, err := os.Stat(filepath.Join(c.Bin, "microvm")); err == nil {
+		names = append(names, "paddock-vminit")
+	}
+	for _, name := range names {
+		if out, err := exec.CommandContext(c.tb.Context(), "install", filepath.Join(from, name), c.Bin).CombinedOutput(); err != nil {
+			c.tb.Fatalf("%v: %s: run %s", err, out, remedy)
+		}
+	}
+}
