@@ -14,11 +14,7 @@ import (
 func TestSplitRolesOnMariaDBAndS3(t *testing.T) {
 	tier.Slice(t)
 	t.Parallel()
-	s3 := service.S3(t)
-	r := start(t, cluster.Options{Roles: cluster.SplitRoles, Env: []string{
-		"PADDOCK_DATABASE_DSN=" + service.MariaDB(t), "CUBE_ARTIFACT_STORE_BACKEND=s3", "CUBE_S3_ENDPOINT=" + s3.Endpoint, "CUBE_S3_BUCKET=" + s3.Bucket,
-		"CUBE_S3_ACCESS_KEY=" + s3.AccessKey, "CUBE_S3_SECRET_KEY=" + s3.SecretKey, "CUBE_S3_REGION=" + s3.Region, "CUBE_S3_USE_PATH_STYLE=true", "CUBE_S3_USE_SSL=false",
-	}})
+	r := start(t, cluster.Options{Roles: cluster.SplitRoles, Database: cluster.MariaDB, Env: service.S3(t).Env()})
 	t.Run("stages", func(t *testing.T) { testStages(t, r.in(t)) })
 	t.Run("quota", func(t *testing.T) { testQuota(t, r.in(t)) })
 	t.Run("template as base", func(t *testing.T) { testTemplateBase(t, r.in(t)) })

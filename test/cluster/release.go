@@ -35,9 +35,7 @@ func (c *Cluster) choosePrograms(o Options) {
 	c.Bin = filepath.Join(c.Dir, "bin")
 	c.Check(os.Mkdir(c.Bin, 0o755))
 	if o.Driver == "microvm" {
-		for _, name := range []string{"microvm", "qemu"} { // a release pins neither the kernel nor QEMU
-			c.Check(os.Symlink(filepath.Join(c.current, name), filepath.Join(c.Bin, name)))
-		}
+		c.linkMachine(c.current)
 	}
 	c.install(service.Tool(dir), "scripts/released.sh all")
 }
@@ -54,10 +52,23 @@ func (c *Cluster) install(from, remedy string) {
 	names := []string{"paddock", "paddock-guest", "runsc"}
 	if _, err := os.Stat(filepath.Join(c.Bin, "microvm")); err == nil {
 		names = append(names, "paddock-vminit")
+		c.linkMachine(from)
 	}
 	for _, name := range names {
 		if out, err := exec.CommandContext(c.tb.Context(), "install", filepath.Join(from, name), c.Bin).CombinedOutput(); err != nil {
 			c.tb.Fatalf("%v: %s: run %s", err, out, remedy)
+		}
+	}
+}
+
+// linkMachine uses the kernel and QEMU of a directory, if it has them. A release pins neither: to
+// start with its own, unpack its microvm tarball next to its programs.
+func (c *Cluster) linkMachine(from string) {
+	for _, name := range []string{"microvm", "qemu"} {
+		dir, link := filepath.Join(from, name), filepath.Join(c.Bin, name)
+		if _, err := os.Stat(dir); err == nil {
+			c.Check(os.RemoveAll(link))
+			c.Check(os.Symlink(dir, link))
 		}
 	}
 }

@@ -3,23 +3,20 @@
 package control_test
 
 import (
-	"bufio"
-	"cmp"
 	"context"
 	"encoding/json"
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/paddock-dev/paddock/control/controlclient"
 	pb "github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/platform/certs"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 // patience bounds a whole test; nothing waits for it unless it fails.
@@ -32,11 +29,9 @@ type cloud struct {
 	*controlclient.Client
 	t   *testing.T
 	ctx context.Context // the test's deadline
-	dir string
-	env []string
 
-	process    *exec.Cmd
-	exited     chan struct{}
+	cluster    *cluster.Cluster
+	process    *cluster.Process
 	grpc, http string
 }
 
@@ -51,10 +46,9 @@ func check(t *testing.T, err error) {
 func newCloud(t *testing.T, env ...string) *cloud {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
-	c := &cloud{t: t, ctx: ctx, dir: t.TempDir()}
-	c.env = append([]string{
-		"PADDOCK_DATA_DIR=" + c.dir, "CLOUD_CONTROL_GRPC_ADDR=127.0.0.1:0", "CLOUD_CONTROL_HTTP_ADDR=127.0.0.1:0", "CLOUD_CONTROL_LEASE_TIME=1h",
-	}, env...)
+	c := &cloud{t: t, ctx: ctx, cluster: cluster.Prepare(t, cluster.Options{Defaults: true, Env: append([]string{"CLOUD_CONTROL_LEASE_TIME=1h"}, env...)})}
+	c.cluster.Unsetenv("PADDOCK_API_KEY")
+	c.grpc, c.http = c.cluster.Getenv("CLOUD_CONTROL_GRPC_ADDR"), c.cluster.CloudURL
 	t.Cleanup(c.kill)
 	c.restart("")
 	return c
@@ -62,8 +56,7 @@ func newCloud(t *testing.T, env ...string) *cloud {
 
 func (c *cloud) kill() {
 	if c.process != nil {
-		_ = c.process.Process.Kill() // it may have ended by itself
-		<-c.exited
+		c.process.Kill()
 	}
 	if c.Client != nil {
 		_ = c.Close() // its server is gone
@@ -73,33 +66,8 @@ func (c *cloud) kill() {
 // restart replaces the process, by kill -9, with one that has these failpoints.
 func (c *cloud) restart(failpoints string) {
 	c.kill()
-	p := exec.CommandContext(c.ctx, filepath.Join(cmp.Or(os.Getenv("PADDOCK_BIN"), "../../bin"), "paddock"), "cloud")
-	p.Env = append([]string{"PADDOCK_FAILPOINTS=" + failpoints}, c.env...)
-	p.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	stderr, err := p.StderrPipe()
-	check(c.t, err)
-	if err := p.Start(); err != nil {
-		c.t.Fatalf("%v: run `make build`", err)
-	}
-	lines, listens := bufio.NewScanner(stderr), map[string]string{}
-	for (listens["cloud"] == "" || listens["control"] == "") && lines.Scan() {
-		c.t.Log(lines.Text())
-		if f := strings.Fields(lines.Text()); len(f) == 2 {
-			listens[f[0]] = f[1]
-		}
-	}
-	exited := make(chan struct{})
-	c.process, c.exited, c.grpc, c.http = p, exited, listens["control"], "http://"+listens["cloud"]
-	go func() {
-		defer close(exited)
-		for lines.Scan() {
-			c.t.Log(lines.Text())
-		}
-		_ = p.Wait() // see ended
-	}()
-	if c.grpc == "" {
-		c.t.Fatal("paddock cloud did not start")
-	}
+	c.process = c.cluster.Spawn("cloud", "cloud", "PADDOCK_FAILPOINTS="+failpoints)
+	c.cluster.WaitStarted(c.process)
 	mutual, err := c.certs().Controller("").ClientTLS()
 	check(c.t, err)
 	c.Client, err = controlclient.New(controlclient.Options{Address: c.grpc, TLS: mutual, Controller: "test"})
@@ -109,17 +77,22 @@ func (c *cloud) restart(failpoints string) {
 // ended waits for the process, which must end as how says.
 func (c *cloud) ended(how string) {
 	c.t.Helper()
-	<-c.exited
+	select {
+	case <-c.process.Exited:
+	case <-c.ctx.Done():
+	}
 	check(c.t, c.ctx.Err())
-	if got := c.process.ProcessState.String(); got != how {
+	if got := c.process.State(); got != how {
 		c.t.Fatalf("the process ended with %s, want %s", got, how)
 	}
 }
 
-func (c *cloud) certs() certs.Dir { return certs.Dir(filepath.Join(c.dir, "secrets", "control")) }
+func (c *cloud) certs() certs.Dir {
+	return certs.Dir(filepath.Join(c.cluster.DataDir, "secrets", "control"))
+}
 
 func (c *cloud) apiKey() string {
-	key, err := os.ReadFile(filepath.Join(c.dir, "secrets", "api-key"))
+	key, err := os.ReadFile(filepath.Join(c.cluster.DataDir, "secrets", "api-key"))
 	check(c.t, err)
 	return strings.TrimSpace(string(key))
 }

@@ -3,7 +3,6 @@ package control_test
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -23,7 +22,7 @@ func TestWorkspaceGuideRunsAsWritten(t *testing.T) {
 	c := newCloud(t)
 	bash := exec.CommandContext(c.ctx, "bash", "-eo", "pipefail", "-c", script.String())
 	bash.Env = []string{
-		"PATH=" + filepath.Dir(c.process.Path) + ":" + os.Getenv("PATH"), "PADDOCK_DATA_DIR=" + c.dir, "CLOUD_CONTROL_GRPC_ADDR=" + c.grpc,
+		"PATH=" + c.cluster.Bin + ":" + os.Getenv("PATH"), "PADDOCK_DATA_DIR=" + c.cluster.DataDir, "CLOUD_CONTROL_GRPC_ADDR=" + c.grpc,
 		"CLOUD_CONTROL_HTTP_ADDR=" + strings.TrimPrefix(c.http, "http://"),
 	}
 	bash.WaitDelay = time.Minute

@@ -23,7 +23,7 @@ func TestStockNodeClient(t *testing.T) {
 	node := exec.CommandContext(c.ctx, "node", "--test-reporter=spec", "drive.mjs")
 	node.Env = []string{
 		"MODULES=" + modules, "CERTS=" + string(c.certs()), "CONTROL=" + c.grpc, "API=" + c.http + tenant, "API_KEY=" + c.apiKey(),
-		"CLOUD_PID=" + strconv.Itoa(c.process.Process.Pid),
+		"CLOUD_PID=" + strconv.Itoa(c.process.PID),
 	}
 	out, err := node.CombinedOutput()
 	t.Logf("%s", out)

@@ -29,7 +29,7 @@ func TestSIGTERMGivesDrainThenEOFAndKeepsTheLease(t *testing.T) {
 	c := newCloud(t)
 	epoch := c.acquire()
 	stream := c.watch(epoch)
-	check(t, c.process.Process.Signal(syscall.SIGTERM))
+	c.process.Signal(syscall.SIGTERM)
 	if signal, err := stream.Recv(); signal.GetDrain() == nil {
 		t.Fatalf("got %v, %v; want Drain", signal, err)
 	}

@@ -4,11 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"math/rand/v2"
+	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	harness "github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )
@@ -28,9 +29,9 @@ func TestCrashAtEachFailpoint(t *testing.T) {
 	for _, place := range tier.Sample(t, failpoints) {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
-			c := newCrashCluster(t)
-			clean := c.env
-			c.env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")
+			c := newCluster(t, shortLeases...)
+			clean := c.Env
+			c.Env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")
 			c.start("up")
 			stop := c.user(func(ctx context.Context) {
 				_, errs, code := c.runUntil(ctx, "", "tpl", "create-from-image", "--image", image, "--alias", "box")
@@ -39,9 +40,9 @@ func TestCrashAtEachFailpoint(t *testing.T) {
 				}
 				t.Log(errs)
 			})
-			c.crashed(place)
+			c.crashed("up")
 			stop()
-			c.env = clean
+			c.Env = clean
 			c.start("up")
 			c.converge()
 			c.demo(image)
@@ -54,7 +55,7 @@ func TestCrashAtRandomMoments(t *testing.T) {
 	t.Parallel()
 	registry := service.Registry(t)
 	image := busybox(t, registry, "box:1")
-	c := newCrashCluster(t)
+	c := newCluster(t, shortLeases...)
 	seed := tier.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, seed))
 	for round := range tier.Size(0, 5, 40) {
@@ -96,24 +97,18 @@ func (c *cluster) user(commands func(context.Context)) (stop func()) {
 	return stop
 }
 
-// crashed demands that the one process has ended by its own failpoint, and not
-// that some command failed.
-func (c *cluster) crashed(place string) {
+// crashed waits for the end of a process, which must be by SIGKILL, as at a failpoint.
+func (c *cluster) crashed(name string) {
 	c.t.Helper()
-	cmd := c.cmds[0]
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
+	p := c.Process(name)
 	select {
-	case <-ended: // how is in its state
+	case <-p.Exited:
 	case <-time.After(2 * time.Minute):
-		_ = cmd.Process.Kill()
-		<-ended
-		c.cmds = nil
-		c.t.Fatalf("%s was never reached\n%s", place, c.logs())
+		c.t.Fatalf("%s never reached its failpoint", name)
 	}
-	c.cmds = nil
-	if s, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || !s.Signaled() || s.Signal() != syscall.SIGKILL {
-		c.t.Fatalf("%s: the process ended by itself: %s\n%s", place, cmd.ProcessState, c.logs())
+	c.live = slices.DeleteFunc(c.live, func(other *harness.Process) bool { return other == p })
+	if !p.Killed() {
+		c.t.Fatalf("%s ended by itself: %s", name, p.State())
 	}
 }
 
@@ -127,7 +122,7 @@ func (c *cluster) converge() {
 	}
 	c.eventually("an end of every sandbox on its way", 100*time.Second, func() bool {
 		boxes = nil
-		if json.Unmarshal([]byte(c.must("sandbox", "list", "-o", "json")), &boxes) != nil {
+		if json.Unmarshal([]byte(c.Must("sandbox", "list", "-o", "json")), &boxes) != nil {
 			return false
 		}
 		for _, b := range boxes {
@@ -138,15 +133,15 @@ func (c *cluster) converge() {
 		return true
 	})
 	for _, b := range boxes {
-		if out := c.must("sandbox", "exec", b.SandboxID, "--", "echo", "alive"); out != "alive\n" {
+		if out := c.Must("sandbox", "exec", b.SandboxID, "--", "echo", "alive"); out != "alive\n" {
 			c.t.Errorf("sandbox %s is RUNNING and said %q", b.SandboxID, out)
 		}
-		c.must("sandbox", "delete", b.SandboxID)
+		c.Must("sandbox", "delete", b.SandboxID)
 	}
 	var templates []struct {
 		TemplateID string `json:"template_id"`
 	}
-	if err := json.Unmarshal([]byte(c.must("tpl", "list", "-o", "json")), &templates); err != nil {
+	if err := json.Unmarshal([]byte(c.Must("tpl", "list", "-o", "json")), &templates); err != nil {
 		c.t.Fatal(err)
 	}
 	for _, tpl := range templates {
@@ -159,11 +154,11 @@ func (c *cluster) converge() {
 
 func (c *cluster) demo(image string) {
 	c.t.Helper()
-	c.must("tpl", "create-from-image", "--image", image, "--alias", "after")
+	c.Must("tpl", "create-from-image", "--image", image, "--alias", "after")
 	id := c.sandbox("after")
-	if out := c.must("sandbox", "exec", id, "--", "echo", "again"); out != "again\n" {
+	if out := c.Must("sandbox", "exec", id, "--", "echo", "again"); out != "again\n" {
 		c.t.Errorf("said %q", out)
 	}
-	c.must("sandbox", "delete", id)
-	c.must("tpl", "delete", "after")
+	c.Must("sandbox", "delete", id)
+	c.Must("tpl", "delete", "after")
 }

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -23,25 +22,25 @@ import (
 func TestDefaults(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	c.env = slices.DeleteFunc(c.env, func(v string) bool { return v == "PADDOCK_ON_STOP=kill" })
+	c.Unsetenv("PADDOCK_ON_STOP")
 	c.start("up")
-	c.must("tpl", "create-from-image", "--image", busybox(t, service.Registry(t), "defaults:1"), "--alias", "box", "--writable-layer-size", "32Mi")
+	c.Must("tpl", "create-from-image", "--image", busybox(t, service.Registry(t), "defaults:1"), "--alias", "box", "--writable-layer-size", "32Mi")
 	var created struct {
 		Sandbox struct {
 			ID    string `json:"sandbox_id"`
 			Token string `json:"envd_access_token"`
 		}
 	}
-	if err := json.Unmarshal([]byte(c.must("sandbox", "create", "box", "-o", "json")), &created); err != nil {
+	if err := json.Unmarshal([]byte(c.Must("sandbox", "create", "box", "-o", "json")), &created); err != nil {
 		t.Fatal(err)
 	}
 	id := created.Sandbox.ID
 	t.Cleanup(func() { // even after a failure, no sandbox outlives the test
 		c.stop()
-		c.env = append(c.env, "PADDOCK_ON_STOP=kill")
+		c.Setenv("PADDOCK_ON_STOP=kill")
 		c.start("up")
 	})
-	c.must("sandbox", "exec", id, "--", "sh", "-c", "echo private >/f")
+	c.Must("sandbox", "exec", id, "--", "sh", "-c", "echo private >/f")
 
 	c.checkGuestToken(id, created.Sandbox.Token)
 	c.checkLoopbackServers(id)
@@ -58,7 +57,7 @@ func TestDefaults(t *testing.T) {
 
 func (c *cluster) file(name ...string) string {
 	c.t.Helper()
-	b, err := os.ReadFile(filepath.Join(c.dir, filepath.Join(name...)))
+	b, err := os.ReadFile(filepath.Join(c.Dir, filepath.Join(name...)))
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -68,19 +67,10 @@ func (c *cluster) file(name ...string) string {
 func (c *cluster) log(name string) string { return c.file(name + ".log") }
 func (c *cluster) apiKey() string         { return c.file("data", "secrets", "api-key") }
 
-func (c *cluster) proxyAddress() (address string) {
-	for _, v := range c.env {
-		if a, ok := strings.CutPrefix(v, "PADDOCK_PROXY_LISTEN="); ok {
-			address = a
-		}
-	}
-	return address
-}
-
 // viaProxy returns the status and body of a GET to a port of a sandbox.
 func (c *cluster) viaProxy(id string, port int, path string, header ...string) string {
 	c.t.Helper()
-	r, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, "http://"+c.proxyAddress()+path, nil)
+	r, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, "http://"+c.Getenv("PADDOCK_PROXY_LISTEN")+path, nil)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -121,15 +111,15 @@ func (c *cluster) checkGuestToken(id, token string) {
 	if out, errs, _ := c.run("", "sandbox", "exec", "--user", "user", id, "--", "wget", "-O-", "http://127.0.0.1:49983"+read); !strings.Contains(errs, "401") {
 		c.t.Errorf("guest API from an unprivileged program inside: %s %s", out, errs)
 	}
-	open := strings.TrimSpace(c.must("sandbox", "create", "box", "--secure=false"))
+	open := strings.TrimSpace(c.Must("sandbox", "create", "box", "--secure=false"))
 	if got := c.viaProxy(open, 49983, "/files?path=/etc/passwd"); !strings.HasPrefix(got, "200 root:") {
 		c.t.Errorf("guest API after --secure=false: %s", got)
 	}
-	c.must("sandbox", "delete", open)
+	c.Must("sandbox", "delete", open)
 }
 
 func (c *cluster) checkLoopbackServers(id string) {
-	c.must("sandbox", "exec", id, "--", "sh", "-c", "busybox httpd -h / -p 127.0.0.1:8001 && busybox httpd -h / -p '[::1]:8002'")
+	c.Must("sandbox", "exec", id, "--", "sh", "-c", "busybox httpd -h / -p 127.0.0.1:8001 && busybox httpd -h / -p '[::1]:8002'")
 	for _, port := range []int{8001, 8002} {
 		hint := fmt.Sprintf("sandbox update %s --port %d", id, port)
 		if got := c.viaProxy(id, port, "/f"); !strings.HasPrefix(got, "502 ") || !strings.Contains(got, "loopback only") || !strings.Contains(got, hint) {
@@ -141,8 +131,7 @@ func (c *cluster) checkLoopbackServers(id string) {
 	}
 
 	local := service.FreeAddr(c.t)
-	forward := exec.CommandContext(c.t.Context(), filepath.Join(c.bin, "paddock"), "sandbox", "port-forward", id, strings.TrimPrefix(local, "127.0.0.1:")+":8001")
-	forward.Env = c.env
+	forward := c.CommandContext(c.t.Context(), "sandbox", "port-forward", id, strings.TrimPrefix(local, "127.0.0.1:")+":8001")
 	if err := forward.Start(); err != nil {
 		c.t.Fatal(err)
 	}
@@ -153,15 +142,15 @@ func (c *cluster) checkLoopbackServers(id string) {
 	}
 	c.eventually("the loopback server through port-forward", time.Minute, func() bool { return get(r) == "200 private\n" })
 
-	upgrader := filepath.Join(c.dir, "upgrader")
+	upgrader := filepath.Join(c.Dir, "upgrader")
 	build := exec.CommandContext(c.t.Context(), "go", "build", "-trimpath", "-o", upgrader, "./testdata/upgrader")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		c.t.Fatalf("%v: %s", err, out)
 	}
-	c.must("sandbox", "cp", upgrader, id+":/upgrader")
-	c.must("sandbox", "exec", "-d", id, "--", "sh", "-c", "busybox chmod +x /upgrader; /upgrader 127.0.0.1:8003")
-	c.must("sandbox", "update", id, "--port", "8001,8002,8003")
+	c.Must("sandbox", "cp", upgrader, id+":/upgrader")
+	c.Must("sandbox", "exec", "-d", id, "--", "sh", "-c", "busybox chmod +x /upgrader; /upgrader 127.0.0.1:8003")
+	c.Must("sandbox", "update", id, "--port", "8001,8002,8003")
 	for _, port := range []int{8001, 8002} {
 		if got := c.viaProxy(id, port, "/f"); got != "200 private\n" {
 			c.t.Errorf("port %d once it is exposed: %s", port, got)
@@ -171,7 +160,7 @@ func (c *cluster) checkLoopbackServers(id string) {
 }
 
 func (c *cluster) echoesAfterUpgrade(id string, port int) bool {
-	conn, err := net.Dial("tcp", c.proxyAddress())
+	conn, err := net.Dial("tcp", c.Getenv("PADDOCK_PROXY_LISTEN"))
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -193,24 +182,25 @@ func (c *cluster) echoesAfterUpgrade(id string, port int) bool {
 
 // checkStop relies on the server that checkLoopbackServers left running.
 func (c *cluster) checkStop(id string) {
-	if err := syscall.Kill(-c.cmds[0].Process.Pid, syscall.SIGINT); err != nil { // Ctrl-C reaches the whole process group
+	up := c.Process("up")
+	if err := syscall.Kill(-up.PID, syscall.SIGINT); err != nil { // Ctrl-C reaches the whole process group
 		c.t.Fatal(err)
 	}
-	if err := c.cmds[0].Wait(); err != nil || !strings.Contains(c.log("up"), "Kept 1 running sandbox") {
-		c.t.Errorf("the stop: %v\n%s", err, c.logs())
+	if <-up.Exited; up.State() != "exit status 0" || !strings.Contains(c.log("up"), "Kept 1 running sandbox") {
+		c.t.Errorf("the stop: %s", up.State())
 	}
-	c.cmds = nil
-	c.env = append(c.env, "PADDOCK_ON_STOP=kill")
+	c.live = nil
+	c.Setenv("PADDOCK_ON_STOP=kill")
 	c.start("up")
-	if got := c.must("sandbox", "exec", id, "--", "wget", "-qO-", "http://127.0.0.1:8001/f"); got != "private\n" {
+	if got := c.Must("sandbox", "exec", id, "--", "wget", "-qO-", "http://127.0.0.1:8001/f"); got != "private\n" {
 		c.t.Errorf("the file and the server after the next start: %q", got)
 	}
 	c.stop()
 	if !strings.Contains(c.log("up"), "Deleted 1 running sandbox") {
-		c.t.Errorf("the stop with on_stop=kill:\n%s", c.logs())
+		c.t.Error("the stop with on_stop=kill did not report the deleted sandbox")
 	}
 	c.start("up")
-	if info := c.must("sandbox", "info", id); strings.Contains(info, "RUNNING") || !strings.Contains(info, "on_stop=kill") {
+	if info := c.Must("sandbox", "info", id); strings.Contains(info, "RUNNING") || !strings.Contains(info, "on_stop=kill") {
 		c.t.Errorf("info after that stop:\n%s", info)
 	}
 }

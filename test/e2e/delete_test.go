@@ -27,11 +27,11 @@ func TestCrashInADelete(t *testing.T) {
 	for _, place := range tier.Sample(t, deleteSteps) {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
-			c := newCrashCluster(t)
-			clean := c.env
-			c.env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")
+			c := newCluster(t, shortLeases...)
+			clean := c.Env
+			c.Env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")
 			c.start("up")
-			c.must("tpl", "create-from-image", "--image", image, "--alias", "box")
+			c.Must("tpl", "create-from-image", "--image", image, "--alias", "box")
 			for _, dir := range imageDirs {
 				if c.images(dir) != 1 {
 					t.Fatalf("%d images in %s before the delete", c.images(dir), dir)
@@ -39,12 +39,12 @@ func TestCrashInADelete(t *testing.T) {
 			}
 			_, errs, _ := c.run("", "tpl", "delete", "box")
 			t.Log(errs)
-			c.crashed(place)
-			c.env = clean
+			c.crashed("up")
+			c.Env = clean
 			c.start("up")
 			c.eventually("the end of the template", time.Minute, func() bool {
 				var left []any
-				return json.Unmarshal([]byte(c.must("tpl", "list", "-o", "json")), &left) == nil && len(left) == 0
+				return json.Unmarshal([]byte(c.Must("tpl", "list", "-o", "json")), &left) == nil && len(left) == 0
 			})
 			for _, dir := range imageDirs {
 				c.eventually("an empty "+dir, time.Minute, func() bool { return c.images(dir) == 0 })
@@ -57,7 +57,7 @@ func TestCrashInADelete(t *testing.T) {
 // images counts the images below a directory of the cluster.
 func (c *cluster) images(dir string) (n int) {
 	c.t.Helper()
-	err := filepath.WalkDir(filepath.Join(c.dir, dir), func(path string, d os.DirEntry, err error) error {
+	err := filepath.WalkDir(filepath.Join(c.Dir, dir), func(path string, d os.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() && filepath.Ext(strings.TrimSuffix(path, ".manifest")) == ".ext4" {
 			n++
 		}

@@ -10,18 +10,15 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/networktest"
+	harness "github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -34,56 +31,21 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-var subnets atomic.Int32
-
-// nextSubnet returns the first three bytes of a /22 that no other cubelet uses.
-func nextSubnet() string {
-	n := subnets.Add(1)
-	return fmt.Sprintf("10.%d.%d", 235+n/64%16, n%64*4)
-}
-
-// cluster is one data directory with what runs on it.
+// cluster is driven only through the CLI, and expects each process to run until the test ends it.
 type cluster struct {
+	*harness.Cluster
 	t    *testing.T
-	bin  string
-	dir  string
-	env  []string
 	data []string // the data directories
-	cmds []*exec.Cmd
-
-	subnet  string               // the first three bytes of its sandboxes' subnet
-	spawned map[string]time.Time // when each log's latest process began
-	outputs map[*exec.Cmd]output
+	live []*harness.Process
 }
 
-// output locates what a process has written.
-type output struct {
-	path string
-	from int64
-}
-
-func newCluster(t *testing.T) *cluster {
+func prepare(t *testing.T, o harness.Options) *cluster {
 	t.Helper()
-	bin := os.Getenv("PADDOCK_BIN")
-	if bin == "" {
-		bin = "../../bin"
-	}
-	bin, err := filepath.Abs(bin)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(filepath.Join(bin, "paddock")); err != nil {
-		t.Fatalf("%v: run `make build`", err)
-	}
-	dir := networktest.TempDir(t, "data", "host0", "host1", "host2")
-	c := &cluster{t: t, bin: bin, dir: dir, data: []string{filepath.Join(dir, "data")}, spawned: map[string]time.Time{}, outputs: map[*exec.Cmd]output{}}
-	master, centre := service.FreeAddr(t), service.FreeAddr(t)
-	c.subnet = nextSubnet()
-	c.env = append(os.Environ(), "PADDOCK_SANDBOX_SUBNET="+c.subnet+".0/22",
-		"PADDOCK_DATA_DIR="+filepath.Join(dir, "data"), "PADDOCK_MASTER_LISTEN="+master, "CUBE_TEMPLATE_CENTER_LISTEN="+centre, "CUBE_TEMPLATE_CENTER_ADDR=http://"+centre,
-		"PADDOCK_CUBELET_LISTEN="+service.FreeAddr(t), "PADDOCK_CUBELET_METRICS_LISTEN="+service.FreeAddr(t), "PADDOCK_PROXY_LISTEN="+service.FreeAddr(t), "PADDOCK_ON_STOP=kill", "PADDOCK_NETWORK_POOL=2", "PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s", "PADDOCK_CREATE_TIMEOUT=30s",
-		"CLOUD_CONTROL_GRPC_ADDR=127.0.0.1:0", "CLOUD_CONTROL_HTTP_ADDR=127.0.0.1:0",
-		"CUBE_TEMPLATE_CENTER_RECONCILE_INTERVAL=1s")
+	o.Defaults, o.Dir = true, networktest.TempDir(t, "data", "host0", "host1", "host2")
+	c := &cluster{Cluster: harness.Prepare(t, o), t: t}
+	c.data = []string{c.DataDir}
+	c.Setenv("PADDOCK_NETWORK_POOL=2", "PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s", "PADDOCK_CREATE_TIMEOUT=30s",
+		"CLOUD_CONTROL_GRPC_ADDR=127.0.0.1:0", "CLOUD_CONTROL_HTTP_ADDR=127.0.0.1:0", "CUBE_TEMPLATE_CENTER_RECONCILE_INTERVAL=1s")
 	t.Cleanup(func() {
 		c.stop()
 		c.checkClean()
@@ -91,14 +53,17 @@ func newCluster(t *testing.T) *cluster {
 	return c
 }
 
-// newCrashCluster returns a cluster that soon gives up on the jobs of a dead process. Tests that kill
-// no builder keep the default deadlines, because a live one may miss these on a busy machine.
-func newCrashCluster(t *testing.T) *cluster {
+// newCluster prepares a cluster that generates its own API key.
+func newCluster(t *testing.T, env ...string) *cluster {
 	t.Helper()
-	c := newCluster(t)
-	c.env = append(c.env, "CUBE_TEMPLATE_CENTER_RECONCILE_RUNNING_STALE_AFTER=5s", "CUBE_TEMPLATE_CENTER_RECONCILE_PENDING_STALE_AFTER=20s")
+	c := prepare(t, harness.Options{Env: env})
+	c.Unsetenv("PADDOCK_API_KEY")
 	return c
 }
+
+// shortLeases make a cluster soon give up on the jobs of a dead process. Tests that kill
+// no builder keep the default deadlines, because a live one may miss these on a busy machine.
+var shortLeases = []string{"CUBE_TEMPLATE_CENTER_RECONCILE_RUNNING_STALE_AFTER=5s", "CUBE_TEMPLATE_CENTER_RECONCILE_PENDING_STALE_AFTER=20s"}
 
 // start runs roles and waits for a healthy host.
 func (c *cluster) start(roles ...string) {
@@ -127,7 +92,8 @@ func (c *cluster) hosts(n int) {
 		}
 		healthy := 0
 		for _, h := range list {
-			if h.Health == "healthy" && h.RegisteredAt.After(cmp.Or(c.spawned[h.ID], c.spawned["cubelet"], c.spawned["up"])) {
+			p := cmp.Or(c.Process(h.ID), c.Process("cubelet"), c.Process("up"))
+			if p != nil && h.Health == "healthy" && h.RegisteredAt.After(p.Started) {
 				healthy++
 			}
 		}
@@ -139,73 +105,28 @@ func (c *cluster) hosts(n int) {
 // CLI reads may be missing, and SIGTERM makes the start fail.
 func (c *cluster) awaitBanners() {
 	c.t.Helper()
-	for _, cmd := range c.cmds {
-		out := c.outputs[cmd]
-		c.eventually("the banner in "+filepath.Base(out.path), time.Minute, func() bool {
-			text, err := os.ReadFile(out.path)
-			return err == nil && bytes.Contains(text[out.from:], []byte(", data in "))
-		})
+	for _, p := range c.live {
+		c.WaitStarted(p)
 	}
 }
 
-// spawn runs a role, with more in its environment, and writes what it says to a
-// log called name.
-func (c *cluster) spawn(name, role string, env ...string) *exec.Cmd {
+func (c *cluster) spawn(name, role string, env ...string) {
 	c.t.Helper()
-	log, err := os.OpenFile(filepath.Join(c.dir, name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	cmd := exec.Command(filepath.Join(c.bin, "paddock"), role)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(slices.Clone(c.env), env...), log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	from, err := log.Seek(0, io.SeekEnd)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.spawned[name], c.outputs[cmd] = time.Now(), output{log.Name(), from}
-	if err := cmd.Start(); err != nil {
-		c.t.Fatal(err)
-	}
-	_ = log.Close() // the child has its own
-	c.cmds = append(c.cmds, cmd)
-	return cmd
+	c.live = append(c.live, c.Spawn(name, role, env...))
 }
 
-// kill ends everything without a word.
 func (c *cluster) kill() {
-	for _, cmd := range c.cmds {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // it was killed: that is the answer
+	for _, p := range c.live {
+		p.Kill()
 	}
-	c.cmds = nil
+	c.live = nil
 }
 
 func (c *cluster) stop() {
-	for i := len(c.cmds) - 1; i >= 0; i-- {
-		if err := c.cmds[i].Process.Signal(syscall.SIGTERM); err != nil {
-			c.t.Errorf("stop: %v", err)
-		}
-		if err := c.cmds[i].Wait(); err != nil {
-			c.t.Errorf("a role did not stop cleanly: %v\n%s", err, c.logs())
-		}
+	for _, p := range slices.Backward(c.live) {
+		c.Stop(p.Name)
 	}
-	c.cmds = nil
-}
-
-func (c *cluster) logs() string {
-	all, err := filepath.Glob(filepath.Join(c.dir, "*.log"))
-	if err != nil {
-		return err.Error()
-	}
-	var b strings.Builder
-	for _, path := range all {
-		text, err := os.ReadFile(path)
-		if err == nil {
-			fmt.Fprintf(&b, "--- %s\n%s\n", filepath.Base(path), text[max(0, len(text)-3000):])
-		}
-	}
-	return b.String()
+	c.live = nil
 }
 
 // run is one command line.
@@ -219,9 +140,9 @@ func (c *cluster) runUntil(ctx context.Context, stdin string, args ...string) (s
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, filepath.Join(c.bin, "paddock"), args...)
+	cmd := c.CommandContext(ctx, args...)
 	var out, errs bytes.Buffer
-	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = c.env, strings.NewReader(stdin), &out, &errs
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &errs
 	err := cmd.Run()
 	if cmd.ProcessState == nil && ctx.Err() == nil {
 		c.t.Fatal(err)
@@ -229,21 +150,12 @@ func (c *cluster) runUntil(ctx context.Context, stdin string, args ...string) (s
 	return out.String(), errs.String(), cmd.ProcessState.ExitCode()
 }
 
-func (c *cluster) must(args ...string) string {
-	c.t.Helper()
-	out, errs, code := c.run("", args...)
-	if code != 0 {
-		c.t.Fatalf("paddock %s: exit %d\n%s\n%s", strings.Join(args, " "), code, errs, c.logs())
-	}
-	return out
-}
-
 func (c *cluster) eventually(what string, within time.Duration, ok func() bool) {
 	c.t.Helper()
 	for began := time.Now(); !ok(); {
 		waited := time.Since(began)
 		if waited > within {
-			c.t.Fatalf("%s did not come within %s\n%s", what, within, c.logs())
+			c.t.Fatalf("%s did not come within %s", what, within)
 		}
 		<-time.After(min(250*time.Millisecond+waited/3, 2*time.Second)) // most polls start a process
 	}
@@ -265,7 +177,7 @@ func busybox(t *testing.T, registry, name string) string {
 
 func (c *cluster) sandbox(alias string) string {
 	c.t.Helper()
-	return strings.TrimSpace(c.must("sandbox", "create", alias))
+	return strings.TrimSpace(c.Must("sandbox", "create", alias))
 }
 
 func TestLifeOfASandbox(t *testing.T) {
@@ -276,13 +188,13 @@ func TestLifeOfASandbox(t *testing.T) {
 			registry := service.Registry(t)
 			c := newCluster(t)
 			c.start(roles...)
-			c.must("tpl", "create-from-image", "--image", busybox(t, registry, "box:1"), "--alias", "box", "--writable-layer-size", "32Mi", "--env", "FROM=template")
+			c.Must("tpl", "create-from-image", "--image", busybox(t, registry, "box:1"), "--alias", "box", "--writable-layer-size", "32Mi", "--env", "FROM=template")
 			id := c.sandbox("box")
 
-			if out := c.must("sandbox", "exec", id, "--", "sh", "-c", "echo $FROM; id -u"); out != "template\n0\n" {
+			if out := c.Must("sandbox", "exec", id, "--", "sh", "-c", "echo $FROM; id -u"); out != "template\n0\n" {
 				t.Errorf("shell said %q", out)
 			}
-			if out := c.must("sandbox", "exec", "--user", "user", id, "--", "id", "-u"); out != "1000\n" {
+			if out := c.Must("sandbox", "exec", "--user", "user", id, "--", "id", "-u"); out != "1000\n" {
 				t.Errorf("as user: %q", out)
 			}
 			if _, _, code := c.run("", "sandbox", "exec", id, "--", "sh", "-c", "exit 7"); code != 7 {
@@ -294,7 +206,7 @@ func TestLifeOfASandbox(t *testing.T) {
 			if _, errs, code := c.run("some text", "sandbox", "cp", "-", id+":/root/deep/file"); code != 0 {
 				t.Errorf("write: %s", errs)
 			}
-			if out := c.must("sandbox", "cp", id+":/root/deep/file", "-"); out != "some text" {
+			if out := c.Must("sandbox", "cp", id+":/root/deep/file", "-"); out != "some text" {
 				t.Errorf("read %q", out)
 			}
 			// The writable layer has a size, and filling it hurts only the sandbox.
@@ -302,7 +214,7 @@ func TestLifeOfASandbox(t *testing.T) {
 				t.Errorf("a full layer: %d %s %s", code, out, errs)
 			}
 			// A sandbox cannot begin a connection to its host.
-			if out, errs, code := c.run("", "sandbox", "exec", id, "--", "wget", "-T", "2", "-q", "-O", "-", "http://"+c.subnet+".1:80/"); code == 0 {
+			if out, errs, code := c.run("", "sandbox", "exec", id, "--", "wget", "-T", "2", "-q", "-O", "-", "http://"+strings.TrimSuffix(c.Getenv("PADDOCK_SANDBOX_SUBNET"), ".0/22")+".1:80/"); code == 0 {
 				t.Errorf("the host answered: %s %s", out, errs)
 			}
 			other := c.sandbox("box")
@@ -312,12 +224,12 @@ func TestLifeOfASandbox(t *testing.T) {
 			if _, errs, code := c.run("", "tpl", "delete", "box"); code != 5 || !strings.Contains(errs, "template_in_use") || !strings.Contains(errs, id) {
 				t.Errorf("delete in use: %d %s", code, errs)
 			}
-			c.must("sandbox", "delete", id, other)
+			c.Must("sandbox", "delete", id, other)
 			if len(roles) == 1 {
 				c.runGoExample(registry + "/box:1")
 			}
-			c.must("tpl", "delete", "box")
-			if out := c.must("tpl", "list", "-o", "json"); strings.TrimSpace(out) != "[]" {
+			c.Must("tpl", "delete", "box")
+			if out := c.Must("tpl", "list", "-o", "json"); strings.TrimSpace(out) != "[]" {
 				t.Errorf("templates left: %s", out)
 			}
 		})
@@ -331,7 +243,7 @@ func TestBadInputIsCoded(t *testing.T) {
 	c.start("up")
 	image := busybox(t, registry, "box:1")
 	foreign := service.ForeignImage(t, registry, "foreign:1")
-	c.must("tpl", "create-from-image", "--image", image, "--alias", "box")
+	c.Must("tpl", "create-from-image", "--image", image, "--alias", "box")
 	id := c.sandbox("box")
 	build := func(image string, more ...string) []string {
 		return append([]string{"tpl", "create-from-image", "--image", image}, more...)
@@ -361,7 +273,7 @@ func TestBadInputIsCoded(t *testing.T) {
 		{"unauthenticated", []string{"tpl", "list", "--api-key", "e2b_0000000000000000000000000000000000000000"}},
 		{"peer_unavailable", []string{"tpl", "list", "--address", "http://127.0.0.1:1"}},
 		{"job_not_found", []string{"tpl", "status", "--job-id", "job-x"}},
-		{"port_in_use", []string{"cubelet", "--data-dir", filepath.Join(c.dir, "other")}},
+		{"port_in_use", []string{"cubelet", "--data-dir", filepath.Join(c.Dir, "other")}},
 		{"data_dir_unusable", []string{"up", "--data-dir", "/proc/nothing"}},
 		{"data_dir_locked", []string{"up"}},
 		{"bad_config", []string{"up", "--config", "/nonexistent.yaml"}},
@@ -380,8 +292,8 @@ func TestBadInputIsCoded(t *testing.T) {
 			}
 		})
 	}
-	c.must("sandbox", "delete", id)
-	c.must("tpl", "delete", "box")
+	c.Must("sandbox", "delete", id)
+	c.Must("tpl", "delete", "box")
 	// The bytes go after the answer, by the outbox.
 	c.empty("artifacts", "work", "cubelet/images")
 }

@@ -1,20 +1,14 @@
 package e2e
 
 import (
-	"context"
 	"encoding/json"
-	"fmt"
-	"io"
-	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
+	harness "github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )
@@ -24,46 +18,17 @@ import (
 // they share.
 type fleet struct {
 	*cluster
-	image   string
-	s3      service.S3Config
-	members map[string]*member
-}
-
-// member is one process of the fleet.
-type member struct {
-	role string
-	env  []string
-	cmd  *exec.Cmd // nil: it does not run
+	image string
 }
 
 // newFleet prepares a fleet of which nothing runs.
 func newFleet(t *testing.T) *fleet {
 	t.Helper()
-	registry := service.Registry(t)
-	f := &fleet{cluster: newCrashCluster(t), image: busybox(t, registry, "box:1"), s3: service.S3(t), members: map[string]*member{}}
-	var masterAt, centreAt []string
-	for range 2 {
-		masterAt, centreAt = append(masterAt, service.FreeAddr(t)), append(centreAt, service.FreeAddr(t))
-	}
-	masters, centres := newFront(t, masterAt), newFront(t, centreAt)
-	f.env = append(f.env,
-		"PADDOCK_DATABASE_DSN="+service.MariaDB(t), "PADDOCK_REDIS_ADDR="+service.Redis(t), "CUBE_ARTIFACT_STORE_BACKEND=s3",
-		"CUBE_S3_ENDPOINT="+f.s3.Endpoint, "CUBE_S3_BUCKET="+f.s3.Bucket, "CUBE_S3_ACCESS_KEY="+f.s3.AccessKey, "CUBE_S3_SECRET_KEY="+f.s3.SecretKey, "CUBE_S3_REGION="+f.s3.Region, "CUBE_S3_USE_PATH_STYLE=true", "CUBE_S3_USE_SSL=false",
-		"PADDOCK_API_KEY=e2b_"+strings.Repeat("ab", 20), "CUBE_TEMPLATE_CALLBACK_TOKEN="+strings.Repeat("cd", 32), "PADDOCK_HOST_TOKEN="+strings.Repeat("ef", 32),
-		"CUBE_MASTER_ADDR=http://"+masters.addr, "CUBE_TEMPLATE_CENTER_ADDR=http://"+centres.addr, "PADDOCK_ADDRESS=http://"+masters.addr, "PADDOCK_HOST_STALE_AFTER=5s")
-	f.data = nil
-	add := func(name, role string, env ...string) {
-		data := filepath.Join(f.dir, name)
-		f.data = append(f.data, data)
-		f.members[name] = &member{role: role, env: append(env, "PADDOCK_DATA_DIR="+data)}
-	}
-	for i := range 2 {
-		add(fmt.Sprintf("master%d", i), "master", "PADDOCK_MASTER_LISTEN="+masterAt[i])
-		add(fmt.Sprintf("centre%d", i), "templatecenter", "CUBE_TEMPLATE_CENTER_LISTEN="+centreAt[i])
-	}
-	for i := range 3 {
-		add(fmt.Sprintf("host%d", i), "cubelet", fmt.Sprintf("PADDOCK_NODE_ID=host%d", i), "PADDOCK_SANDBOX_SUBNET="+nextSubnet()+".0/22",
-			"PADDOCK_CUBELET_LISTEN="+service.FreeAddr(t), "PADDOCK_CUBELET_METRICS_LISTEN="+service.FreeAddr(t))
+	f := &fleet{image: busybox(t, service.Registry(t), "box:1")}
+	f.cluster = prepare(t, harness.Options{Masters: 2, Centers: 2, Hosts: 3, Database: harness.MariaDB, Balancer: service.HAProxy, Env: shortLeases})
+	f.Setenv("PADDOCK_HOST_STALE_AFTER=5s")
+	for _, name := range []string{"host0", "host1", "host2"} {
+		f.data = append(f.data, filepath.Join(f.Dir, name))
 	}
 	return f
 }
@@ -72,104 +37,15 @@ func newFleet(t *testing.T) *fleet {
 func (f *fleet) launch(names string, more ...string) {
 	f.t.Helper()
 	for _, name := range strings.Fields(names) {
-		m := f.members[name]
-		m.cmd = f.spawn(name, m.role, append(m.env, more...)...)
+		f.live = append(f.live, f.Launch(name, more...))
 	}
 }
 
 // end kills a member and waits until it is gone.
 func (f *fleet) end(name string) {
 	f.t.Helper()
-	if err := f.members[name].cmd.Process.Kill(); err != nil {
-		f.t.Fatal(err)
-	}
-	f.ended(name)
-}
-
-// ended waits for the end of a member that kills itself.
-func (f *fleet) ended(name string) {
-	f.t.Helper()
-	m := f.members[name]
-	late := time.AfterFunc(time.Minute, func() { _ = m.cmd.Process.Signal(syscall.SIGTERM) })
-	defer late.Stop()
-	_ = m.cmd.Wait() // how is in its state
-	if s, ok := m.cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || s.Signal() != syscall.SIGKILL {
-		f.t.Fatalf("%s was not killed: %s\n%s", name, m.cmd.ProcessState, f.logs())
-	}
-	for i, cmd := range f.cmds {
-		if cmd == m.cmd {
-			f.cmds = append(f.cmds[:i], f.cmds[i+1:]...)
-			break
-		}
-	}
-	m.cmd = nil
-}
-
-// front is the one address of several processes, as a balancer gives it: a
-// connection goes to the next of them that takes it.
-type front struct {
-	addr   string
-	behind []string
-}
-
-func newFront(t *testing.T, behind []string) *front {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := &front{addr: l.Addr().String(), behind: behind}
-	ctx, cancel := context.WithCancel(context.Background())
-	var all sync.WaitGroup
-	all.Go(func() {
-		for n := 0; ; n++ {
-			c, err := l.Accept()
-			if err != nil {
-				return // the test is over
-			}
-			all.Go(func() { f.pass(ctx, c, n) })
-		}
-	})
-	t.Cleanup(func() {
-		_ = l.Close() // nothing was written
-		cancel()
-		all.Wait()
-	})
-	return f
-}
-
-// pass carries one connection until either side, or the test, ends.
-func (f *front) pass(ctx context.Context, c net.Conn, n int) {
-	defer c.Close()
-	for i := range f.behind {
-		up, err := net.DialTimeout("tcp", f.behind[(n+i)%len(f.behind)], time.Second)
-		if err != nil {
-			continue
-		}
-		defer up.Close()
-		stop := context.AfterFunc(ctx, func() { _ = errorOf(c.Close(), up.Close()) })
-		defer stop()
-		var both sync.WaitGroup
-		both.Go(func() { carry(up, c) })
-		both.Go(func() { carry(c, up) })
-		both.Wait()
-		return
-	}
-}
-
-func errorOf(a, b error) error {
-	if a != nil {
-		return a
-	}
-	return b
-}
-
-// carry copies until there is no more, and says so.
-func carry(to, from net.Conn) {
-	_, _ = io.Copy(to, from) // a broken connection is what the test is about
-	if t, ok := to.(*net.TCPConn); ok {
-		_ = t.CloseWrite()
-	}
+	f.Process(name).Kill()
+	f.crashed(name)
 }
 
 type shownJob struct {
@@ -184,7 +60,7 @@ type shownJob struct {
 func (f *fleet) submit(alias string) string {
 	f.t.Helper()
 	var j shownJob
-	if err := json.Unmarshal([]byte(f.must("tpl", "create-from-image", "--image", f.image, "--alias", alias, "--detach", "-o", "json")), &j); err != nil || j.JobID == "" {
+	if err := json.Unmarshal([]byte(f.Must("tpl", "create-from-image", "--image", f.image, "--alias", alias, "--detach", "-o", "json")), &j); err != nil || j.JobID == "" {
 		f.t.Fatalf("submit: %+v %v", j, err)
 	}
 	return j.JobID
@@ -203,7 +79,7 @@ func (f *fleet) outcome(id string) (j shownJob) {
 // nothingLeft waits until no bytes are anywhere.
 func (f *fleet) nothingLeft() {
 	f.t.Helper()
-	for _, dir := range []string{filepath.Join(f.s3.Dir, f.s3.Bucket), filepath.Join(f.dir, "host0/cubelet/images"), filepath.Join(f.dir, "host1/cubelet/images"), filepath.Join(f.dir, "host2/cubelet/images"), filepath.Join(f.dir, "centre0/work"), filepath.Join(f.dir, "centre1/work")} {
+	for _, dir := range []string{filepath.Join(f.S3.Dir, f.S3.Bucket), filepath.Join(f.Dir, "host0/cubelet/images"), filepath.Join(f.Dir, "host1/cubelet/images"), filepath.Join(f.Dir, "host2/cubelet/images"), filepath.Join(f.Dir, "center0/work"), filepath.Join(f.Dir, "center1/work")} {
 		f.eventually("an empty "+filepath.Base(filepath.Dir(dir))+"/"+filepath.Base(dir), time.Minute, func() bool {
 			files, err := filesOf(dir)
 			return err == nil && len(files) == 0
@@ -233,22 +109,22 @@ func filesOf(dir string) (files []string, err error) {
 func TestFleet(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	f.launch("master0 master1 centre0 centre1 host0 host1 host2")
+	f.launch("master0 master1 center0 center1 host0 host1 host2")
 	f.hosts(3)
 	if j := f.outcome(f.submit("box")); j.Status != "READY" || j.Expected != 3 || j.Ready != 3 {
-		t.Fatalf("job: %+v\n%s", j, f.logs())
+		t.Fatalf("job: %+v", j)
 	}
 	var boxes []string
 	for range 3 {
 		boxes = append(boxes, f.sandbox("box"))
 	}
 	for _, id := range boxes {
-		if out := f.must("sandbox", "exec", id, "--", "echo", "here"); out != "here\n" {
+		if out := f.Must("sandbox", "exec", id, "--", "echo", "here"); out != "here\n" {
 			t.Errorf("sandbox %s said %q", id, out)
 		}
 	}
-	f.must(append([]string{"sandbox", "delete"}, boxes...)...)
-	f.must("tpl", "delete", "box")
+	f.Must(append([]string{"sandbox", "delete"}, boxes...)...)
+	f.Must("tpl", "delete", "box")
 	f.nothingLeft()
 }
 
@@ -257,13 +133,13 @@ func TestFleet(t *testing.T) {
 func TestFleetWithoutTheDead(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	f.launch("master0 master1 centre0 centre1 host0 host1 host2")
+	f.launch("master0 master1 center0 center1 host0 host1 host2")
 	f.hosts(3)
 	deaths := []struct{ name, place string }{
-		{"centre0", "rootfs.before_rename"},
+		{"center0", "rootfs.before_rename"},
 		{"master0", "master.resume.after_targets"},
-		{"centre0", "rootfs.pull"},
-		{"centre0", "rootfs.before_finish"},
+		{"center0", "rootfs.pull"},
+		{"center0", "rootfs.before_finish"},
 		{"master0", "master.built.after_commit"},
 		{"master0", "master.resume.after_distribute"},
 	}
@@ -282,14 +158,14 @@ func TestFleetWithoutTheDead(t *testing.T) {
 			}
 			return id != ""
 		})
-		f.ended(dead.name)
+		f.crashed(dead.name)
 		f.launch(other)
 		f.hosts(3)
 		j := f.outcome(id)
 		t.Logf("%s dead at %s: %s %s", dead.name, dead.place, j.Status, j.ErrorCode)
 		if j.Status != "READY" {
 			if j = f.outcome(f.submit("box")); j.Status != "READY" {
-				t.Fatalf("after %s: %+v\n%s", dead.place, j, f.logs())
+				t.Fatalf("after %s: %+v", dead.place, j)
 			}
 		}
 		f.launch(dead.name) // what it left in a directory of its own, only it can remove
@@ -304,7 +180,7 @@ func TestFleetWithoutTheDead(t *testing.T) {
 func TestFleetDeletesPastADeadHost(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	f.launch("master0 centre0 host0 host1 host2")
+	f.launch("master0 center0 host0 host1 host2")
 	f.hosts(3)
 	if j := f.outcome(f.submit("box")); j.Ready != 3 {
 		t.Fatalf("job: %+v", j)

@@ -12,27 +12,21 @@ import (
 // a program of its own.
 func (c *cluster) runGoExample(image string) {
 	c.t.Helper()
-	check := func(err error) {
-		c.t.Helper()
-		if err != nil {
-			c.t.Fatal(err)
-		}
-	}
 	example, err := os.ReadFile("../../client/example_test.go")
-	check(err)
+	c.Check(err)
 	program := filepath.Join(c.t.TempDir(), "main.go")
 	source := strings.NewReplacer("package client_test", "package main", "func Example()", "func main()").Replace(string(example))
-	check(os.WriteFile(program, []byte(source), 0o600))
+	c.Check(os.WriteFile(program, []byte(source), 0o600))
 
 	data, err := os.ReadFile(filepath.Join(c.data[0], "cli.json"))
-	check(err)
+	c.Check(err)
 	var settings map[string]string
-	check(json.Unmarshal(data, &settings))
+	c.Check(json.Unmarshal(data, &settings))
 
 	cmd := exec.CommandContext(c.t.Context(), "go", "run", "-trimpath", program)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "PADDOCK_ADDRESS="+settings["address"], "PADDOCK_API_KEY="+settings["api_key"], "IMAGE="+image)
 	const want = "changed\nexit code 0\noriginal\n"
 	if out, err := cmd.CombinedOutput(); err != nil || string(out) != want {
-		c.t.Errorf("the Go example printed %q (%v), want %q\n%s", out, err, want, c.logs())
+		c.t.Errorf("the Go example printed %q (%v), want %q", out, err, want)
 	}
 }

@@ -49,7 +49,7 @@ func (c *cluster) tags() (tags []string) {
 
 func (c *cluster) leftovers() (left []leftover) {
 	c.t.Helper()
-	own := regexp.MustCompile(`(` + regexp.QuoteMeta(c.dir) + `|\b(pd|paddock[-_])(` + strings.Join(c.tags(), "|") + `))(\b|_)`)
+	own := regexp.MustCompile(`(` + regexp.QuoteMeta(c.Dir) + `|\b(pd|paddock[-_])(` + strings.Join(c.tags(), "|") + `))(\b|_)`)
 	for _, r := range resources {
 		out, err := shell(r.list)
 		if err != nil {
@@ -79,7 +79,7 @@ func (c *cluster) checkClean() {
 			}
 		}
 	}
-	if _, err := mounttest.LoopDevices(c.dir + "/"); err != nil { // waits for those that are being released
+	if _, err := mounttest.LoopDevices(c.Dir + "/"); err != nil { // waits for those that are being released
 		c.t.Error(err)
 	}
 	left := c.leftovers()
@@ -112,7 +112,7 @@ func TestLeftoversAreSeenAndReclaimed(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.start("up")
-	c.must("tpl", "create-from-image", "--image", busybox(t, service.Registry(t), "box:1"), "--alias", "box")
+	c.Must("tpl", "create-from-image", "--image", busybox(t, service.Registry(t), "box:1"), "--alias", "box")
 	c.sandbox("box")
 	c.kill()
 	left := c.leftovers()

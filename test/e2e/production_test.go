@@ -26,10 +26,10 @@ func (c *cluster) runGuide(section string, env ...string) string {
 		script += block[1]
 	}
 	cmd := exec.CommandContext(c.t.Context(), "bash", "-euo", "pipefail", "-c", script)
-	cmd.Dir, cmd.Env = c.dir, append(append(env, c.env...), "PATH="+c.bin+":"+os.Getenv("PATH"))
+	cmd.Dir, cmd.Env = c.Dir, append(append(env, c.Env...), "PATH="+c.Bin+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()
 	if err != nil || script == "" {
-		c.t.Fatalf("section %q: %v\n%s\n%s", section, err, out, c.logs())
+		c.t.Fatalf("section %q: %v\n%s", section, err, out)
 	}
 	return string(out)
 }
@@ -40,17 +40,17 @@ func TestProductionGuide(t *testing.T) {
 	old := newCluster(t)
 	old.spawn("up", "up", "PADDOCK_NODE_ID=old-machine")
 	old.hosts(1)
-	old.must("tpl", "create-from-image", "--image", busybox(t, service.Registry(t), "box:1"), "--alias", "box", "--env", "FROM=planted-in-template")
-	old.must("volume", "create", "data", "--size", "16Mi")
-	paused := strings.TrimSpace(old.must("sandbox", "create", "box", "--volume", "data:/data", "--env", "A=planted-in-sandbox", "--label", "a=planted-in-label"))
-	old.must("sandbox", "exec", paused, "--", "sh", "-c", "echo in the layer > /file; echo in the volume > /data/file")
-	old.must("sandbox", "pause", paused)
+	old.Must("tpl", "create-from-image", "--image", busybox(t, service.Registry(t), "box:1"), "--alias", "box", "--env", "FROM=planted-in-template")
+	old.Must("volume", "create", "data", "--size", "16Mi")
+	paused := strings.TrimSpace(old.Must("sandbox", "create", "box", "--volume", "data:/data", "--env", "A=planted-in-sandbox", "--label", "a=planted-in-label"))
+	old.Must("sandbox", "exec", paused, "--", "sh", "-c", "echo in the layer > /file; echo in the volume > /data/file")
+	old.Must("sandbox", "pause", paused)
 	running := old.sandbox("box")
-	old.must("sandbox", "exec", running, "--", "sh", "-c", "echo in the snapshot > /file")
-	snapshot := strings.TrimSpace(old.must("sandbox", "snapshot", running))
+	old.Must("sandbox", "exec", running, "--", "sh", "-c", "echo in the snapshot > /file")
+	snapshot := strings.TrimSpace(old.Must("sandbox", "snapshot", running))
 	key := regexp.MustCompile(`e2b_[0-9a-f]+`).FindString(old.runGuide("Issue keys"))
 
-	metrics := old.runGuide("Monitor", "MASTER=http://"+lookUp(old.env, "PADDOCK_MASTER_LISTEN"))
+	metrics := old.runGuide("Monitor", "MASTER=http://"+old.Getenv("PADDOCK_MASTER_LISTEN"))
 	for _, series := range []string{`paddock_sandbox_create_seconds_count{outcome="success"}`, `paddock_build_seconds_count{outcome="built"}`, `paddock_outbox_messages{state="dead"}`} {
 		if !strings.Contains(metrics, series) {
 			t.Errorf("the alert rules depend on %s, which is not in\n%s", series, metrics)
@@ -58,7 +58,7 @@ func TestProductionGuide(t *testing.T) {
 	}
 
 	old.runGuide("Report a problem")
-	bundle, err := shell(`tar -xzOf "$1"`, filepath.Join(old.dir, "support.tar.gz"))
+	bundle, err := shell(`tar -xzOf "$1"`, filepath.Join(old.Dir, "support.tar.gz"))
 	operatorKey, _ := os.ReadFile(filepath.Join(old.data[0], "secrets", "api-key"))
 	for text, want := range map[string]bool{paused: true, "old-machine": true, "paddock_sandboxes": true, `"check"`: true, "planted": false, key: false, strings.TrimSpace(string(operatorKey)): false} {
 		if err != nil || strings.Contains(string(bundle), text) != want {
@@ -66,18 +66,18 @@ func TestProductionGuide(t *testing.T) {
 		}
 	}
 
-	archive := filepath.Join(old.dir, "paddock.tar.zst")
+	archive := filepath.Join(old.Dir, "paddock.tar.zst")
 	if _, errs, code := old.run("", "backup", "--strict", archive); code == 0 || !strings.Contains(errs, running) {
 		t.Errorf("a strict backup with a running sandbox: %d, %s", code, errs)
 	}
 	if out := old.runGuide("Back up", "BACKUP="+archive, "PADDOCK_NODE_ID=old-machine"); !strings.Contains(out, "lacks the running sandbox "+running) || strings.Count(out, "lacks") != 1 {
 		t.Errorf("the backup must warn of the running sandbox, and of nothing else:\n%s", out)
 	}
-	partial, _ := filepath.Glob(filepath.Join(old.dir, ".paddock-*"))
+	partial, _ := filepath.Glob(filepath.Join(old.Dir, ".paddock-*"))
 	if info, err := os.Stat(archive); err != nil || info.Mode() != 0o600 || len(partial) > 0 {
 		t.Errorf("the archive: %v, %v; partial files: %v", info, err, partial)
 	}
-	old.must("sandbox", "delete", paused, running)
+	old.Must("sandbox", "delete", paused, running)
 	old.stop()
 	old.checkClean()
 	if err := os.RemoveAll(old.data[0]); err != nil {
@@ -88,23 +88,14 @@ func TestProductionGuide(t *testing.T) {
 	c.runGuide("Restore", "BACKUP="+archive, "DATA_DIR="+c.data[0])
 	c.spawn("up", "up", "PADDOCK_CONFIG="+filepath.Join(c.data[0], "restored", "paddock.yaml"))
 	c.hosts(1)
-	c.must("sandbox", "resume", paused)
+	c.Must("sandbox", "resume", paused)
 	clone, fresh := c.sandbox(snapshot), c.sandbox("box")
 	for id, want := range map[string]string{paused: "in the layer\nin the volume\n", clone: "in the snapshot\n", fresh: ""} {
-		if out := c.must("sandbox", "exec", id, "--", "sh", "-c", "cat /file /data/file 2>&-; true"); out != want {
+		if out := c.Must("sandbox", "exec", id, "--", "sh", "-c", "cat /file /data/file 2>&-; true"); out != want {
 			t.Errorf("sandbox %s has %q, want %q", id, out, want)
 		}
 	}
-	c.must("sandbox", "list", "--api-key", key)
-	c.eventually("the end of the sandbox that was running", 2*time.Minute, func() bool { return !strings.Contains(c.must("sandbox", "list"), running) })
-	c.must("sandbox", "delete", paused, clone, fresh)
-}
-
-func lookUp(env []string, name string) (value string) {
-	for _, variable := range env {
-		if v, ok := strings.CutPrefix(variable, name+"="); ok {
-			value = v
-		}
-	}
-	return value
+	c.Must("sandbox", "list", "--api-key", key)
+	c.eventually("the end of the sandbox that was running", 2*time.Minute, func() bool { return !strings.Contains(c.Must("sandbox", "list"), running) })
+	c.Must("sandbox", "delete", paused, clone, fresh)
 }

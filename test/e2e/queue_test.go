@@ -31,9 +31,9 @@ func TestAnotherCentreBuildsWhatADeadOneHad(t *testing.T) {
 	}) {
 		t.Run(at.place, func(t *testing.T) {
 			t.Parallel()
-			c := newCrashCluster(t)
-			c.env = append(c.env, "PADDOCK_DATABASE_DSN="+service.MariaDB(t))
-			c.spawn("centre-a", "templatecenter", "PADDOCK_FAILPOINTS="+at.place+"=crash", "CUBE_TEMPLATE_CENTER_ARTIFACT_WORK_DIR="+filepath.Join(c.dir, "work-a"), "PADDOCK_LAYER_CACHE_DIR="+filepath.Join(c.dir, "layers-a"))
+			c := newCluster(t, shortLeases...)
+			c.Setenv("PADDOCK_DATABASE_DSN=" + service.MariaDB(t))
+			c.spawn("centre-a", "templatecenter", "PADDOCK_FAILPOINTS="+at.place+"=crash", "CUBE_TEMPLATE_CENTER_ARTIFACT_WORK_DIR="+filepath.Join(c.Dir, "work-a"), "PADDOCK_LAYER_CACHE_DIR="+filepath.Join(c.Dir, "layers-a"))
 			c.start("master", "cubelet")
 			var job struct {
 				JobID      string `json:"job_id"`
@@ -41,28 +41,26 @@ func TestAnotherCentreBuildsWhatADeadOneHad(t *testing.T) {
 				Status     string `json:"status"`
 				Error      string `json:"error_message"`
 			}
-			if err := json.Unmarshal([]byte(c.must("tpl", "create-from-image", "--image", image, "--alias", "box", "--detach", "-o", "json")), &job); err != nil {
+			if err := json.Unmarshal([]byte(c.Must("tpl", "create-from-image", "--image", image, "--alias", "box", "--detach", "-o", "json")), &job); err != nil {
 				t.Fatal(err)
 			}
-			others := c.cmds[1:]
-			c.crashed(at.place)
-			c.cmds = others
-			c.spawn("centre-b", "templatecenter", "CUBE_TEMPLATE_CENTER_ARTIFACT_WORK_DIR="+filepath.Join(c.dir, "work-b"), "PADDOCK_LAYER_CACHE_DIR="+filepath.Join(c.dir, "layers-b"))
+			c.crashed("centre-a")
+			c.spawn("centre-b", "templatecenter", "CUBE_TEMPLATE_CENTER_ARTIFACT_WORK_DIR="+filepath.Join(c.Dir, "work-b"), "PADDOCK_LAYER_CACHE_DIR="+filepath.Join(c.Dir, "layers-b"))
 			c.eventually("the end of the job", 90*time.Second, func() bool {
-				return json.Unmarshal([]byte(c.must("tpl", "status", job.JobID, "-o", "json")), &job) == nil && (job.Status == "READY" || job.Status == "FAILED")
+				return json.Unmarshal([]byte(c.Must("tpl", "status", job.JobID, "-o", "json")), &job) == nil && (job.Status == "READY" || job.Status == "FAILED")
 			})
-			log := c.must("tpl", "logs", job.JobID)
+			log := c.Must("tpl", "logs", job.JobID)
 			if job.Status != "READY" || strings.Contains(log, "attempt 2 of") != at.rebuilt {
 				t.Errorf("job is %s: %s\n%s", job.Status, job.Error, log)
 			}
 			id := c.sandbox("box")
-			if out := c.must("sandbox", "exec", id, "--", "echo", "alive"); out != "alive\n" {
+			if out := c.Must("sandbox", "exec", id, "--", "echo", "alive"); out != "alive\n" {
 				t.Errorf("said %q", out)
 			}
-			c.must("sandbox", "delete", id)
-			c.must("tpl", "delete", "box")
+			c.Must("sandbox", "delete", id)
+			c.Must("tpl", "delete", "box")
 			for _, dir := range []string{"work-b", "data/artifacts"} {
-				c.eventually("an empty "+dir, time.Minute, func() bool { return isEmpty(filepath.Join(c.dir, dir)) })
+				c.eventually("an empty "+dir, time.Minute, func() bool { return isEmpty(filepath.Join(c.Dir, dir)) })
 			}
 		})
 	}

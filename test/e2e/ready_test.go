@@ -26,18 +26,18 @@ func TestATemplateIsReadyWhenItsProgramServes(t *testing.T) {
 	create := func(more ...string) []string {
 		return append([]string{"tpl", "create-from-image", "--image", image, "--writable-layer-size", "32Mi"}, more...)
 	}
-	c.must(append(create("--alias", "web", "--probe", "8080"), serve("2")...)...)
-	if out := c.must("tpl", "info", "web", "--include-request", "-o", "json"); !strings.Contains(out, `"http_get"`) || !strings.Contains(out, `"/health"`) || !strings.Contains(out, "READY") {
+	c.Must(append(create("--alias", "web", "--probe", "8080"), serve("2")...)...)
+	if out := c.Must("tpl", "info", "web", "--include-request", "-o", "json"); !strings.Contains(out, `"http_get"`) || !strings.Contains(out, `"/health"`) || !strings.Contains(out, "READY") {
 		t.Errorf("info: %s", out)
 	}
-	if out := c.must("sandbox", "list", "-o", "json"); strings.TrimSpace(out) != "[]" {
+	if out := c.Must("sandbox", "list", "-o", "json"); strings.TrimSpace(out) != "[]" {
 		t.Errorf("the trial is left: %s", out)
 	}
 	id := c.sandbox("web")
-	if out := c.must("sandbox", "exec", id, "--", "wget", "-q", "-O", "-", "http://127.0.0.1:8080/health"); out != "fine\n" {
+	if out := c.Must("sandbox", "exec", id, "--", "wget", "-q", "-O", "-", "http://127.0.0.1:8080/health"); out != "fine\n" {
 		t.Errorf("at once it says %q", out)
 	}
-	c.must("sandbox", "delete", id)
+	c.Must("sandbox", "delete", id)
 
 	_, errs, code := c.run("", append(create("--alias", "deaf", "--probe", "8081", "--probe-path", "/up"), serve("0")...)...)
 	for _, want := range []string{"probe_failed", "probe http GET :8081/up", "last result: connection refused", `the start command is running, last output: "warming up"`} {
@@ -51,7 +51,7 @@ func TestATemplateIsReadyWhenItsProgramServes(t *testing.T) {
 	if _, errs, code := c.run("", create("--probe-path", "/up")...); code != 2 || !strings.Contains(errs, "--probe") {
 		t.Errorf("a path without a port: %d %s", code, errs)
 	}
-	c.must("tpl", "delete", "web")
+	c.Must("tpl", "delete", "web")
 	c.empty("artifacts", "cubelet/images", "cubelet/sandboxes")
 }
 
@@ -60,11 +60,11 @@ func TestATemplateIsReadyWhenItsProgramServes(t *testing.T) {
 func TestKilledInATrial(t *testing.T) {
 	t.Parallel()
 	registry := service.Registry(t)
-	c := newCrashCluster(t)
+	c := newCluster(t, shortLeases...)
 	c.spawn("up", "up", "PADDOCK_FAILPOINTS=cubelet.create.probe=hang") // the trial lasts until the kill
 	c.hosts(1)
 	image := busybox(t, registry, "web:1")
-	out := c.must("tpl", "create-from-image", "--image", image, "--alias", "web", "--writable-layer-size", "32Mi", "--probe", "8080", "--detach", "-o", "json",
+	out := c.Must("tpl", "create-from-image", "--image", image, "--alias", "web", "--writable-layer-size", "32Mi", "--probe", "8080", "--detach", "-o", "json",
 		"--cmd", "/bin/sh", "--arg", "-c", "--arg", "sleep 3; cd /tmp; echo fine > health; exec /bin/busybox httpd -f -p 8080")
 	_, rest, _ := strings.Cut(out, `"job_id": "`)
 	job, _, _ := strings.Cut(rest, `"`)
@@ -74,10 +74,10 @@ func TestKilledInATrial(t *testing.T) {
 	})
 	c.kill()
 	c.start("up")
-	if out := c.must("tpl", "watch", job); !strings.Contains(out, "READY") {
+	if out := c.Must("tpl", "watch", job); !strings.Contains(out, "READY") {
 		t.Errorf("the job: %s", out)
 	}
-	c.must("tpl", "delete", "web")
+	c.Must("tpl", "delete", "web")
 	c.empty("artifacts", "cubelet/images", "cubelet/sandboxes")
 }
 
@@ -87,22 +87,22 @@ func TestAnEnvdOfItsOwn(t *testing.T) {
 	t.Parallel()
 	registry := service.Registry(t)
 	c := newCluster(t)
-	c.env = append(c.env, "PADDOCK_HEAL_REBUILD=false")
+	c.Setenv("PADDOCK_HEAL_REBUILD=false")
 	c.start("up")
-	guest, err := os.ReadFile(filepath.Join(c.bin, "paddock-guest"))
+	guest, err := os.ReadFile(filepath.Join(c.Bin, "paddock-guest"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	own := filepath.Join(c.dir, "envd")
+	own := filepath.Join(c.Dir, "envd")
 	if err := os.WriteFile(own, append(guest, "of its own"...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c.must("tpl", "create-from-image", "--image", busybox(t, registry, "box:1"), "--alias", "own", "--writable-layer-size", "32Mi", "--envd", own, "--probe", "49983")
+	c.Must("tpl", "create-from-image", "--image", busybox(t, registry, "box:1"), "--alias", "own", "--writable-layer-size", "32Mi", "--envd", own, "--probe", "49983")
 	id := c.sandbox("own")
-	if out := c.must("sandbox", "exec", id, "--", "sh", "-c", "dd if=/.paddock/guest bs=1 skip="+strconv.Itoa(len(guest))+" 2>/dev/null"); out != "of its own" {
+	if out := c.Must("sandbox", "exec", id, "--", "sh", "-c", "dd if=/.paddock/guest bs=1 skip="+strconv.Itoa(len(guest))+" 2>/dev/null"); out != "of its own" {
 		t.Errorf("the guest ends with %q", out)
 	}
-	c.must("sandbox", "delete", id)
+	c.Must("sandbox", "delete", id)
 	images, err := filepath.Glob(filepath.Join(c.data[0], "artifacts", "*.ext4.manifest"))
 	if err != nil || len(images) != 1 || os.Remove(images[0]) != nil {
 		t.Fatalf("images %v: %v", images, err)
@@ -113,7 +113,7 @@ func TestAnEnvdOfItsOwn(t *testing.T) {
 	if _, errs, code := c.run("", "tpl", "create-from-image", "--image", registry+"/box:1", "--envd", "/etc/passwd"); code != 2 || !strings.Contains(errs, "ELF") {
 		t.Errorf("no program: %d %s", code, errs)
 	}
-	c.must("tpl", "delete", "own")
+	c.Must("tpl", "delete", "own")
 	c.empty("artifacts", "cubelet/images", "cubelet/sandboxes")
 }
 

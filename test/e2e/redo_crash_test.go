@@ -24,7 +24,7 @@ var moveSteps = []string{"master.migrate.after_commit", "templatecenter.before_m
 func (c *cluster) template(image string) {
 	c.t.Helper()
 	c.start("up")
-	c.must("tpl", "create-from-image", "--image", image, "--alias", "box", "--writable-layer-size", "32Mi")
+	c.Must("tpl", "create-from-image", "--image", image, "--alias", "box", "--writable-layer-size", "32Mi")
 	c.stop()
 }
 
@@ -40,18 +40,18 @@ func (c *cluster) settled() {
 		var j struct {
 			Status string `json:"status"`
 		}
-		return json.Unmarshal([]byte(c.must("tpl", "info", "box", "-o", "json")), &d) == nil && d.Status == "READY" &&
-			json.Unmarshal([]byte(c.must("tpl", "status", d.JobID, "-o", "json")), &j) == nil && j.Status == "READY"
+		return json.Unmarshal([]byte(c.Must("tpl", "info", "box", "-o", "json")), &d) == nil && d.Status == "READY" &&
+			json.Unmarshal([]byte(c.Must("tpl", "status", d.JobID, "-o", "json")), &j) == nil && j.Status == "READY"
 	})
 	c.eventually("no job at work", time.Minute, func() bool {
 		_, _, code := c.run("", "tpl", "redo", "box", "--dry-run")
 		return code == 0
 	})
 	id := c.sandbox("box")
-	if out := c.must("sandbox", "exec", id, "--", "echo", "works"); out != "works\n" {
+	if out := c.Must("sandbox", "exec", id, "--", "echo", "works"); out != "works\n" {
 		c.t.Errorf("it said %q", out)
 	}
-	c.must("sandbox", "delete", id)
+	c.Must("sandbox", "delete", id)
 }
 
 func TestCrashInARedo(t *testing.T) {
@@ -61,9 +61,9 @@ func TestCrashInARedo(t *testing.T) {
 	for _, place := range tier.Sample(t, redoSteps) {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
-			c := newCrashCluster(t)
-			c.env = append(c.env, "PADDOCK_HEAL_REBUILD=false") // else it needs no redo
-			clean := c.env
+			c := newCluster(t, shortLeases...)
+			c.Setenv("PADDOCK_HEAL_REBUILD=false") // else it needs no redo
+			clean := c.Env
 			c.template(image)
 			lost, err := filepath.Glob(filepath.Join(c.data[0], "artifacts", "*.ext4.manifest"))
 			if err != nil || len(lost) != 1 {
@@ -76,16 +76,16 @@ func TestCrashInARedo(t *testing.T) {
 			if err := os.RemoveAll(filepath.Join(c.data[0], "artifacts", "chunks")); err != nil {
 				t.Fatal(err)
 			}
-			c.env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")
+			c.Env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")
 			c.start("up")
 			_, errs, _ := c.run("", "tpl", "redo", "box", "--detach")
 			t.Log(errs)
-			c.crashed(place)
-			c.env = clean
+			c.crashed("up")
+			c.Env = clean
 			c.start("up")
 			c.eventually("the bytes are there again", 2*time.Minute, func() bool { return c.images("data/artifacts") == 1 })
 			c.settled()
-			c.must("tpl", "delete", "box")
+			c.Must("tpl", "delete", "box")
 			for _, dir := range imageDirs {
 				c.eventually("an empty "+dir, time.Minute, func() bool { return c.images(dir) == 0 })
 			}
@@ -101,21 +101,21 @@ func TestCrashInAMove(t *testing.T) {
 	for _, place := range tier.Sample(t, moveSteps) {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
-			c, s3 := newCrashCluster(t), service.S3(t)
+			c, s3 := newCluster(t, shortLeases...), service.S3(t)
 			c.template(image)
-			clean := append(c.env, "CUBE_ARTIFACT_STORE_BACKEND=s3", "CUBE_S3_ENDPOINT="+s3.Endpoint, "CUBE_S3_BUCKET="+s3.Bucket, "CUBE_S3_ACCESS_KEY="+s3.AccessKey, "CUBE_S3_SECRET_KEY="+s3.SecretKey, "CUBE_S3_REGION="+s3.Region, "CUBE_S3_USE_PATH_STYLE=true", "CUBE_S3_USE_SSL=false")
-			c.env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")
+			clean := append(c.Env, "CUBE_ARTIFACT_STORE_BACKEND=s3", "CUBE_S3_ENDPOINT="+s3.Endpoint, "CUBE_S3_BUCKET="+s3.Bucket, "CUBE_S3_ACCESS_KEY="+s3.AccessKey, "CUBE_S3_SECRET_KEY="+s3.SecretKey, "CUBE_S3_REGION="+s3.Region, "CUBE_S3_USE_PATH_STYLE=true", "CUBE_S3_USE_SSL=false")
+			c.Env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")
 			c.start("up")
 			_, errs, _ := c.run("", "tpl", "merge", "box", "--detach")
 			t.Log(errs)
-			c.crashed(place)
-			c.env = clean
+			c.crashed("up")
+			c.Env = clean
 			c.start("up")
 			c.settled()
-			c.must("tpl", "merge", "box") // nothing new, or what the first could not
+			c.Must("tpl", "merge", "box") // nothing new, or what the first could not
 			c.eventually("the bytes have left the directory", time.Minute, func() bool { return c.images("data/artifacts") == 0 })
 			c.settled()
-			c.must("tpl", "delete", "box")
+			c.Must("tpl", "delete", "box")
 			c.eventually("nothing is left in the bucket", time.Minute, func() bool {
 				list, err := filepath.Glob(filepath.Join(s3.Dir, s3.Bucket, "rfs-*"))
 				return err == nil && len(list) == 0 && c.images("data/cubelet") == 0

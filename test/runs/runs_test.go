@@ -73,7 +73,7 @@ func TestRunsOnMicroVM(t *testing.T) {
 	tier.Long(t)
 	scenarios{
 		"url": fromURL, "resume": resumeFailedRun, "cancel": cancelledRunDelivers, "unprivileged": agentIsUnprivileged,
-	}.runOn(t, cluster.New(t, cluster.Options{Env: service.DriverEnv("microvm")}))
+	}.runOn(t, cluster.New(t, cluster.Options{Driver: "microvm"}))
 }
 
 func TestRunsOnS3(t *testing.T) {

@@ -21,7 +21,7 @@ func TestVolumeCommandsOnMicroVM(t *testing.T) {
 }
 
 func volumeCommands(t *testing.T, driver string) {
-	c := cluster.Start(t, cluster.Options{Env: service.DriverEnv(driver)})
+	c := cluster.Start(t, cluster.Options{Driver: driver})
 	c.AddTemplate(cluster.Template, service.GitImage(t, c.Registry))
 	create := []string{"sandbox", "create", cluster.Template, "--cpu", "1", "--memory", "128Mi", "--volume", "data:/data"}
 	sh := func(id, user, script string) string {

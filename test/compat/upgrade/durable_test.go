@@ -6,11 +6,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -93,7 +93,6 @@ func countFiles(t *testing.T, dir, part string) (n int) {
 
 // startWithDurable starts the newest release, with a template in chunks below store and with durable state.
 func startWithDurable(in *installation, store string) durable {
-	in.install(service.Tool(newestPrograms), "scripts/released.sh")
 	in.start()
 	addBox(in, busybox(in.t))
 	if countFiles(in.t, store, "/chunks/") == 0 {
@@ -104,7 +103,7 @@ func startWithDurable(in *installation, store string) durable {
 
 func TestUpFinalizesByItself(t *testing.T) {
 	t.Parallel()
-	in := newInstallation(t, "")
+	in := newInstallation(t, cluster.Options{Release: cluster.NewestRelease})
 	old := startWithDurable(in, in.path("data", "artifacts"))
 	in.upgrade()
 	in.checkAdopted()
@@ -127,18 +126,18 @@ func (d durable) checkNewFormat(in *installation, store string) {
 func TestSeparateRolesWaitForFinalize(t *testing.T) {
 	t.Parallel()
 	s3 := service.S3(t)
-	in := newInstallation(t, service.MariaDB(t))
+	in := newInstallation(t, cluster.Options{Release: cluster.NewestRelease, Database: cluster.MariaDB, Env: s3.Env()})
 	in.roles = []string{"master", "templatecenter", "cubelet", "cloud"}
-	in.env = append(append(in.env, s3.Env()...), "PADDOCK_ARTIFACT_LAYOUT=chunks")
+	in.Setenv("PADDOCK_ARTIFACT_LAYOUT=chunks")
 	old := startWithDurable(in, s3.Dir)
 
 	// A second master stays at the release. It could not start again on the new schema.
 	behind := *in
-	behind.servers, behind.env = nil, append(slices.Clone(in.env), "PADDOCK_MASTER_LISTEN="+service.FreeAddr(t), "PADDOCK_DATA_DIR="+in.path("behind"))
+	behind.Cluster = in.For(t)
+	behind.Setenv("PADDOCK_MASTER_LISTEN="+service.FreeAddr(t), "PADDOCK_DATA_DIR="+in.path("behind"))
 	check(t, os.Mkdir(in.path("behind"), 0o700))
 	check(t, exec.CommandContext(t.Context(), "cp", "-a", in.path("data", "secrets"), in.path("behind")).Run())
-	t.Cleanup(behind.stop)
-	behind.spawn("master", "PADDOCK_SWEEP_INTERVAL=1h", "PADDOCK_HOST_STALE_AFTER=1h")
+	in.WaitStarted(behind.Spawn(masterBehind, "master", "PADDOCK_SWEEP_INTERVAL=1h", "PADDOCK_HOST_STALE_AFTER=1h"))
 	in.upgrade()
 	in.checkAdopted()
 	in.checkFinalized(false)
@@ -151,11 +150,11 @@ func TestSeparateRolesWaitForFinalize(t *testing.T) {
 	// With today's master stopped, only the release can read the new copies.
 	in.wipeHost()
 	old.check(in)
-	in.stopServer(in.servers[0])
+	in.Stop("master")
 	gated.check(&behind)
-	behind.stop()
+	in.Stop(masterBehind)
 
-	in.spawn("master")
+	in.WaitStarted(in.Spawn("master", "master"))
 	in.checkFinalized(false)
 	in.run("upgrade", "finalize")
 	in.checkFinalized(true)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/client/workspaces"
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/mockmodel"
 	"github.com/paddock-dev/paddock/test/scriptagent"
 	"github.com/paddock-dev/paddock/test/service"
@@ -98,9 +99,9 @@ func prepareRuns(in *installation, more ...service.File) (clone process) {
 	for protocol, url := range map[string]string{"openai": model.URL + "/v1", "anthropic": model.URL} {
 		in.runWith(process{stdin: key}, "model", "add", protocol, "--protocol", protocol, "--url", url, "--model", "scripted", "--key-stdin")
 	}
-	in.runWith(process{stdin: in.git.Password}, "credential", "add", "forge", "--host", in.git.Host, "--username", in.git.Username, "--password-stdin")
-	in.git.Create(in.t, "private", map[string]string{"README.md": "# App\n"})
-	return process{dir: in.git.Clone(in.t, "private")}
+	in.runWith(process{stdin: in.Git.Password}, "credential", "add", "forge", "--host", in.Git.Host, "--username", in.Git.Username, "--password-stdin")
+	in.Git.Create(in.t, "private", map[string]string{"README.md": "# App\n"})
+	return process{dir: in.Git.Clone(in.t, "private")}
 }
 
 // wantFiles checks the names of the files that a run delivers.
@@ -128,7 +129,7 @@ func (in *installation) finishRun(clone process, file string, flags ...string) (
 // releasedRun waits until a run has released its Workspace, and returns its record.
 func (in *installation) releasedRun(id string) (record string) {
 	in.t.Helper()
-	in.eventually("the run's release", func() bool {
+	in.Eventually("the run's release", func() bool {
 		record = in.call(http.MethodGet, in.cloud+tenantAPI+"runs/"+id, "")
 		return field(in.t, record, "phase") == "done"
 	})
@@ -154,7 +155,7 @@ func (s *stored) addRuns(in *installation, clone process) func() {
 	s.addProject(in)
 	finish := func(file string, flags ...string) string { return in.finishRun(clone, file, flags...) }
 	open := in.startRun(clone, "old", "--model", "openai", "--keep-open")
-	finished := []string{finish("old", "--model", "openai"), finish("old", "--model", "anthropic", "--repo", in.git.URL("private"))}
+	finished := []string{finish("old", "--model", "openai"), finish("old", "--model", "anthropic", "--repo", in.Git.URL("private"))}
 	in.run("run", "wait", "--idle", open)
 	var created workspaces.ProjectChange
 	check(in.t, json.Unmarshal([]byte(s.project), &created))
@@ -195,9 +196,8 @@ func (s *stored) addRuns(in *installation, clone process) func() {
 // release packed them, then as today's `agent add` does.
 func TestKnownAgents(t *testing.T) {
 	tier.Long(t)
-	in := newInstallation(t, "")
-	in.env = append(in.env, "XDG_CACHE_HOME="+service.AgentCache(t))
-	in.install(service.Tool(second.programs), "scripts/released.sh all")
+	in := newInstallation(t, cluster.Options{Release: second.version})
+	in.Setenv("XDG_CACHE_HOME=" + service.AgentCache(t))
 	in.start()
 	clone, agents := prepareRuns(in), []string{"opencode", "codex"}
 	for _, agent := range agents {

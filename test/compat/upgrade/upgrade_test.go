@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )
@@ -34,40 +35,37 @@ type stored struct {
 
 // release has what differs between the upgrades from the releases.
 type release struct {
-	version, programs string
-	oldRuntime        bool // its gVisor is the one that today's runsc bundles
+	version    string
+	oldRuntime bool // its gVisor is the one that today's runsc bundles
 	// populate stores what only this release's test covers, and returns its check.
 	populate    func(*stored, *installation) (check func())
 	checkGuests func(*stored, *installation)
 }
 
-// newestPrograms is the directory of 0.3.0 in .tools.
-const newestPrograms = "released-a708f9d6"
-
 var (
-	first  = release{"0.1.0", "released", true, (*stored).addWorkspaceTenant, (*stored).checkGuestsAreOpen}
-	second = release{"0.2.0", "released-0c01bd3c", true, (*stored).addTenantAndRuns, (*stored).checkNewGuestsAreClosed}
+	first  = release{"0.1.0", true, (*stored).addWorkspaceTenant, (*stored).checkGuestsAreOpen}
+	second = release{"0.2.0", true, (*stored).addTenantAndRuns, (*stored).checkNewGuestsAreClosed}
 )
 
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	upgradeNewest(t, "")
+	upgradeNewest(t, cluster.SQLite)
 }
 
 // TestUpgradeOnMariaDB is not parallel, because a process can have one Internet at a time.
 func TestUpgradeOnMariaDB(t *testing.T) {
 	tier.Long(t)
-	upgradeNewest(t, service.MariaDB(t))
+	upgradeNewest(t, cluster.MariaDB)
 }
 
-func upgradeNewest(t *testing.T, dsn string) {
-	internet, in := newInternet(t), newInstallation(t, dsn)
-	in.env = append(in.env, internet.Env...)
+func upgradeNewest(t *testing.T, database cluster.Database) {
+	internet, in := newInternet(t), newInstallation(t, cluster.Options{Release: cluster.NewestRelease, Database: database})
+	in.Setenv(internet.Env...)
 	add := func(s *stored, in *installation) func() {
 		clone := prepareRuns(in, internet.Files()...)
 		return inOrder(s.addTenant(in), addSecrets(in), s.addForks(in), s.addRuns(in, clone), addCachedSetup(in, clone))
 	}
-	testUpgrade(in, release{"0.3.0", newestPrograms, false, add, (*stored).checkNewGuestsAreClosed}, busybox(t))
+	testUpgrade(in, release{cluster.NewestRelease, false, add, (*stored).checkNewGuestsAreClosed}, busybox(t))
 }
 
 func TestUpgradeFromOlderReleases(t *testing.T) {
@@ -78,14 +76,10 @@ func TestUpgradeFromOlderReleases(t *testing.T) {
 
 func onBothDatabases(t *testing.T, from release) {
 	image := busybox(t)
-	for _, database := range []string{"sqlite", "mariadb"} {
-		t.Run(from.version+"/"+database, func(t *testing.T) {
+	for _, database := range []cluster.Database{cluster.SQLite, cluster.MariaDB} {
+		t.Run(from.version+"/"+string(database), func(t *testing.T) {
 			t.Parallel()
-			dsn := ""
-			if database == "mariadb" {
-				dsn = service.MariaDB(t)
-			}
-			testUpgrade(newInstallation(t, dsn), from, image)
+			testUpgrade(newInstallation(t, cluster.Options{Release: from.version, Database: database}), from, image)
 		})
 	}
 }
@@ -100,7 +94,6 @@ func inOrder(checks ...func()) func() {
 }
 
 func testUpgrade(in *installation, from release, image string) {
-	in.install(service.Tool(from.programs), "scripts/released.sh all")
 	in.start("PADDOCK_ON_STOP=keep")
 	s := populate(in, image)
 	checkOwn := from.populate(s, in)
@@ -109,7 +102,7 @@ func testUpgrade(in *installation, from release, image string) {
 
 	s.checkRecords(in)
 	checkOwn()
-	in.eventually("the removal of the runs' sandboxes", func() bool {
+	in.Eventually("the removal of the runs' sandboxes", func() bool {
 		return !strings.Contains(in.run("sandbox", "list", "-o", "json"), "paddock.dev/")
 	})
 	in.checkAdopted()
@@ -203,8 +196,8 @@ func (s *stored) record(in *installation) {
 }
 
 func (s *stored) addProject(in *installation) {
-	s.projectRequest = fmt.Sprintf(`{"name":"site","repositoryUrl":%q,"defaultBranch":"main"}`, in.git.URL("site"))
-	in.git.Create(in.t, "site", map[string]string{"README.md": "# Site\n"})
+	s.projectRequest = fmt.Sprintf(`{"name":"site","repositoryUrl":%q,"defaultBranch":"main"}`, in.Git.URL("site"))
+	in.Git.Create(in.t, "site", map[string]string{"README.md": "# Site\n"})
 	s.project = in.call(http.MethodPost, in.cloud+projects, s.projectRequest)
 }
 
@@ -312,7 +305,7 @@ func (s *stored) use(in *installation) {
 // was still running on the release's runtime.
 func (s *stored) checkPausedByTheStop(in *installation) {
 	for _, id := range []string{s.running, s.secure} {
-		in.eventually("the master records the pause", func() bool {
+		in.Eventually("the master records the pause", func() bool {
 			return strings.Contains(in.run("sandbox", "list", "--state", "PAUSED", "-o", "json"), id)
 		})
 		in.run("sandbox", "resume", id)
@@ -408,5 +401,5 @@ func (s *stored) deleteAll(in *installation) {
 			in.t.Errorf("left behind: %v", left)
 		}
 	}()
-	in.eventually("the files to be removed", func() bool { return len(files()) == 0 })
+	in.Eventually("the files to be removed", func() bool { return len(files()) == 0 })
 }

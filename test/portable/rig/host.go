@@ -43,13 +43,14 @@ echo ready; exec env --ignore-signal=CHLD cat`
 func (c *Cluster) newHost(id string, i int) *Host {
 	h := &Host{ID: id, IP: fmt.Sprint(c.subnet, ".", 10+i), DataDir: filepath.Join(c.Dir, id), c: c, mac: fmt.Sprintf("02:00:00:00:01:%02x", i)}
 	env := []string{"PADDOCK_DATA_DIR=" + h.DataDir, "PADDOCK_NODE_ID=" + id, "PADDOCK_HOST_IP=" + h.IP, "PADDOCK_CUBELET_LISTEN=" + h.Address()}
-	h.Cubelet = c.newProcess(id, "cubelet", env, func(cmd *exec.Cmd) (err error) {
+	h.Cubelet = &Process{c: c, name: id, role: "cubelet", env: env, launch: func(cmd *exec.Cmd) (err error) {
+		cmd.SysProcAttr = nil // with Pdeathsig, a child that cannot see its parent kills itself
 		if cmd.Path, err = exec.LookPath("nsenter"); err != nil {
 			return err
 		}
 		cmd.Args, h.started = append([]string{"nsenter", "--target", h.pid(), "--net", "--mount"}, cmd.Args...), time.Now()
 		return h.enter("pid", cmd.Start) // nsenter would fork for this one, and hide the cubelet's PID
-	})
+	}}
 	c.tb.Cleanup(h.PowerOff)
 	h.Boot()
 	return h

@@ -5,7 +5,6 @@
 package rig
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -21,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/networktest"
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -34,8 +34,6 @@ const (
 	// Impatient is a setting for Master.Start with which a silent host is soon unknown. On a slow
 	// machine, so are others now and then: retry every call.
 	Impatient = "PADDOCK_HOST_STALE_AFTER=2s"
-
-	apiKey = "e2b_abababababababababababababababababababab"
 )
 
 // Options configures a cluster.
@@ -59,11 +57,10 @@ type Cluster struct {
 	Hosts    []*Host
 	S3       *Relay // the way to the S3 server; nil unless Options.Shared
 
-	tb      testing.TB
-	program string
-	env     []string
-	bridge  string
-	subnet  string // the first three bytes of the bridge's addresses
+	tb     testing.TB
+	base   *cluster.Cluster
+	bridge string
+	subnet string // the first three bytes of the bridge's addresses
 }
 
 // serial numbers the links and subnets of a test process.
@@ -74,24 +71,23 @@ func New(tb testing.TB, o Options) *Cluster {
 	tb.Helper()
 	n := serial.Add(1)
 	c := &Cluster{tb: tb, bridge: fmt.Sprint("rig", n), subnet: fmt.Sprintf("10.%d.%d", 100+n/256, n%256)}
-	var err error
-	c.program, err = filepath.Abs(filepath.Join(cmp.Or(os.Getenv("PADDOCK_BIN"), service.Tool("..", "bin")), "paddock"))
-	c.Check(err)
 	var names []string
 	for i := range o.Hosts {
 		names = append(names, fmt.Sprint("host", i))
 	}
 	c.Dir = networktest.TempDir(tb, names...)
+	c.base = cluster.Prepare(tb, cluster.Options{Dir: c.Dir})
 	ip := c.subnet + ".1"
 	// Without an address of its own, a bridge takes that of a port, which a partition would change.
 	c.run("sh", "-ec", `ip link add $0 address 02:00:00:00:00:01 type bridge; ip address add $1/24 dev $0; ip link set $0 up`, c.bridge, ip)
 	tb.Cleanup(func() { c.run("ip", "link", "delete", c.bridge) })
 
 	master, control := net.JoinHostPort(ip, "8089"), filepath.Join(c.Dir, "control")
-	c.API, c.StoreDir = client.New("http://"+master, apiKey), filepath.Join(control, "artifacts")
+	c.API, c.StoreDir = client.New("http://"+master, c.base.APIKey), filepath.Join(control, "artifacts")
 	c.URL = "http://" + master
-	c.env = append(os.Environ(),
-		"PADDOCK_DATA_DIR="+control, "PADDOCK_API_KEY="+apiKey, "PADDOCK_HOST_TOKEN="+HostToken, "CUBE_TEMPLATE_CALLBACK_TOKEN="+strings.Repeat("cd", 32),
+	// The roles listen on the bridge, so the harness's loopback settings do not apply.
+	c.base.Env = append(os.Environ(),
+		"PADDOCK_DATA_DIR="+control, "PADDOCK_API_KEY="+c.base.APIKey, "PADDOCK_HOST_TOKEN="+HostToken, "CUBE_TEMPLATE_CALLBACK_TOKEN="+strings.Repeat("cd", 32),
 		"PADDOCK_MASTER_LISTEN="+master, "CUBE_MASTER_ADDR=http://"+master, "PADDOCK_ADDRESS=http://"+master, "CUBE_TEMPLATE_CENTER_LISTEN="+ip+":8090",
 		"PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s", "PADDOCK_START_TIMEOUT=2m", "PADDOCK_CREATE_TIMEOUT=3m",
 		"PADDOCK_HOST_STALE_AFTER=2m", "PADDOCK_CPU_OVERCOMMIT=20", "PADDOCK_WARM_MAX_PER_TEMPLATE=0", "PADDOCK_NETWORK_POOL=0")
@@ -99,14 +95,14 @@ func New(tb testing.TB, o Options) *Cluster {
 	if o.Shared {
 		s3 := service.S3(tb)
 		c.S3, c.StoreDir = c.newRelay(ip+":9000", strings.TrimPrefix(s3.Endpoint, "http://")), filepath.Join(s3.Dir, s3.Bucket)
-		c.env = append(c.env, "PADDOCK_ALLOWED_REDIRECTS="+ip+":9000")
+		c.base.Setenv("PADDOCK_ALLOWED_REDIRECTS=" + ip + ":9000")
 		c.DSN = service.MariaDB(tb)
 		storage = []string{
 			"PADDOCK_DATABASE_DSN=" + c.DSN, "CUBE_ARTIFACT_STORE_BACKEND=s3", "CUBE_S3_ENDPOINT=http://" + ip + ":9000",
 			"CUBE_S3_BUCKET=" + s3.Bucket, "CUBE_S3_ACCESS_KEY=" + s3.AccessKey, "CUBE_S3_SECRET_KEY=" + s3.SecretKey, "CUBE_S3_REGION=" + s3.Region,
 		}
 	}
-	c.env = append(c.env, o.Env...)
+	c.base.Setenv(o.Env...)
 	image := service.BusyboxImage(tb, service.Registry(tb), "cat", "dd", "head", "httpd", "md5sum", "mkdir", "mv", "pidof", "rm", "sleep", "sync")
 
 	c.Master, c.Center = c.Role("master", storage...), c.Role("templatecenter", storage...)
@@ -156,8 +152,8 @@ func (c *Cluster) Try(args ...string) (stdout, stderr string, err error) {
 	ctx, cancel := context.WithTimeout(c.tb.Context(), 2*Patience)
 	defer cancel()
 	var out, errs strings.Builder
-	cmd := exec.CommandContext(ctx, c.program, args...)
-	cmd.Env, cmd.Dir, cmd.Stdout, cmd.Stderr = c.env, c.Dir, &out, &errs
+	cmd := c.base.CommandContext(ctx, args...)
+	cmd.Stdout, cmd.Stderr = &out, &errs
 	if err = cmd.Run(); err != nil {
 		err = fmt.Errorf("paddock %q: %w\n%s", args, err, errs.String())
 	}
