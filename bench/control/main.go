@@ -19,7 +19,7 @@ import (
 )
 
 type options struct {
-	paddock string
+	bin     string
 	mariaDB string
 	only    string
 	rounds  int
@@ -31,7 +31,7 @@ func main() {
 	asJSON := flag.Bool("json", false, "print one object a line")
 	flag.IntVar(&o.rounds, "n", 5, "rounds of each figure")
 	flag.DurationVar(&o.span, "span", time.Second, "how long one round of writes lasts, at most 20s")
-	flag.StringVar(&o.paddock, "paddock", "bin/paddock", "the program that `make build` makes")
+	flag.StringVar(&o.bin, "bin", "bin", "directory of the paddock to measure")
 	flag.StringVar(&o.mariaDB, "mariadb", "", "further flags of mariadbd, which has a buffer pool of 64M and a log of 32M")
 	flag.StringVar(&o.only, "only", "", "measure one family of figures: latencies, mariadb or sqlite")
 	hold := flag.String("hold", "", "internal: be the controller that is killed, at this address")

@@ -26,12 +26,12 @@ const (
 // processes measures handovers and signals on real Cloud processes that share MariaDB.
 func processes(ctx context.Context, dir string, o options, figures *[]bench.Figure) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(1+o.rounds)*time.Minute)
-	bench.Cleanup(func() error { cancel(); return nil }) // not deferred, which would kill the clouds before their stop
+	defer cancel()
 	dsn := workload.MariaDB()
 	redis, stopRedis, err := service.LaunchRedis()
 	bench.Check(err)
 	bench.Cleanup(stopRedis)
-	start := func(redis string) *cloudRole { return startCloud(ctx, o.paddock, dir, dsn, redis) }
+	start := func(redis string) *cloudRole { return startCloud(ctx, o.bin, dir, dsn, redis) }
 	first, second, polling := start(redis), start(redis), start("")
 
 	const signalled = "from the request that commits, its own time included, to the signal"

@@ -9,7 +9,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -36,12 +35,15 @@ func run(ctx context.Context) error {
 		return errors.New("-n and -uploads must be positive, -mib a multiple of 64, and -only empty, dir, s3 or volume")
 	}
 	bench.Check(bench.Isolate())
-	o.bin = bench.Must(filepath.Abs(o.bin))
 	var figures []bench.Figure
 	measure := func(prefix string, do func(*rig) []bench.Figure) {
-		r := newRig(ctx, o)
-		bench.Check(errors.Join(bench.Try("measure", func() { figures = append(figures, do(r)...) }), r.close()))
-		figures = append(figures, r.memory(prefix+"master_memory", "master"), r.memory(prefix+"host_memory", hosts...))
+		bench.Check(bench.Try("measure", func() {
+			r := newRig(ctx, o)
+			figures = append(figures, do(r)...)
+			r.stop(hosts...)
+			r.stop("templatecenter", "master")
+			figures = append(figures, r.memory(prefix+"master_memory", "master"), r.memory(prefix+"host_memory", hosts...))
+		}))
 	}
 	if *only != "s3" {
 		measure("portable.", func(r *rig) (figures []bench.Figure) {

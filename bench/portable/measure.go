@@ -29,14 +29,14 @@ done`
 )
 
 func (r *rig) take(s *samples, do func()) {
-	bench.Settle(r.dir)
+	bench.Settle(r.Dir)
 	began := time.Now()
 	do()
 	*s = append(*s, time.Since(began))
 }
 
 func (r *rig) create(memoryMiB int, volumes ...client.NamedVolumeMount) string {
-	box := bench.Must(r.api.CreateSandbox(r.ctx, client.SandboxCreateRequest{
+	box := bench.Must(r.Master.CreateSandbox(r.ctx, client.SandboxCreateRequest{
 		TemplateID: template, NamedVolumes: volumes, Containers: []client.Container{{Resources: &client.ResourceSpec{CPU: "2", Mem: fmt.Sprint(memoryMiB, "Mi")}}},
 	})).SandboxID
 	r.shell(box, fmt.Sprintf(writeFiles, r.mib))
@@ -46,7 +46,7 @@ func (r *rig) create(memoryMiB int, volumes ...client.NamedVolumeMount) string {
 // pause returns the sandbox's host, and the bytes that the pause added to the store.
 func (r *rig) pause(s *samples, q client.PauseRequest) (host string, added float64) {
 	before := r.files(r.store)
-	r.take(s, func() { host = bench.Must(r.api.PauseSandbox(r.ctx, q)).HostID })
+	r.take(s, func() { host = bench.Must(r.Master.PauseSandbox(r.ctx, q)).HostID })
 	for path, size := range r.files(r.store) {
 		added += float64(size - before[path])
 	}
@@ -56,7 +56,7 @@ func (r *rig) pause(s *samples, q client.PauseRequest) (host string, added float
 // resume includes a first command, and then checks the files and processes.
 func (r *rig) resume(s *samples, box, want string) {
 	r.take(s, func() {
-		bench.Must(r.api.ResumeSandbox(r.ctx, client.ResumeRequest{SandboxID: box}))
+		bench.Must(r.Master.ResumeSandbox(r.ctx, client.ResumeRequest{SandboxID: box}))
 		r.shell(box, "true")
 	})
 	if r.shell(box, digest) != want {
@@ -66,9 +66,9 @@ func (r *rig) resume(s *samples, box, want string) {
 
 // resumeElsewhere stops the sandbox's host for the time of the resume.
 func (r *rig) resumeElsewhere(s *samples, box, host, want string) {
-	bench.Check(r.stop(host))
+	r.stop(host)
 	r.resume(s, box, want)
-	r.startHosts()
+	r.start(host)
 }
 
 func (r *rig) measureSandbox() []bench.Figure {
@@ -82,7 +82,7 @@ func (r *rig) measureSandbox() []bench.Figure {
 		r.resume(new(samples), box, want)
 
 		host, _ := r.pause(&pauses, local)
-		r.copyFiles(&copies, r.files(host, "cubelet", "sandboxes", box))
+		r.copyFiles(&copies, r.files(r.Dir, host, "cubelet", "sandboxes", box))
 		r.resume(&resumes, box, want)
 		_, first := r.pause(&durablePauses, durable)
 		r.resumeElsewhere(&moves, box, host, want)
@@ -94,7 +94,7 @@ func (r *rig) measureSandbox() []bench.Figure {
 		r.startMaster("on")
 		r.resume(new(samples), box, want)
 		r.pause(&backgroundPauses, local)
-		bench.Check(r.api.DeleteSandbox(r.ctx, box))
+		bench.Check(r.Master.DeleteSandbox(r.ctx, box))
 		r.startMaster("off")
 	}
 	return []bench.Figure{
@@ -106,7 +106,7 @@ func (r *rig) measureSandbox() []bench.Figure {
 }
 
 func (r *rig) measureVolume() bench.Figure {
-	bench.Must(r.api.CreateVolume(r.ctx, client.VolumeCreateRequest{Name: "data", SizeBytes: int64(r.mib+r.mib/8+64) << 20}))
+	bench.Must(r.Master.CreateVolume(r.ctx, client.VolumeCreateRequest{Name: "data", SizeBytes: int64(r.mib+r.mib/8+64) << 20}))
 	box := r.create(512, client.NamedVolumeMount{Name: "data", Path: "/data"})
 	q, want := client.PauseRequest{SandboxID: box, Durable: true, Memory: new(false)}, r.shell(box, digest)
 	host, first := r.pause(new(samples), q)
@@ -124,7 +124,7 @@ func (r *rig) copyFiles(s *samples, files map[string]int64) {
 	l := bench.Must(net.Listen("tcp", "127.0.0.1:0"))
 	defer l.Close()
 	out, in := bench.Must(net.Dial("tcp", l.Addr().String())), bench.Must(l.Accept())
-	to := bench.Must(os.Create(filepath.Join(r.dir, "copy")))
+	to := bench.Must(os.Create(filepath.Join(r.Dir, "copy")))
 	r.take(s, func() {
 		var receiver errgroup.Group
 		receiver.Go(func() error {

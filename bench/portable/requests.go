@@ -40,8 +40,8 @@ func (r *rig) measureRequests(b *bucket) []bench.Figure {
 		return requests
 	}
 	move := func() float64 {
-		bench.Check(r.stop(host))
-		defer r.startHosts()
+		r.stop(host)
+		defer r.start(host)
 		return b.count(func() { r.resume(new(samples), box, want) })
 	}
 	first, moved, unchanged := pause(), move(), pause()

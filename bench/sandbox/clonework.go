@@ -31,7 +31,7 @@ func measureCloneWork(ctx context.Context, r *rig) {
 				took[k][i] = append(took[k][i], bench.Must(r.inSandbox(ids[i]).time(ctx, j)))
 			}
 		}
-		each(ctx, ids, r.api.DeleteSandbox)
+		each(ctx, ids, r.Master.DeleteSandbox)
 	}
 	var logSum float64
 	for k, j := range chosen {

@@ -24,7 +24,7 @@ type container struct {
 // container starts a program on root. The current bench.Try removes the container.
 func (r *rig) container(ctx context.Context, root string, runtime []string, program ...string) container {
 	name, id := filepath.Base(runtime[0]), fmt.Sprintf("paddock-bench-%d", os.Getpid())
-	dir := filepath.Join(r.dir, "work-"+name)
+	dir := filepath.Join(r.Dir, "work-"+name)
 	c := container{append(slices.Clone(runtime), "--root", filepath.Join(dir, "state")), dir, id}
 	bench.Cleanup(func() error { return c.command(context.WithoutCancel(ctx), "delete", "-force", id) })
 	may := sandbox.DefaultCapabilities()

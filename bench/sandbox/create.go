@@ -39,7 +39,7 @@ func (s steps) String() string {
 
 // create makes a sandbox and adds the time from the call until it is usable to into.
 func (r *rig) create(ctx context.Context, q client.SandboxCreateRequest, into *samples) (box client.SandboxResponse) {
-	into.take(func() { box = bench.Must(r.api.CreateSandbox(ctx, q)) })
+	into.take(func() { box = bench.Must(r.Master.CreateSandbox(ctx, q)) })
 	return box
 }
 
@@ -64,7 +64,7 @@ func measureCold(ctx context.Context, r *rig) {
 		took := parts.add(box)
 		overhead = append(overhead, took["total"]-took["runtime"]-took["guest"])
 		ours.execs(func() { bench.Check(r.answers(ctx, box.SandboxID)) })
-		remove.take(func() { bench.Check(r.api.DeleteSandbox(ctx, box.SandboxID)) })
+		remove.take(func() { bench.Check(r.Master.DeleteSandbox(ctx, box.SandboxID)) })
 		r.withPeer(ctx, model.SandboxID, nil, func(p *peer) {
 			theirs.start.take(func() { p.start(ctx) })
 			began := time.Now()
@@ -108,7 +108,7 @@ func (r *rig) burst(ctx context.Context, size, count int, all *samples, parts st
 	var burst errgroup.Group
 	for i := range count {
 		burst.Go(func() (err error) {
-			took[i].take(func() { boxes[i], err = r.api.CreateSandbox(ctx, q) })
+			took[i].take(func() { boxes[i], err = r.Master.CreateSandbox(ctx, q) })
 			return err
 		})
 	}
@@ -120,7 +120,7 @@ func (r *rig) burst(ctx context.Context, size, count int, all *samples, parts st
 		ids, *all = append(ids, box.SandboxID), append(*all, took[i]...)
 	}
 	each(ctx, ids, r.answers)
-	each(ctx, ids, r.api.DeleteSandbox)
+	each(ctx, ids, r.Master.DeleteSandbox)
 }
 
 // checkStart fails unless box came from the pool exactly if that is on.

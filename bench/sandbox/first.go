@@ -21,11 +21,11 @@ func (r *rig) firstCommand(ctx context.Context, warm bool, into *samples) {
 	r.awaitPool(ctx, warm)
 	var box client.SandboxResponse
 	into.take(func() {
-		box = bench.Must(r.api.CreateSandbox(ctx, plain))
+		box = bench.Must(r.Master.CreateSandbox(ctx, plain))
 		bench.Check(r.answers(ctx, box.SandboxID))
 	})
 	checkStart(box, warm)
-	bench.Check(r.api.DeleteSandbox(ctx, box.SandboxID))
+	bench.Check(r.Master.DeleteSandbox(ctx, box.SandboxID))
 	r.awaitPool(ctx, warm)
 }
 
@@ -47,7 +47,7 @@ func measureFirstCommand(ctx context.Context, r *rig) {
 
 // anyBundle returns the name of a booted sandbox's directory. A sandbox from the pool keeps the name that it had there.
 func (r *rig) anyBundle() string {
-	found := bench.Must(filepath.Glob(filepath.Join(r.data, "cubelet", "*", "*", "runtime", "pid")))
+	found := bench.Must(filepath.Glob(filepath.Join(r.DataDir, "cubelet", "*", "*", "runtime", "pid")))
 	if len(found) == 0 {
 		bench.Check(errors.New("no sandbox has booted"))
 	}
@@ -84,7 +84,7 @@ type containerd struct {
 }
 
 func (r *rig) withContainerd(ctx context.Context, do func(containerd)) {
-	c := containerd{r.options, filepath.Join(r.dir, "containerd")}
+	c := containerd{r.options, filepath.Join(r.Dir, "containerd")}
 	config := fmt.Sprintf("version = 2\nroot = %q\nstate = %q\ndisabled_plugins = [%q, %q]\n[grpc]\naddress = %q\n",
 		c.path("root"), c.path("state"), "io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt", c.path("socket"))
 	unpack(ctx, workload.Busybox, c.path("rootfs"))

@@ -19,7 +19,9 @@ func (r *rig) marked(ctx context.Context, q client.SandboxCreateRequest) string 
 // fork times one call that clones a marked sandbox count times, and checks the clones.
 func (r *rig) fork(ctx context.Context, id string, count int, into *samples) []string {
 	var made client.SandboxBatchResponse
-	into.take(func() { made = bench.Must(r.api.CloneSandbox(ctx, client.CloneRequest{SandboxID: id, Count: count})) })
+	into.take(func() {
+		made = bench.Must(r.Master.CloneSandbox(ctx, client.CloneRequest{SandboxID: id, Count: count}))
+	})
 	ids := idsOf(made)
 	if len(ids) != count {
 		bench.Check(fmt.Errorf("got %d of %d clones", len(ids), count))
@@ -56,7 +58,7 @@ func compareForks(ctx context.Context, bare, pooled *rig) {
 	size, models := bare.forkSize, map[*rig]string{bare: bare.marked(ctx, plain), pooled: pooled.marked(ctx, plain)}
 	fork := func(r *rig, count int) (perClone time.Duration) {
 		var took samples
-		each(ctx, r.fork(ctx, models[r], count, &took), r.api.DeleteSandbox)
+		each(ctx, r.fork(ctx, models[r], count, &took), r.Master.DeleteSandbox)
 		pooled.awaitMetric(ctx, "paddock_standby_runtimes", size) // nothing is timed during a refill
 		time.Sleep(time.Second)                                   // nor while the kernel frees the networks
 		return took[0] / time.Duration(count)
@@ -65,12 +67,12 @@ func compareForks(ctx context.Context, bare, pooled *rig) {
 	var cold, sustained, filled, single samples
 	for range bare.fewRounds() {
 		for range 3 {
-			bench.Check(bare.api.DeleteSandbox(ctx, bare.create(ctx, plain, &cold).SandboxID))
+			bench.Check(bare.Master.DeleteSandbox(ctx, bare.create(ctx, plain, &cold).SandboxID))
 		}
 		sustained, filled, single = append(sustained, fork(bare, size)), append(filled, fork(pooled, size)), append(single, fork(pooled, 1))
 	}
 	if failed := pooled.metric(ctx, `paddock_sandbox_starts_total{how="warm_failed"}`); failed != "" {
-		bench.Check(fmt.Errorf("%s claims failed:\n%s", failed, pooled.logTail()))
+		bench.Check(fmt.Errorf("%s claims failed:\n%s", failed, pooled.Logs()))
 	}
 	bare.ratio("sandbox.clone_vs_cold", filled, cold, fmt.Sprintf("wall time per clone in a fork of %d, snapshot included, with the pool filled, over a cold create; bound 0.5", size))
 	bare.ratio("sandbox.clone_vs_cold_sustained", sustained, cold, "the same without a pool, so that the fork creates every runtime")
@@ -94,9 +96,9 @@ func measureResume(ctx context.Context, r *rig) {
 	var resume, pause [2]samples
 	for range r.fewRounds() {
 		for i, id := range ids {
-			pause[i].take(func() { bench.Must(r.api.PauseSandbox(ctx, client.PauseRequest{SandboxID: id})) })
+			pause[i].take(func() { bench.Must(r.Master.PauseSandbox(ctx, client.PauseRequest{SandboxID: id})) })
 			resume[i].take(func() {
-				bench.Must(r.api.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: id}))
+				bench.Must(r.Master.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: id}))
 				bench.Check(r.answers(ctx, id))
 			})
 			// A restore may go on in the background. The next sample must not pay for it.
@@ -137,18 +139,18 @@ func measureGrowth(ctx context.Context, r *rig) {
 func (c *cost) add(ctx context.Context, r *rig, model string, q client.SandboxCreateRequest, count int) {
 	var made client.SandboxBatchResponse
 	c.create.take(func() {
-		made = bench.Must(r.api.CreateSandboxes(ctx, client.SandboxBatchRequest{SandboxCreateRequest: q, Count: count}))
+		made = bench.Must(r.Master.CreateSandboxes(ctx, client.SandboxBatchRequest{SandboxCreateRequest: q, Count: count}))
 	})
 	for range 5 {
 		c.list.take(func() {
-			if list := bench.Must(r.api.ListSandboxes(ctx, client.SandboxQuery{})); len(list) <= count {
+			if list := bench.Must(r.Master.ListSandboxes(ctx, client.SandboxQuery{})); len(list) <= count {
 				bench.Check(fmt.Errorf("the list has %d of %d sandboxes", len(list), count+1))
 			}
 		})
 	}
 	weighAndDelete := func(ids []string, sum *int64) {
 		*sum += bench.Must(r.memory(ctx, ids...))
-		each(ctx, ids, r.api.DeleteSandbox)
+		each(ctx, ids, r.Master.DeleteSandbox)
 	}
 	weighAndDelete(idsOf(made), &c.createMem)
 	weighAndDelete(r.fork(ctx, model, count, &c.fork), &c.forkMem)

@@ -6,8 +6,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os/exec"
-	"path/filepath"
 	"strings"
 
 	"github.com/paddock-dev/paddock/bench"
@@ -23,13 +21,11 @@ func (r *rig) buildInterpreter(ctx context.Context) (kind string) {
 	defer mirror.Close()
 	kind, args := "the starter template", []string{"tpl", "starter", interpreter, "--mirror", mirror.URL, "--security-mirror", "none"}
 	if r.unpacked {
-		dir := bench.TempDir(r.dir)
+		dir := bench.TempDir(r.Dir)
 		bench.Check(command(ctx, "/usr/bin/python3", "test/starters/unpack.py", packages, dir))
 		kind, args = "unpacked packages, whose cold start is slower than the starter's", []string{"tpl", "build", dir, "--alias", interpreter, "--memory", "1Gi"}
 	}
-	build := exec.CommandContext(ctx, filepath.Join(r.bin, "paddock"), args...)
-	build.Env = r.env
-	if out, err := build.CombinedOutput(); err != nil {
+	if out, err := r.CommandContext(ctx, args...).CombinedOutput(); err != nil {
 		bench.Check(fmt.Errorf("building the template: %w: %s", err, out))
 	}
 	return kind
@@ -42,7 +38,7 @@ func measureInterpreter(ctx context.Context, r *rig) {
 	cold := usual
 	cold.Envs = map[string]string{"PADDOCK_CHECKPOINT": ""}
 	r.await(ctx, "a create from the checkpoint", func() bool { return r.firstCell(ctx, usual, new(samples)) })
-	bench.Settle(r.dir)
+	bench.Settle(r.Dir)
 	var took [2]samples
 	for range r.fewRounds() {
 		for i, q := range []client.SandboxCreateRequest{usual, cold} {
@@ -63,7 +59,7 @@ func (r *rig) firstCell(ctx context.Context, q client.SandboxCreateRequest, into
 		id = r.add(ctx, q)
 		r.await(ctx, "the interpreter's port", func() bool { return r.runCode(ctx, id) })
 	})
-	bench.Check(r.api.DeleteSandbox(ctx, id))
+	bench.Check(r.Master.DeleteSandbox(ctx, id))
 	return r.metric(ctx, restores) != before
 }
 

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
@@ -94,9 +93,9 @@ func (c *churn) calibrate(ctx context.Context) {
 		}
 	}
 	if c.driver == "runsc" {
-		c.snapshot = bench.Must(c.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})).SnapshotID
+		c.snapshot = bench.Must(c.Master.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})).SnapshotID
 	}
-	bench.Check(c.api.DeleteSandbox(ctx, id))
+	bench.Check(c.Master.DeleteSandbox(ctx, id))
 }
 
 // run does the cycles, and kills the cubelet at random moments of them.
@@ -128,8 +127,11 @@ func (c *churn) run(ctx context.Context) {
 			bench.Check(ctx.Err())
 			return
 		}
-		bench.Check(c.stop("cubelet", syscall.SIGKILL))
-		c.start("cubelet")
+		p := c.Process("cubelet")
+		if p.Kill(); !p.Killed() {
+			bench.Check(fmt.Errorf("the cubelet ended by itself: %s\n%s", p.State(), c.Logs()))
+		}
+		c.Launch("cubelet")
 		c.kills++
 	}
 }
@@ -141,43 +143,44 @@ func (c *churn) cycle(ctx context.Context) bool {
 	if rand.N(4) > 0 {
 		q.Network = nil
 	}
-	box, err := c.api.CreateSandbox(ctx, q)
+	box, err := c.Master.CreateSandbox(ctx, q)
 	if err != nil {
 		c.failed.Add(1)
 		return false
 	}
 	if c.snapshot != "" && rand.N(8) == 0 { // keeps standby runtimes in use
-		if restored, err := c.api.CreateSandbox(ctx, client.SandboxCreateRequest{SnapshotID: c.snapshot}); err == nil {
-			_ = c.api.DeleteSandbox(ctx, restored.SandboxID) // as below
+		if restored, err := c.Master.CreateSandbox(ctx, client.SandboxCreateRequest{SnapshotID: c.snapshot}); err == nil {
+			_ = c.Master.DeleteSandbox(ctx, restored.SandboxID) // as below
 		}
 	}
-	_ = c.api.DeleteSandbox(ctx, box.SandboxID) // a delete that is lost shows as a leak
+	_ = c.Master.DeleteSandbox(ctx, box.SandboxID) // a delete that is lost shows as a leak
 	return true
 }
 
 // leaks counts twice: under the running cubelet, whose stop would sweep leaks away, and after that stop.
 func (c *churn) leaks(ctx context.Context) (found []string, err error) {
 	if c.snapshot != "" {
-		bench.Check(c.api.DeleteSnapshot(ctx, c.snapshot))
+		bench.Check(c.Master.DeleteSnapshot(ctx, c.snapshot))
 	}
 	deleted := false
 	_ = poll(ctx, 500*time.Millisecond, func() bool { // what is there when the time is over has leaked
-		deleted = deleted || c.api.DeleteTemplate(ctx, template) == nil // empties the warm pool
+		deleted = deleted || c.Master.DeleteTemplate(ctx, template) == nil // empties the warm pool
 		found, err = c.look(ctx)
 		return err == nil && deleted && len(found) == 0
 	})
-	if err := errors.Join(err, ctx.Err(), c.stop("cubelet", syscall.SIGTERM)); err != nil {
+	c.Stop("cubelet")
+	if err := errors.Join(err, ctx.Err()); err != nil {
 		return nil, err
 	}
 	c.idleRules = nil
 	after, err := c.look(ctx)
-	_, ofHost, late := leftovers.Find(c.data)
+	_, ofHost, late := leftovers.Find(c.DataDir)
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(found, after, ofHost)))), errors.Join(err, late)
 }
 
 // look lists what the sandboxes of this rig have on the machine and in the database.
 func (c *churn) look(ctx context.Context) ([]string, error) {
-	found, _, err := leftovers.Find(c.data)
+	found, _, err := leftovers.Find(c.DataDir)
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +193,7 @@ func (c *churn) look(ctx context.Context) ([]string, error) {
 		b, err := os.ReadFile(file)
 		name := "process " + filepath.Base(filepath.Dir(file)) + ":"
 		known := func(s string) bool { return strings.HasPrefix(s, name) }
-		if err == nil && strings.Contains(string(b), "/paddock-"+cubelet.Tag(c.data)+"/") && !slices.ContainsFunc(found, known) {
+		if err == nil && strings.Contains(string(b), "/paddock-"+cubelet.Tag(c.DataDir)+"/") && !slices.ContainsFunc(found, known) {
 			found = append(found, name+" in the cgroup of a sandbox")
 		}
 	}
@@ -206,7 +209,7 @@ func (c *churn) look(ctx context.Context) ([]string, error) {
 			found = append(found, "nft "+strings.TrimSpace(line))
 		}
 	}
-	rows, err := c.api.ListSandboxes(ctx, client.SandboxQuery{})
+	rows, err := c.Master.ListSandboxes(ctx, client.SandboxQuery{})
 	for _, s := range rows {
 		found = append(found, "row "+s.SandboxID+" "+s.Status)
 	}
@@ -222,7 +225,7 @@ func sameRule(a, b string) bool {
 
 // rules returns the lines of the rig's nft table; none when there is no table.
 func (c *churn) rules(ctx context.Context) ([]string, error) {
-	list := exec.CommandContext(ctx, "nft", "--stateless", "list", "table", "inet", "paddock_"+cubelet.Tag(c.data))
+	list := exec.CommandContext(ctx, "nft", "--stateless", "list", "table", "inet", "paddock_"+cubelet.Tag(c.DataDir))
 	list.Env = append(os.Environ(), "LC_ALL=C")
 	switch out, err := list.CombinedOutput(); {
 	case err == nil:

@@ -25,7 +25,7 @@ func measureRestore(ctx context.Context, r *rig) {
 
 // measureCheckpointed times plain creates of the slow program once the host has checkpointed its start by itself.
 func measureCheckpointed(ctx context.Context, r *rig) {
-	bench.Must(r.api.SetTemplateAlias(ctx, "slow", "cached"))
+	bench.Must(r.Master.SetTemplateAlias(ctx, "slow", "cached"))
 	const learning = 10 // creates, at most
 	var restored samples
 	for try := 0; len(restored) < r.rounds; try++ {
@@ -37,7 +37,7 @@ func measureCheckpointed(ctx context.Context, r *rig) {
 		if _, started := box.ExtInfo["step-probe"]; !started {
 			restored = append(restored, took...)
 		}
-		bench.Check(r.api.DeleteSandbox(ctx, box.SandboxID))
+		bench.Check(r.Master.DeleteSandbox(ctx, box.SandboxID))
 	}
 	r.median("sandbox.create_checkpointed_ms", restored, "a plain create of the slow program, listed in checkpoint_templates")
 }
@@ -45,13 +45,13 @@ func measureCheckpointed(ctx context.Context, r *rig) {
 // restoreVsCold creates from a template and from a memory snapshot of it in turn. check must succeed in every sandbox.
 func restoreVsCold(ctx context.Context, r *rig, name, alias, note string, check ...string) {
 	model := r.add(ctx, client.SandboxCreateRequest{TemplateID: alias})
-	kept := bench.Must(r.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: model}))
+	kept := bench.Must(r.Master.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: model}))
 	var took [2]samples
 	for range r.rounds {
 		for i, q := range []client.SandboxCreateRequest{{SnapshotID: kept.SnapshotID}, {TemplateID: alias}} {
 			box := r.create(ctx, q, &took[i])
 			bench.Check(r.exec(ctx, box.SandboxID, check...))
-			bench.Check(r.api.DeleteSandbox(ctx, box.SandboxID))
+			bench.Check(r.Master.DeleteSandbox(ctx, box.SandboxID))
 		}
 	}
 	r.ratio(name, took[0], took[1], "create from a memory snapshot over a cold create; "+note)
@@ -61,9 +61,9 @@ func measureLives(ctx context.Context, r *rig) {
 	id := r.add(ctx, plain)
 	var snapshot, pause, resume samples
 	for range r.rounds {
-		snapshot.take(func() { bench.Must(r.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})) })
-		pause.take(func() { bench.Must(r.api.PauseSandbox(ctx, client.PauseRequest{SandboxID: id})) })
-		resume.take(func() { bench.Must(r.api.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: id})) })
+		snapshot.take(func() { bench.Must(r.Master.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})) })
+		pause.take(func() { bench.Must(r.Master.PauseSandbox(ctx, client.PauseRequest{SandboxID: id})) })
+		resume.take(func() { bench.Must(r.Master.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: id})) })
 	}
 	r.median("sandbox.snapshot_ms", snapshot, "with memory, of an idle sandbox that goes on")
 	r.median("sandbox.pause_ms", pause, "with memory")

@@ -19,7 +19,7 @@ const mb = 1e6
 // memory is what the cgroups of sandboxes are charged, in bytes: runtime, guest and kernel memory, less inactive file cache.
 func (r *rig) memory(ctx context.Context, ids ...string) (sum int64, err error) {
 	for some := range slices.Chunk(ids, 50) {
-		list, err := r.api.GetSandboxUsage(ctx, some...)
+		list, err := r.Master.GetSandboxUsage(ctx, some...)
 		if err != nil {
 			return 0, err
 		}
@@ -55,7 +55,7 @@ func measureIdle(ctx context.Context, r *rig) {
 
 // resident is the resident memory of `paddock up`, in bytes.
 func (r *rig) resident() int64 {
-	statm := bench.Must(os.ReadFile(fmt.Sprintf("/proc/%d/statm", r.roles["up"].Process.Pid)))
+	statm := bench.Must(os.ReadFile(fmt.Sprintf("/proc/%d/statm", r.Process("up").PID)))
 	var size, pages int64
 	bench.Must(fmt.Sscan(string(statm), &size, &pages))
 	return pages * int64(os.Getpagesize())
@@ -77,7 +77,7 @@ func measureDensity(ctx context.Context, r *rig) {
 			limit = "-time, NOT by memory"
 			break
 		}
-		made, err := r.api.CreateSandboxes(ctx, client.SandboxBatchRequest{SandboxCreateRequest: sized("50m", "64Mi"), Count: more})
+		made, err := r.Master.CreateSandboxes(ctx, client.SandboxBatchRequest{SandboxCreateRequest: sized("50m", "64Mi"), Count: more})
 		if err != nil {
 			limit = "a failed create, NOT by memory: " + err.Error()
 			break
@@ -89,11 +89,11 @@ func measureDensity(ctx context.Context, r *rig) {
 	weigh()
 	for used > budget && len(ids) > 0 { // answering has taken memory, too
 		over := min(len(ids), int((used-budget)/one)+1)
-		each(ctx, ids[:over], r.api.DeleteSandbox)
+		each(ctx, ids[:over], r.Master.DeleteSandbox)
 		ids = ids[over:]
 		weigh()
 	}
 	r.report("sandbox.density", float64(len(ids)), "count", 1, fmt.Sprintf(
 		"live at once under %s, each answered an exec; %d of %d MiB with Paddock's own; limited by %s", r.driver, used>>20, r.densityMiB, limit))
-	each(ctx, ids, r.api.DeleteSandbox) // hundreds may take longer than the cubelet has for its stop
+	each(ctx, ids, r.Master.DeleteSandbox) // hundreds may take longer than the cubelet has for its stop
 }

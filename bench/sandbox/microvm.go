@@ -40,7 +40,7 @@ func measureBoot(ctx context.Context, o options) {
 				checkStart(box, false)
 				parts.add(box)
 				bench.Check(r.answers(ctx, box.SandboxID))
-				bench.Check(r.api.DeleteSandbox(ctx, box.SandboxID))
+				bench.Check(r.Master.DeleteSandbox(ctx, box.SandboxID))
 			}
 			var first, restores, boots samples
 			parts := steps{}
@@ -62,7 +62,7 @@ func measureDrivers(ctx context.Context, o options) {
 	drivers, chosen := strings.Split(o.drivers, ","), o.chosenJobs(jobs)
 	o.driver = "" // each figure gets the label of its own driver
 	withRig(ctx, o, []string{"up"}, []string{"PADDOCK_DRIVERS=" + o.drivers, "PADDOCK_DEFAULT_DRIVER=" + drivers[0]}, func(r *rig) {
-		root := filepath.Join(r.dir, "root")
+		root := filepath.Join(r.Dir, "root")
 		unpack(ctx, r.makeWorkTemplate(ctx), root)
 		places := []place{onHost("chroot", "chroot", root)}
 		for _, driver := range drivers {

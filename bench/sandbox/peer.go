@@ -30,7 +30,7 @@ type peer struct {
 func (r *rig) withPeer(ctx context.Context, id string, program []string, do func(*peer)) {
 	p := &peer{
 		runsc: filepath.Join(r.bin, "runsc"), id: fmt.Sprintf("b%024x", os.Getpid()),
-		state: filepath.Join(r.dir, "runsc"), dir: filepath.Join(r.dir, "peer"), netns: fmt.Sprintf("paddock-bench-%d", os.Getpid()),
+		state: filepath.Join(r.Dir, "runsc"), dir: filepath.Join(r.Dir, "peer"), netns: fmt.Sprintf("paddock-bench-%d", os.Getpid()),
 	}
 	bench.Check(command(ctx, "ip", "netns", "add", p.netns))
 	defer func() {
@@ -91,7 +91,7 @@ func (r *rig) copyBundle(id string, p *peer, program []string) {
 	bench.Check(os.MkdirAll(filepath.Join(p.dir, "upper"), 0o700))
 	var found []string
 	for _, below := range []string{"bundle", "*/bundle"} {
-		found = append(found, bench.Must(filepath.Glob(filepath.Join(r.dir, "data", "cubelet", "*", id, below, "config.json")))...)
+		found = append(found, bench.Must(filepath.Glob(filepath.Join(r.Dir, "data", "cubelet", "*", id, below, "config.json")))...)
 	}
 	if len(found) != 1 {
 		bench.Check(fmt.Errorf("%d bundles of sandbox %s", len(found), id))

@@ -32,17 +32,17 @@ require("net").createServer(c => c.end(lint("node_modules/cookie/dist/index.js")
 // measureProject forks the Node project of test/real, with its dependencies and a running server, in turn
 // with Paddock and with stock runsc.
 func measureProject(ctx context.Context, r *rig) {
-	files, root, image := ociimage.File(bench.Script(ctx, "scripts/tools-image.sh")), filepath.Join(r.dir, "root"), r.image+"-node"
+	files, root, image := ociimage.File(bench.Script(ctx, "scripts/tools-image.sh")), filepath.Join(r.Dir, "root"), r.image+"-node"
 	unpack(ctx, files, root)
 	push(ctx, image, files)
 	r.buildTemplate(ctx, client.FromImageRequest{SourceImageRef: image, Alias: "node", WritableLayerSize: "1Gi"})
-	packages := packProject(ctx, filepath.Join(r.dir, "project"), filepath.Join(root, "project.tar"))
+	packages := packProject(ctx, filepath.Join(r.Dir, "project"), filepath.Join(root, "project.tar"))
 	archive := bench.Must(os.Open(filepath.Join(root, "project.tar")))
 	defer archive.Close()
 	q := sized("2", "1Gi")
 	q.TemplateID = "node"
 	parent := r.add(ctx, q)
-	bench.Must(r.api.WriteFile(ctx, parent, "/project.tar", archive))
+	bench.Must(r.Master.WriteFile(ctx, parent, "/project.tar", archive))
 	bench.Check(r.inSandbox(parent).shell(ctx, "{ "+serveProject+"; } </dev/null >/dev/null 2>&1 &\n"+awaitProject))
 
 	var ours, theirs samples
@@ -52,13 +52,13 @@ func measureProject(ctx context.Context, r *rig) {
 		bench.Check(stock.place().shell(ctx, awaitProject))
 		for range min(r.rounds, 3) {
 			var clones []string
-			bench.Settle(r.dir)
+			bench.Settle(r.Dir)
 			ours.take(func() {
-				clones = idsOf(bench.Must(r.api.CloneSandbox(ctx, client.CloneRequest{SandboxID: parent, Count: projectClones})))
+				clones = idsOf(bench.Must(r.Master.CloneSandbox(ctx, client.CloneRequest{SandboxID: parent, Count: projectClones})))
 				each(ctx, clones, func(ctx context.Context, id string) error { return r.inSandbox(id).shell(ctx, askProject) })
 			})
-			each(ctx, clones, r.api.DeleteSandbox)
-			bench.Settle(r.dir)
+			each(ctx, clones, r.Master.DeleteSandbox)
+			bench.Settle(r.Dir)
 			bench.Check(bench.Try("stock runsc", func() { theirs.take(func() { stock.fork(ctx) }) }))
 		}
 	}))

@@ -37,7 +37,7 @@ func measureProxy(ctx context.Context, r *rig) {
 	const port, mib = "49983", 32
 	q := sized("4000m", "512Mi") // a throttled server would hide the proxy
 	q.Secure = new(false)        // the guest stands in for a user's server
-	box := bench.Must(r.api.CreateSandbox(ctx, q))
+	box := bench.Must(r.Master.CreateSandbox(ctx, q))
 	bench.Check(r.exec(ctx, box.SandboxID, "/bin/busybox", "dd", "if=/dev/zero", "of=/large", "bs=1M", fmt.Sprint("count=", mib)))
 	both := func(path string, n int) (proxied, direct samples) {
 		var took [2]samples

@@ -77,9 +77,9 @@ func (b *build) sample(ctx context.Context, warm bool) {
 		bench.Check(backoff.Sleep(ctx, idleTime))
 		b.idle = append(b.idle, bench.Must(b.rig.memory(ctx, box.SandboxID)))
 		b.firstExec.take(func() { bench.Check(b.rig.answers(ctx, box.SandboxID)) })
-		b.pause.take(func() { bench.Must(b.rig.api.PauseSandbox(ctx, client.PauseRequest{SandboxID: box.SandboxID})) })
+		b.pause.take(func() { bench.Must(b.rig.Master.PauseSandbox(ctx, client.PauseRequest{SandboxID: box.SandboxID})) })
 	}
-	bench.Check(b.rig.api.DeleteSandbox(ctx, box.SandboxID))
+	bench.Check(b.rig.Master.DeleteSandbox(ctx, box.SandboxID))
 }
 
 func (b *build) idleMB() float64 { return float64(bench.Median(b.idle)) / mb }

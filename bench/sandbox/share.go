@@ -99,9 +99,9 @@ func measureRestoreFiles(ctx context.Context, r *rig) {
 	var save [2]samples
 	for i, id := range parents {
 		save[i].take(func() {
-			from[i].SnapshotID = bench.Must(r.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})).SnapshotID
+			from[i].SnapshotID = bench.Must(r.Master.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})).SnapshotID
 		})
-		bench.Check(r.api.DeleteSandbox(ctx, id))
+		bench.Check(r.Master.DeleteSandbox(ctx, id))
 	}
 	var cpu [2]samples
 	for range r.fewRounds() {
@@ -114,7 +114,7 @@ func measureRestoreFiles(ctx context.Context, r *rig) {
 			if i == 0 {
 				bench.Check(r.exec(ctx, id, "/bin/busybox", "cmp", "/files/1", "/files/"+count))
 			}
-			bench.Check(r.api.DeleteSandbox(ctx, id))
+			bench.Check(r.Master.DeleteSandbox(ctx, id))
 		}
 	}
 	r.ratio("sandbox.restore_files_vs_empty", cpu[0], cpu[1], fmt.Sprintf(
@@ -125,7 +125,7 @@ func measureRestoreFiles(ctx context.Context, r *rig) {
 // serverCPU returns the CPU time that `paddock up` has used, without that of its children.
 func (r *rig) serverCPU() time.Duration {
 	var used unix.Timespec
-	clock := ^r.roles["up"].Process.Pid<<3 | 2 // as from clock_getcpuclockid(3)
+	clock := ^r.Process("up").PID<<3 | 2 // as from clock_getcpuclockid(3)
 	bench.Check(unix.ClockGettime(int32(clock), &used))
 	return time.Duration(used.Nano())
 }
@@ -137,7 +137,7 @@ func (r *rig) settledCPU(ctx context.Context, id string) (used time.Duration) {
 		idle *= 10 // an idle emulated machine takes about 30 ms for each poll
 	}
 	bench.Check(poll(ctx, time.Second, func() bool {
-		now := time.Duration(bench.Must(r.api.GetSandboxUsage(ctx, id))[0].CPUMicros) * time.Microsecond
+		now := time.Duration(bench.Must(r.Master.GetSandboxUsage(ctx, id))[0].CPUMicros) * time.Microsecond
 		if used > 0 && now-used < idle {
 			return true
 		}

@@ -74,7 +74,7 @@ func onHost(name string, prefix ...string) place {
 
 func (r *rig) inSandbox(id string) place {
 	return place{"paddock", func(ctx context.Context, stdout, stderr io.Writer, args ...string) error {
-		exit, err := r.api.Exec(ctx, client.ExecRequest{SandboxID: id, Command: args, TimeoutMS: execTime.Milliseconds()}, stdout, stderr)
+		exit, err := r.Master.Exec(ctx, client.ExecRequest{SandboxID: id, Command: args, TimeoutMS: execTime.Milliseconds()}, stdout, stderr)
 		if err == nil && exit.Code != 0 {
 			err = fmt.Errorf("exit status %d", exit.Code)
 		}
@@ -102,7 +102,7 @@ func (r *rig) makeWorkTemplate(ctx context.Context) tarball.Opener {
 // measureWork runs every job in turn in a chroot, in a sandbox with the default limits, and under runc and stock runsc
 // with their defaults and no limits.
 func measureWork(ctx context.Context, r *rig) {
-	chosen, root := r.chosenJobs(jobs), filepath.Join(r.dir, "root")
+	chosen, root := r.chosenJobs(jobs), filepath.Join(r.Dir, "root")
 	unpack(ctx, r.makeWorkTemplate(ctx), root)
 	ours := r.inSandbox(r.add(ctx, client.SandboxCreateRequest{TemplateID: "work"}))
 	// The containers must end before the rig, which holds their files.

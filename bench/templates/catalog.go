@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/test/cluster"
 )
 
 const (
@@ -25,7 +26,7 @@ func catalog(ctx context.Context, o options) (figures []bench.Figure) {
 			bench.Check(fmt.Errorf("-catalog %d: must be at least 100 times a positive -per-image, so that a tenth exceeds the cache", o.catalog))
 		}
 		images := pushTasks(ctx, o.catalog/o.perImage)
-		small, large := newInstallation(ctx, o, "10.231.0.0/22"), newInstallation(ctx, o, "10.232.0.0/22")
+		small, large := newInstallation(ctx, o), newInstallation(ctx, o)
 		small.build(ctx, images[:len(images)/10], o.perImage)
 		large.build(ctx, images, o.perImage)
 		figures = append(large.growthOver(ctx, small, 10*o.rounds), large.footprint()...)
@@ -46,7 +47,7 @@ func (in *installation) growthOver(ctx context.Context, small *installation, rou
 			took[1] = append(took[1], one.create(ctx, task))
 			for range 10 {
 				start := time.Now()
-				_, _, err := one.api.ListTemplatesPage(ctx, client.TemplateQuery{Limit: page})
+				_, _, err := one.Master.ListTemplatesPage(ctx, client.TemplateQuery{Limit: page})
 				bench.Check(err)
 				took[2] = append(took[2], time.Since(start))
 			}
@@ -66,14 +67,14 @@ func (in *installation) growthOver(ctx context.Context, small *installation, rou
 // create times the create of a task's sandbox, checks that it has the task's file, and deletes it.
 func (in *installation) create(ctx context.Context, task int) time.Duration {
 	start := time.Now()
-	id := bench.Must(in.api.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: taskName(task)})).SandboxID
+	id := bench.Must(in.Master.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: taskName(task)})).SandboxID
 	took := time.Since(start)
 	var out strings.Builder
-	bench.Must(in.api.Exec(ctx, client.ExecRequest{SandboxID: id, Command: []string{"/busybox", "cat", "/task"}}, &out, io.Discard))
+	bench.Must(in.Master.Exec(ctx, client.ExecRequest{SandboxID: id, Command: []string{"/busybox", "cat", "/task"}}, &out, io.Discard))
 	if out.String() != taskName(task) {
 		bench.Check(fmt.Errorf("the sandbox of %s has the file of %q", taskName(task), out.String()))
 	}
-	bench.Check(in.api.DeleteSandbox(ctx, id))
+	bench.Check(in.Master.DeleteSandbox(ctx, id))
 	in.sampleCache()
 	return took
 }
@@ -81,9 +82,9 @@ func (in *installation) create(ctx context.Context, task int) time.Duration {
 func (in *installation) footprint() []bench.Figure {
 	var largest float64
 	var each []string
-	for _, role := range in.roles {
-		mb := float64(bench.Must(bench.PeakKiB(role.Process.Pid))) * 1024 / 1e6
-		largest, each = max(largest, mb), append(each, fmt.Sprintf("%s %.0f", role.Args[1], mb))
+	for _, role := range cluster.SandboxRoles {
+		mb := float64(bench.Must(bench.PeakKiB(in.Process(role).PID))) * 1024 / 1e6
+		largest, each = max(largest, mb), append(each, fmt.Sprintf("%s %.0f", role, mb))
 	}
 	return []bench.Figure{
 		{

@@ -4,14 +4,11 @@ import (
 	"archive/tar"
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	stdlog "log"
-	"net"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -30,7 +27,7 @@ import (
 
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/platform/clientfile"
+	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -62,9 +59,7 @@ func fileLayer(path string, data []byte) v1.Layer {
 
 // installation is a master, a template center and a cubelet, each in its own process.
 type installation struct {
-	dir       string
-	roles     []*exec.Cmd
-	api       *client.Client
+	*cluster.Cluster
 	templates int
 	images    int
 
@@ -72,37 +67,15 @@ type installation struct {
 	peakCache int64
 }
 
-func newInstallation(ctx context.Context, o options, subnet string) *installation {
-	in := &installation{dir: bench.TempDir(o.work)}
-	env := append(os.Environ(), "PADDOCK_DATA_DIR="+in.dir, "PADDOCK_SANDBOX_SUBNET="+subnet, fmt.Sprint("PADDOCK_TEMPLATE_CACHE_MIB=", catalogCacheMiB),
-		"PADDOCK_ON_STOP=kill", "PADDOCK_WARM_MAX_PER_TEMPLATE=0", "PADDOCK_LOG_LEVEL=warn", "PADDOCK_HOST_STALE_AFTER=1m")
-	env = append(env, freeAddresses("PADDOCK_MASTER_LISTEN", "CUBE_TEMPLATE_CENTER_LISTEN", "PADDOCK_CUBELET_LISTEN", "PADDOCK_CUBELET_METRICS_LISTEN")...)
-	for _, role := range []string{"master", "templatecenter", "cubelet"} {
-		c := exec.Command(filepath.Join(o.bin, "paddock"), role)
-		c.Env, c.Stderr, c.SysProcAttr = env, os.Stderr, &syscall.SysProcAttr{Setpgid: true} // after Ctrl-C, the cleanup stops them in order
-		bench.Check(c.Start())
-		bench.Cleanup(func() error { return errors.Join(c.Process.Signal(syscall.SIGTERM), c.Wait()) })
-		in.roles = append(in.roles, c)
-		until(ctx, "the master", func() bool { // which creates the secrets of the others
-			login, err := clientfile.Master.Read(in.dir)
-			in.api = client.New(login.Address, login.APIKey)
-			return err == nil
-		})
-	}
-	until(ctx, "a healthy host", func() bool {
-		hosts, err := in.api.ListHosts(ctx)
-		return err == nil && len(hosts) == 1 && hosts[0].Health == "healthy"
-	})
-	return in
-}
-
-func freeAddresses(variables ...string) (env []string) {
-	for _, v := range variables {
-		l := bench.Must(net.Listen("tcp", "127.0.0.1:0"))
-		defer l.Close()
-		env = append(env, v+"="+l.Addr().String())
-	}
-	return env
+func newInstallation(ctx context.Context, o options) *installation {
+	dir := bench.TempDir(o.work)
+	tb, finish := cluster.NewTB(ctx)
+	bench.Cleanup(finish)
+	c := cluster.Prepare(tb, cluster.Options{Roles: cluster.SandboxRoles, Defaults: true, Bin: o.bin, Dir: dir, Env: []string{
+		fmt.Sprint("PADDOCK_TEMPLATE_CACHE_MIB=", catalogCacheMiB), "PADDOCK_WARM_MAX_PER_TEMPLATE=0", "PADDOCK_LOG_LEVEL=warn", "PADDOCK_HOST_STALE_AFTER=1m",
+	}})
+	c.Up()
+	return &installation{Cluster: c}
 }
 
 // build makes perImage on-demand templates of each image.
@@ -111,12 +84,12 @@ func (in *installation) build(ctx context.Context, images []string, perImage int
 	group.SetLimit(4)
 	for i, ref := range images {
 		group.Go(func() error {
-			j, err := in.api.CreateTemplateFromImage(ctx, client.FromImageRequest{SourceImageRef: ref, Alias: taskName(i), WritableLayerSize: "64Mi", Distribution: client.DistributionOnDemand})
+			j, err := in.Master.CreateTemplateFromImage(ctx, client.FromImageRequest{SourceImageRef: ref, Alias: taskName(i), WritableLayerSize: "64Mi", Distribution: client.DistributionOnDemand})
 			if err == nil {
-				j, err = in.api.WaitForJob(ctx, j.JobID)
+				j, err = in.Master.WaitForJob(ctx, j.JobID)
 			}
 			for n := 1; n < perImage && err == nil; n++ {
-				_, err = in.api.CreateTemplate(ctx, client.TemplateCreateRequest{
+				_, err = in.Master.CreateTemplate(ctx, client.TemplateCreateRequest{
 					Alias: fmt.Sprintf("%s-%d", taskName(i), n), Distribution: client.DistributionOnDemand,
 					Containers: []client.TemplateContainer{{Image: client.ContainerImage{Image: j.ArtifactID, WritableLayerSize: "64Mi"}}},
 				})
@@ -131,7 +104,7 @@ func (in *installation) build(ctx context.Context, images []string, perImage int
 
 // sampleCache measures the files of the host's images, including downloads in progress.
 func (in *installation) sampleCache() {
-	files, _ := filepath.Glob(filepath.Join(in.dir, "cubelet", "images", "*.ext4*")) // the pattern is valid
+	files, _ := filepath.Glob(filepath.Join(in.DataDir, "cubelet", "images", "*.ext4*")) // the pattern is valid
 	var size int64
 	for _, path := range files {
 		var s syscall.Stat_t
