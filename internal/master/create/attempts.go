@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
+	"math"
 	"math/rand/v2"
 	"time"
 
@@ -72,28 +72,28 @@ func (svc *Service) place(ctx context.Context, p *plan) (host.Record, *hostpb.Cr
 		return host.Record{}, nil, err
 	}
 	t.rules.Budget.Credit()
-	for {
-		f, err := svc.reserve(ctx, p, t)
-		if err != nil {
-			return f, nil, t.explain(err)
+	one := &member{plan: p, attempts: t}
+	assign := func(ctx context.Context) error {
+		if one.host, one.err = svc.reserve(ctx, p, t); one.err != nil {
+			return t.explain(one.err)
 		}
-		if err := svc.Failpoint("master.create.after_charge"); err != nil {
-			return f, nil, err
-		}
-		created, v, err := svc.createOnHost(ctx, p, f, t)
-		if err == nil || !v.Retry {
-			return f, created, err
-		}
-		svc.Log.InfoContext(ctx, "rescheduling a sandbox on another host", slog.String("sandbox_id", string(p.row.ID)), slog.String("host_id", string(f.ID)), slog.String("error", err.Error()))
+		return svc.Failpoint("master.create.after_charge")
+	}
+	move := func(ctx context.Context, _ []*member, delay time.Duration) error {
 		// The host may have created it despite the error.
 		if err := svc.unassign(ctx, p); err != nil {
-			return f, nil, err
+			return err
 		}
-		t.request.Exclude = append(t.request.Exclude, f.ID)
-		if backoff.Sleep(ctx, v.Wait) != nil {
-			return f, nil, errors.Join(ctx.Err(), err)
+		if err := backoff.Sleep(ctx, delay); err != nil {
+			return errors.Join(err, one.err)
 		}
+		return assign(ctx)
 	}
+	err := assign(ctx)
+	if err == nil {
+		err = svc.createMembers(ctx, []*member{one}, rescheduling{allOrNothing: true, maxRounds: math.MaxInt, move: move})
+	}
+	return one.host, one.created, err
 }
 
 // reserve chooses a host, reserves its capacity and records it in the row. If the host has become
@@ -269,7 +269,7 @@ func (svc *Service) callCreate(ctx context.Context, p *plan, f host.Record) (*ho
 
 // hostTimeout bounds one host's attempt, leaving time to try another.
 func (svc *Service) hostTimeout(p *plan) time.Duration {
-	return svc.CreateTimeout*2/3 + p.probe.Limit()
+	return svc.CreateTimeout*2/3 + p.spec.Probe.Limit()
 }
 
 // unassign frees the row for another host and enqueues the removal of whatever this host created.

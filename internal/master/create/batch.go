@@ -23,7 +23,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
-	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -49,17 +48,6 @@ type batch struct {
 	rules        *placement.Rules
 
 	stored int // bytes of the requests
-}
-
-// member is one sandbox of a batch.
-type member struct {
-	*plan
-	attempts     *attempts
-	choice       placement.Choice
-	baseAffinity *scheduler.Affinity // of the request, before other members are counted
-	host         host.Record
-	created      bool
-	err          error // set once it has failed
 }
 
 func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
@@ -144,7 +132,7 @@ func (svc *Service) newBatch(ctx context.Context, req *client.SandboxBatchReques
 				return nil, fault.New(fault.InvalidInput, "requests[%d].requestID: set it on the batch, not on its members", i)
 			}
 			if caller := req.Labels[spec.LabelCaller]; caller != "" {
-				one.Labels = overlay(one.Labels, map[string]string{spec.LabelCaller: caller})
+				one.Labels = spec.Overlay(one.Labels, map[string]string{spec.LabelCaller: caller})
 			}
 		}
 		one.RequestID = ""
@@ -212,7 +200,7 @@ func (svc *Service) admitBatch(parent context.Context, queue string, req *client
 // probeTime is the longest time that a member's readiness probe may take.
 func (b *batch) probeTime() (longest time.Duration) {
 	for _, p := range b.members {
-		longest = max(longest, p.probe.Limit())
+		longest = max(longest, p.spec.Probe.Limit())
 	}
 	return longest
 }
@@ -231,7 +219,7 @@ func (svc *Service) mergeBatch(ctx context.Context, b *batch) (earlier []string,
 			}
 			// Equal requests share what is large, so that count does not multiply it.
 			if first := b.members[0]; i > 0 && bytes.Equal(p.row.Request, first.row.Request) {
-				p.envs, p.command, p.row.Request = first.envs, first.command, first.row.Request
+				p.spec.Envs, p.spec.Command, p.spec.CheckpointTerms, p.row.Request = first.spec.Envs, first.spec.Command, first.spec.CheckpointTerms, first.row.Request
 			} else if err := p.checkGrants(ctx, tx); err != nil {
 				return fmt.Errorf("requests[%d]: %w", i, err)
 			}

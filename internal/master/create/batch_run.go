@@ -16,7 +16,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
-	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -34,7 +33,7 @@ func (svc *Service) beginBatch(ctx context.Context, b *batch) (earlier []string,
 		return earlier, err
 	}
 	for _, p := range b.members {
-		p.err, p.created = nil, false
+		p.err, p.created = nil, nil
 		p.attempts = &attempts{rules: b.rules, request: p.request}
 		p.attempts.request.Seed, p.rejected = rand.Uint64(), nil
 		b.rules.Budget.Credit()
@@ -148,7 +147,7 @@ func (svc *Service) chooseBatch(ctx context.Context, b *batch, members []*member
 	if _, _, err := svc.Fleet.View(ctx); err != nil {
 		return err
 	}
-	open := slices.DeleteFunc(slices.Clone(members), func(p *member) bool { return p.err != nil })
+	open := pending(members)
 	start := time.Now()
 	var decisions []scheduler.Decision
 	var errs []error
@@ -270,8 +269,10 @@ func (svc *Service) runBatch(ctx context.Context, b *batch, limit time.Duration)
 	if err := svc.Failpoint("master.batch.after_rows"); err != nil {
 		return nil, err
 	}
-	usages := make([]*hostpb.HostTruth, len(b.members))
-	err := svc.createMembers(ctx, b, usages)
+	move := func(ctx context.Context, failed []*member, delay time.Duration) error {
+		return svc.moveMembers(ctx, b, failed, delay)
+	}
+	err := svc.createMembers(ctx, b.members, rescheduling{allOrNothing: b.allOrNothing, maxRounds: batchRounds, move: move})
 	slowest := slices.MaxFunc(b.members, func(x, y *member) int { return cmp.Compare(x.fetched, y.fetched) })
 	for _, p := range b.members {
 		p.startTimer(slowest.fetched)
@@ -281,79 +282,25 @@ func (svc *Service) runBatch(ctx context.Context, b *batch, limit time.Duration)
 			return nil, err
 		}
 	}
-	return svc.finishBatch(ctx, b, usages, wrapTimeout(ctx, limit, err))
+	return svc.finishBatch(ctx, b, wrapTimeout(ctx, limit, err))
 }
 
-// createMembers calls the hosts and reschedules the members that fail.
-func (svc *Service) createMembers(ctx context.Context, b *batch, usages []*hostpb.HostTruth) error {
-	todo := make([]int, 0, len(b.members))
-	for i, p := range b.members {
-		if p.err == nil {
-			todo = append(todo, i)
-		}
+// moveMembers moves failed members to other hosts in one commit, after a delay. Members for which there
+// is none have failed.
+func (svc *Service) moveMembers(ctx context.Context, b *batch, members []*member, delay time.Duration) error {
+	if err := backoff.Sleep(ctx, delay); err != nil {
+		return err
 	}
-	for round := 0; len(todo) > 0; round++ {
-		verdicts := make([]scheduler.Verdict, len(b.members))
-		hostconn.Each(todo, placement.MaxBatchCalls, func(_, i int) {
-			p := b.members[i]
-			created, v, err := svc.createOnHost(ctx, p.plan, p.host, p.attempts)
-			verdicts[i], p.err = v, err
-			if err == nil {
-				p.created, p.row.IP, usages[i] = true, created.GetSandbox().GetIp(), created.GetTruth()
-				p.row.Lifecycle.Driver = created.GetSandbox().GetDriver()
-			}
-		})
-		var failed []int
-		delay := time.Duration(0)
-		for _, i := range todo {
-			switch p := b.members[i]; {
-			case p.created:
-			case verdicts[i].Retry && ctx.Err() == nil && round < batchRounds:
-				failed, delay = append(failed, i), max(delay, verdicts[i].Wait)
-			case b.allOrNothing:
-				return p.err
-			}
-		}
-		if len(failed) == 0 {
-			return nil
-		}
-		err := backoff.Sleep(ctx, delay)
-		if err == nil {
-			todo, err = svc.reschedule(ctx, b, failed)
-		}
-		if err != nil && b.allOrNothing {
-			return err
-		}
-		if err != nil { // keep the members that were created
-			for _, i := range failed {
-				b.members[i].err = cmp.Or(b.members[i].err, err)
-			}
-			return nil
-		}
-	}
-	return nil
-}
-
-// reschedule moves failed members to other hosts in one commit. Members for which there is none
-// have failed.
-func (svc *Service) reschedule(ctx context.Context, b *batch, failed []int) (todo []int, err error) {
-	var members []*member
-	for _, i := range failed {
-		p := b.members[i]
+	for _, p := range members {
 		svc.Fleet.Ledger.Release(p.row.ID)
-		p.attempts.request.Exclude, p.err = append(p.attempts.request.Exclude, p.host.ID), nil
-		members = append(members, p)
+		p.err = nil
 	}
 	for {
 		if err := svc.chooseBatch(ctx, b, members); err != nil {
-			return nil, err
+			return err
 		}
 		var unschedulable map[host.ID]string
 		rows, results := make([]sandbox.Sandbox, len(members)), make([]error, len(members))
-		from := make([]host.ID, len(members))
-		for i, p := range members {
-			from[i] = p.row.HostID
-		}
 		err := svc.DB.Update(ctx, func(tx *store.Tx) (err error) {
 			unschedulable, err = b.recheckHosts(ctx, tx, members)
 			for i, p := range members {
@@ -377,23 +324,21 @@ func (svc *Service) reschedule(ctx context.Context, b *batch, failed []int) (tod
 			continue
 		}
 		if err != nil {
-			return nil, deletedError(err, members[0].row.ID)
+			return deletedError(err, members[0].row.ID)
 		}
 		for i, p := range members {
 			if p.err = results[i]; p.err == nil {
-				svc.Log.InfoContext(ctx, "rescheduling a sandbox on another host", slog.String("sandbox_id", string(p.row.ID)), slog.String("host_id", string(from[i])))
 				p.row = rows[i]
-				todo = append(todo, failed[i])
 			}
 		}
 		svc.Outbox.Notify(outbox.TopicSandboxDelete)
-		return todo, nil
+		return nil
 	}
 }
 
 // finishBatch records the results in one commit, even if the caller has disconnected, and cleans up
 // the members that failed.
-func (svc *Service) finishBatch(ctx context.Context, b *batch, usages []*hostpb.HostTruth, cause error) ([]*member, error) {
+func (svc *Service) finishBatch(ctx context.Context, b *batch, cause error) ([]*member, error) {
 	fresh, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*hostconn.CallTimeout)
 	defer cancel()
 	if cause == nil && errors.Is(ctx.Err(), context.Canceled) {
@@ -432,7 +377,7 @@ func (svc *Service) finishBatch(ctx context.Context, b *batch, usages []*hostpb.
 		return nil
 	})
 	if err != nil && cause == nil { // the sandboxes exist but cannot be recorded: remove them
-		return svc.finishBatch(ctx, b, usages, err)
+		return svc.finishBatch(ctx, b, err)
 	}
 	if err != nil {
 		svc.Log.ErrorContext(ctx, "failed to clean up a failed batch; the sweep will retry", slog.String("error", err.Error()))
@@ -441,7 +386,7 @@ func (svc *Service) finishBatch(ctx context.Context, b *batch, usages []*hostpb.
 		if p.row, p.err = rows[i], errors.Join(results[i], cause); p.err != nil {
 			svc.Fleet.Ledger.Release(p.row.ID)
 		} else {
-			svc.Fleet.Confirm(p.row.ID, p.host.ID, p.row.ChangedAt, usages[i])
+			svc.Fleet.Confirm(p.row.ID, p.host.ID, p.row.ChangedAt, p.created.GetTruth())
 		}
 	}
 	svc.Outbox.Notify(outbox.TopicSandboxDelete, outbox.TopicRoute)

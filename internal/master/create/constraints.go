@@ -38,7 +38,7 @@ func queueOf(r *http.Request, req *client.SandboxCreateRequest) (string, error) 
 		}
 	}
 	if caller != "" {
-		req.Labels = overlay(req.Labels, map[string]string{spec.LabelCaller: caller})
+		req.Labels = spec.Overlay(req.Labels, map[string]string{spec.LabelCaller: caller})
 	}
 	if p := auth.PrincipalOf(r.Context()); p.Tenant != tenant.OperatorOwner {
 		return p.TenantName, nil
@@ -53,8 +53,8 @@ func queueType(r client.SandboxCreateRequest) string { return cmp.Or(r.InstanceT
 func (p *plan) schedulerRequest() (scheduler.Request, error) {
 	r := scheduler.Request{
 		Sandbox: p.row.ID, Template: p.template.ID, Artifact: p.artifactID(), ImageBytes: p.artifact.SizeBytes, InstanceType: p.instanceType(),
-		Labels: p.row.Metadata, Resources: p.row.Resources, Breakers: p.rules.Breakers, Driver: p.driver, Breakdown: true,
-		EgressProxy: netpolicy.NeedsProxy(p.egress), Pause: p.req.OnTimeout == client.OnTimeoutPause || p.from.ID != "",
+		Labels: p.row.Metadata, Resources: p.row.Resources, Breakers: p.rules.Breakers, Driver: p.spec.Driver, Breakdown: true,
+		EgressProxy: netpolicy.NeedsProxy(p.spec.Egress), Pause: p.req.OnTimeout == client.OnTimeoutPause || p.from.ID != "",
 	}
 	if t := p.onDemand; t != nil {
 		r.OnDemand, r.FetchScope = len(t.DistributionScope) > 0 || r.InstanceType == t.InstanceType, t.DistributionScope
@@ -62,7 +62,7 @@ func (p *plan) schedulerRequest() (scheduler.Request, error) {
 	for _, s := range p.confined().Scope {
 		r.Scope = append(r.Scope, host.ID(s))
 	}
-	debug := strings.EqualFold(p.annotations[client.AnnotationDebug], "true")
+	debug := strings.EqualFold(p.spec.Annotations[client.AnnotationDebug], "true")
 	if (p.req.InsID != "" || p.req.InsIP != "") && !debug {
 		return r, fault.New(fault.InvalidInput, "ins_id and ins_ip select a host for debugging, and require the annotation %s: true", client.AnnotationDebug)
 	}
@@ -73,7 +73,7 @@ func (p *plan) schedulerRequest() (scheduler.Request, error) {
 			r = p.anyHost(r)
 		}
 	}
-	r.Force = debug && strings.EqualFold(p.annotations[client.AnnotationForce], "true")
+	r.Force = debug && strings.EqualFold(p.spec.Annotations[client.AnnotationForce], "true")
 	var err error
 	r.Affinity, err = p.affinity()
 	return r, err
@@ -82,7 +82,7 @@ func (p *plan) schedulerRequest() (scheduler.Request, error) {
 // affinity combines the affinity of the cluster, the annotations and the request. Every term
 // satisfies all three.
 func (p *plan) affinity() (*scheduler.Affinity, error) {
-	base, err := p.rules.Affinity.Affinity(p.instanceType(), p.row.Resources, p.annotations)
+	base, err := p.rules.Affinity.Affinity(p.instanceType(), p.row.Resources, p.spec.Annotations)
 	own := p.confined().Affinity
 	if err != nil || own == nil {
 		return base, err

@@ -113,7 +113,7 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 			return p.row, host.Record{}, nil, wrapTimeout(longer, limit, err)
 		}
 	}
-	limit := svc.CreateTimeout + p.probe.Limit() + svc.fetchTime(p)
+	limit := svc.CreateTimeout + p.spec.Probe.Limit() + svc.fetchTime(p)
 	if err != nil {
 		return p.row, host.Record{}, nil, wrapTimeout(ctx, limit, err)
 	}
@@ -129,7 +129,6 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 		if err := svc.Failpoint("master.create.after_host"); err != nil {
 			return p.row, f, nil, err
 		}
-		p.row.IP, p.row.Lifecycle.Driver = created.GetSandbox().GetIp(), created.GetSandbox().GetDriver()
 		p.startTimer(p.fetched)
 		err = svc.markRunning(ctx, p)
 	}

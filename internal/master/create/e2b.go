@@ -5,18 +5,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
-// e2bUser is the user that E2B's clients expect.
-const e2bUser = "user"
-
-// applyE2B fills in E2B's defaults where the request and the template leave a choice.
-func (p *plan) applyE2B(t spec.StoredTemplate, userChosen bool) {
-	if p.req.E2B == nil {
-		return
-	}
-	if !userChosen {
-		p.preferredUser = e2bUser
-	}
-	if p.req.E2B.InternetByDefault {
+// applyE2B allows the internet, as E2B does, where the request and the template leave a choice. It
+// changes the request, so that the choice is stored.
+func (p *plan) applyE2B(t spec.StoredTemplate) {
+	if p.req.E2B != nil && p.req.E2B.InternetByDefault {
 		p.req.Network = netpolicy.DefaultToInternet(t.Network, p.req.Network)
 	}
 }

@@ -43,7 +43,7 @@ func TestE2BDefaultKeepsARestrictedPolicy(t *testing.T) {
 		}
 		var template spec.StoredTemplate
 		template.Network = c.template
-		p.applyE2B(template, false)
+		p.applyE2B(template)
 		got := netpolicy.Merge(c.template, p.req.Network)
 		if internet := got.AllowInternetAccess != nil && *got.AllowInternetAccess; internet != c.internet || !slices.Equal(got.DenyOut, c.denied) {
 			t.Errorf("%s: internet %v, denied %v", name, internet, got.DenyOut)

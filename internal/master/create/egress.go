@@ -23,10 +23,10 @@ func (svc *Service) prepare(ctx context.Context, r *client.SandboxCreateRequest)
 
 // requestWithSecrets returns the call that creates the sandbox on f.
 func (svc *Service) requestWithSecrets(ctx context.Context, p *plan, f host.Record) (req *hostpb.CreateSandboxRequest, err error) {
-	if err := egress.CheckHost(f, p.egress); err != nil {
+	if err := egress.CheckHost(f, p.spec.Egress); err != nil {
 		return nil, err
 	}
-	if req = p.hostRequest(); len(p.egress.GetInject()) > 0 {
+	if req = p.hostRequest(); len(p.spec.Egress.GetInject()) > 0 {
 		req.Secrets, err = svc.Egress.SecretsFor(ctx, p.row)
 	}
 	return req, err

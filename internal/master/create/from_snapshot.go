@@ -3,7 +3,6 @@ package create
 import (
 	"cmp"
 	"context"
-	"maps"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -71,7 +70,7 @@ func (p *plan) inherit() error {
 	r.Timeout = cmp.Or(r.Timeout, was.Timeout)
 	r.OnTimeout, r.Driver, r.InstanceType = cmp.Or(r.OnTimeout, was.OnTimeout), cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType)
 	r.AutoResume, r.Secure = r.AutoResume || was.AutoResume, cmp.Or(r.Secure, was.Secure)
-	r.Envs, r.Annotations = overlay(was.Envs, r.Envs), overlay(was.Annotations, r.Annotations)
+	r.Envs, r.Annotations = spec.Overlay(was.Envs, r.Envs), spec.Overlay(was.Annotations, r.Annotations)
 	delete(r.Annotations, client.AnnotationTemplate)
 	return nil
 }
@@ -135,12 +134,20 @@ func (p *plan) inheritDisk(was spec.StoredSnapshot) error {
 	}
 }
 
-// overlay returns a with the entries of b added or replaced.
-func overlay(a, b map[string]string) map[string]string {
-	if len(a) == 0 {
-		return b
+// inheritNetwork replaces the resolved policy and ports with those that inherit took from the snapshot.
+func (p *plan) inheritNetwork() (err error) {
+	if p.portsFrom != nil {
+		p.spec.Ports = p.portsFrom.Ports
 	}
-	all := maps.Clone(a)
-	maps.Copy(all, b)
-	return all
+	if p.policyFrom == nil {
+		return nil
+	}
+	p.spec.Network = p.policyFrom.Config
+	if p.spec.Egress, err = p.policyFrom.DecodeEgress(); err != nil {
+		return err
+	}
+	if p.spec.Egress != nil && len(netpolicy.Injections(p.spec.Network)) == 0 { // see DropInjections
+		p.spec.Egress.Inject = nil
+	}
+	return nil
 }

@@ -7,8 +7,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
@@ -31,26 +29,20 @@ import (
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
-// plan is a create request merged with its template.
+// plan is the create of one sandbox: its sources, its specification and its placement.
 type plan struct {
 	owner    string // the tenant of the sandbox
 	req      client.SandboxCreateRequest
 	template template.Definition
 	artifact template.Artifact
-	writable int64
-	command  []string
-	envs     map[string]string
-	ports    []int32
+	spec     spec.Resolved // set by merge
 	row      sandbox.Sandbox
 	repeated bool // the row belongs to an earlier request with the same ID
 
-	rules       *placement.Rules
-	request     scheduler.Request // before resolveConstraints
-	annotations map[string]string // merged
-	rejected    *placement.Choice // the decision that found no host
-	queue       string            // for fair admission; see queueOf
-
-	addedEnvs []string // names in envs that the template lacks
+	rules    *placement.Rules
+	request  scheduler.Request // before resolveConstraints
+	rejected *placement.Choice // the decision that found no host
+	queue    string            // for fair admission; see queueOf
 
 	onDemand   *client.FromImageRequest // the template's request, if hosts fetch it at first use
 	fetched    time.Duration            // spent waiting for that
@@ -68,23 +60,10 @@ type plan struct {
 	scopeFrom    []string
 	affinityFrom *client.Affinity
 
-	driver           string // empty for the host's default
-	workingDir, user string
-	preferredUser    string         // replaces user, except for the start command, if the image has it
-	probe            *sandbox.Probe // nil: the template has none
-
-	policy     *client.NetworkConfig // merged
 	checkNames bool
 	secrets    *egress.Service
-	egress     *hostpb.Egress
-	resolver   *hostpb.Resolver
-	openFiles  uint64
-	shmBytes   int64 // 0: the host's default
+	openGuest  bool // no guest token unless the request asks for one
 
-	openGuest bool // no guest token unless the request asks for one
-
-	privileges   *hostpb.Privileges // nil for the defaults
-	mounts       []*hostpb.HostMount
 	volumeMounts []*hostpb.VolumeMount // set when a host is chosen
 }
 
@@ -97,15 +76,11 @@ func (svc *Service) newPlan(ctx context.Context, req client.SandboxCreateRequest
 
 // hostRequest returns the call that creates the sandbox on a host.
 func (p *plan) hostRequest() *hostpb.CreateSandboxRequest {
-	r := p.row.Resources
-	return &hostpb.CreateSandboxRequest{
-		SandboxId: string(p.row.ID), TemplateId: string(p.template.ID), ArtifactId: string(p.artifact.ID), WritableBytes: p.writable, Envs: p.envs, Command: p.command, Metadata: p.row.Metadata,
-		WorkingDir: p.workingDir, User: p.user, PreferredUser: p.preferredUser, ExposedPorts: p.ports, Egress: p.egress, Resolver: p.resolver, OpenFiles: p.openFiles, Probe: spec.ProbeProto(p.probe),
-		Privileges: p.privileges, Mounts: p.mounts, Volumes: p.volumeMounts, ShmBytes: p.shmBytes, Record: spec.SandboxRecord(p.row).Encode(),
-		Driver: p.driver, SnapshotId: string(p.from.ID), AccessToken: p.row.Lifecycle.AccessToken, Generation: int64(p.row.Lifecycle.Generation), NetworkRevision: p.row.Lifecycle.Revision,
-		Tenant: cmp.Or(p.owner, "operator"), CheckpointTerms: p.checkpointTerms(), PreloadKey: p.req.Annotations[client.AnnotationPreloadKey],
-		Resources: &hostpb.Resources{MilliCpu: r.MilliCPU, MemBytes: r.MemBytes, DiskBytes: r.DiskBytes, Slots: r.Slots},
-	}
+	r, l := p.spec.HostRequest(), p.row.Lifecycle
+	r.SandboxId, r.Tenant, r.Record = string(p.row.ID), cmp.Or(p.owner, "operator"), spec.SandboxRecord(p.row).Encode()
+	r.TemplateId, r.ArtifactId, r.SnapshotId, r.Volumes = string(p.template.ID), string(p.artifact.ID), string(p.from.ID), p.volumeMounts
+	r.AccessToken, r.Generation, r.NetworkRevision = l.AccessToken, int64(l.Generation), l.Revision
+	return r
 }
 
 // artifactID returns the sandbox's artifact. A snapshot's may be older than its template's.
@@ -137,10 +112,10 @@ func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 // checkGrants rejects a merged plan that asks for more than the caller's tenant was granted, or
 // for a secret that it cannot use.
 func (p *plan) checkGrants(ctx context.Context, tx *store.Tx) error {
-	if err := p.secrets.Check(ctx, tx, p.owner, netpolicy.Injections(p.policy)); err != nil {
+	if err := p.secrets.Check(ctx, tx, p.owner, netpolicy.Injections(p.spec.Network)); err != nil {
 		return err
 	}
-	return grants.CheckCreate(ctx, tx, p.req, p.template, p.from.HostID, p.egress)
+	return grants.CheckCreate(ctx, tx, p.req, p.template, p.from.HostID, p.spec.Egress)
 }
 
 func (p *plan) templateName() string {
@@ -201,134 +176,45 @@ func checkCreate(r *client.SandboxCreateRequest) (err error) {
 	return spec.CheckProgram(command, args, all)
 }
 
-// program is an entrypoint with its arguments.
-type program struct{ entrypoint, args []string }
-
-// with overrides a program as container engines do: a command replaces the entrypoint and drops its
-// arguments, and args replace the arguments.
-func (p program) with(command, args []string) program {
-	if len(command) > 0 {
-		p = program{entrypoint: command}
-	}
-	if len(args) > 0 {
-		p.args = args
-	}
-	return p
-}
-
-// merge combines the image, the template and the request. For the program, the environment and the
-// disk the request wins; for CPU, memory and labels the template wins.
+// merge resolves the specification and builds the row. A retried transaction calls it again.
 func (p *plan) merge() error {
 	t, err := spec.DecodeTemplate(p.template.Request)
 	if err != nil {
 		return err
 	}
-	size, err := sandbox.Bytes(cmp.Or(p.req.WritableLayerSize, t.WritableLayerSize), "Gi")
-	if err != nil {
-		return err
-	}
-	p.writable = cmp.Or(p.ownWritable, size)
 	image := p.artifact.ImageConfig
 	if p.template.ImageRef == template.BuildSandboxImage { // a build wants only the files
 		image = template.ImageConfig{}
 	}
-	// Start from scratch, because the transaction may be retried.
-	p.envs, p.ports, p.workingDir, p.user = make(map[string]string, len(p.req.Envs)), nil, image.WorkingDir, image.User
-	p.addedEnvs = nil
 	p.templateScope = t.DistributionScope
-
 	if p.onDemand = nil; spec.OnDemand(t.FromImageRequest) {
 		p.onDemand = new(t.FromImageRequest)
 	}
-	run := program{image.Entrypoint, image.Cmd}
-	for _, kv := range image.Env {
-		if k, v, ok := strings.Cut(kv, "="); ok && k != "" {
-			p.envs[k] = v
-		}
-	}
-	if o := t.Overrides; o != nil {
-		run = run.with(o.Command, o.Args)
-		p.workingDir = cmp.Or(o.WorkingDir, p.workingDir)
-		for _, e := range o.Envs {
-			p.envs[e.Key] = e.Value
-		}
-		p.probe = spec.Probe(o.Probe)
-	}
-	var requested *client.ResourceSpec
-	security := spec.Security(t.Overrides, p.req.Containers)
-	if p.driver, err = spec.Driver(cmp.Or(p.req.Driver, t.Driver), security); err != nil {
+	p.applyE2B(t)
+	if p.spec, err = spec.Resolve(image, t, p.req); err != nil {
 		return err
 	}
-	user, err := spec.User(security)
-	if err != nil {
+	if err := p.inheritNetwork(); err != nil {
 		return err
 	}
-	p.user = cmp.Or(user, p.user)
-	p.applyE2B(t, user != "")
-	if p.privileges, err = spec.Privileges(security); err != nil {
-		return err
-	}
-	p.mounts = spec.Mounts(t.Overrides, p.req.Containers)
-	if err := spec.CheckNamedVolumes(p.req.NamedVolumes, p.mounts); err != nil {
-		return err
-	}
-	for _, c := range p.req.Containers {
-		requested, run, p.workingDir = c.Resources, run.with(c.Command, c.Args), cmp.Or(c.WorkingDir, p.workingDir)
-		for _, e := range c.Envs {
-			p.setRequestEnv(e.Key, e.Value)
-		}
-	}
-	if p.command = run.args; len(run.entrypoint) > 0 {
-		p.command = slices.Concat(run.entrypoint, run.args)
-	}
-	for name, value := range p.req.Envs {
-		p.setRequestEnv(name, value)
-	}
-	p.annotations = p.req.Annotations
-	if t.Overrides != nil {
-		p.annotations = spec.MergeAnnotations(p.req.Annotations, t.Overrides.Annotations)
-	}
-	if p.ports, err = spec.MergePorts(t, p.annotations, p.req.Ports); err != nil {
-		return err
-	}
-	p.resolver, p.openFiles = spec.Resolver(t.Overrides, p.req.Containers), spec.OpenFiles(t.Overrides, p.req.Containers)
-	res, err := spec.Resources(t.Overrides, requested, p.writable)
-	if err != nil {
-		return err
-	}
-	if p.shmBytes, err = spec.ShmSize(t.Overrides, p.req.Containers); err != nil {
-		return err
-	}
+	p.spec.Egress = egress.WithFilter(p.spec.Egress, p.checkNames)
+	p.spec.Resources.DiskBytes = cmp.Or(p.ownWritable, p.spec.Resources.DiskBytes)
 	stored, err := json.Marshal(p.confined())
 	if err != nil {
 		return err
 	}
-	p.row = sandbox.Sandbox{ID: sandbox.ID(id.New(sandbox.IDPrefix)), Tenant: p.owner, TemplateID: p.template.ID, Resources: res, Metadata: overlay(p.req.Labels, t.Labels), Request: stored}
-	return p.setLifecycle(t)
+	p.row = sandbox.Sandbox{ID: sandbox.ID(id.New(sandbox.IDPrefix)), Tenant: p.owner, TemplateID: p.template.ID, Resources: p.spec.Resources, Metadata: p.spec.Labels, Request: stored}
+	return p.setLifecycle()
 }
 
 // setLifecycle fills in the row's timeout, network policy and tokens.
-func (p *plan) setLifecycle(t spec.StoredTemplate) (err error) {
+func (p *plan) setLifecycle() (err error) {
 	l := &p.row.Lifecycle
 	l.Generation, l.OnTimeout, l.AutoResume, l.Snapshot, l.Revision = 1, sandbox.OnTimeout(cmp.Or(p.req.OnTimeout, client.OnTimeoutKill)), p.req.AutoResume, p.from.ID, 1
 	if p.req.Timeout != nil {
 		l.Timeout = spec.Timeout(*p.req.Timeout)
 	}
-	policy := netpolicy.Merge(t.Network, p.req.Network)
-	p.egress = netpolicy.ToProto(policy)
-	if p.policyFrom != nil {
-		policy = p.policyFrom.Config
-		if p.egress, err = p.policyFrom.DecodeEgress(); err != nil {
-			return err
-		}
-		if p.egress != nil && len(netpolicy.Injections(policy)) == 0 { // see DropInjections
-			p.egress.Inject = nil
-		}
-	}
-	p.policy, p.egress = policy, egress.WithFilter(p.egress, p.checkNames)
-	if p.portsFrom != nil {
-		p.ports = p.portsFrom.Ports
-	}
+	policy := p.spec.Network
 	closed := policy != nil && policy.AllowPublicTraffic != nil && !*policy.AllowPublicTraffic
 	secure := !p.openGuest
 	if p.req.Secure != nil {
@@ -340,7 +226,7 @@ func (p *plan) setLifecycle(t spec.StoredTemplate) (err error) {
 	if closed {
 		l.TrafficToken = newToken()
 	}
-	l.Network, err = spec.EncodeNetwork(policy, p.egress, p.ports)
+	l.Network, err = spec.EncodeNetwork(policy, p.spec.Egress, p.spec.Ports)
 	return err
 }
 

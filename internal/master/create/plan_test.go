@@ -39,5 +39,5 @@ func mergeTwice(over client.FromImageRequest, image template.ImageConfig, req cl
 	for range 2 {
 		err = errors.Join(err, p.merge())
 	}
-	return p.command, p.ports, err
+	return p.spec.Command, p.spec.Ports, err
 }

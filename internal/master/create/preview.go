@@ -33,31 +33,31 @@ func (svc *Service) servePreview(r *http.Request, req client.SandboxCreateReques
 func (p *plan) merged() *client.SandboxCreateRequest {
 	r := p.req
 	r.TemplateID, r.InstanceType, r.Labels, r.Envs = string(p.template.ID), p.instanceType(), p.row.Metadata, nil
-	r.Annotations, r.Driver = p.annotations, p.driver
+	r.Annotations, r.Driver = p.spec.Annotations, p.spec.Driver
 	c := client.Container{
-		Command: p.command, WorkingDir: p.workingDir,
+		Command: p.spec.Command, WorkingDir: p.spec.WorkingDir,
 		Resources: &client.ResourceSpec{CPU: fmt.Sprintf("%dm", p.row.Resources.MilliCPU), Mem: fmt.Sprintf("%dB", p.row.Resources.MemBytes)},
 	}
-	if p.shmBytes > 0 {
-		c.Resources.Shm = fmt.Sprintf("%dB", p.shmBytes)
+	if p.spec.ShmBytes > 0 {
+		c.Resources.Shm = fmt.Sprintf("%dB", p.spec.ShmBytes)
 	}
-	r.Ports = p.hostRequest().GetExposedPorts()
-	c.Envs = slices.Grow(c.Envs, len(p.envs))
-	for k, v := range p.envs {
+	r.Ports = p.spec.Ports
+	c.Envs = slices.Grow(c.Envs, len(p.spec.Envs))
+	for k, v := range p.spec.Envs {
 		c.Envs = append(c.Envs, client.KeyValue{Key: k, Value: v})
 	}
 	slices.SortFunc(c.Envs, func(a, b client.KeyValue) int { return cmp.Compare(a.Key, b.Key) })
-	if d := p.resolver; d != nil {
+	if d := p.spec.Resolver; d != nil {
 		c.DNS = &client.DNSConfig{Servers: d.GetServers(), Searches: d.GetSearches(), Options: d.GetOptions()}
 	}
-	if p.openFiles != 0 {
-		c.RLimit = &client.RLimit{NoFile: p.openFiles}
+	if p.spec.OpenFiles != 0 {
+		c.RLimit = &client.RLimit{NoFile: p.spec.OpenFiles}
 	}
 	c.Name = "cubebox_0"
 	for _, given := range p.req.Containers {
 		c.Name = cmp.Or(given.Name, c.Name)
 	}
 	r.Containers = []client.Container{c}
-	r.Network = netpolicy.ToConfig(p.egress)
+	r.Network = netpolicy.ToConfig(p.spec.Egress)
 	return &r
 }

@@ -44,14 +44,14 @@ func (svc *Service) Constraints(ctx context.Context, s sandbox.Sandbox) (r sched
 	if err := p.merge(); err != nil {
 		return r, err
 	}
-	if len(p.mounts) > 0 {
+	if len(p.spec.Mounts) > 0 {
 		return r, &fault.Error{Code: fault.Unsupported, Message: "sandbox " + string(s.ID) + " mounts a directory of its host", Remedy: "keep the data in a volume, which can move"}
 	}
 	n, err := spec.DecodeNetwork(s)
 	if err != nil {
 		return r, err
 	}
-	if p.egress, err = n.DecodeEgress(); err != nil {
+	if p.spec.Egress, err = n.DecodeEgress(); err != nil {
 		return r, err
 	}
 	p.row.Resources, p.row.Metadata = cmp.Or(s.Resources, p.row.Resources), s.Metadata
@@ -60,7 +60,7 @@ func (svc *Service) Constraints(ctx context.Context, s sandbox.Sandbox) (r sched
 	}
 	r.Driver, r.Force, r.OnDemand, r.FetchScope = s.Lifecycle.Driver, false, true, p.templateScope
 	r.Pause = true
-	if p.driver == "" {
+	if p.spec.Driver == "" {
 		r.Unfit = sameIsolation(r.Driver)
 	}
 	err = svc.resolveConstraints(ctx, p, &r)
@@ -90,7 +90,7 @@ func (p *plan) anyHost(r scheduler.Request) scheduler.Request {
 // elsewhere returns the request for other hosts after the host of the saved state was rejected for cause.
 func (p *plan) elsewhere(r scheduler.Request, cause error) (scheduler.Request, bool) {
 	tied := r.Pin != "" || p.from.ID != "" && r.Direct != ""
-	if !tied || p.portable == nil || p.portable.fixed || len(p.mounts) > 0 {
+	if !tied || p.portable == nil || p.portable.fixed || len(p.spec.Mounts) > 0 {
 		return r, false
 	}
 	switch fault.Of(cause) {

@@ -47,5 +47,5 @@ func (svc *Service) PlanTrial(j template.Job, a template.Artifact) (spec.Trial, 
 	}
 	p.owner = j.Tenant // so that a startup checkpoint is ready for its first create
 	p.row.ID = sandbox.ID(id.New(sandbox.ValidationPrefix)[:len(p.row.ID)])
-	return spec.Trial{ID: p.row.ID, Probe: p.probe, Run: func(ctx context.Context, f host.Record) error { return svc.runTrial(ctx, p, f) }}, nil
+	return spec.Trial{ID: p.row.ID, Probe: p.spec.Probe, Run: func(ctx context.Context, f host.Record) error { return svc.runTrial(ctx, p, f) }}, nil
 }

@@ -28,7 +28,7 @@ func (svc *Service) ResolveWarmTemplates(ctx context.Context, names []string) (l
 			t.Refused = httpapi.Clip(err.Error())
 		case p.template.State != template.Ready && p.template.State != template.PartiallyReady:
 			t.Refused = "the template is not ready"
-		case p.privileges != nil || len(p.mounts) > 0:
+		case p.spec.Privileges != nil || len(p.spec.Mounts) > 0:
 			t.Refused = "sandboxes with their own privileges or host mounts always start cold"
 		default:
 			o := p.hostRequest()

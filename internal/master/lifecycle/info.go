@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
 // inspectTimeout bounds the host call of an info request. After it, the stored state is shown.
@@ -107,9 +108,9 @@ func shmOf(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) int64 {
 	if err != nil || json.Unmarshal(s.Request, &request) != nil {
 		return 0
 	}
-	n, err := spec.ShmSize(t.Overrides, request.Containers)
+	resolved, err := spec.Resolve(template.ImageConfig{}, t, request) // an image sets no sizes
 	if err != nil {
 		return 0
 	}
-	return cmp.Or(n, spec.DefaultShmBytes)
+	return cmp.Or(resolved.ShmBytes, spec.DefaultShmBytes)
 }

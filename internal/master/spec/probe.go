@@ -57,8 +57,8 @@ func Probe(q *client.Probe) *sandbox.Probe {
 	return p
 }
 
-// ProbeProto converts a validated probe for a host.
-func ProbeProto(p *sandbox.Probe) *hostpb.Probe {
+// probeProto converts a validated probe for a host.
+func probeProto(p *sandbox.Probe) *hostpb.Probe {
 	if p == nil {
 		return nil
 	}

@@ -148,8 +148,8 @@ func checkDNS(d *client.DNSConfig) error {
 	return nil
 }
 
-// Resolver returns the request's DNS configuration, else the template's.
-func Resolver(t *client.ContainerOverride, requested []client.Container) *hostpb.Resolver {
+// resolver returns the request's DNS configuration, else the template's.
+func resolver(t *client.ContainerOverride, requested []client.Container) *hostpb.Resolver {
 	var d *client.DNSConfig
 	if t != nil {
 		d = t.DNS
@@ -165,8 +165,8 @@ func Resolver(t *client.ContainerOverride, requested []client.Container) *hostpb
 	return &hostpb.Resolver{Servers: d.Servers, Searches: d.Searches, Options: d.Options}
 }
 
-// OpenFiles returns the request's limit on open files, else the template's.
-func OpenFiles(t *client.ContainerOverride, requested []client.Container) (n uint64) {
+// openFiles returns the request's limit on open files, else the template's.
+func openFiles(t *client.ContainerOverride, requested []client.Container) (n uint64) {
 	if t != nil && t.RLimit != nil {
 		n = t.RLimit.NoFile
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
-// CheckNamedVolumes validates the volumes of a create request, which must not overlap each other
+// checkNamedVolumes validates the volumes of a create request, which must not overlap each other
 // or the sandbox's host mounts.
-func CheckNamedVolumes(list []client.NamedVolumeMount, hostMounts []*hostpb.HostMount) error {
+func checkNamedVolumes(list []client.NamedVolumeMount, hostMounts []*hostpb.HostMount) error {
 	var taken []string
 	for _, m := range hostMounts {
 		taken = append(taken, m.GetTarget())

@@ -1,4 +1,4 @@
-package create
+package spec
 
 import (
 	"path"
@@ -19,18 +19,19 @@ const (
 	maxEnvPatternBytes = 4 << 10 // longer patterns are ignored, which bounds the cost of matching
 )
 
-// checkpointTerms returns the terms on which the host may skip the start command, or nil.
-func (p *plan) checkpointTerms() *hostpb.CheckpointTerms {
-	if declared := p.envs[envCheckpoint]; declared == "" || declared != strings.Join(p.command, " ") || p.probe == nil {
+// checkpointTerms returns the terms on which the host may skip the start command, or nil. added has
+// the names of the variables that the template lacks.
+func (r *Resolved) checkpointTerms(added []string) *hostpb.CheckpointTerms {
+	if declared := r.Envs[envCheckpoint]; declared == "" || declared != strings.Join(r.Command, " ") || r.Probe == nil {
 		return nil
 	}
 	terms := &hostpb.CheckpointTerms{}
-	list, given := p.envs[envCheckpointEnv]
+	list, given := r.Envs[envCheckpointEnv]
 	if !given || len(list) > maxEnvPatternBytes {
 		return terms
 	}
 	patterns := strings.Fields(list)
-	for _, name := range p.addedEnvs {
+	for _, name := range added {
 		if !slices.ContainsFunc(patterns, func(pattern string) bool {
 			matched, err := path.Match(pattern, strings.ReplaceAll(name, "/", "-")) // a star stops at a slash
 			return matched || err != nil
@@ -40,12 +41,4 @@ func (p *plan) checkpointTerms() *hostpb.CheckpointTerms {
 	}
 	slices.Sort(terms.LateEnvs)
 	return terms
-}
-
-// setRequestEnv sets a variable of the request, after those of the template.
-func (p *plan) setRequestEnv(name, value string) {
-	if _, known := p.envs[name]; !known {
-		p.addedEnvs = append(p.addedEnvs, name)
-	}
-	p.envs[name] = value
 }

@@ -1,0 +1,125 @@
+package create
+
+import (
+	"encoding/json"
+	"errors"
+	"reflect"
+	"testing"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/test/fields"
+)
+
+// inheritance says whether a create from a snapshot gets a field of the original request.
+type inheritance int
+
+const (
+	notInherited  inheritance = iota
+	inherited                 // unless the request sets the field
+	withEnclosing             // unless the request sets the object that encloses the field
+	unchangeable              // inherited, and another value is rejected
+)
+
+var inheritanceOf = map[string]inheritance{
+	"RequestID":     notInherited,
+	"TemplateID":    notInherited, // the snapshot's row has it
+	"SnapshotID":    notInherited,
+	"Namespace":     notInherited,
+	"Labels":        notInherited,
+	"NamedVolumes":  notInherited, // a volume has one holder
+	"LegacyNetwork": notInherited, // stored as Network
+
+	"Driver":            inherited,
+	"WritableLayerSize": unchangeable,
+	"Timeout":           inherited,
+	"OnTimeout":         inherited,
+	"AutoResume":        inherited,
+	"Secure":            inherited,
+	"Ports":             inherited,
+	"Annotations":       inherited,
+	"Envs":              inherited,
+	"E2B":               inherited,
+
+	"InstanceType":       inherited,
+	"Scope":              inherited,
+	"Affinity.Required":  inherited,
+	"Affinity.Preferred": notInherited, // a copy prefers the snapshot's host
+	"Affinity.Spread":    notInherited,
+	"InsID":              notInherited,
+	"InsIP":              notInherited,
+
+	"Containers.Command":         inherited,
+	"Containers.Args":            inherited,
+	"Containers.Envs":            inherited,
+	"Containers.WorkingDir":      inherited,
+	"Containers.DNS":             inherited,
+	"Containers.RLimit":          inherited,
+	"Containers.Resources.CPU":   inherited,
+	"Containers.Resources.Mem":   inherited,
+	"Containers.Resources.Shm":   inherited,
+	"Containers.Resources.Limit": withEnclosing,
+	"Containers.Name":            withEnclosing,
+	"Containers.Security":        withEnclosing,
+	"Containers.VolumeMounts":    withEnclosing,
+
+	"Network.AllowPublicTraffic":  inherited,
+	"Network.AllowInternetAccess": withEnclosing,
+	"Network.AllowOut":            withEnclosing,
+	"Network.DenyOut":             withEnclosing,
+	"Network.Inject":              withEnclosing,
+	"Network.Rules":               withEnclosing,
+	"Network.MaskRequestHost":     withEnclosing,
+}
+
+func TestEveryFieldIsClassifiedForInheritance(t *testing.T) {
+	t.Parallel()
+	fields.Each[client.SandboxCreateRequest](t, inheritanceOf, func(t *testing.T, path string, class inheritance) {
+		var original, empty, enclosing, overriding client.SandboxCreateRequest
+		value, own := fields.Set(&original, path, 1), fields.Set(&overriding, path, 2)
+		unset := fields.At(&enclosing, path).Interface()
+		expect := func(name string, req client.SandboxCreateRequest, want any) {
+			t.Helper()
+			stored, err := copyOf(original, req)
+			if got := fields.At(&stored, path).Interface(); err != nil || !reflect.DeepEqual(got, want) {
+				t.Errorf("%s: got %#v, want %#v; error: %v", name, got, want, err)
+			}
+		}
+		wantEmpty, wantEnclosing := value, value
+		switch class {
+		case notInherited:
+			wantEmpty, wantEnclosing = unset, unset
+		case withEnclosing:
+			wantEnclosing = unset
+		}
+		expect("an empty request", empty, wantEmpty)
+		expect("a request with the enclosing object", enclosing, wantEnclosing)
+		if class == unchangeable {
+			if _, err := copyOf(original, overriding); !errors.Is(err, fault.InvalidInput) {
+				t.Errorf("another value is not rejected: %v", err)
+			}
+		} else if !reflect.DeepEqual(own, unset) { // false cannot override true
+			expect("a request with its own value", overriding, own)
+		}
+	})
+}
+
+// copyOf returns the request that is stored for a create from a snapshot of original.
+func copyOf(original, req client.SandboxCreateRequest) (_ client.SandboxCreateRequest, err error) {
+	var row sandbox.Sandbox
+	if row.Request, err = json.Marshal(original); err != nil {
+		return req, err
+	}
+	if row.Lifecycle.Network, err = spec.EncodeNetwork(original.Network, nil, original.Ports); err != nil {
+		return req, err
+	}
+	p := plan{req: req, from: sandbox.Snapshot{Driver: original.Driver}}
+	p.template.Request = []byte("{}")
+	if p.from.Request, err = spec.EncodeSnapshot(row); err != nil {
+		return req, err
+	}
+	err = p.inherit()
+	return p.confined(), err
+}
