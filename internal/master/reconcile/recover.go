@@ -111,7 +111,7 @@ func (rc *Reconciler) recoverOrphan(ctx context.Context, q quarantine, o orphan)
 		return audit.Record(audit.For(ctx, o.Tenant), tx, audit.ActionOrphanRecover, o.ID, "host", string(q.host.ID))
 	})
 	if errors.Is(err, fault.AlreadyExists) {
-		err = &fault.Error{Code: fault.StateConflict, Message: "the database lists " + o.ID + " on another host", Remedy: "that host has it too: delete the quarantined item, or remove the other host first"}
+		err = &fault.Error{Code: fault.StateConflict, Message: "the database lists " + o.ID + " on another host", Remedy: "keep the quarantined item and retry; delete it only once you have checked that the other host has its data"}
 	}
 	return rc.DB.NameTenants(ctx, items), err
 }
