@@ -270,6 +270,9 @@ func (x *attempt) report(e *Effect) EffectReport {
 func (x *attempt) result(e *Execution) Result {
 	possible, digest := outcomes[e.Input.Kind], strings.Repeat("d", 64)
 	r := Result{Node: NodeIdentity{NodeID: e.NodeID}, Outcome: vary(x, possible[0], possible[min(1, len(possible)-1):]...)}
+	if r.Outcome == RevisionDelivered { // few fuzzed attempts get this far
+		r.Outcome = anyOf(x.memStore, RevisionDelivered, RevisionUnchanged)
+	}
 	switch spec := e.Input.Delivery; r.Outcome {
 	case CloneReady:
 		r.Commit = strings.Repeat("c", 40)
