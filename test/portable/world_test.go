@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
@@ -168,10 +170,16 @@ func (w *world) finish() {
 		w.t.Fatal("the search for leaks misses the objects that exist")
 	}
 	w.Eventually("empty hosts", w.deleteAll)
+	w.Master.Kill()
+	// Only a daily scan finds what the loss of a queued removal has left.
+	yesterday := time.Now().Add(-25 * time.Hour)
+	for _, path := range w.storedObjects() {
+		w.Check(ignore.NotExist(os.Chtimes(path, yesterday, yesterday)))
+	}
 	w.Master.Start("PADDOCK_DURABLE_RETENTION=100ms") // for the tombstones
 	w.Eventually("an empty store", func() error {
 		if left := w.storedObjects(); len(left) > 0 {
-			return fmt.Errorf("%d objects, such as %s", len(left), left[0])
+			return fmt.Errorf("%d objects, such as %s", len(left), left[:min(20, len(left))])
 		}
 		return nil
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -33,7 +34,7 @@ const (
 type Collector struct {
 	Service *Service
 
-	comparedAt, collectedAt, auditedAt time.Time
+	comparedAt, collectedAt, auditedAt, remainsAt time.Time
 }
 
 // Run collects until ctx ends. An unreachable store does not delay the work on hosts.
@@ -173,11 +174,38 @@ func (gc *Collector) collect(ctx context.Context) error {
 	if _, err := allowed(); err != nil {
 		return err
 	}
+	if err := gc.deleteRemains(ctx); err != nil {
+		return err
+	}
 	_, err = svc.Transfer.Collect(ctx)
 	if gc.collectedAt = time.Now(); err != nil {
 		return err
 	}
 	return inBatches(ctx, svc.DB, deleted, func(tx *store.Tx, name string) error { return durabledb.ForgetManifest(ctx, tx, name) })
+}
+
+// deleteRemains repeats, once a day, the removals whose record the store has lost. A copy that lost only its
+// manifest still has a row, and keeps its packs.
+func (gc *Collector) deleteRemains(ctx context.Context) error {
+	if time.Since(gc.remainsAt) < chunks.EraseAfter {
+		return nil
+	}
+	svc := gc.Service
+	names, err := svc.Transfer.Remains(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		m, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (durabledb.Manifest, error) { return durabledb.GetManifest(ctx, tx, name) })
+		if err == nil && (m.Status == "" || m.Status == durabledb.Deleted) {
+			err = svc.Transfer.Delete(ctx, name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	gc.remainsAt = time.Now()
+	return nil
 }
 
 // retire gives up a manifest that was never published. The caller holds its lock.

@@ -166,6 +166,15 @@ func (s *Service) List(ctx context.Context, each func(name string, stored time.T
 	})
 }
 
+// Remains returns the names of old copies that have packs but no manifest, and so cannot be read.
+func (s *Service) Remains(ctx context.Context) ([]string, error) {
+	_, store, err := s.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return store.Remains(ctx)
+}
+
 // Collect removes the chunks that no copy and no upload needs. It may put off some for chunks.EraseAfter, or
 // until an upload ends, so it must also be called regularly when nothing was deleted.
 func (s *Service) Collect(ctx context.Context) (chunks.Collected, error) {

@@ -318,6 +318,24 @@ func TestPackedWriteFailsIfItLosesItsDraft(t *testing.T) {
 	r.expectEmpty()
 }
 
+func TestRemainsOfALostRemovalAreFound(t *testing.T) {
+	r := newPackRig(t)
+	r.put("kept", 1)
+	r.put("removed", 1, 2)
+	check(t, r.RemoveSealed(t.Context(), "removed", false))
+	check(t, r.blobs.List(t.Context(), "packs/queue", func(key string, _ blob.Info) error { return r.blobs.Remove(t.Context(), key) }))
+	r.later().drop()
+	r.expectStored(2)
+	if names, err := r.Remains(t.Context()); len(names) > 0 || err != nil {
+		t.Errorf("a new file may still get its manifest: %v, %v", names, err)
+	}
+	names, err := r.later().Remains(t.Context())
+	check(t, err)
+	r.later().drop(names...)
+	r.expectStored(1)
+	r.expect("kept", 1)
+}
+
 func lostRefsFreeNothing(t *testing.T, r packRig) {
 	r.put("a1", 1, 2)
 	keys, _ := r.objects(".refs")

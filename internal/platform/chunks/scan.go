@@ -5,6 +5,7 @@ import (
 	"io"
 	"maps"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -88,6 +89,28 @@ func (s *Store) scanFamilies(ctx context.Context, entries []entry, jobs map[stri
 		maps.Copy(jobs, more)
 	}
 	return err
+}
+
+// Remains returns the packed files that are older than EraseAfter and have no manifest. The store has lost
+// either that or the record of their removal, and only the caller can tell which.
+func (s *Store) Remains(ctx context.Context) ([]string, error) {
+	files := map[string]bool{}
+	err := s.blobs.List(ctx, familiesDir, func(key string, i blob.Info) error {
+		if name, _, _ := strings.Cut(path.Base(key), "."); strings.HasSuffix(key, ".refs") && time.Since(i.Modified) > EraseAfter {
+			files[name] = true
+		}
+		return nil
+	})
+	if err == nil && len(files) > 0 {
+		err = s.blobs.List(ctx, "", func(key string, _ blob.Info) error {
+			delete(files, strings.TrimSuffix(key, ManifestSuffix))
+			return nil
+		})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return slices.Sorted(maps.Keys(files)), nil
 }
 
 // meteredStore counts the work of a scan that is not caused by garbage.
