@@ -5,11 +5,11 @@ import (
 	"net/http"
 )
 
-// Compatibility statuses compare the guest agent in a template with the one
+// Compatibility statuses compare the guest agent that a new sandbox would get with the one
 // that a build would install now.
 const (
-	CompatOK      = "OK"      // the template has the current guest
-	CompatStale   = "STALE"   // it has a different guest, which a rebuild from the image would replace
+	CompatOK      = "OK"      // it would get the current guest
+	CompatStale   = "STALE"   // it would get another one, from its host or its template
 	CompatUnknown = "UNKNOWN" // its guest version was not recorded
 	CompatMissing = "MISSING" // an eligible host does not have the template
 )

@@ -12,5 +12,5 @@ buf generate
 # These tests compare a generated document with the code, or rewrite it. They leave the golden
 # files of other tests alone.
 UPDATE=1 CGO_ENABLED=0 quiet "documents" go test -trimpath -vet=off -count=1 -run 'Document|Diagram|^Test(Descriptors|Reference|MetricsDoc)$' \
-	./internal/{fault,platform/config,master,templates/{template,templatecenter},sandboxes/{sandbox,scheduler},workspaces/{workspace,workspacehttp}} \
+	./internal/{fault,platform/config,master,templates/{template,templatecenter},sandboxes/{sandbox,scheduler,cubelet},workspaces/{workspace,workspacehttp}} \
 	./control/controlpb ./cmd/paddock ./test/compat

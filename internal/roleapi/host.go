@@ -33,6 +33,10 @@ type HostRegisterRequest struct {
 	Version       string            `json:"version"`
 	Revision      int64             `json:"revision,omitempty"` // the host's counter; lower revisions predate this registration
 
+	// DriverCapabilities says what each of Drivers can do. Cubelets up to 0.3.0 send none.
+	DriverCapabilities map[string]host.DriverCapabilities `json:"driver_capabilities,omitempty"`
+	// Guest is the SHA-256 of the guest that the host supplies, if any.
+	Guest string `json:"guest_sha256,omitempty"`
 	// RunscCapabilities are the capabilities that sandboxes may add under the runsc driver.
 	RunscCapabilities []string `json:"runsc_capabilities,omitempty"`
 	// MicroVMCapabilities are those under the microvm driver.
@@ -172,6 +176,7 @@ type WarmTemplate struct {
 	Driver        string `json:"driver,omitempty"` // absent: the host's default
 	WritableBytes int64  `json:"writable_bytes,omitempty"`
 	OpenFiles     uint64 `json:"open_files,omitempty"`
+	HostGuest     bool   `json:"host_guest,omitempty"` // the host's guest replaces the template's
 	// The size that a plain create gets. Both are 0 from an older master.
 	MemBytes int64 `json:"mem_bytes,omitempty"`
 	MilliCPU int64 `json:"milli_cpu,omitempty"`

@@ -26,7 +26,8 @@ func (svc *Service) requestWithSecrets(ctx context.Context, p *plan, f host.Reco
 	if err := egress.CheckHost(f, p.spec.Egress); err != nil {
 		return nil, err
 	}
-	if req = p.hostRequest(); len(p.spec.Egress.GetInject()) > 0 {
+	req = p.hostRequest()
+	if req.HostGuest, err = svc.DB.UsesHostGuest(ctx, p.template); err == nil && len(p.spec.Egress.GetInject()) > 0 {
 		req.Secrets, err = svc.Egress.SecretsFor(ctx, p.row)
 	}
 	return req, err

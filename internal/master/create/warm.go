@@ -31,6 +31,9 @@ func (svc *Service) ResolveWarmTemplates(ctx context.Context, names []string) (l
 		case p.spec.Privileges != nil || len(p.spec.Mounts) > 0:
 			t.Refused = "sandboxes with their own privileges or host mounts always start cold"
 		default:
+			if t.HostGuest, err = svc.DB.UsesHostGuest(ctx, p.template); err != nil {
+				return nil, err
+			}
 			o := p.hostRequest()
 			t.TemplateID, t.ArtifactID, t.Driver = o.GetTemplateId(), o.GetArtifactId(), o.GetDriver()
 			t.WritableBytes, t.OpenFiles = o.GetWritableBytes(), o.GetOpenFiles()

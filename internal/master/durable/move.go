@@ -52,7 +52,7 @@ func (svc *Service) CheckMove(ctx context.Context, item client.HostItem) error {
 		if err != nil {
 			return err
 		}
-		if driver := sub.sandbox.Lifecycle.Driver; !f.SavesMemory(driver) {
+		if driver := sub.sandbox.Lifecycle.Driver; !f.CapabilitiesOf(driver).SavesMemory {
 			return fault.New(fault.Unsupported, "%s uses driver %s, which cannot move memory from host %s", sub.Object, driver, f.ID)
 		}
 	}

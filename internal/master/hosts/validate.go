@@ -2,6 +2,7 @@ package hosts
 
 import (
 	"cmp"
+	"maps"
 	"net"
 	"slices"
 	"time"
@@ -44,6 +45,10 @@ func checkRegistration(r roleapi.HostRegisterRequest) error {
 		return fault.New(fault.InvalidInput, "volume_drivers must be among drivers")
 	case !capabilitiesFit(r.RunscCapabilities) || !capabilitiesFit(r.MicroVMCapabilities):
 		return fault.New(fault.InvalidInput, "runsc_capabilities and microvm_capabilities must be at most %d names of at most %d characters", maxCapabilities, spec.MaxTypeLength)
+	case len(r.DriverCapabilities) > len(r.Drivers) || slices.ContainsFunc(slices.Collect(maps.Keys(r.DriverCapabilities)), func(d string) bool { return !slices.Contains(r.Drivers, d) }):
+		return fault.New(fault.InvalidInput, "driver_capabilities must describe only drivers")
+	case len(r.Guest) > maxNameLength:
+		return fault.New(fault.InvalidInput, "guest_sha256 must have at most %d characters", maxNameLength)
 	case r.Revision < 0:
 		return fault.New(fault.InvalidInput, "revision %d: must not be negative", r.Revision)
 	}

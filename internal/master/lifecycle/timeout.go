@@ -91,7 +91,7 @@ func checkPausable(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, onTimeo
 		return nil
 	}
 	f, err := sandboxdb.GetHost(ctx, tx, s.HostID)
-	if err != nil || f.CanPause(s.Lifecycle.Driver) {
+	if err != nil || f.CapabilitiesOf(s.Lifecycle.Driver).SavesFiles {
 		return err
 	}
 	return fault.New(fault.Unsupported, "on_timeout pause: driver %s cannot pause on host %s: use kill, or %s", s.Lifecycle.Driver, f.ID, host.UpgradeAdvice)

@@ -15,12 +15,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/fsm"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
 )
 
 // transitional are the states of a pause, resume or rollback in progress. A transition has three
@@ -184,12 +186,22 @@ func (svc *Service) attemptTransition(ctx context.Context, s sandbox.Sandbox) (s
 // callHost sends the pause, resume or rollback that the sandbox's state calls for.
 func (svc *Service) callHost(ctx context.Context, client hostpb.HostServiceClient, s sandbox.Sandbox) (reported *hostpb.Sandbox, usage *hostpb.HostTruth, err error) {
 	id, generation := string(s.ID), int64(s.Lifecycle.Generation)
-	switch s.State {
-	case sandbox.Pausing:
+	if s.State == sandbox.Pausing {
 		a, err := client.PauseSandbox(ctx, &hostpb.PauseSandboxRequest{SandboxId: id, Generation: generation, WithMemory: s.Lifecycle.WithMemory, Reason: pauseReason(s)})
 		return a.GetSandbox(), a.GetTruth(), hostconn.Error(ctx, err, s.HostID)
-	case sandbox.RollingBack:
-		a, err := client.RollbackSandbox(ctx, &hostpb.RollbackSandboxRequest{SandboxId: id, SnapshotId: string(s.Lifecycle.Pending.Snapshot), Generation: generation})
+	}
+	hostGuest, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (bool, error) {
+		d, err := templatedb.GetDefinition(ctx, tx, s.TemplateID)
+		if err != nil {
+			return false, ignore.Error(err, fault.TemplateNotFound) // a recovered sandbox may have none
+		}
+		return templatedb.UsesHostGuest(ctx, tx, d)
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	if s.State == sandbox.RollingBack {
+		a, err := client.RollbackSandbox(ctx, &hostpb.RollbackSandboxRequest{SandboxId: id, SnapshotId: string(s.Lifecycle.Pending.Snapshot), Generation: generation, HostGuest: hostGuest})
 		return a.GetSandbox(), a.GetTruth(), hostconn.Error(ctx, err, s.HostID)
 	}
 	if _, _, err := svc.Fleet.View(ctx); err != nil {
@@ -204,7 +216,7 @@ func (svc *Service) callHost(ctx context.Context, client hostpb.HostServiceClien
 		svc.Fleet.Ledger.Reserve(scheduler.Reservation{Sandbox: s.ID, Host: s.HostID, Template: s.TemplateID, Resources: s.Resources, At: now})
 	})
 	for retry := backoff.New(busyBackoff, masterdb.MaxPollInterval); ; {
-		a, err := client.ResumeSandbox(ctx, &hostpb.ResumeSandboxRequest{SandboxId: id, Generation: generation, FilesOnly: s.Lifecycle.Pending.FilesOnly, Secrets: secrets})
+		a, err := client.ResumeSandbox(ctx, &hostpb.ResumeSandboxRequest{SandboxId: id, Generation: generation, FilesOnly: s.Lifecycle.Pending.FilesOnly, Secrets: secrets, HostGuest: hostGuest})
 		if err = hostconn.Error(ctx, err, s.HostID); !errors.Is(err, fault.HostBusy) {
 			return a.GetSandbox(), a.GetTruth(), err
 		}

@@ -149,14 +149,14 @@ func (rc *Reconciler) handleOrphan(ctx context.Context, f host.Record, o orphan)
 	if o.sandbox.GetState() != hostpb.SandboxState_SANDBOX_STATE_RUNNING {
 		return nil
 	}
-	seen.since = time.Now()                                     // delays the next attempt
-	if !o.superseded && !f.SavesMemory(o.sandbox.GetDriver()) { // the pause would end its processes
+	seen.since = time.Now()                                                    // delays the next attempt
+	if !o.superseded && !f.CapabilitiesOf(o.sandbox.GetDriver()).SavesMemory { // the pause would end its processes
 		if allowed, err := rc.mayDelete(ctx, f); !allowed {
 			return err
 		}
 	}
 	_, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.PauseSandbox, &hostpb.PauseSandboxRequest{
-		SandboxId: o.ID, Generation: o.sandbox.GetGeneration() + 1, WithMemory: f.SavesMemory(o.sandbox.GetDriver()), Reason: "quarantined",
+		SandboxId: o.ID, Generation: o.sandbox.GetGeneration() + 1, WithMemory: f.CapabilitiesOf(o.sandbox.GetDriver()).SavesMemory, Reason: "quarantined",
 	})
 	return ignore.Error(err, fault.Unsupported)
 }

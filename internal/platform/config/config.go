@@ -141,7 +141,7 @@ type TemplateCenter struct {
 	EgressCA            string        `yaml:"egress_ca" env:"PADDOCK_EGRESS_CA" doc:"PEM file of CA certificates to add to every template's trust stores; empty: none"`
 	ImageLimits         ImageLimits   `yaml:"image_limits"`
 	ImagePolicy         ImagePolicy   `yaml:"image_policy"`
-	GuestBinary         string        `yaml:"guest_binary" env:"PADDOCK_GUEST_BINARY" doc:"guest agent to install in every template; empty: paddock-guest next to the paddock binary"`
+	GuestBinary         string        `yaml:"guest_binary" env:"PADDOCK_GUEST_BINARY" doc:"guest agent that the template center installs in templates, and that a cubelet gives to its sandboxes; empty: paddock-guest next to the paddock binary"`
 	MaxEnvdMiB          int           `yaml:"max_envd_mib" env:"PADDOCK_MAX_ENVD_MIB" doc:"maximum size of a job's custom envd in MiB; set the same value on the master and the template center"`
 	BuildTimeout        time.Duration `yaml:"build_timeout" env:"PADDOCK_BUILD_TIMEOUT" doc:"timeout for one build"`
 	PendingStaleAfter   time.Duration `yaml:"pending_stale_after" env:"CUBE_TEMPLATE_CENTER_RECONCILE_PENDING_STALE_AFTER" doc:"time after which a job that no builder has started fails"`

@@ -8,7 +8,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
@@ -18,28 +17,25 @@ const maxForwards = 1024
 
 // FindRunning is Find, but returns fault.SandboxNotReady unless the sandbox is running, and
 // fault.DiskFull while the host's full disk keeps it stopped.
-func (c *Cubelet) FindRunning(id string) (*Instance, error) {
+func (c *Cubelet) FindRunning(id string) (*Runner, error) {
 	s, err := c.Find(id)
 	if err != nil {
 		return nil, err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
 	if s.state != running {
 		return nil, fault.New(fault.SandboxNotReady, "sandbox %s is %s", id, sandbox.Describe(s.state, s.reason))
 	}
-	if d, ok := s.driver.(runtime.Machine); ok {
-		return s, d.Stalled(s.box.ID)
-	}
-	return s, nil
+	return s, s.driver.Stalled(s.box.ID)
 }
 
 // Guest returns the client for the guest of a running sandbox.
-func (s *Instance) Guest() *guestclient.Client { return s.guest }
+func (s *Runner) Guest() *guestclient.Client { return s.guest }
 
 // WithLifetime returns a context that is also canceled when the sandbox stops running, so that a
 // call to its guest cannot hang.
-func (s *Instance) WithLifetime(ctx context.Context) (context.Context, context.CancelFunc) {
+func (s *Runner) WithLifetime(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	stopAfter := context.AfterFunc(s.alive, cancel)
 	return ctx, func() { stopAfter(); cancel() }
@@ -47,15 +43,15 @@ func (s *Instance) WithLifetime(ctx context.Context) (context.Context, context.C
 
 // Stopped reports whether the sandbox has stopped running. It is true before a delete kills any
 // process, whereas a context from WithLifetime may be canceled later.
-func (s *Instance) Stopped() bool { return s.alive.Err() != nil }
+func (s *Runner) Stopped() bool { return s.alive.Err() != nil }
 
 // Explain adds the sandbox's state to the error of a guest call if the sandbox has stopped running.
-func (c *Cubelet) Explain(s *Instance, err error) error {
+func (s *Runner) Explain(err error) error {
 	if err == nil || s.alive.Err() == nil && !errors.Is(err, fault.GuestUnreachable) {
 		return err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	s.ledger.Lock()
+	defer s.ledger.Unlock()
 	switch {
 	case s.state == running && s.status.Kernel.Alive():
 		return err
@@ -68,12 +64,12 @@ func (c *Cubelet) Explain(s *Instance, err error) error {
 
 // UploadUser returns the owner for an upload. For an archive it names the sandbox's default user
 // unless that is root, because the guest would otherwise keep the archive's owners.
-func (c *Cubelet) UploadUser(s *Instance, target *hostpb.WriteFileTarget) string {
+func (s *Runner) UploadUser(target *hostpb.WriteFileTarget) string {
 	if target.GetUser() != "" || !target.GetArchive() {
 		return target.GetUser()
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	s.ledger.Lock()
+	defer s.ledger.Unlock()
 	if user, _, _ := strings.Cut(s.spec.User, ":"); user == "" || user == "root" || user == "0" {
 		return ""
 	}
@@ -82,13 +78,13 @@ func (c *Cubelet) UploadUser(s *Instance, target *hostpb.WriteFileTarget) string
 
 // ExposedPort returns a port of a running sandbox if callers may reach it. A generation of 0
 // matches any.
-func (c *Cubelet) ExposedPort(id string, generation int64, port int32) (*Instance, guestclient.Port, error) {
+func (c *Cubelet) ExposedPort(id string, generation int64, port int32) (*Runner, guestclient.Port, error) {
 	i, err := c.FindRunning(id)
 	if err != nil {
 		return nil, guestclient.Port{}, err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
 	switch e := i.entry(); {
 	case generation != 0 && max(e.Generation, 1) != generation: // a stored 0 is the first generation
 		return nil, guestclient.Port{}, fault.New(fault.StaleGeneration, "sandbox %s: requested generation %d does not match its current generation %d", id, generation, e.Generation)
@@ -100,7 +96,7 @@ func (c *Cubelet) ExposedPort(id string, generation int64, port int32) (*Instanc
 }
 
 // BeginForward counts a forwarded connection against the sandbox's limit until end is called.
-func (s *Instance) BeginForward() (end func(), err error) {
+func (s *Runner) BeginForward() (end func(), err error) {
 	if s.forwards.Add(1) > maxForwards {
 		s.forwards.Add(-1)
 		return nil, fault.New(fault.TooManyRequests, "sandbox %s has reached its limit of %d forwarded connections", s.id, maxForwards)

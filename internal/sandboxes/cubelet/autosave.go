@@ -5,28 +5,24 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
 // autosave replaces the autosave of s. It skips a sandbox that is busy or whose driver cannot save.
-func (c *Cubelet) autosave(ctx context.Context, s *Instance) error {
+func (c *Cubelet) autosave(ctx context.Context, s *Runner) error {
 	if ctx.Err() != nil || !s.opMu.TryLock() {
 		return ctx.Err()
 	}
 	defer s.opMu.Unlock()
-	c.mu.Lock()
-	runs := s.state == running && s.next == nil
-	c.mu.Unlock()
-	if _, ok := s.driver.(runtime.Differ); !ok || !runs || runtime.Lacks(s.driver, "autosaves") != nil {
+	if _, current, replaced := s.observe(); current != running || replaced || !s.can.SavesFiles {
 		return nil
 	}
 	return ignore.Error(c.writeAutosave(ctx, s, func() error { return nil }), fault.Unsupported)
 }
 
 // writeAutosave also calls whileFrozen, after the save. The caller holds s.opMu.
-func (c *Cubelet) writeAutosave(ctx context.Context, s *Instance, whileFrozen func() error) error {
-	if growth := c.measureSandbox(s) - c.saved.AutosaveBytes(s.box.ID); growth > 0 {
-		if err := c.makeSpare(ctx, s, growth); err != nil {
+func (c *Cubelet) writeAutosave(ctx context.Context, s *Runner, whileFrozen func() error) error {
+	if growth := s.measure() - c.saved.AutosaveBytes(s.box.ID); growth > 0 {
+		if err := c.cache.makeSpare(ctx, s, growth); err != nil {
 			return err
 		}
 	}
@@ -40,5 +36,5 @@ func (c *Cubelet) writeAutosave(ctx context.Context, s *Instance, whileFrozen fu
 		}
 		return whileFrozen()
 	}
-	return c.saved.ReplaceAutosave(s.box.ID, save, func() error { return c.thaw(ctx, s) })
+	return c.saved.ReplaceAutosave(s.box.ID, save, func() error { return s.thaw(ctx) })
 }

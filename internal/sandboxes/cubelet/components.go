@@ -9,48 +9,40 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/jobs"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
-// initComponents connects the saved state stores and the warm pool to the host.
+// initComponents connects the parts of the cubelet.
 func (c *Cubelet) initComponents() {
 	c.saved = statestore.Boxes{Journal: c.journal, Log: c.log, Autosaves: c.cfg.Cubelet.AutosaveInterval != 0}
-	c.snapshots = statestore.Snapshots{
-		Dir: filepath.Join(c.dir, "snapshots"), NodeID: c.cfg.Cubelet.NodeID, Log: c.log, Mu: &c.mu, Go: c.wg.Go,
+	c.ledger.snapshots = statestore.Snapshots{
+		Dir: filepath.Join(c.dir, "snapshots"), NodeID: c.cfg.Cubelet.NodeID, Log: c.log, Mu: c.ledger, Go: c.wg.Go,
 		ChangedLocked: func() {
-			c.bumpRevisionLocked()
+			c.ledger.bumpRevisionLocked()
 			c.heartbeatSoon()
 		},
 	}
-	c.checkpoints = statestore.Checkpoints{
-		Dir: filepath.Join(c.dir, "starts"), Log: c.log, Go: c.wg.Go,
-		Eligible: func(e journal.Spec) bool {
-			_, ok := c.drivers[e.Driver].(runtime.Checkpointer)
-			return ok && c.warmEligible(e)
-		},
-	}
+	c.checkpoints = statestore.NewCheckpoints(c.prepared, func(e journal.Spec) bool { return c.capabilities(e.Driver).SavesMemory && c.warmEligible(e) })
 	c.warm = warmPool{
-		mu: &c.mu, cfg: c.cfg.Cubelet.Warm, size: c.metrics.warm,
-		demand: map[shape]demand{}, instances: map[string]*Instance{}, wake: wake.New(),
-		freeLocked:      func() host.Resources { return c.allocatable.Sub(c.usedLocked()) },
-		busyLocked:      func() bool { return c.closing || c.bootingLocked() },
-		terminateLocked: c.terminateLocked,
+		env: &c.environment, ledger: c.ledger, cfg: c.cfg.Cubelet.Warm, demand: map[shape]demand{}, wake: wake.New(),
+		terminateLocked: (*Runner).terminateLocked,
 	}
+	c.cache = diskCache{env: &c.environment, ledger: c.ledger, warm: &c.warm, checkpoints: c.checkpoints}
+	c.ledger.cache, c.bootedLocked = &c.cache, c.warm.refillSoonLocked
 }
 
 // runJobs starts the background jobs and sends heartbeats until ctx ends.
 func (c *Cubelet) runJobs(ctx context.Context) {
 	cfg := c.cfg.Cubelet
 	start := func(run func(context.Context)) { c.wg.Go(func() { run(ctx) }) }
-	start(jobs.Housekeeper{Log: c.log, Sandboxes: c.jobSandboxes, ReserveRevisions: func() error { return c.revision.extend(&c.mu) }}.Run)
-	start(jobs.DiskMonitor{Dir: c.dir, Measure: c.measureDisk, Reserved: func() int64 { return c.diskNow(nil).Reserved() }}.Run)
+	start(jobs.Housekeeper{Log: c.log, Sandboxes: c.jobSandboxes, ReserveRevisions: func() error { return c.ledger.revision.extend(c.ledger) }}.Run)
+	start(jobs.DiskMonitor{Dir: c.dir, Measure: c.measureDisk, Reserved: func() int64 { return c.ledger.diskNow(nil).Reserved() }}.Run)
 	start(func(ctx context.Context) { periodic.Run(ctx, unstallInterval, c.unstall) })
-	start(jobs.CacheTrimmer{Exceeded: c.cacheExceeded, EvictOne: func(ctx context.Context) bool { return c.reclaimCache(ctx, 0) }}.Run)
+	start(jobs.CacheTrimmer{Exceeded: c.cache.exceeded, EvictOne: func(ctx context.Context) bool { return c.cache.reclaim(ctx, 0) }}.Run)
 	start(jobs.Autosaver{Interval: cfg.AutosaveInterval, Log: c.log, Sandboxes: c.jobSandboxes}.Run)
 	if cfg.Warm.MaxPerTemplate != 0 {
-		start(jobs.Refiller{Pool: &c.warm, Wake: c.warm.wake, HasMemory: hasSpareMemory, Boot: c.startWarm}.Run)
+		start(jobs.Refiller{Pool: &c.warm, Wake: c.warm.wake, HasMemory: hasSpareMemory, Boot: c.warm.boot}.Run)
 	}
 	c.wg.Go(func() { c.cores.Run(ctx, c.log) })
 	c.wg.Go(func() { c.nets.KeepSpares(ctx, cfg.NetworkPool) })
@@ -72,14 +64,14 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 }
 
 func (c *Cubelet) jobSandboxes() []jobs.Sandbox {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	all := make([]jobs.Sandbox, 0, len(c.sandboxes))
-	for _, s := range c.sandboxes {
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	all := make([]jobs.Sandbox, 0, len(c.ledger.sandboxes))
+	for _, s := range c.ledger.sandboxes {
 		view := jobs.Sandbox{
 			ID: s.id, LogPath: s.box.Log, Stopped: s.Stopped,
 			Autosave: func(ctx context.Context) error { return c.autosave(ctx, s) },
-			Remove:   func(reason string) { c.terminate(s, reason, errDeleted) },
+			Remove:   func(reason string) { s.terminate(reason, errDeleted) },
 		}
 		if s.state == exited {
 			view.ExitedAt = s.status.EndedAt

@@ -19,7 +19,7 @@ import (
 // the same ID fails with fault.AlreadyExists. A failed create is cleaned up before Create returns, or in
 // the background if ctx ends first. A create is aborted when its last caller leaves. See
 // checkAdmissionLocked for the admission errors.
-func (c *Cubelet) Create(ctx context.Context, e journal.Entry) (*Instance, error) {
+func (c *Cubelet) Create(ctx context.Context, e journal.Entry) (*Runner, error) {
 	for {
 		s, owner, err := c.admit(e)
 		if pending := (*evictionPending)(nil); errors.As(err, &pending) {
@@ -33,7 +33,7 @@ func (c *Cubelet) Create(ctx context.Context, e journal.Entry) (*Instance, error
 			c.metrics.rejected.WithLabelValues(fault.Of(err).Name).Inc()
 			return nil, err
 		}
-		if s.cleaningUp(c) {
+		if s.cleaningUp() {
 			// Wait for the cleanup of a failed create with the same ID, then retry.
 			if err := waitFor(ctx, s.removed); err != nil {
 				return nil, err
@@ -43,7 +43,7 @@ func (c *Cubelet) Create(ctx context.Context, e journal.Entry) (*Instance, error
 		if owner {
 			c.startCreate(ctx, s)
 		}
-		err = c.awaitCreate(ctx, s)
+		err = s.awaitCreate(ctx)
 		if errors.Is(err, errAbandoned) && ctx.Err() == nil {
 			continue // earlier callers abandoned the create, but this one still wants it
 		}
@@ -55,43 +55,43 @@ func (c *Cubelet) Create(ctx context.Context, e journal.Entry) (*Instance, error
 }
 
 // cleaningUp reports whether the create of s failed and is being cleaned up.
-func (s *Instance) cleaningUp(c *Cubelet) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return s.createErr != nil && !errors.Is(s.createErr, errDeleted) && s.removing
+func (s *Runner) cleaningUp() bool {
+	s.ledger.Lock()
+	defer s.ledger.Unlock()
+	return s.createErr != nil && !errors.Is(s.createErr, errDeleted) && s.removingLocked()
 }
 
 // startCreate runs the create in the background. Several callers may wait for it, so it has its own
 // context, which ends on timeout, delete, shutdown or when the last caller leaves.
-func (c *Cubelet) startCreate(ctx context.Context, s *Instance) {
-	c.goOperation(ctx, s, c.cfg.Cubelet.StartTimeout+s.spec.Probe.Limit(), func(opCtx context.Context) {
+func (c *Cubelet) startCreate(ctx context.Context, s *Runner) {
+	s.goOperation(ctx, c.cfg.Cubelet.StartTimeout+s.spec.Probe.Limit(), func(opCtx context.Context) {
 		start := time.Now()
 		s.opMu.Lock()
-		err := c.timed(s, "total", func() error { return s.orDamage(c.runCreate(opCtx, s)) })
+		err := s.timed("total", func() error { return s.orDamage(s.runCreate(opCtx)) })
 		s.opMu.Unlock()
-		c.releaseSource(s)
+		s.releaseSource()
 		c.recordStart(s, err)
 		defer c.warm.wake.Fire()
 		if err == nil {
 			c.metrics.create.Observe(time.Since(start).Seconds())
 		}
-		c.finishCreate(opCtx, s, err)
+		s.finishCreate(opCtx, err)
 	})
 }
 
 // goOperation runs do in the background. Its context outlives ctx, and ends after limit, on a
 // delete of s, on shutdown or when s.abort is called.
-func (c *Cubelet) goOperation(ctx context.Context, s *Instance, limit time.Duration, do func(opCtx context.Context)) {
+func (s *Runner) goOperation(ctx context.Context, limit time.Duration, do func(opCtx context.Context)) {
 	opCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	opCtx, abort := context.WithCancelCause(opCtx)
-	c.mu.Lock()
+	s.ledger.Lock()
 	s.abort = abort
-	if s.removing {
+	if s.removingLocked() {
 		abort(errDeleted)
 	}
-	c.mu.Unlock()
-	stopAfter := context.AfterFunc(c.baseCtx, func() { abort(errStopping) })
-	c.wg.Go(func() {
+	s.ledger.Unlock()
+	stopAfter := context.AfterFunc(s.env.baseCtx, func() { abort(errStopping) })
+	s.env.wg.Go(func() {
 		defer cancel()
 		defer stopAfter()
 		do(opCtx)
@@ -99,14 +99,14 @@ func (c *Cubelet) goOperation(ctx context.Context, s *Instance, limit time.Durat
 }
 
 // finishCreate records the result of a create and starts the cleanup of a failed one.
-func (c *Cubelet) finishCreate(ctx context.Context, s *Instance, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (s *Runner) finishCreate(ctx context.Context, err error) {
+	s.ledger.Lock()
+	defer s.ledger.Unlock()
 	defer close(s.started)
 	switch cause := context.Cause(ctx); {
 	case err == nil && s.state == starting:
-		s.state = running
-		c.watch(s)
+		s.stepLocked(onStarted)
+		s.watch()
 		return
 	case err == nil || errors.Is(cause, errDeleted):
 		err = fault.Wrap(fault.SandboxNotReady, errDeleted, "sandbox %s", s.id)
@@ -118,23 +118,23 @@ func (c *Cubelet) finishCreate(ctx context.Context, s *Instance, err error) {
 		err = fault.Wrap(fault.NetworkRulesLost, err, "sandbox %s", s.id)
 	}
 	s.createErr = err
-	c.log.WarnContext(ctx, "failed to create sandbox", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
-	c.terminateLocked(s, err.Error(), nil)
+	s.env.log.WarnContext(ctx, "failed to create sandbox", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+	s.terminateLocked(err.Error(), nil)
 }
 
 // awaitCreate waits for the create of s and, if it failed, for its cleanup.
-func (c *Cubelet) awaitCreate(ctx context.Context, s *Instance) error {
+func (s *Runner) awaitCreate(ctx context.Context) error {
 	if err := waitFor(ctx, s.started); err != nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
+		s.ledger.Lock()
+		defer s.ledger.Unlock()
 		if s.waiters--; s.waiters == 0 && s.state == starting {
 			s.abort(errAbandoned)
 		}
 		return err
 	}
-	c.mu.Lock()
+	s.ledger.Lock()
 	failed, state, reason := s.createErr, s.state, s.reason
-	c.mu.Unlock()
+	s.ledger.Unlock()
 	switch {
 	case failed != nil:
 		select {

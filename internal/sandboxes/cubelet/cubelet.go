@@ -5,21 +5,23 @@
 // that still run and remove the rest. It must never touch a resource that neither carries its tag
 // nor lies in its data directory, and never report a sandbox as gone without proof.
 //
-// One lock, Cubelet.mu, makes admission, warm pool eviction and snapshot references atomic. Methods
-// named *Locked require it. Package statestore manages the saved state, jobs holds the background
-// loops, and hostgrpc serves the gRPC API.
+// Cubelet receives the calls, and coordinates these parts:
+//   - The ledger accounts for capacity and owns the host's lock, which methods named *Locked require.
+//   - A Runner starts, saves and removes one sandbox, by the table in runner_state.go.
+//   - The warmPool keeps sandboxes and runtimes ready for creates.
+//   - The diskCache evicts prepared images and on-demand templates.
+//
+// Package statestore manages the saved state, jobs holds the background loops, and hostgrpc serves the gRPC API.
 package cubelet
 
 import (
 	"context"
+	"errors"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
 	goruntime "runtime"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -28,15 +30,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/platform/wake"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/durable"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egress"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/images"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/pinning"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/prepared"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/rootdir"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/sysstat"
@@ -68,58 +68,21 @@ const ChunkSize = 64 << 10
 
 // Cubelet is the agent of one host. Create it with Open. It is safe for concurrent use.
 type Cubelet struct {
-	cfg     config.Config
-	log     *slog.Logger
-	tls     *mtls.Keyring
-	refused func() // may be nil
-	version string
-	port    int
-	dir     string // state that survives a reboot
-	runDir  string // state that does not; the path is short enough for sockets
+	environment
+	warm        warmPool
+	cache       diskCache
+	checkpoints *statestore.Checkpoints
 
-	drivers map[string]driver // by name; read-only after Open
-	mounts  *mount.Table
-	roots   rootdir.Mounts
-	cgroups *cgroup.Parent
-	cores   pinning.Balancer
-	nets    *network.Pool
-	egress  *egress.Manager
-	journal journal.Journal
-	saved   statestore.Boxes
-	images  *images.Store
-	volumes volume.Store
-	metrics metrics
-	gate    startGate
-	origin  origin
+	tls      *mtls.Keyring
+	refused  func() // may be nil
+	version  string
+	port     int
+	origin   origin
+	physical host.Resources // before overcommit, as measured at startup
 
-	baseCtx      context.Context // parent of background work; canceled at shutdown
-	cancelBase   context.CancelFunc
-	wg           sync.WaitGroup // tracks all background goroutines
-	heartbeatNow wake.Signal    // triggers an early heartbeat
-
-	reported chan struct{} // see Reported
-
-	// mu guards the fields below and the guarded fields of every Instance.
-	mu                 sync.Mutex
-	sandboxes          map[string]*Instance
-	warm               warmPool
-	warmArtifacts      map[string]bool // of the templates that cubelet.warm names
-	checkpoints        statestore.Checkpoints
-	transitions        map[string]*transition
-	transfers          []*transfer
-	snapshots          statestore.Snapshots
-	volumeSizes        map[string]int64 // by ID, including those that a create has reserved
-	volumesWritten     int64            // as last measured
-	tombstones         tombstones
-	physical           host.Resources // before overcommit, as measured at startup
-	defaultAllocatable host.Resources // from the machine and the configuration
-	quota              host.Quota     // the operator's override
-	allocatable        host.Resources // in effect: defaultAllocatable with the quota and the measured disk
-	revision           revisionCounter
-	// createLimit caps concurrent creates; 0 means no limit.
-	createLimit   int64
-	closing       bool
-	deletedAtStop int // see Stopped
+	cancelBase    context.CancelFunc
+	reported      chan struct{} // see Reported
+	deletedAtStop int           // see Stopped; guarded by the ledger
 }
 
 // Open prepares the host and runs recovery: it adopts the sandboxes that an earlier process left
@@ -134,18 +97,26 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	}
 	dir := Dir(d.Config.DataDir)
 	c := &Cubelet{
-		cfg: d.Config, log: d.Log, tls: d.TLS, refused: d.NotifyRejected, version: d.Version, port: d.GRPCPort, dir: dir,
-		mounts:       mount.New(filepath.Join(dir, "mounts")),
-		journal:      journal.Journal{Dir: filepath.Join(dir, "sandboxes")},
-		volumes:      volume.Store{Dir: filepath.Join(dir, "volumes")},
-		metrics:      newMetrics(d.Metrics),
-		gate:         newStartGate(startsPerCore*goruntime.NumCPU(), maxStartTurn),
-		heartbeatNow: wake.New(), reported: make(chan struct{}),
-		sandboxes:   map[string]*Instance{},
-		transitions: map[string]*transition{},
+		tls: d.TLS, refused: d.NotifyRejected, version: d.Version, port: d.GRPCPort, reported: make(chan struct{}),
+		environment: environment{
+			cfg: d.Config, log: d.Log, dir: dir, ledger: newLedger(d.Config.Cubelet, dir),
+			mounts:       mount.New(filepath.Join(dir, "mounts")),
+			journal:      journal.Journal{Dir: filepath.Join(dir, "sandboxes")},
+			volumes:      volume.Store{Dir: filepath.Join(dir, "volumes")},
+			metrics:      newMetrics(d.Metrics),
+			gate:         newStartGate(startsPerCore*goruntime.NumCPU(), maxStartTurn),
+			heartbeatNow: wake.New(),
+		},
+	}
+	// Version 0.3.0 kept prepared images in these directories.
+	if err = errors.Join(os.RemoveAll(filepath.Join(dir, "starts")), os.RemoveAll(filepath.Join(dir, "microvm", "booted"))); err == nil {
+		c.prepared, err = prepared.Open(filepath.Join(dir, "prepared"))
+	}
+	if err != nil {
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "cubelet")
 	}
 	c.initComponents()
-	cache, err := c.templateCache()
+	cache, err := c.cache.settings()
 	if err != nil {
 		return nil, err
 	}
@@ -158,9 +129,6 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
 		prometheus.GaugeOpts{Name: "paddock_start_checkpoints", Help: "Checkpoints in the cache of slow starts."}, c.startCheckpoints))
 	c.baseCtx, c.cancelBase = context.WithCancel(context.WithoutCancel(ctx))
-	if err := c.checkpoints.Open(); err != nil {
-		return nil, fault.Wrap(fault.DataDirUnusable, err, "cubelet")
-	}
 	for _, sub := range []string{"mounts", "sandboxes", "images", "snapshots"} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {
 			return nil, fault.Wrap(fault.DataDirUnusable, err, "cubelet")
@@ -177,7 +145,7 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 		}
 	}()
 	c.roots = rootdir.Mounts{Dir: filepath.Join(c.runDir, "binds"), Config: d.Config.Cubelet}
-	if c.revision, err = openRevisionCounter(filepath.Join(dir, "revision")); err != nil {
+	if c.ledger.revision, err = openRevisionCounter(filepath.Join(dir, "revision")); err != nil {
 		return nil, err
 	}
 	if err := durable.Replace(filepath.Join(dir, config.NodeIDFile), []byte(c.cfg.Cubelet.NodeID)); err != nil { // for backups
@@ -186,8 +154,11 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	if c.origin, err = openOrigin(dir, storedClaim(named).ID); err != nil {
 		return nil, err
 	}
-	if c.volumeSizes, err = c.volumes.Open(); err != nil {
+	if c.ledger.volumeSizes, err = c.volumes.Open(); err != nil {
 		return nil, fault.Wrap(fault.DataDirUnusable, err, "volumes")
+	}
+	if err := c.guests.Open(c.cfg.TemplateCenter.GuestBinary, filepath.Join(dir, "guest")); err != nil {
+		c.log.WarnContext(ctx, "failed to read templatecenter.guest_binary, so sandboxes get the guest of their template", slog.String("error", err.Error()))
 	}
 	if err := c.openDrivers(); err != nil {
 		return nil, err
@@ -221,10 +192,10 @@ func (c *Cubelet) openHostResources(ctx context.Context, tag string) error {
 	if err := c.nets.Open(ctx, plane...); err != nil {
 		return fault.Wrap(fault.ToolMissing, err, "nftables rules for sandbox networks")
 	}
-	if c.physical, c.defaultAllocatable, err = sysstat.Capacity(c.dir, c.cfg.Cubelet); err != nil {
+	if c.physical, c.ledger.defaultAllocatable, err = sysstat.Capacity(c.dir, c.cfg.Cubelet); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "host capacity")
 	}
-	return c.openQuota()
+	return c.ledger.openQuota()
 }
 
 // Dir returns the cubelet's directory in dataDir without symbolic links, as the kernel names it in
@@ -250,10 +221,4 @@ func (c *Cubelet) Run(ctx context.Context) error {
 		c.log.ErrorContext(ctx, "failed to clean up the host; will retry when the cubelet restarts", slog.String("error", err.Error()))
 	}
 	return err
-}
-
-func (c *Cubelet) instances() []*Instance {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.AppendSeq(make([]*Instance, 0, len(c.sandboxes)), maps.Values(c.sandboxes))
 }

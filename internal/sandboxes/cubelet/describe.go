@@ -27,9 +27,9 @@ var protoStates = map[state]hostpb.SandboxState{
 }
 
 // Describe returns the state of s as the cubelet has recorded it.
-func (c *Cubelet) Describe(s *Instance) *hostpb.Sandbox {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (s *Runner) Describe() *hostpb.Sandbox {
+	s.ledger.Lock()
+	defer s.ledger.Unlock()
 	steps := map[string]int64{}
 	for name, took := range s.steps {
 		steps[name] = took.Microseconds()
@@ -42,8 +42,8 @@ func (c *Cubelet) Describe(s *Instance) *hostpb.Sandbox {
 	for _, v := range s.spec.Volumes {
 		m.VolumeIds = append(m.VolumeIds, v.ID)
 	}
-	if c.saved.Autosaves && s.state == running {
-		if at := c.saved.AutosavedAt(s.box.ID); !at.IsZero() {
+	if s.env.saved.Autosaves && s.state == running {
+		if at := s.env.saved.AutosavedAt(s.box.ID); !at.IsZero() {
 			m.AutosavedAt = timestamppb.New(at)
 		}
 	}
@@ -58,20 +58,20 @@ func (c *Cubelet) Describe(s *Instance) *hostpb.Sandbox {
 
 // List describes all sandboxes of the host.
 func (c *Cubelet) List() (list []*hostpb.Sandbox) {
-	for _, s := range c.instances() {
-		list = append(list, c.Describe(s))
+	for _, s := range c.ledger.runners() {
+		list = append(list, s.Describe())
 	}
 	return list
 }
 
 // Inspect is Describe plus the details that need a query each: the exit of the start command, and a
 // kernel that died before its watcher noticed.
-func (c *Cubelet) Inspect(ctx context.Context, s *Instance) *hostpb.Sandbox {
-	exit := c.startExit(ctx, s)
-	m := c.Describe(s)
+func (s *Runner) Inspect(ctx context.Context) *hostpb.Sandbox {
+	exit := s.startExit(ctx)
+	m := s.Describe()
 	m.StartExit = exit
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	s.ledger.Lock()
+	defer s.ledger.Unlock()
 	if m.GetState() != protoStates[running] {
 		return m
 	}
@@ -90,10 +90,10 @@ const startExitTimeout = time.Second
 
 // startExit returns how the start command of s ended. It returns nil if the
 // command runs, if there is none, or if the guest does not respond in time.
-func (c *Cubelet) startExit(ctx context.Context, s *Instance) *hostpb.StartExit {
-	c.mu.Lock()
+func (s *Runner) startExit(ctx context.Context) *hostpb.StartExit {
+	s.ledger.Lock()
 	guest, runs, hasCommand := s.guest, s.state == running, len(s.spec.Command) > 0
-	c.mu.Unlock()
+	s.ledger.Unlock()
 	if known := guest.CachedStartExit(); known != nil || !runs {
 		return known
 	}
@@ -107,7 +107,7 @@ func (c *Cubelet) startExit(ctx context.Context, s *Instance) *hostpb.StartExit 
 // Stats returns the resource usage of the named sandboxes, or of all if ids is empty. It skips
 // unknown IDs.
 func (c *Cubelet) Stats(ctx context.Context, ids []string) (list []*hostpb.SandboxStats) {
-	all := c.instances()
+	all := c.ledger.runners()
 	if len(ids) > 0 {
 		all = nil
 		for _, id := range ids {
@@ -121,7 +121,7 @@ func (c *Cubelet) Stats(ctx context.Context, ids []string) (list []*hostpb.Sandb
 	group.SetLimit(16)
 	for i, s := range all {
 		group.Go(func() error {
-			list[i] = c.stat(ctx, s)
+			list[i] = s.stat(ctx)
 			return nil
 		})
 	}
@@ -129,12 +129,12 @@ func (c *Cubelet) Stats(ctx context.Context, ids []string) (list []*hostpb.Sandb
 	return list
 }
 
-func (c *Cubelet) stat(ctx context.Context, s *Instance) *hostpb.SandboxStats {
-	c.mu.Lock()
+func (s *Runner) stat(ctx context.Context) *hostpb.SandboxStats {
+	s.ledger.Lock()
 	e, reserved := s.entry(), s.reserved
 	// A start in progress changes these fields, so work on a copy.
-	s = &Instance{immutable: s.immutable, guarded: guarded{status: s.status}, startup: startup{box: runtime.Sandbox{ID: s.box.ID, Dir: s.box.Dir}, group: s.group}}
-	c.mu.Unlock()
+	s = &Runner{immutable: s.immutable, guarded: guarded{status: s.status}, startup: startup{box: runtime.Sandbox{ID: s.box.ID, Dir: s.box.Dir}, group: s.group}}
+	s.ledger.Unlock()
 	m := &hostpb.SandboxStats{
 		SandboxId: e.ID, At: timestamppb.New(time.Now()), MemLimitBytes: e.Resources.MemBytes, MilliCpuLimit: e.Resources.MilliCPU, DiskLimitBytes: e.Writable,
 	}
@@ -154,7 +154,7 @@ func (c *Cubelet) stat(ctx context.Context, s *Instance) *hostpb.SandboxStats {
 	} else {
 		m.OomKills += max(0, s.limitEvents(ctx, supervisorTimeout).OOMKills)
 	}
-	m.RxBytes, m.TxBytes = c.nets.Traffic(e.Network)
+	m.RxBytes, m.TxBytes = s.env.nets.Traffic(e.Network)
 	return m
 }
 
@@ -164,9 +164,9 @@ func protoResources(r host.Resources) *hostpb.Resources {
 
 // Volumes describes all volumes of the host.
 func (c *Cubelet) Volumes() *hostpb.VolumeList {
-	c.mu.Lock()
-	list := &hostpb.VolumeList{Sizes: maps.Clone(c.volumeSizes), Versions: map[string]int64{}}
-	c.mu.Unlock()
+	c.ledger.Lock()
+	list := &hostpb.VolumeList{Sizes: maps.Clone(c.ledger.volumeSizes), Versions: map[string]int64{}}
+	c.ledger.Unlock()
 	for id := range list.GetSizes() {
 		if version, err := c.volumes.Version(id); err == nil {
 			list.Versions[id] = version
@@ -177,12 +177,12 @@ func (c *Cubelet) Volumes() *hostpb.VolumeList {
 
 // Record returns what a master needs to recover the row of a sandbox or snapshot.
 func (c *Cubelet) Record(id string) (*hostpb.GetRecordResponse, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if k, ok := c.snapshots.GetLocked(id); ok {
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	if k, ok := c.ledger.snapshots.GetLocked(id); ok {
 		return &hostpb.GetRecordResponse{Record: k.Record}, nil
 	}
-	s, ok := c.sandboxes[id]
+	s, ok := c.ledger.sandboxes[id]
 	if !ok {
 		return nil, fault.New(fault.NotFound, "sandbox or snapshot %.128q on host %s", id, c.cfg.Cubelet.NodeID)
 	}

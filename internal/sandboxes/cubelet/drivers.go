@@ -1,45 +1,32 @@
 package cubelet
 
 import (
-	"context"
 	"errors"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/oci"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
-
-// driver is the interface that every runtime must implement for the cubelet.
-type driver interface {
-	runtime.Driver
-	// Reclaim removes what an earlier process left, except the sandboxes that keep selects.
-	Reclaim(ctx context.Context, keep func(id string) bool) error
-	// Close releases the driver's own resources.
-	Close() error
-}
 
 // driverKind is one row of driverKinds.
 type driverKind struct {
 	// open returns the driver. dir is for its state alone, has a short path, and
 	// does not survive a reboot.
-	open func(c *Cubelet, dir string) (driver, error)
+	open func(env *environment, dir string) (runtime.Driver, error)
 	// setting is the configuration key to check when open fails.
 	setting string
 	// state is a glob, relative to dir, for the files that belong to sandboxes.
 	state string
-	// fixedSize is set if a warm sandbox must have the memory and the CPUs of the create that claims it.
-	fixedSize bool
-	// ownCgroup is set if the runtime creates a cgroup below the sandbox's and exposes it inside.
-	ownCgroup bool
 }
 
 // driverKinds is the table of runtime drivers, by their names in package host.
@@ -49,12 +36,12 @@ var driverKinds = map[string]driverKind{
 		setting: "cubelet.runsc", state: "*",
 	},
 	host.DriverOCI: {
-		open:    func(c *Cubelet, dir string) (driver, error) { return oci.Open(c.cfg.Cubelet.Runc, dir) },
-		setting: "cubelet.runc", state: "*/*", ownCgroup: true,
+		open:    func(env *environment, dir string) (runtime.Driver, error) { return oci.Open(env.cfg.Cubelet.Runc, dir) },
+		setting: "cubelet.runc", state: "*/*",
 	},
 	host.DriverMicroVM: {
 		open:    openMicroVM,
-		setting: "cubelet.microvm", state: "*", fixedSize: true,
+		setting: "cubelet.microvm", state: "*",
 	},
 }
 
@@ -69,29 +56,34 @@ func checkPlatform(cfg config.Cubelet) error {
 	return nil
 }
 
-func openRunsc(c *Cubelet, dir string) (driver, error) {
-	d, err := runsc.Open(c.cfg.Cubelet.Runsc, dir)
+func openRunsc(env *environment, dir string) (runtime.Driver, error) {
+	d, err := runsc.Open(env.cfg.Cubelet.Runsc, dir)
 	if err != nil {
 		return nil, err
 	}
-	d.Platform = c.cfg.Cubelet.RunscPlatform
+	d.Platform = env.cfg.Cubelet.RunscPlatform
+	if err := d.UseStore(runtimeStore(env.dir), diskbudget.MinFree); err != nil {
+		env.log.Warn("failed to keep a copy of runsc, which saved memory needs after an upgrade; the next start retries", slog.String("error", err.Error()))
+	}
 	return d, nil
 }
 
-func openMicroVM(c *Cubelet, dir string) (driver, error) {
-	return microvm.Open(c.cfg.Cubelet.MicroVM, dir, filepath.Join(c.dir, host.DriverMicroVM), c.log)
+func openMicroVM(env *environment, dir string) (runtime.Driver, error) {
+	return microvm.Open(env.cfg.Cubelet.MicroVM, dir, filepath.Join(env.dir, host.DriverMicroVM), env.prepared, env.log)
 }
 
-// isMachine reports whether s is a virtual machine: see runtime.Machine.
-func (s *Instance) isMachine() bool {
-	_, ok := s.driver.(runtime.Machine)
-	return ok
+// capabilities returns none for a driver that is not open.
+func (env *environment) capabilities(driver string) runtime.Capabilities {
+	if d, ok := env.drivers[driver]; ok {
+		return d.Capabilities()
+	}
+	return runtime.Capabilities{}
 }
 
 // openDrivers opens the configured drivers and any others that journaled sandboxes use, because
 // only a sandbox's own driver can remove it.
-func (c *Cubelet) openDrivers() error {
-	entries, _, err := c.journal.List()
+func (env *environment) openDrivers() error {
+	entries, _, err := env.journal.List()
 	if err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "journal")
 	}
@@ -99,47 +91,44 @@ func (c *Cubelet) openDrivers() error {
 	for _, e := range entries {
 		neededBy[e.Driver] = "sandbox " + e.ID
 	}
-	for _, name := range c.cfg.Cubelet.Drivers {
+	for _, name := range env.cfg.Cubelet.Drivers {
 		neededBy[name] = "cubelet.drivers"
 	}
-	c.drivers = map[string]driver{}
+	env.drivers = map[string]runtime.Driver{}
 	for name, who := range neededBy {
 		kind, ok := driverKinds[name]
 		if !ok {
 			return fault.New(fault.BadConfig, "%s requires driver %q, which this version does not support", who, name)
 		}
-		if c.drivers[name], err = kind.open(c, filepath.Join(c.runDir, name)); errors.Is(err, fault.BadConfig) {
+		if env.drivers[name], err = kind.open(env, filepath.Join(env.runDir, name)); errors.Is(err, fault.BadConfig) {
 			return err
 		} else if err != nil {
 			return fault.Wrap(fault.ToolMissing, err, "%s requires driver %s: check %s", who, name, kind.setting)
 		}
 	}
-	c.keepRuntime()
 	return nil
 }
 
 // checkDriver returns fault.DriverMissing unless the operator has enabled the driver of e, and
 // fault.Unsupported if that driver cannot run e.
-func (c *Cubelet) checkDriver(e journal.Entry) error {
-	l := c.cfg.Cubelet
-	if slices.Contains(l.Drivers, e.Driver) {
-		if d, ok := c.drivers[e.Driver].(runtime.Limited); ok {
-			// The mounts and the layer have no paths yet, and only their presence matters.
-			box := runtime.Sandbox{ID: e.ID, Mounts: make([]runtime.Mount, len(e.HostMounts)), Disks: make([]runtime.Disk, len(e.Volumes)), Layer: e.Snapshot}
-			if e.Saved != nil {
-				box.Layer = savedstate.LayerFile
-			}
-			return d.Check(box)
-		}
-		return nil
+func (env *environment) checkDriver(e journal.Entry) error {
+	l := env.cfg.Cubelet
+	switch can := env.capabilities(e.Driver); {
+	case !slices.Contains(l.Drivers, e.Driver):
+		return fault.New(fault.DriverMissing, "sandbox %s requires driver %.64q, but host %s offers %s", e.ID, e.Driver, l.NodeID, strings.Join(l.Drivers, ", "))
+	case len(e.HostMounts) > 0 && !can.HostMounts:
+		return fault.New(fault.Unsupported, "sandbox %s: driver %s cannot mount host directories: copy the files into the sandbox, or use another driver", e.ID, e.Driver)
+	case len(e.Volumes) > 0 && !can.Volumes:
+		return can.Refuse("volumes")
+	case (e.Snapshot != "" || e.Saved != nil) && !can.SavesFiles:
+		return can.Refuse("starts from saved state")
 	}
-	return fault.New(fault.DriverMissing, "sandbox %s requires driver %.64q, but host %s offers %s",
-		e.ID, e.Driver, l.NodeID, strings.Join(l.Drivers, ", "))
+	return nil
 }
 
 // eachDriver calls do for every open driver and joins the errors.
-func (c *Cubelet) eachDriver(do func(driver) error) (err error) {
-	for _, d := range c.drivers {
+func (env *environment) eachDriver(do func(runtime.Driver) error) (err error) {
+	for _, d := range env.drivers {
 		err = errors.Join(err, do(d))
 	}
 	return err

@@ -1,10 +1,6 @@
 package cubelet
 
-import (
-	"context"
-
-	"github.com/paddock-dev/paddock/internal/fault"
-)
+import "context"
 
 // DropState removes a sandbox or volume that has moved to another host, unless the copy here has a higher
 // generation. Unlike a delete, it allows the object to return.
@@ -13,13 +9,13 @@ func (c *Cubelet) DropState(ctx context.Context, id string, generation int64) er
 	defer cancel(nil)
 	var isVolume bool
 	end, err := c.beginTransfer(ctx, &transfer{ids: []string{id}, writes: true, abort: cancel}, func() (bool, error) {
-		if _, isVolume = c.volumeSizes[id]; !isVolume {
-			return c.sandboxes[id] != nil, c.checkGenerationLocked(id, generation)
+		if _, isVolume = c.ledger.volumeSizes[id]; !isVolume {
+			return c.ledger.sandboxes[id] != nil, c.ledger.checkGenerationLocked(id, generation)
 		}
 		if _, err := c.compareVolumeLocked(id, generation); err != nil {
 			return false, err
 		}
-		return true, c.checkVolumeFreeLocked(id)
+		return true, c.ledger.checkVolumeFreeLocked(id)
 	})
 	if end == nil {
 		return transferError(err, id)
@@ -32,38 +28,26 @@ func (c *Cubelet) DropState(ctx context.Context, id string, generation int64) er
 }
 
 func (c *Cubelet) dropSandbox(ctx context.Context, id string, generation int64) error {
-	c.mu.Lock()
-	s, err := c.sandboxes[id], c.checkGenerationLocked(id, generation)
+	c.ledger.Lock()
+	s, err := c.ledger.sandboxes[id], c.ledger.checkGenerationLocked(id, generation)
 	if s == nil || err != nil {
-		c.mu.Unlock()
+		c.ledger.Unlock()
 		return err
 	}
-	s = c.terminateLocked(s, "this copy of the sandbox is outdated", errDeleted)
-	c.mu.Unlock()
+	s = s.terminateLocked("this copy of the sandbox is outdated", errDeleted)
+	c.ledger.Unlock()
 	return waitFor(ctx, s.removed)
-}
-
-// checkGenerationLocked returns fault.StaleGeneration if the host has a newer copy of a sandbox.
-func (c *Cubelet) checkGenerationLocked(id string, generation int64) error {
-	if s := c.sandboxes[id]; s != nil && s.status.Generation > generation {
-		return c.errNewerCopy(id, s.status.Generation, generation)
-	}
-	return nil
 }
 
 // compareVolumeLocked reports whether the host has a volume in this generation. A higher one is
 // fault.StaleGeneration.
 func (c *Cubelet) compareVolumeLocked(id string, generation int64) (same bool, _ error) {
-	if _, exists := c.volumeSizes[id]; !exists {
+	if _, exists := c.ledger.volumeSizes[id]; !exists {
 		return false, nil
 	}
 	local, err := c.volumes.Generation(id)
 	if local > generation {
-		err = c.errNewerCopy(id, local, generation)
+		err = c.ledger.errNewerCopy(id, local, generation)
 	}
 	return local == generation, err
-}
-
-func (c *Cubelet) errNewerCopy(id string, local, requested int64) error {
-	return fault.New(fault.StaleGeneration, "%s has generation %d on host %s, which is newer than %d", id, local, c.cfg.Cubelet.NodeID, requested)
 }

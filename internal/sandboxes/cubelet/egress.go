@@ -33,16 +33,16 @@ func (c *Cubelet) openEgress(subnet netip.Prefix, ports []uint16, plane []netip.
 }
 
 // attach gives the egress proxy and the egress log the policy of e.
-func (c *Cubelet) attach(ctx context.Context, e journal.Entry) error {
-	return c.egress.Attach(ctx, egress.Sandbox{Network: e.Network, Dir: c.journal.Path(e.BoxID()), Policy: c.egressPolicies(e)[e.Network], Secrets: e.Secrets})
+func (env *environment) attach(ctx context.Context, e journal.Entry) error {
+	return env.egress.Attach(ctx, egress.Sandbox{Network: e.Network, Dir: env.journal.Path(e.BoxID()), Policy: env.egressPolicies(e)[e.Network], Secrets: e.Secrets})
 }
 
 // permit opens the network of a sandbox that is starting.
-func (c *Cubelet) permit(ctx context.Context, e journal.Entry) error {
-	if err := c.attach(ctx, e); err != nil {
+func (env *environment) permit(ctx context.Context, e journal.Entry) error {
+	if err := env.attach(ctx, e); err != nil {
 		return err
 	}
-	return c.nets.Permit(ctx, c.egressPolicies(e))
+	return env.nets.Permit(ctx, env.egressPolicies(e))
 }
 
 // setSecrets replaces the secrets of a sandbox in any state, if they belong to its current policy. It
@@ -52,40 +52,29 @@ func (c *Cubelet) setSecrets(ctx context.Context, id string, revision int64, sec
 	if err != nil || secrets == nil {
 		return false, err
 	}
-	if e, _, _ := c.observe(s); revision != e.NetworkRevision {
+	if e, _, _ := s.observe(); revision != e.NetworkRevision {
 		return false, nil
 	}
 	s.spec.Secrets.Offer(revision, secrets)
 	if err := c.egress.Refresh(ctx, s.spec.Secrets); err != nil {
 		return false, fault.Wrap(fault.RuntimeFailed, err, "secrets of sandbox %s", id)
 	}
-	c.trustSoon(s) // it may have started without them
+	s.trustSoon() // it may have started without them
 	return true, nil
 }
 
 // PrepareSecrets stores the secrets for the resume of a sandbox.
 func (c *Cubelet) PrepareSecrets(id string, secrets *hostpb.EgressSecrets) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s := c.sandboxes[id]; s != nil && s.state == paused {
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	if s := c.ledger.sandboxes[id]; s != nil && s.state == paused {
 		s.spec.Secrets.Offer(s.status.NetworkRevision, secrets)
 	}
 }
 
-// heldSecretsLocked returns roleapi.HostStatusRequest.Secrets.
-func (c *Cubelet) heldSecretsLocked() map[string]int64 {
-	held := map[string]int64{}
-	for _, s := range c.sandboxes {
-		if s.state == running && s.status.Injects() {
-			held[s.id] = s.spec.Secrets.Current().GetVersion()
-		}
-	}
-	return held
-}
-
 // installCA makes the guest of s trust the tenant's CA, if the host has it. That is needed once in each
 // generation, because a guest then resets its variables. The caller holds s.opMu.
-func (c *Cubelet) installCA(ctx context.Context, s *Instance) error {
+func (s *Runner) installCA(ctx context.Context) error {
 	ca := s.spec.Secrets.Current().GetCaCert()
 	if len(ca) == 0 || s.trustsCA {
 		return nil
@@ -104,48 +93,48 @@ func (c *Cubelet) installCA(ctx context.Context, s *Instance) error {
 		err = s.guest.Init(ctx, guestclient.Settings{EnvVars: envs})
 	}
 	if s.trustsCA = err == nil; err != nil && !errors.Is(err, context.Canceled) {
-		c.log.WarnContext(ctx, "failed to install the egress proxy's CA in the sandbox", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+		s.env.log.WarnContext(ctx, "failed to install the egress proxy's CA in the sandbox", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
 	return err
 }
 
 // trustAtStart is installCA for a sandbox that is starting. A failure ends a create, but must not keep
 // a user from the files of a paused sandbox.
-func (c *Cubelet) trustAtStart(ctx context.Context, s *Instance) error {
+func (s *Runner) trustAtStart(ctx context.Context) error {
 	if !s.status.Injects() {
 		return nil
 	}
-	if err := c.timed(s, "trust", func() error { return c.installCA(ctx, s) }); err != nil {
+	if err := s.timed("trust", func() error { return s.installCA(ctx) }); err != nil {
 		if s.source == nil || !s.source.Paused {
 			return fault.Wrap(fault.RuntimeFailed, err, "installing the egress proxy's CA in sandbox %s", s.id)
 		}
-		c.trustSoon(s)
+		s.trustSoon()
 	}
 	return nil
 }
 
 // trustSoon repeats installCA in the background, until it succeeds or s stops.
-func (c *Cubelet) trustSoon(s *Instance) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closing || s.trusting {
+func (s *Runner) trustSoon() {
+	s.ledger.Lock()
+	defer s.ledger.Unlock()
+	if s.ledger.closing || s.trusting {
 		return
 	}
 	s.trusting = true
 	try := func(ctx context.Context) (finished bool) {
 		s.opMu.Lock()
 		defer s.opMu.Unlock()
-		_, current, _ := c.observe(s)
-		finished = current == paused || current == running && c.installCA(ctx, s) == nil
-		c.mu.Lock()
-		defer c.mu.Unlock()
+		_, current, _ := s.observe()
+		finished = current == paused || current == running && s.installCA(ctx) == nil
+		s.ledger.Lock()
+		defer s.ledger.Unlock()
 		s.trusting = !finished
 		return finished
 	}
-	c.wg.Go(func() {
+	s.env.wg.Go(func() {
 		ctx, cancel := context.WithCancel(s.alive)
 		defer cancel()
-		defer context.AfterFunc(c.baseCtx, cancel)()
+		defer context.AfterFunc(s.env.baseCtx, cancel)()
 		for delays := backoff.New(time.Second, 10*time.Minute); !try(ctx); {
 			if delays.Wait(ctx) != nil {
 				return
@@ -160,6 +149,6 @@ func (c *Cubelet) EgressLog(ctx context.Context, id string) (*hostpb.GetEgressLo
 	if err != nil {
 		return nil, err
 	}
-	e, _, _ := c.observe(s)
+	e, _, _ := s.observe()
 	return c.egress.Log(ctx, e.Network, c.journal.Path(e.BoxID())), nil
 }

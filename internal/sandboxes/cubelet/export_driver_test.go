@@ -6,6 +6,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
 // Background jobs read a sandbox's driver without a lock, so a test cannot replace it. Instead, each
@@ -13,8 +14,8 @@ import (
 func init() {
 	for name, kind := range driverKinds {
 		open := kind.open
-		kind.open = func(c *Cubelet, dir string) (driver, error) {
-			d, err := open(c, dir)
+		kind.open = func(env *environment, dir string) (runtime.Driver, error) {
+			d, err := open(env, dir)
 			switch d := d.(type) {
 			case *runsc.Driver:
 				return hookedRunsc{d}, err
@@ -37,9 +38,9 @@ type driverHooks struct {
 var hooksByBox sync.Map
 
 func (c *Cubelet) setHooks(id string, h driverHooks) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s := c.sandboxes[id]
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	s := c.ledger.sandboxes[id]
 	h.current = func() bool { now, _ := c.Find(id); return now == s }
 	hooksByBox.Store(s.box.ID, h)
 }

@@ -21,15 +21,15 @@ func (c *Cubelet) Revision() int64 { return c.Usage().GetRevision() }
 
 // ExhaustRevisions uses up the revisions that admission needs.
 func (c *Cubelet) ExhaustRevisions() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.revision.next = c.revision.limit - revisionSpare + 1
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	c.ledger.revision.next = c.ledger.revision.limit - revisionSpare + 1
 }
 
 // Warm returns the number of idle warm sandboxes.
 func (c *Cubelet) Warm() (n int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
 	for _, count := range c.warm.countLocked() {
 		n += count
 	}
@@ -41,9 +41,9 @@ func (c *Cubelet) Standbys() int { return int(c.warm.standbys()) }
 
 // WarmKernels returns the kernel PIDs of all warm sandboxes.
 func (c *Cubelet) WarmKernels() (pids []int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, w := range c.warm.instances {
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	for _, w := range c.ledger.pooled {
 		pids = append(pids, w.status.Kernel.PID)
 	}
 	return pids
@@ -68,22 +68,22 @@ func (c *Cubelet) TakeAddresses() (release func()) {
 
 // WrittenBytes returns the disk space that a sandbox has of its own.
 func (c *Cubelet) WrittenBytes(id string) int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.sandboxes[id].writtenBytes()
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	return c.ledger.sandboxes[id].writtenBytes()
 }
 
 // Group returns the cgroup of a sandbox.
 func (c *Cubelet) Group(id string) *cgroup.Group {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.sandboxes[id].group
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	return c.ledger.sandboxes[id].group
 }
 
 // SkipWarmBackoff lets the next warm sandbox start at once.
 func (c *Cubelet) SkipWarmBackoff() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
 	c.warm.notBefore = time.Time{}
 }
 
@@ -93,30 +93,30 @@ func (c *Cubelet) HoldRefill() { c.warm.delayRefill(time.Hour) }
 // HideKernel makes the kernel of a sandbox look dead while its watcher still
 // waits, as in the moment after a crash.
 func (c *Cubelet) HideKernel(id string) (restore func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s := c.sandboxes[id]
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	s := c.ledger.sandboxes[id]
 	kernel := s.status.Kernel
 	s.status.Kernel.StartTime = "never"
 	return func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
+		c.ledger.Lock()
+		defer c.ledger.Unlock()
 		s.status.Kernel = kernel
 	}
 }
 
 // KernelPID returns the process that is the kernel of a sandbox.
 func (c *Cubelet) KernelPID(id string) int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.sandboxes[id].status.Kernel.PID
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	return c.ledger.sandboxes[id].status.Kernel.PID
 }
 
 // FromCheckpoint reports whether a sandbox started from a checkpoint.
 func (c *Cubelet) FromCheckpoint(id string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	source := c.sandboxes[id].source
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	source := c.ledger.sandboxes[id].source
 	return source != nil && source.Cached
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/layer"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
@@ -20,7 +19,7 @@ import (
 // with all changes applied, without the files that Paddock adds. A running sandbox is frozen only
 // while its changes are copied.
 func (c *Cubelet) ExportRoot(ctx context.Context, sandboxID, snapshotID string, w io.Writer) (err error) {
-	draft := c.snapshots.ExportPath()
+	draft := c.ledger.snapshots.ExportPath()
 	artifact, err := c.exportLayer(ctx, sandboxID, snapshotID, draft)
 	defer func() { err = errors.Join(err, ignore.NotExist(os.Remove(draft))) }()
 	if err != nil {
@@ -45,13 +44,13 @@ func (c *Cubelet) ExportRoot(ctx context.Context, sandboxID, snapshotID string, 
 
 // sourceLog returns the log of the sandbox that an export comes from, or "" if that is gone.
 func (c *Cubelet) sourceLog(sandboxID, snapshotID string) string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if snap, ok := c.snapshots.GetLocked(snapshotID); ok && snap.ReadyLocked() {
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	if snap, ok := c.ledger.snapshots.GetLocked(snapshotID); ok && snap.ReadyLocked() {
 		sandboxID = snap.SandboxID
 	}
-	if s, ok := c.sandboxes[sandboxID]; ok {
-		return filepath.Join(c.boxDir(s), "log")
+	if s, ok := c.ledger.sandboxes[sandboxID]; ok {
+		return filepath.Join(s.boxDir(), "log")
 	}
 	return ""
 }
@@ -65,7 +64,7 @@ func isPlatformPath(name string) bool {
 // base artifact.
 func (c *Cubelet) exportLayer(ctx context.Context, sandboxID, snapshotID, path string) (artifact string, err error) {
 	if snapshotID != "" {
-		return c.snapshots.LinkLayer(snapshotID, path)
+		return c.ledger.snapshots.LinkLayer(snapshotID, path)
 	}
 	s, err := c.Find(sandboxID)
 	if err != nil {
@@ -73,8 +72,7 @@ func (c *Cubelet) exportLayer(ctx context.Context, sandboxID, snapshotID, path s
 	}
 	s.opMu.Lock()
 	defer s.opMu.Unlock()
-	e, current, replaced := c.observe(s)
-	differ, ok := s.driver.(runtime.Differ)
+	e, current, replaced := s.observe()
 	switch {
 	case replaced:
 		return "", fault.New(fault.SandboxGone, "sandbox %s has moved to a newer generation or is being deleted", s.id)
@@ -82,17 +80,14 @@ func (c *Cubelet) exportLayer(ctx context.Context, sandboxID, snapshotID, path s
 		err = os.Link(c.saved.Source(s.box.ID, e.Saved).LayerPath(), path)
 	case current != running:
 		return "", fault.New(fault.SandboxNotReady, "sandbox %s is %s %s", s.id, current, s.reason)
-	case !ok:
-		return "", fault.New(fault.Unsupported, "sandbox %s: its driver cannot export file changes", s.id)
+	case !s.can.SavesFiles:
+		return "", s.can.Refuse("commits")
 	default:
-		if err := runtime.Lacks(s.driver, "commits"); err != nil {
-			return "", err
-		}
 		var limit int64
 		if limit, err = s.stateWriter().CheckSpace(filepath.Dir(path), false); err != nil {
 			return "", err
 		}
-		err = c.whileFrozen(ctx, s, func(ctx context.Context) error { return s.stateWriter().WriteLayer(ctx, differ, path, limit) })
+		err = s.whileFrozen(ctx, func(ctx context.Context) error { return s.stateWriter().WriteLayer(ctx, path, limit) })
 	}
 	if errors.Is(err, fault.Unsupported) {
 		return "", err
@@ -103,17 +98,13 @@ func (c *Cubelet) exportLayer(ctx context.Context, sandboxID, snapshotID, path s
 	return e.ArtifactID, nil
 }
 
-// whileFrozen runs do with s frozen, if its driver can freeze. The caller holds s.opMu.
-func (c *Cubelet) whileFrozen(ctx context.Context, s *Instance, do func(context.Context) error) error {
-	freezer, ok := s.driver.(runtime.Freezer)
-	if !ok {
-		return do(ctx)
-	}
+// whileFrozen runs do with s frozen. The caller holds s.opMu.
+func (s *Runner) whileFrozen(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := s.WithLifetime(ctx)
 	defer cancel()
-	err := freezer.Freeze(ctx, s.box.ID)
+	err := s.driver.Freeze(ctx, s.box.ID)
 	if err == nil {
 		err = do(ctx)
 	}
-	return errors.Join(err, c.thaw(ctx, s))
+	return errors.Join(err, s.thaw(ctx))
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/sysstat"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
@@ -15,9 +14,6 @@ import (
 // Reported is closed when the master has accepted this process's first heartbeat. Until then the
 // master shows the host as its previous process left it, or as not ready.
 func (c *Cubelet) Reported() <-chan struct{} { return c.reported }
-
-// heartbeatSoon triggers an early heartbeat.
-func (c *Cubelet) heartbeatSoon() { c.heartbeatNow.Fire() }
 
 // applyHeartbeat applies the master's response to a heartbeat.
 func (c *Cubelet) applyHeartbeat(ctx context.Context, sent roleapi.HostStatusRequest, response roleapi.HostStatusAnswer) {
@@ -39,15 +35,20 @@ func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
 	if err != nil {
 		return roleapi.HostRegisterRequest{}, err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.refreshDiskLocked()
+	can := map[string]host.DriverCapabilities{}
+	for _, name := range l.Drivers {
+		can[name] = c.capabilities(name).DriverCapabilities
+	}
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	c.ledger.refreshDiskLocked()
 	return roleapi.HostRegisterRequest{
 		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(), Restore: restore,
-		Capacity: physical, Allocatable: c.allocatable, Version: c.version, Revision: c.revision.next, HostOrigin: c.originLocked(artifacts),
+		Capacity: physical, Allocatable: c.ledger.allocatable, Version: c.version, Revision: c.ledger.revision.next, HostOrigin: c.originLocked(artifacts),
 		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true, EgressProxy: true, RunscCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverRunsc),
 		MicroVMCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverMicroVM),
-		VolumeDrivers:       slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return runtime.Lacks(c.drivers[name], "volumes") != nil }),
+		VolumeDrivers:       slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return !can[name].Volumes }),
+		DriverCapabilities:  can, Guest: c.guests.Current(),
 	}, nil
 }
 
@@ -63,16 +64,16 @@ func (c *Cubelet) heartbeatRequest() (roleapi.HostStatusRequest, error) {
 	if err := c.nets.RulesError(); err != nil {
 		request.Ready, request.Reason = false, err.Error()
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.bumpRevisionLocked() // lets the master order heartbeats
-	c.refreshDiskLocked()
-	allocatable := c.allocatable
-	request.Revision, request.Allocated, request.Allocatable, request.QuotaRevision = c.revision.next, c.usedLocked(), &allocatable, c.quota.Revision
-	request.Creating, request.CreateLimit, request.MaxSandboxes = c.creatingLocked(), c.createLimit, allocatable.Slots
-	request.Secrets, request.HostOrigin = c.heldSecretsLocked(), c.originLocked(artifacts)
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	c.ledger.bumpRevisionLocked() // lets the master order heartbeats
+	c.ledger.refreshDiskLocked()
+	allocatable := c.ledger.allocatable
+	request.Revision, request.Allocated, request.Allocatable, request.QuotaRevision = c.ledger.revision.next, c.ledger.usedLocked(), &allocatable, c.ledger.quota.Revision
+	request.Creating, request.CreateLimit, request.MaxSandboxes = c.ledger.creatingLocked(), c.ledger.createLimit, allocatable.Slots
+	request.Secrets, request.HostOrigin = c.ledger.heldSecretsLocked(), c.originLocked(artifacts)
 	request.Warm, request.KeepWarm = c.warm.countLocked(), c.cfg.Cubelet.Warm.Names()
-	for _, s := range c.sandboxes {
+	for _, s := range c.ledger.sandboxes {
 		if s.reserved {
 			request.Sandboxes++
 		}

@@ -39,7 +39,7 @@ func (c *Cubelet) Install(ctx context.Context, link *statelink.Link, r *hostpb.S
 	if err != nil {
 		return err
 	}
-	in := &install{c: c, request: r, state: state, draft: c.snapshots.ExportPath(), paths: map[*hostpb.StateFile]string{}}
+	in := &install{c: c, request: r, state: state, draft: c.ledger.snapshots.ExportPath(), paths: map[*hostpb.StateFile]string{}}
 	in.transfer = transfer{ids: []string{state.GetId()}, writes: true, abort: link.Abort, artifact: state.GetArtifactId()}
 	if err := in.parse(); err != nil {
 		return err
@@ -66,15 +66,15 @@ func (in *install) stateDraft() string { return filepath.Join(in.draft, "state")
 // admitLocked reserves disk space, unless the host has the state already.
 func (in *install) admitLocked() (work bool, _ error) {
 	c, id, node := in.c, in.state.GetId(), in.c.cfg.Cubelet.NodeID
-	if i := slices.IndexFunc(in.ids, c.tombstones.has); i >= 0 {
+	if i := slices.IndexFunc(in.ids, c.ledger.tombstones.has); i >= 0 {
 		return false, fault.New(fault.StateConflict, "%s was deleted from host %s", in.ids[i], node)
 	}
-	if snap, ok := c.snapshots.GetLocked(id); ok && snap.ReadyLocked() {
+	if snap, ok := c.ledger.snapshots.GetLocked(id); ok && snap.ReadyLocked() {
 		return false, nil
 	} else if ok {
 		return false, fault.New(fault.SnapshotNotReady, "snapshot %s is being saved or deleted on host %s", id, node)
 	}
-	if err := c.checkGenerationLocked(id, in.request.GetGeneration()); err != nil || in.repeatsLocked() {
+	if err := c.ledger.checkGenerationLocked(id, in.request.GetGeneration()); err != nil || in.repeatsLocked() {
 		return false, err
 	}
 	if err := in.planLocked(); err != nil || len(in.paths) == 0 {
@@ -83,17 +83,17 @@ func (in *install) admitLocked() (work bool, _ error) {
 	if err := in.checkArtifact(); err != nil {
 		return false, err
 	}
-	used := c.usedLocked().DiskBytes
-	c.reclaimDiskLocked(used+in.bytes, in.artifact)
-	if free := c.allocatable.DiskBytes - used; in.bytes > free {
-		return false, c.withUsageLocked(fault.New(fault.InsufficientCapacity, "%s needs %d MiB of disk; host %s has %d MiB free", id, in.bytes>>20, node, max(free, 0)>>20))
+	used := c.ledger.usedLocked().DiskBytes
+	c.ledger.reclaimDiskLocked(used+in.bytes, in.artifact)
+	if free := c.ledger.allocatable.DiskBytes - used; in.bytes > free {
+		return false, c.ledger.withUsageLocked(fault.New(fault.InsufficientCapacity, "%s needs %d MiB of disk; host %s has %d MiB free", id, in.bytes>>20, node, max(free, 0)>>20))
 	}
 	return true, nil
 }
 
 // repeatsLocked reports whether an earlier call has installed the same sandbox.
 func (in *install) repeatsLocked() bool {
-	s := in.c.sandboxes[in.state.GetId()]
+	s := in.c.ledger.sandboxes[in.state.GetId()]
 	for _, id := range in.ids[1:] {
 		if same, _ := in.c.compareVolumeLocked(id, in.request.GetVolumeGenerations()[id]); !same { // planLocked reports the error
 			return false
@@ -119,13 +119,13 @@ func (in *install) planLocked() error {
 		if err != nil {
 			return err
 		}
-		if holder := in.c.volumeHolderLocked(id); holder != "" && holder != in.state.GetId() && (!same || in.sandbox != nil) {
-			return in.c.checkVolumeFreeLocked(id)
+		if holder := in.c.ledger.volumeHolderLocked(id); holder != "" && holder != in.state.GetId() && (!same || in.sandbox != nil) {
+			return in.c.ledger.checkVolumeFreeLocked(id)
 		}
 		if same { // it may have newer writes
 			delete(in.paths, f)
 		} else {
-			in.bytes += max(data, size-in.c.volumeSizes[id])
+			in.bytes += max(data, size-in.c.ledger.volumeSizes[id])
 		}
 	}
 	if in.sandbox != nil {
@@ -156,7 +156,7 @@ func (in *install) commit(ctx context.Context) error {
 	}
 	switch {
 	case in.snapshot != nil:
-		return in.c.snapshots.Install(in.snapshot, in.stateDraft())
+		return in.c.ledger.snapshots.Install(in.snapshot, in.stateDraft())
 	case in.sandbox != nil:
 		return in.commitSandbox(ctx, *in.sandbox)
 	}
@@ -185,9 +185,9 @@ func (in *install) commitSandbox(ctx context.Context, e journal.Entry) error {
 	if err := atomicfile.SyncDir(c.journal.Dir); err != nil {
 		return errors.Join(err, c.journal.Remove(e.ID))
 	}
-	s := c.newInstance(e)
+	s := c.newRunner(e, starting)
 	close(s.started)
-	c.recoverPaused(s)
+	s.recoverPaused()
 	return nil
 }
 
@@ -199,9 +199,9 @@ func (in *install) commitVolumes() error {
 			if err := c.volumes.Install(id, in.paths[f], in.request.GetVolumeGenerations()[id]); err != nil {
 				return err
 			}
-			c.mu.Lock()
-			c.volumeSizes[id], _ = index.Size()
-			c.mu.Unlock()
+			c.ledger.Lock()
+			c.ledger.volumeSizes[id], _ = index.Size()
+			c.ledger.Unlock()
 		}
 	}
 	return nil

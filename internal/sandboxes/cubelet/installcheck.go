@@ -66,7 +66,7 @@ func (in *install) parseSandbox() error {
 	e = e.Portable()
 	e.Generation, e.Installed = in.request.GetGeneration(), in.request.GetName()
 	if in.request.GetFilesOnly() {
-		in.withMemory, e.Saved.WithMemory, e.Saved.Runtime = false, false, ""
+		in.withMemory, e.Saved.WithMemory, e.Saved.Runtime, e.Saved.Guest = false, false, "", ""
 	}
 	for _, m := range e.Volumes {
 		in.ids = append(in.ids, m.ID)

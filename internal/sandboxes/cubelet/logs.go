@@ -24,10 +24,10 @@ func (c *Cubelet) ReadLogs(ctx context.Context, id string, tail int, follow bool
 	if tail < 0 {
 		return fault.New(fault.InvalidInput, "logs of sandbox %s: the number of lines must not be negative, got %d", id, tail)
 	}
-	exit := c.startExit(ctx, s) // query first, so that the guest's exit line is in the file
-	c.mu.Lock()
+	exit := s.startExit(ctx) // query first, so that the guest's exit line is in the file
+	c.ledger.Lock()
 	path := s.box.Log
-	c.mu.Unlock()
+	c.ledger.Unlock()
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil // nothing was written yet

@@ -40,7 +40,7 @@ func (f *fixture) createWithNote() string {
 func (f *fixture) mustResumeFromFiles(id string, generation int64) {
 	f.t.Helper()
 	runtimetest.Eventually(f.t, "it is paused", func() bool { s, _ := f.get(id); return s.GetKeptBytes() > 0 && s.GetIp() == "" })
-	check(f.t, f.cube.Resume(f.ctx(), id, generation, true))
+	check(f.t, f.cube.Resume(f.ctx(), id, generation, true, false))
 	f.mustHaveNote(id, "precious")
 }
 
@@ -109,7 +109,7 @@ func TestMicroVMBootsWithoutUsableBootedTemplate(t *testing.T) {
 	tier.Long(t)
 	f := newVMFixture(t).open().withImage()
 	f.delete(f.create(request()).GetSandboxId())
-	flipBit(t, f.glob("microvm", "booted", "*", "memory.img")[0])
+	flipBit(t, f.glob("prepared", "booted-*", "memory.img")[0])
 	for _, restores := range []bool{false, true} {
 		if id := f.createWithNote(); strings.Contains(f.qemuFile(id, "cmdline"), "-incoming") != restores {
 			t.Errorf("restored: want %v", restores)

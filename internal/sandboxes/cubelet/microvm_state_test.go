@@ -38,7 +38,7 @@ func vmCreatesRestore(t *testing.T, f *fixture) {
 	for range 2 {
 		s := f.create(request())
 		id := s.GetSandboxId()
-		if maps := f.qemuFile(id, "maps"); !regexp.MustCompile(`rw-p .*/booted/\w+/memory.img`).MatchString(maps) {
+		if maps := f.qemuFile(id, "maps"); !regexp.MustCompile(`rw-p .*/booted-\w+/memory.img`).MatchString(maps) {
 			t.Error("the sandbox does not map a booted template")
 		}
 		for _, path := range []string{"/proc/sys/kernel/random/uuid", "/proc/sys/kernel/random/boot_id", "/proc/sys/kernel/hostname", "/etc/hosts"} {

@@ -125,7 +125,7 @@ func TestMicroVMWarmPool(t *testing.T) {
 	f.delete(id)
 	f.delete(larger.GetSandboxId())
 	f.drainWarmPool()
-	runtimetest.Eventually(t, "the booted templates go with their artifact", func() bool { return len(f.glob("microvm", "booted", "*")) == 0 })
+	runtimetest.Eventually(t, "the booted templates go with their artifact", func() bool { return len(f.glob("prepared", "booted-*")) == 0 })
 }
 
 func (f *fixture) glob(parts ...string) []string {

@@ -44,9 +44,9 @@ func (c *Cubelet) warnAboutFirewalls(ctx context.Context) {
 }
 
 // rulesFault rejects new sandboxes while the nftables rules cannot be restored.
-func (c *Cubelet) rulesFault() error {
-	if err := c.nets.RulesError(); err != nil {
-		return fault.Wrap(fault.NetworkRulesLost, err, "host %s", c.cfg.Cubelet.NodeID)
+func (env *environment) rulesFault() error {
+	if err := env.nets.RulesError(); err != nil {
+		return fault.Wrap(fault.NetworkRulesLost, err, "host %s", env.cfg.Cubelet.NodeID)
 	}
 	return nil
 }

@@ -76,7 +76,7 @@ func (o *origin) store(m host.Mark) error {
 func (c *Cubelet) Machine() host.Machine { return c.origin.machine }
 
 func (c *Cubelet) originLocked(artifacts []string) roleapi.HostOrigin {
-	hasData := len(c.sandboxes)+len(c.volumeSizes)+len(artifacts) > 0 || c.snapshots.BytesLocked() > 0
+	hasData := len(c.ledger.sandboxes)+len(c.ledger.volumeSizes)+len(artifacts) > 0 || c.ledger.snapshots.BytesLocked() > 0
 	return roleapi.HostOrigin{Machine: c.origin.machine, Mark: c.origin.mark, HasData: hasData}
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
 const (
@@ -38,18 +37,17 @@ func (c *Cubelet) pauseAll() {
 	began := time.Now()
 	var group errgroup.Group
 	group.SetLimit(4)
-	all := c.instances()
+	all := c.ledger.runners()
 	budget := &diskbudget.Pauses{Dir: c.dir, Needs: map[string]int64{}}
 	memory := map[string]int64{}
 	for _, s := range all {
-		size := c.footprintOf(s)
+		size := s.footprintIfRunning()
 		budget.Needs[s.id], memory[s.id] = size.files, size.image()
 	}
 	for _, s := range all {
 		group.Go(func() error {
 			defer budget.Done(s.id)
-			_, canSaveMemory := s.driver.(runtime.Checkpointer)
-			if canSaveMemory && time.Since(began) < pauseAllMemoryTime && budget.Add(s.id, memory[s.id]) && c.pauseForStop(ctx, s.id, true) == nil {
+			if s.can.SavesMemory && time.Since(began) < pauseAllMemoryTime && budget.Add(s.id, memory[s.id]) && c.pauseForStop(ctx, s.id, true) == nil {
 				return nil
 			}
 			if err := c.pauseForStop(ctx, s.id, false); err != nil {
@@ -61,17 +59,17 @@ func (c *Cubelet) pauseAll() {
 	_ = group.Wait() // failures are logged above
 }
 
-// footprintOf returns zero unless s runs. It does not wait for the sandbox.
-func (c *Cubelet) footprintOf(s *Instance) footprint {
+// footprintIfRunning returns zero unless s runs. It does not wait for the sandbox.
+func (s *Runner) footprintIfRunning() footprint {
 	// It does not take s.opMu, because a slow transition would delay every other pause.
-	c.mu.Lock()
+	s.ledger.Lock()
 	if s.state != running {
-		c.mu.Unlock()
+		s.ledger.Unlock()
 		return footprint{}
 	}
-	view := &Instance{immutable: s.immutable, guarded: s.guarded}
+	view := &Runner{immutable: s.immutable, guarded: s.guarded}
 	view.box, view.group = s.box, s.group
-	c.mu.Unlock()
+	s.ledger.Unlock()
 	return view.footprint(0)
 }
 
@@ -80,22 +78,23 @@ func (c *Cubelet) footprintOf(s *Instance) footprint {
 func (c *Cubelet) pauseForStop(ctx context.Context, id string, withMemory bool) error {
 	const reason = "the host shut down"
 	for ctx.Err() == nil {
-		c.mu.Lock()
-		s, t := c.sandboxes[id], c.transitions[id]
+		c.ledger.Lock()
+		s, t := c.ledger.sandboxes[id], c.ledger.transitions[id]
 		if t != nil {
-			c.mu.Unlock()
+			c.ledger.Unlock()
 			_ = t.wait(ctx) // its caller gets the result
 			continue
 		}
 		if s == nil || s.state != running {
-			c.mu.Unlock()
+			c.ledger.Unlock()
 			return nil
 		}
-		t = c.beginTransitionLocked(s, journal.Pausing, s.status.Generation)
-		s.state, s.reason = pausing, reason
-		c.mu.Unlock()
+		t = c.ledger.beginTransitionLocked(s, journal.Pausing, s.status.Generation)
+		s.stepLocked(onPause)
+		s.reason = reason
+		c.ledger.Unlock()
 		deadline, _ := ctx.Deadline()
-		c.runTransition(ctx, s, t, time.Until(deadline), func(ctx context.Context) error { return c.pause(ctx, s, t.generation, withMemory, reason) })
+		c.runTransition(ctx, s, t, time.Until(deadline), func(ctx context.Context) error { return s.pause(ctx, t.generation, withMemory, reason) })
 		return t.wait(ctx)
 	}
 	return ctx.Err()

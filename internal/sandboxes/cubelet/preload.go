@@ -16,16 +16,16 @@ const preloadInput = "/.paddock/preload"
 // impossible or not worth its cost now.
 func (c *Cubelet) Preload(ctx context.Context, id string, input io.Reader, onlyIfShared bool) error {
 	var done <-chan error
-	c.mu.Lock()
-	if s, ok := c.sandboxes[id]; ok && (!onlyIfShared || c.sharesPreloadLocked(s)) && c.checkpoints.WantPreloadLocked(s.entry(), s.source) {
-		done = c.beginCheckpointLocked(s.entry(), func(ctx context.Context, w *Instance) error {
+	c.ledger.Lock()
+	if s, ok := c.ledger.sandboxes[id]; ok && (!onlyIfShared || c.ledger.sharesPreloadLocked(s)) && c.checkpoints.WantPreloadLocked(s.entry(), s.source) {
+		done = c.beginCheckpointLocked(s.entry(), func(ctx context.Context, w *Runner) error {
 			if _, err := w.guest.WriteFile(ctx, &hostpb.WriteFileTarget{Path: preloadInput}, "", input); err != nil {
 				return err
 			}
 			return w.guest.Check(ctx, []string{guestPath, "preload", preloadInput})
 		})
 	}
-	c.mu.Unlock()
+	c.ledger.Unlock()
 	if done == nil {
 		return nil
 	}
@@ -38,13 +38,4 @@ func (c *Cubelet) Preload(ctx context.Context, id string, input io.Reader, onlyI
 		}
 		return nil
 	}
-}
-
-func (c *Cubelet) sharesPreloadLocked(s *Instance) bool {
-	for _, other := range c.sandboxes {
-		if other != s && other.reserved && !other.removing && other.spec.PreloadKey == s.spec.PreloadKey {
-			return true
-		}
-	}
-	return false
 }

@@ -15,52 +15,52 @@ import (
 )
 
 // quotaFile stores the quota, so that it applies after a restart before the master responds.
-func (c *Cubelet) quotaFile() string { return filepath.Join(c.dir, "quota.json") }
+func (l *ledger) quotaFile() string { return filepath.Join(l.dir, "quota.json") }
 
 // openQuota applies the quota that an earlier process stored.
-func (c *Cubelet) openQuota() error {
-	b, err := os.ReadFile(c.quotaFile())
+func (l *ledger) openQuota() error {
+	b, err := os.ReadFile(l.quotaFile())
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 	case err != nil:
 		return fault.Wrap(fault.DataDirUnusable, err, "quota")
 	default:
-		if err := json.Unmarshal(b, &c.quota); err != nil {
-			return fault.New(fault.DataDirUnusable, "%s is not a valid quota file: remove it, and the master will send the quota again", c.quotaFile())
+		if err := json.Unmarshal(b, &l.quota); err != nil {
+			return fault.New(fault.DataDirUnusable, "%s is not a valid quota file: remove it, and the master will send the quota again", l.quotaFile())
 		}
 	}
-	c.applyQuotaLocked()
+	l.applyQuotaLocked()
 	return nil
 }
 
 // applyQuotaLocked recomputes the admission limits. Existing sandboxes stay even if they exceed
 // them.
-func (c *Cubelet) applyQuotaLocked() {
-	c.allocatable, c.createLimit = c.quota.Apply(c.defaultAllocatable, int64(c.cfg.Cubelet.CreateConcurrency))
-	c.refreshDiskLocked()
+func (l *ledger) applyQuotaLocked() {
+	l.allocatable, l.createLimit = l.quota.Apply(l.defaultAllocatable, l.concurrency)
+	l.refreshDiskLocked()
 }
 
 // updateQuota stores a quota from the master and then applies it.
 func (c *Cubelet) updateQuota(ctx context.Context, q host.Quota) {
-	c.mu.Lock()
-	known := reflect.DeepEqual(q, c.quota)
-	c.mu.Unlock()
+	c.ledger.Lock()
+	known := reflect.DeepEqual(q, c.ledger.quota)
+	c.ledger.Unlock()
 	if known {
 		return
 	}
 	b, err := json.Marshal(q)
 	if err == nil {
-		err = durable.Replace(c.quotaFile(), b)
+		err = durable.Replace(c.ledger.quotaFile(), b)
 	}
 	if err != nil {
 		c.log.ErrorContext(ctx, "failed to store the quota; keeping the previous one", slog.Int64("quota_revision", q.Revision), slog.String("error", err.Error()))
 		return
 	}
-	c.mu.Lock()
-	c.quota = q
-	c.applyQuotaLocked()
-	c.bumpRevisionLocked()
-	c.mu.Unlock()
+	c.ledger.Lock()
+	c.ledger.quota = q
+	c.ledger.applyQuotaLocked()
+	c.ledger.bumpRevisionLocked()
+	c.ledger.Unlock()
 	c.log.InfoContext(ctx, "applied a new quota", slog.Int64("quota_revision", q.Revision))
 	c.heartbeatSoon()
 }

@@ -16,20 +16,20 @@ import (
 // create. A retry with the same generation joins the first call or returns its result. A failed
 // resume returns fault.ResumeFailed and leaves the sandbox paused; the saved state is removed only
 // after success.
-func (c *Cubelet) Resume(ctx context.Context, id string, generation int64, filesOnly bool) error {
-	c.awaitFinishing(ctx, id, generation)
+func (c *Cubelet) Resume(ctx context.Context, id string, generation int64, filesOnly, hostGuest bool) error {
+	c.ledger.awaitFinishing(ctx, id, generation)
 	for {
-		c.mu.Lock()
-		s, t, owner, err := c.requestTransitionLocked(id, journal.Resuming, generation, paused)
-		var n *Instance
+		c.ledger.Lock()
+		s, t, owner, err := c.ledger.requestTransitionLocked(id, journal.Resuming, generation, paused)
+		var n *Runner
 		if err == nil && owner && s.state == paused {
-			if n, err = c.admitNextLocked(s, journal.Resuming, generation); err != nil {
-				c.cancelTransitionLocked(s, t)
+			if n, err = c.admitNextLocked(s, journal.Resuming, generation, hostGuest); err != nil {
+				c.ledger.cancelTransitionLocked(s, t)
 			} else {
 				n.filesOnly = filesOnly
 			}
 		}
-		c.mu.Unlock()
+		c.ledger.Unlock()
 		if again, err := awaitEviction(ctx, err); again {
 			continue
 		} else if err != nil {
@@ -37,97 +37,93 @@ func (c *Cubelet) Resume(ctx context.Context, id string, generation int64, files
 		}
 		switch {
 		case n != nil:
-			c.runTransition(ctx, n, t, c.cfg.Cubelet.StartTimeout+n.spec.Probe.Limit()+n.transferTime(), func(ctx context.Context) error { return c.resume(ctx, s, n, fault.ResumeFailed) })
+			c.runTransition(ctx, n, t, c.cfg.Cubelet.StartTimeout+n.spec.Probe.Limit()+n.transferTime(), func(ctx context.Context) error { return s.resume(ctx, n, fault.ResumeFailed) })
 		case owner:
-			c.runTransition(ctx, s, t, saveTimeout, func(context.Context) error { return c.recordGeneration(s) })
+			c.runTransition(ctx, s, t, saveTimeout, func(context.Context) error { return s.recordGeneration() })
 		}
 		return t.wait(ctx)
 	}
 }
 
 // resume starts n from the saved state of s. If that fails, the sandbox stays paused.
-func (c *Cubelet) resume(ctx context.Context, s, n *Instance, code *fault.Code) error {
+func (s *Runner) resume(ctx context.Context, n *Runner, code *fault.Code) error {
 	n.opMu.Lock()
-	err := n.orDamage(c.restore(ctx, n))
+	err := n.orDamage(n.restore(ctx))
 	n.opMu.Unlock()
-	c.mu.Lock()
-	if err == nil && !n.removing {
-		n.state = running
+	s.ledger.Lock()
+	if err == nil && !n.removingLocked() {
+		n.stepLocked(onStarted)
 		close(n.started)
-		c.watch(n)
+		n.watch()
 		generation := n.status.Generation // a pause may write the status after the unlock
-		c.mu.Unlock()
-		c.measureSandbox(n)
-		c.log.InfoContext(ctx, "sandbox resumed", slog.String("sandbox_id", n.id), slog.Int64("generation", generation))
+		s.ledger.Unlock()
+		n.measure()
+		s.env.log.InfoContext(ctx, "sandbox resumed", slog.String("sandbox_id", n.id), slog.Int64("generation", generation))
 		n.opMu.Lock()
-		err := c.saved.Prune(n.box.ID, "")
+		err := s.env.saved.Prune(n.box.ID, "")
 		n.opMu.Unlock()
 		if err != nil {
-			c.log.WarnContext(ctx, "failed to remove old saved state; the next transition will retry", slog.String("sandbox_id", n.id), slog.String("error", err.Error()))
+			s.env.log.WarnContext(ctx, "failed to remove old saved state; the next transition will retry", slog.String("sandbox_id", n.id), slog.String("error", err.Error()))
 		}
 		return nil
 	}
-	if err == nil || n.removing {
+	if err == nil || n.removingLocked() {
 		close(n.started)
-		c.mu.Unlock()
+		s.ledger.Unlock()
 		return fault.Wrap(fault.SandboxGone, errors.Join(errDeleted, err), "sandbox %s", n.id)
 	}
-	c.mu.Unlock()
-	return c.revertToPaused(ctx, s, n, transitionError(ctx, code, n, savedstate.OrDiskFault(err)))
+	s.ledger.Unlock()
+	return s.revertToPaused(ctx, n, transitionError(ctx, code, n, savedstate.OrDiskFault(err)))
 }
 
-// restore boots n from its saved state. The caller holds n.opMu.
-func (c *Cubelet) restore(ctx context.Context, n *Instance) error {
-	n.source = c.saved.Source(n.box.ID, n.status.Saved)
-	n.source.Memory = n.source.Memory && !n.filesOnly
-	if err := c.boot(ctx, n); err != nil {
+// restore boots s from its saved state. The caller holds s.opMu.
+func (s *Runner) restore(ctx context.Context) error {
+	s.source = s.env.saved.Source(s.box.ID, s.status.Saved)
+	s.source.Memory = s.source.Memory && !s.filesOnly
+	if err := s.boot(ctx); err != nil {
 		return err
 	}
-	if err := c.initGuest(ctx, n); err != nil {
+	if err := s.initGuest(ctx); err != nil {
 		return err
 	}
-	c.mu.Lock()
-	n.status.Phase, n.status.Saved = "", nil
-	c.mu.Unlock()
-	if err := c.activate(ctx, n); err != nil {
+	s.update(func() { s.status.Phase, s.status.Saved = "", nil })
+	if err := s.activate(ctx); err != nil {
 		return err
 	}
-	return n.endHold(ctx)
+	return s.endHold(ctx)
 }
 
-// revertToPaused releases n, which failed to start, and replaces it with a paused instance that has
+// revertToPaused releases n, which failed to start, and replaces it with a paused runner that has
 // the saved state of s.
-func (c *Cubelet) revertToPaused(ctx context.Context, s, n *Instance, cause error) error {
-	c.mu.Lock()
+func (s *Runner) revertToPaused(ctx context.Context, n *Runner, cause error) error {
+	s.ledger.Lock()
 	e := s.entry() // n may have cleared its saved state
 	e.Generation, e.Failed, e.Phase = n.status.Generation, journal.NewFailure(n.status.Generation, cause), journal.Paused
 	e.Network, e.Released, e.Kernel = n.status.Network, n.status.Released, n.status.Kernel
 	n.status = e.Status
-	c.mu.Unlock()
-	c.retry(n, "failed to release the resources of a failed resume", func(ctx context.Context) error {
-		if err := c.release(ctx, n); err != nil {
+	s.ledger.Unlock()
+	n.retry("failed to release the resources of a failed resume", func(ctx context.Context) error {
+		if err := n.release(ctx); err != nil {
 			return err
 		}
 		n.opMu.Lock()
 		defer n.opMu.Unlock()
-		c.mu.Lock()
-		removing := n.removing
-		c.mu.Unlock()
-		if removing {
+		if _, ok := n.entryUnlessRemoving(); !ok {
 			return nil
 		}
 		e.Released, e.Kernel = true, runtime.Process{}
-		return c.journal.Put(e)
+		return s.env.journal.Put(e)
 	})
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	s.ledger.Lock()
+	defer s.ledger.Unlock()
 	defer close(n.started)
-	if n.removing {
+	if n.removingLocked() {
 		return cause
 	}
-	reverted := c.newInstance(e)
-	reverted.state, reverted.reserved, reverted.reason = paused, false, s.reason
+	reverted := s.env.newRunner(e, n.state)
+	reverted.stepLocked(onStartFailed)
+	reverted.reserved, reverted.reason = false, s.reason
 	close(reverted.started)
-	c.replaceLocked(n, reverted)
+	s.ledger.replaceLocked(n, reverted)
 	return cause
 }

@@ -24,7 +24,7 @@ const (
 )
 
 // revisionCounter orders the host's usage reports. It never decreases, even across restarts: the
-// file holds a limit that no revision has reached, and the next process starts there. Cubelet.mu
+// file holds a limit that no revision has reached, and the next process starts there. The ledger's lock
 // guards next and limit.
 type revisionCounter struct {
 	path        string
@@ -79,23 +79,9 @@ func (k *revisionCounter) extend(mu sync.Locker) error {
 	return nil
 }
 
-// bumpRevisionLocked records that the host's usage has changed.
-func (c *Cubelet) bumpRevisionLocked() { c.revision.next++ }
-
 // Usage returns the host's current allocation, with its revision.
 func (c *Cubelet) Usage() *hostpb.HostTruth {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.usageLocked()
-}
-
-func (c *Cubelet) usageLocked() *hostpb.HostTruth {
-	c.refreshDiskLocked()
-	t := &hostpb.HostTruth{Revision: c.revision.next, Allocated: protoResources(c.usedLocked()), Allocatable: protoResources(c.allocatable), Creating: int32(c.creatingLocked())}
-	for _, s := range c.sandboxes {
-		if s.reserved {
-			t.Sandboxes++
-		}
-	}
-	return t
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	return c.ledger.usageLocked()
 }

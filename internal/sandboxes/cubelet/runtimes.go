@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
@@ -40,18 +38,6 @@ type Runtime struct {
 }
 
 func runtimeStore(dir string) runsc.Store { return runsc.Store(filepath.Join(dir, "runtimes")) }
-
-// keepRuntime stores a copy of runsc, for the memory images that outlive its upgrade.
-func (c *Cubelet) keepRuntime() {
-	type storeUser interface {
-		UseStore(store runsc.Store, minFree int64) error
-	}
-	if d, ok := c.drivers[host.DriverRunsc].(storeUser); ok {
-		if err := d.UseStore(runtimeStore(c.dir), diskbudget.MinFree); err != nil {
-			c.log.Warn("failed to keep a copy of runsc, which saved memory needs after an upgrade; the next start retries", slog.String("error", err.Error()))
-		}
-	}
-}
 
 // Runtimes lists the versions of runsc that this machine has or needs. Its cubelet may be running.
 func Runtimes(cfg config.Config) ([]*Runtime, error) {

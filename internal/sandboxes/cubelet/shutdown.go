@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
 // StopReport summarizes what a shutdown did with the sandboxes.
@@ -19,55 +19,43 @@ type StopReport struct {
 
 // Stopped returns the shutdown's report, which is partial until Run returns.
 func (c *Cubelet) Stopped() StopReport {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
 	r := StopReport{Deleted: c.deletedAtStop}
-	r.Running, r.Paused = c.countSandboxesLocked()
+	r.Running, r.Paused = c.ledger.countSandboxesLocked()
 	return r
-}
-
-// countSandboxesLocked returns the number of running and of paused sandboxes.
-func (c *Cubelet) countSandboxesLocked() (active, saved int) {
-	for _, s := range c.sandboxes {
-		switch s.state {
-		case paused:
-			saved++
-		case running, pausing, resuming, rollingBack:
-			active++
-		}
-	}
-	return active, saved
 }
 
 // shutdown stops all background work and aborts the creates in progress.
 func (c *Cubelet) shutdown() error {
-	c.mu.Lock()
-	c.closing = true
-	c.mu.Unlock()
+	c.ledger.Lock()
+	c.ledger.closing = true
+	c.ledger.Unlock()
 	evictCtx, cancel := context.WithTimeout(context.Background(), terminateAllTimeout)
 	defer cancel()
 	c.warm.evict(evictCtx.Done(), "the host is shutting down", func(journal.Spec) bool { return true })
 	var err error
 	switch onStop := c.cfg.Cubelet.OnStop; {
-	case onStop == "pause", onStop == "keep" && c.holdsResources() && machineIsStopping():
+	case onStop == "pause", onStop == "keep" && c.ledger.holdsResources() && machineIsStopping():
 		c.pauseAll()
 	case onStop == "kill":
-		c.mu.Lock()
-		c.deletedAtStop, _ = c.countSandboxesLocked()
-		c.mu.Unlock()
+		c.ledger.Lock()
+		c.deletedAtStop, _ = c.ledger.countSandboxesLocked()
+		c.ledger.Unlock()
 		err = c.terminateAll()
 	}
 	c.cancelBase()
 	c.wg.Wait()
 	c.images.Wait()
+	err = errors.Join(err, c.prepared.Close(), c.guests.Close())
 	c.nets.Stop()
 	c.egress.Close()
-	if c.holdsResources() {
+	if c.ledger.holdsResources() {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
 	defer cancel()
-	err = errors.Join(err, c.mounts.Sweep(), c.nets.Close(ctx), c.cgroups.Remove(), c.eachDriver(driver.Close))
+	err = errors.Join(err, c.mounts.Sweep(), c.nets.Close(ctx), c.cgroups.Remove(), c.eachDriver(runtime.Driver.Close))
 	if sweepErr := c.roots.Sweep(func(string) bool { return false }); sweepErr != nil {
 		return errors.Join(err, sweepErr) // RemoveAll would delete files in the mounted directories
 	}
@@ -78,10 +66,10 @@ func (c *Cubelet) shutdown() error {
 func (c *Cubelet) terminateAll() error {
 	ctx, cancel := context.WithTimeout(context.Background(), terminateAllTimeout)
 	defer cancel()
-	var all []*Instance
-	for _, s := range c.instances() {
-		if !c.pausedAndReleased(s) {
-			all = append(all, c.terminate(s, "the host is shutting down", errDeleted))
+	var all []*Runner
+	for _, s := range c.ledger.runners() {
+		if !s.pausedAndReleased() {
+			all = append(all, s.terminate("the host is shutting down", errDeleted))
 		}
 	}
 	var errs []error
@@ -91,16 +79,4 @@ func (c *Cubelet) terminateAll() error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// pausedAndReleased reports whether s is paused and holds only its saved state.
-func (c *Cubelet) pausedAndReleased(s *Instance) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return s.state == paused && !s.reserved
-}
-
-// holdsResources reports whether any sandbox holds more than disk space.
-func (c *Cubelet) holdsResources() bool {
-	return slices.ContainsFunc(c.instances(), func(s *Instance) bool { return !c.pausedAndReleased(s) })
 }

@@ -21,9 +21,9 @@ func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory
 	if !statestore.IsSnapshotID(id) {
 		return nil, fault.New(fault.InvalidInput, "%q is not a valid snapshot ID", id)
 	}
-	c.mu.Lock()
-	snap, known := c.snapshots.GetLocked(id)
-	s, exists := c.sandboxes[sandboxID]
+	c.ledger.Lock()
+	snap, known := c.ledger.snapshots.GetLocked(id)
+	s, exists := c.ledger.sandboxes[sandboxID]
 	var err error
 	switch {
 	case known && (snap.SandboxID != sandboxID || snap.WithMemory != withMemory):
@@ -31,11 +31,11 @@ func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory
 	case known && snap.DeletedLocked():
 		err = fault.New(fault.SnapshotNotReady, "snapshot %s is being deleted", id)
 	case known:
-	case c.closing:
+	case c.ledger.closing:
 		err = fault.New(fault.HostUnreachable, "host %s is shutting down", c.cfg.Cubelet.NodeID)
 	case !exists:
 		err = fault.New(fault.SandboxNotFound, "sandbox %q on host %s", sandboxID, c.cfg.Cubelet.NodeID)
-	case s.removing || s.state == exited:
+	case s.removingLocked() || s.state == exited:
 		err = fault.New(fault.SandboxGone, "sandbox %s is %s: %s", s.id, s.state, s.reason)
 	case s.state != running && s.state != paused:
 		err = fault.New(fault.SandboxNotReady, "sandbox %s is %s", s.id, s.state)
@@ -44,13 +44,13 @@ func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory
 	case s.state == paused && withMemory && !s.status.Saved.WithMemory:
 		err = fault.New(fault.Unsupported, "sandbox %s was paused without its memory", s.id)
 	default:
-		snap = c.snapshots.BeginLocked(id, s.spec, withMemory, record)
+		snap = c.ledger.snapshots.BeginLocked(id, s.spec, withMemory, record)
 		if withMemory && clones > 0 {
 			snap.NoLayer = s.state == running && !c.saved.Autosaves // a clone's first autosave is the layer
-			c.expectClonesLocked(s.spec, clones)
+			c.warm.expectClonesLocked(s.entry(), clones)
 		}
 	}
-	c.mu.Unlock()
+	c.ledger.Unlock()
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory
 
 // takeSnapshot saves s as snap and publishes the result. It continues if the caller leaves, and fails
 // if the sandbox stops.
-func (c *Cubelet) takeSnapshot(ctx context.Context, s *Instance, snap *statestore.Snapshot) {
+func (c *Cubelet) takeSnapshot(ctx context.Context, s *Runner, snap *statestore.Snapshot) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout+s.transferTime())
 	defer cancel()
 	stopAfter := context.AfterFunc(c.baseCtx, cancel)
@@ -77,13 +77,13 @@ func (c *Cubelet) takeSnapshot(ctx context.Context, s *Instance, snap *statestor
 		}
 		c.log.WarnContext(ctx, "failed to create snapshot", slog.String("snapshot_id", snap.ID), slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
-	c.snapshots.Finish(snap, saved, err)
+	c.ledger.snapshots.Finish(snap, saved, err)
 }
 
-func (c *Cubelet) writeSnapshot(ctx context.Context, s *Instance, snap *statestore.Snapshot) (saved savedstate.State, err error) {
+func (c *Cubelet) writeSnapshot(ctx context.Context, s *Runner, snap *statestore.Snapshot) (saved savedstate.State, err error) {
 	s.opMu.Lock()
 	defer s.opMu.Unlock()
-	e, current, replaced := c.observe(s)
+	e, current, replaced := s.observe()
 	switch {
 	case replaced:
 		return saved, fault.New(fault.SandboxGone, "sandbox %s has moved to a newer generation or is being deleted", s.id)
@@ -95,7 +95,7 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Instance, snap *statesto
 	ctx, cancel := s.WithLifetime(ctx)
 	defer cancel()
 	saved, err = snap.Save(func(draft string) (savedstate.State, error) {
-		if err := c.makeSpare(ctx, s, c.measureSandbox(s)); err != nil {
+		if err := c.cache.makeSpare(ctx, s, s.measure()); err != nil {
 			return savedstate.State{}, err
 		}
 		writer := s.stateWriter()
@@ -105,14 +105,14 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Instance, snap *statesto
 		}
 		written, err := writer.Save(ctx, c.dir, draft, snap.WithMemory)
 		if err == nil {
-			err = c.makeSpare(ctx, s, 0) // only now is its size known
+			err = c.cache.makeSpare(ctx, s, 0) // only now is its size known
 		}
 		if err == nil {
 			err = point(ctx, "cubelet.snapshot.kept")
 		}
 		return written, err
 	})
-	if err = errors.Join(err, c.thaw(ctx, s)); err == nil {
+	if err = errors.Join(err, s.thaw(ctx)); err == nil {
 		err = point(ctx, "cubelet.snapshot.confirm")
 	}
 	if err != nil {
@@ -127,30 +127,30 @@ func (c *Cubelet) restoreSourceLocked(e journal.Entry) (*statestore.Source, erro
 	if e.Snapshot == "" {
 		return c.checkpoints.SourceLocked(e), nil
 	}
-	return c.snapshots.SourceLocked(e)
+	return c.ledger.snapshots.SourceLocked(e)
 }
 
 // releaseSource drops the reference to the snapshot that s started from, if any.
-func (c *Cubelet) releaseSource(s *Instance) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (s *Runner) releaseSource() {
+	s.ledger.Lock()
+	defer s.ledger.Unlock()
 	if s.spec.Snapshot != "" && s.source != nil {
-		c.snapshots.UnrefLocked(s.spec.Snapshot)
+		s.ledger.snapshots.UnrefLocked(s.spec.Snapshot)
 	}
 }
 
 // DeleteSnapshot removes a snapshot and reports whether it existed.
 func (c *Cubelet) DeleteSnapshot(ctx context.Context, id string) (existed bool, err error) {
-	c.abortInstall(id)
-	c.mu.Lock()
-	c.abortUploadsLocked(id)
-	c.mu.Unlock()
-	return c.snapshots.Delete(ctx, id)
+	c.ledger.abortInstall(id)
+	c.ledger.Lock()
+	c.ledger.abortUploadsLocked(id)
+	c.ledger.Unlock()
+	return c.ledger.snapshots.Delete(ctx, id)
 }
 
 // Snapshots describes all snapshots that are ready.
 func (c *Cubelet) Snapshots() (list []*hostpb.Snapshot) {
-	for _, snap := range c.snapshots.List() {
+	for _, snap := range c.ledger.snapshots.List() {
 		list = append(list, describeSnapshot(snap))
 	}
 	return list

@@ -6,7 +6,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 )
 
@@ -14,34 +13,35 @@ import (
 // network without egress and a runtime, but has never run a program, so it holds nothing of any tenant.
 // It serves one create, whose name, limits and policy it gets before the image is loaded.
 
-// standbyVersion returns the runtime version of the standbys that could serve e, or "" if none can.
-func (c *Cubelet) standbyVersion(e journal.Spec) string {
-	if d, ok := c.drivers[e.Driver].(runtime.Preparer); ok && c.warmEligible(e) {
-		return d.StandbyVersion()
+// standbysFor returns the pool of standbys for memory of e that needs a guest, and their runtime's version.
+// That is "" if there can be none. A standby has either the template's guest or the current one.
+func (p *warmPool) standbysFor(e journal.Spec, guest string) (pool shape, version string) {
+	e.Standby, e.HostGuest = true, guest != ""
+	if p.env.warmEligible(e) && (guest == "" || guest == p.env.guests.Current()) {
+		version = p.env.capabilities(e.Driver).StandbyVersion
 	}
-	return ""
+	return p.env.shapeOf(e), version
 }
 
 // poolFor returns the pool that serves a create of e from source, if there can be one.
-func (c *Cubelet) poolFor(e journal.Spec, source *statestore.Source) (pool shape, ok bool) {
+func (p *warmPool) poolFor(e journal.Spec, source *statestore.Source) (pool shape, ok bool) {
 	if source == nil {
-		return shapeOf(e), c.warmEligible(e)
+		return p.env.shapeOf(e), p.env.warmEligible(e)
 	}
-	e.Standby = true
-	version := c.standbyVersion(e)
-	return shapeOf(e), source.Memory && version != "" && (source.Cached || source.Runtime == version)
+	pool, version := p.standbysFor(e, source.Guest)
+	return pool, source.Memory && version != "" && (source.Cached || source.Runtime == version)
 }
 
 // restoringLocked returns the number of creates in progress that could use a standby of pool.
-func (c *Cubelet) restoringLocked(pool shape) (n int) {
+func (p *warmPool) restoringLocked(pool shape) (n int) {
 	if !pool.standby {
 		return 0
 	}
-	for _, s := range c.sandboxes {
+	for _, s := range p.ledger.sandboxes {
 		if s.state != starting {
 			continue
 		}
-		if other, ok := c.poolFor(s.spec, s.source); ok && other == pool {
+		if other, ok := p.poolFor(s.spec, s.source); ok && other == pool {
 			n++
 		}
 	}
@@ -50,47 +50,39 @@ func (c *Cubelet) restoringLocked(pool shape) (n int) {
 
 // expectClonesLocked counts n clones of parent as demand before their creates arrive, so that their
 // standbys are created while the parent is saved.
-func (c *Cubelet) expectClonesLocked(parent journal.Spec, n int) {
-	if c.standbyVersion(parent) != "" {
-		parent.Standby = true
-		c.warm.recordDemandLocked(shapeOf(parent), n)
-		c.warm.wake.Fire()
+func (p *warmPool) expectClonesLocked(parent journal.Entry, n int) {
+	if pool, version := p.standbysFor(parent.Spec, parent.Guest); version != "" {
+		p.recordDemandLocked(pool, n)
+		p.wake.Fire()
 	}
 }
 
 // restoreIntoStandby restores the memory image of s into the standby w, which s has taken over.
-func (c *Cubelet) restoreIntoStandby(ctx context.Context, s, w *Instance) error {
-	d, ok := s.driver.(runtime.Preparer)
-	if !ok {
-		return errors.ErrUnsupported
+func (s *Runner) restoreIntoStandby(ctx context.Context, w *Runner) error {
+	if w.status.Guest != s.source.Guest {
+		return errors.New("the standby has another guest")
 	}
 	s.box.RootFS, s.box.ExecDir = w.box.RootFS, w.box.ExecDir
-	if err := c.takeOver(ctx, s, w.status.Kernel, func(ctx context.Context) error { return d.Assign(ctx, s.box) }); err != nil {
+	if err := s.takeOver(ctx, w.status.Kernel, func(ctx context.Context) error { return s.driver.Assign(ctx, s.box) }); err != nil {
 		return err
 	}
-	return c.runRuntime(ctx, s)
+	return s.runRuntime(ctx)
 }
 
-// createStandby creates the runtime of the standby w.
-func (c *Cubelet) createStandby(ctx context.Context, w *Instance) error {
-	d, ok := w.driver.(runtime.Preparer)
-	if !ok {
-		return errors.ErrUnsupported
-	}
-	kernel, err := d.CreateStandby(ctx, w.box)
+// createStandby creates the runtime of the standby s.
+func (s *Runner) createStandby(ctx context.Context) error {
+	kernel, err := s.driver.CreateStandby(ctx, s.box)
 	if err != nil {
-		return fault.Wrap(fault.RuntimeFailed, err, "standby runtime %s", w.id)
+		return fault.Wrap(fault.RuntimeFailed, err, "standby runtime %s", s.id)
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	w.status.Kernel = kernel
+	s.update(func() { s.status.Kernel = kernel })
 	return nil
 }
 
 // evictStandbyLocked evicts one standby and returns it, or returns nil if there is none.
-func (p *warmPool) evictStandbyLocked(reason string) *Instance {
-	for _, w := range p.instances {
-		if w.spec.Standby && !w.removing {
+func (p *warmPool) evictStandbyLocked(reason string) *Runner {
+	for _, w := range p.ledger.pooled {
+		if w.spec.Standby && !w.removingLocked() {
 			return p.terminateLocked(w, reason, errDeleted)
 		}
 	}
@@ -99,9 +91,9 @@ func (p *warmPool) evictStandbyLocked(reason string) *Instance {
 
 // standbys returns the number of standbys that are ready.
 func (p *warmPool) standbys() (n float64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, w := range p.instances {
+	p.ledger.Lock()
+	defer p.ledger.Unlock()
+	for _, w := range p.ledger.pooled {
 		if w.spec.Standby && w.state == warmIdle {
 			n++
 		}

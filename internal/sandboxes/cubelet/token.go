@@ -16,12 +16,12 @@ const rotateTimeout = 10 * time.Second
 // the master repeats the call, which the guest accepts because it names its current token.
 func (c *Cubelet) RotateToken(ctx context.Context, id string, revision int64, token string) error {
 	if s, err := c.Find(id); err == nil {
-		if e, _, _ := c.observe(s); token == e.AccessToken {
+		if e, _, _ := s.observe(); token == e.AccessToken {
 			return nil // a delivery of secrets repeats the token, and must not wait for other operations
 		}
 	}
-	return c.reconfigure(id, func(s *Instance) error {
-		e, current, replaced := c.observe(s)
+	return c.reconfigure(id, func(s *Runner) error {
+		e, current, replaced := s.observe()
 		switch {
 		case token == e.AccessToken || revision < e.NetworkRevision:
 			return nil
@@ -34,6 +34,6 @@ func (c *Cubelet) RotateToken(ctx context.Context, id string, revision int64, to
 				return fault.Wrap(fault.GuestUnreachable, err, "replacing the token of sandbox %s", s.id)
 			}
 		}
-		return c.updateStatus(s, func(e *journal.Status) { e.AccessToken = token })
+		return s.updateStatus(func(e *journal.Status) { e.AccessToken = token })
 	})
 }

@@ -9,7 +9,7 @@ const tombstoneRetention = 15 * time.Minute
 
 // tombstones holds the IDs of recently deleted sandboxes and volumes, so that a create that arrives
 // after its delete is rejected. They need not survive the process, because calls in
-// flight do not. Cubelet.mu guards them.
+// flight do not. The ledger's lock guards them.
 type tombstones struct {
 	current, previous map[string]bool
 	rotatedAt         time.Time
@@ -26,7 +26,7 @@ func (t *tombstones) has(id string) bool { return t.current[id] || t.previous[id
 
 // Fence makes the host reject further creates of a sandbox.
 func (c *Cubelet) Fence(id string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.tombstones.add(id)
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	c.ledger.tombstones.add(id)
 }

@@ -7,12 +7,11 @@ import (
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
-// transfer is an upload, install or drop of saved state in progress. Cubelet.mu guards it.
+// transfer is an upload, install or drop of saved state in progress. The ledger's lock guards it.
 type transfer struct {
 	ids      []string // of its sandbox, snapshot and volumes
 	writes   bool     // it excludes other transfers of these, and mounts of the volumes
@@ -25,17 +24,17 @@ type transfer struct {
 // beginTransfer waits until no transfer writes the objects of t, and registers t if admitLocked then
 // reports that there is work. Unless end is nil, the caller must call it.
 func (c *Cubelet) beginTransfer(ctx context.Context, t *transfer, admitLocked func() (work bool, err error)) (end func(), _ error) {
-	c.mu.Lock()
-	for other := c.writerLocked(t.ids...); other != nil; other = c.writerLocked(t.ids...) {
-		c.mu.Unlock()
+	c.ledger.Lock()
+	for other := c.ledger.writerLocked(t.ids...); other != nil; other = c.ledger.writerLocked(t.ids...) {
+		c.ledger.Unlock()
 		if err := waitFor(ctx, other.done); err != nil {
 			return nil, err
 		}
-		c.mu.Lock()
+		c.ledger.Lock()
 	}
-	defer c.mu.Unlock()
+	defer c.ledger.Unlock()
 	stopped := fault.Wrap(fault.HostUnreachable, errStopping, "host %s", c.cfg.Cubelet.NodeID)
-	if c.closing {
+	if c.ledger.closing {
 		return nil, stopped
 	}
 	if work, err := admitLocked(); !work || err != nil {
@@ -43,11 +42,11 @@ func (c *Cubelet) beginTransfer(ctx context.Context, t *transfer, admitLocked fu
 	}
 	if t.writes {
 		for _, id := range t.ids {
-			c.abortUploadsLocked(id)
+			c.ledger.abortUploadsLocked(id)
 		}
 	}
-	t.done, c.transfers = make(chan struct{}), append(c.transfers, t)
-	c.bumpRevisionLocked()
+	t.done, c.ledger.transfers = make(chan struct{}), append(c.ledger.transfers, t)
+	c.ledger.bumpRevisionLocked()
 	c.wg.Go(func() {
 		if waitFor(c.baseCtx, t.done) != nil {
 			t.abort(stopped)
@@ -55,59 +54,26 @@ func (c *Cubelet) beginTransfer(ctx context.Context, t *transfer, admitLocked fu
 		}
 	})
 	return func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.transfers = slices.DeleteFunc(c.transfers, func(other *transfer) bool { return other == t })
-		c.bumpRevisionLocked()
+		c.ledger.Lock()
+		defer c.ledger.Unlock()
+		c.ledger.transfers = slices.DeleteFunc(c.ledger.transfers, func(other *transfer) bool { return other == t })
+		c.ledger.bumpRevisionLocked()
 		close(t.done)
 	}, nil
 }
 
-// writerLocked returns an install or drop of any of the objects, or nil.
-func (c *Cubelet) writerLocked(ids ...string) *transfer {
-	for _, t := range c.transfers {
-		if t.writes && slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(t.ids, id) }) {
-			return t
-		}
-	}
-	return nil
-}
-
-// abortUploadsLocked must precede every change to the saved files of an object.
-func (c *Cubelet) abortUploadsLocked(id string) {
-	for _, t := range c.transfers {
-		if !t.writes && slices.Contains(t.ids, id) {
-			t.abort(fault.New(fault.StaleGeneration, "%s was used or deleted during its upload", id))
-		}
-	}
-}
-
-// abortInstall lets a delete win over an install in progress.
-func (c *Cubelet) abortInstall(id string) {
-	c.mu.Lock()
-	t := c.writerLocked(id)
-	c.mu.Unlock()
-	if t != nil {
-		t.abort(fault.Wrap(fault.StateConflict, errDeleted, "%s", id))
-		<-t.done
-	}
-}
-
-// incomingLocked returns the disk space that installs have reserved.
-func (c *Cubelet) incomingLocked() (bytes int64) {
-	for _, t := range c.transfers {
-		bytes += t.bytes
-	}
-	return bytes
-}
-
 // restorable describes the saved state that this host can restore.
-func (c *Cubelet) restorable() *host.Restore {
-	r := &host.Restore{Arch: goruntime.GOARCH}
+func (env *environment) restorable() *host.Restore {
+	r := &host.Restore{Arch: goruntime.GOARCH, Guests: true, Saves: map[string]host.Needs{}}
 	for _, name := range host.Drivers() {
-		if d, ok := c.drivers[name].(runtime.Portable); ok {
-			r.Runtimes, r.CPUFeatures = append(r.Runtimes, d.Versions()...), append(r.CPUFeatures, d.CPUFeatures()...)
+		if !env.capabilities(name).SavesMemory {
+			continue
 		}
+		versions, saves := env.drivers[name].Versions(), host.Needs{Arch: r.Arch, CPUFeatures: env.drivers[name].CPUFeatures()}
+		if len(versions) == 1 {
+			saves.Runtime = versions[0]
+		}
+		r.Runtimes, r.CPUFeatures, r.Saves[name] = append(r.Runtimes, versions...), append(r.CPUFeatures, saves.CPUFeatures...), saves
 	}
 	return r
 }

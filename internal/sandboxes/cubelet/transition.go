@@ -24,11 +24,11 @@ type transition struct {
 
 // awaitFinishing waits for an earlier transition that has reached its state and is only cleaning up.
 // The host already reports that state, so a caller may rely on it.
-func (c *Cubelet) awaitFinishing(ctx context.Context, id string, generation int64) {
-	c.mu.Lock()
-	s, t := c.sandboxes[id], c.transitions[id]
+func (l *ledger) awaitFinishing(ctx context.Context, id string, generation int64) {
+	l.Lock()
+	s, t := l.sandboxes[id], l.transitions[id]
 	finishing := s != nil && t != nil && t.generation < generation && (s.state == paused || s.state == running)
-	c.mu.Unlock()
+	l.Unlock()
 	if finishing {
 		_ = t.wait(ctx) // its own caller gets the result
 	}
@@ -38,14 +38,14 @@ func (c *Cubelet) awaitFinishing(ctx context.Context, id string, generation int6
 // transition from one of the given states or joins an identical one. If owner is true, the caller
 // must run it. The transition is nil if the sandbox is already in the target state at that
 // generation.
-func (c *Cubelet) requestTransitionLocked(id string, phase journal.Phase, generation int64, from ...state) (s *Instance, t *transition, owner bool, err error) {
-	s, ok := c.sandboxes[id]
+func (l *ledger) requestTransitionLocked(id string, phase journal.Phase, generation int64, from ...state) (s *Runner, t *transition, owner bool, err error) {
+	s, ok := l.sandboxes[id]
 	if !ok {
-		return nil, nil, false, fault.New(fault.SandboxNotFound, "sandbox %q on host %s", id, c.cfg.Cubelet.NodeID)
+		return nil, nil, false, fault.New(fault.SandboxNotFound, "sandbox %q on host %s", id, l.nodeID)
 	}
 	target := map[journal.Phase]state{journal.Pausing: paused, journal.Resuming: running, journal.RollingBack: running}[phase]
 	current := s.status.Generation
-	t = c.transitions[id]
+	t = l.transitions[id]
 	switch {
 	case generation < current: // a stale generation
 		return s, nil, false, fault.New(fault.StaleGeneration, "sandbox %s: requested generation %d is older than generation %d on the host", id, generation, current)
@@ -55,41 +55,41 @@ func (c *Cubelet) requestTransitionLocked(id string, phase journal.Phase, genera
 		return s, nil, false, fault.New(fault.SandboxNotReady, "sandbox %s is %s", id, s.state)
 	case generation == current && s.status.Failed != nil && s.status.Failed.Generation == current:
 		return s, nil, false, s.status.Failed.Err()
-	case s.removing || s.state == exited:
+	case s.removingLocked() || s.state == exited:
 		return s, nil, false, fault.New(fault.SandboxGone, "sandbox %s is %s: %s", id, s.state, s.reason)
 	case generation == current && s.state == target:
 		return s, nil, false, nil
 	case generation == current:
 		return s, nil, false, fault.New(fault.StaleGeneration, "sandbox %s is %s in generation %d; a different transition needs a newer generation", id, s.state, current)
 	case s.state == target && phase != journal.RollingBack:
-		return s, c.beginTransitionLocked(s, phase, generation), true, nil // only the generation changes
+		return s, l.beginTransitionLocked(s, phase, generation), true, nil // only the generation changes
 	case slices.Contains(from, s.state):
-		return s, c.beginTransitionLocked(s, phase, generation), true, nil
+		return s, l.beginTransitionLocked(s, phase, generation), true, nil
 	}
 	return s, nil, false, fault.New(fault.SandboxNotReady, "sandbox %s is %s %s", id, s.state, s.reason)
 }
 
-func (c *Cubelet) beginTransitionLocked(s *Instance, phase journal.Phase, generation int64) *transition {
+func (l *ledger) beginTransitionLocked(s *Runner, phase journal.Phase, generation int64) *transition {
 	t := &transition{phase: phase, generation: generation, prevGeneration: s.status.Generation, prevFailure: s.status.Failed, done: make(chan struct{})}
-	c.transitions[s.id] = t
-	c.abortUploadsLocked(s.id)
+	l.transitions[s.id] = t
+	l.abortUploadsLocked(s.id)
 	s.status.Generation, s.status.Failed = generation, nil
 	return t
 }
 
 // runTransition runs do in the background and completes t with its result. The transition continues
 // if its caller leaves; a timeout, a delete or a shutdown aborts it.
-func (c *Cubelet) runTransition(ctx context.Context, s *Instance, t *transition, limit time.Duration, do func(context.Context) error) {
-	c.goOperation(ctx, s, limit, func(opCtx context.Context) {
+func (c *Cubelet) runTransition(ctx context.Context, s *Runner, t *transition, limit time.Duration, do func(context.Context) error) {
+	s.goOperation(ctx, limit, func(opCtx context.Context) {
 		err := do(opCtx)
 		if err != nil {
 			c.log.WarnContext(opCtx, "sandbox transition failed", slog.String("sandbox_id", s.id), slog.String("way", string(t.phase)), slog.Int64("generation", t.generation), slog.String("error", err.Error()))
 		}
-		c.mu.Lock()
-		if c.transitions[s.id] == t {
-			delete(c.transitions, s.id)
+		c.ledger.Lock()
+		if c.ledger.transitions[s.id] == t {
+			delete(c.ledger.transitions, s.id)
 		}
-		c.mu.Unlock()
+		c.ledger.Unlock()
 		t.err = err
 		close(t.done)
 		c.heartbeatSoon()
@@ -111,16 +111,14 @@ func (t *transition) wait(ctx context.Context) error {
 }
 
 // recordGeneration journals a new generation of s that does not change its state.
-func (c *Cubelet) recordGeneration(s *Instance) error {
+func (s *Runner) recordGeneration() error {
 	s.opMu.Lock()
 	defer s.opMu.Unlock()
-	c.mu.Lock()
-	e, removing := s.entry(), s.removing
-	c.mu.Unlock()
-	if removing {
+	e, ok := s.entryUnlessRemoving()
+	if !ok {
 		return fault.New(fault.SandboxGone, "sandbox %s was deleted during the operation", s.id)
 	}
-	if err := c.journal.Put(e); err != nil {
+	if err := s.env.journal.Put(e); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
 	}
 	return nil
@@ -128,7 +126,7 @@ func (c *Cubelet) recordGeneration(s *Instance) error {
 
 // transitionError wraps the error of a failed transition in code, unless its cause has a more
 // specific fault code.
-func transitionError(ctx context.Context, code *fault.Code, s *Instance, err error) error {
+func transitionError(ctx context.Context, code *fault.Code, s *Runner, err error) error {
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, errDeleted):
 		return fault.Wrap(fault.SandboxGone, errDeleted, "sandbox %s", s.id)
@@ -148,34 +146,8 @@ func transitionError(ctx context.Context, code *fault.Code, s *Instance, err err
 
 // cancelTransitionLocked undoes beginTransitionLocked before any work was done, so the same
 // generation can be requested again.
-func (c *Cubelet) cancelTransitionLocked(s *Instance, t *transition) {
-	delete(c.transitions, s.id)
+func (l *ledger) cancelTransitionLocked(s *Runner, t *transition) {
+	delete(l.transitions, s.id)
 	s.status.Generation, s.status.Failed = t.prevGeneration, t.prevFailure
 	close(t.done)
-}
-
-// updateStatus journals a change to the status of s and then applies it in memory. It returns
-// errDeleted if s is being removed.
-func (c *Cubelet) updateStatus(s *Instance, change func(*journal.Status)) error {
-	c.mu.Lock()
-	e, removing := s.entry(), s.removing
-	c.mu.Unlock()
-	if removing {
-		return errDeleted
-	}
-	change(&e.Status)
-	if err := c.journal.Put(e); err != nil {
-		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s.status = e.Status
-	return nil
-}
-
-// replaceLocked makes n the current instance of the sandbox. Holders of s reach it through s.next.
-func (c *Cubelet) replaceLocked(s, n *Instance) {
-	s.next = n
-	c.sandboxes[s.id] = n
-	c.bumpRevisionLocked()
 }

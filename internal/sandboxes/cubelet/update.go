@@ -22,8 +22,8 @@ func (c *Cubelet) Update(ctx context.Context, id string, revision int64, egress 
 	if done, err := c.setSecrets(ctx, id, revision, secrets); done || err != nil {
 		return err
 	}
-	return c.reconfigure(id, func(s *Instance) error {
-		e, current, replaced := c.observe(s)
+	return c.reconfigure(id, func(s *Runner) error {
+		e, current, replaced := s.observe()
 		switch {
 		case replaced || current == exited:
 			return fault.New(fault.SandboxGone, "sandbox %s is %s or has moved to a newer generation", s.id, current)
@@ -37,23 +37,23 @@ func (c *Cubelet) Update(ctx context.Context, id string, revision int64, egress 
 		next := e
 		next.Egress, next.Ports, next.NetworkRevision = egress, ports, revision
 		if current == running {
-			if err := c.applyEgress(ctx, s, e, next); errors.Is(err, network.ErrRulesLost) {
+			if err := s.applyEgress(ctx, e, next); errors.Is(err, network.ErrRulesLost) {
 				return fault.Wrap(fault.NetworkRulesLost, err, "network of sandbox %s", s.id)
 			} else if err != nil {
 				return fault.Wrap(fault.RuntimeFailed, err, "network of sandbox %s", s.id)
 			}
 			// This precedes the new revision, so that a repeated call waits for it too.
-			if c.installCA(s.alive, s) != nil {
-				c.trustSoon(s) // the rules apply even if the guest does not respond
+			if s.installCA(s.alive) != nil {
+				s.trustSoon() // the rules apply even if the guest does not respond
 			}
 		}
-		return c.updateStatus(s, func(e *journal.Status) { e.Egress, e.Ports, e.NetworkRevision = egress, ports, revision })
+		return s.updateStatus(func(e *journal.Status) { e.Egress, e.Ports, e.NetworkRevision = egress, ports, revision })
 	})
 }
 
 // reconfigure runs change with the opMu of a sandbox held. It reports a concurrent delete as
 // fault.SandboxGone.
-func (c *Cubelet) reconfigure(id string, change func(*Instance) error) error {
+func (c *Cubelet) reconfigure(id string, change func(*Runner) error) error {
 	s, err := c.Find(id)
 	if err != nil {
 		return err
@@ -68,30 +68,30 @@ func (c *Cubelet) reconfigure(id string, change func(*Instance) error) error {
 
 // applyEgress installs the rules of next for a running sandbox and updates its DNS configuration if
 // that differs from before.
-func (c *Cubelet) applyEgress(ctx context.Context, s *Instance, before, next journal.Entry) error {
-	if err := errors.Join(c.attach(ctx, next), c.nets.Change(ctx, next.Network, c.egressPolicies(next)[next.Network])); err != nil {
+func (s *Runner) applyEgress(ctx context.Context, before, next journal.Entry) error {
+	if err := errors.Join(s.env.attach(ctx, next), s.env.nets.Change(ctx, next.Network, s.env.egressPolicies(next)[next.Network])); err != nil {
 		return err
 	}
-	resolvConf := hostpolicy.ResolvConf(next.Egress, next.Resolver, c.cfg.Cubelet.ResolvConf)
-	if resolvConf == hostpolicy.ResolvConf(before.Egress, before.Resolver, c.cfg.Cubelet.ResolvConf) {
+	resolvConf := hostpolicy.ResolvConf(next.Egress, next.Resolver, s.env.cfg.Cubelet.ResolvConf)
+	if resolvConf == hostpolicy.ResolvConf(before.Egress, before.Resolver, s.env.cfg.Cubelet.ResolvConf) {
 		return nil
 	}
 	guestCtx, cancel := s.WithLifetime(ctx)
 	defer cancel()
 	// The rules apply even if the guest does not respond.
 	if err := s.guest.Init(guestCtx, guestclient.Settings{Resolver: resolvConf}); err != nil {
-		c.log.WarnContext(ctx, "failed to update the sandbox's DNS configuration", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+		s.env.log.WarnContext(ctx, "failed to update the sandbox's DNS configuration", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
 	return nil
 }
 
 // egressPolicies returns the egress policy of e in the form that network.Pool.Permit takes. The map
 // is empty if e has no egress.
-func (c *Cubelet) egressPolicies(e journal.Entry) map[network.Network]network.Policy {
+func (env *environment) egressPolicies(e journal.Entry) map[network.Network]network.Policy {
 	if e.Egress == nil {
 		return nil
 	}
-	policy := hostpolicy.WithNameServers(e.Egress, e.Resolver, c.cfg.Cubelet.ResolvConf)
-	policy.DNS.StateFile = filepath.Join(c.journal.Path(e.BoxID()), "resolved.json")
+	policy := hostpolicy.WithNameServers(e.Egress, e.Resolver, env.cfg.Cubelet.ResolvConf)
+	policy.DNS.StateFile = filepath.Join(env.journal.Path(e.BoxID()), "resolved.json")
 	return map[network.Network]network.Policy{e.Network: policy}
 }

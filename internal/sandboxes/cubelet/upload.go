@@ -12,7 +12,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egress"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statefiles"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
@@ -57,15 +56,15 @@ func (u *upload) selectLocked(ctx context.Context, r *hostpb.StateExport) (open 
 	needed, add := paused, u.addPaused
 	switch r.GetKind() {
 	case hostpb.StateKind_STATE_KIND_VOLUME:
-		if _, exists := c.volumeSizes[id]; !exists || c.tombstones.has(id) {
+		if _, exists := c.ledger.volumeSizes[id]; !exists || c.ledger.tombstones.has(id) {
 			return nil, fault.New(fault.VolumeLost, "host %s does not have volume %.128q", node, id)
 		}
-		return func() error { return u.addVolume(ctx, id, r.GetMinVersion()) }, c.checkVolumeFreeLocked(id)
+		return func() error { return u.addVolume(ctx, id, r.GetMinVersion()) }, c.ledger.checkVolumeFreeLocked(id)
 	case hostpb.StateKind_STATE_KIND_SNAPSHOT:
-		if snap, ok := c.snapshots.GetLocked(id); !ok || !snap.ReadyLocked() {
+		if snap, ok := c.ledger.snapshots.GetLocked(id); !ok || !snap.ReadyLocked() {
 			return nil, fault.New(fault.SnapshotNotFound, "snapshot %.128q on host %s", id, node)
 		}
-		snap := c.snapshots.RefLocked(id)
+		snap := c.ledger.snapshots.RefLocked(id)
 		return func() error { return u.addSnapshot(snap) }, nil
 	case hostpb.StateKind_STATE_KIND_AUTOSAVE:
 		needed, add = running, u.addAutosave
@@ -73,8 +72,8 @@ func (u *upload) selectLocked(ctx context.Context, r *hostpb.StateExport) (open 
 	default:
 		return nil, fault.New(fault.Unsupported, "host %s cannot upload state of kind %d", node, r.GetKind())
 	}
-	s, ok := c.sandboxes[id]
-	switch t := c.transitions[id]; {
+	s, ok := c.ledger.sandboxes[id]
+	switch t := c.ledger.transitions[id]; {
 	case !ok:
 		return nil, fault.New(fault.SandboxNotFound, "sandbox %.128q on host %s", id, node)
 	case s.status.Generation != r.GetGeneration():
@@ -109,18 +108,18 @@ func (u *upload) addImage(id, image string) error {
 
 func (u *upload) addSnapshot(snap *statestore.Snapshot) error {
 	defer func() {
-		u.c.mu.Lock()
-		defer u.c.mu.Unlock()
-		u.c.snapshots.UnrefLocked(snap.ID)
+		u.c.ledger.Lock()
+		defer u.c.ledger.Unlock()
+		u.c.ledger.snapshots.UnrefLocked(snap.ID)
 	}()
 	if err := u.AddDir(snap.Path()); err != nil {
 		return err
 	}
 	u.State.SavedAt = timestamppb.New(snap.CreatedAt)
-	return u.describe(snap.Spec(), &statestore.Source{Path: snap.Path(), Memory: snap.WithMemory}, snap)
+	return u.describe(snap.Spec(), &statestore.Source{Path: snap.Path(), Memory: snap.WithMemory, Guest: snap.Guest}, snap)
 }
 
-func (u *upload) addPaused(ctx context.Context, _ *Instance, e journal.Entry) error {
+func (u *upload) addPaused(ctx context.Context, _ *Runner, e journal.Entry) error {
 	source := u.c.saved.Source(e.BoxID(), e.Saved)
 	if err := u.AddDir(source.Path); err != nil {
 		return err
@@ -145,11 +144,11 @@ func (u *upload) addPaused(ctx context.Context, _ *Instance, e journal.Entry) er
 
 // addAutosave adds the latest autosave. For a sandbox with volumes it makes a new one, and copies them
 // during the same freeze.
-func (u *upload) addAutosave(ctx context.Context, s *Instance, e journal.Entry) error {
+func (u *upload) addAutosave(ctx context.Context, s *Runner, e journal.Entry) error {
 	c := u.c
 	s.opMu.Lock()
 	defer s.opMu.Unlock()
-	if _, current, replaced := c.observe(s); replaced || current != running || c.saved.AutosavedAt(e.BoxID()).IsZero() {
+	if _, current, replaced := s.observe(); replaced || current != running || c.saved.AutosavedAt(e.BoxID()).IsZero() {
 		return fault.New(fault.StateConflict, "sandbox %s has no autosave", e.ID)
 	}
 	if len(e.Volumes) > 0 {
@@ -158,21 +157,21 @@ func (u *upload) addAutosave(ctx context.Context, s *Instance, e journal.Entry) 
 			return err
 		}
 	}
-	if err := u.Add(&hostpb.StateFile{Path: savedstate.LayerFile}, filepath.Join(c.boxDir(s), savedstate.AutosaveFile)); err != nil {
+	if err := u.Add(&hostpb.StateFile{Path: savedstate.LayerFile}, filepath.Join(s.boxDir(), savedstate.AutosaveFile)); err != nil {
 		return err
 	}
 	e.Saved = &savedstate.State{Token: e.AccessToken}
 	return u.describeSandbox(e, nil)
 }
 
-func (u *upload) addAttachedVolumes(ctx context.Context, s *Instance) error {
+func (u *upload) addAttachedVolumes(ctx context.Context, s *Runner) error {
 	c := u.c
 	for _, m := range s.spec.Volumes {
 		draft, at := c.volumes.DraftPath(), c.roots.VolumePath(s.box.ID, m.ID)
-		if s.isMachine() {
+		if s.can.Machine {
 			at = "" // the host has not mounted it
 		}
-		err := c.volumes.CopyAttached(ctx, m.ID, at, draft, func(bytes int64) error { return c.makeSpare(ctx, s, bytes) })
+		err := c.volumes.CopyAttached(ctx, m.ID, at, draft, func(bytes int64) error { return c.cache.makeSpare(ctx, s, bytes) })
 		if err == nil {
 			err = u.addImage(m.ID, draft)
 		}
@@ -192,9 +191,9 @@ func (u *upload) describe(spec journal.Spec, source *statestore.Source, record a
 	s, here := u.State, u.c.restorable()
 	s.TemplateId, s.ArtifactId, s.ArtifactSha256 = spec.TemplateID, spec.ArtifactID, u.c.images.SHA256(spec.ArtifactID)
 	s.Driver, s.WithMemory, s.HostMounts, s.Arch = spec.Driver, source.WithMemory(), len(spec.HostMounts) > 0, here.Arch
-	if d, ok := u.c.drivers[spec.Driver].(runtime.Portable); ok && source.WithMemory() {
+	if d, ok := u.c.drivers[spec.Driver]; ok && source.WithMemory() {
 		needs := d.Needs(source.MemoryPath())
-		s.Runtime, s.CpuFeatures = needs.Runtime, needs.CPUFeatures
+		s.Runtime, s.CpuFeatures, s.WithGuest = needs.Runtime, needs.CPUFeatures, source.Guest != ""
 	}
 	s.Record, err = json.Marshal(record)
 	return err

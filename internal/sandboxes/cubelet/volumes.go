@@ -2,82 +2,26 @@ package cubelet
 
 import (
 	"context"
-	"slices"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 )
 
-// checkVolumesLocked decides whether a new sandbox may mount its volumes, and returns the total
-// size of those that it has to create.
-func (c *Cubelet) checkVolumesLocked(e journal.Entry) (newBytes int64, err error) {
-	for _, m := range e.Volumes {
-		if err := c.checkVolumeFreeLocked(m.ID); err != nil {
-			return 0, err
-		}
-		_, exists := c.volumeSizes[m.ID]
-		switch {
-		case c.tombstones.has(m.ID):
-			return 0, fault.New(fault.VolumeNotFound, "volume %s was deleted from host %s", m.ID, c.cfg.Cubelet.NodeID)
-		case exists:
-		case m.Create:
-			newBytes += m.Bytes
-		default:
-			return 0, fault.New(fault.VolumeLost, "host %s does not have volume %s in %s", c.cfg.Cubelet.NodeID, m.ID, c.volumes.Dir)
-		}
-	}
-	return newBytes, nil
-}
-
-// checkVolumeFreeLocked returns fault.VolumeInUse if a sandbox in any state has the volume. The
-// master checks this too, but does not know of orphans.
-func (c *Cubelet) checkVolumeFreeLocked(id string) error {
-	if holder := c.volumeHolderLocked(id); holder != "" {
-		return fault.New(fault.VolumeInUse, "volume %s is held by sandbox %s on host %s", id, holder, c.cfg.Cubelet.NodeID)
-	}
-	if c.writerLocked(id) != nil {
-		return fault.New(fault.VolumeInUse, "volume %s is moving to or from host %s", id, c.cfg.Cubelet.NodeID)
-	}
-	return nil
-}
-
-// volumeHolderLocked returns the ID of the sandbox that has a volume, or "".
-func (c *Cubelet) volumeHolderLocked(id string) string {
-	for _, s := range c.sandboxes {
-		if slices.ContainsFunc(s.spec.Volumes, func(m volume.Mount) bool { return m.ID == id }) {
-			return s.id
-		}
-	}
-	return ""
-}
-
-// reserveVolumesLocked counts the new volumes of e against the host's disk until DeleteVolume,
-// even if the create fails.
-func (c *Cubelet) reserveVolumesLocked(e journal.Entry) {
-	for _, m := range e.Volumes {
-		c.abortUploadsLocked(m.ID)
-		if _, exists := c.volumeSizes[m.ID]; !exists {
-			c.volumeSizes[m.ID] = m.Bytes
-		}
-	}
-}
-
 // attachVolumes creates and attaches the volumes of s.
-func (c *Cubelet) attachVolumes(ctx context.Context, s *Instance) error {
+func (s *Runner) attachVolumes(ctx context.Context) error {
 	for _, m := range s.spec.Volumes {
 		if m.Create && s.source == nil { // a resume must not replace a lost volume with an empty one
-			if err := c.volumes.Create(m.ID, m.Bytes); err != nil {
+			if err := s.env.volumes.Create(m.ID, m.Bytes); err != nil {
 				return savedstate.OrDiskFault(fault.Wrap(fault.DataDirUnusable, err, "volume %s", m.ID))
 			}
-			c.measureVolumes()
+			s.env.measureVolumes()
 		}
-		if err := c.volumes.CheckVersion(ctx, m.ID, m.MinVersion); err != nil {
+		if err := s.env.volumes.CheckVersion(ctx, m.ID, m.MinVersion); err != nil {
 			return err
 		}
-		if err := c.attachVolume(ctx, s, m); err != nil {
+		if err := s.attachVolume(ctx, m); err != nil {
 			return err
 		}
 		if err := point(ctx, "cubelet.volume.attached"); err != nil {
@@ -89,11 +33,11 @@ func (c *Cubelet) attachVolumes(ctx context.Context, s *Instance) error {
 
 // attachVolume lends a volume to a virtual machine until that exits. For other sandboxes it mounts the volume
 // among their bind mounts, so release unmounts it.
-func (c *Cubelet) attachVolume(ctx context.Context, s *Instance, m volume.Mount) error {
-	if !s.isMachine() {
-		return c.roots.AttachVolume(ctx, &s.box, c.volumes, m)
+func (s *Runner) attachVolume(ctx context.Context, m volume.Mount) error {
+	if !s.can.Machine {
+		return s.env.roots.AttachVolume(ctx, &s.box, s.env.volumes, m)
 	}
-	image, err := c.volumes.Lend(ctx, m.ID)
+	image, err := s.env.volumes.Lend(ctx, m.ID)
 	if err == nil {
 		s.box.Disks = append(s.box.Disks, runtime.Disk{File: image, Dir: volume.DataDir, Target: m.Target})
 	}
@@ -101,7 +45,7 @@ func (c *Cubelet) attachVolume(ctx context.Context, s *Instance, m volume.Mount)
 }
 
 // closeDisks leaves the lent volumes to the runtime.
-func (s *Instance) closeDisks() {
+func (s *Runner) closeDisks() {
 	for _, disk := range s.box.Disks {
 		_ = disk.File.Close() // Lend has synced its writes
 	}
@@ -110,14 +54,14 @@ func (s *Instance) closeDisks() {
 // DeleteVolume removes a volume's data, unless a sandbox holds it. It succeeds if there is no such
 // volume.
 func (c *Cubelet) DeleteVolume(id string) error {
-	c.abortInstall(id)
-	c.mu.Lock()
-	err := c.checkVolumeFreeLocked(id)
+	c.ledger.abortInstall(id)
+	c.ledger.Lock()
+	err := c.ledger.checkVolumeFreeLocked(id)
 	if err == nil {
-		c.tombstones.add(id)
-		c.abortUploadsLocked(id)
+		c.ledger.tombstones.add(id)
+		c.ledger.abortUploadsLocked(id)
 	}
-	c.mu.Unlock()
+	c.ledger.Unlock()
 	if err != nil {
 		return err
 	}
@@ -129,10 +73,10 @@ func (c *Cubelet) removeVolume(id string) error {
 		return fault.Wrap(fault.DataDirUnusable, err, "volume %s", id)
 	}
 	c.measureVolumes()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.volumeSizes, id)
-	c.bumpRevisionLocked()
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
+	delete(c.ledger.volumeSizes, id)
+	c.ledger.bumpRevisionLocked()
 	c.heartbeatSoon()
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
 // applyWarmPolicy applies cubelet.warm.templates and checkpoint_templates with the names that the
@@ -20,21 +19,21 @@ func (c *Cubelet) applyWarmPolicy(ctx context.Context, resolved []roleapi.WarmTe
 		return
 	}
 	defer c.warm.wake.Fire()
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.ledger.Lock()
+	defer c.ledger.Unlock()
 	for s, d := range c.warm.demand {
 		d.floor = 0
 		c.warm.demand[s] = d
 	}
 	rejected := map[string]string{}
 	checkpointed := map[string]bool{}
-	c.warmArtifacts = map[string]bool{}
+	c.ledger.warmArtifacts = map[string]bool{}
 	for _, t := range resolved {
-		c.warmArtifacts[t.ArtifactID] = true
+		c.ledger.warmArtifacts[t.ArtifactID] = true
 		if t.Refused == "" && slices.Contains(c.cfg.Cubelet.Warm.CheckpointTemplates, t.Name) {
 			checkpointed[t.TemplateID] = true
 		}
-		s, reason := c.warmShape(t, held)
+		s, reason := c.warm.warmShape(t, held)
 		if reason == "" {
 			d := c.warm.demand[s]
 			d.floor = max(d.floor, minimums[t.Name])
@@ -52,8 +51,8 @@ func (c *Cubelet) applyWarmPolicy(ctx context.Context, resolved []roleapi.WarmTe
 // dropTemplates ends the pools of deleted templates. RemoveArtifact does that too, but is not called
 // while another template shares the artifact.
 func (p *warmPool) dropTemplates(templates []string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.ledger.Lock()
+	defer p.ledger.Unlock()
 	for s := range p.demand {
 		if slices.Contains(templates, s.template) {
 			delete(p.demand, s)
@@ -63,19 +62,19 @@ func (p *warmPool) dropTemplates(templates []string) {
 }
 
 // warmShape returns the pool that serves plain creates of t, or why there can be none.
-func (c *Cubelet) warmShape(t roleapi.WarmTemplate, held []string) (s shape, reason string) {
-	e := journal.Entry{Spec: journal.Spec{TemplateID: t.TemplateID, ArtifactID: t.ArtifactID, Writable: t.WritableBytes, OpenFiles: t.OpenFiles}}
-	e.Driver = cmp.Or(t.Driver, c.cfg.Cubelet.DefaultDriver)
+func (p *warmPool) warmShape(t roleapi.WarmTemplate, held []string) (s shape, reason string) {
+	e := journal.Entry{Spec: journal.Spec{TemplateID: t.TemplateID, ArtifactID: t.ArtifactID, Writable: t.WritableBytes, OpenFiles: t.OpenFiles, HostGuest: t.HostGuest}}
+	e.Driver = cmp.Or(t.Driver, p.env.cfg.Cubelet.DefaultDriver)
 	e.Resources.MemBytes, e.Resources.MilliCPU = t.MemBytes, t.MilliCPU
-	switch lacks := runtime.Lacks(c.drivers[e.Driver], "warm pools"); {
+	switch can := p.env.capabilities(e.Driver); {
 	case t.Refused != "":
 		return s, t.Refused
-	case lacks != nil:
-		return s, lacks.Error()
-	case c.checkDriver(e) != nil || driverKinds[e.Driver].fixedSize && t.MemBytes == 0: // an older master sends no size
+	case p.env.checkDriver(e) != nil || can.Machine && t.MemBytes == 0: // an older master sends no size
 		return s, "this host has no warm pools for driver " + e.Driver
+	case !can.WarmPools:
+		return s, can.Refuse("warm pools").Error()
 	case !slices.Contains(held, t.ArtifactID):
 		return s, "this host does not have the template's artifact"
 	}
-	return shapeOf(e.Spec), ""
+	return p.env.shapeOf(e.Spec), ""
 }

@@ -87,7 +87,7 @@ func TestSlowStartIsRestoredFromCheckpoint(t *testing.T) {
 	if !restored("one") {
 		t.Error("an equal create started the program again")
 	}
-	memory, err := filepath.Glob(f.path("starts", "*", "memory"))
+	memory, err := filepath.Glob(f.path("prepared", "*", "memory"))
 	check(t, err)
 	checkpoint("two")
 	runtimetest.Eventually(t, "a second checkpoint", func() bool { return f.cube.StartCheckpoints() == 2 })
@@ -98,7 +98,7 @@ func TestSlowStartIsRestoredFromCheckpoint(t *testing.T) {
 	}
 	f.drainWarmPool()
 	runtimetest.Eventually(t, "checkpoints are removed with their artifact", func() bool {
-		left, err := os.ReadDir(f.path("starts"))
+		left, err := os.ReadDir(f.path("prepared"))
 		return err == nil && len(left) == 0
 	})
 }

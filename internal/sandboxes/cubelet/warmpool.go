@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"math"
 	"slices"
-	"sync"
+	"strconv"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
@@ -40,12 +37,13 @@ type shape struct {
 	writable           int64
 	openFiles          uint64
 	standby            bool  // see standby.go
-	memBytes, cpus     int64 // 0 unless the driver has fixedSize
+	memBytes, cpus     int64 // 0 except for virtual machines
+	hostGuest          bool
 }
 
-func shapeOf(e journal.Spec) shape {
-	s := shape{template: e.TemplateID, artifact: e.ArtifactID, driver: e.Driver, writable: e.Writable, openFiles: e.OpenFiles, standby: e.Standby}
-	if driverKinds[e.Driver].fixedSize {
+func (env *environment) shapeOf(e journal.Spec) shape {
+	s := shape{template: e.TemplateID, artifact: e.ArtifactID, driver: e.Driver, writable: e.Writable, openFiles: e.OpenFiles, standby: e.Standby, hostGuest: e.HostGuest}
+	if env.capabilities(e.Driver).Machine {
 		s.memBytes, s.cpus = e.Resources.MemBytes, max(1, (e.Resources.MilliCPU+999)/1000)
 	}
 	return s
@@ -58,8 +56,8 @@ func (s shape) reservation() host.Resources {
 
 // warmEligible reports whether a warm sandbox could serve e. Warm sandboxes have default privileges
 // and no host mounts, and not every driver supports them.
-func (c *Cubelet) warmEligible(e journal.Spec) bool {
-	return e.Privileges == nil && len(e.HostMounts) == 0 && len(e.Volumes) == 0 && runtime.Lacks(c.drivers[e.Driver], "warm pools") == nil
+func (env *environment) warmEligible(e journal.Spec) bool {
+	return e.Privileges == nil && len(e.HostMounts) == 0 && len(e.Volumes) == 0 && env.capabilities(e.Driver).WarmPools
 }
 
 // demand tracks the create rate of one shape.
@@ -120,7 +118,8 @@ func poolTargets(all map[shape]demand, now time.Time, w config.Warm) map[shape]i
 	}
 	slices.SortFunc(rows, func(a, b row) int {
 		return cmp.Or(cmp.Compare(b.level, a.level), b.last.Compare(a.last), cmp.Compare(a.template, b.template), cmp.Compare(a.artifact, b.artifact),
-			cmp.Compare(a.writable, b.writable), cmp.Compare(a.openFiles, b.openFiles), cmp.Compare(a.driver, b.driver), cmp.Compare(a.memBytes, b.memBytes), cmp.Compare(a.cpus, b.cpus))
+			cmp.Compare(a.writable, b.writable), cmp.Compare(a.openFiles, b.openFiles), cmp.Compare(a.driver, b.driver), cmp.Compare(a.memBytes, b.memBytes), cmp.Compare(a.cpus, b.cpus),
+			cmp.Compare(strconv.FormatBool(a.hostGuest), strconv.FormatBool(b.hostGuest)))
 	})
 	given := map[shape]int{}
 	distribute := func(limit func(row) int) {
@@ -148,16 +147,13 @@ func poolTargets(all map[shape]demand, now time.Time, w config.Warm) map[shape]i
 // warmPool holds the warm sandboxes and the demand for them. It shares the admission lock, so that
 // a create claims or evicts a warm sandbox in the critical section that admits it.
 type warmPool struct {
-	mu   sync.Locker
-	cfg  config.Warm
-	size prometheus.Gauge
+	env    *environment
+	ledger *ledger // has the members, including those starting or being removed
+	cfg    config.Warm
 
-	freeLocked      func() host.Resources // the capacity that admitted sandboxes leave
-	busyLocked      func() bool           // whether refills must wait
-	terminateLocked func(w *Instance, reason string, cause error) *Instance
+	terminateLocked func(w *Runner, reason string, cause error) *Runner
 
 	demand    map[shape]demand
-	instances map[string]*Instance // by box ID, including those starting or being removed
 	wake      wake.Signal
 	notBefore time.Time // earliest time for the next refill
 
@@ -188,32 +184,32 @@ func (p *warmPool) recordDemandLocked(s shape, burst int) {
 
 // takeLocked removes the oldest idle warm sandbox of a shape from the pool and returns it,
 // or returns nil.
-func (p *warmPool) takeLocked(want shape) *Instance {
-	var found *Instance
-	for _, w := range p.instances {
-		if w.state == warmIdle && !w.removing && shapeOf(w.spec) == want && (found == nil || w.spec.CreatedAt.Before(found.spec.CreatedAt)) {
+func (p *warmPool) takeLocked(want shape) *Runner {
+	var found *Runner
+	for _, w := range p.ledger.pooled {
+		if w.state == warmIdle && !w.removingLocked() && w.shape == want && (found == nil || w.spec.CreatedAt.Before(found.spec.CreatedAt)) {
 			found = w
 		}
 	}
 	if found != nil {
-		delete(p.instances, found.id)
+		delete(p.ledger.pooled, found.id)
 		found.cancelAlive()
 	}
 	return found
 }
 
 // idleReservation returns the capacity that a member of the pool holds. A warm sandbox uses none of its CPUs.
-func (s *Instance) idleReservation() host.Resources {
+func (s *Runner) idleReservation() host.Resources {
 	if s.spec.TemplateID == "" { // it takes a startup checkpoint
 		return s.spec.Resources
 	}
-	return shapeOf(s.spec).reservation()
+	return s.shape.reservation()
 }
 
 // usedLocked returns the resources of all warm sandboxes, including those starting or being
 // removed.
 func (p *warmPool) usedLocked() (used host.Resources) {
-	for _, w := range p.instances {
+	for _, w := range p.ledger.pooled {
 		used = used.Add(w.idleReservation())
 	}
 	return used
@@ -222,7 +218,7 @@ func (p *warmPool) usedLocked() (used host.Resources) {
 // countLocked returns the number of idle warm sandboxes by template.
 func (p *warmPool) countLocked() map[string]int {
 	var n map[string]int
-	for _, w := range p.instances {
+	for _, w := range p.ledger.pooled {
 		if w.state == warmIdle && !w.spec.Standby {
 			if n == nil {
 				n = map[string]int{}

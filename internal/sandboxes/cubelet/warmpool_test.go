@@ -2,7 +2,6 @@ package cubelet
 
 import (
 	"maps"
-	"sync"
 	"testing"
 	"time"
 
@@ -10,6 +9,19 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
+
+func newTestPool(t *testing.T, cfg config.Warm, capacity host.Resources) *warmPool {
+	env := newTestEnvironment(t, capacity)
+	return &warmPool{
+		env: env, ledger: env.ledger, cfg: cfg, demand: map[shape]demand{},
+		terminateLocked: func(w *Runner, _ string, _ error) *Runner { w.stepLocked(onDelete); return w },
+	}
+}
+
+func addIdle(p *warmPool, spec journal.Spec) *Runner {
+	p.ledger.pooled[spec.ID] = newTestRunner(p.env, spec, warmIdle)
+	return p.ledger.pooled[spec.ID]
+}
 
 func TestWarmPolicyOutranksDemand(t *testing.T) {
 	now, listed, busy := time.Now(), shape{template: "listed"}, shape{template: "busy"}
@@ -33,39 +45,28 @@ func TestStandbysGetWhatWarmSandboxesLeave(t *testing.T) {
 		t.Errorf("%d standbys for restores that come one at a time", got[forked])
 	}
 
-	standby := &Instance{immutable: immutable{spec: journal.Spec{TemplateID: "a", Standby: true, Resources: host.Resources{Slots: 1}}}, guarded: guarded{state: warmIdle}}
-	p := warmPool{
-		mu: &sync.Mutex{}, cfg: cfg, demand: all, instances: map[string]*Instance{"": standby},
-		freeLocked:      func() host.Resources { return host.Resources{MemBytes: warmMem, Slots: 1} },
-		busyLocked:      func() bool { return false },
-		terminateLocked: func(w *Instance, _ string, _ error) *Instance { w.removing = true; return w },
-	}
+	p := newTestPool(t, cfg, host.Resources{MemBytes: warmMem, Slots: 1})
+	p.demand = all
+	standby := addIdle(p, journal.Spec{TemplateID: "a", Standby: true})
 	if p.takeLocked(plain) != nil {
 		t.Fatal("a plain create claimed a standby")
 	}
-	if _, ok := p.Next(now); ok || !standby.removing {
+	if _, ok := p.Next(now); ok || !standby.removingLocked() {
 		t.Fatal("a standby kept the last slot from a warm sandbox")
 	}
-	clear(p.instances)
+	clear(p.ledger.pooled)
 	if e, ok := p.Next(now); !ok || e.Standby {
 		t.Errorf("the free slot goes to %+v", e)
 	}
 }
 
 func TestWarmPoolFollowsDemandAndYieldsCapacity(t *testing.T) {
-	free := host.Resources{MemBytes: 2 * warmMem, Slots: 10}
-	p := warmPool{
-		mu: &sync.Mutex{}, cfg: config.Warm{MinPerTemplate: 3, MaxPerTemplate: 4, MaxTotal: 6, MemoryMiB: 8192},
-		demand: map[shape]demand{}, instances: map[string]*Instance{},
-		freeLocked:      func() host.Resources { return free },
-		busyLocked:      func() bool { return false },
-		terminateLocked: func(w *Instance, _ string, _ error) *Instance { w.removing = true; return w },
-	}
-	create := shapeOf(journal.Spec{TemplateID: "busy"})
+	p := newTestPool(t, config.Warm{MinPerTemplate: 3, MaxPerTemplate: 4, MaxTotal: 6, MemoryMiB: 8192}, host.Resources{MemBytes: 2 * warmMem, Slots: 10})
+	free, create := &p.ledger.allocatable, shape{template: "busy"}
 	p.recordDemandLocked(create, 0)
 	now := time.Now()
 	for e, ok := p.Next(now); ok; e, ok = p.Next(now) {
-		p.instances[e.ID] = &Instance{immutable: immutable{id: e.ID, spec: e.Spec, cancelAlive: func() {}}, guarded: guarded{state: warmIdle}}
+		addIdle(p, e.Spec)
 	}
 	if n := p.countLocked()["busy"]; n != 2 {
 		t.Fatalf("%d warm sandboxes with capacity for 2", n)

@@ -29,15 +29,15 @@ const (
 
 // NotBefore returns the earliest time for the next refill.
 func (p *warmPool) NotBefore() time.Time {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.ledger.Lock()
+	defer p.ledger.Unlock()
 	return p.notBefore
 }
 
 // ready returns the number of idle warm sandboxes.
 func (p *warmPool) ready() (n float64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.ledger.Lock()
+	defer p.ledger.Unlock()
 	for _, one := range p.countLocked() {
 		n += float64(one)
 	}
@@ -47,15 +47,15 @@ func (p *warmPool) ready() (n float64) {
 // Next returns the warm sandbox to boot next. ok is false if none is needed or fits, or if a
 // create has priority.
 func (p *warmPool) Next(now time.Time) (e journal.Entry, ok bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.busyLocked() || now.Before(p.notBefore) {
+	p.ledger.Lock()
+	defer p.ledger.Unlock()
+	if p.ledger.closing || p.ledger.bootingLocked() || now.Before(p.notBefore) {
 		return e, false
 	}
 	missing := poolTargets(p.demand, now, p.cfg)
-	for _, w := range p.instances {
-		if !w.removing {
-			missing[shapeOf(w.spec)]--
+	for _, w := range p.ledger.pooled {
+		if !w.removingLocked() {
+			missing[w.shape]--
 		}
 	}
 	best := shape{}
@@ -64,7 +64,7 @@ func (p *warmPool) Next(now time.Time) (e journal.Entry, ok bool) {
 			best, ok = s, true
 		}
 	}
-	one, free := best.reservation(), p.freeLocked()
+	one, free := best.reservation(), p.ledger.freeLocked()
 	if !one.Fits(free.Sub(p.usedLocked())) {
 		if ok && !best.standby && !one.Fits(free.Sub(p.retainedLocked())) {
 			p.evictStandbyLocked("evicted for a warm sandbox")
@@ -75,7 +75,7 @@ func (p *warmPool) Next(now time.Time) (e journal.Entry, ok bool) {
 	one.MilliCPU = 1000 * best.cpus
 	return journal.Entry{Spec: journal.Spec{
 		ID: name, TemplateID: best.template, ArtifactID: best.artifact, Writable: best.writable, OpenFiles: best.openFiles,
-		Resources: one, Hostname: name, CreatedAt: now.UTC(), Driver: best.driver, Standby: best.standby,
+		Resources: one, Hostname: name, CreatedAt: now.UTC(), Driver: best.driver, Standby: best.standby, HostGuest: best.hostGuest,
 	}}, ok
 }
 
@@ -92,43 +92,32 @@ func hasSpareMemory() bool {
 	return err == nil && free >= warmMem+warmMemReserve
 }
 
-// bootingLocked reports whether a create is booting. One that only waits for its readiness probe
-// does not count.
-func (c *Cubelet) bootingLocked() bool {
-	for _, s := range c.sandboxes {
-		if s.state == starting && !s.guestReady {
-			return true
-		}
-	}
-	return false
-}
-
-// startWarm boots a sandbox and adds it to the pool.
-func (c *Cubelet) startWarm(ctx context.Context, e journal.Entry) {
-	nw, err := c.nets.Reserve(e.ID)
+// boot boots a sandbox and adds it to the pool.
+func (p *warmPool) boot(ctx context.Context, e journal.Entry) {
+	nw, err := p.env.nets.Reserve(e.ID)
 	if err != nil {
-		c.warm.delayRefill(refillRetryDelay)
+		p.delayRefill(refillRetryDelay)
 		return // no address to spare
 	}
 	e.Network = nw
-	w := c.newInstance(e)
-	w.box.Unnamed, w.box.OneCore, w.reserved = true, c.canPin(e.Driver), false
-	opCtx, cancel := context.WithTimeout(ctx, c.cfg.Cubelet.StartTimeout)
+	w := p.env.newRunner(e, starting)
+	w.box.Unnamed, w.box.OneCore, w.reserved = true, p.env.canPin(e.Driver), false
+	opCtx, cancel := context.WithTimeout(ctx, p.env.cfg.Cubelet.StartTimeout)
 	defer cancel()
 	opCtx, abort := context.WithCancelCause(opCtx)
 	defer abort(nil)
-	c.mu.Lock()
+	p.ledger.Lock()
 	w.abort = abort
-	if _, wanted := c.warm.demand[shapeOf(e.Spec)]; c.closing || !wanted {
-		c.mu.Unlock()
-		c.nets.Release(nw)
+	if _, wanted := p.demand[w.shape]; p.ledger.closing || !wanted {
+		p.ledger.Unlock()
+		p.env.nets.Release(nw)
 		return
 	}
-	c.warm.instances[w.id] = w
-	c.mu.Unlock()
+	p.ledger.pooled[w.id] = w
+	p.ledger.Unlock()
 	start := time.Now()
 	w.opMu.Lock()
-	err = errors.Join(c.boot(opCtx, w), fail.Point("cubelet.warm.started"))
+	err = errors.Join(w.boot(opCtx), fail.Point("cubelet.warm.started"))
 	if err == nil && !e.Standby {
 		err = w.whileAlive(opCtx, func(ctx context.Context) error {
 			if err := w.guest.Init(ctx, guestclient.Settings{Interim: e.Hostname}); err != nil {
@@ -138,29 +127,34 @@ func (c *Cubelet) startWarm(ctx context.Context, e journal.Entry) {
 		})
 	}
 	w.opMu.Unlock()
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	p.ledger.Lock()
+	defer p.ledger.Unlock()
 	defer close(w.started)
 	switch {
-	case w.removing: // evicted while it booted
+	case w.removingLocked(): // evicted while it booted
 	case err != nil:
-		c.warm.notBefore = time.Now().Add(refillRetryDelay)
+		p.notBefore = time.Now().Add(refillRetryDelay)
 		if ctx.Err() == nil {
-			c.log.WarnContext(ctx, "failed to start a warm sandbox", slog.String("sandbox_id", w.id), slog.String("template_id", e.TemplateID), slog.String("error", err.Error()))
+			p.env.log.WarnContext(ctx, "failed to start a warm sandbox", slog.String("sandbox_id", w.id), slog.String("template_id", e.TemplateID), slog.String("error", err.Error()))
 		}
-		c.terminateLocked(w, err.Error(), nil)
+		w.terminateLocked(err.Error(), nil)
 	default:
-		w.state = warmIdle
-		c.watchWarm(w)
+		w.stepLocked(onPooled)
+		p.watch(w)
 		if !e.Standby { // the master does not count those
-			c.heartbeatSoon()
+			p.env.heartbeatSoon()
 		}
 	}
 	// A slow boot means that the machine is busy, so back off unless the operator configured this
 	// pool.
-	if took := time.Since(start); took > slowWarmStart && c.warm.demand[shapeOf(e.Spec)].floor == 0 {
-		c.warm.notBefore = later(c.warm.notBefore, time.Now().Add(4*took))
+	if took := time.Since(start); took > slowWarmStart && p.demand[w.shape].floor == 0 {
+		p.notBefore = later(p.notBefore, time.Now().Add(4*took))
 	}
+}
+
+func (p *warmPool) refillSoonLocked() {
+	p.notBefore = later(p.notBefore, time.Now().Add(refillDelay))
+	p.wake.Fire()
 }
 
 func later(a, b time.Time) time.Time {
@@ -171,23 +165,23 @@ func later(a, b time.Time) time.Time {
 }
 
 func (p *warmPool) delayRefill(d time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.ledger.Lock()
+	defer p.ledger.Unlock()
 	p.notBefore = later(p.notBefore, time.Now().Add(d))
 }
 
-// watchWarm removes an idle warm sandbox if it exits, so that a refill replaces it.
-func (c *Cubelet) watchWarm(w *Instance) {
+// watch removes an idle warm sandbox if it exits, so that a refill replaces it.
+func (p *warmPool) watch(w *Runner) {
 	kernel := w.status.Kernel
-	c.wg.Go(func() {
+	p.env.wg.Go(func() {
 		if kernel.Wait(w.alive) != nil {
 			return // claimed or evicted
 		}
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if c.warm.instances[w.id] == w {
-			c.log.WarnContext(c.baseCtx, "a warm sandbox exited unexpectedly", slog.String("sandbox_id", w.id))
-			c.terminateLocked(w, "the warm sandbox exited", nil)
+		p.ledger.Lock()
+		defer p.ledger.Unlock()
+		if p.ledger.pooled[w.id] == w {
+			p.env.log.WarnContext(p.env.baseCtx, "a warm sandbox exited unexpectedly", slog.String("sandbox_id", w.id))
+			w.terminateLocked("the warm sandbox exited", nil)
 		}
 	})
 }

@@ -55,6 +55,9 @@ type Registration struct {
 	// the cubelet.
 	Revision int64
 
+	DriverCapabilities map[string]DriverCapabilities `json:",omitempty"` // see CapabilitiesOf
+	// Guest is the SHA-256 of the guest that the host supplies; empty if it supplies none.
+	Guest string `json:",omitempty"`
 	// RunscCapabilities are the capabilities that sandboxes may add under the runsc driver.
 	RunscCapabilities []string `json:",omitempty"`
 	// MicroVMCapabilities are those under the microvm driver.

@@ -12,6 +12,9 @@ type Restore struct {
 	Arch        string   `json:"arch"`
 	Runtimes    []string `json:"runtimes,omitempty"` // of all drivers, and see MicroVMRuntimePrefix
 	CPUFeatures []string `json:"cpu_features,omitempty"`
+	Guests      bool     `json:"guests,omitempty"` // see Needs.Guest
+	// Saves has, by driver, what memory that this host saves requires of others.
+	Saves map[string]Needs `json:"saves,omitempty"`
 }
 
 // Needs is what saved state requires of a host. Only memory needs more than an architecture.
@@ -19,6 +22,7 @@ type Needs struct {
 	Arch        string   `json:"arch,omitempty"`
 	Runtime     string   `json:"runtime,omitempty"`
 	CPUFeatures []string `json:"cpu_features,omitempty"`
+	Guest       bool     `json:"guest,omitempty"` // the memory comes with a guest other than its template's
 }
 
 // FilesOnly returns the needs of the same state without its memory.
@@ -31,6 +35,8 @@ func (r *Restore) Lacks(n Needs) string {
 		return "its cubelet is too old to transfer saved state"
 	case n.Arch != "" && n.Arch != r.Arch:
 		return "its architecture is " + r.Arch + ", not " + n.Arch
+	case n.Guest && !r.Guests:
+		return "its cubelet is too old to restore memory with a guest of its own"
 	case n.Runtime != "" && !slices.Contains(r.Runtimes, n.Runtime):
 		return "it lacks runtime " + n.Runtime
 	}
@@ -43,12 +49,15 @@ func (r *Restore) Lacks(n Needs) string {
 
 // Check bounds what a host reports.
 func (r *Restore) Check() error {
-	const maxNames, maxLength = 1000, 128
+	const maxNames, maxLength = 2000, 128
 	if r == nil {
 		return nil
 	}
-	long := func(name string) bool { return len(name) > maxLength }
-	if len(r.Runtimes)+len(r.CPUFeatures) > maxNames || long(r.Arch) || slices.ContainsFunc(r.Runtimes, long) || slices.ContainsFunc(r.CPUFeatures, long) {
+	names := slices.Concat([]string{r.Arch}, r.Runtimes, r.CPUFeatures)
+	for driver, n := range r.Saves {
+		names = append(append(names, driver, n.Arch, n.Runtime), n.CPUFeatures...)
+	}
+	if len(names) > maxNames || slices.ContainsFunc(names, func(name string) bool { return len(name) > maxLength }) {
 		return fault.New(fault.InvalidInput, "restore must have at most %d names of at most %d characters", maxNames, maxLength)
 	}
 	return nil

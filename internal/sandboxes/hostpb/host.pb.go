@@ -761,7 +761,9 @@ type CreateSandboxRequest struct {
 	// Present if the template declares that its start command can be checkpointed.
 	CheckpointTerms *CheckpointTerms `protobuf:"bytes,51,opt,name=checkpoint_terms,json=checkpointTerms,proto3" json:"checkpoint_terms,omitempty"`
 	// Selects the checkpoint of an earlier Preload, if the host has one.
-	PreloadKey    string `protobuf:"bytes,52,opt,name=preload_key,json=preloadKey,proto3" json:"preload_key,omitempty"`
+	PreloadKey string `protobuf:"bytes,52,opt,name=preload_key,json=preloadKey,proto3" json:"preload_key,omitempty"`
+	// A start from files gets the host's guest in place of the template's.
+	HostGuest     bool `protobuf:"varint,53,opt,name=host_guest,json=hostGuest,proto3" json:"host_guest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1011,6 +1013,13 @@ func (x *CreateSandboxRequest) GetPreloadKey() string {
 		return x.PreloadKey
 	}
 	return ""
+}
+
+func (x *CreateSandboxRequest) GetHostGuest() bool {
+	if x != nil {
+		return x.HostGuest
+	}
+	return false
 }
 
 // The first message has no data, and the others have only data.
@@ -3587,7 +3596,9 @@ type ResumeSandboxRequest struct {
 	// For a sandbox with injection rules.
 	Secrets *EgressSecrets `protobuf:"bytes,70,opt,name=secrets,proto3" json:"secrets,omitempty"`
 	// Start from the saved files and discard the saved memory.
-	FilesOnly     bool `protobuf:"varint,3,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
+	FilesOnly bool `protobuf:"varint,3,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
+	// As in CreateSandboxRequest.
+	HostGuest     bool `protobuf:"varint,4,opt,name=host_guest,json=hostGuest,proto3" json:"host_guest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3646,6 +3657,13 @@ func (x *ResumeSandboxRequest) GetSecrets() *EgressSecrets {
 func (x *ResumeSandboxRequest) GetFilesOnly() bool {
 	if x != nil {
 		return x.FilesOnly
+	}
+	return false
+}
+
+func (x *ResumeSandboxRequest) GetHostGuest() bool {
+	if x != nil {
+		return x.HostGuest
 	}
 	return false
 }
@@ -4269,10 +4287,12 @@ func (x *ListSnapshotsResponse) GetSnapshots() []*Snapshot {
 }
 
 type RollbackSandboxRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	SandboxId     string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
-	SnapshotId    string                 `protobuf:"bytes,2,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
-	Generation    int64                  `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	SandboxId  string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
+	SnapshotId string                 `protobuf:"bytes,2,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
+	Generation int64                  `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
+	// As in CreateSandboxRequest.
+	HostGuest     bool `protobuf:"varint,4,opt,name=host_guest,json=hostGuest,proto3" json:"host_guest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4326,6 +4346,13 @@ func (x *RollbackSandboxRequest) GetGeneration() int64 {
 		return x.Generation
 	}
 	return 0
+}
+
+func (x *RollbackSandboxRequest) GetHostGuest() bool {
+	if x != nil {
+		return x.HostGuest
+	}
+	return false
 }
 
 type RollbackSandboxResponse struct {
@@ -4739,7 +4766,9 @@ type SavedState struct {
 	// The host's record of the sandbox or snapshot, which includes tokens.
 	Record []byte `protobuf:"bytes,15,opt,name=record,proto3" json:"record,omitempty"`
 	// In the order of the index.
-	Files         []*StateFile `protobuf:"bytes,16,rep,name=files,proto3" json:"files,omitempty"`
+	Files []*StateFile `protobuf:"bytes,16,rep,name=files,proto3" json:"files,omitempty"`
+	// The memory comes with a guest other than its template's.
+	WithGuest     bool `protobuf:"varint,17,opt,name=with_guest,json=withGuest,proto3" json:"with_guest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4884,6 +4913,13 @@ func (x *SavedState) GetFiles() []*StateFile {
 		return x.Files
 	}
 	return nil
+}
+
+func (x *SavedState) GetWithGuest() bool {
+	if x != nil {
+		return x.WithGuest
+	}
+	return false
 }
 
 type StateFile struct {
@@ -6986,7 +7022,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x15RemoveArtifactRequest\x12\x1f\n" +
 	"\vartifact_id\x18\x01 \x01(\tR\n" +
 	"artifactId\"\x18\n" +
-	"\x16RemoveArtifactResponse\"\x95\v\n" +
+	"\x16RemoveArtifactResponse\"\xb4\v\n" +
 	"\x14CreateSandboxRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1f\n" +
@@ -7030,7 +7066,9 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x06tenant\x182 \x01(\tR\x06tenant\x12K\n" +
 	"\x10checkpoint_terms\x183 \x01(\v2 .paddock.host.v1.CheckpointTermsR\x0fcheckpointTerms\x12\x1f\n" +
 	"\vpreload_key\x184 \x01(\tR\n" +
-	"preloadKey\x1a7\n" +
+	"preloadKey\x12\x1d\n" +
+	"\n" +
+	"host_guest\x185 \x01(\bR\thostGuest\x1a7\n" +
 	"\tEnvsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
@@ -7264,7 +7302,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\"|\n" +
 	"\x14PauseSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x120\n" +
-	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xae\x01\n" +
+	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xcd\x01\n" +
 	"\x14ResumeSandboxRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1e\n" +
@@ -7273,7 +7311,9 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"generation\x128\n" +
 	"\asecrets\x18F \x01(\v2\x1e.paddock.host.v1.EgressSecretsR\asecrets\x12\x1d\n" +
 	"\n" +
-	"files_only\x18\x03 \x01(\bR\tfilesOnly\"}\n" +
+	"files_only\x18\x03 \x01(\bR\tfilesOnly\x12\x1d\n" +
+	"\n" +
+	"host_guest\x18\x04 \x01(\bR\thostGuest\"}\n" +
 	"\x15ResumeSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x120\n" +
 	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\x84\x02\n" +
@@ -7328,7 +7368,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\x16\n" +
 	"\x14ListSnapshotsRequest\"P\n" +
 	"\x15ListSnapshotsResponse\x127\n" +
-	"\tsnapshots\x18\x01 \x03(\v2\x19.paddock.host.v1.SnapshotR\tsnapshots\"x\n" +
+	"\tsnapshots\x18\x01 \x03(\v2\x19.paddock.host.v1.SnapshotR\tsnapshots\"\x97\x01\n" +
 	"\x16RollbackSandboxRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1f\n" +
@@ -7336,7 +7376,9 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"snapshotId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x03 \x01(\x03R\n" +
-	"generation\"\x7f\n" +
+	"generation\x12\x1d\n" +
+	"\n" +
+	"host_guest\x18\x04 \x01(\bR\thostGuest\"\x7f\n" +
 	"\x17RollbackSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x120\n" +
 	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xec\x02\n" +
@@ -7371,7 +7413,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"files_only\x18\x04 \x01(\bR\tfilesOnly\x1aD\n" +
 	"\x16VolumeGenerationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xae\x04\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xcd\x04\n" +
 	"\n" +
 	"SavedState\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.paddock.host.v1.StateKindR\x04kind\x12\x0e\n" +
@@ -7396,7 +7438,9 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\aruntime\x18\r \x01(\tR\aruntime\x12!\n" +
 	"\fcpu_features\x18\x0e \x03(\tR\vcpuFeatures\x12\x16\n" +
 	"\x06record\x18\x0f \x01(\fR\x06record\x120\n" +
-	"\x05files\x18\x10 \x03(\v2\x1a.paddock.host.v1.StateFileR\x05files\"\xb8\x01\n" +
+	"\x05files\x18\x10 \x03(\v2\x1a.paddock.host.v1.StateFileR\x05files\x12\x1d\n" +
+	"\n" +
+	"with_guest\x18\x11 \x01(\bR\twithGuest\"\xb8\x01\n" +
 	"\tStateFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1b\n" +
 	"\tvolume_id\x18\x02 \x01(\tR\bvolumeId\x12\x16\n" +

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"maps"
 	"math"
 	"math/bits"
@@ -309,17 +308,14 @@ func tagsOf(h *host.Record) []tag {
 	tags = append(tags, tag{kind: tagType, value: h.InstanceType})
 	for _, d := range h.OfferedDrivers() {
 		tags = append(tags, tag{kind: tagDriver, value: d})
-		if h.CanPause(d) {
+	}
+	for _, d := range append([]string{""}, h.OfferedDrivers()...) { // "" is the default driver
+		can := h.CapabilitiesOf(d)
+		if can.SavesFiles {
 			tags = append(tags, tag{kind: tagPause, value: d})
 		}
-	}
-	if h.CanPause("") {
-		tags = append(tags, tag{kind: tagPause})
-	}
-	for _, d := range h.VolumeDrivers {
-		tags = append(tags, tag{kind: tagVolumes, value: d})
-		if d == cmp.Or(h.DefaultDriver, host.DriverRunsc) {
-			tags = append(tags, tag{kind: tagVolumes})
+		if can.Volumes {
+			tags = append(tags, tag{kind: tagVolumes, value: d})
 		}
 	}
 	label := func(key, value string) {
@@ -352,8 +348,7 @@ func sameTags(a, b *host.Record) bool {
 	return a.InstanceType == b.InstanceType && a.Zone == b.Zone && a.ClusterLabel == b.ClusterLabel && a.Usage.CPUType == b.Usage.CPUType &&
 		a.Allocatable.MemBytes == b.Allocatable.MemBytes && a.Allocatable.MilliCPU == b.Allocatable.MilliCPU &&
 		maps.Equal(a.Labels, b.Labels) && slices.Equal(a.Artifacts, b.Artifacts) && slices.Equal(a.Drivers, b.Drivers) &&
-		a.DefaultDriver == b.DefaultDriver && slices.Equal(a.VolumeDrivers, b.VolumeDrivers) &&
-		!slices.ContainsFunc(a.Drivers, func(d string) bool { return a.CanPause(d) != b.CanPause(d) })
+		a.DefaultDriver == b.DefaultDriver && !slices.ContainsFunc(a.OfferedDrivers(), func(d string) bool { return a.CapabilitiesOf(d) != b.CapabilitiesOf(d) })
 }
 
 // Len returns the number of hosts.

@@ -47,7 +47,7 @@ func (s *State) addOrder(encoded []byte) error {
 
 // Needs returns what a host must have to restore s.
 func (s State) Needs() host.Needs {
-	return host.Needs{Arch: s.GetArch(), Runtime: s.GetRuntime(), CPUFeatures: s.GetCpuFeatures()}
+	return host.Needs{Arch: s.GetArch(), Runtime: s.GetRuntime(), CPUFeatures: s.GetCpuFeatures(), Guest: s.GetWithGuest()}
 }
 
 // EachFile yields the files with their parts of the index.

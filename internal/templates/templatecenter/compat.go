@@ -64,7 +64,7 @@ func (c *Center) serveCompat(w http.ResponseWriter, r *http.Request) {
 
 var usable = []template.State{template.Ready, template.PartiallyReady}
 
-// compat compares the replicas of all usable templates with the current guest.
+// compat compares the guest that a start of each usable template would get on each host with the current one.
 func (c *Center) compat(ctx context.Context, tx *store.Tx, guest string) (client.CompatReport, error) {
 	report := client.CompatReport{Templates: []client.CompatTemplate{}}
 	hosts, err := sandboxdb.ListHosts(ctx, tx)
@@ -95,7 +95,17 @@ func (c *Center) compat(ctx context.Context, tx *store.Tx, guest string) (client
 			if err != nil {
 				return report, err
 			}
-			entry := compareReplicas(d, replicas, hosts, healthy, bound[d.ArtifactID], guest)
+			replaced, err := templatedb.UsesHostGuest(ctx, tx, d)
+			if err != nil {
+				return report, err
+			}
+			guestOn := func(h host.Record) string {
+				if replaced && h.Guest != "" {
+					return h.Guest
+				}
+				return bound[d.ArtifactID]
+			}
+			entry := compareReplicas(d, replicas, hosts, healthy, guestOn, guest)
 			addToSummary(&report.Summary, entry, affected)
 			report.Templates = append(report.Templates, entry)
 		}
@@ -106,13 +116,13 @@ func (c *Center) compat(ctx context.Context, tx *store.Tx, guest string) (client
 	}
 }
 
-func compareReplicas(d template.Definition, replicas []template.Replica, hosts []host.Record, healthy func(host.Record) bool, bound, guest string) client.CompatTemplate {
+func compareReplicas(d template.Definition, replicas []template.Replica, hosts []host.Record, healthy func(host.Record) bool, guestOn func(host.Record) string, guest string) client.CompatTemplate {
 	entry := client.CompatTemplate{TemplateID: string(d.ID), InstanceType: d.InstanceType, Overall: client.CompatOK, Nodes: []client.CompatNode{}}
 	for _, h := range hosts {
 		n := client.CompatNode{NodeID: string(h.ID), NodeIP: h.IP, CurrentGuestVersion: guest, CurrentAgentVersion: h.Version}
 		ready := slices.ContainsFunc(replicas, func(p template.Replica) bool { return p.HostID == h.ID && p.State == template.ReplicaReady })
 		ready = ready || d.OnDemand && h.TemplateCache && h.InstanceType == d.InstanceType // it needs no replica
-		switch {
+		switch bound := guestOn(h); {
 		case !ready && h.InstanceType == d.InstanceType && healthy(h):
 			n.CompatStatus = client.CompatMissing
 		case !ready:

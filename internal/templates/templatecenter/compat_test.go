@@ -49,7 +49,7 @@ func TestCompat(t *testing.T) {
 					return err
 				}
 			}
-			d, err := templatedb.AddDefinition(ctx, tx, template.Definition{ID: "tpl-1", InstanceType: "cubebox", ArtifactID: template.ArtifactID(out.ArtifactID)})
+			d, err := templatedb.AddDefinition(ctx, tx, template.Definition{ID: "tpl-1", Request: []byte("{}"), InstanceType: "cubebox", ArtifactID: template.ArtifactID(out.ArtifactID)})
 			if err != nil {
 				return err
 			}
@@ -78,6 +78,14 @@ func TestCompat(t *testing.T) {
 			t.Fatal(err)
 		}
 		want(client.CompatStale, client.CompatSummary{MissingReplicas: 1, StaleReplicas: 1, StaleTemplates: 1, AffectedNodes: 1})
+		supply := func(guest string) {
+			r.update(func(ctx context.Context, tx *store.Tx) error {
+				return sandboxdb.PutHost(ctx, tx, host.Registration{ID: "host-a", InstanceType: "cubebox", Version: "v7", Guest: guest})
+			})
+		}
+		supply(r.compat().Templates[0].Nodes[0].CurrentGuestVersion)
+		want(client.CompatOK, client.CompatSummary{MissingReplicas: 1})
+		supply("")
 		adopt := func(name string) string {
 			_, body := r.post(roleapi.PathTemplateCompat, token, `{"action":"adopt_baseline","template_id":"`+name+`"}`)
 			return body

@@ -142,7 +142,9 @@ func TestSeparateRolesWaitForFinalize(t *testing.T) {
 	in.checkAdopted()
 	in.checkFinalized(false)
 	gated := addDurable(in, "gated")
-	in.run("tpl", "commit", in.run("sandbox", "create", "box"), "--alias", "gated")
+	early := in.run("sandbox", "create", "box")
+	in.checkGuest(early, false)
+	in.run("tpl", "commit", early, "--alias", "gated")
 	if n := countFiles(t, s3.Dir, "/packs/"); n > 0 {
 		t.Errorf("%d packs before the upgrade was finalized", n)
 	}
@@ -160,4 +162,5 @@ func TestSeparateRolesWaitForFinalize(t *testing.T) {
 	in.checkFinalized(true)
 	in.checkAdopted()
 	old.checkNewFormat(in, s3.Dir)
+	in.checkGuest(in.run("sandbox", "create", "box"), true)
 }

@@ -28,11 +28,11 @@ func (in *installation) want(what, got, part string) {
 
 func (s *stored) addTenantAndRuns(in *installation) (check func()) {
 	clone := prepareRuns(in)
-	return inOrder(s.addTenant(in), s.addRuns(in, clone), func() { checkOutdatedGuest(in, clone) })
+	return inOrder(s.addTenant(in), s.addRuns(in, clone), func() { checkCurrentNode(in, clone) })
 }
 
-func checkOutdatedGuest(in *installation, clone process) {
-	// The template still has the release's Node. The second of these runs follows an upload by today's CLI.
+func checkCurrentNode(in *installation, clone process) {
+	// The second of these runs follows an upload by today's CLI.
 	for _, tag := range []string{"v1", "v2"} {
 		service.Git(in.t, clone.dir, "commit", "--allow-empty", "-m", tag)
 		service.Git(in.t, clone.dir, "tag", tag)
@@ -40,9 +40,7 @@ func checkOutdatedGuest(in *installation, clone process) {
 	}
 	shallow := process{dir: in.t.TempDir()}
 	service.Git(in.t, shallow.dir, "clone", "--depth=1", "file://"+clone.dir, ".")
-	if _, err := in.tryWith(shallow, "run", "--model", "openai", "say hello"); err == nil || !strings.Contains(err.Error(), "guest_outdated") {
-		in.t.Errorf("a shallow clone on the release's template: %v", err)
-	}
+	in.finishRun(shallow, "shallow", "--model", "openai") // the guest in the release's template cannot do this
 }
 
 // addTenant adds a tenant with a quota, keys, a template from a Dockerfile, and a volume.

@@ -3,6 +3,7 @@
 package upgrade
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io/fs"
@@ -273,6 +274,17 @@ func (s *stored) checkState(in *installation, id, origin string, process bool) {
 	}
 }
 
+// checkGuest checks whether a sandbox runs today's guest.
+func (in *installation) checkGuest(id string, current bool) {
+	in.t.Helper()
+	guest, err := os.ReadFile(filepath.Join(os.Getenv("PADDOCK_BIN"), "paddock-guest"))
+	check(in.t, err)
+	in.run("sandbox", "cp", id+":/.paddock/guest", in.path("guest"))
+	if got, err := os.ReadFile(in.path("guest")); err != nil || bytes.Equal(got, guest) != current {
+		in.t.Errorf("sandbox %s: want today's guest: %t (%v)", id, current, err)
+	}
+}
+
 func (s *stored) checkIntact(in *installation, id string) {
 	in.t.Helper()
 	s.checkState(in, id, id, true)
@@ -291,6 +303,12 @@ func (s *stored) use(in *installation) {
 	s.checkIntact(in, s.pausedWithMemory)
 	s.checkState(in, s.pausedWithFiles, s.pausedWithFiles, false)
 	s.checkState(in, in.run("sandbox", "create", s.snapshot), s.running, true)
+	in.checkGuest(s.pausedWithMemory, false)
+	in.checkGuest(s.pausedWithFiles, true)
+	in.checkGuest(in.run("sandbox", "create", "box"), true)
+	if report := in.run("tpl", "compat"); strings.Contains(report, "STALE") {
+		in.t.Errorf("templates of the release are stale:\n%s", report)
+	}
 
 	// These were started or saved by the release's runtime, which may not be the installed one any more.
 	in.run("sandbox", "pause", s.running, s.pausedWithMemory)

@@ -14,9 +14,9 @@ func compatCommand(a *cli.App) *cobra.Command {
 	var adopt string
 	c := &cobra.Command{
 		Use: "compat", Short: "Find templates with an outdated guest agent", Args: cli.Args(0, 0),
-		Long: `Compare each template's guest agent with the version that new builds install. The status is OK,
-STALE, UNKNOWN (no version was recorded) or MISSING (a host lacks the template). --adopt records
-the current version for a template whose version is unknown.`,
+		Long: `Compare the guest agent that a new sandbox of each template would get on each host with the version that
+new builds install. The status is OK, STALE, UNKNOWN (no version was recorded) or MISSING (a host lacks
+the template). --adopt records the current version for a template whose version is unknown.`,
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
 			if adopt != "" {
 				n, err := api.UpdateCompat(c.Context(), client.CompatRequest{Action: client.CompatAdopt, TemplateID: adopt})

@@ -47,14 +47,14 @@ func (s *Server) exec(stream hostpb.HostService_ExecServer) error {
 	if start.GetDetach() {
 		pid, err := i.Guest().StartDetached(ctx, request, start.GetUser())
 		if err != nil {
-			return s.c.Explain(i, err)
+			return i.Explain(err)
 		}
 		return stream.Send(&hostpb.ExecResponse{Message: &hostpb.ExecResponse_Started{Started: &hostpb.ExecStarted{Pid: pid}}})
 	}
 	limitHit := i.WatchLimits(ctx)
 	events, err := i.Guest().Start(ctx, request, start.GetUser())
 	if err != nil {
-		return s.c.Explain(i, err)
+		return i.Explain(err)
 	}
 	defer events.Close()
 	ended, pid := false, uint32(0)
@@ -82,10 +82,10 @@ func (s *Server) exec(stream hostpb.HostService_ExecServer) error {
 		}
 	}
 	if err := events.Err(); err != nil {
-		return s.c.Explain(i, guestclient.RPCFault(err))
+		return i.Explain(guestclient.RPCFault(err))
 	}
 	if !ended {
-		return s.c.Explain(i, fault.New(fault.GuestUnreachable, "exec in sandbox %s: the guest's response ended unexpectedly", start.GetSandboxId()))
+		return i.Explain(fault.New(fault.GuestUnreachable, "exec in sandbox %s: the guest's response ended unexpectedly", start.GetSandboxId()))
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (s *Server) resize(ctx context.Context, r *hostpb.ResizeTerminalRequest) er
 	}
 	ctx, cancel := i.WithLifetime(ctx)
 	defer cancel()
-	return s.c.Explain(i, guestclient.RPCFault(i.Guest().Resize(ctx, guestclient.ByPID(r.GetPid()), ptyOf(r.GetTerminal()))))
+	return i.Explain(guestclient.RPCFault(i.Guest().Resize(ctx, guestclient.ByPID(r.GetPid()), ptyOf(r.GetTerminal()))))
 }
 
 const disconnectTimeout = 2 * time.Second
@@ -186,7 +186,7 @@ func (s *Server) signal(ctx context.Context, r *hostpb.SignalRequest) error {
 	}
 	ctx, cancel := i.WithLifetime(ctx)
 	defer cancel()
-	return s.c.Explain(i, guestclient.RPCFault(i.Guest().Signal(ctx, guestclient.ByPID(r.GetPid()), r.GetSignal())))
+	return i.Explain(guestclient.RPCFault(i.Guest().Signal(ctx, guestclient.ByPID(r.GetPid()), r.GetSignal())))
 }
 
 // forwardInput relays the client's input to the process until either ends. An error stops only the

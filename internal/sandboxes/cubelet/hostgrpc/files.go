@@ -26,10 +26,10 @@ func (s *Server) readFile(r *hostpb.ReadFileRequest, stream hostpb.HostService_R
 	defer cancel()
 	body, head, err := i.Guest().ReadFile(ctx, r)
 	if err != nil {
-		return s.c.Explain(i, err)
+		return i.Explain(err)
 	}
 	defer body.Close()
-	return s.c.Explain(i, sendFile(stream, r.GetPath(), body, head))
+	return i.Explain(sendFile(stream, r.GetPath(), body, head))
 }
 
 // sendFile streams body to the client. The first message has the size and mode from head, and is
@@ -65,7 +65,7 @@ func (s *Server) ListDirectory(ctx context.Context, r *hostpb.ListDirectoryReque
 	ctx, cancel := i.WithLifetime(ctx)
 	defer cancel()
 	page, err := i.Guest().ListDirectory(ctx, r)
-	return page, serve.GRPCError(s.c.Explain(i, err))
+	return page, serve.GRPCError(i.Explain(err))
 }
 
 // WriteFile streams one file into a sandbox.
@@ -89,9 +89,9 @@ func (s *Server) writeFile(stream hostpb.HostService_WriteFileServer) error {
 	data := &uploadReader[*hostpb.WriteFileRequest]{receive: stream.Recv}
 	ctx, cancel := i.WithLifetime(stream.Context())
 	defer cancel()
-	response, err := i.Guest().WriteFile(ctx, target, s.c.UploadUser(i, target), data)
+	response, err := i.Guest().WriteFile(ctx, target, i.UploadUser(target), data)
 	if err != nil {
-		return s.c.Explain(i, err)
+		return i.Explain(err)
 	}
 	response.WrittenBytes = data.total
 	return stream.SendAndClose(response)

@@ -39,7 +39,7 @@ func (s *Server) forward(stream hostpb.HostService_ForwardServer) error {
 	defer cancel()
 	conn, err := port.Dial(ctx, port.Exposed || to.GetLoopback())
 	if err != nil {
-		return s.c.Explain(i, err)
+		return i.Explain(err)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // interrupts the reads and writes below
@@ -49,13 +49,13 @@ func (s *Server) forward(stream hostpb.HostService_ForwardServer) error {
 	inputDone := make(chan error, 1)
 	go func() { inputDone <- copyToSandbox(stream, conn) }() // ends with the stream, which ends with this call
 	if err := copyToClient(stream, conn, i); err != nil {
-		return s.c.Explain(i, err)
+		return i.Explain(err)
 	}
 	select {
 	case err := <-inputDone:
-		return s.c.Explain(i, err)
+		return i.Explain(err)
 	case <-ctx.Done():
-		return s.c.Explain(i, fault.Wrap(fault.Cancelled, ctx.Err(), "forward to sandbox %s", port.SandboxID))
+		return i.Explain(fault.Wrap(fault.Cancelled, ctx.Err(), "forward to sandbox %s", port.SandboxID))
 	}
 }
 
@@ -80,7 +80,7 @@ func copyToSandbox(stream hostpb.HostService_ForwardServer, conn *net.TCPConn) e
 }
 
 // copyToClient copies from conn to the client until EOF.
-func copyToClient(stream hostpb.HostService_ForwardServer, conn *net.TCPConn, i *cubelet.Instance) error {
+func copyToClient(stream hostpb.HostService_ForwardServer, conn *net.TCPConn, i *cubelet.Runner) error {
 	buffer := make([]byte, cubelet.ChunkSize)
 	for {
 		n, err := conn.Read(buffer)

@@ -76,14 +76,14 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 			Resources: host.Resources{MilliCPU: res.GetMilliCpu(), MemBytes: res.GetMemBytes(), DiskBytes: res.GetDiskBytes(), Slots: 1},
 			Writable:  r.GetWritableBytes(), Shm: r.GetShmBytes(), OpenFiles: r.GetOpenFiles(),
 			Command: r.GetCommand(), Envs: r.GetEnvs(), WorkingDir: r.GetWorkingDir(), User: r.GetUser(), PreferredUser: r.GetPreferredUser(), Probe: probe,
-			Hostname: hostname, Metadata: r.GetMetadata(), CreatedAt: time.Now().UTC(), Tenant: r.GetTenant(), Terms: terms, PreloadKey: preloadKey,
+			Hostname: hostname, Metadata: r.GetMetadata(), CreatedAt: time.Now().UTC(), Tenant: r.GetTenant(), Terms: terms, PreloadKey: preloadKey, HostGuest: r.GetHostGuest(),
 		},
 		Status: journal.Status{Generation: r.GetGeneration(), Egress: policy, Ports: r.GetExposedPorts(), NetworkRevision: r.GetNetworkRevision(), AccessToken: r.GetAccessToken()},
 	})
 	if err != nil {
 		return nil, serve.GRPCError(err)
 	}
-	return &hostpb.CreateSandboxResponse{Sandbox: s.c.Describe(i), Truth: s.c.Usage()}, nil
+	return &hostpb.CreateSandboxResponse{Sandbox: i.Describe(), Truth: s.c.Usage()}, nil
 }
 
 // DeleteSandbox removes a sandbox. It succeeds if the sandbox does not exist.
@@ -110,19 +110,19 @@ func (s *Server) describeAfter(id string, err error) (*hostpb.Sandbox, error) {
 	if err != nil {
 		return nil, serve.GRPCError(err)
 	}
-	return s.c.Describe(i), nil
+	return i.Describe(), nil
 }
 
 // ResumeSandbox restarts a paused sandbox.
 func (s *Server) ResumeSandbox(ctx context.Context, r *hostpb.ResumeSandboxRequest) (*hostpb.ResumeSandboxResponse, error) {
 	s.c.PrepareSecrets(r.GetSandboxId(), r.GetSecrets())
-	box, err := s.describeAfter(r.GetSandboxId(), s.c.Resume(ctx, r.GetSandboxId(), r.GetGeneration(), r.GetFilesOnly()))
+	box, err := s.describeAfter(r.GetSandboxId(), s.c.Resume(ctx, r.GetSandboxId(), r.GetGeneration(), r.GetFilesOnly(), r.GetHostGuest()))
 	return &hostpb.ResumeSandboxResponse{Sandbox: box, Truth: s.c.Usage()}, err
 }
 
 // RollbackSandbox restores a sandbox to a snapshot.
 func (s *Server) RollbackSandbox(ctx context.Context, r *hostpb.RollbackSandboxRequest) (*hostpb.RollbackSandboxResponse, error) {
-	box, err := s.describeAfter(r.GetSandboxId(), s.c.Rollback(ctx, r.GetSandboxId(), r.GetSnapshotId(), r.GetGeneration()))
+	box, err := s.describeAfter(r.GetSandboxId(), s.c.Rollback(ctx, r.GetSandboxId(), r.GetSnapshotId(), r.GetGeneration(), r.GetHostGuest()))
 	return &hostpb.RollbackSandboxResponse{Sandbox: box, Truth: s.c.Usage()}, err
 }
 

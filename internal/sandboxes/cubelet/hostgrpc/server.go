@@ -42,7 +42,7 @@ func (s *Server) GetSandbox(ctx context.Context, r *hostpb.GetSandboxRequest) (*
 	if err != nil {
 		return nil, serve.GRPCError(err)
 	}
-	return &hostpb.GetSandboxResponse{Sandbox: s.c.Inspect(ctx, i)}, nil
+	return &hostpb.GetSandboxResponse{Sandbox: i.Inspect(ctx)}, nil
 }
 
 // ListSandboxes returns all sandboxes of the host.

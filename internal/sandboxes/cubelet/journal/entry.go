@@ -49,6 +49,10 @@ type Spec struct {
 	HostMounts []hostpolicy.HostMount `json:"host_mounts,omitempty"`
 	Volumes    []volume.Mount         `json:"volumes,omitempty"`
 
+	// HostGuest gives a start from files the host's guest in place of the template's. The master
+	// sets it again for each generation.
+	HostGuest bool `json:"host_guest,omitempty"`
+
 	// Standby marks a runtime of the warm pool that runs no program and waits for a memory image.
 	Standby bool `json:"standby,omitempty"`
 
@@ -84,6 +88,9 @@ type Status struct {
 	// AccessToken is the token that the guest requires, if any. A restarted cubelet needs it too.
 	AccessToken string `json:"access_token,omitempty"`
 
+	// Guest is the SHA-256 of the guest that the host has put into the sandbox's root, if any.
+	Guest string `json:"guest_sha256,omitempty"`
+
 	// Kernel is journaled once the sandbox is ready, which confirms its create.
 	Kernel runtime.Process          `json:"kernel,omitzero"`
 	Steps  map[string]time.Duration `json:"steps_ns,omitempty"`
@@ -116,7 +123,7 @@ func (e Entry) GenerationID() string { return fmt.Sprintf("%s.%d", e.ID, e.Gener
 // Portable returns e as a paused sandbox that holds nothing of a particular host.
 func (e Entry) Portable() Entry {
 	e.Box, e.Network, e.Released, e.Kernel, e.Steps = "", network.Network{}, true, runtime.Process{}, nil
-	e.Phase, e.Failed, e.Installed = Paused, nil, ""
+	e.Phase, e.Failed, e.Installed, e.HostGuest, e.Guest = Paused, nil, "", false, ""
 	return e
 }
 

@@ -44,6 +44,16 @@ func cpuFeatures(accel string, properties map[string]any) (list []string) {
 	return list
 }
 
+// placementFeatures returns Features and a name for each address width up to that of p, so that the master
+// can compare hosts as checkAddresses does. Hosts of 0.3.0, which ignore Model, offer none of those names.
+func (p processor) placementFeatures() []string {
+	list := slices.Clone(p.Features)
+	for bits := 32; p.Model != nil && bits <= min(p.Model.AddressBits, 64); bits++ {
+		list = append(list, fmt.Sprint("address-bits:", bits))
+	}
+	return list
+}
+
 // cpuOption returns the value of -cpu that presents p on this host.
 func (h Host) cpuOption(p processor) string {
 	option, off := "max", slices.Clone(hiddenFeatures)

@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -76,6 +77,13 @@ func TestSavedMachineKeepsItsCPU(t *testing.T) {
 		image = t.TempDir()
 		check(t, d.Checkpoint(testContext(t), s.ID, image, false))
 		check(t, d.Delete(testContext(t), s.ID))
+	}
+	for properties, fits := range map[string]bool{"phys-bits=38,": false, "phys-bits=40,": true} {
+		d := on(properties)
+		offer := host.Restore{Runtimes: d.Versions(), CPUFeatures: d.CPUFeatures()}
+		if why := offer.Lacks(d.Needs(image)); (why == "") != fits {
+			t.Errorf("placement on a host with %s: %q", properties, why)
+		}
 	}
 	_, err := on("phys-bits=38,").Restore(testContext(t), w.New(t, options), image)
 	if !errors.Is(err, fault.MemoryIncompatible) || !regexp.MustCompile("38 bits.* 39").MatchString(err.Error()) {

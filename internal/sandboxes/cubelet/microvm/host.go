@@ -34,11 +34,11 @@ func (h Host) runtime() string {
 	return host.MicroVMRuntimePrefix + "1-" + h.Accel
 }
 
-// Versions implements runtime.Portable.
+// Versions implements runtime.Driver.
 func (d *Driver) Versions() []string { return strings.Fields(d.Host.runtime()) }
 
-// CPUFeatures implements runtime.Portable.
-func (d *Driver) CPUFeatures() []string { return d.Host.cpu.Features }
+// CPUFeatures implements runtime.Driver.
+func (d *Driver) CPUFeatures() []string { return d.Host.cpu.placementFeatures() }
 
 // Installed returns an error that names the first program or file that is missing.
 func Installed(cfg config.MicroVM) error {

@@ -122,12 +122,12 @@ func (i *image) checkFits(r record) error {
 	return err
 }
 
-// WrittenBy implements runtime.Checkpointer.
+// WrittenBy implements runtime.Driver.
 func (d *Driver) WrittenBy(dir string) string { return d.Needs(dir).Runtime }
 
-// Needs implements runtime.Portable.
+// Needs implements runtime.Driver.
 func (d *Driver) Needs(dir string) host.Needs {
 	var i image
 	_ = readJSON(filepath.Join(dir, manifestFile), &i) // a restore reports the damage
-	return host.Needs{Runtime: i.Runtime, CPUFeatures: i.Features}
+	return host.Needs{Runtime: i.Runtime, CPUFeatures: i.placementFeatures()}
 }

@@ -14,15 +14,18 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm/vminit"
 )
 
-// initramfs packs init and the kernel's modules into a file in memory.
-func (d *Driver) initramfs() (*os.File, error) {
+// initramfs packs init, the kernel's modules and the guest, if any, into a file in memory.
+func (d *Driver) initramfs(guest string) (*os.File, error) {
 	fd, err := unix.MemfdCreate("initramfs", unix.MFD_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("initramfs: %w", err)
 	}
 	f := os.NewFile(uintptr(fd), "initramfs")
 	w := cpio.NewWriter(f)
-	err = cmp.Or(packFile(w, vminit.InitPath, d.cfg.Init), d.packDir(w, vminit.ModulesDir), ignore.NotExist(d.packDir(w, vminit.OnDemandDir)), w.Close())
+	if guest != "" {
+		err = packFile(w, vminit.GuestPath, guest)
+	}
+	err = cmp.Or(err, packFile(w, vminit.InitPath, d.cfg.Init), d.packDir(w, vminit.ModulesDir), ignore.NotExist(d.packDir(w, vminit.OnDemandDir)), w.Close())
 	if err != nil {
 		return nil, fmt.Errorf("initramfs: %w", errors.Join(err, f.Close()))
 	}

@@ -2,6 +2,7 @@ package microvm
 
 import (
 	"context"
+	"os"
 	goruntime "runtime"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm/vmimage"
@@ -26,22 +27,26 @@ type shape struct {
 func shapeOf(s runtime.Sandbox) shape {
 	const unit = 2 << 20
 	cpus := min(max(1, s.CPUs()), int64(goruntime.NumCPU()), maxCPUs)
+	ram := s.MemBytes + kernelBytes(s.MemBytes)
+	if guest, err := os.Stat(s.Guest); err == nil { // it stays in the machine's memory
+		ram += guest.Size()
+	}
 	return shape{
 		MemBytes: s.MemBytes, WritableBytes: s.WritableBytes, CPULimit: max(1, s.CPUs()), Volumes: len(s.Disks),
-		RAMBytes: (s.MemBytes+kernelBytes(s.MemBytes))/unit*unit + cpus*unit, CPUs: cpus,
+		RAMBytes: ram/unit*unit + cpus*unit, CPUs: cpus,
 	}
 }
 
 // kernelBytes is the memory that a machine has beyond the sandbox's limit, for its kernel and init.
 func kernelBytes(memBytes int64) int64 { return 88<<20 + memBytes/32 }
 
-// Overhead implements runtime.Machine.
+// Overhead implements runtime.Driver.
 func (d *Driver) Overhead(memBytes int64) int64 {
 	const qemuBytes = 24 << 20
 	return kernelBytes(memBytes) + qemuBytes
 }
 
-// Headroom implements runtime.Supervisor. Beyond Overhead, it has room for page tables, translated code and
+// Headroom implements runtime.Driver. Beyond Overhead, it has room for page tables, translated code and
 // the host's cache of the disks.
 func (d *Driver) Headroom(memBytes int64) int64 {
 	return d.Overhead(memBytes) + 128<<20 + memBytes/64 + d.Host.translationBytes(memBytes)
@@ -55,34 +60,31 @@ func (h Host) translationBytes(memBytes int64) int64 {
 	return min(max(32<<20, (memBytes-512<<20)/4), 256<<20)
 }
 
-// SaveHeadroom implements runtime.Supervisor. It has room for a memory image that is not yet on disk.
+// SaveHeadroom implements runtime.Driver. It has room for a memory image that is not yet on disk.
 func (d *Driver) SaveHeadroom(memBytes int64) int64 {
 	return d.Headroom(memBytes) + memBytes + kernelBytes(memBytes)
 }
 
-// Usage implements runtime.Enforcer.
+// Usage implements runtime.Driver.
 func (d *Driver) Usage(ctx context.Context, id string) (runtime.Usage, error) {
 	last, err := d.call(ctx, id, vminit.Request{}, streams{})
 	return last.Usage, err
 }
 
-// LimitEvents implements runtime.Supervisor, without the times.
+// LimitEvents implements runtime.Driver, without the times.
 func (d *Driver) LimitEvents(ctx context.Context, id string) (runtime.LimitEvents, error) {
 	u, err := d.Usage(ctx, id)
 	return runtime.LimitEvents{OOMKills: u.OOMKills, ForkRefusals: u.PIDRefusals}, err
 }
 
-// Resize implements runtime.Resizer for the hostname and /dev/shm. The memory and the CPUs must be unchanged.
+// Resize implements runtime.Driver for the hostname and /dev/shm. The memory and the CPUs must be unchanged.
 func (d *Driver) Resize(ctx context.Context, s runtime.Sandbox) error {
 	_, err := d.call(ctx, s.ID, identify(s, vminit.Identity{}), streams{})
 	return err
 }
 
-// Shared implements runtime.Sharer with upper bounds.
+// Shared implements runtime.Driver with upper bounds.
 func (d *Driver) Shared(_ context.Context, s runtime.Sandbox) (memory, files int64) {
 	r, _ := d.recordOf(s.ID) // without one, nothing is shared
 	return r.SharedMemory, vmimage.Allocated(r.Backing)
 }
-
-// EndedOnDamage implements runtime.Sharer. Images are verified before a restore, not during their use.
-func (d *Driver) EndedOnDamage(runtime.Sandbox) bool { return false }

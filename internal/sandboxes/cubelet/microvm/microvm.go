@@ -20,7 +20,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm/vmimage"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm/vminit"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/prepared"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
 // The files in a sandbox's state directory.
@@ -36,65 +38,43 @@ const (
 // Driver runs microVMs. What it must remember of them is in files, so a later process takes over the
 // machines of an earlier one.
 type Driver struct {
+	runtime.Defaults
+
 	Host     Host
 	log      *slog.Logger
 	cfg      config.MicroVM
 	root     string // holds a state directory for each sandbox
 	backings string // holds a link to the disk that each clone shares
-	booted   bootedCache
+	booted   *prepared.Cache
 	verifier vmimage.Verifier
 	machines sync.Map // *machine by ID
 }
 
-var (
-	_ runtime.Driver       = (*Driver)(nil)
-	_ runtime.Machine      = (*Driver)(nil)
-	_ runtime.Enforcer     = (*Driver)(nil)
-	_ runtime.Supervisor   = (*Driver)(nil)
-	_ runtime.Resizer      = (*Driver)(nil)
-	_ runtime.Freezer      = (*Driver)(nil)
-	_ runtime.Killer       = (*Driver)(nil)
-	_ runtime.Differ       = (*Driver)(nil)
-	_ runtime.Checkpointer = (*Driver)(nil)
-	_ runtime.Holder       = (*Driver)(nil)
-	_ runtime.Sharer       = (*Driver)(nil)
-	_ runtime.Portable     = (*Driver)(nil)
-	_ runtime.Limited      = (*Driver)(nil)
-)
+var _ runtime.Driver = (*Driver)(nil)
 
 // Open returns a driver that keeps its state in root, which must be short enough for socket paths, and
 // its large files in store. Neither may be shared. It fails if a program or the kernel is missing.
-func Open(cfg config.MicroVM, root, store string, log *slog.Logger) (*Driver, error) {
-	host, err := Inspect(context.Background(), cfg)
+func Open(cfg config.MicroVM, root, store string, booted *prepared.Cache, log *slog.Logger) (*Driver, error) {
+	qemu, err := Inspect(context.Background(), cfg)
 	if err != nil {
 		return nil, err
 	}
-	if host.NoKVM != nil {
-		log.Warn("KVM is unusable, so microVMs are emulated, which is slow and not a security boundary; set cubelet.microvm.accel to kvm to forbid that, or to tcg to choose it", slog.String("error", host.NoKVM.Error()))
+	if qemu.NoKVM != nil {
+		log.Warn("KVM is unusable, so microVMs are emulated, which is slow and not a security boundary; set cubelet.microvm.accel to kvm to forbid that, or to tcg to choose it", slog.String("error", qemu.NoKVM.Error()))
 	}
-	d := &Driver{Host: host, log: log, cfg: cfg, root: root, backings: filepath.Join(store, "backings")}
-	d.booted = bootedCache{dir: filepath.Join(store, "booted"), limit: cfg.BootedTemplates}
-	return d, errors.Join(os.MkdirAll(root, 0o700), os.MkdirAll(d.backings, 0o700), os.RemoveAll(d.booted.dir), os.Mkdir(d.booted.dir, 0o700))
+	d := &Driver{Host: qemu, log: log, cfg: cfg, root: root, backings: filepath.Join(store, "backings"), booted: booted}
+	return d, errors.Join(os.MkdirAll(root, 0o700), os.MkdirAll(d.backings, 0o700))
 }
 
-// Check implements runtime.Limited.
-func (d *Driver) Check(s runtime.Sandbox) error {
-	switch {
-	case len(s.Mounts) > 0:
-		return fault.New(fault.Unsupported, "sandbox %s: driver microvm cannot mount host directories: copy the files into the sandbox, or use another driver", s.ID)
-	case len(s.Disks) > 0:
-		return d.Lacks("volumes")
-	case s.Layer != "":
-		return d.Lacks("starts from saved state")
+// Capabilities implements runtime.Driver.
+func (d *Driver) Capabilities() runtime.Capabilities {
+	if !d.Host.Complete {
+		return runtime.Capabilities{Machine: true, Outdated: d.errOutdated}
 	}
-	return nil
+	return runtime.Capabilities{DriverCapabilities: host.DriverCapabilities{SavesFiles: true, SavesMemory: true, Volumes: true}, WarmPools: true, Machine: true, Holds: true}
 }
 
-// Lacks implements runtime.Limited.
-func (d *Driver) Lacks(feature string) error {
-	if d.Host.Complete {
-		return nil
-	}
+func (d *Driver) errOutdated(feature string) error {
 	return &fault.Error{
 		Code:    fault.Unsupported,
 		Message: fmt.Sprintf("driver microvm needs QEMU 10 or newer for %s, with the machine type %s, which the host's QEMU %s lacks", feature, MachineType, d.Host.Version),
@@ -137,7 +117,7 @@ func (d *Driver) List(ctx context.Context) (list []runtime.Status, err error) {
 // flushTimeout bounds the time in which a sandbox that is being killed writes out its volumes.
 const flushTimeout = time.Minute
 
-// Kill implements runtime.Killer. What programs have written to a volume may be only in the machine's
+// Kill implements runtime.Driver. What programs have written to a volume may be only in the machine's
 // memory, so it has them flushed first.
 func (d *Driver) Kill(ctx context.Context, id string) error {
 	st, _, err := d.Status(ctx, id)
@@ -179,16 +159,14 @@ func (d *Driver) Reclaim(ctx context.Context, keep func(id string) bool) (err er
 }
 
 // Close removes the driver's directories; it fails while sandboxes are left.
-func (d *Driver) Close() error {
-	d.booted.removals.Wait()
-	err := os.RemoveAll(d.booted.dir)
+func (d *Driver) Close() (err error) {
 	for _, dir := range []string{d.root, d.backings, filepath.Dir(d.backings)} {
 		err = errors.Join(err, ignore.NotExist(os.Remove(dir)))
 	}
 	return err
 }
 
-// Crashed implements runtime.Machine.
+// Crashed implements runtime.Driver.
 func (d *Driver) Crashed(s runtime.Sandbox) bool {
 	st, _, err := d.Status(context.Background(), s.ID)
 	return err == nil && !st.Process.Alive() && exists(filepath.Join(d.root, s.ID, recordFile)) && !strings.Contains(logTail(s.Log), vminit.ExitNotice)

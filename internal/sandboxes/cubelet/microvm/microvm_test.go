@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/mount/mounttest"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/prepared"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -40,13 +41,15 @@ func testContext(t *testing.T) context.Context {
 	return ctx
 }
 
+func newCache(t *testing.T) *prepared.Cache {
+	cache, err := prepared.Open(t.TempDir())
+	check(t, err)
+	return cache
+}
+
 func newHarness(t *testing.T, cfg config.MicroVM) runtimetest.Harness {
-	return runtimetest.NewHarness(t, "10.228.77.0/24", func(dir string) (interface {
-		runtime.Driver
-		Close() error
-	}, error,
-	) {
-		return microvm.Open(cfg, dir, t.TempDir(), slog.New(slog.DiscardHandler))
+	return runtimetest.NewHarness(t, "10.228.77.0/24", func(dir string) (runtime.Driver, error) {
+		return microvm.Open(cfg, dir, t.TempDir(), newCache(t), slog.New(slog.DiscardHandler))
 	})
 }
 
@@ -152,7 +155,7 @@ func TestInsideOneMachine(t *testing.T) {
 	t.Run("ContainerEnginesCanMountOverlays", func(t *testing.T) {
 		shell(t, "cd /var/lib/docker; mkdir -p l/d u w m; touch l/a l/b l/c l/d/old; "+mountOverlay+"; rm -r m/a m/b m/d; mkdir m/d")
 		next := w.New(t, runtimetest.Options{Args: s.Args, MemBytes: s.MemBytes, Privileges: s.Privileges, Layer: filepath.Join(t.TempDir(), "layer")})
-		check(t, w.Driver.(runtime.Differ).Diff(testContext(t), s.ID, next.Layer, 1<<30))
+		check(t, w.Driver.Diff(testContext(t), s.ID, next.Layer, 1<<30))
 		next.Image = s.Image
 		_, err := w.Driver.Start(testContext(t), next)
 		check(t, err)
@@ -163,7 +166,7 @@ func TestInsideOneMachine(t *testing.T) {
 	// Comparing random bytes would not do: a young kernel often reseeds by itself.
 	t.Run("RestoreReseedsTheKernel", func(t *testing.T) {
 		shell(t, `mkdir /t; mount -t tracefs none /t; cd /t; echo 8 >buffer_size_kb; echo 'p:seed random_ioctl cmd=%si:x32' >kprobe_events; echo 1 >events/kprobes/enable`)
-		d, dir, clone := w.Driver.(runtime.Checkpointer), t.TempDir(), w.New(t, runtimetest.Options{MemBytes: s.MemBytes})
+		d, dir, clone := w.Driver, t.TempDir(), w.New(t, runtimetest.Options{MemBytes: s.MemBytes})
 		check(t, d.Checkpoint(testContext(t), s.ID, dir, true))
 		clone.Image = s.Image
 		_, err := d.Restore(testContext(t), clone, dir)
@@ -173,7 +176,7 @@ func TestInsideOneMachine(t *testing.T) {
 		}
 	})
 	t.Run("Freeze", func(t *testing.T) {
-		d := w.Driver.(runtime.Freezer)
+		d := w.Driver
 		check(t, errors.Join(d.Freeze(testContext(t), s.ID), d.Freeze(testContext(t), s.ID)))
 		_, err := w.Driver.Exec(testContext(t), s.ID, runtime.Command{Args: []string{"/bin/sh", "-c", "echo frozen"}})
 		if err == nil || !strings.Contains(err.Error(), "is frozen") {
@@ -217,7 +220,7 @@ func TestFallbackToEmulationIsReported(t *testing.T) {
 	}
 	cfg.Accel = "auto"
 	var log bytes.Buffer
-	d, err := microvm.Open(cfg, t.TempDir(), t.TempDir(), slog.New(slog.NewTextHandler(&log, nil)))
+	d, err := microvm.Open(cfg, t.TempDir(), t.TempDir(), newCache(t), slog.New(slog.NewTextHandler(&log, nil)))
 	if check(t, err); d.Host.Accel != "tcg" || !regexp.MustCompile("WARN.*emulated.*no KVM here").Match(log.Bytes()) {
 		t.Errorf("accelerator %s; the cubelet's log: %s", d.Host.Accel, &log)
 	}

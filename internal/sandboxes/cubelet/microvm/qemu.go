@@ -154,7 +154,7 @@ func (st *start) launch(ctx context.Context, from *image, volumes []runtime.Disk
 	switch {
 	case from == nil:
 		c.add("-kernel", "%s", c.path(c.own(os.Open(kernel(d.cfg)))))
-		c.add("-initrd", "%s", c.path(c.own(d.initramfs())))
+		c.add("-initrd", "%s", c.path(c.own(d.initramfs(st.sandbox.Guest))))
 		c.add("-append", "%s", kernelArgs+map[string]string{"tcg": emulatedKernelArgs}[d.Host.Accel])
 	case st.sandbox.Share && from.worthMapping():
 		shared, state = from, c.set(c.own(os.Open(from.path(devicesFile))))

@@ -28,7 +28,7 @@ func (d *Driver) useToSave(ctx context.Context, id string, do func(*machine, rec
 	})
 }
 
-// Freeze implements runtime.Freezer. The machine's kernel and init keep running.
+// Freeze implements runtime.Driver. The machine's kernel and init keep running.
 func (d *Driver) Freeze(ctx context.Context, id string) error {
 	return d.useToSave(ctx, id, func(m *machine, _ record) error { return m.freeze(ctx) })
 }
@@ -43,7 +43,7 @@ func (m *machine) freeze(ctx context.Context) error {
 	return m.ask(ctx, vminit.Request{Op: vminit.OpFreeze})
 }
 
-// Thaw implements runtime.Freezer. An error would make the caller kill the sandbox, so a machine that is
+// Thaw implements runtime.Driver. An error would make the caller kill the sandbox, so a machine that is
 // stalled or slow is left to Unstall.
 func (d *Driver) Thaw(ctx context.Context, id string) error {
 	m, err := d.machine(id)
@@ -72,7 +72,7 @@ func (m *machine) resume(ctx context.Context) error {
 	return m.withMonitor(ctx, func(q *monitor) error { return q.resume(ctx) })
 }
 
-// Diff implements runtime.Differ. The machine writes the layer, so the host never reads its file system.
+// Diff implements runtime.Driver. The machine writes the layer, so the host never reads its file system.
 func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) error {
 	return d.useToSave(ctx, id, func(m *machine, _ record) error {
 		f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
@@ -87,7 +87,7 @@ func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) error {
 	})
 }
 
-// Checkpoint implements runtime.Checkpointer. The programs in an image are always frozen.
+// Checkpoint implements runtime.Driver. The programs in an image are always frozen.
 func (d *Driver) Checkpoint(ctx context.Context, id, dir string, leaveRunning bool) error {
 	wasFrozen := exists(filepath.Join(d.root, id, frozenFile))
 	err := d.useToSave(ctx, id, func(m *machine, r record) error {

@@ -21,7 +21,7 @@ const (
 	retryTime = 50 * time.Millisecond
 )
 
-// Stalled implements runtime.Machine.
+// Stalled implements runtime.Driver.
 func (d *Driver) Stalled(id string) error {
 	if m, ok := d.machines.Load(id); ok && m.(*machine).stalled.Load() {
 		return fault.Wrap(fault.DiskFull, unix.ENOSPC, "virtual machine %s is stopped until the host's disk has room for its writes", id)
@@ -29,7 +29,7 @@ func (d *Driver) Stalled(id string) error {
 	return nil
 }
 
-// Unstall implements runtime.Machine. It also completes a thaw that a stopped or slow machine has not confirmed.
+// Unstall implements runtime.Driver. It also completes a thaw that a stopped or slow machine has not confirmed.
 func (d *Driver) Unstall(ctx context.Context, id string) {
 	m, err := d.machine(id)
 	if err != nil || !m.turn.TryAcquire(1) { // a call retries by itself

@@ -63,17 +63,16 @@ func (d *Driver) Start(ctx context.Context, s runtime.Sandbox) (runtime.Process,
 	})
 }
 
-// Restore implements runtime.Checkpointer.
+// Restore implements runtime.Driver.
 func (d *Driver) Restore(ctx context.Context, s runtime.Sandbox, dir string) (runtime.Process, error) {
-	p, err := d.RestoreHeld(ctx, s, dir)
-	if err != nil {
+	p, err := d.restoreHeld(ctx, s, dir)
+	if err != nil || s.Hold {
 		return p, err
 	}
 	return p, d.Thaw(ctx, s.ID)
 }
 
-// RestoreHeld implements runtime.Holder.
-func (d *Driver) RestoreHeld(ctx context.Context, s runtime.Sandbox, dir string) (runtime.Process, error) {
+func (d *Driver) restoreHeld(ctx context.Context, s runtime.Sandbox, dir string) (runtime.Process, error) {
 	return d.start(ctx, s, func(st *start) error {
 		from, err := d.openImage(ctx, dir, s.Share)
 		if err != nil {
@@ -95,9 +94,6 @@ func (d *Driver) RestoreHeld(ctx context.Context, s runtime.Sandbox, dir string)
 
 // start prepares a machine for s, and records it once run has started it.
 func (d *Driver) start(ctx context.Context, s runtime.Sandbox, run func(*start) error) (runtime.Process, error) {
-	if err := d.Check(s); err != nil {
-		return runtime.Process{}, err
-	}
 	if err := errors.Join(os.Mkdir(filepath.Join(d.root, s.ID), 0o700), os.MkdirAll(s.Dir, 0o700)); err != nil {
 		return runtime.Process{}, err
 	}

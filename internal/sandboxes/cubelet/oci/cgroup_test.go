@@ -33,11 +33,7 @@ func TestCgroupsWithoutStateAreRemoved(t *testing.T) {
 		}
 	})
 	var root string
-	w := runtimetest.NewHarness(t, "10.228.0.0/24", func(dir string) (interface {
-		runtime.Driver
-		Close() error
-	}, error,
-	) {
+	w := runtimetest.NewHarness(t, "10.228.0.0/24", func(dir string) (runtime.Driver, error) {
 		root = dir
 		return oci.Open("runc", dir)
 	})

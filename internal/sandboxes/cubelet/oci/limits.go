@@ -14,8 +14,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
-var _ runtime.Resizer = (*Driver)(nil)
-
 // proc holds the file that is mounted over /proc/meminfo. It is a file system of its own, so
 // that the sandbox's mount table shows no path or device of the host.
 func (t layout) proc() string    { return filepath.Join(t.dir, "proc") }
@@ -35,7 +33,7 @@ func writeMeminfo(s runtime.Sandbox) error {
 	return errors.Join(os.WriteFile(path, []byte(text.String()), 0o444), os.Chmod(path, 0o444))
 }
 
-// Resize implements runtime.Resizer. It rewrites /proc/meminfo and resizes /dev/shm.
+// Resize implements runtime.Driver. It rewrites /proc/meminfo and resizes /dev/shm.
 func (d *Driver) Resize(ctx context.Context, s runtime.Sandbox) error {
 	if err := writeMeminfo(s); err != nil || s.Shm() == runtime.DefaultShmBytes {
 		return err

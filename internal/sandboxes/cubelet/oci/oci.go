@@ -22,11 +22,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // Driver implements runtime.Driver with runc.
 type Driver struct {
+	runtime.Defaults
+
 	binary   string
 	root     string // runc's state directory
 	linksDir string // holds a symlink from each sandbox's ID to its directory
@@ -43,8 +46,13 @@ func Open(binary, root string) (*Driver, error) {
 	if _, err := exec.LookPath("mke2fs"); err != nil {
 		return nil, fmt.Errorf("mke2fs is required to create writable layers: %w", err)
 	}
-	d := &Driver{found, filepath.Join(root, "state"), filepath.Join(root, "places")}
+	d := &Driver{binary: found, root: filepath.Join(root, "state"), linksDir: filepath.Join(root, "places")}
 	return d, errors.Join(os.MkdirAll(d.root, 0o700), os.MkdirAll(d.linksDir, 0o700))
+}
+
+// Capabilities implements runtime.Driver.
+func (d *Driver) Capabilities() runtime.Capabilities {
+	return runtime.Capabilities{DriverCapabilities: host.DriverCapabilities{SavesFiles: true, Volumes: true}, HostMounts: true, WarmPools: true, OwnCgroup: true}
 }
 
 // layout provides the paths within a sandbox's directory.

@@ -9,11 +9,7 @@ import (
 )
 
 func TestConformance(t *testing.T) {
-	runtimetest.Run(t, runtimetest.NewHarness(t, "10.228.0.0/24", func(dir string) (interface {
-		runtime.Driver
-		Close() error
-	}, error,
-	) {
+	runtimetest.Run(t, runtimetest.NewHarness(t, "10.228.0.0/24", func(dir string) (runtime.Driver, error) {
 		return oci.Open("runc", dir)
 	}))
 }

@@ -25,12 +25,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
-var (
-	_ runtime.Freezer = (*Driver)(nil)
-	_ runtime.Killer  = (*Driver)(nil)
-	_ runtime.Differ  = (*Driver)(nil)
-)
-
 // state is the part of the runtime's state file that is read here.
 type state struct {
 	PID     int               `json:"init_process_pid"`
@@ -95,7 +89,7 @@ func (d *Driver) List(ctx context.Context) ([]runtime.Status, error) {
 	return list, nil
 }
 
-// Kill implements runtime.Killer.
+// Kill implements runtime.Driver.
 func (d *Driver) Kill(ctx context.Context, id string) error {
 	s, ok, err := d.read(id)
 	if err == nil && ok {
@@ -169,10 +163,10 @@ func (d *Driver) Close() error {
 	return errors.Join(remove(d.linksDir), remove(d.root), remove(filepath.Dir(d.root)))
 }
 
-// Freeze implements runtime.Freezer.
+// Freeze implements runtime.Driver.
 func (d *Driver) Freeze(ctx context.Context, id string) error { return d.setFrozen(ctx, id, true) }
 
-// Thaw implements runtime.Freezer.
+// Thaw implements runtime.Driver.
 func (d *Driver) Thaw(ctx context.Context, id string) error { return d.setFrozen(ctx, id, false) }
 
 func (d *Driver) setFrozen(ctx context.Context, id string, frozen bool) error {
@@ -224,7 +218,7 @@ func isFrozen(file, eventsFile string) (bool, error) {
 	return strings.Contains(string(b), "frozen 1"), err
 }
 
-// Diff implements runtime.Differ.
+// Diff implements runtime.Driver.
 func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) (err error) {
 	s, ok, err := d.read(id)
 	if err != nil || !ok {

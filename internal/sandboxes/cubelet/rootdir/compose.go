@@ -17,10 +17,10 @@ import (
 )
 
 // Compose replaces box.RootFS with a read-only overlay if the template lacks something that a
-// runtime cannot add: mount points, or the generated files of a read-only root. Unmount removes the
-// overlay.
-func (r Mounts) Compose(box *runtime.Sandbox) error {
-	if len(box.Mounts) == 0 && !box.Privileges.ReadOnlyRoot {
+// runtime cannot add: mount points, the generated files of a read-only root, or the files of the directory guest,
+// which may be "". Unmount removes the overlay.
+func (r Mounts) Compose(box *runtime.Sandbox, guest string) error {
+	if len(box.Mounts) == 0 && !box.Privileges.ReadOnlyRoot && guest == "" {
 		return nil
 	}
 	top := filepath.Join(box.Dir, "top")
@@ -31,7 +31,7 @@ func (r Mounts) Compose(box *runtime.Sandbox) error {
 		return err
 	}
 	at := filepath.Join(r.path(box.ID), "root")
-	if err := errors.Join(os.MkdirAll(at, 0o700), mountOverlay(at, top, box.RootFS)); err != nil {
+	if err := errors.Join(os.MkdirAll(at, 0o700), mountOverlay(at, top, guest, box.RootFS)); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "root of sandbox %s", box.ID)
 	}
 	box.RootFS = at
@@ -134,19 +134,22 @@ func addFile(base *os.Root, top string, f runtime.File) error {
 	return os.WriteFile(filepath.Join(top, f.Path), f.Data, fs.FileMode(f.Mode))
 }
 
-// mountOverlay mounts top over bottom at the path at, read-only. It names the layers by file
+// mountOverlay mounts layers, top first and without those that are "", read-only. It names them by file
 // descriptor, so their paths need no escaping.
-func mountOverlay(at, top, bottom string) error {
-	var fds [2]int
-	for i, dir := range []string{top, bottom} {
+func mountOverlay(at string, layers ...string) error {
+	var names []string
+	for _, dir := range layers {
+		if dir == "" {
+			continue
+		}
 		fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return fmt.Errorf("%s: %w", dir, err)
 		}
 		defer unix.Close(fd)
-		fds[i] = fd
+		names = append(names, fmt.Sprint("/proc/self/fd/", fd))
 	}
-	options := fmt.Sprintf("lowerdir=/proc/self/fd/%d:/proc/self/fd/%d", fds[0], fds[1])
+	options := "lowerdir=" + strings.Join(names, ":")
 	if err := unix.Mount("overlay", at, "overlay", unix.MS_RDONLY|unix.MS_NODEV|unix.MS_NOATIME, options); err != nil {
 		return fmt.Errorf("overlay at %s: %w", at, err)
 	}

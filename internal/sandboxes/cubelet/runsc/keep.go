@@ -20,16 +20,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
-var (
-	_ runtime.Freezer      = (*Driver)(nil)
-	_ runtime.Checkpointer = (*Driver)(nil)
-	_ runtime.Differ       = (*Driver)(nil)
-)
-
 // recoverTimeout bounds the recovery from a failed checkpoint.
 const recoverTimeout = 10 * time.Second
 
-// Freeze stops all processes of a sandbox: see runtime.Freezer.
+// Freeze stops all processes of a sandbox: see runtime.Driver.
 func (d *Driver) Freeze(ctx context.Context, id string) error {
 	if s, ok, err := d.read(id); err == nil && ok && s.Status == paused {
 		return nil
@@ -40,7 +34,7 @@ func (d *Driver) Freeze(ctx context.Context, id string) error {
 	return d.change(ctx, "pause", id, paused)
 }
 
-// Thaw resumes the processes of a sandbox: see runtime.Freezer.
+// Thaw resumes the processes of a sandbox: see runtime.Driver.
 func (d *Driver) Thaw(ctx context.Context, id string) error {
 	if s, ok, err := d.read(id); err == nil && ok && s.Status == running {
 		return nil
@@ -79,7 +73,7 @@ func (d *Driver) commandWith(ctx context.Context, files []*os.File, args ...stri
 	return nil
 }
 
-// Checkpoint saves a sandbox with its memory: see runtime.Checkpointer.
+// Checkpoint saves a sandbox with its memory: see runtime.Driver.
 func (d *Driver) Checkpoint(ctx context.Context, id, dir string, stay bool) error {
 	// Zero pages are most of what an idle sandbox has committed.
 	args := []string{"checkpoint", "-image-path", dir, "-exclude-committed-zero-pages"}
@@ -129,7 +123,7 @@ func (d *Driver) resumeOrKill(ctx context.Context, id string) error {
 	return errors.Join(resumed, d.kill(context.WithoutCancel(ctx), func(sandbox string) bool { return sandbox == id }))
 }
 
-// Restore starts a sandbox from a checkpoint: see runtime.Checkpointer. The name, network, limits
+// Restore starts a sandbox from a checkpoint: see runtime.Driver. The name, network, limits
 // and log come from s, and the files from the checkpoint.
 func (d *Driver) Restore(ctx context.Context, s runtime.Sandbox, dir string) (runtime.Process, error) {
 	runsc, err := d.programFor(ctx, d.WrittenBy(dir))
@@ -147,7 +141,7 @@ func (d *Driver) Restore(ctx context.Context, s runtime.Sandbox, dir string) (ru
 	return p, d.recordShared(ctx, s)
 }
 
-// Diff writes what a sandbox changed: see runtime.Differ.
+// Diff writes what a sandbox changed: see runtime.Driver.
 func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) (err error) {
 	out, err := os.OpenFile(filepath.Clean(path), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -184,7 +178,7 @@ const (
 	maxMetadata    = 1 << 20
 )
 
-// WrittenBy returns the version in a checkpoint: see runtime.Checkpointer. That is the
+// WrittenBy returns the version in a checkpoint: see runtime.Driver. That is the
 // version of the sandbox's kernel, which may be older than the installed program.
 func (d *Driver) WrittenBy(dir string) string {
 	f, err := os.Open(filepath.Join(dir, checkpointFile))

@@ -19,12 +19,6 @@ import (
 
 // This file is the client of the limits patches in tools/runsc/patches.
 
-var (
-	_ runtime.Resizer    = (*Driver)(nil)
-	_ runtime.Supervisor = (*Driver)(nil)
-	_ runtime.Pinnable   = (*Driver)(nil)
-)
-
 const (
 	limitsAnnotation = "dev.paddock.limits"
 	// hostTasks is how many of the host's processes and threads are set aside for each
@@ -57,13 +51,8 @@ func (d *Driver) cgroupMounts(s runtime.Sandbox) []specs.Mount {
 	return []specs.Mount{{Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup", Options: []string{"nosuid", "noexec", "mode=755", access}}}
 }
 
-// FasterOnOneCore implements runtime.Pinnable. A stock build would poll on that core.
-func (d *Driver) FasterOnOneCore() bool {
-	return d.patched && cmp.Or(d.Platform, "systrap") == "systrap"
-}
-
 // Headroom covers what is allocated before the OOM killer has reacted, and what the
-// sandbox's kernel does not count, such as page tables: see runtime.Supervisor.
+// sandbox's kernel does not count, such as page tables: see runtime.Driver.
 func (d *Driver) Headroom(memBytes int64) int64 {
 	if !d.patched {
 		return 0
@@ -73,10 +62,10 @@ func (d *Driver) Headroom(memBytes int64) int64 {
 
 // SaveHeadroom is for gVisor's encoder, which holds a record of each object of the sandbox's
 // kernel until it is done. Saving a sandbox full of empty files takes about twice its memory
-// on top: see runtime.Supervisor.
+// on top: see runtime.Driver.
 func (d *Driver) SaveHeadroom(memBytes int64) int64 { return 256<<20 + 4*memBytes }
 
-// Resize changes the limits inside a sandbox: see runtime.Resizer. It also sets the hostname, which
+// Resize changes the limits inside a sandbox: see runtime.Driver. It also sets the hostname, which
 // spares the guest a capability that it would have to drop on each of its threads.
 func (d *Driver) Resize(ctx context.Context, s runtime.Sandbox) error {
 	switch {
@@ -88,7 +77,7 @@ func (d *Driver) Resize(ctx context.Context, s runtime.Sandbox) error {
 	return nil
 }
 
-// LimitEvents asks the sandbox's kernel: see runtime.Supervisor. One that another runsc
+// LimitEvents asks the sandbox's kernel: see runtime.Driver. One that another runsc
 // started does not know the call.
 func (d *Driver) LimitEvents(ctx context.Context, id string) (events runtime.LimitEvents, err error) {
 	if d.patched {

@@ -3,13 +3,9 @@ package runsc
 import (
 	"context"
 	"strings"
-
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
-var _ runtime.NetworkInspector = (*Driver)(nil)
-
-// HasNestedNetworks implements runtime.NetworkInspector. Other errors are ignored: an older kernel
+// HasNestedNetworks implements runtime.Driver. Other errors are ignored: an older kernel
 // does not know the call, and one that does not respond fails the save too.
 func (d *Driver) HasNestedNetworks(ctx context.Context, id string) bool {
 	err := d.call(ctx, id, "CheckSave", struct{}{}, &struct{}{})

@@ -19,11 +19,7 @@ import (
 // The changes that scripts/runsc.sh makes for speed show in the runtime's debug log.
 func TestSpeedPatches(t *testing.T) {
 	binary, logs := runtimetest.Runsc(t), t.TempDir()
-	w := runtimetest.NewHarness(t, "10.229.1.0/24", func(dir string) (interface {
-		runtime.Driver
-		Close() error
-	}, error,
-	) {
+	w := runtimetest.NewHarness(t, "10.229.1.0/24", func(dir string) (runtime.Driver, error) {
 		return runsc.Open(binary, dir)
 	})
 	s := w.New(t, runtimetest.Options{Args: []string{runtimetest.ProbePath, "count", "/root/count"}})

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
@@ -35,9 +34,7 @@ func (d *Driver) CPUFeatures() []string {
 	return d.features
 }
 
-var _ runtime.Portable = (*Driver)(nil)
-
-// Needs implements runtime.Portable.
+// Needs implements runtime.Driver.
 func (d *Driver) Needs(dir string) host.Needs {
 	return host.Needs{Runtime: Needs(d.WrittenBy(dir)), CPUFeatures: d.CPUFeatures()}
 }

@@ -19,12 +19,15 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // Driver is one runsc binary with one root directory for its state. It
 // implements runtime.Driver.
 type Driver struct {
+	runtime.Defaults
+
 	// Platform is gVisor's platform for new sandboxes; empty: systrap. Set it before the first start.
 	Platform string
 
@@ -54,6 +57,19 @@ func Open(binary, root string) (*Driver, error) {
 	}
 	build := Describe(binary)
 	return &Driver{binary: binary, root: root, build: build, patched: strings.HasPrefix(build.Version, "paddock-"), loaded: map[string]*os.File{}}, os.MkdirAll(root, 0o700)
+}
+
+// Capabilities implements runtime.Driver.
+func (d *Driver) Capabilities() runtime.Capabilities {
+	c := runtime.Capabilities{
+		DriverCapabilities: host.DriverCapabilities{SavesFiles: true, SavesMemory: true, Volumes: true},
+		HostMounts:         true, WarmPools: true,
+		FasterOnOneCore: d.patched && cmp.Or(d.Platform, "systrap") == "systrap", // a stock build would poll on that core
+	}
+	if d.build.assigns {
+		c.StandbyVersion = d.build.Version
+	}
+	return c
 }
 
 const (

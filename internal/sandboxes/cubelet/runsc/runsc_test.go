@@ -10,11 +10,7 @@ import (
 
 func TestConformance(t *testing.T) {
 	binary := runtimetest.Runsc(t)
-	runtimetest.Run(t, runtimetest.NewHarness(t, "10.229.0.0/24", func(dir string) (interface {
-		runtime.Driver
-		Close() error
-	}, error,
-	) {
+	runtimetest.Run(t, runtimetest.NewHarness(t, "10.229.0.0/24", func(dir string) (runtime.Driver, error) {
 		return runsc.Open(binary, dir)
 	}))
 }

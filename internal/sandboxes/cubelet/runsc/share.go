@@ -14,8 +14,6 @@ import (
 
 // This file is the client of the patch that shares memory images: see docs/gvisor.md.
 
-var _ runtime.Sharer = (*Driver)(nil)
-
 // sharedImage is the checkpoint that a sandbox shares. It may have been deleted since the restore.
 type sharedImage struct {
 	Dir string `json:"dir"`
@@ -70,7 +68,7 @@ func (d *Driver) recordShared(ctx context.Context, s runtime.Sandbox) error {
 	return image.write(s)
 }
 
-// Shared asks the sandbox's kernel: see runtime.Sharer.
+// Shared asks the sandbox's kernel: see runtime.Driver.
 func (d *Driver) Shared(ctx context.Context, s runtime.Sandbox) (memory, files int64) {
 	image, ok := sharedImageOf(s)
 	var now struct{ Memory, Files int64 }
@@ -80,7 +78,7 @@ func (d *Driver) Shared(ctx context.Context, s runtime.Sandbox) (memory, files i
 	return min(max(0, now.Memory), image.Memory), min(max(0, now.Files), image.Files)
 }
 
-// EndedOnDamage looks for the kernel's last words in the log: see runtime.Sharer.
+// EndedOnDamage looks for the kernel's last words in the log: see runtime.Driver.
 func (d *Driver) EndedOnDamage(s runtime.Sandbox) bool {
 	image, ok := sharedImageOf(s)
 	if !ok {

@@ -6,17 +6,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
-var _ runtime.Preparer = (*Driver)(nil)
-
-// StandbyVersion implements runtime.Preparer.
-func (d *Driver) StandbyVersion() string {
-	if !d.build.assigns {
-		return ""
-	}
-	return d.build.Version
-}
-
-// CreateStandby implements runtime.Preparer. The sandbox's kernel keeps the global flags and the
+// CreateStandby implements runtime.Driver. The sandbox's kernel keeps the global flags and the
 // bundle of this command, and never sees those of the restore.
 func (d *Driver) CreateStandby(ctx context.Context, s runtime.Sandbox) (runtime.Process, error) {
 	p, err := d.run(ctx, d.installed(), s, "--restore-spec-validation=ignore", "create", "-bundle", bundle(s), "-pid-file", pidFile(s), s.ID)
@@ -26,7 +16,7 @@ func (d *Driver) CreateStandby(ctx context.Context, s runtime.Sandbox) (runtime.
 	return p, err
 }
 
-// Assign implements runtime.Preparer.
+// Assign implements runtime.Driver.
 func (d *Driver) Assign(ctx context.Context, s runtime.Sandbox) error {
 	return d.call(ctx, s.ID, "Assign", map[string]any{"Limits": encodeLimits(s), "Hostname": s.Hostname}, &struct{}{})
 }

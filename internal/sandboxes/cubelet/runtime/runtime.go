@@ -7,95 +7,15 @@ package runtime
 import (
 	"context"
 	"io"
+	"os"
 	"os/exec"
 	"strings"
 )
-
-// Driver runs sandboxes. Its methods honor their context and are safe for concurrent use with different
-// IDs.
-type Driver interface {
-	// Start starts s and returns its kernel process. The first program may not be ready yet. After a
-	// failure, call Delete to clean up.
-	Start(ctx context.Context, s Sandbox) (Process, error)
-	// Exec runs a program in a sandbox through the runtime, bypassing the guest, and returns its exit
-	// status.
-	Exec(ctx context.Context, id string, c Command) (status int, err error)
-	// Status returns a sandbox's status; ok is false if the sandbox is unknown.
-	Status(ctx context.Context, id string) (s Status, ok bool, err error)
-	// List returns the status of every sandbox for which the runtime has any state.
-	List(ctx context.Context) ([]Status, error)
-	// Delete kills a sandbox and removes its runtime state. An unknown sandbox is not an error.
-	Delete(ctx context.Context, id string) error
-}
-
-// Freezer is a driver that can suspend and resume a sandbox's processes in memory. Both methods are
-// idempotent.
-type Freezer interface {
-	Freeze(ctx context.Context, id string) error
-	Thaw(ctx context.Context, id string) error
-}
-
-// Killer is a driver whose sandboxes may outlast SIGKILL, as processes in the
-// cgroup v1 freezer do.
-type Killer interface {
-	// Kill kills a sandbox, frozen or not, and waits for it to exit. An unknown sandbox is not an error.
-	Kill(ctx context.Context, id string) error
-}
-
-// Enforcer is a driver whose sandboxes enforce their limits in their own kernel, invisibly to the host's
-// cgroup.
-type Enforcer interface {
-	// Usage asks that kernel. The result is untrusted.
-	Usage(ctx context.Context, id string) (Usage, error)
-}
 
 // Usage is what a sandbox's own kernel has counted. An older one may report only the events.
 type Usage struct {
 	MemBytes, DiskBytes, Processes int64 `json:",omitempty"`
 	PIDRefusals, OOMKills          int64 `json:",omitempty"`
-}
-
-// Checkpointer is a driver that can save and restore sandboxes with their memory.
-type Checkpointer interface {
-	// Checkpoint writes a sandbox's memory and file changes to the existing empty directory dir. With
-	// leaveRunning, the sandbox stays running or frozen as before. Otherwise its processes have exited on
-	// return, and Delete removes the rest.
-	//
-	// A failed checkpoint leaves the sandbox running or exited, never suspended, and dir unusable. If the
-	// disk is full, the error matches ENOSPC or EDQUOT.
-	Checkpoint(ctx context.Context, id, dir string, leaveRunning bool) error
-	// Restore is like Start, but starts s from the checkpoint in dir. It does not modify dir, so many
-	// sandboxes can be restored from it. Memory may still be loading when Restore returns; dir may then be
-	// removed, but not changed.
-	Restore(ctx context.Context, s Sandbox, dir string) (Process, error)
-	// WrittenBy returns the version of the runtime that wrote dir; empty if unknown.
-	WrittenBy(dir string) string
-}
-
-// Preparer is a Checkpointer that can create a runtime before its checkpoint is known.
-type Preparer interface {
-	// StandbyVersion returns the version whose checkpoints a standby runtime can restore, as WrittenBy
-	// names it. It is empty if the installed runtime cannot stand by.
-	StandbyVersion() string
-	// CreateStandby is like Start, but runs no program.
-	CreateStandby(ctx context.Context, s Sandbox) (Process, error)
-	// Assign gives a standby runtime the hostname and the limits of s, which is otherwise what
-	// CreateStandby got. Restore then uses that runtime. The caller updates the cgroup.
-	Assign(ctx context.Context, s Sandbox) error
-}
-
-// NetworkInspector is a Checkpointer that cannot save the networks of containers inside a sandbox.
-type NetworkInspector interface {
-	// HasNestedNetworks reports whether a sandbox has any. A checkpoint would damage them.
-	HasNestedNetworks(ctx context.Context, id string) bool
-}
-
-// Differ is a driver that can export a sandbox's file changes.
-type Differ interface {
-	// Diff writes a sandbox's changes to its RootFS to path, as an OCI layer with whiteouts that is
-	// suitable for Sandbox.Layer. It omits the paths that IsGenerated selects. The sandbox may be running
-	// or frozen. Diff fails with layer.ErrTooLarge rather than write more than limit bytes.
-	Diff(ctx context.Context, id, path string, limit int64) error
 }
 
 // Sandbox describes a sandbox to run. RootFS and Image are shared and read-only; all other paths are
@@ -116,7 +36,7 @@ type Sandbox struct {
 	OpenFiles     uint64 // per-process limit; 0 selects the driver's default
 	Privileges    Privileges
 
-	// Unnamed means that the hostname is set later: by Resizer.Resize if the driver can, or else by
+	// Unnamed means that the hostname is set later: by Driver.Resize if the driver can, or else by
 	// the first program, which is trusted to drop that right before it starts another.
 	Unnamed bool
 
@@ -125,22 +45,31 @@ type Sandbox struct {
 	// Image is the ext4 file behind RootFS, shared like it, for a driver that builds a
 	// virtual machine.
 	Image string
-	Disks []Disk // the volumes of a Machine
+	Disks []Disk // the volumes of a machine
+	Guest string // a file that a machine runs in place of the image's Args[0]; optional
 	// IdlePort, if set, is a TCP port of the first program, which reads nothing that is specific to the sandbox
 	// until a client connects there. A driver may start that program once, and copy it.
 	IdlePort int
 
-	// The limits visible to the sandbox. Join enforces them, plus a Supervisor's headroom.
+	// The limits visible to the sandbox. Join enforces them, plus the driver's Headroom.
 	MemBytes, MilliCPU, PIDs int64
 	ShmBytes                 int64 // size of /dev/shm; 0: DefaultShmBytes
-	// OneCore tells a Pinnable driver that the caller keeps the sandbox on one core.
+	// OneCore tells the driver that the caller keeps the sandbox on one core.
 	OneCore bool
-	// Share lets a Sharer start or restore the sandbox copy-on-write. It then reads its checkpoint for as long
+	// Hold keeps all programs but the first frozen after a restore, until Thaw. See Capabilities.Holds.
+	Hold bool
+	// Share lets the driver start or restore the sandbox copy-on-write. It then reads its checkpoint for as long
 	// as it runs.
 	Share bool
 
 	// Join returns a command that starts inside the sandbox's cgroup.
 	Join func(ctx context.Context, name string, args ...string) *exec.Cmd
+}
+
+// Disk is an ext4 image whose directory Dir a machine mounts at Target. The caller may close File after the start.
+type Disk struct {
+	File        *os.File
+	Dir, Target string
 }
 
 // Privileges restricts a sandbox's programs.

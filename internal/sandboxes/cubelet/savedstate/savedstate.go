@@ -27,7 +27,8 @@ const (
 	dirPrefix    = "kept-"
 	LayerFile    = "layer.tar"
 	MemoryDir    = "memory"
-	MetadataFile = "kept.json" // written last
+	GuestFile    = MemoryDir + "/guest" // see State.Guest
+	MetadataFile = "kept.json"          // written last
 	DraftSuffix  = ".tmp"
 )
 
@@ -48,6 +49,8 @@ type State struct {
 	Token string `json:"token,omitempty"`
 	// Runtime is the version of the runtime that wrote the memory; empty if unknown.
 	Runtime string `json:"runtime_version,omitempty"`
+	// Guest is the SHA-256 of GuestFile, which the memory needs in place of the template's guest; empty if there is none.
+	Guest string `json:"guest_sha256,omitempty"`
 }
 
 // Path returns the directory in dir for the saved state of a generation.

@@ -6,14 +6,13 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
-	"log/slog"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/prepared"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
 const (
@@ -35,26 +34,20 @@ const (
 	preloadRetention = 24 * time.Hour
 )
 
-// Checkpoints holds checkpoints taken just after a readiness probe passed, which identical creates
-// restore. Set the exported fields, then call Open.
+// Checkpoints decides which creates get a checkpoint, taken just after the readiness probe passed, that
+// identical creates restore. The files are in the cache of prepared images, which may evict them.
 type Checkpoints struct {
-	Dir      string
-	Log      *slog.Logger
-	Go       func(func())            // runs a removal in the background
-	Eligible func(journal.Spec) bool // whether such a sandbox can be checkpointed
+	cache    *prepared.Cache
+	eligible func(journal.Spec) bool
 
 	allowed map[string]bool // by template ID
 	known   map[startKey]*cachedStart
 	busy    bool // a checkpoint is in progress
 }
 
-// Open clears the cache, because the runtime may have changed since an earlier process filled it.
-func (c *Checkpoints) Open() error {
-	c.known = map[startKey]*cachedStart{}
-	if err := os.RemoveAll(c.Dir); err != nil {
-		return err
-	}
-	return os.MkdirAll(c.Dir, 0o700)
+// NewCheckpoints takes a function that reports whether a sandbox can be checkpointed.
+func NewCheckpoints(cache *prepared.Cache, eligible func(journal.Spec) bool) *Checkpoints {
+	return &Checkpoints{cache: cache, eligible: eligible, known: map[startKey]*cachedStart{}}
 }
 
 // AllowLocked sets the templates that the operator lists, and removes the checkpoints of those no
@@ -78,9 +71,9 @@ type cachedStart struct {
 
 	coldStart    time.Duration // duration of the last create without the checkpoint
 	lastUsed     time.Time
-	notBefore    time.Time // earliest time for the next checkpoint
-	checkpoint   *Source   // nil if there is none
-	bytes        int64     // of checkpoint
+	notBefore    time.Time       // earliest time for the next checkpoint
+	checkpoint   *Source         // nil if there is none
+	image        *prepared.Image // of checkpoint
 	slowRestores int
 	restored     bool // a create has used a checkpoint of this entry
 }
@@ -108,7 +101,7 @@ func (c *Checkpoints) AnonymousLocked(e journal.Entry) journal.Entry {
 		Spec: journal.Spec{
 			TemplateID: e.TemplateID, ArtifactID: e.ArtifactID, Driver: e.Driver, Resources: e.Resources, Writable: e.Writable,
 			OpenFiles: e.OpenFiles, Envs: e.Envs, Command: e.Command, WorkingDir: e.WorkingDir, User: e.User, Probe: e.Probe,
-			Resolver: e.Resolver, Shm: e.Shm, Tenant: e.Tenant, PreloadKey: e.PreloadKey,
+			Resolver: e.Resolver, Shm: e.Shm, Tenant: e.Tenant, PreloadKey: e.PreloadKey, HostGuest: e.HostGuest,
 		},
 		Status: journal.Status{Egress: e.Egress},
 	}
@@ -116,12 +109,13 @@ func (c *Checkpoints) AnonymousLocked(e journal.Entry) journal.Entry {
 
 // startKeyLocked returns the cache key of e; ok is false if e must not start from a checkpoint.
 func (c *Checkpoints) startKeyLocked(e journal.Entry) (key startKey, ok bool) {
-	if e.Terms == nil && e.PreloadKey == "" && !c.allowed[e.TemplateID] || !c.Eligible(e.Spec) || e.Snapshot != "" {
+	if e.Terms == nil && e.PreloadKey == "" && !c.allowed[e.TemplateID] || !c.eligible(e.Spec) || e.Snapshot != "" {
 		return key, false
 	}
 	if e.Injects() && !c.preloadsLocked(e) { // a program reads its trusted certificates when it starts
 		return key, false
 	}
+	c.forgetEvictedLocked()
 	b, err := json.Marshal(c.AnonymousLocked(e))
 	return sha256.Sum256(b), err == nil
 }
@@ -155,12 +149,13 @@ func (c *Checkpoints) RecordLocked(e journal.Entry, start Start) (wanted bool) {
 			return false // already dropped
 		}
 		cached.restored = true
+		cached.image.Use()
 		// A declared checkpoint is kept, because a burst of creates makes any restore slow.
 		if cached.lastUsed, cached.slowRestores = now, cached.slowRestores+1; took < cached.coldStart || !cached.listed {
 			cached.slowRestores = 0
 		}
 		if start.Failed || cached.slowRestores == maxSlowRestores {
-			c.dropStartLocked(cached)
+			cached.drop()
 		}
 	case start.Failed || c.preloadsLocked(e) || start.Probe < slowProbe && e.Terms == nil:
 	case cached == nil:
@@ -194,35 +189,35 @@ func (c *Checkpoints) WantPreloadLocked(e journal.Entry, source *Source) bool {
 	return now.After(cached.notBefore) && (cached.checkpoint == nil || cached.checkpoint == source)
 }
 
-// TrimLocked drops expired checkpoints, and the least recently used while they take more space than
-// the disk has to spare. It keeps those that the operator lists.
-func (c *Checkpoints) TrimLocked(spare int64, now time.Time) {
-	var total int64
-	all := slices.DeleteFunc(slices.Collect(maps.Values(c.known)), func(cached *cachedStart) bool { return cached.listed || cached.checkpoint == nil })
-	for _, cached := range all {
-		total += cached.bytes
-	}
-	slices.SortFunc(all, func(a, b *cachedStart) int { return a.lastUsed.Compare(b.lastUsed) })
-	for _, cached := range all {
-		if total > spare || cached.checkpoint.Idle && now.Sub(cached.lastUsed) > preloadRetention {
-			total, spare = total-cached.bytes, spare+cached.bytes
-			c.dropStartLocked(cached)
+// forgetEvictedLocked catches up with the evictions of the cache.
+func (c *Checkpoints) forgetEvictedLocked() {
+	for _, cached := range c.known {
+		if cached.checkpoint != nil && !cached.image.Cached() {
+			cached.drop()
 		}
 	}
 }
 
 // BeginLocked starts the checkpoint that the cache wanted for e in the same critical section.
-// The caller saves a temporary sandbox, with this name and token, at path and passes the result to
+// The caller saves a temporary sandbox, with this token, at path and passes the result to
 // finishLocked.
-func (c *Checkpoints) BeginLocked(e journal.Entry, name, token string) (path string, finishLocked func(bytes int64, err error)) {
+func (c *Checkpoints) BeginLocked(e journal.Entry, token string) (path string, finishLocked func(savedstate.State, error)) {
 	key, _ := c.startKeyLocked(e)
-	cached, checkpoint := c.known[key], &Source{Path: filepath.Join(c.Dir, name), Memory: true, Token: token, Cached: true, Idle: c.preloadsLocked(e)}
+	cached, idle := c.known[key], c.preloadsLocked(e)
+	options := prepared.Options{Kind: prepared.Checkpoint, Pinned: cached.listed}
+	if idle {
+		options.Retention = preloadRetention
+	}
+	image := c.cache.Add(options)
 	c.busy = true
-	return checkpoint.Path, func(bytes int64, err error) {
-		c.dropStartLocked(cached)
-		cached.checkpoint, cached.bytes, cached.notBefore, c.busy = checkpoint, bytes, time.Now().Add(replaceCooldown), false
+	return image.Dir, func(saved savedstate.State, err error) {
+		defer image.Release()
+		image.Commit(saved.Bytes)
+		cached.drop()
+		cached.checkpoint = &Source{Path: image.Dir, Memory: true, Token: token, Guest: saved.Guest, Cached: true, Idle: idle}
+		cached.image, cached.notBefore, c.busy = image, time.Now().Add(replaceCooldown), false
 		if err != nil || c.known[key] != cached {
-			c.dropStartLocked(cached)
+			cached.drop()
 		}
 		if errors.Is(err, context.Canceled) {
 			cached.notBefore = time.Now().Add(evictedCooldown)
@@ -258,29 +253,23 @@ func (s *cachedStart) worth() int {
 func (c *Checkpoints) removeStartsLocked(match func(*cachedStart) bool) {
 	for key, cached := range c.known {
 		if match(cached) {
-			c.dropStartLocked(cached)
+			cached.drop()
 			delete(c.known, key)
 		}
 	}
 }
 
-// dropStartLocked removes the checkpoint of cached. A restore in progress may fail and fall back to a
-// cold start.
-func (c *Checkpoints) dropStartLocked(cached *cachedStart) {
-	checkpoint := cached.checkpoint
-	cached.checkpoint, cached.slowRestores, cached.notBefore = nil, 0, time.Now().Add(checkpointCooldown)
-	if checkpoint == nil {
-		return
+// drop removes the checkpoint. A restore in progress may fail and fall back to a cold start.
+func (s *cachedStart) drop() {
+	if s.checkpoint != nil {
+		s.image.Drop()
 	}
-	c.Go(func() {
-		if err := os.RemoveAll(checkpoint.Path); err != nil {
-			c.Log.Error("failed to remove a start checkpoint; will retry when the cubelet restarts", slog.String("error", err.Error()))
-		}
-	})
+	s.checkpoint, s.slowRestores, s.notBefore = nil, 0, time.Now().Add(checkpointCooldown)
 }
 
 // CountLocked returns the number of checkpoints.
 func (c *Checkpoints) CountLocked() (n int) {
+	c.forgetEvictedLocked()
 	for _, cached := range c.known {
 		if cached.checkpoint != nil {
 			n++

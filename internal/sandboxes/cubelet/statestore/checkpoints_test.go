@@ -1,19 +1,21 @@
 package statestore
 
 import (
+	"os"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
 var slowStart = Start{Total: 2 * time.Second, Probe: time.Second}
 
 // beginCheckpoint returns a cache in which the checkpoint for e is written but not finished.
-func beginCheckpoint(t *testing.T) (c *Checkpoints, e journal.Entry, finish func(int64, error)) {
-	c = &Checkpoints{Dir: t.TempDir(), Log: discard, Go: func(f func()) { f() }, Eligible: func(journal.Spec) bool { return true }}
-	check(t, c.Open())
+func beginCheckpoint(t *testing.T) (c *Checkpoints, e journal.Entry, path string, finish func(savedstate.State, error)) {
+	c = openCheckpoints(t)
 	e.TemplateID, e.ArtifactID = "listed", "artifact"
 	for range 2 {
 		if c.RecordLocked(e, slowStart) {
@@ -24,17 +26,21 @@ func beginCheckpoint(t *testing.T) (c *Checkpoints, e journal.Entry, finish func
 	if first, second := c.RecordLocked(e, slowStart), c.RecordLocked(e, slowStart); first || !second {
 		t.Fatalf("wanted after the first start: %t, after the second: %t", first, second)
 	}
-	path, finish := c.BeginLocked(e, "temporary", "token")
+	path, finish = c.BeginLocked(e, "token")
 	save(t, path, "files")
 	if c.RecordLocked(e, slowStart) || c.SourceLocked(e) != nil {
 		t.Fatal("an unfinished checkpoint is repeated or used")
 	}
-	return c, e, finish
+	return c, e, path, finish
+}
+
+func awaitRemoval(t *testing.T, path string) {
+	runtimetest.Eventually(t, "the checkpoint is removed", func() bool { _, err := os.Stat(path); return err != nil })
 }
 
 func TestCheckpointIsRetainedWhileFasterThanColdStart(t *testing.T) {
-	c, e, finish := beginCheckpoint(t)
-	finish(0, nil)
+	c, e, path, finish := beginCheckpoint(t)
+	finish(savedstate.State{}, nil)
 	for i := range 2 * maxStarts { // one-off creates do not evict the checkpoint
 		once := e
 		once.User = strconv.Itoa(i)
@@ -52,12 +58,12 @@ func TestCheckpointIsRetainedWhileFasterThanColdStart(t *testing.T) {
 	if c.SourceLocked(e) != nil || c.RecordLocked(e, slowStart) {
 		t.Error("retained or taken again after three slow restores in a row")
 	}
-	mustList(t, c.Dir)
+	awaitRemoval(t, path)
 }
 
 func TestCheckpointOfARemovedArtifactIsDiscarded(t *testing.T) {
-	c, e, finish := beginCheckpoint(t)
+	c, e, path, finish := beginCheckpoint(t)
 	c.RemoveArtifactLocked(e.ArtifactID)
-	finish(0, nil)
-	mustList(t, c.Dir)
+	finish(savedstate.State{}, nil)
+	awaitRemoval(t, path)
 }

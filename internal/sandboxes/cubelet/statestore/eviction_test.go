@@ -6,19 +6,19 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/prepared"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
 func openCheckpoints(t *testing.T) *Checkpoints {
-	c := &Checkpoints{Dir: t.TempDir(), Go: func(f func()) { f() }, Eligible: func(journal.Spec) bool { return true }}
-	if err := c.Open(); err != nil {
-		t.Fatal(err)
-	}
-	return c
+	cache, err := prepared.Open(t.TempDir())
+	check(t, err)
+	return NewCheckpoints(cache, func(journal.Spec) bool { return true })
 }
 
 func takeCheckpoint(c *Checkpoints, e journal.Entry) {
-	_, finish := c.BeginLocked(e, e.TemplateID, "token")
-	finish(100, nil)
+	_, finish := c.BeginLocked(e, "token")
+	finish(savedstate.State{Bytes: 100}, nil)
 }
 
 func TestTemplatesUsedOnceDoNotEvictAUsedCheckpoint(t *testing.T) {
@@ -63,7 +63,7 @@ func TestPreloadedCheckpointsAreReplacedAndTrimmed(t *testing.T) {
 		after time.Duration
 		left  int
 	}{{200, 0, 2}, {50, 0, 1}, {200, 2 * preloadRetention, 0}} {
-		if c.TrimLocked(step.spare, time.Now().Add(step.after)); c.CountLocked() != step.left {
+		if c.cache.Trim(step.spare, time.Now().Add(step.after)); c.CountLocked() != step.left {
 			t.Errorf("%+v: %d checkpoints", step, c.CountLocked())
 		}
 	}

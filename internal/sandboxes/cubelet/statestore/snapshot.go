@@ -92,7 +92,7 @@ func (s *Snapshot) Link(from string, saved savedstate.State) (savedstate.State, 
 		if err := savedstate.Link(from, draft); err != nil || s.WithMemory {
 			return saved, err
 		}
-		saved.Runtime = ""
+		saved.Runtime, saved.Guest = "", ""
 		return saved, os.RemoveAll(filepath.Join(draft, savedstate.MemoryDir))
 	})
 }
@@ -101,7 +101,7 @@ func (s *Snapshot) commit(draft string, write func(draft string) (savedstate.Sta
 	metadata := *s // s may change only under the lock
 	saved, err := write(draft)
 	if err == nil {
-		metadata.Token, metadata.Runtime = saved.Token, saved.Runtime
+		metadata.Token, metadata.Runtime, metadata.Guest = saved.Token, saved.Runtime, saved.Guest
 		err = savedstate.Commit(&metadata.State, draft, s.path, &metadata)
 	}
 	if err != nil {

@@ -164,7 +164,7 @@ func (s *Snapshots) SourceLocked(e journal.Entry) (*Source, error) {
 	if err := snap.checkCompatible(e); err != nil {
 		return nil, err
 	}
-	return &Source{Path: snap.path, Memory: snap.WithMemory, Token: snap.Token, Runtime: snap.Runtime, NoLayer: snap.NoLayer}, nil
+	return &Source{Path: snap.path, Memory: snap.WithMemory, Token: snap.Token, Guest: snap.Guest, Runtime: snap.Runtime, NoLayer: snap.NoLayer}, nil
 }
 
 // RefLocked keeps the files of a snapshot until UnrefLocked. SourceLocked must have accepted the

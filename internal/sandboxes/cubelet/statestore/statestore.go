@@ -19,6 +19,7 @@ type Source struct {
 	Memory bool
 	Idle   bool   // saved before the start command ran
 	Token  string // see savedstate.State.Token
+	Guest  string // see savedstate.State.Guest
 	Cached bool   // a start checkpoint, which the caller did not ask for
 	Paused bool   // the sandbox's own saved state
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
@@ -20,6 +21,8 @@ type Writer struct {
 	Box    string
 	Token  string // the guest's access token
 	Driver runtime.Driver
+	// Guest and GuestPath are the digest and the file of a guest that the host has put into the root.
+	Guest, GuestPath string
 	// SkipLayer makes a save with memory leave out the layer, a second copy of the files.
 	SkipLayer bool
 	// Written, if set, is called when the memory image is complete but not yet synced.
@@ -35,16 +38,11 @@ type Writer struct {
 // It freezes the sandbox, and the caller must thaw it.
 func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (saved savedstate.State, err error) {
 	saved = savedstate.State{Dir: filepath.Base(path), WithMemory: withMemory, Token: w.Token}
-	freezer, _ := w.Driver.(runtime.Freezer)
-	differ, ok := w.Driver.(runtime.Differ)
-	checkpointer, can := w.Driver.(runtime.Checkpointer)
-	if freezer == nil || !ok {
-		return saved, fault.New(fault.Unsupported, "sandbox %s: driver %s cannot pause or snapshot; use another driver", w.Spec.ID, w.Spec.Driver)
+	can := w.Driver.Capabilities()
+	if !can.SavesFiles {
+		return saved, can.Refuse("pauses, snapshots and clones")
 	}
-	if err := runtime.Lacks(w.Driver, "pauses, snapshots and clones"); err != nil {
-		return saved, err
-	}
-	if withMemory && !can {
+	if withMemory && !can.SavesMemory {
 		return saved, fault.New(fault.Unsupported, "sandbox %s: driver %s cannot save memory; retry without memory", w.Spec.ID, w.Spec.Driver)
 	}
 	limit, err := w.CheckSpace(disk, withMemory)
@@ -60,10 +58,10 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 			err = errors.Join(err, os.RemoveAll(draft))
 		}
 	}()
-	if err := freezer.Freeze(ctx, w.Box); err != nil {
+	if err := w.Driver.Freeze(ctx, w.Box); err != nil {
 		return saved, w.driverError("freezing", err)
 	}
-	if inspector, ok := w.Driver.(runtime.NetworkInspector); ok && withMemory && inspector.HasNestedNetworks(ctx, w.Box) {
+	if withMemory && w.Driver.HasNestedNetworks(ctx, w.Box) {
 		// Not fault.Unsupported: the master would then save only the files, which ends the containers.
 		return saved, fault.New(fault.NestedNetworks, "sandbox %s runs containers with networks of their own, which gVisor cannot save", w.Spec.ID)
 	}
@@ -71,7 +69,7 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 		if err := w.RaiseMemory(); err != nil {
 			return saved, err
 		}
-	} else if err := w.WriteLayer(ctx, differ, filepath.Join(draft, savedstate.LayerFile), limit); err != nil {
+	} else if err := w.WriteLayer(ctx, filepath.Join(draft, savedstate.LayerFile), limit); err != nil {
 		return saved, fault.Wrap(fault.RuntimeFailed, err, "layer of sandbox %s", w.Spec.ID)
 	}
 	if withMemory {
@@ -79,7 +77,7 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			return saved, fault.Wrap(fault.DataDirUnusable, err, "memory of sandbox %s", w.Spec.ID)
 		}
-		if err := checkpointer.Checkpoint(ctx, w.Box, dir, true); err != nil {
+		if err := w.Driver.Checkpoint(ctx, w.Box, dir, true); err != nil {
 			if w.MemoryLost != nil && w.MemoryLost() && os.RemoveAll(dir) == nil {
 				saved.WithMemory = false
 				err = savedstate.Commit(&saved, draft, path, &saved)
@@ -87,10 +85,10 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 			}
 			return saved, w.driverError("memory of", err)
 		}
-		if err := writeTenant(dir, w.Spec.Tenant); err != nil {
+		if err := errors.Join(writeTenant(dir, w.Spec.Tenant), w.linkGuest(draft)); err != nil {
 			return saved, fault.Wrap(fault.DataDirUnusable, err, "memory of sandbox %s", w.Spec.ID)
 		}
-		saved.Runtime = checkpointer.WrittenBy(dir)
+		saved.Runtime, saved.Guest = w.Driver.WrittenBy(dir), w.Guest
 		if w.Written != nil {
 			if err := w.Written(); err != nil {
 				return saved, err
@@ -99,6 +97,13 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 	}
 	err = savedstate.Commit(&saved, draft, path, &saved) // sets saved.Bytes
 	return saved, err
+}
+
+func (w Writer) linkGuest(draft string) error {
+	if w.Guest == "" {
+		return nil
+	}
+	return guestfile.Link(w.GuestPath, filepath.Join(draft, savedstate.GuestFile))
 }
 
 // driverError makes fault.RuntimeFailed of a driver's error, unless that is a refusal.
@@ -134,11 +139,11 @@ func (w Writer) CheckSpace(dir string, withMemory bool) (limit int64, err error)
 // WriteLayer writes the file changes to path, within the limit from CheckSpace. Exceeding
 // the limit is fault.DiskFull if the host's free space determined it. The memory limit stays
 // raised until the sandbox is thawed.
-func (w Writer) WriteLayer(ctx context.Context, differ runtime.Differ, path string, limit int64) error {
+func (w Writer) WriteLayer(ctx context.Context, path string, limit int64) error {
 	if err := w.RaiseMemory(); err != nil {
 		return err
 	}
-	err := differ.Diff(ctx, w.Box, path, limit)
+	err := w.Driver.Diff(ctx, w.Box, path, limit)
 	if errors.Is(err, layer.ErrTooLarge) && limit < w.Spec.LayerLimit() {
 		return fault.Wrap(fault.DiskFull, err, "%s has no free space beyond its reserve", filepath.Dir(path))
 	}

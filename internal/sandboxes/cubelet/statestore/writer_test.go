@@ -51,11 +51,18 @@ func mustHold(t *testing.T, path, want string) {
 // fakeDriver saves files as a sandbox's layer.
 type fakeDriver struct {
 	runtime.Driver
-	runtime.Checkpointer
-	files     string
-	frozen    bool
-	memoryErr error
+	cannotSave bool
+	files      string
+	frozen     bool
+	memoryErr  error
 }
+
+func (d *fakeDriver) Capabilities() (c runtime.Capabilities) {
+	c.SavesFiles, c.SavesMemory = !d.cannotSave, !d.cannotSave
+	return c
+}
+
+func (d *fakeDriver) HasNestedNetworks(context.Context, string) bool { return false }
 
 func (d *fakeDriver) Freeze(context.Context, string) error { d.frozen = true; return nil }
 func (d *fakeDriver) Thaw(context.Context, string) error   { d.frozen = false; return nil }
@@ -105,7 +112,7 @@ func TestFailedSaveLeavesNothing(t *testing.T) {
 	huge.MemoryBytes = func() int64 { return 1 << 60 }
 	for want, w := range map[error]Writer{
 		fault.DiskFull:    huge,
-		fault.Unsupported: writerOf(struct{ runtime.Driver }{}),
+		fault.Unsupported: writerOf(&fakeDriver{cannotSave: true}),
 		unix.EIO:          writerOf(&fakeDriver{memoryErr: unix.EIO}),
 	} {
 		dir := t.TempDir()

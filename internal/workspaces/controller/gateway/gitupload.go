@@ -53,7 +53,7 @@ func (g *Gateway) serveUploadedRepository(r *request, digest string) error {
 		return nil
 	case nodelink.GitBundle: // for a guest that knows no manifests
 		if len(top.Shallow) > 0 {
-			return fault.New(fault.GuestOutdated, "the template's guest is too old for a shallow clone; build the template again, or run `git fetch --unshallow`")
+			return fault.New(fault.GuestOutdated, "the sandbox's guest is too old for a shallow clone; `git fetch --unshallow` avoids that")
 		}
 		return g.servePack(r, top.BundleHeader(), top, open)
 	case nodelink.GitLFS:

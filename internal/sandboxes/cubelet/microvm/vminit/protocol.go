@@ -16,6 +16,7 @@ import (
 // Paths in the initramfs.
 const (
 	InitPath    = "/init"
+	GuestPath   = "/guest"     // if present, it replaces the first program
 	ModulesDir  = "/modules"   // loaded in the order of their names
 	OnDemandDir = "/on-demand" // NAME.ko.gz, with modules.dep and modules.alias
 )

@@ -80,6 +80,10 @@ func (m *machine) mountRoot() (err error) {
 		}
 	}
 	mounts := []mountPoint{{mergedDir, newRoot, "", unix.MS_BIND, ""}}
+	if os.Chmod(GuestPath, 0o755) == nil { // absent unless the host supplies one
+		guest := newRoot + m.spec.Args[0]
+		mounts = append(mounts, mountPoint{GuestPath, guest, "", unix.MS_BIND, ""}, mountPoint{guest, guest, "", remountReadOnly, ""})
+	}
 	for _, dir := range m.nested {
 		mounts = append(mounts, mountPoint{upperDir + "/" + dir, newRoot + "/" + dir, "", unix.MS_BIND, ""})
 	}

@@ -21,11 +21,7 @@ import (
 
 // NewHarness returns a Harness with real mounts, networks and cgroups. open receives a short path for the
 // driver's state. The test fails if anything is left at its end.
-func NewHarness(t *testing.T, subnet string, open func(dir string) (interface {
-	runtime.Driver
-	Close() error
-}, error),
-) Harness {
+func NewHarness(t *testing.T, subnet string, open func(dir string) (runtime.Driver, error)) Harness {
 	t.Helper()
 	tier.Integration(t)
 	dir := networktest.TempDir(t, ".")
@@ -52,9 +48,9 @@ func NewHarness(t *testing.T, subnet string, open func(dir string) (interface {
 		return newSandbox(tb, o, sandboxDeps{driver, parent, nets, mounts, image, filepath.Join(dir, "s"+strconv.Itoa(created))})
 	}
 	h.Enforced = func(id string) (int, int) { return parent.Group(id).PIDLimitHits(), parent.Group(id).OOMKills() }
-	if supervisor, ok := driver.(runtime.Supervisor); ok {
+	if driver.Headroom(0) > 0 { // the runtime enforces the limits
 		h.Enforced = func(id string) (int, int) {
-			events, err := supervisor.LimitEvents(testContext(t), id)
+			events, err := driver.LimitEvents(testContext(t), id)
 			if err != nil {
 				t.Errorf("the sandbox did not survive its limit: %v", err)
 			}
@@ -112,9 +108,7 @@ func newSandbox(tb testing.TB, o Options, p sandboxDeps) runtime.Sandbox {
 	check(p.nets.Create(net))
 	limits := cgroup.Limits{MemBytes: cmp.Or(o.MemBytes, 256<<20), PIDs: o.PIDs}
 	memBytes := limits.MemBytes
-	if supervisor, ok := p.driver.(runtime.Supervisor); ok {
-		limits.MemBytes += supervisor.Headroom(memBytes)
-	}
+	limits.MemBytes += p.driver.Headroom(memBytes)
 	check(group.Create(limits))
 	check(os.MkdirAll(p.dir, 0o700))
 	s := runtime.Sandbox{

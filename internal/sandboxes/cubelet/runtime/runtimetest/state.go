@@ -34,7 +34,7 @@ func (h Harness) waitCountAbove(t *testing.T, id string, n int) {
 	Eventually(t, "the count exceeds "+strconv.Itoa(n), func() bool { return h.readCount(t, id) > n })
 }
 
-func freeze(t *testing.T, h Harness, d runtime.Freezer) {
+func freeze(t *testing.T, h Harness, d runtime.Driver) {
 	s, p := h.start(t, counting)
 	h.waitCountAbove(t, s.ID, 10)
 	for range 2 {
@@ -58,7 +58,7 @@ func freeze(t *testing.T, h Harness, d runtime.Freezer) {
 }
 
 // diff checks the contents of an exported layer and starts new sandboxes from it.
-func diff(t *testing.T, h Harness, d runtime.Differ) {
+func diff(t *testing.T, h Harness, d runtime.Driver) {
 	s, _ := h.start(t, Options{})
 	for _, args := range [][]string{{"change"}, {"fill", "/root/mine", "1"}} {
 		if status, out := h.exec(t, s.ID, args...); status != 0 {
@@ -148,7 +148,7 @@ func headers(t *testing.T, path string) (list []*tar.Header) {
 
 // checkpoint saves a sandbox that keeps running, restores it several times concurrently, and then saves one
 // that stops.
-func checkpoint(t *testing.T, h Harness, d runtime.Checkpointer) {
+func checkpoint(t *testing.T, h Harness, d runtime.Driver) {
 	s, _ := h.start(t, counting)
 	if status, out := h.exec(t, s.ID, "change"); status != 0 {
 		t.Fatalf("status %d, %s", status, out)
@@ -204,24 +204,20 @@ func checkpoint(t *testing.T, h Harness, d runtime.Checkpointer) {
 	h.waitCountAbove(t, last.ID, 20)
 
 	// A frozen sandbox can be checkpointed and stays frozen.
-	if f, ok := d.(runtime.Freezer); ok {
-		must(t, f.Freeze(testContext(t), last.ID))
-		if d, ok := d.(runtime.Differ); ok {
-			must(t, d.Diff(testContext(t), last.ID, filepath.Join(dir, "frozen.tar"), 1<<30))
-		}
-		frozen := filepath.Join(dir, "frozen")
-		must(t, os.Mkdir(frozen, 0o700))
-		must(t, d.Checkpoint(testContext(t), last.ID, frozen, true))
-		thawed := h.New(t, counting)
-		_, err := d.Restore(testContext(t), thawed, frozen)
-		must(t, err)
-		h.waitCountAbove(t, thawed.ID, 20)
-		if st, _, err := h.Driver.Status(testContext(t), last.ID); err != nil || st.Running {
-			t.Errorf("Checkpoint thawed the sandbox: %+v, %v", st, err)
-		}
-		must(t, f.Thaw(testContext(t), last.ID))
-		h.waitCountAbove(t, last.ID, h.readCount(t, last.ID))
+	must(t, d.Freeze(testContext(t), last.ID))
+	must(t, d.Diff(testContext(t), last.ID, filepath.Join(dir, "frozen.tar"), 1<<30))
+	frozen := filepath.Join(dir, "frozen")
+	must(t, os.Mkdir(frozen, 0o700))
+	must(t, d.Checkpoint(testContext(t), last.ID, frozen, true))
+	thawed := h.New(t, counting)
+	_, err = d.Restore(testContext(t), thawed, frozen)
+	must(t, err)
+	h.waitCountAbove(t, thawed.ID, 20)
+	if st, _, err := h.Driver.Status(testContext(t), last.ID); err != nil || st.Running {
+		t.Errorf("Checkpoint thawed the sandbox: %+v, %v", st, err)
 	}
+	must(t, d.Thaw(testContext(t), last.ID))
+	h.waitCountAbove(t, last.ID, h.readCount(t, last.ID))
 
 	// A failed checkpoint leaves the sandbox running or exited, never suspended.
 	must(t, os.WriteFile(filepath.Join(dir, "file"), nil, 0o600))

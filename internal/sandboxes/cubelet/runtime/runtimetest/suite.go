@@ -66,13 +66,12 @@ func Run(t *testing.T, h Harness) {
 	} {
 		t.Run(name, func(t *testing.T) { test(t, h) })
 	}
-	if d, ok := h.Driver.(runtime.Freezer); ok {
+	d := h.Driver
+	if d.Capabilities().SavesFiles {
 		t.Run("Freeze", func(t *testing.T) { freeze(t, h, d) })
-	}
-	if d, ok := h.Driver.(runtime.Differ); ok {
 		t.Run("Diff", func(t *testing.T) { diff(t, h, d) })
 	}
-	if d, ok := h.Driver.(runtime.Checkpointer); ok {
+	if d.Capabilities().SavesMemory {
 		t.Run("Checkpoint", func(t *testing.T) { checkpoint(t, h, d) })
 	}
 }

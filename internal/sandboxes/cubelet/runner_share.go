@@ -7,14 +7,13 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
 // mayShare reports whether s may use the pages of its memory image without copying them. Shared
 // pages are a timing channel, so they stay within a tenant. A resume is the only user of its image, and
 // must free its disk space.
-func (c *Cubelet) mayShare(s *Instance) bool {
-	return c.cfg.Cubelet.ShareMemory && s.status.Phase != journal.Resuming && s.source.BelongsTo(s.spec.Tenant)
+func (s *Runner) mayShare() bool {
+	return s.env.cfg.Cubelet.ShareMemory && s.status.Phase != journal.Resuming && s.source.BelongsTo(s.spec.Tenant)
 }
 
 // footprint is the size of a running sandbox.
@@ -27,12 +26,10 @@ type footprint struct {
 func (f footprint) image() int64 { return f.files + f.memory }
 
 // footprint measures s. It overestimates the shared part unless s reports it within wait.
-func (s *Instance) footprint(wait time.Duration) (f footprint) {
-	if d, ok := s.driver.(runtime.Sharer); ok {
-		ctx, cancel := context.WithTimeout(context.Background(), wait)
-		defer cancel()
-		f.memory, f.files = d.Shared(ctx, s.box)
-	}
+func (s *Runner) footprint(wait time.Duration) (f footprint) {
+	ctx, cancel := context.WithTimeout(context.Background(), wait)
+	defer cancel()
+	f.memory, f.files = s.driver.Shared(ctx, s.box)
 	// The cgroup also counts the pages of the image that this sandbox has read from disk.
 	own, written := s.group.Usage().MemBytes, s.writtenBytes()
 	return footprint{
@@ -40,13 +37,10 @@ func (s *Instance) footprint(wait time.Duration) (f footprint) {
 	}
 }
 
-func (s *Instance) endedOnDamage() bool {
-	d, ok := s.driver.(runtime.Sharer)
-	return ok && d.EndedOnDamage(s.box)
-}
+func (s *Runner) endedOnDamage() bool { return s.driver.EndedOnDamage(s.box) }
 
 // orDamage makes fault.MemoryImageDamaged the outermost code of a failed start that the image caused.
-func (s *Instance) orDamage(err error) error {
+func (s *Runner) orDamage(err error) error {
 	if err != nil && (errors.Is(err, fault.MemoryImageDamaged) || s.endedOnDamage()) {
 		return fault.Wrap(fault.MemoryImageDamaged, err, "restore")
 	}

@@ -25,38 +25,38 @@ import (
 )
 
 // runCreate claims the warm sandbox of s or boots a new one, then activates it.
-func (c *Cubelet) runCreate(ctx context.Context, s *Instance) error {
+func (s *Runner) runCreate(ctx context.Context) error {
 	if s.warm != nil {
-		err := c.claimWarm(ctx, s)
+		err := s.claimWarm(ctx)
 		if err == nil {
-			return c.activate(ctx, s)
+			return s.activate(ctx)
 		}
 		if !errors.Is(err, errColdStart) {
 			return err
 		}
 	}
-	if err := c.boot(ctx, s); err != nil {
+	if err := s.boot(ctx); err != nil {
 		return err
 	}
-	if err := c.initGuest(ctx, s); err != nil {
+	if err := s.initGuest(ctx); err != nil {
 		return err
 	}
-	return c.activate(ctx, s)
+	return s.activate(ctx)
 }
 
 // boot sets up the network, cgroup and root file system concurrently, then starts the runtime and
 // waits for the guest.
-func (c *Cubelet) boot(ctx context.Context, s *Instance) error {
-	if err := c.timed(s, "journal", func() error { return c.record(s) }); err != nil {
+func (s *Runner) boot(ctx context.Context) error {
+	if err := s.timed("journal", func() error { return s.record() }); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
 	}
 	if err := point(ctx, "cubelet.create.journal"); err != nil {
 		return err
 	}
 	var parts errgroup.Group
-	parts.Go(func() error { return c.timed(s, "network", func() error { return c.setUpNetwork(ctx, s) }) })
+	parts.Go(func() error { return s.timed("network", func() error { return s.setUpNetwork(ctx) }) })
 	parts.Go(func() error {
-		return c.timed(s, "cgroup", func() error {
+		return s.timed("cgroup", func() error {
 			err := s.group.Create(cgroup.Limits{MemBytes: s.cgroupMemory(), PIDs: maxPIDs})
 			if err == nil && s.box.Unnamed {
 				err = s.group.SetCPUWeight(warmCPUWeight)
@@ -64,8 +64,8 @@ func (c *Cubelet) boot(ctx context.Context, s *Instance) error {
 			return err
 		})
 	})
-	err := c.timed(s, "rootfs", func() (err error) {
-		s.box.RootFS, err = c.mounts.Acquire(s.spec.ArtifactID, c.images.Path(s.spec.ArtifactID))
+	err := s.timed("rootfs", func() (err error) {
+		s.box.RootFS, err = s.env.mounts.Acquire(s.spec.ArtifactID, s.env.images.Path(s.spec.ArtifactID))
 		s.mounted = err == nil
 		return err
 	})
@@ -75,83 +75,81 @@ func (c *Cubelet) boot(ctx context.Context, s *Instance) error {
 	if err := point(ctx, "cubelet.create.parts"); err != nil {
 		return err
 	}
-	return c.startRuntime(ctx, s)
+	return s.startRuntime(ctx)
 }
 
 // setUpNetwork creates the sandbox's network. If another program has taken the reserved address, it
 // retries with a new one, up to seven times.
-func (c *Cubelet) setUpNetwork(ctx context.Context, s *Instance) error {
+func (s *Runner) setUpNetwork(ctx context.Context) error {
 	for try := 0; ; try++ {
-		err := c.nets.Create(s.status.Network)
+		err := s.env.nets.Create(s.status.Network)
 		if err == nil {
-			return c.permit(ctx, s.entry())
+			return s.env.permit(ctx, s.entry())
 		}
 		if !errors.Is(err, network.ErrTaken) || try == 7 {
 			return err
 		}
 		old := s.status.Network
-		next, err := c.nets.Reserve(s.id)
+		next, err := s.env.nets.Reserve(s.id)
 		if err != nil {
 			return err
 		}
-		if err := c.nets.Destroy(old); err != nil {
+		if err := s.env.nets.Destroy(old); err != nil {
 			return err
 		}
-		c.mu.Lock()
-		s.status.Network = next
-		c.mu.Unlock()
-		if err := c.journal.Put(s.entry()); err != nil {
+		s.update(func() { s.status.Network = next })
+		if err := s.env.journal.Put(s.entry()); err != nil {
 			return err
 		}
 		s.guest.Close()
-		c.mu.Lock()
-		s.guest = guestclient.New(next.IP, s.status.AccessToken)
-		c.mu.Unlock()
-		s.box.Files, s.box.NetNS = c.rootFiles(s.entry()), next.Path()
+		s.update(func() { s.guest = guestclient.New(next.IP, s.status.AccessToken) })
+		s.box.Files, s.box.NetNS = s.env.rootFiles(s.entry()), next.Path()
 	}
 }
 
 // startRuntime completes the root file system and starts the runtime.
-func (c *Cubelet) startRuntime(ctx context.Context, s *Instance) error {
-	if err := c.roots.Bind(&s.box, s.spec.HostMounts); err != nil {
+func (s *Runner) startRuntime(ctx context.Context) error {
+	if err := s.env.roots.Bind(&s.box, s.spec.HostMounts); err != nil {
 		return err
 	}
 	defer s.closeDisks()
-	if err := c.attachVolumes(ctx, s); err != nil {
+	if err := s.attachVolumes(ctx); err != nil {
 		return err
 	}
-	if s.isMachine() { // it makes its own root
-		return c.runRuntime(ctx, s)
-	}
-	if err := c.roots.AllowExec(&s.box); err != nil {
+	guest, err := s.supplyGuest()
+	if err != nil {
 		return err
 	}
-	if err := c.roots.Compose(&s.box); err != nil {
+	if s.can.Machine { // it makes its own root
+		return s.runRuntime(ctx)
+	}
+	if err := s.env.roots.AllowExec(&s.box); err != nil {
+		return err
+	}
+	if err := s.env.roots.Compose(&s.box, guest); err != nil {
 		return err
 	}
 	if s.spec.Standby {
-		return c.createStandby(ctx, s)
+		return s.createStandby(ctx)
 	}
-	return c.runRuntime(ctx, s)
+	return s.runRuntime(ctx)
 }
 
 // runRuntime starts or restores the programs of s, and waits for the guest.
-func (c *Cubelet) runRuntime(ctx context.Context, s *Instance) error {
+func (s *Runner) runRuntime(ctx context.Context) error {
 	if s.source != nil {
 		if err := s.raiseMemory(); err != nil {
 			return err
 		}
 	}
-	leave, err := c.gate.enter(ctx)
+	leave, err := s.env.gate.enter(ctx)
 	if err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "sandbox %s: waiting for other sandboxes to start", s.id)
 	}
 	defer leave()
-	err = c.timed(s, "runtime", func() error {
-		p, err := c.launch(ctx, s)
-		c.mu.Lock()
-		s.status.Kernel = p
-		c.mu.Unlock()
+	err = s.timed("runtime", func() error {
+		p, err := s.launch(ctx)
+		s.update(func() { s.status.Kernel = p })
 		return err
 	})
 	switch {
@@ -162,37 +160,32 @@ func (c *Cubelet) runRuntime(ctx context.Context, s *Instance) error {
 	case err != nil:
 		return fault.Wrap(fault.RuntimeFailed, err, "sandbox %s", s.id)
 	}
-	c.pin(ctx, s)
+	s.pin(ctx)
 	if err := point(ctx, "cubelet.create.runtime"); err != nil {
 		return err
 	}
-	if err := c.timed(s, "guest", func() error { return s.awaitGuest(ctx) }); err != nil {
+	if err := s.timed("guest", func() error { return s.awaitGuest(ctx) }); err != nil {
 		return fault.Wrap(fault.GuestUnreachable, err, "sandbox %s", s.id)
 	}
 	if s.source != nil {
-		c.lowerMemory(s)
+		s.lowerMemory()
 	}
 	return nil
 }
 
 // launch starts the runtime from the template, a saved layer or a memory image.
-func (c *Cubelet) launch(ctx context.Context, s *Instance) (runtime.Process, error) {
+func (s *Runner) launch(ctx context.Context) (runtime.Process, error) {
 	switch {
 	case s.source == nil:
 	case s.source.Memory:
-		d, ok := s.driver.(runtime.Checkpointer)
-		if !ok {
+		if !s.can.SavesMemory {
 			return runtime.Process{}, fault.New(fault.Unsupported, "sandbox %s: its driver cannot restore a memory image", s.id)
 		}
 		dir, box := s.source.MemoryPath(), s.box
-		box.Share = c.mayShare(s)
-		restore := d.Restore
-		if holder, ok := d.(runtime.Holder); ok {
-			restore = holder.RestoreHeld // see endHold
-		}
-		p, err := restore(ctx, box, dir)
+		box.Share, box.Hold = s.mayShare(), s.can.Holds // see endHold
+		p, err := s.driver.Restore(ctx, box, dir)
 		if err != nil {
-			err = fmt.Errorf("restoring the memory image (runtime version %q): %w", d.WrittenBy(dir), err)
+			err = fmt.Errorf("restoring the memory image (runtime version %q): %w", s.driver.WrittenBy(dir), err)
 		}
 		return p, err
 	default:
@@ -201,15 +194,15 @@ func (c *Cubelet) launch(ctx context.Context, s *Instance) (runtime.Process, err
 		}
 	}
 	box := s.box
-	box.Share = c.cfg.Cubelet.ShareMemory // what a driver has prepared holds nothing of any tenant
+	box.Share = s.env.cfg.Cubelet.ShareMemory // what a driver has prepared holds nothing of any tenant
 	return s.driver.Start(ctx, box)
 }
 
 // awaitGuest waits until the guest responds or the sandbox exits.
-func (s *Instance) awaitGuest(ctx context.Context) error { return s.whileAlive(ctx, s.guest.WaitReady) }
+func (s *Runner) awaitGuest(ctx context.Context) error { return s.whileAlive(ctx, s.guest.WaitReady) }
 
 // whileAlive runs do with a context that is canceled when the sandbox's kernel exits.
-func (s *Instance) whileAlive(ctx context.Context, do func(context.Context) error) error {
+func (s *Runner) whileAlive(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	ended := make(chan struct{})
@@ -228,15 +221,15 @@ func (s *Instance) whileAlive(ctx context.Context, do func(context.Context) erro
 }
 
 // initGuest sends the guest its settings for this generation.
-func (c *Cubelet) initGuest(ctx context.Context, s *Instance) error {
+func (s *Runner) initGuest(ctx context.Context) error {
 	method, settings, guest := "cold", guestSettings(s.entry()), s.guest
 	if s.source.WithMemory() {
 		// A restored guest still expects the access token in its saved memory.
 		method, guest = "restored", s.guest.WithToken(s.source.Token)
-		settings.NewGeneration, settings.Hostname, settings.Resolver = s.entry().GenerationID(), s.spec.Hostname, hostpolicy.ResolvConf(s.status.Egress, s.spec.Resolver, c.cfg.Cubelet.ResolvConf)
+		settings.NewGeneration, settings.Hostname, settings.Resolver = s.entry().GenerationID(), s.spec.Hostname, hostpolicy.ResolvConf(s.status.Egress, s.spec.Resolver, s.env.cfg.Cubelet.ResolvConf)
 	}
-	c.metrics.starts.WithLabelValues(method).Inc()
-	return c.timed(s, "init", func() error {
+	s.env.metrics.starts.WithLabelValues(method).Inc()
+	return s.timed("init", func() error {
 		err := s.whileAlive(ctx, func(ctx context.Context) error { return guest.Init(ctx, settings) })
 		if err != nil || s.source != nil && s.source.Paused {
 			return err
@@ -245,10 +238,10 @@ func (c *Cubelet) initGuest(ctx context.Context, s *Instance) error {
 	})
 }
 
-// endHold lets the programs that a runtime.Holder has restored continue. A resume does so only after its
+// endHold lets the programs that a restore has held continue. A resume does so only after its
 // commit, because its saved memory is useless once a volume has changed.
-func (s *Instance) endHold(ctx context.Context) error {
-	if _, ok := s.driver.(runtime.Holder); !ok {
+func (s *Runner) endHold(ctx context.Context) error {
+	if !s.can.Holds {
 		return nil
 	}
 	return s.unfreeze(ctx)
@@ -260,49 +253,46 @@ func guestSettings(e journal.Entry) guestclient.Settings {
 
 // activate runs the start command and the readiness probe, unless a memory restore left the command
 // running. It then confirms the sandbox in the journal.
-func (c *Cubelet) activate(ctx context.Context, s *Instance) error {
-	c.mu.Lock()
-	s.guestReady = true
-	c.warm.notBefore = later(c.warm.notBefore, time.Now().Add(refillDelay))
-	c.mu.Unlock()
-	c.warm.wake.Fire()
-	if err := c.trustAtStart(ctx, s); err != nil {
+func (s *Runner) activate(ctx context.Context) error {
+	s.update(func() {
+		s.guestReady = true
+		s.env.bootedLocked()
+	})
+	if err := s.trustAtStart(ctx); err != nil {
 		return err
 	}
-	if err := c.timed(s, "command", func() error { return c.startCommand(ctx, s) }); err != nil {
+	if err := s.timed("command", func() error { return s.startCommand(ctx) }); err != nil {
 		return err
 	}
 	if err := point(ctx, "cubelet.create.init"); err != nil {
 		return err
 	}
 	if s.needsProbe() {
-		if err := c.timed(s, "probe", func() error { return c.awaitReadyOrOOM(ctx, s) }); err != nil {
+		if err := s.timed("probe", func() error { return s.awaitReadyOrOOM(ctx) }); err != nil {
 			return err
 		}
 		if err := point(ctx, "cubelet.create.probe"); err != nil {
 			return err
 		}
 	}
-	c.mu.Lock()
-	s.status.Steps = maps.Clone(s.steps)
-	c.mu.Unlock()
-	if err := c.saved.SeedAutosave(s.box.ID, s.source); err != nil {
+	s.update(func() { s.status.Steps = maps.Clone(s.steps) })
+	if err := s.env.saved.SeedAutosave(s.box.ID, s.source); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "autosave of sandbox %s", s.id)
 	}
-	if err := c.timed(s, "confirm", func() error { return c.record(s) }); err != nil {
+	if err := s.timed("confirm", func() error { return s.record() }); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
 	}
-	c.syncSoon(s.box.ID)
+	s.env.syncSoon(s.box.ID)
 	return point(ctx, "cubelet.create.confirm")
 }
 
 // startCommand applies the CPU limit and runs the start command. Applying the limit any earlier
 // would only slow down the boot.
-func (c *Cubelet) startCommand(ctx context.Context, s *Instance) error {
+func (s *Runner) startCommand(ctx context.Context) error {
 	if err := s.group.LimitCPU(s.spec.Resources.MilliCPU); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "CPU limit of sandbox %s", s.id)
 	}
-	if driverKinds[s.spec.Driver].ownCgroup {
+	if s.can.OwnCgroup {
 		if err := s.group.Mirror(s.box.ID, s.box.MemBytes, s.box.MilliCPU); err != nil {
 			return fault.Wrap(fault.RuntimeFailed, err, "cgroup of sandbox %s", s.id)
 		}
@@ -322,7 +312,7 @@ func (c *Cubelet) startCommand(ctx context.Context, s *Instance) error {
 
 // awaitReady runs the start command and waits until the readiness probe passes. It collects the
 // command's output for the error message.
-func (c *Cubelet) awaitReady(ctx context.Context, s *Instance) error {
+func (s *Runner) awaitReady(ctx context.Context) error {
 	monitor, probe := &guestclient.Monitor{}, *s.spec.Probe
 	if s.source.Started() { // the command is running
 		probe.InitialDelay, probe.Successes = 0, 1
@@ -354,11 +344,11 @@ func (c *Cubelet) awaitReady(ctx context.Context, s *Instance) error {
 // record journals a step of the start of s. A new sandbox skips the fsync, because a crash of the
 // machine destroys everything that its entry describes. One with saved state or an autosave does
 // not, because those must be found again.
-func (c *Cubelet) record(s *Instance) error {
-	if s.source != nil && (s.source.Paused || c.saved.Autosaves) {
-		return c.journal.Put(s.entry())
+func (s *Runner) record() error {
+	if s.source != nil && (s.source.Paused || s.env.saved.Autosaves) {
+		return s.env.journal.Put(s.entry())
 	}
-	return c.journal.PutNoSync(s.entry())
+	return s.env.journal.PutNoSync(s.entry())
 }
 
 // syncDelay keeps the fsync from delaying the create's response, whose database commit may use the
@@ -367,11 +357,11 @@ const syncDelay = 20 * time.Millisecond
 
 // syncSoon makes an entry durable in the background, so that the host can report the sandbox's exit
 // after a power loss. Until then, only the master's reconciler would notice that it is missing.
-func (c *Cubelet) syncSoon(box string) {
-	c.wg.Go(func() {
-		_ = backoff.Sleep(c.baseCtx, syncDelay) // at shutdown, sync at once
-		if err := c.journal.Sync(box); err != nil {
-			c.log.ErrorContext(c.baseCtx, "failed to sync the journal entry", slog.String("sandbox_id", box), slog.String("error", err.Error()))
+func (env *environment) syncSoon(box string) {
+	env.wg.Go(func() {
+		_ = backoff.Sleep(env.baseCtx, syncDelay) // at shutdown, sync at once
+		if err := env.journal.Sync(box); err != nil {
+			env.log.ErrorContext(env.baseCtx, "failed to sync the journal entry", slog.String("sandbox_id", box), slog.String("error", err.Error()))
 		}
 	})
 }
@@ -384,13 +374,11 @@ func point(ctx context.Context, name string) error {
 	return ctx.Err()
 }
 
-func (c *Cubelet) timed(s *Instance, step string, do func() error) error {
+func (s *Runner) timed(step string, do func() error) error {
 	start := time.Now()
 	err := do()
 	took := time.Since(start)
-	c.metrics.step.WithLabelValues(step).Observe(took.Seconds())
-	c.mu.Lock()
-	s.steps[step] = took
-	c.mu.Unlock()
+	s.env.metrics.step.WithLabelValues(step).Observe(took.Seconds())
+	s.update(func() { s.steps[step] = took })
 	return err
 }

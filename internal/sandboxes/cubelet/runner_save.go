@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 )
@@ -17,22 +18,22 @@ import (
 const saveTimeout = 2 * time.Minute
 
 // transferTime is the additional time that a slow disk may take for the largest saved state of s.
-func (s *Instance) transferTime() time.Duration {
+func (s *Runner) transferTime() time.Duration {
 	const bytesPerSecond = 20 << 20
 	return time.Duration((2*s.spec.Writable+s.spec.Resources.MemBytes)/bytesPerSecond) * time.Second
 }
 
 // stateWriter returns the writer of the saved state of s. The caller holds s.opMu.
-func (s *Instance) stateWriter() statestore.Writer {
+func (s *Runner) stateWriter() statestore.Writer {
 	size := sync.OnceValue(func() footprint { return s.footprint(supervisorTimeout) })
 	return statestore.Writer{
-		Spec: s.spec, Box: s.box.ID, Token: s.status.AccessToken, Driver: s.driver,
+		Spec: s.spec, Box: s.box.ID, Token: s.status.AccessToken, Driver: s.driver, Guest: s.status.Guest, GuestPath: filepath.Join(s.guestDir(), guestfile.Path),
 		FileBytes: func() int64 { return size().files }, MemoryBytes: func() int64 { return size().memory }, RaiseMemory: s.raiseMemory,
 	}
 }
 
 // writtenBytes returns the disk space that the sandbox uses on top of its template.
-func (s *Instance) writtenBytes() int64 {
+func (s *Runner) writtenBytes() int64 {
 	n, err := savedstate.DiskUsage(s.box.Dir)
 	if err != nil {
 		return s.spec.Writable
@@ -41,35 +42,31 @@ func (s *Instance) writtenBytes() int64 {
 }
 
 // unfreeze lets s run, but leaves its memory limit raised until thaw.
-func (s *Instance) unfreeze(ctx context.Context) error {
-	freezer, ok := s.driver.(runtime.Freezer)
-	if !ok {
-		return nil
-	}
+func (s *Runner) unfreeze(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	return freezer.Thaw(ctx, s.box.ID)
+	return s.driver.Thaw(ctx, s.box.ID)
 }
 
 // thaw unfreezes s. A sandbox must not stay frozen, so thaw kills it and returns an error if that
 // fails.
-func (c *Cubelet) thaw(ctx context.Context, s *Instance) error {
+func (s *Runner) thaw(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	err := s.unfreeze(ctx)
 	if err == nil || !s.status.Kernel.Alive() {
-		c.lowerMemory(s)
+		s.lowerMemory()
 		return nil
 	}
 	return errors.Join(fmt.Errorf("failed to thaw sandbox %s: %w", s.id, err), s.group.Destroy(ctx))
 }
 
-// Under a runtime.Supervisor, the sandbox's kernel saves and restores its own state inside the
+// Under a driver with SaveHeadroom, the sandbox's kernel saves and restores its own state inside the
 // sandbox's cgroup. The cgroup's limit is raised for that time.
 
 // raiseMemory raises the memory limit of s for saving or restoring its state. lowerMemory and thaw
 // undo it.
-func (s *Instance) raiseMemory() error {
+func (s *Runner) raiseMemory() error {
 	limit := s.raisedMemoryLimit()
 	if limit == 0 {
 		return nil
@@ -81,18 +78,18 @@ func (s *Instance) raiseMemory() error {
 }
 
 // raisedMemoryLimit is the raised limit in bytes, a whole number of MiB; 0 if s needs none.
-func (s *Instance) raisedMemoryLimit() int64 {
-	d, ok := s.driver.(runtime.Supervisor)
-	if !ok || s.box.MemBytes == 0 {
+func (s *Runner) raisedMemoryLimit() int64 {
+	headroom := s.driver.SaveHeadroom(s.box.MemBytes)
+	if headroom == 0 || s.box.MemBytes == 0 {
 		return 0
 	}
-	return (s.box.MemBytes + d.SaveHeadroom(s.box.MemBytes)) >> 20 << 20
+	return (s.box.MemBytes + headroom) >> 20 << 20
 }
 
 // lowerMemory restores the memory limit if this or an earlier process raised it. The host rejects
 // that until the sandbox's kernel has freed its temporary memory, which takes minutes with an
 // unpatched gVisor; lowerMemory then retries in the background.
-func (c *Cubelet) lowerMemory(s *Instance) {
+func (s *Runner) lowerMemory() {
 	group, kernel, raised, usual := s.group, s.status.Kernel, s.raisedMemoryLimit(), s.cgroupMemory()
 	lower := func() error {
 		if raised == 0 || group.MemoryLimit() < raised || !kernel.Alive() {
@@ -106,8 +103,8 @@ func (c *Cubelet) lowerMemory(s *Instance) {
 	if lower() == nil || !s.lowering.CompareAndSwap(false, true) {
 		return
 	}
-	c.wg.Go(func() {
-		c.retry(s, "failed to lower the sandbox's memory limit after a save or restore", func(context.Context) error {
+	s.env.wg.Go(func() {
+		s.retry("failed to lower the sandbox's memory limit after a save or restore", func(context.Context) error {
 			s.opMu.Lock() // excludes the next save
 			defer s.opMu.Unlock()
 			err := lower()

@@ -15,7 +15,7 @@ import (
 const (
 	// enforcerTimeout bounds a query for the reason why a command or a probe failed.
 	enforcerTimeout = 10 * time.Second
-	// supervisorTimeout bounds a request to a runtime.Supervisor that will be repeated.
+	// supervisorTimeout bounds a request to a sandbox's kernel that will be repeated.
 	supervisorTimeout = 2 * time.Second
 	// oomPollInterval is the interval between OOM checks while the readiness probe runs.
 	oomPollInterval = 250 * time.Millisecond
@@ -34,31 +34,16 @@ func checkShm(e journal.Entry) error {
 }
 
 // cgroupMemory is the hard limit of the sandbox's cgroup, in bytes.
-func (s *Instance) cgroupMemory() int64 {
-	limit := s.box.MemBytes
-	if d, ok := s.driver.(runtime.Supervisor); ok {
-		limit += d.Headroom(limit)
-	}
-	return limit
-}
+func (s *Runner) cgroupMemory() int64 { return s.box.MemBytes + s.driver.Headroom(s.box.MemBytes) }
 
 // resize applies the limits of the claiming create to a warm sandbox.
-func (s *Instance) resize(ctx context.Context) error {
-	if d, ok := s.driver.(runtime.Resizer); ok {
-		return d.Resize(ctx, s.box)
-	}
-	return nil
-}
+func (s *Runner) resize(ctx context.Context) error { return s.driver.Resize(ctx, s.box) }
 
 // limitEvents returns nothing for a sandbox that has no supervisor or does not respond in time.
-func (s *Instance) limitEvents(ctx context.Context, wait time.Duration) runtime.LimitEvents {
-	d, ok := s.driver.(runtime.Supervisor)
-	if !ok {
-		return runtime.LimitEvents{}
-	}
+func (s *Runner) limitEvents(ctx context.Context, wait time.Duration) runtime.LimitEvents {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	events, err := d.LimitEvents(ctx, s.box.ID)
+	events, err := s.driver.LimitEvents(ctx, s.box.ID)
 	if err != nil {
 		return runtime.LimitEvents{}
 	}
@@ -67,7 +52,7 @@ func (s *Instance) limitEvents(ctx context.Context, wait time.Duration) runtime.
 
 // awaitReadyOrOOM is awaitReady, but fails as soon as a supervisor reports an OOM kill. The
 // readiness probe of a killed start command would otherwise run until its timeout.
-func (c *Cubelet) awaitReadyOrOOM(ctx context.Context, s *Instance) error {
+func (s *Runner) awaitReadyOrOOM(ctx context.Context) error {
 	probing, stop := context.WithCancel(ctx)
 	var events runtime.LimitEvents
 	var watcher sync.WaitGroup
@@ -77,7 +62,7 @@ func (c *Cubelet) awaitReadyOrOOM(ctx context.Context, s *Instance) error {
 		}
 		stop()
 	})
-	err := c.awaitReady(probing, s)
+	err := s.awaitReady(probing)
 	stop()
 	watcher.Wait()
 	if err == nil || ctx.Err() != nil {
@@ -106,8 +91,8 @@ func filesHint(events runtime.LimitEvents, memBytes int64) string {
 
 // WatchLimits returns a function that describes the limit that s is known to have hit since this
 // call, or returns "" if there is none.
-func (s *Instance) WatchLimits(ctx context.Context) func() string {
-	if _, ok := s.driver.(runtime.Enforcer); ok {
+func (s *Runner) WatchLimits(ctx context.Context) func() string {
+	if s.can.Machine {
 		before, known := s.usageInside(ctx, enforcerTimeout)
 		return func() string {
 			switch now, _ := s.usageInside(ctx, enforcerTimeout); { // 0 if unknown
@@ -134,13 +119,9 @@ func (s *Instance) WatchLimits(ctx context.Context) func() string {
 }
 
 // usageInside returns what the sandbox's own kernel counts, if it has one that responds in time.
-func (s *Instance) usageInside(ctx context.Context, wait time.Duration) (_ runtime.Usage, known bool) {
-	d, ok := s.driver.(runtime.Enforcer)
-	if !ok {
-		return runtime.Usage{}, false
-	}
+func (s *Runner) usageInside(ctx context.Context, wait time.Duration) (_ runtime.Usage, known bool) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	usage, err := d.Usage(ctx, s.box.ID)
+	usage, err := s.driver.Usage(ctx, s.box.ID)
 	return usage, err == nil
 }

@@ -14,17 +14,17 @@ import (
 // do not wait for the eviction, because a warm sandbox's reservation is only an upper bound.
 func (p *warmPool) evictForCapacityLocked(now time.Time) {
 	fit := func() bool {
-		left := p.freeLocked().Sub(p.retainedLocked())
+		left := p.ledger.freeLocked().Sub(p.retainedLocked())
 		return left.MemBytes >= 0 && left.Slots >= 0
 	}
-	for len(p.instances) > 0 && !fit() && p.evictStandbyLocked("evicted to free capacity") != nil {
+	for len(p.ledger.pooled) > 0 && !fit() && p.evictStandbyLocked("evicted to free capacity") != nil {
 		p.notBefore = now.Add(evictionCooldown)
 	}
-	for _, w := range p.instances {
+	for _, w := range p.ledger.pooled {
 		if fit() {
 			return
 		}
-		if !w.removing {
+		if !w.removingLocked() {
 			p.notBefore = now.Add(evictionCooldown)
 			p.terminateLocked(w, "evicted to free capacity", errDeleted)
 		}
@@ -32,8 +32,8 @@ func (p *warmPool) evictForCapacityLocked(now time.Time) {
 }
 
 func (p *warmPool) retainedLocked() (used host.Resources) {
-	for _, w := range p.instances {
-		if !w.removing {
+	for _, w := range p.ledger.pooled {
+		if !w.removingLocked() {
 			used = used.Add(w.idleReservation())
 		}
 	}
@@ -42,8 +42,8 @@ func (p *warmPool) retainedLocked() (used host.Resources) {
 
 // evictForAddressLocked evicts a warm sandbox to free its address and returns it, or returns nil if
 // there is none. The sandbox's removal may already be in progress.
-func (p *warmPool) evictForAddressLocked(now time.Time) *Instance {
-	for _, w := range p.instances {
+func (p *warmPool) evictForAddressLocked(now time.Time) *Runner {
+	for _, w := range p.ledger.pooled {
 		p.notBefore = now.Add(evictionCooldown)
 		p.terminateLocked(w, "evicted to free a network address", errDeleted)
 		return w
@@ -53,7 +53,7 @@ func (p *warmPool) evictForAddressLocked(now time.Time) *Instance {
 
 // evictionPending is an admission error that clears once the evicted sandbox is removed.
 type evictionPending struct {
-	evicted *Instance
+	evicted *Runner
 	error
 }
 
@@ -71,15 +71,15 @@ func awaitEviction(ctx context.Context, err error) (again bool, _ error) {
 // evict evicts the warm sandboxes that match and waits for their removal. It returns false if
 // done is closed first.
 func (p *warmPool) evict(done <-chan struct{}, reason string, match func(journal.Spec) bool) bool {
-	p.mu.Lock()
-	var evicted []*Instance
-	for _, w := range p.instances {
+	p.ledger.Lock()
+	var evicted []*Runner
+	for _, w := range p.ledger.pooled {
 		if match(w.spec) {
 			p.terminateLocked(w, reason, errDeleted)
 			evicted = append(evicted, w)
 		}
 	}
-	p.mu.Unlock()
+	p.ledger.Unlock()
 	for _, w := range evicted {
 		select {
 		case <-w.removed:
@@ -92,22 +92,22 @@ func (p *warmPool) evict(done <-chan struct{}, reason string, match func(journal
 
 // Shrink evicts the warm sandboxes that exceed their pool's target and drops expired demand.
 func (p *warmPool) Shrink(now time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.ledger.Lock()
+	defer p.ledger.Unlock()
 	maps.DeleteFunc(p.demand, func(_ shape, d demand) bool { return d.floor == 0 && now.Sub(d.last) > demandRetention })
 	keep, size := poolTargets(p.demand, now, p.cfg), 0
-	for _, w := range p.instances {
+	for _, w := range p.ledger.pooled {
 		if !w.spec.Standby {
 			size++
 		}
-		if w.removing {
+		if w.removingLocked() {
 			continue
 		}
-		if s := shapeOf(w.spec); keep[s] > 0 {
+		if s := w.shape; keep[s] > 0 {
 			keep[s]--
 		} else if w.state == warmIdle {
 			p.terminateLocked(w, "evicted because demand fell", errDeleted)
 		}
 	}
-	p.size.Set(float64(size))
+	p.env.metrics.warm.Set(float64(size))
 }

@@ -1,0 +1,118 @@
+package cubelet
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"os"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/diskspace"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/images"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
+)
+
+// maxCachedArtifacts keeps heartbeats small when a large cache fills with small images.
+const maxCachedArtifacts = 1000
+
+// diskCache frees the disk space of what the host can make or fetch again.
+type diskCache struct {
+	env         *environment
+	ledger      *ledger
+	warm        *warmPool
+	checkpoints *statestore.Checkpoints
+}
+
+// evictToward evicts one thing, unless all that could be evicted is smaller than bytes.
+func (d *diskCache) evictToward(ctx context.Context, bytes int64) (again bool) {
+	d.ledger.Lock()
+	_, templates := d.env.images.Evictable(d.ledger.neededArtifactsLocked())
+	d.ledger.Unlock()
+	return templates+d.env.prepared.EvictableBytes() >= bytes && (d.env.prepared.EvictOne() || d.reclaim(ctx, bytes))
+}
+
+func (d *diskCache) idleLocked(keep string) (next string, bytes int64) {
+	if d.env.images.CacheUsage().Artifacts == 0 {
+		return "", 0
+	}
+	busy := d.ledger.busyArtifactsLocked()
+	busy[keep] = true
+	return d.env.images.Evictable(busy)
+}
+
+// settings configures the cache of on-demand templates.
+func (d *diskCache) settings() (images.Cache, error) {
+	cache := images.Cache{Limit: int64(d.env.cfg.Cubelet.TemplateCacheMiB) << 20, Reclaim: d.reclaim}
+	if cache.Limit == 0 {
+		size, err := diskspace.Size(d.env.dir)
+		if err != nil {
+			return cache, fault.Wrap(fault.DataDirUnusable, err, "cubelet")
+		}
+		cache.Limit = size / 2
+	}
+	return cache, nil
+}
+
+// reclaim implements images.Cache.Reclaim. It evicts the least recently used artifact, with its
+// warm sandboxes and checkpoints.
+func (d *diskCache) reclaim(ctx context.Context, bytes int64) (again bool) {
+	d.ledger.Lock()
+	id, evictable := d.env.images.Evictable(d.ledger.neededArtifactsLocked())
+	if id == "" || evictable < bytes {
+		d.ledger.Unlock()
+		return false
+	}
+	d.dropPreparedLocked(id)
+	d.ledger.Unlock()
+
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	defer cancel()
+	if !d.warm.evict(ctx.Done(), "the template was evicted", func(e journal.Spec) bool { return e.ArtifactID == id }) {
+		return false
+	}
+	// Freeing a large file's blocks is slow. An open file defers that until the lock is released.
+	if f, err := os.Open(d.env.images.Path(id)); err == nil {
+		defer f.Close()
+	}
+	d.ledger.Lock()
+	defer d.ledger.Unlock()
+	return d.ledger.busyArtifactsLocked()[id] || d.evictArtifactLocked(id) // a create may have come first
+}
+
+// evictArtifactLocked evicts an artifact that is not busy. It returns false after an error.
+func (d *diskCache) evictArtifactLocked(id string) bool {
+	evicted, err := d.env.images.Evict(id)
+	if err != nil {
+		d.env.log.ErrorContext(d.env.baseCtx, "failed to evict an artifact", slog.String("artifact_id", id), slog.String("error", err.Error()))
+	}
+	if evicted {
+		d.env.log.InfoContext(d.env.baseCtx, "evicted an artifact from the template cache", slog.String("artifact_id", id))
+		d.dropPreparedLocked(id)
+		d.env.metrics.evictions.Inc()
+		d.env.heartbeatSoon()
+	}
+	return err == nil
+}
+
+// exceeded reports whether the cache is over its limits or the disk is running low.
+func (d *diskCache) exceeded() bool {
+	u := d.env.images.CacheUsage()
+	return u.Artifacts > 0 && (u.Bytes > u.Limit || u.Artifacts > maxCachedArtifacts || d.ledger.diskNow(nil).UnderPressure(u.Bytes))
+}
+
+// dropPreparedLocked removes the checkpoints and booted templates of an artifact, and stops the refills of its warm pools.
+func (d *diskCache) dropPreparedLocked(id string) {
+	d.checkpoints.RemoveArtifactLocked(id)
+	d.env.prepared.Forget(d.env.images.Path(id))
+	maps.DeleteFunc(d.warm.demand, func(s shape, _ demand) bool { return s.artifact == id })
+}
+
+// makeSpare is checkSpare after the eviction of prepared images, and then of unused templates. s must not be a warm sandbox.
+func (d *diskCache) makeSpare(ctx context.Context, s *Runner, need int64) error {
+	for {
+		if short := need - d.ledger.diskNow(nil).Spare(); short <= 0 || ctx.Err() != nil || !d.evictToward(ctx, short) {
+			return d.ledger.checkSpare(s, need)
+		}
+	}
+}

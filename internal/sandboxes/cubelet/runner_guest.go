@@ -1,0 +1,35 @@
+package cubelet
+
+import (
+	"path/filepath"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestfile"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+)
+
+// guestDir is a layer of the root of s, with the guest that the host has supplied.
+func (s *Runner) guestDir() string { return filepath.Join(s.boxDir(), "guest") }
+
+// supplyGuest returns guestDir, or "" if s runs its template's guest. Saved memory gets the guest that it ran with.
+func (s *Runner) supplyGuest() (dir string, err error) {
+	var digest, saved string
+	switch {
+	case s.source.WithMemory():
+		digest, saved = s.source.Guest, filepath.Join(s.source.Path, savedstate.GuestFile)
+	case s.spec.HostGuest:
+		digest, err = s.env.guests.For(s.spec.ArtifactID, s.box.RootFS)
+	}
+	if digest != "" {
+		dir = s.guestDir()
+		err = s.env.guests.Place(dir, digest, saved)
+	}
+	if err != nil {
+		return "", savedstate.OrDiskFault(fault.Wrap(fault.RuntimeFailed, err, "guest of sandbox %s", s.id))
+	}
+	if s.can.Machine && digest != "" { // its memory will contain the guest
+		s.box.Guest, digest = filepath.Join(dir, guestfile.Path), ""
+	}
+	s.update(func() { s.status.Guest = digest })
+	return dir, nil
+}
