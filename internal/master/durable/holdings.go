@@ -7,13 +7,15 @@ import (
 	"math"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
-	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
@@ -113,10 +115,17 @@ func (svc *Service) checkLaterState(ctx context.Context, sub subject, to host.ID
 		return err
 	}
 	all := map[host.ID]Holdings{}
-	err := svc.checkDelete(ctx, installdb.Host(to))
-	restored := errors.Is(err, fault.DeletionSuspended)
+	restored, err := svc.awaitVerdict(ctx, to)
 	if restored {
 		all, err = svc.AllHoldings(ctx)
+	}
+	for on, has := range all {
+		if has == nil && err == nil {
+			return &fault.Error{
+				Code: fault.HostUnreachable, Message: fmt.Sprintf("the database was restored, and the silent host %s may have a later state of %s", on, sub.Object),
+				Remedy: "retry when that host is back, or ask the operator to remove it and to run `paddock recover`",
+			}
+		}
 	}
 	if err == nil && all[to] == nil {
 		all[to], err = svc.holdings(ctx, to)
@@ -140,6 +149,22 @@ func (svc *Service) checkLaterState(ctx context.Context, sub subject, to host.ID
 		}
 		return nil
 	})
+}
+
+// awaitVerdict reports whether the database was restored. After the master's start, only a new heartbeat rules that out.
+func (svc *Service) awaitVerdict(ctx context.Context, on host.ID) (restored bool, _ error) {
+	for poll := backoff.New(masterdb.MinPollInterval, masterdb.MaxPollInterval); ; {
+		v, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (deletion.Verdict, error) { return svc.Deletion.Check(ctx, tx, on) })
+		if err != nil || v.Reported || v.Suspended {
+			return v.Suspended, err
+		}
+		if _, err := svc.responsive(ctx, on); err != nil {
+			return false, err
+		}
+		if err := poll.Wait(ctx); err != nil {
+			return false, err
+		}
+	}
 }
 
 func (sub subject) checkHeld(ctx context.Context, tx *store.Tx, on host.ID, held Held, restored bool) error {

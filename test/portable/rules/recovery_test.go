@@ -291,6 +291,24 @@ func TestRestoreAfterPowerLoss(t *testing.T) {
 	c.Check(c.is(id, "PAUSED nowhere OUTDATED"))
 }
 
+// The sandbox ran after the backup, on a host that has not reported since the restore.
+func TestRestoreWaitsForSilentHost(t *testing.T) {
+	tier.Long(t)
+	c := newCluster(t)
+	id := c.createOnFirst(rig.Template)
+	c.Check(c.pauseDurably(id))
+	backup := c.backUp()
+	c.Must("sandbox", "resume", id)
+	c.shell(id, "echo later >/root/file", "")
+	c.Check(c.pauseDurably(c.createOnFirst(rig.Template))) // the store reveals the restore
+	c.Hosts[0].Cubelet.Kill()
+	c.restore(backup)
+	c.failsWith(c.resume(client.ResumeRequest{SandboxID: id}), "host_unreachable", "host0 may have a later state")
+	c.Hosts[0].Cubelet.Start()
+	c.soon("sandbox", "resume", id)
+	c.shell(id, "cat /root/file", "later")
+}
+
 // A user continues from the backup's copy. Neither history may then replace the other unasked.
 func consentBeforeRecovery(c *cluster) {
 	id := c.createOnFirst(rig.Template)
