@@ -4435,6 +4435,15 @@ components:
         - url
         - token
         - expires_at
+    DriverCapabilities:
+      type: object
+      properties:
+        saves_files:
+          type: boolean
+        saves_memory:
+          type: boolean
+        volumes:
+          type: boolean
     DropCount:
       type: object
       properties:
@@ -5392,6 +5401,12 @@ components:
         revision:
           type: integer
           format: int64
+        driver_capabilities:
+          type: object
+          additionalProperties:
+            $ref: "#/components/schemas/DriverCapabilities"
+        guest_sha256:
+          type: string
         runsc_capabilities:
           type: array
           items:
@@ -6224,6 +6239,19 @@ components:
         - host_id
         - short
         - text
+    Needs:
+      type: object
+      properties:
+        arch:
+          type: string
+        runtime:
+          type: string
+        cpu_features:
+          type: array
+          items:
+            type: string
+        guest:
+          type: boolean
     NetworkConfig:
       type: object
       properties:
@@ -6660,6 +6688,12 @@ components:
           type: array
           items:
             type: string
+        guests:
+          type: boolean
+        saves:
+          type: object
+          additionalProperties:
+            $ref: "#/components/schemas/Needs"
       required:
         - arch
     ResumeRequest:
@@ -8606,6 +8640,8 @@ components:
         open_files:
           type: integer
           format: int64
+        host_guest:
+          type: boolean
         mem_bytes:
           type: integer
           format: int64
