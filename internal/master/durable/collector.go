@@ -175,7 +175,7 @@ func (gc *Collector) collect(ctx context.Context) error {
 		return err
 	}
 	if err := gc.deleteRemains(ctx); err != nil {
-		return err
+		svc.Log.WarnContext(ctx, "failed to search the object store for the remains of removed copies; will retry", slog.String("error", err.Error()))
 	}
 	_, err = svc.Transfer.Collect(ctx)
 	if gc.collectedAt = time.Now(); err != nil {
@@ -198,7 +198,7 @@ func (gc *Collector) deleteRemains(ctx context.Context) error {
 	for _, name := range names {
 		m, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (durabledb.Manifest, error) { return durabledb.GetManifest(ctx, tx, name) })
 		if err == nil && (m.Status == "" || m.Status == durabledb.Deleted) {
-			err = svc.Transfer.Delete(ctx, name)
+			err = svc.Transfer.Requeue(ctx, name)
 		}
 		if err != nil {
 			return err

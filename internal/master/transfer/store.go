@@ -175,6 +175,15 @@ func (s *Service) Remains(ctx context.Context) ([]string, error) {
 	return store.Remains(ctx)
 }
 
+// Requeue lets Collect free one of the Remains, unless its manifest has returned.
+func (s *Service) Requeue(ctx context.Context, name string) error {
+	_, store, err := s.open(ctx)
+	if err != nil {
+		return err
+	}
+	return store.Requeue(ctx, name)
+}
+
 // Collect removes the chunks that no copy and no upload needs. It may put off some for chunks.EraseAfter, or
 // until an upload ends, so it must also be called regularly when nothing was deleted.
 func (s *Service) Collect(ctx context.Context) (chunks.Collected, error) {

@@ -331,7 +331,10 @@ func TestRemainsOfALostRemovalAreFound(t *testing.T) {
 	}
 	names, err := r.later().Remains(t.Context())
 	check(t, err)
-	r.later().drop(names...)
+	for _, name := range append(names, "kept") {
+		check(t, r.Requeue(t.Context(), name))
+	}
+	r.later().drop()
 	r.expectStored(1)
 	r.expect("kept", 1)
 }

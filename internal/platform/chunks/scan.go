@@ -113,6 +113,11 @@ func (s *Store) Remains(ctx context.Context) ([]string, error) {
 	return slices.Sorted(maps.Keys(files)), nil
 }
 
+// Requeue lets CollectSealed free one of the Remains, unless its manifest has returned.
+func (s *Store) Requeue(ctx context.Context, name string) error {
+	return s.enqueue(ctx, name, anyFamily)
+}
+
 // meteredStore counts the work of a scan that is not caused by garbage.
 type meteredStore struct {
 	blob.Store

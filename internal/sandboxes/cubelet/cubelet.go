@@ -157,8 +157,8 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	if c.ledger.volumeSizes, err = c.volumes.Open(); err != nil {
 		return nil, fault.Wrap(fault.DataDirUnusable, err, "volumes")
 	}
-	if err := c.guests.Open(c.cfg.TemplateCenter.GuestBinary, filepath.Join(dir, "guest")); err != nil {
-		c.log.WarnContext(ctx, "failed to read templatecenter.guest_binary, so sandboxes get the guest of their template", slog.String("error", err.Error()))
+	if err := c.openGuest(); err != nil {
+		c.log.WarnContext(ctx, "cannot supply templatecenter.guest_binary, so sandboxes get the guest of their template", slog.String("error", err.Error()))
 	}
 	if err := c.openDrivers(); err != nil {
 		return nil, err

@@ -22,7 +22,6 @@ func (env *environment) measureDisk() {
 		s.measure()
 	}
 	env.measureVolumes()
-	env.prepared.Trim(env.ledger.diskNow(nil).Spare(), time.Now())
 }
 
 // unstallInterval is the interval between calls of unstall.

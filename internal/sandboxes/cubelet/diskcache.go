@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/diskspace"
@@ -24,12 +25,21 @@ type diskCache struct {
 	checkpoints *statestore.Checkpoints
 }
 
-// evictToward evicts one thing, unless all that could be evicted is smaller than bytes.
+// measureAndTrim keeps prepared images from crowding out sandboxes and snapshots.
+func (d *diskCache) measureAndTrim() {
+	d.env.measureDisk()
+	d.ledger.Lock()
+	defer d.ledger.Unlock()
+	d.env.prepared.Trim(d.ledger.diskLocked(nil).Spare(), time.Now())
+	d.checkpoints.ForgetEvictedLocked()
+}
+
+// evictToward evicts an unused template or else a prepared image, unless all of them are smaller than bytes.
 func (d *diskCache) evictToward(ctx context.Context, bytes int64) (again bool) {
 	d.ledger.Lock()
 	_, templates := d.env.images.Evictable(d.ledger.neededArtifactsLocked())
 	d.ledger.Unlock()
-	return templates+d.env.prepared.EvictableBytes() >= bytes && (d.env.prepared.EvictOne() || d.reclaim(ctx, bytes))
+	return templates+d.env.prepared.EvictableBytes() >= bytes && (d.reclaim(ctx, 0) || d.env.prepared.EvictOne())
 }
 
 func (d *diskCache) idleLocked(keep string) (next string, bytes int64) {
@@ -43,7 +53,7 @@ func (d *diskCache) idleLocked(keep string) (next string, bytes int64) {
 
 // settings configures the cache of on-demand templates.
 func (d *diskCache) settings() (images.Cache, error) {
-	cache := images.Cache{Limit: int64(d.env.cfg.Cubelet.TemplateCacheMiB) << 20, Reclaim: d.reclaim}
+	cache := images.Cache{Limit: int64(d.env.cfg.Cubelet.TemplateCacheMiB) << 20, Reclaim: d.reclaim, ReclaimDisk: d.evictToward}
 	if cache.Limit == 0 {
 		size, err := diskspace.Size(d.env.dir)
 		if err != nil {
@@ -108,7 +118,7 @@ func (d *diskCache) dropPreparedLocked(id string) {
 	maps.DeleteFunc(d.warm.demand, func(s shape, _ demand) bool { return s.artifact == id })
 }
 
-// makeSpare is checkSpare after the eviction of prepared images, and then of unused templates. s must not be a warm sandbox.
+// makeSpare is checkSpare after the eviction of what is cached. s must not be a warm sandbox.
 func (d *diskCache) makeSpare(ctx context.Context, s *Runner, need int64) error {
 	for {
 		if short := need - d.ledger.diskNow(nil).Spare(); short <= 0 || ctx.Err() != nil || !d.evictToward(ctx, short) {

@@ -20,7 +20,7 @@ func (f *fixture) withGuest(suffix string) *fixture {
 	b, err := os.ReadFile(runtimetest.Build(f.t, "cmd/paddock-guest"))
 	check(f.t, err)
 	f.cfg.TemplateCenter.GuestBinary = filepath.Join(f.t.TempDir(), "guest")
-	check(f.t, os.WriteFile(f.cfg.TemplateCenter.GuestBinary, append(b, "guest:"+suffix...), 0o600))
+	check(f.t, os.WriteFile(f.cfg.TemplateCenter.GuestBinary, append(b, "guest:"+suffix...), 0o700))
 	return f
 }
 
@@ -62,6 +62,14 @@ func TestHostGuestReplacesTheTemplates(t *testing.T) {
 			f.dropSnapshot(size.GetSnapshotId())
 		}
 	}
+}
+
+func TestUnusableHostGuestIsNotSupplied(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t).withGuest("one")
+	check(t, os.Truncate(f.cfg.TemplateCenter.GuestBinary, 0))
+	f.open().withImage()
+	f.mustHaveGuest(f.createWithHostGuest(request()).GetSandboxId(), "")
 }
 
 func TestHostGuestStaysWithSavedMemory(t *testing.T) {

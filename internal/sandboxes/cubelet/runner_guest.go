@@ -1,12 +1,30 @@
 package cubelet
 
 import (
+	"errors"
 	"path/filepath"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestfile"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/probe"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
+
+// openGuest leaves the host without a guest to supply if that would break working templates.
+func (env *environment) openGuest() error {
+	installed := env.cfg.TemplateCenter.GuestBinary
+	if err := probe.Guest(installed); err != nil {
+		return err
+	}
+	if fd, err := unix.Fsopen("overlay", unix.FSOPEN_CLOEXEC); err == nil {
+		defer unix.Close(fd)
+	} else if errors.Is(err, unix.ENODEV) {
+		return errors.New("the kernel has no overlayfs")
+	}
+	return env.guests.Open(installed, filepath.Join(env.dir, "guest"))
+}
 
 // guestDir is a layer of the root of s, with the guest that the host has supplied.
 func (s *Runner) guestDir() string { return filepath.Join(s.boxDir(), "guest") }

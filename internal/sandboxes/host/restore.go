@@ -25,8 +25,8 @@ type Needs struct {
 	Guest       bool     `json:"guest,omitempty"` // the memory comes with a guest other than its template's
 }
 
-// FilesOnly returns the needs of the same state without its memory.
-func (n Needs) FilesOnly() Needs { return Needs{Arch: n.Arch} }
+// FilesOnly returns the needs of the same state without its memory. Its record still names the guest.
+func (n Needs) FilesOnly() Needs { return Needs{Arch: n.Arch, Guest: n.Guest} }
 
 // Lacks returns why the host cannot restore state with these needs, or "" if it can.
 func (r *Restore) Lacks(n Needs) string {

@@ -162,7 +162,7 @@ const inContainer = "; in a container, run it privileged"
 
 func checkKernel(ctx context.Context, c config.Config) []finding {
 	kind, groups := cgroup.Check()
-	overlay := findingFromError("overlay", probe.Overlay(), "overlay filesystems can be mounted", "gVisor does not need it; other runtimes need CONFIG_OVERLAY_FS")
+	overlay := findingFromError("overlay", probe.Overlay(), "overlay filesystems can be mounted", "the oci driver, mounts, volumes and the update of old templates' guests need CONFIG_OVERLAY_FS")
 	overlay.Needed = slices.Contains(c.Cubelet.Drivers, host.DriverOCI)
 	return []finding{
 		findingFromError("namespaces", probe.Namespaces(), "mount, network, pid, ipc and uts namespaces can be created", "the kernel needs CONFIG_NAMESPACES and each namespace type"+inContainer),

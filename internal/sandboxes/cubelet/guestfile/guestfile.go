@@ -88,16 +88,17 @@ func (s *Supply) For(artifact, root string) (string, error) {
 	return s.digest, nil
 }
 
-// Place puts a guest at Path below dir. Unless that is the current one, it comes from the file saved.
+// Place puts a guest at Path below dir. saved is its file in saved memory, if any.
 func (s *Supply) Place(dir, digest, saved string) error {
 	from, to := saved, filepath.Join(dir, Path)
-	if digest == s.digest {
+	if err := s.verify(saved, digest); err != nil {
+		if digest != s.digest {
+			return savedstate.Damaged(filepath.Base(saved), err)
+		}
 		if err := s.ensureCopy(); err != nil {
 			return err
 		}
 		from = s.copy
-	} else if err := s.verify(saved, digest); err != nil {
-		return savedstate.Damaged(filepath.Base(saved), err)
 	}
 	// Every user of the sandbox runs it, whatever the umask or a transfer has done to the modes.
 	parent := filepath.Dir(to)

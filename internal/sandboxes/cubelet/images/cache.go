@@ -29,6 +29,8 @@ type Cache struct {
 	// Reclaim evicts an artifact, if evictions could free that many bytes in all, and reports
 	// whether the caller should check the space again. It may be nil.
 	Reclaim func(ctx context.Context, bytes int64) bool
+	// ReclaimDisk is like Reclaim, but may also evict from the host's other caches.
+	ReclaimDisk func(ctx context.Context, bytes int64) bool
 }
 
 // cacheEntry describes a cached artifact.
@@ -154,6 +156,7 @@ func (s *Store) reserve(ctx context.Context, id string, want metadata, need int6
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case s.cache.Reclaim != nil && s.cache.Reclaim(ctx, short):
+		case free < need && s.cache.ReclaimDisk != nil && s.cache.ReclaimDisk(ctx, need-free):
 		case want.Cached && (u.fetching+u.held > 0 || s.CacheUsage() != u):
 			_ = backoff.Sleep(ctx, spacePollInterval) // the next round checks ctx
 		case free >= need:

@@ -115,7 +115,7 @@ func (c *Checkpoints) startKeyLocked(e journal.Entry) (key startKey, ok bool) {
 	if e.Injects() && !c.preloadsLocked(e) { // a program reads its trusted certificates when it starts
 		return key, false
 	}
-	c.forgetEvictedLocked()
+	c.ForgetEvictedLocked()
 	b, err := json.Marshal(c.AnonymousLocked(e))
 	return sha256.Sum256(b), err == nil
 }
@@ -189,8 +189,8 @@ func (c *Checkpoints) WantPreloadLocked(e journal.Entry, source *Source) bool {
 	return now.After(cached.notBefore) && (cached.checkpoint == nil || cached.checkpoint == source)
 }
 
-// forgetEvictedLocked catches up with the evictions of the cache.
-func (c *Checkpoints) forgetEvictedLocked() {
+// ForgetEvictedLocked catches up with the evictions of the cache.
+func (c *Checkpoints) ForgetEvictedLocked() {
 	for _, cached := range c.known {
 		if cached.checkpoint != nil && !cached.image.Cached() {
 			cached.drop()
@@ -269,7 +269,7 @@ func (s *cachedStart) drop() {
 
 // CountLocked returns the number of checkpoints.
 func (c *Checkpoints) CountLocked() (n int) {
-	c.forgetEvictedLocked()
+	c.ForgetEvictedLocked()
 	for _, cached := range c.known {
 		if cached.checkpoint != nil {
 			n++

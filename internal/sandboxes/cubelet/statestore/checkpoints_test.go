@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
@@ -35,7 +34,12 @@ func beginCheckpoint(t *testing.T) (c *Checkpoints, e journal.Entry, path string
 }
 
 func awaitRemoval(t *testing.T, path string) {
-	runtimetest.Eventually(t, "the checkpoint is removed", func() bool { _, err := os.Stat(path); return err != nil })
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+		if _, err := os.Stat(path); err != nil {
+			return
+		}
+	}
+	t.Errorf("%s is not removed", path)
 }
 
 func TestCheckpointIsRetainedWhileFasterThanColdStart(t *testing.T) {
