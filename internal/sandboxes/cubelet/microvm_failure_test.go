@@ -88,6 +88,9 @@ func vmFullDisk(t *testing.T, f *fixture) {
 	defer leaveFree(t, f.path(), 3<<30)
 	id := f.createWithNote()
 	check(t, errors.Join(f.pause(id, 2, true), f.resume(id, 3))) // on tmpfs, even reading a shared image's holes takes space
+	leaveFree(t, f.path(), 100<<20)
+	runtimetest.Eventually(t, "the booted template is evicted", func() bool { return len(f.glob("prepared", "*")) == 0 })
+	leaveFree(t, f.path(), 3<<30)
 	f.cube.AfterDiff(id, func() { leaveFree(t, f.path(), 8<<20) })
 	wantFault(t, "a pause", f.pause(id, 4, true), fault.DiskFull)
 	f.mustHaveNote(id, "precious")
