@@ -91,6 +91,9 @@ func (c *Center) compat(ctx context.Context, tx *store.Tx, guest string) (client
 			return report, err
 		}
 		for _, d := range list {
+			if d.ImageRef == template.BuildSandboxImage {
+				continue // a cache of builds, which use it only with the current guest
+			}
 			replicas, err := templatedb.ListReplicas(ctx, tx, d.ID)
 			if err != nil {
 				return report, err
