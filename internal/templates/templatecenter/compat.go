@@ -75,7 +75,7 @@ func (c *Center) compat(ctx context.Context, tx *store.Tx, guest string) (client
 		return host.HealthOf(f, tx.Now, c.cfg.Master.HostStaleAfter) == host.Healthy
 	}
 	affected := map[host.ID]bool{}
-	f := templatedb.Filter{States: usable, Limit: compatPage}
+	f := templatedb.Filter{States: usable, NotImage: template.BuildSandboxImage, Limit: compatPage} // builds replace those by themselves
 	for {
 		list, err := templatedb.PageOfDefinitions(ctx, tx, f)
 		if err != nil {
@@ -91,9 +91,6 @@ func (c *Center) compat(ctx context.Context, tx *store.Tx, guest string) (client
 			return report, err
 		}
 		for _, d := range list {
-			if d.ImageRef == template.BuildSandboxImage {
-				continue // a cache of builds, which use it only with the current guest
-			}
 			replicas, err := templatedb.ListReplicas(ctx, tx, d.ID)
 			if err != nil {
 				return report, err
