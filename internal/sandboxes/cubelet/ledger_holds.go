@@ -1,6 +1,7 @@
 package cubelet
 
 import (
+	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -25,7 +26,10 @@ func (l *ledger) checkVolumesLocked(e journal.Entry) (newBytes int64, err error)
 		case m.Create:
 			newBytes += m.Bytes
 		default:
-			return 0, fault.New(fault.VolumeLost, "host %s does not have volume %s in %s", l.nodeID, m.ID, filepath.Join(l.dir, "volumes"))
+			return 0, &fault.Error{
+				Code: fault.VolumeLost, Message: fmt.Sprintf("host %s does not have volume %s in %s", l.nodeID, m.ID, filepath.Join(l.dir, "volumes")),
+				Remedy: "bring the host back with its data directory; or wait until the volume is LOST, and run `paddock volume restore` if it has a durable copy",
+			}
 		}
 	}
 	return newBytes, nil

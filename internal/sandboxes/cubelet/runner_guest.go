@@ -42,7 +42,9 @@ func (s *Runner) supplyGuest() (dir string, err error) {
 		dir = s.guestDir()
 		err = s.env.guests.Place(dir, digest, saved)
 	}
-	if err != nil {
+	if errors.Is(err, fault.MemoryImageDamaged) {
+		return "", err
+	} else if err != nil {
 		return "", savedstate.OrDiskFault(fault.Wrap(fault.RuntimeFailed, err, "guest of sandbox %s", s.id))
 	}
 	if s.can.Machine && digest != "" { // its memory will contain the guest

@@ -216,6 +216,7 @@ func wipedHost(c *cluster) {
 
 	c.Hosts[0].Wipe()
 	c.Hosts[0].Boot()
+	c.Hosts[0].Await("healthy") // its registration makes lost volumes available until the next sweep
 	c.await(paused, "PAUSED nowhere DURABLE")
 	c.await(running, "PAUSED nowhere OUTDATED")
 	c.Eventually("a lost volume", func() error { return c.volumeIs("data", "LOST host0 OUTDATED") })
