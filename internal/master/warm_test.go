@@ -20,7 +20,7 @@ func TestAHostIsToldWhatToKeepWarm(t *testing.T) {
 	h.set(func(h *fakeHost) {
 		q := h.created[len(h.created)-1]
 		want = roleapi.WarmTemplate{
-			Name: "box", TemplateID: q.GetTemplateId(), ArtifactID: q.GetArtifactId(), Driver: q.GetDriver(),
+			Name: "box", TemplateID: q.GetTemplateId(), ArtifactID: q.GetArtifactId(), Driver: q.GetDriver(), HostGuest: q.GetHostGuest(),
 			WritableBytes: q.GetWritableBytes(), OpenFiles: q.GetOpenFiles(), MemBytes: q.GetResources().GetMemBytes(), MilliCPU: q.GetResources().GetMilliCpu(),
 		}
 	})

@@ -22,6 +22,9 @@ func (svc *Service) servePreview(r *http.Request, req client.SandboxCreateReques
 	}
 	call := p.hostRequest()
 	call.SandboxId = ""
+	if call.HostGuest, err = svc.DB.UsesHostGuest(r.Context(), p.template); err != nil {
+		return a, err
+	}
 	host, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(call)
 	if err != nil {
 		return a, fault.Wrap(fault.Internal, err, "preview")
