@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm/vmimage"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm/vminit"
@@ -94,6 +95,9 @@ func (d *Driver) restoreHeld(ctx context.Context, s runtime.Sandbox, dir string)
 
 // start prepares a machine for s, and records it once run has started it.
 func (d *Driver) start(ctx context.Context, s runtime.Sandbox, run func(*start) error) (runtime.Process, error) {
+	if len(s.Mounts) > 0 {
+		return runtime.Process{}, fault.New(fault.Unsupported, "sandbox %s: driver microvm cannot mount host directories", s.ID)
+	}
 	if err := errors.Join(os.Mkdir(filepath.Join(d.root, s.ID), 0o700), os.MkdirAll(s.Dir, 0o700)); err != nil {
 		return runtime.Process{}, err
 	}
