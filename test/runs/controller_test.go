@@ -121,14 +121,16 @@ func outdatedGuestNamesItsFix(t *testing.T, c *cluster.Cluster) {
 	restartCenter("PADDOCK_GUEST_BINARY=" + service.Tool("released", "paddock-guest"))
 	c.AddTemplate("old", c.Registry+"/git:latest")
 	restartCenter()
+	c.Must(c.RunArgs("say hello", "--template", "old")...) // with the host's guest
 
-	message := wantFailure(t, c, c.Detach("say hello", "--template", "old"), "guest_outdated").Error.Message
+	c.AddTemplate("own", c.Registry+"/git:latest", "--envd", service.Tool("released", "paddock-guest"))
+	message := wantFailure(t, c, c.Detach("say hello", "--template", "own"), "guest_outdated").Error.Message
 	fix := quotedCommand.FindStringSubmatch(message)
 	if fix == nil {
 		t.Fatalf("the error names no command: %s", message)
 	}
 	c.Must(strings.Fields(fix[1])...)
-	c.Must(c.RunArgs("say hello", "--template", "old")...)
+	c.Must(c.RunArgs("say hello", "--template", "own")...)
 }
 
 // The holder freezes in mid-turn, so the standby must wait for the lease to expire and then replace
