@@ -223,6 +223,13 @@ provide_chart_tools() {
 	ln -sf ../chart/bin/{helm,tofu} "$TOOLS/bin/"
 }
 
+# provide_traefik puts Traefik, which Debian lacks, into .tools/bin.
+provide_traefik() {
+	from_conda traefik traefik=3.7.1
+	mkdir -p "$TOOLS/bin"
+	ln -sf ../traefik/bin/traefik "$TOOLS/bin/"
+}
+
 # provide_release_tools puts actionlint, the ShellCheck that it calls, and Syft into .tools/bin.
 provide_release_tools() {
 	from_conda release actionlint=1.7.12 shellcheck=0.11.0 syft=1.44.0

@@ -166,6 +166,7 @@ fi
 [ "$level" = run ] || provide_python_sdk
 [ "$level" = run ] || provide_node22
 [ "$level" != test ] || provide_chart_tools
+[[ $level != test && $level != bench ]] || provide_traefik
 [ "$level" = run ] || modules test/control control
 [ "$level" = run ] || modules test/mcp mcp
 [ "$level" = run ] || quiet "Go modules" go -C "$ROOT" mod download

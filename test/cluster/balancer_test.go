@@ -9,7 +9,7 @@ import (
 )
 
 func TestEitherMasterServesBehindABalancer(t *testing.T) {
-	for _, balancer := range []service.Balancer{service.HAProxy, service.Nginx} {
+	for _, balancer := range []service.Balancer{service.HAProxy, service.Nginx, service.Traefik} {
 		t.Run(string(balancer), func(t *testing.T) {
 			c := cluster.Start(t, cluster.Options{Masters: 2, Hosts: 2, Database: cluster.MariaDB, Balancer: balancer})
 			c.AddTemplate("box", service.BusyboxImage(t, c.Registry), "--writable-layer-size", "32Mi")

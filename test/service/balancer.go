@@ -2,8 +2,10 @@ package service
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,6 +21,7 @@ type Balancer string
 const (
 	HAProxy Balancer = "haproxy"
 	Nginx   Balancer = "nginx"
+	Traefik Balancer = "traefik"
 )
 
 // HAProxy has no default timeouts; these are the values in Debian's configuration file.
@@ -68,19 +71,45 @@ http {
 }
 `
 
-var balancers = map[Balancer]struct{ configFlag, config, server string }{
-	HAProxy: {"-f", haproxyConfig, "server %[1]s %[1]s\n"},
-	Nginx:   {"-c", nginxConfig, "server %s max_fails=0;\n"},
+// Traefik keeps its default timeouts. The file is both its static and its dynamic configuration.
+const traefikConfig = `global: {checkNewVersion: false, sendAnonymousUsage: false}
+entryPoints:
+  web: {address: "{address}"}
+providers:
+  file: {filename: "{dir}/config.yaml"}
+http:
+  routers:
+    paddock: {rule: "PathPrefix(\"/\")", service: paddock, middlewares: [retry]}
+  middlewares:
+    retry: {retry: {attempts: 4}}
+  services:
+    paddock:
+      loadBalancer:
+        servers: [{servers}]
+        {check}
+`
+
+var balancers = map[Balancer]struct{ configFlag, config, server, check string }{
+	HAProxy: {"-f", haproxyConfig, "server %[1]s %[1]s\n", ""},
+	Nginx:   {"-c", nginxConfig, "server %s max_fails=0;\n", ""},
+	Traefik: {"--configFile", traefikConfig, `{url: "http://%s"},`, "healthCheck: {path: %q, interval: 1s, timeout: 2s}"},
 }
 
 // Start runs the load balancer and returns its address. It sends each request to the next backend
 // that accepts a connection. It never marks a backend as down, so a restarted one serves at once.
 func (b Balancer) Start(tb testing.TB, backends ...string) (addr string) {
 	tb.Helper()
+	return b.StartChecked(tb, "", backends...)
+}
+
+// StartChecked is Start with an active health check, which only Traefik has here. It requests path
+// from each backend every second, and leaves out those that fail. An empty path disables the check.
+func (b Balancer) StartChecked(tb testing.TB, path string, backends ...string) (addr string) {
+	tb.Helper()
 	tier.Integration(tb)
 	kind, ok := balancers[b]
-	if !ok {
-		tb.Fatalf("unknown load balancer %q", b)
+	if !ok || path != "" && kind.check == "" {
+		tb.Fatalf("unknown load balancer %q, or it has no health check", b)
 	}
 	program, err := Program(string(b))
 	must(tb, err)
@@ -88,16 +117,41 @@ func (b Balancer) Start(tb testing.TB, backends ...string) (addr string) {
 	for _, backend := range backends {
 		fmt.Fprintf(&servers, kind.server, backend)
 	}
+	check := ""
+	if path != "" {
+		check = fmt.Sprintf(kind.check, path)
+	}
 	command := func(dir string, port int) ([]string, []string, error) {
-		file := filepath.Join(dir, "config")
-		text := strings.NewReplacer("{dir}", dir, "{address}", address(port), "{servers}", servers.String()).Replace(kind.config)
+		file := filepath.Join(dir, "config.yaml") // Traefik needs the extension
+		text := strings.NewReplacer("{dir}", dir, "{address}", address(port), "{servers}", servers.String(), "{check}", check).Replace(kind.config)
 		return nil, []string{program, kind.configFlag, file}, os.WriteFile(file, []byte(text), 0o600)
 	}
 	return run(tb, string(b), command, func(ctx context.Context, _ string, port int) error {
+		if b == Traefik {
+			return hasRoutes(ctx, port)
+		}
 		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address(port))
 		if err != nil {
 			return err
 		}
 		return conn.Close()
 	})
+}
+
+// hasRoutes fails while Traefik has not loaded its routes, which it does after it starts to listen.
+func hasRoutes(ctx context.Context, port int) error {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address(port)+"/", nil)
+	if err != nil {
+		return err
+	}
+	r.Close = true
+	resp, err := http.DefaultTransport.RoundTrip(r)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusNotFound && strings.HasPrefix(resp.Header.Get("Content-Type"), "text/plain") {
+		return errors.New("no routes are loaded") // Paddock's own 404 is JSON
+	}
+	return nil
 }
