@@ -37,7 +37,13 @@ func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest, 
 		return &plan{rules: svc.Placer.Rules.Load()}, err
 	}
 	if len(req.NamedVolumes) > 0 {
-		svc.Durable.AwaitSurvey(ctx)
+		var names []string
+		for _, m := range req.NamedVolumes {
+			names = append(names, m.Name)
+		}
+		if err := svc.Durable.ReviewVolumes(ctx, auth.PrincipalOf(ctx).Tenant, names); err != nil {
+			return &plan{rules: svc.Placer.Rules.Load()}, err
+		}
 	}
 	p := svc.newPlan(ctx, req, svc.Placer.Rules.Load())
 	p.ownWritable = writable

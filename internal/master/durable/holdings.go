@@ -119,13 +119,8 @@ func (svc *Service) checkLaterState(ctx context.Context, sub subject, to host.ID
 	if restored {
 		all, err = svc.AllHoldings(ctx)
 	}
-	for on, has := range all {
-		if has == nil && err == nil {
-			return &fault.Error{
-				Code: fault.HostUnreachable, Message: fmt.Sprintf("the database was restored, and the silent host %s may have a later state of %s", on, sub.Object),
-				Remedy: "retry when that host is back, or ask the operator to remove it and to run `paddock recover`",
-			}
-		}
+	if err == nil {
+		err = checkAnswered(all, sub.Object)
 	}
 	if err == nil && all[to] == nil {
 		all[to], err = svc.holdings(ctx, to)

@@ -83,7 +83,11 @@ func (svc *Service) Move(ctx context.Context, item client.HostItem) (to host.ID,
 // Stranded reports whether a paused sandbox must move before it can resume, and whether its copy would
 // let it. It asks the host first, because a resume without a response would outdate the copy.
 func (svc *Service) Stranded(ctx context.Context, s sandbox.Sandbox) (stranded, durable bool, _ error) {
-	svc.AwaitSurvey(ctx)
+	if svc.awaitSurvey(ctx) {
+		if released, err := svc.review(ctx, s.Object()); released || err != nil {
+			return released, false, err
+		}
+	}
 	c, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(ctx, tx, s.ID) })
 	if err != nil || s.HostID == "" || !c.Durable() && c.HostGeneration <= s.Lifecycle.Generation {
 		return s.HostID == "", c.Durable(), err

@@ -160,15 +160,18 @@ func distrustOlder(ctx context.Context, tx *store.Tx, r Record) error {
 	return sandboxdb.ReplaceVolume(ctx, tx, v, v.Holder)
 }
 
-// AwaitSurvey precedes the use of saved state on its own host. After a start or a restore, it waits briefly
-// to learn whether the store has a later state. A store that is down does not stop the request.
-func (svc *Service) AwaitSurvey(ctx context.Context) {
-	if svc.compared.Load() && !errors.Is(svc.checkDelete(ctx, ""), fault.DeletionSuspended) {
-		return
+// awaitSurvey precedes the use of saved state on its own host, and reports whether the database was restored.
+// After a start or a restore, it waits briefly to learn whether the store has a later state. A store that is
+// down does not stop the request.
+func (svc *Service) awaitSurvey(ctx context.Context) (restored bool) {
+	rewound := func() bool { return errors.Is(svc.checkDelete(ctx, ""), fault.DeletionSuspended) }
+	if svc.compared.Load() && !rewound() {
+		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, briefTimeout)
+	brief, cancel := context.WithTimeout(ctx, briefTimeout)
 	defer cancel()
-	_ = svc.compareIfUsed(ctx) // the Collector retries, and logs the error
+	_ = svc.compareIfUsed(brief) // the Collector retries, and logs the error
+	return rewound()
 }
 
 func (svc *Service) compareIfUsed(ctx context.Context) error {

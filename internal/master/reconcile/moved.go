@@ -111,7 +111,7 @@ func checkNotOlder(ctx context.Context, tx *store.Tx, o orphan) error {
 	if err != nil || c.Kind == sandbox.KindSnapshot || c.Damage != "" || o.version >= int64(c.HostGeneration) {
 		return err
 	}
-	return &fault.Error{Code: fault.StateConflict, Message: "the object store has a later state of " + c.String(), Remedy: "run `paddock recover`, and delete the quarantined item"}
+	return &fault.Error{Code: fault.StateConflict, Message: "the object store or another host has a later state of " + c.String(), Remedy: "run `paddock recover`, and delete the quarantined item"}
 }
 
 // reclaimVolume points a volume's row, if it has one, at the data on a host. It refuses a volume that has

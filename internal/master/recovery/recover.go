@@ -83,7 +83,13 @@ func (rc *run) outdateCopies(ctx context.Context) error {
 	}
 	for _, has := range rc.hosts {
 		for id, held := range has {
-			if err := rc.update(ctx, func(tx *store.Tx) error { return durable.OutdateIfLater(ctx, tx, id, held) }); err != nil {
+			err := rc.update(ctx, func(tx *store.Tx) error {
+				if _, err := rc.Durable.ReleaseIfSuperseded(ctx, tx, id, rc.hosts); err != nil {
+					return err
+				}
+				return durable.OutdateIfLater(ctx, tx, id, held)
+			})
+			if err != nil {
 				return err
 			}
 		}

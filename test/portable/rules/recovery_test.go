@@ -309,6 +309,44 @@ func TestRestoreWaitsForSilentHost(t *testing.T) {
 	c.shell(id, "cat /root/file", "later")
 }
 
+// A sandbox and a volume have moved and changed since the backup, and their former host still has the old data.
+func TestRestoreBesideFormerHolder(t *testing.T) {
+	tier.Long(t)
+	for name, retries := range map[string]bool{"users retry": true, "users wait": false} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			c.Must("volume", "create", "free", "--size", "16Mi")
+			c.Must("volume", "create", "held", "--size", "16Mi")
+			c.Must("host", "cordon", "host1")
+			c.useVolume("free", "echo first >/data/file", "")
+			id := c.createOnFirst(rig.Template, "--volume", "held:/data")
+			c.Check(c.pauseDurably(id))
+			backup := c.backUp()
+
+			c.Hosts[0].Cubelet.Kill()
+			c.Must("host", "cordon", "host0")
+			c.soon("sandbox", "resume", id)
+			c.shell(id, "echo later >/root/file; echo later >/data/file", "")
+			writer := c.create(rig.Template, "--volume", "free:/data")
+			c.shell(writer, "echo later >/data/file", "")
+			c.Must("sandbox", "delete", writer)
+
+			c.restore(backup)
+			c.Hosts[0].Cubelet.Start()
+			c.Hosts[0].Await("healthy")
+			c.awaitSuspension("host1")
+			if retries {
+				c.failsWith(c.mount("free"), "volume_lost")
+				c.failsWith(c.resume(client.ResumeRequest{SandboxID: id}), "copy_outdated")
+			}
+			c.recovers(nil)
+			c.soon("host", "quarantine", "recover", "host1", "--all")
+			c.shell(id, "cat /root/file /data/file", "later\nlater")
+			c.useVolume("free", "cat /data/file", "later")
+		})
+	}
+}
+
 // A user continues from the backup's copy. Neither history may then replace the other unasked.
 func consentBeforeRecovery(c *cluster) {
 	id := c.createOnFirst(rig.Template)
