@@ -112,7 +112,7 @@ paths:
       operationId: getCubeInstallation
       tags:
         - installation
-      summary: Get the installation's ID and format, and the reasons why nothing is deleted.
+      summary: Get the installation's ID and format, the versions that are running, and the reasons why nothing is deleted.
       responses:
         "200":
           description: OK
@@ -138,6 +138,30 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/InstallationResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/installation/processes:
+    post:
+      operationId: postCubeInstallationProcesses
+      tags:
+        - installation
+      summary: Report a process's version. For controllers.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ProcessReport"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Envelope"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -3314,6 +3338,29 @@ paths:
           $ref: "#/components/responses/Refusal"
       security:
         - hostToken: []
+  /internal/meta/processes:
+    post:
+      operationId: postInternalMetaProcesses
+      tags:
+        - installation
+      summary: Report a process's version. For proxies and the E2B API.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ProcessReport"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Envelope"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - hostToken: []
   /internal/sandbox/preload:
     put:
       operationId: putInternalSandboxPreload
@@ -5451,6 +5498,8 @@ components:
           type: array
           items:
             type: string
+        authorities:
+          type: string
         mark:
           $ref: "#/components/schemas/Mark"
         suspended:
@@ -5625,10 +5674,17 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/Suspension"
+        finalized:
+          type: boolean
+        processes:
+          type: array
+          items:
+            $ref: "#/components/schemas/RoleProcess"
       required:
         - id
         - format
         - latest_format
+        - finalized
     InstallationResponse:
       type: object
       properties:
@@ -6407,6 +6463,23 @@ components:
           $ref: "#/components/schemas/TCPSocketProbe"
         exec:
           $ref: "#/components/schemas/ExecProbe"
+    ProcessReport:
+      type: object
+      properties:
+        id:
+          type: string
+        role:
+          type: string
+        machine:
+          type: string
+        version:
+          type: string
+        stopped:
+          type: boolean
+      required:
+        - id
+        - role
+        - version
     Quantity:
       type: object
       properties:
@@ -6724,6 +6797,20 @@ components:
       required:
         - ret_code
         - ret_msg
+    RoleProcess:
+      type: object
+      properties:
+        role:
+          type: string
+        name:
+          type: string
+        version:
+          type: string
+        outdated:
+          type: boolean
+      required:
+        - role
+        - version
     RollbackRequest:
       type: object
       properties:
@@ -6898,6 +6985,8 @@ components:
           type: array
           items:
             type: integer
+        unreachable:
+          type: boolean
         moving:
           type: boolean
         named_volumes:

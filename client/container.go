@@ -12,10 +12,10 @@ type ContainerOverride struct {
 	Probe      *Probe        `json:"probe,omitempty"` // readiness probe of each sandbox
 
 	DNS          *DNSConfig        `json:"dns_config,omitempty"`
-	Security     *SecurityContext  `json:"security_context,omitempty"`
+	Security     *SecurityContext  `json:"security_context,omitempty" strict:"true"`
 	RLimit       *RLimit           `json:"r_limit,omitempty"`
 	Annotations  map[string]string `json:"annotations,omitempty"` // stored and returned, not interpreted
-	VolumeMounts []VolumeMount     `json:"volume_mounts,omitempty"`
+	VolumeMounts []VolumeMount     `json:"volume_mounts,omitempty" strict:"true" except:"propagation,uid,gid,exec,sub_path,recursive_read_only"`
 }
 
 // Container overrides a template's container settings for one sandbox. Command
@@ -33,9 +33,9 @@ type Container struct {
 	RLimit     *RLimit    `json:"r_limit,omitempty"`
 
 	// Security applies only if the template has no security context.
-	Security *SecurityContext `json:"security_context,omitempty"`
+	Security *SecurityContext `json:"security_context,omitempty" strict:"true"`
 	// VolumeMounts are added to the template's, and replace any at the same path.
-	VolumeMounts []VolumeMount `json:"volume_mounts,omitempty"`
+	VolumeMounts []VolumeMount `json:"volume_mounts,omitempty" strict:"true" except:"propagation,uid,gid,exec,sub_path,recursive_read_only"`
 }
 
 // KeyValue is an environment variable.

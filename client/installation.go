@@ -13,6 +13,19 @@ type Installation struct {
 	Format       int          `json:"format"`
 	LatestFormat int          `json:"latest_format"`
 	Suspensions  []Suspension `json:"suspensions,omitempty"`
+	// Finalized is false from an upgrade until [Client.FinalizeUpgrade].
+	Finalized bool `json:"finalized"`
+	// Processes are the control roles and hosts that are known to be running.
+	Processes []RoleProcess `json:"processes,omitempty"`
+}
+
+// RoleProcess is a running server of the installation.
+type RoleProcess struct {
+	Role    string `json:"role"`           // such as "master" or "cubelet"
+	Name    string `json:"name,omitempty"` // a host's ID, or the name of a control role's machine
+	Version string `json:"version"`
+	// Outdated is set if it runs an earlier release than a control role, and so prevents finalizing.
+	Outdated bool `json:"outdated,omitempty"`
 }
 
 // Suspension is a reason why Paddock deletes nothing. [Client.Recover] ends it.
@@ -35,7 +48,8 @@ func (c *Client) Installation(ctx context.Context) (Installation, error) {
 }
 
 // FinalizeUpgrade lets the installation write formats that the previous release
-// cannot read. It cannot be undone.
+// cannot read. It cannot be undone, and fails with "older_version_running" while
+// a process of an earlier release is known to be running.
 func (c *Client) FinalizeUpgrade(ctx context.Context) (Installation, error) {
 	resp, err := callFor[InstallationResponse](ctx, c, http.MethodPost, "/cube/installation/finalize", nil)
 	return resp.Installation, err

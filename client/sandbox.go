@@ -46,6 +46,9 @@ type Sandbox struct {
 	SavedBytes int64             `json:"kept_bytes,omitempty"`  // size of its saved state while it is paused
 	Network    *NetworkConfig    `json:"cube_network_config,omitempty"`
 	Ports      []int32           `json:"exposed_ports,omitempty"`
+	// Unreachable is set while its host sends no heartbeats. Status is then the last
+	// known state: the sandbox may still run, and continues if the host returns.
+	Unreachable bool `json:"unreachable,omitempty"`
 	// Moving is set while a drain has paused the sandbox to resume it on another host.
 	Moving bool `json:"moving,omitempty"`
 	// NamedVolumes are the volumes that it was created with.
@@ -160,6 +163,9 @@ type SandboxDeleteRequest struct {
 }
 
 // DeleteSandbox terminates a sandbox in any state and waits until it is removed.
+// "host_unreachable" means that the delete was accepted but is not confirmed: the
+// sandbox no longer counts against the quota, and stays TERMINATING, with its
+// volumes, until its host confirms or is removed.
 func (c *Client) DeleteSandbox(ctx context.Context, id string) error {
 	return c.call(ctx, http.MethodDelete, "/cube/sandbox", SandboxDeleteRequest{SandboxID: id}, nil)
 }

@@ -35,7 +35,7 @@ type SandboxCreateRequest struct {
 	Affinity    *Affinity         `json:"affinity,omitempty"`
 	// NamedVolumes are held by the sandbox until its host confirms that it has
 	// terminated. A volume that another sandbox holds fails with "volume_in_use".
-	NamedVolumes []NamedVolumeMount `json:"named_volumes,omitempty" max:"8"`
+	NamedVolumes []NamedVolumeMount `json:"named_volumes,omitempty" max:"8" strict:"true"`
 	// InsID and InsIP select one host by ID or address, for debugging. They require
 	// AnnotationDebug. The host must be healthy and have capacity, unless
 	// AnnotationForce is set too.
@@ -43,8 +43,8 @@ type SandboxCreateRequest struct {
 	InsIP string `json:"ins_ip,omitempty"`
 	// Network is merged with the template's policy: AllowInternetAccess replaces
 	// the template's value, and the lists are concatenated.
-	Network       *NetworkConfig `json:"cube_network_config,omitempty"`
-	LegacyNetwork *NetworkConfig `json:"cubevs_context,omitempty"` // legacy name of Network
+	Network       *NetworkConfig `json:"cube_network_config,omitempty" strict:"true"`
+	LegacyNetwork *NetworkConfig `json:"cubevs_context,omitempty" strict:"true"` // legacy name of Network
 	// E2B, if not nil, makes the sandbox behave as E2B's clients expect.
 	E2B *E2BOptions `json:"e2b,omitempty"`
 }

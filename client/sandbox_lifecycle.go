@@ -52,7 +52,7 @@ type SandboxUpdateRequest struct {
 	SandboxID       string             `json:"sandbox_id,omitempty"`
 	LegacySandboxID string             `json:"sandboxID,omitempty"` // legacy name of SandboxID
 	LegacyAction    string             `json:"action,omitempty"`    // "pause" or "resume"; excludes the fields below
-	Network         *NetworkConfig     `json:"cube_network_config,omitempty"`
+	Network         *NetworkConfig     `json:"cube_network_config,omitempty" strict:"true"`
 	Ports           *[]int32           `json:"exposed_ports,omitempty"`
 	Labels          *map[string]string `json:"labels,omitempty"`
 }

@@ -27,7 +27,7 @@ type BuildRequest struct {
 	Overrides         *ContainerOverride `json:"container_overrides,omitempty"`
 	Priority          int                `json:"priority,omitempty"`
 	WithCubeCA        *bool              `json:"with_cube_ca,omitempty"`
-	Network           *NetworkConfig     `json:"cube_network_config,omitempty"`
+	Network           *NetworkConfig     `json:"cube_network_config,omitempty" strict:"true"`
 }
 
 // BuildSpec says what a build does. It has either a Dockerfile, or From and Steps.
@@ -55,7 +55,7 @@ type BuildSpec struct {
 
 	// Network is the policy of the sandboxes that execute RUN. Internet access is allowed
 	// unless AllowInternetAccess is false.
-	Network *NetworkConfig `json:"network,omitempty"`
+	Network *NetworkConfig `json:"network,omitempty" strict:"true"`
 	CPU     string         `json:"cpu,omitempty"`    // of those sandboxes, such as "2" or "500m"
 	Memory  string         `json:"memory,omitempty"` // such as "2Gi"
 	Disk    string         `json:"disk,omitempty"`   // how much a stage may write, such as "8Gi"

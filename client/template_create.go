@@ -30,14 +30,14 @@ type FromImageRequest struct {
 	Envd              string             `json:"-"`                      // contents of a guest agent binary that replaces the default
 	EnvdSHA256        string             `json:"envd_sha256,omitempty"`  // digest of Envd, set by the server
 	WithCubeCA        *bool              `json:"with_cube_ca,omitempty"` // install the egress proxy's CA certificates; default true
-	Network           *NetworkConfig     `json:"cube_network_config,omitempty"`
-	LegacyNetwork     *NetworkConfig     `json:"cubevs_context,omitempty"` // legacy name of Network
-	Backend           string             `json:"backend,omitempty"`        // only "xfs", the default, is supported
-	EnableIvshmem     *bool              `json:"enable_ivshmem,omitempty"` // true is rejected
-	TemplateID        string             `json:"template_id,omitempty"`    // rejected: the server assigns the ID
-	Wait              bool               `json:"wait,omitempty"`           // ignored: use Client.WaitForJob
-	Build             *BuildSpec         `json:"build,omitempty"`          // set by the server for a BuildRequest; rejected in a request
-	BuildSecrets      map[string][]byte  `json:"-"`                        // set by the server from BuildRequest.Secrets
+	Network           *NetworkConfig     `json:"cube_network_config,omitempty" strict:"true"`
+	LegacyNetwork     *NetworkConfig     `json:"cubevs_context,omitempty" strict:"true"` // legacy name of Network
+	Backend           string             `json:"backend,omitempty"`                      // only "xfs", the default, is supported
+	EnableIvshmem     *bool              `json:"enable_ivshmem,omitempty"`               // true is rejected
+	TemplateID        string             `json:"template_id,omitempty"`                  // rejected: the server assigns the ID
+	Wait              bool               `json:"wait,omitempty"`                         // ignored: use Client.WaitForJob
+	Build             *BuildSpec         `json:"build,omitempty"`                        // set by the server for a BuildRequest; rejected in a request
+	BuildSecrets      map[string][]byte  `json:"-"`                                      // set by the server from BuildRequest.Secrets
 }
 
 // How a template reaches its hosts.
@@ -99,8 +99,8 @@ type TemplateCreateRequest struct {
 	// tools are stored and returned.
 	Annotations   map[string]string `json:"annotations,omitempty"`
 	Labels        map[string]string `json:"labels,omitempty"` // applied to every sandbox
-	Network       *NetworkConfig    `json:"cube_network_config,omitempty"`
-	LegacyNetwork *NetworkConfig    `json:"cubevs_context,omitempty"` // legacy name of Network
+	Network       *NetworkConfig    `json:"cube_network_config,omitempty" strict:"true"`
+	LegacyNetwork *NetworkConfig    `json:"cubevs_context,omitempty" strict:"true"` // legacy name of Network
 
 	Timeout        *int64 `json:"timeout,omitempty"`         // rejected: set it when creating a sandbox
 	SnapshotDir    string `json:"snapshot_dir,omitempty"`    // not supported; the server rejects it

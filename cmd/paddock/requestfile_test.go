@@ -40,6 +40,7 @@ func TestRequestMistakesNameFileLineAndField(t *testing.T) {
 		`{"cube_network_config": {"denyOut": ["a"], "denyout": []}}`: ":1: cube_network_config.denyout: duplicate field",
 		"cube_network_config:\n  deny_out: [a.example]":              ":2: cube_network_config.deny_out: a network policy has no such field; the nearest is denyOut",
 		"cube_netwrok_config: {denyOut: [a.example]}":                ":1: cube_netwrok_config: no such field",
+		"containers:\n- security_context: {seccomp: x}":              ":2: containers.security_context.seccomp: no such field",
 		"allow_public_traffic: false":                                ":1: allow_public_traffic: no such field",
 		"containers:\n- cube_network_config: {}":                     ":2: containers.cube_network_config: no such field",
 	} {

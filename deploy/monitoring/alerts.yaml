@@ -39,6 +39,55 @@ groups:
           summary: "The master keeps rejecting queued creates ({{ $labels.reason }})."
           description: Add hosts, or raise the admission limits in the scheduler's rules.
 
+      - alert: PaddockHostsUnreachable
+        expr: max(paddock_hosts{health="unknown"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} hosts send no heartbeats."
+          description: Their sandboxes are unreachable, and creates use the other hosts. `paddock host list` names them; repair or remove each.
+
+      - alert: PaddockHostsNotReady
+        expr: max(paddock_hosts{health="not_ready"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} hosts accept no sandboxes."
+          description: "`paddock host list` gives the cause, such as a full disk."
+
+      - alert: PaddockNoHealthyHost
+        expr: max(paddock_hosts{health="healthy"}) == 0 and max(paddock_hosts) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: No host accepts sandboxes.
+          description: Run `paddock host list`.
+
+      - alert: PaddockCapacityLow
+        expr: max by (resource) (paddock_fleet_allocated / (paddock_fleet_allocatable > 0)) > 0.9
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "More than 90% of the healthy hosts' capacity is allocated ({{ $labels.resource }})."
+          description: Add hosts, or raise their quotas, before creates fail.
+
+      - alert: PaddockUploadsFailing
+        # The window covers the longest delay between retries. It is shorter than `for`, so one failure stays quiet.
+        expr: sum(increase(paddock_durable_uploads_total{result="failed"}[10m])) > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: Saved state cannot be made durable, and would be lost with its host.
+          description: Check the object store and its credentials. The master's log has the cause.
+
+      - alert: PaddockCopiesDamaged
+        expr: max(paddock_durable_problems{problem="damaged"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} durable copies are damaged or missing, and were not repaired."
+          description: "`paddock verify` names them."
+
       - alert: PaddockSchedulerDegraded
         expr: sum(increase(paddock_scheduler_blind_decisions_total[10m])) > 0
         labels: {severity: critical}

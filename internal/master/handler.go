@@ -32,7 +32,7 @@ func (m *Master) routes(c config.Config, center *url.URL, metrics http.Handler) 
 	return slices.Concat(
 		m.templates.Routes(center), m.templates.TagRoutes(), m.builds.Routes(), m.gc.Routes(), m.create.Routes(), m.lifecycle.Routes(), m.access.Routes(),
 		m.volumes.Routes(), m.placer.Routes(), m.hosts.Routes(), m.reconciler.Routes(), m.tenants.Routes(), quota.Reporter{DB: m.db}.Routes(), m.audit.Routes(), m.overview.Routes(),
-		(&recovery.Service{DB: m.db, Keys: m.keys, Durable: m.durable, Lifecycle: m.lifecycle}).Routes(),
+		(&recovery.Service{DB: m.db, Keys: m.keys, Durable: m.durable, Lifecycle: m.lifecycle, Versions: m.versions}).Routes(),
 		m.egress.Routes(), m.rotation.Routes(), endpointRoutes(c), own,
 	)
 }
@@ -64,9 +64,9 @@ func (m *Master) newHandler(d Deps) (http.Handler, error) {
 	table := m.routes(d.Config, center, telemetry.Handler(d.Metrics))
 	a := d.Config.Auth
 	gates := map[string]func(http.Handler) http.Handler{
-		httpapi.AuthRoleToken:     auth.RequireToken(roleapi.HeaderCallbackToken, a.CallbackToken, a.InsecureOpen),
+		httpapi.AuthRoleToken:     auth.RequireToken(roleapi.HeaderCallbackToken, a.CallbackToken, a.InsecureOpen, a.AlternateCallbackToken),
 		httpapi.AuthJobToken:      m.templates.RequireJobToken,
-		httpapi.AuthHostToken:     auth.RequireToken(roleapi.HeaderHostToken, a.HostToken, a.InsecureOpen),
+		httpapi.AuthHostToken:     auth.RequireToken(roleapi.HeaderHostToken, a.HostToken, a.InsecureOpen, a.AlternateHostToken),
 		httpapi.AuthArtifactToken: func(h http.Handler) http.Handler { return h },
 		"":                        func(h http.Handler) http.Handler { return h },
 	}
@@ -82,7 +82,7 @@ func (m *Master) newHandler(d Deps) (http.Handler, error) {
 			h = gates[r.Security](r.Handler)
 		}
 		if r.Security == httpapi.AuthHostToken && d.TLS != nil {
-			h = requireCertificate(r, h)
+			h = requireCertificate(d.TLS, r, h)
 		}
 		if r.Mode == httpapi.FullDuplex {
 			h = httpapi.EnableFullDuplex(h) // outside authentication, whose rejection must not wait for the input either
@@ -98,10 +98,13 @@ func serveHealth(r *http.Request) (client.Envelope, error) { return httpapi.OK(r
 // requireCertificate guards a route of the host token when TLS is on. A host's reports need its
 // certificate in place of the token. The proxy's routes need a control certificate as well as the
 // token, which withToken checks.
-func requireCertificate(route httpapi.Route, withToken http.Handler) http.Handler {
+func requireCertificate(keys *mtls.Keyring, route httpapi.Route, withToken http.Handler) http.Handler {
 	report := route.Path == roleapi.PathHostRegister || route.Path == roleapi.PathHostStatus
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch p := mtls.PeerOf(r.TLS); {
+		case !keys.StillTrusts(r.TLS):
+			w.Header().Set("Connection", "close") // a role that has a new certificate shows it on its next connection
+			serve.WriteError(w, r, fault.New(fault.PeerUnavailable, "this connection was opened with a certificate of a CA that is no longer trusted"))
 		case report && p.HostID != "":
 			route.Handler(w, r) // it checks which host
 		case !report && p.Control:

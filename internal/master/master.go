@@ -39,6 +39,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/overview"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/reconcile"
+	"github.com/paddock-dev/paddock/internal/master/recovery"
 	"github.com/paddock-dev/paddock/internal/master/retention"
 	"github.com/paddock-dev/paddock/internal/master/rotation"
 	"github.com/paddock-dev/paddock/internal/master/routing"
@@ -110,6 +111,7 @@ type Master struct {
 	repairer    *templates.Repairer
 	reconciler  *reconcile.Reconciler
 	pruner      *retention.Pruner
+	versions    recovery.Versions
 }
 
 // New returns a master. It reads the scheduler's rules file and does no other I/O. Each component is
@@ -216,7 +218,7 @@ func New(d Deps) (m *Master, err error) {
 		SweepInterval: c.Master.SweepInterval, RunningStaleAfter: c.TemplateCenter.RunningStaleAfter,
 		CenterReconcileInterval: c.TemplateCenter.ReconcileInterval,
 		PendingStaleAfter:       c.TemplateCenter.PendingStaleAfter, MaxEnvdMiB: c.TemplateCenter.MaxEnvdMiB,
-		LocalArtifactDir: c.ArtifactStore.Dir, CallbackToken: c.Auth.CallbackToken, InsecureOpen: c.Auth.InsecureOpen,
+		LocalArtifactDir: c.ArtifactStore.Dir, CallbackToken: c.Auth.CallbackToken, AlternateCallbackToken: c.Auth.AlternateCallbackToken, InsecureOpen: c.Auth.InsecureOpen,
 	})
 	m.builds = &builds.Service{DB: m.db, Failpoint: failpoint, Templates: m.templates, Create: m.create, Lifecycle: m.lifecycle, Access: m.access}
 	m.overview = overview.Service{DB: m.db, HostStaleAfter: c.Master.HostStaleAfter}
@@ -235,6 +237,10 @@ func New(d Deps) (m *Master, err error) {
 		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout, Deletion: onHosts,
 	})
 	m.pruner = retention.New(m.db, d.Metrics, c.Master.AuditRetention)
+	m.versions = recovery.Versions{DB: m.db, Uptime: uptime, SweepInterval: c.Master.SweepInterval}
+	if d.Store != nil { // tests of the scheduler's rules have none
+		d.Metrics.MustRegister(m.overview.Metrics(), m.durable.Metrics())
+	}
 	m.handler, err = m.newHandler(d)
 	return m, err
 }
@@ -284,6 +290,7 @@ func (m *Master) sweepSteps() []sweep.Step {
 		m.cleaner.SweepSteps(),
 		m.reconciler.SweepSteps(),
 		m.pruner.SweepSteps(),
+		m.versions.SweepSteps(),
 		m.routing.SweepSteps(),
 		m.create.ReservationSweepSteps(),
 	)

@@ -164,6 +164,8 @@ type HostStatusAnswer struct {
 	Warm  []WarmTemplate `json:"warm,omitempty"` // one for each of keep_warm
 	// DeletedTemplates lists the templates in the request's Warm that can no longer be used.
 	DeletedTemplates []string `json:"deleted_templates,omitempty"`
+	// Authorities is a digest of the cluster's CAs. A joined host that has others renews its certificate.
+	Authorities string `json:"authorities,omitempty"`
 	HostMarkAnswer
 }
 

@@ -68,6 +68,7 @@ const (
 	PathSandboxRevoke    = "/cube/sandbox/revoke"
 	PathSecret           = "/cube/secret"
 	PathInstallation     = "/cube/installation"
+	PathProcesses        = "/cube/installation/processes"
 	PathFinalize         = "/cube/installation/finalize"
 	PathRecover          = "/cube/installation/recover"
 	PathVerify           = "/cube/verify"

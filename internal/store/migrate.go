@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"embed"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -65,7 +64,8 @@ func migrationsOf(dialect string) []migration {
 // processes that start together.
 func (s *Store) migrate(ctx context.Context, apply bool) error {
 	if !apply {
-		return s.checkMigrations(ctx, true)
+		_, err := s.checkMigrations(ctx, true)
+		return err
 	}
 	locked, err := s.WithLock(ctx, "paddock_migration", migrateTimeout, s.applyMigrations)
 	if err == nil && !locked {
@@ -98,7 +98,8 @@ func (s *Store) applyMigrations(ctx context.Context) error {
 	if _, err := s.db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS schema_step (name VARCHAR(190) NOT NULL PRIMARY KEY, sum VARCHAR(64) NOT NULL)`); err != nil {
 		return fault.Wrap(fault.StoreUnavailable, err, "schema table")
 	}
-	if err := s.checkMigrations(ctx, false); err != nil {
+	applied, err := s.checkMigrations(ctx, false)
+	if err != nil {
 		return err
 	}
 	dir, err := fs.Sub(migrations, "migrations/"+s.d.name)
@@ -120,43 +121,17 @@ func (s *Store) applyMigrations(ctx context.Context) error {
 	for _, r := range done {
 		s.log.InfoContext(ctx, "applied a schema migration", slog.String("step", path.Base(r.Source.Path)), slog.Duration("took", r.Duration))
 	}
+	if applied == 0 { // a new database has no earlier version to return to
+		if _, err := s.db.ExecContext(ctx, `UPDATE installation SET finalized_step = ?`, LatestStep()); err != nil {
+			return fault.Wrap(fault.StoreUnavailable, err, "schema step of the installation")
+		}
+	}
 	for _, m := range migrationsOf(s.d.name) {
 		if _, err := s.db.ExecContext(ctx, `INSERT INTO schema_step (name, sum) SELECT ?, ? WHERE NOT EXISTS (SELECT 1 FROM schema_step WHERE name = ?)`, m.name, m.sum, m.name); err != nil {
 			return fault.Wrap(fault.StoreUnavailable, err, "schema checksum")
 		}
 	}
 	return nil
-}
-
-// checkMigrations compares the applied migrations with the embedded ones. If all is true, every embedded
-// migration must have been applied.
-func (s *Store) checkMigrations(ctx context.Context, all bool) (err error) {
-	rows, err := s.db.QueryContext(ctx, `SELECT name, sum FROM schema_step`)
-	if err != nil {
-		return fault.Wrap(fault.SchemaUnknown, err, "schema")
-	}
-	defer func() { err = errors.Join(err, rows.Close()) }()
-	embedded, seen := map[string]string{}, 0
-	for _, m := range migrationsOf(s.d.name) {
-		embedded[m.name] = m.sum
-	}
-	for rows.Next() {
-		var name, sum string
-		if err := rows.Scan(&name, &sum); err != nil {
-			return err
-		}
-		switch want, ok := embedded[name]; {
-		case !ok:
-			return fault.New(fault.SchemaUnknown, "schema step %s", name)
-		case want != sum:
-			return fault.New(fault.SchemaUnknown, "schema step %s was applied with different content", name)
-		}
-		seen++
-	}
-	if all && seen < len(embedded) {
-		return fault.New(fault.SchemaUnknown, "schema has %d of %d steps, and database.auto_migrate is off", seen, len(embedded))
-	}
-	return rows.Err()
 }
 
 // Format2 is the format of version 0.2.0. A database that was never in it belongs to a new installation,

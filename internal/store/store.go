@@ -55,7 +55,7 @@ type Store struct {
 }
 
 // Open connects to the database and, if o.AutoMigrate is set, migrates it. It returns fault.SchemaUnknown
-// if the schema does not match this version.
+// if this version cannot use the schema.
 func Open(ctx context.Context, o Options) (*Store, error) {
 	d, p, err := connect(o)
 	if err != nil {

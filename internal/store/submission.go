@@ -121,12 +121,25 @@ func (tx *Tx) DeleteResponse(ctx context.Context, holder, id string, response []
 	return err
 }
 
+// pruneMarker is the holder and the ID of an expired submission whose creation time is negative.
+const pruneMarker = "prune marker"
+
+// PlacePruneMarker stores a submission that only versions up to 0.3.0 prune, and reports whether it was missing.
+func (tx *Tx) PlacePruneMarker(ctx context.Context) (placed bool, _ error) {
+	key := []byte(pruneMarker)
+	if found, err := tx.Row(ctx, `SELECT 1 FROM submission WHERE holder = ? AND id = ?`, []any{key, key}, new(int)); found || err != nil {
+		return false, err
+	}
+	err := tx.Insert(ctx, ErrLostRace, insertResponse, key, key, []byte{}, []byte{}, -1)
+	return err == nil, err
+}
+
 // PruneSubmissions deletes up to limit responses that are older than SubmissionRetention.
 func (tx *Tx) PruneSubmissions(ctx context.Context, limit int) (int64, error) {
 	before := tx.Now.Add(-SubmissionRetention).UnixMicro()
 	old, err := Collect(ctx, tx, func(r Scanner) (s [2][]byte, err error) {
 		return s, r.Scan(&s[0], &s[1])
-	}, `SELECT holder, id FROM submission WHERE created_us < ? ORDER BY created_us LIMIT ?`, before, limit)
+	}, `SELECT holder, id FROM submission WHERE created_us >= 0 AND created_us < ? ORDER BY created_us LIMIT ?`, before, limit)
 	if err != nil {
 		return 0, err
 	}

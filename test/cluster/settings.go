@@ -49,6 +49,11 @@ func (c *Cluster) Getenv(name string) string {
 	return ""
 }
 
+// GetenvOf is [Cluster.Getenv] for one replica.
+func (c *Cluster) GetenvOf(replica, name string) string {
+	return (&Cluster{Env: slices.Concat(c.Env, c.replicaEnv[replica])}).Getenv(name)
+}
+
 // Setenv adds NAME=VALUE settings for later processes and commands. It does not affect other
 // results of [Cluster.For].
 func (c *Cluster) Setenv(env ...string) { c.Env = slices.Concat(c.Env, env) }

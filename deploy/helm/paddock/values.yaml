@@ -26,6 +26,8 @@ auth:
   apiKey: "" # e2b_ followed by at least 16 lowercase hex digits
   hostToken: ""
   callbackToken: ""
+  alternateHostToken: "" # only during a rotation; in existingSecret, alternate-host-token
+  alternateCallbackToken: "" # the same, with alternate-callback-token
   encryptionKey: "" # encrypts secrets, durable state, model keys and Git credentials; to change it, see docs/guides/encryption-key.md
   previousEncryptionKey: "" # only during a rotation; in existingSecret, previous-encryption-key
   joinToken: "" # lets a cubelet request its certificate

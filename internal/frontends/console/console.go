@@ -67,7 +67,10 @@ type Console struct {
 func New(d Deps) (*Console, error) {
 	c := &Console{Deps: d, Timings: Timings{LinkLifetime: 5 * time.Minute, Recheck: 5 * time.Second, TerminalGrace: time.Minute, Ping: 20 * time.Second}}
 	var err error
-	if c.tokens, err = newSealer(d.Auth.CallbackToken); err != nil {
+	if c.tokens, err = newSealer(d.Auth.CallbackToken); err == nil && d.Auth.AlternateCallbackToken != "" {
+		c.tokens.alternate, err = newSealer(d.Auth.AlternateCallbackToken)
+	}
+	if err != nil {
 		return nil, err
 	}
 	cloud, err := c.cloudProxy()

@@ -76,7 +76,10 @@ func (c *Console) login(r *http.Request) (caller client.Caller, s session, err e
 	s.key = strings.TrimSpace(req.Key)
 	if req.Token != "" {
 		var ok bool
-		if s.key, ok = c.tokens.open(consoledb.Link, req.Token); !ok {
+		if s.key, ok = c.tokens.open(consoledb.Link, req.Token); !ok && c.tokens.alternate != nil {
+			s.key, ok = c.tokens.alternate.open(consoledb.Link, req.Token)
+		}
+		if !ok {
 			return caller, s, errBadLink
 		}
 	}

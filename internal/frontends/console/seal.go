@@ -17,7 +17,8 @@ var tokenEncoding = base64.RawURLEncoding.Strict()
 // holds only the token's digest.
 type sealer struct {
 	key        *secrets.Key
-	cookieName string // differs between installations, which may share a host name
+	cookieName string  // differs between installations, which may share a host name
+	alternate  *sealer // of the other secret during a rotation, or nil
 }
 
 func newSealer(secret config.Secret) (*sealer, error) {

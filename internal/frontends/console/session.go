@@ -51,10 +51,12 @@ func (c *Console) withSession(next sessionHandler) http.Handler {
 func (c *Console) sessionOf(r *http.Request) (session, error) {
 	proof := cmp.Or(r.Header.Get(headerProof), r.URL.Query().Get(paramProof))
 	// A page on another port can add cookies of the same name.
-	for _, cookie := range r.CookiesNamed(c.tokens.cookieName) {
-		if key, ok := c.tokens.open(consoledb.Session, cookie.Value); ok && auth.EqualSecret(proof, c.tokens.proof(cookie.Value)) {
-			expires, err := c.expiry(r.Context(), cookie.Value)
-			return session{token: cookie.Value, key: key, expires: expires}, err
+	for tokens := c.tokens; tokens != nil; tokens = tokens.alternate {
+		for _, cookie := range r.CookiesNamed(tokens.cookieName) {
+			if key, ok := tokens.open(consoledb.Session, cookie.Value); ok && auth.EqualSecret(proof, tokens.proof(cookie.Value)) {
+				expires, err := c.expiry(r.Context(), cookie.Value)
+				return session{token: cookie.Value, key: key, expires: expires}, err
+			}
 		}
 	}
 	return session{}, errNoSession

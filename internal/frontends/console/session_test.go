@@ -138,7 +138,9 @@ func TestSessionsEndOnEveryMaster(t *testing.T) {
 			}
 		}
 		b := first.Login("key", operatorKey)
-		r.cfg.Auth.CallbackToken = "rotated"
+		r.cfg.Auth.CallbackToken, r.cfg.Auth.AlternateCallbackToken = "rotated", r.cfg.Auth.CallbackToken
+		b.At(r.browser().URL).Expect(200, getSession, "")
+		r.cfg.Auth.AlternateCallbackToken = ""
 		b.At(r.browser().URL).Expect(401, getSession, "")
 	})
 }

@@ -64,7 +64,7 @@ type call struct {
 
 // New returns the handler of the API.
 func New(d Deps) (http.Handler, error) {
-	tokens, err := newVolumeTokens(d.Config.Auth.HostToken)
+	tokens, err := newVolumeTokens(d.Config.Auth.HostToken, d.Config.Auth.AlternateHostToken)
 	if err != nil {
 		return nil, err
 	}

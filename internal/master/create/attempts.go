@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/telemetry"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -74,7 +75,9 @@ func (svc *Service) place(ctx context.Context, p *plan) (host.Record, *hostpb.Cr
 	t.rules.Budget.Credit()
 	one := &member{plan: p, attempts: t}
 	assign := func(ctx context.Context) error {
-		if one.host, one.err = svc.reserve(ctx, p, t); one.err != nil {
+		_, end := telemetry.Step(ctx, "create.schedule", p.attributes()...)
+		one.host, one.err = svc.reserve(ctx, p, t)
+		if end(one.err); one.err != nil {
 			return t.explain(one.err)
 		}
 		return svc.Failpoint("master.create.after_charge")
@@ -177,10 +180,12 @@ func recheckHost(ctx context.Context, tx *store.Tx, id host.ID) (f host.Record, 
 func (svc *Service) createOnHost(ctx context.Context, p *plan, f host.Record, t *attempts) (*hostpb.CreateSandboxResponse, scheduler.Verdict, error) {
 	for tries := 1; ; tries++ {
 		var created *hostpb.CreateSandboxResponse
-		err := svc.provide(ctx, p, t)
+		attempt, end := telemetry.Step(ctx, "create.host", p.attributes()...)
+		err := svc.provide(attempt, p, t)
 		if err == nil {
-			created, err = svc.fetchAndCreate(ctx, p, f)
+			created, err = svc.fetchAndCreate(attempt, p, f)
 		}
+		end(err)
 		if err == nil || ctx.Err() == nil {
 			svc.Placer.ReportAttempt(t.rules, f.ID, p.row.ID, err)
 		}

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"time"
 
+	"go.opentelemetry.io/otel/attribute"
+
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
@@ -19,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/telemetry"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -82,12 +85,17 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 	if err := checkCreate(&req); err != nil {
 		return sandbox.Sandbox{}, host.Record{}, nil, err
 	}
+	_, end := telemetry.Step(ctx, "create.admit")
 	leave, err := svc.Placer.Admit(ctx, queue, queueType(req), 1)
-	if err != nil {
+	if end(err); err != nil {
 		return sandbox.Sandbox{}, host.Record{}, nil, wrapTimeout(ctx, svc.CreateTimeout, err)
 	}
 	defer leave()
+	_, end = telemetry.Step(ctx, "create.record")
 	p, err := svc.begin(ctx, req, writable)
+	if end(err); err == nil {
+		defer func() { telemetry.Annotate(parent, p.attributes()...) }()
+	}
 	if err == nil && p.repeated {
 		leave() // waiting for an earlier attempt needs no admission
 		// The earlier attempt may include a fetch and a probe. The sweep ends an abandoned attempt, so
@@ -130,7 +138,9 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 			return p.row, f, nil, err
 		}
 		p.startTimer(p.fetched)
+		_, end = telemetry.Step(ctx, "create.confirm", p.attributes()...)
 		err = svc.markRunning(ctx, p)
+		end(err)
 	}
 	if err != nil {
 		svc.abandon(ctx, p, err)
@@ -138,6 +148,13 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 	}
 	svc.Fleet.Confirm(p.row.ID, f.ID, p.row.ChangedAt, created.GetTruth())
 	return p.row, f, created.GetSandbox(), nil
+}
+
+// attributes identifies the sandbox in a trace.
+func (p *plan) attributes() []attribute.KeyValue {
+	return []attribute.KeyValue{
+		telemetry.SandboxID.String(string(p.row.ID)), telemetry.TemplateID.String(string(p.row.TemplateID)), telemetry.HostID.String(string(p.row.HostID)),
+	}
 }
 
 // startHeartbeat touches the rows of creates in progress until stop is called, so that the sweep

@@ -8,6 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/telemetry"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
@@ -37,7 +38,9 @@ func (svc *Service) fetchAndCreate(ctx context.Context, p *plan, f host.Record) 
 			p.leaveQueue() // a slow fetch must not block the creates of other templates
 		}
 		start := time.Now()
-		err = svc.Fetcher.Fetch(ctx, *p.onDemand, p.artifact, f)
+		fetch, end := telemetry.Step(ctx, "create.fetch", p.attributes()...)
+		err = svc.Fetcher.Fetch(fetch, *p.onDemand, p.artifact, f)
+		end(err)
 		if p.fetched += time.Since(start); err != nil {
 			return nil, err
 		}

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/singleflight"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -76,6 +77,7 @@ type Service struct {
 
 	uploads, installs chan struct{} // semaphores
 	caching           singleflight.Group
+	uploadResults     *prometheus.CounterVec
 
 	guard     atomic.Pointer[installation.Guard]
 	surveying singleflight.Group
@@ -86,7 +88,7 @@ type Service struct {
 
 // New returns a Service.
 func New(c Config) *Service {
-	return &Service{Config: c, uploads: make(chan struct{}, maxTransfers), installs: make(chan struct{}, maxTransfers)}
+	return &Service{Config: c, uploads: make(chan struct{}, maxTransfers), installs: make(chan struct{}, maxTransfers), uploadResults: newUploadCounter()}
 }
 
 func uploadLock(id string) string { return "paddock_upload_" + id }

@@ -60,7 +60,8 @@ func (svc *Service) persist(ctx context.Context, o sandbox.Object, u upload) (c 
 		if c = sub.stored; !needed {
 			return err
 		}
-		if c, err = svc.upload(ctx, sub, u); err != nil {
+		c, err = svc.upload(ctx, sub, u)
+		if svc.countUpload(ctx, err); err != nil {
 			return svc.uploadFailed(ctx, sub, err)
 		}
 		return nil

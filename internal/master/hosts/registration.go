@@ -118,7 +118,9 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 			svc.Prefetch(ctx, template.ID(t.TemplateID), id)
 		}
 	}
-	return roleapi.HostStatusAnswer{Envelope: httpapi.OK(r, req.RequestID), Quota: &f.Settings.Quota, Warm: warm, DeletedTemplates: deleted, HostMarkAnswer: mark}, nil
+	return roleapi.HostStatusAnswer{
+		Envelope: httpapi.OK(r, req.RequestID), Quota: &f.Settings.Quota, Warm: warm, DeletedTemplates: deleted, Authorities: svc.TLS.Authorities(), HostMarkAnswer: mark,
+	}, nil
 }
 
 func statusOf(q roleapi.HostStatusRequest) host.Status {

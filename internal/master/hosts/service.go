@@ -76,7 +76,7 @@ func (svc *Service) Routes() []httpapi.Route {
 		httpapi.Operator.Route("PUT", roleapi.PathHostDrain, "Cordon and drain a host.", httpapi.JSON(httpapi.Optional, svc.serveHostDrain)),
 		httpapi.Operator.Route("GET", roleapi.PathHostDrain, "Get the progress of a host's drain.", httpapi.NoBody(svc.serveDrainState)),
 		httpapi.Operator.Route("POST", roleapi.PathJoinTokens, "Create a token with which hosts join.",
-			httpapi.JSON(httpapi.Optional.UpTo(maxJoinBytes), svc.serveJoinToken)),
+			httpapi.JSON(httpapi.Strict.OrAbsent().UpTo(maxJoinBytes), svc.serveJoinToken)),
 		httpapi.Operator.Route("PUT", roleapi.PathHostRevocation, "Revoke a host's identity.", httpapi.NoBody(svc.serveRevoke)),
 		httpapi.Operator.Route("DELETE", roleapi.PathHostRevocation, "Let a revoked host join again, or a refused machine replace a stopped host.", httpapi.NoBody(svc.serveReadmit)),
 		httpapi.Public.Route("POST", roleapi.PathHostCertificate, "Join a host or renew its certificate. For cubelets; the body holds the credentials.",

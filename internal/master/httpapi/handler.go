@@ -1,12 +1,14 @@
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"net/http"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/decode"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/roleapi"
@@ -40,17 +42,25 @@ func (d Decoding) UpTo(bytes int64) Decoding {
 	return d
 }
 
+// OrAbsent returns d for a body that may be absent.
+func (d Decoding) OrAbsent() Decoding {
+	d.optional = true
+	return d
+}
+
 // unknownFields is the context key of the fields that OK warns of.
 type unknownFields struct{}
 
 // Read decodes the body of r. Pass the returned request to OK.
 func (d Decoding) Read(r *http.Request, into any) (*http.Request, error) {
 	limit := cmp.Or(d.limit, MaxBodyBytes)
-	if d.optional {
-		return r, serve.ReadOptionalJSON(r, limit, into)
+	body, err := decode.ReadBody(r.Body, limit)
+	if err != nil || d.optional && len(bytes.TrimSpace(body)) == 0 {
+		return r, err
 	}
-	unknown, err := serve.ReadJSONWarn(r, limit, into)
+	unknown, err := decode.JSON(body, into)
 	switch {
+	case err != nil:
 	case len(unknown) > 0 && d.strict:
 		err = fault.New(fault.InvalidInput, "unknown field %.64q", unknown[0])
 	case len(unknown) > 0 && d.warn:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -121,6 +122,7 @@ func (svc *Service) serveList(r *http.Request) (client.SandboxListResponse, erro
 	for _, s := range page {
 		view := sandboxView(s, nameOf(s.Tenant))
 		view.Durable = durable.View(copies[string(s.ID)])
+		view.Unreachable = s.State != sandbox.Terminated && slices.Contains(resp.Partial, string(s.HostID))
 		resp.Data = append(resp.Data, view)
 	}
 	return resp, err

@@ -109,13 +109,29 @@ func (svc *Service) handleRemoval(ctx context.Context, msg store.Message) error 
 			return err
 		}
 	}
-	if err := svc.remove(ctx, r); err != nil {
-		return err
-	}
 	if !r.Last {
-		return nil
+		return svc.remove(ctx, r)
 	}
-	return svc.markTerminated(ctx, r.SandboxID)
+	return svc.finish(ctx, r.SandboxID, svc.remove(ctx, r))
+}
+
+// finish records the result of removing a terminating sandbox from its host. After a failure the sandbox
+// keeps its state and its volumes, because it may still run, but no longer uses its tenant's quota.
+func (svc *Service) finish(ctx context.Context, id sandbox.ID, removalErr error) error {
+	if removalErr == nil {
+		return svc.markTerminated(ctx, id)
+	}
+	if ctx.Err() != nil {
+		return removalErr
+	}
+	if err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return sandboxdb.ReleaseQuota(ctx, tx, id) }); err != nil {
+		return errors.Join(removalErr, err)
+	}
+	return &fault.Error{
+		Code: fault.Of(removalErr), Cause: removalErr,
+		Message: "the delete of sandbox " + string(id) + " was accepted and its quota is free, but its host has not confirmed it",
+		Remedy:  "none is needed: the master retries, and the sandbox stays TERMINATING and holds its volumes until the host confirms or an operator removes the host",
+	}
 }
 
 // RemoveFromHost removes a sandbox from a host. It returns nil if the host confirms that the
@@ -187,10 +203,7 @@ func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {
 	if err := svc.Failpoint("master.sandbox_delete.after_commit"); err != nil {
 		return err
 	}
-	if err := svc.RemoveFromHost(ctx, id, s.HostID, ReasonRequest); err != nil {
-		return err
-	}
-	return svc.markTerminated(ctx, id)
+	return svc.finish(ctx, id, svc.RemoveFromHost(ctx, id, s.HostID, ReasonRequest))
 }
 
 // DeleteTx is TerminateTx for a user's request that goes on to call ConfirmRemoval.
@@ -221,10 +234,7 @@ func (svc *Service) ConfirmRemoval(ctx context.Context, id sandbox.ID) error {
 		return err
 	}
 	if s.State == sandbox.Terminating {
-		if err := svc.remove(ctx, removalOf(s)); err != nil {
-			return err
-		}
-		if err := svc.markTerminated(ctx, id); err != nil {
+		if err := svc.finish(ctx, id, svc.remove(ctx, removalOf(s))); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
 // sandboxResponse is the response to a call that changed a sandbox, or failed with err.
@@ -18,6 +20,14 @@ func (svc *Service) sandboxResponse(r *http.Request, id string, s sandbox.Sandbo
 	}
 	view := sandboxView(s, svc.DB.TenantNamer(r.Context())(s.Tenant))
 	if view.Durable, err = svc.Durable.Describe(r.Context(), string(s.ID)); err != nil {
+		return client.SandboxResponse{}, err
+	}
+	err = svc.DB.View(r.Context(), func(tx *store.Tx) error {
+		heard, registered, err := sandboxdb.LastHeartbeat(r.Context(), tx, s.HostID)
+		view.Unreachable = registered && s.State != sandbox.Terminated && tx.Now.Sub(heard) > svc.HostStaleAfter
+		return err
+	})
+	if err != nil {
 		return client.SandboxResponse{}, err
 	}
 	return client.SandboxResponse{Envelope: httpapi.OK(r, id, warnings...), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), Sandbox: &view}, nil

@@ -59,7 +59,9 @@ func (svc Service) addTotals(ctx context.Context, tx *store.Tx, s *client.Stats)
 	totals, err := sandboxdb.TotalsByState(ctx, tx)
 	for _, t := range totals {
 		s.Sandboxes[roleapi.SandboxStatus.WireName(t.State)] += t.Sandboxes
-		add(&s.Used, host.Resources{Slots: t.Sandboxes, MilliCPU: t.MilliCPU, MemBytes: t.MemBytes, DiskBytes: t.DiskBytes})
+		if !t.Unconfirmed {
+			add(&s.Used, host.Resources{Slots: t.Sandboxes, MilliCPU: t.MilliCPU, MemBytes: t.MemBytes, DiskBytes: t.DiskBytes})
+		}
 	}
 	if err != nil || !p.IsOperator() {
 		return err

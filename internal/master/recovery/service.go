@@ -3,12 +3,9 @@
 package recovery
 
 import (
-	"context"
 	"net/http"
-	"strconv"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
@@ -25,13 +22,16 @@ type Service struct {
 	Durable   *durable.Service
 	Lifecycle *lifecycle.Service
 	Keys      *masterkey.Keys
+	Versions  Versions
 }
 
 // Routes returns the routes of the installation.
 func (svc *Service) Routes() []httpapi.Route {
 	return httpapi.Tagged("installation",
-		httpapi.Operator.Route("GET", roleapi.PathInstallation, "Get the installation's ID and format, and the reasons why nothing is deleted.", httpapi.NoBody(svc.serveGet)),
+		httpapi.Operator.Route("GET", roleapi.PathInstallation, "Get the installation's ID and format, the versions that are running, and the reasons why nothing is deleted.", httpapi.NoBody(svc.serveGet)),
 		httpapi.Operator.Route("POST", roleapi.PathFinalize, "Allow formats that the previous release cannot read.", httpapi.NoBody(svc.serveFinalize)),
+		httpapi.Operator.Route("POST", roleapi.PathProcesses, "Report a process's version. For controllers.", httpapi.JSON(httpapi.Lenient, svc.serveProcess)),
+		httpapi.HostToken.Route("POST", roleapi.PathProcessesWithToken, "Report a process's version. For proxies and the E2B API.", httpapi.JSON(httpapi.Lenient, svc.serveProcess)),
 		httpapi.Operator.Route("POST", roleapi.PathRecover, "Adopt durable state that is newer than the database, and allow deletions again.", httpapi.JSON(httpapi.Strict, svc.serveRecover)),
 	)
 }
@@ -43,7 +43,14 @@ func (svc *Service) serveGet(r *http.Request) (client.InstallationResponse, erro
 		if err != nil {
 			return resp, err
 		}
-		resp.Envelope, resp.Installation = httpapi.OK(r, ""), client.Installation{ID: own.ID, Format: own.Format, LatestFormat: installdb.Latest}
+		resp.Envelope, resp.Installation = httpapi.OK(r, ""), client.Installation{ID: own.ID, Format: own.Format, LatestFormat: installdb.Latest, Finalized: own.Current()}
+		running, err := svc.Versions.running(ctx, tx)
+		if err != nil {
+			return resp, err
+		}
+		for _, p := range running {
+			resp.Installation.Processes = append(resp.Installation.Processes, p.RoleProcess)
+		}
 		problems, err := installdb.Problems(ctx, tx)
 		for _, l := range problems {
 			resp.Installation.Suspensions = append(resp.Installation.Suspensions, suspension(l))
@@ -54,21 +61,4 @@ func (svc *Service) serveGet(r *http.Request) (client.InstallationResponse, erro
 
 func suspension(l installdb.Location) client.Suspension {
 	return client.Suspension{Location: l.Name, Problem: string(l.Problem), Message: l.Err().Error()}
-}
-
-func (svc *Service) serveFinalize(r *http.Request) (client.InstallationResponse, error) {
-	if err := Finalize(r.Context(), svc.DB.Store); err != nil {
-		return client.InstallationResponse{}, err
-	}
-	return svc.serveGet(r)
-}
-
-// Finalize lets the installation write the latest format.
-func Finalize(ctx context.Context, db *store.Store) error {
-	return db.Update(ctx, func(tx *store.Tx) error {
-		if changed, err := installdb.Finalize(ctx, tx); !changed {
-			return err
-		}
-		return audit.Record(ctx, tx, audit.ActionUpgradeFinalize, "format "+strconv.Itoa(installdb.Latest))
-	})
 }

@@ -57,7 +57,7 @@ func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 			httpapi.Write.Route("PUT", roleapi.PathAlias, "Sets, moves or clears a template's alias.",
 				httpapi.JSON(httpapi.Optional, svc.serveAlias)),
 			httpapi.Operator.Route("PUT", roleapi.PathShare, "Shares a template with all tenants, or stops sharing it.",
-				httpapi.JSON(httpapi.Lenient, svc.serveShare)),
+				httpapi.JSON(httpapi.Strict, svc.serveShare)),
 			httpapi.Read.Route("GET", roleapi.PathReceipt, "Returns the build receipt, which lists what a template's image was built from.",
 				httpapi.Download("application/json", svc.serveReceipt)),
 			httpapi.Operator.Route("GET", roleapi.PathTemplateCompat, "Reports which templates are outdated compared with a fresh build.",

@@ -53,6 +53,7 @@ type Config struct {
 	MaxEnvdMiB              int
 	LocalArtifactDir        string
 	CallbackToken           config.Secret
+	AlternateCallbackToken  config.Secret
 	InsecureOpen            bool
 }
 

@@ -78,7 +78,7 @@ func (dist *Distributor) downloadLink(a template.Artifact, now time.Time) (*clie
 // RequireJobToken authenticates a report about the job in the path, by that job's token or the
 // roles' shared secret.
 func (svc *Service) RequireJobToken(next http.Handler) http.Handler {
-	shared := auth.RequireToken(roleapi.HeaderCallbackToken, svc.CallbackToken, svc.InsecureOpen)(next)
+	shared := auth.RequireToken(roleapi.HeaderCallbackToken, svc.CallbackToken, svc.InsecureOpen, svc.AlternateCallbackToken)(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		token := r.Header.Get(roleapi.HeaderCallbackToken)
 		if !auth.IsTicket(token) || svc.CallbackToken == "" || svc.InsecureOpen {
@@ -94,9 +94,8 @@ func (svc *Service) RequireJobToken(next http.Handler) http.Handler {
 }
 
 func (svc *Service) checkJobToken(ctx context.Context, job, token string) error {
-	key, err := auth.NewTicketKey(svc.CallbackToken, "", auth.ForReport, job)
-	if err != nil {
-		return err
-	}
-	return svc.DB.View(ctx, func(tx *store.Tx) error { return key.Check(token, tx.Now, "job report") })
+	return svc.DB.View(ctx, func(tx *store.Tx) error {
+		check := func(key auth.TicketKey) error { return key.Check(token, tx.Now, "job report") }
+		return auth.CheckTicket(svc.CallbackToken, svc.AlternateCallbackToken, check, "", auth.ForReport, job)
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"net/http"
+	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -28,7 +29,13 @@ type verifier struct {
 	secret       config.Secret
 	open         bool
 	mismatchCode *fault.Code
-	unsetRemedy  string // remedy when there is no secret to compare with
+	unsetRemedy  string          // remedy when there is no secret to compare with
+	alternates   []config.Secret // also accepted during a rotation; empty ones are not
+}
+
+func (g verifier) accepts(given string) bool {
+	return EqualSecret(given, g.secret.Reveal()) ||
+		slices.ContainsFunc(g.alternates, func(s config.Secret) bool { return s != "" && EqualSecret(given, s.Reveal()) })
 }
 
 // check returns nil if given is the secret or authentication is disabled. call names the request in errors.
@@ -38,7 +45,7 @@ func (g verifier) check(call, given string) error {
 		return nil
 	case g.secret == "":
 		return &fault.Error{Code: fault.TokenUnset, Message: call, Remedy: g.unsetRemedy}
-	case !EqualSecret(given, g.secret.Reveal()):
+	case !g.accepts(given):
 		return fault.New(g.mismatchCode, "%s", call)
 	}
 	return nil
@@ -47,14 +54,14 @@ func (g verifier) check(call, given string) error {
 // CheckAPIKey returns nil if r carries key in X-API-KEY or as a bearer. Otherwise it
 // returns fault.Unauthenticated, or fault.TokenUnset when there is no key to compare with.
 func CheckAPIKey(r *http.Request, key config.Secret, open bool) error {
-	g := verifier{key, open, fault.Unauthenticated, "set PADDOCK_API_KEY on the server, or start it with `paddock up`, which generates a key"}
+	g := verifier{key, open, fault.Unauthenticated, "set PADDOCK_API_KEY on the server, or start it with `paddock up`, which generates a key", nil}
 	return g.check(r.Method+" "+r.URL.Path, APIKeyOf(r.Header))
 }
 
-// RequireToken returns middleware that requires token in the given header. It rejects other requests with
-// fault.TokenRejected, or with fault.TokenUnset if token is empty.
-func RequireToken(header string, token config.Secret, open bool) func(http.Handler) http.Handler {
-	g := verifier{secret: token, open: open, mismatchCode: fault.TokenRejected}
+// RequireToken returns middleware that requires token or an alternate in the given header. It rejects other
+// requests with fault.TokenRejected, or with fault.TokenUnset if token is empty.
+func RequireToken(header string, token config.Secret, open bool, alternates ...config.Secret) func(http.Handler) http.Handler {
+	g := verifier{secret: token, open: open, mismatchCode: fault.TokenRejected, alternates: alternates}
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if err := g.check(r.Method+" "+r.URL.Path, r.Header.Get(header)); err != nil {
@@ -66,20 +73,20 @@ func RequireToken(header string, token config.Secret, open bool) func(http.Handl
 	}
 }
 
-func checkRPC(ctx context.Context, method string, token config.Secret, open bool) error {
+func checkRPC(ctx context.Context, method string, token config.Secret, open bool, alternates []config.Secret) error {
 	given := ""
 	if v := metadata.ValueFromIncomingContext(ctx, "authorization"); len(v) == 1 {
 		given = Bearer(v[0])
 	}
-	g := verifier{secret: token, open: open, mismatchCode: fault.TokenRejected}
+	g := verifier{secret: token, open: open, mismatchCode: fault.TokenRejected, alternates: alternates}
 	return serve.GRPCError(g.check(method, given))
 }
 
 // UnaryServer returns an interceptor that requires token as a bearer token. Its errors are those of
 // RequireToken.
-func UnaryServer(token config.Secret, open bool) grpc.UnaryServerInterceptor {
+func UnaryServer(token config.Secret, open bool, alternates ...config.Secret) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-		if err := checkRPC(ctx, info.FullMethod, token, open); err != nil {
+		if err := checkRPC(ctx, info.FullMethod, token, open, alternates); err != nil {
 			return nil, err
 		}
 		return next(ctx, req)
@@ -87,9 +94,9 @@ func UnaryServer(token config.Secret, open bool) grpc.UnaryServerInterceptor {
 }
 
 // StreamServer is like UnaryServer, for streams.
-func StreamServer(token config.Secret, open bool) grpc.StreamServerInterceptor {
+func StreamServer(token config.Secret, open bool, alternates ...config.Secret) grpc.StreamServerInterceptor {
 	return func(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-		if err := checkRPC(s.Context(), info.FullMethod, token, open); err != nil {
+		if err := checkRPC(s.Context(), info.FullMethod, token, open, alternates); err != nil {
 			return err
 		}
 		return next(srv, s)

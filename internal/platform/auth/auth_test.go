@@ -101,6 +101,19 @@ func TestIssuedKeysAreRecognized(t *testing.T) {
 	}
 }
 
+func TestAlternateToken(t *testing.T) {
+	const header = "X-Paddock-Host-Token"
+	for _, c := range []struct {
+		alternate config.Secret
+		given     string
+		ok        bool
+	}{{"other", secret.Reveal(), true}, {"other", "other", true}, {"other", "wrong", false}, {"", "", false}} {
+		if err := send(t, auth.RequireToken(header, secret, false, c.alternate), header, c.given); (err == nil) != c.ok {
+			t.Errorf("%q: %v", c.given, err)
+		}
+	}
+}
+
 func TestToken(t *testing.T) {
 	const header = "X-Paddock-Host-Token"
 	for _, c := range []struct {

@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"strings"
 	"time"
 
@@ -70,6 +71,19 @@ func (k TicketKey) mac(b []byte) []byte {
 
 // IsTicket reports whether a token has the form of a ticket.
 func IsTicket(token string) bool { return strings.HasPrefix(token, ticketPrefix) }
+
+// CheckTicket calls check with the key of the shared secret and, if that rejects the ticket, with the key of
+// alternate, which may be empty. The other arguments are those of NewTicketKey.
+func CheckTicket(secret, alternate config.Secret, check func(TicketKey) error, salt, purpose string, resource ...string) error {
+	key, err := NewTicketKey(secret, salt, purpose, resource...)
+	if err != nil {
+		return err
+	}
+	if err = check(key); alternate != "" && errors.Is(err, fault.TokenRejected) {
+		return CheckTicket(alternate, "", check, salt, purpose, resource...)
+	}
+	return err
+}
 
 // Check verifies a ticket, comparing its MAC in constant time. It returns fault.TokenRejected for an
 // invalid ticket and fault.TokenExpired for an expired one. what names the resource in errors.

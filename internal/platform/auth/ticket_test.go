@@ -67,3 +67,24 @@ func TestTickets(t *testing.T) {
 		}
 	}
 }
+
+func TestTicketsOfTheAlternateSecret(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	for _, c := range []struct {
+		signer, alternate config.Secret
+		lifetime          time.Duration
+		want              error
+	}{
+		{"own", "other", time.Minute, nil},
+		{"other", "other", time.Minute, nil},
+		{"other", "other", -time.Minute, fault.TokenExpired},
+		{"third", "other", time.Minute, fault.TokenRejected},
+		{"", "", time.Minute, fault.TokenRejected},
+	} {
+		ticket := key(t, c.signer, "", auth.ForReport, "job").Ticket(now.Add(c.lifetime))
+		check := func(k auth.TicketKey) error { return k.Check(ticket, now, "it") }
+		if err := auth.CheckTicket("own", c.alternate, check, "", auth.ForReport, "job"); !errors.Is(err, c.want) {
+			t.Errorf("signed with %q: %v, want %v", c.signer.Reveal(), err, c.want)
+		}
+	}
+}

@@ -71,6 +71,8 @@ func (c *Config) checkAuth(k *checker) {
 	k.require(err == nil || c.Auth.GuestsAuto(), "auth.open_guests", c.Auth.OpenGuests, "must be true, false or auto")
 	k.token("auth.callback_token", c.Auth.CallbackToken)
 	k.token("auth.host_token", c.Auth.HostToken)
+	k.token("auth.alternate_callback_token", c.Auth.AlternateCallbackToken)
+	k.token("auth.alternate_host_token", c.Auth.AlternateHostToken)
 }
 
 func (c *Config) checkStore(k *checker) {

@@ -73,6 +73,9 @@ type Auth struct {
 	HostToken     Secret `yaml:"host_token" env:"PADDOCK_HOST_TOKEN" doc:"secret shared by the master and the cubelets"`
 	InsecureOpen  bool   `yaml:"insecure_open" env:"PADDOCK_INSECURE_OPEN" doc:"accept requests without a key or token; for development only"`
 	OpenGuests    string `yaml:"open_guests" env:"PADDOCK_OPEN_GUESTS" doc:"true: a sandbox's guest API needs no token unless it was created with secure: true, so the sandbox id alone gives root access; false: it needs a token unless it was created with secure: false; auto: true only on a database upgraded from format 1"`
+
+	AlternateCallbackToken Secret `yaml:"alternate_callback_token" env:"PADDOCK_ALTERNATE_CALLBACK_TOKEN" doc:"accepted like callback_token but never sent; set it only during a rotation"`
+	AlternateHostToken     Secret `yaml:"alternate_host_token" env:"PADDOCK_ALTERNATE_HOST_TOKEN" doc:"accepted like host_token but never sent; set it only during a rotation"`
 }
 
 // ArtifactStore configures the storage of artifact data.

@@ -12,7 +12,9 @@ import (
 )
 
 // JSON decodes one JSON value into the pointer v, as json.Unmarshal does. A struct
-// tag such as max:"10" limits the entries of a list or map.
+// tag such as max:"10" limits the entries of a list or map. The tag strict:"true"
+// marks security settings: an unknown field anywhere in them is an error, unless the
+// tag except lists its name.
 //
 // It returns the dotted paths of up to 16 fields that v does not have, sorted. Its
 // error is a fault.InvalidInput, and a *FieldError if the text is valid JSON.

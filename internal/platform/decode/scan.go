@@ -43,6 +43,7 @@ type step struct {
 // scope is what a value inherits from the values around it.
 type scope struct {
 	lenient, growing bool
+	strict           *field // the enclosing field that allows no unknown ones, if any
 	max              []int
 }
 
@@ -98,6 +99,9 @@ func (s *scan) object(of *shape, in scope) error {
 		s.path[at].key = key
 		s.used += keyCost(key)
 		i, known := of.field(s.short(key))
+		if !known && in.strict != nil && !slices.Contains(in.strict.except, string(s.short(key))) {
+			return s.fail(len(s.path), "is not a field that this version knows, and it may restrict access; correct its name, remove it or upgrade the server")
+		}
 		if !known {
 			s.noteUnknown()
 			if s.skip(); s.exceeded() {
@@ -108,8 +112,11 @@ func (s *scan) object(of *shape, in scope) error {
 		bit := uint64(1) << (i % 64)
 		s.duplicates = s.duplicates || seen&bit != 0
 		seen |= bit
-		in.max = of.fields[i].max
-		if err := s.value(of.fields[i].shape, in); err != nil {
+		inner := in
+		if inner.max = of.fields[i].max; of.fields[i].strict {
+			inner.strict = &of.fields[i]
+		}
+		if err := s.value(of.fields[i].shape, inner); err != nil {
 			return err
 		}
 	}

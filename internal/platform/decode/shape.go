@@ -45,10 +45,12 @@ type shape struct {
 }
 
 type field struct {
-	name  []byte
-	shape *shape
-	index []int // for reflect.Value.FieldByIndex
-	max   []int // entries of a list or map, then of those nested in it
+	name   []byte
+	shape  *shape
+	index  []int    // for reflect.Value.FieldByIndex
+	max    []int    // entries of a list or map, then of those nested in it
+	strict bool     // unknown fields in it are errors
+	except []string // unless they have one of these names
 }
 
 // field finds a field as encoding/json does: exactly, or else ignoring case.
@@ -151,7 +153,10 @@ func (s *shape) addFields(t reflect.Type, outer []int, seen map[reflect.Type]*sh
 		if slices.Contains(strings.Split(options, ","), "string") {
 			inner = &shape{kind: kindAny}
 		}
-		s.add(field{name: []byte(name), shape: inner, index: index, max: limits(f)})
+		s.add(field{
+			name: []byte(name), shape: inner, index: index, max: limits(f),
+			strict: f.Tag.Get("strict") == "true", except: strings.FieldsFunc(f.Tag.Get("except"), func(r rune) bool { return r == ',' }),
+		})
 	}
 }
 

@@ -38,7 +38,7 @@ func (k *Keyring) dial(token config.Secret, wanted string, accept func(Peer) boo
 	if k == nil {
 		return append(serve.DialOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithPerRPCCredentials(auth.Credentials(token)))
 	}
-	return append(serve.DialOptions(), grpc.WithTransportCredentials(credentials.NewTLS(k.client(HostName, wanted, accept))))
+	return append(serve.DialOptions(), grpc.WithTransportCredentials(k.credentials(k.client(HostName, wanted, accept))))
 }
 
 // HostServer returns the options that guard a cubelet's gRPC server. The control plane may make every
@@ -46,12 +46,12 @@ func (k *Keyring) dial(token config.Secret, wanted string, accept func(Peer) boo
 func (k *Keyring) HostServer(a config.Auth) []grpc.ServerOption {
 	if k == nil {
 		return []grpc.ServerOption{
-			grpc.ChainUnaryInterceptor(auth.UnaryServer(a.HostToken, a.InsecureOpen)),
-			grpc.ChainStreamInterceptor(auth.StreamServer(a.HostToken, a.InsecureOpen)),
+			grpc.ChainUnaryInterceptor(auth.UnaryServer(a.HostToken, a.InsecureOpen, a.AlternateHostToken)),
+			grpc.ChainStreamInterceptor(auth.StreamServer(a.HostToken, a.InsecureOpen, a.AlternateHostToken)),
 		}
 	}
 	return []grpc.ServerOption{
-		grpc.Creds(credentials.NewTLS(k.GRPCServerTLS(nil))),
+		grpc.Creds(k.credentials(k.GRPCServerTLS(nil))),
 		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			if err := admit(ctx, info.FullMethod); err != nil {
 				return nil, err

@@ -129,9 +129,6 @@ func (k *Keyring) IssueHost(r HostRequest) (certificate, trusted []byte, err err
 	if err != nil {
 		return nil, nil, err
 	}
-	a, err := k.trust.Get()
-	for _, c := range a.list {
-		trusted = append(trusted, certs.EncodeCertificates(c.Raw)...)
-	}
+	trusted, err = k.trusted()
 	return certs.EncodeCertificates(leaf.Raw), trusted, err
 }

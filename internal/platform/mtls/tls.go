@@ -95,14 +95,19 @@ func (k *Keyring) client(serverName, wanted string, accept func(Peer) bool) *tls
 
 // verify checks a chain, which has at least its leaf, against the trusted authorities.
 func (k *Keyring) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) error {
+	_, err := k.chains(chain, usage)
+	return err
+}
+
+// chains is verify that also returns the paths to the authorities.
+func (k *Keyring) chains(chain []*x509.Certificate, usage x509.ExtKeyUsage) ([][]*x509.Certificate, error) {
 	trust, err := k.trust.Get()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	o := x509.VerifyOptions{Roots: trust.pool, Intermediates: x509.NewCertPool(), CurrentTime: k.o.Now(), KeyUsages: []x509.ExtKeyUsage{usage}}
 	for _, c := range chain[1:] {
 		o.Intermediates.AddCert(c)
 	}
-	_, err = chain[0].Verify(o)
-	return err
+	return chain[0].Verify(o)
 }

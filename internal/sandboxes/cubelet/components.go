@@ -50,14 +50,20 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 	c.guardNetworks(ctx)
 
 	master := roleapi.NewHostClient(c.cfg.Master.Addr, c.cfg.Auth.HostToken.Reveal()).WithTLS(c.tls.ClientTLS())
+	renew := func() {
+		if c.refused != nil {
+			master.HTTP.CloseIdleConnections() // a connection keeps the certificate of its handshake
+			c.refused()
+		}
+	}
 	heartbeat := jobs.Heartbeat{
 		Host: host.ID(cfg.NodeID), Master: master, Interval: cfg.HeartbeatInterval, Log: c.log, Wake: c.heartbeatNow, Accepted: c.reported,
-		Registration: c.registration, Registered: c.applyMark, Status: c.heartbeatRequest, Apply: c.applyHeartbeat,
-		Revoked: func() {
-			if c.refused != nil {
-				master.HTTP.CloseIdleConnections() // a connection keeps the certificate of its handshake
-				c.refused()
+		Registration: c.registration, Registered: c.applyMark, Status: c.heartbeatRequest, Revoked: renew,
+		Apply: func(ctx context.Context, sent roleapi.HostStatusRequest, answer roleapi.HostStatusAnswer) {
+			if answer.Authorities != "" && answer.Authorities != c.tls.Authorities() {
+				renew()
 			}
+			c.applyHeartbeat(ctx, sent, answer)
 		},
 	}
 	heartbeat.Run(ctx)

@@ -53,7 +53,7 @@ type Deps struct {
 	// GRPCPort is the port that the host's gRPC server is bound to.
 	GRPCPort int
 	TLS      *mtls.Keyring // nil: plain text
-	// Refused, if not nil, is called when the master rejects the host's certificate.
+	// NotifyRejected, if not nil, is called when the master rejects the host's certificate or has other CAs.
 	NotifyRejected func()
 }
 

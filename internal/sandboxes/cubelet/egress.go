@@ -104,7 +104,7 @@ func (s *Runner) trustAtStart(ctx context.Context) error {
 	if !s.status.Injects() {
 		return nil
 	}
-	if err := s.timed("trust", func() error { return s.installCA(ctx) }); err != nil {
+	if err := s.timed(ctx, "trust", func() error { return s.installCA(ctx) }); err != nil {
 		if s.source == nil || !s.source.Paused {
 			return fault.Wrap(fault.RuntimeFailed, err, "installing the egress proxy's CA in sandbox %s", s.id)
 		}

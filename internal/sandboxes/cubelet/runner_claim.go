@@ -44,7 +44,7 @@ func (s *Runner) claimWarm(ctx context.Context) error {
 // takeOver gives a claimed member of the pool the journal entry, egress policy and cgroup limits of s.
 // resize passes the name and the limits to its runtime.
 func (s *Runner) takeOver(ctx context.Context, kernel runtime.Process, resize func(context.Context) error) error {
-	if err := s.timed("claim", func() error { return s.record() }); err != nil {
+	if err := s.timed(ctx, "claim", func() error { return s.record() }); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
 	}
 	s.update(func() { s.status.Kernel = kernel })
@@ -56,10 +56,10 @@ func (s *Runner) takeOver(ctx context.Context, kernel runtime.Process, resize fu
 	}
 	var parts errgroup.Group
 	parts.Go(func() error {
-		return s.timed("network", func() error { return s.env.permit(ctx, s.entry()) })
+		return s.timed(ctx, "network", func() error { return s.env.permit(ctx, s.entry()) })
 	})
 	parts.Go(func() error {
-		return s.timed("cgroup", func() error {
+		return s.timed(ctx, "cgroup", func() error {
 			if !s.box.OneCore {
 				if err := s.env.cores.Unpin(s.box.ID); err != nil {
 					return err
@@ -81,7 +81,7 @@ func (s *Runner) configureWarm(ctx context.Context, kernel runtime.Process) erro
 	}
 	settings := guestSettings(s.entry())
 	settings.Hostname, settings.Resolver = s.spec.Hostname, hostpolicy.ResolvConf(s.status.Egress, s.spec.Resolver, s.env.cfg.Cubelet.ResolvConf)
-	if err := s.timed("init", func() error {
+	if err := s.timed(ctx, "init", func() error {
 		return s.whileAlive(ctx, func(ctx context.Context) error { return s.guest.Init(ctx, settings) })
 	}); err != nil {
 		return err

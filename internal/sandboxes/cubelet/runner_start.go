@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/diskspace"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/internal/platform/telemetry"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
@@ -47,16 +48,16 @@ func (s *Runner) runCreate(ctx context.Context) error {
 // boot sets up the network, cgroup and root file system concurrently, then starts the runtime and
 // waits for the guest.
 func (s *Runner) boot(ctx context.Context) error {
-	if err := s.timed("journal", func() error { return s.record() }); err != nil {
+	if err := s.timed(ctx, "journal", func() error { return s.record() }); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
 	}
 	if err := point(ctx, "cubelet.create.journal"); err != nil {
 		return err
 	}
 	var parts errgroup.Group
-	parts.Go(func() error { return s.timed("network", func() error { return s.setUpNetwork(ctx) }) })
+	parts.Go(func() error { return s.timed(ctx, "network", func() error { return s.setUpNetwork(ctx) }) })
 	parts.Go(func() error {
-		return s.timed("cgroup", func() error {
+		return s.timed(ctx, "cgroup", func() error {
 			err := s.group.Create(cgroup.Limits{MemBytes: s.cgroupMemory(), PIDs: maxPIDs})
 			if err == nil && s.box.Unnamed {
 				err = s.group.SetCPUWeight(warmCPUWeight)
@@ -64,7 +65,7 @@ func (s *Runner) boot(ctx context.Context) error {
 			return err
 		})
 	})
-	err := s.timed("rootfs", func() (err error) {
+	err := s.timed(ctx, "rootfs", func() (err error) {
 		s.box.RootFS, err = s.env.mounts.Acquire(s.spec.ArtifactID, s.env.images.Path(s.spec.ArtifactID))
 		s.mounted = err == nil
 		return err
@@ -147,7 +148,7 @@ func (s *Runner) runRuntime(ctx context.Context) error {
 		return fault.Wrap(fault.RuntimeFailed, err, "sandbox %s: waiting for other sandboxes to start", s.id)
 	}
 	defer leave()
-	err = s.timed("runtime", func() error {
+	err = s.timed(ctx, "runtime", func() error {
 		p, err := s.launch(ctx)
 		s.update(func() { s.status.Kernel = p })
 		return err
@@ -164,7 +165,7 @@ func (s *Runner) runRuntime(ctx context.Context) error {
 	if err := point(ctx, "cubelet.create.runtime"); err != nil {
 		return err
 	}
-	if err := s.timed("guest", func() error { return s.awaitGuest(ctx) }); err != nil {
+	if err := s.timed(ctx, "guest", func() error { return s.awaitGuest(ctx) }); err != nil {
 		return fault.Wrap(fault.GuestUnreachable, err, "sandbox %s", s.id)
 	}
 	if s.source != nil {
@@ -229,7 +230,7 @@ func (s *Runner) initGuest(ctx context.Context) error {
 		settings.NewGeneration, settings.Hostname, settings.Resolver = s.entry().GenerationID(), s.spec.Hostname, hostpolicy.ResolvConf(s.status.Egress, s.spec.Resolver, s.env.cfg.Cubelet.ResolvConf)
 	}
 	s.env.metrics.starts.WithLabelValues(method).Inc()
-	return s.timed("init", func() error {
+	return s.timed(ctx, "init", func() error {
 		err := s.whileAlive(ctx, func(ctx context.Context) error { return guest.Init(ctx, settings) })
 		if err != nil || s.source != nil && s.source.Paused {
 			return err
@@ -261,14 +262,14 @@ func (s *Runner) activate(ctx context.Context) error {
 	if err := s.trustAtStart(ctx); err != nil {
 		return err
 	}
-	if err := s.timed("command", func() error { return s.startCommand(ctx) }); err != nil {
+	if err := s.timed(ctx, "command", func() error { return s.startCommand(ctx) }); err != nil {
 		return err
 	}
 	if err := point(ctx, "cubelet.create.init"); err != nil {
 		return err
 	}
 	if s.needsProbe() {
-		if err := s.timed("probe", func() error { return s.awaitReadyOrOOM(ctx) }); err != nil {
+		if err := s.timed(ctx, "probe", func() error { return s.awaitReadyOrOOM(ctx) }); err != nil {
 			return err
 		}
 		if err := point(ctx, "cubelet.create.probe"); err != nil {
@@ -279,7 +280,7 @@ func (s *Runner) activate(ctx context.Context) error {
 	if err := s.env.saved.SeedAutosave(s.box.ID, s.source); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "autosave of sandbox %s", s.id)
 	}
-	if err := s.timed("confirm", func() error { return s.record() }); err != nil {
+	if err := s.timed(ctx, "confirm", func() error { return s.record() }); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
 	}
 	s.env.syncSoon(s.box.ID)
@@ -374,9 +375,12 @@ func point(ctx context.Context, name string) error {
 	return ctx.Err()
 }
 
-func (s *Runner) timed(step string, do func() error) error {
+// timed runs a step of a start, and records its duration in the metrics, the response and the trace.
+func (s *Runner) timed(ctx context.Context, step string, do func() error) error {
 	start := time.Now()
+	_, end := telemetry.Step(ctx, "start."+step, telemetry.SandboxID.String(s.id))
 	err := do()
+	end(err)
 	took := time.Since(start)
 	s.env.metrics.step.WithLabelValues(step).Observe(took.Seconds())
 	s.update(func() { s.steps[step] = took })

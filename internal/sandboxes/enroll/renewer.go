@@ -44,7 +44,7 @@ func NewRenewer(cfg config.Config, keyring *mtls.Keyring, log *slog.Logger) (*Re
 	return &Renewer{Interval: 10 * time.Second, Now: time.Now, cfg: cfg, keyring: keyring, log: log, wake: make(chan struct{}, 1)}, nil
 }
 
-// NotifyRejected tells the renewer that the master did not accept the host's certificate.
+// NotifyRejected tells the renewer that the master did not accept the host's certificate, or has other CAs.
 func (r *Renewer) NotifyRejected() {
 	select {
 	case r.wake <- struct{}{}:

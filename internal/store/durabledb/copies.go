@@ -114,6 +114,12 @@ func RecordFailure(ctx context.Context, tx *store.Tx, id, reason string, delay t
 	return err
 }
 
+// CountProblems counts the copies whose latest upload failed, and those that are damaged.
+func CountProblems(ctx context.Context, tx *store.Tx) (failed, damaged int64, err error) {
+	_, err = tx.Row(ctx, `SELECT COUNT(CASE WHEN failures > 0 THEN 1 END), COUNT(CASE WHEN LENGTH(damage) > 0 THEN 1 END) FROM durable_copy`, nil, &failed, &damaged)
+	return failed, damaged, err
+}
+
 // SetDamage stores why c is unusable, or "", unless a newer copy has replaced it.
 func SetDamage(ctx context.Context, tx *store.Tx, c sandbox.Copy, damage string) error {
 	_, err := tx.Exec(ctx, `UPDATE durable_copy SET damage = ? WHERE id = ? AND manifest = ?`, []byte(fault.Clip(damage, maxText)), c.ID, c.Manifest)

@@ -14,13 +14,15 @@ import (
 const (
 	Format3 = 3 // version 0.3.0
 	Format4 = 4 // version 0.4.0
-	Latest  = Format4
+	Latest  = store.LatestFormat
 )
 
 // Installation is the row that every database has.
 type Installation struct {
 	ID     string
 	Format int // the newest one that may be written
+	// FinalizedStep is the last migration that a version must have to start on the database.
+	FinalizedStep int
 	// RecoveredAt is when a suspension last ended. Deadlines and unfinished work from before it may be those
 	// of a backup.
 	RecoveredAt time.Time
@@ -28,11 +30,16 @@ type Installation struct {
 	DiscardBefore time.Time
 }
 
+// Current reports whether the upgrade to this version is finalized.
+func (i Installation) Current() bool {
+	return i.Format >= Latest && i.FinalizedStep >= store.LatestStep()
+}
+
 // Get returns the installation. A time that was never set is the start of 1970. Callers must not keep the
 // result, because a restore can replace it under a running process.
 func Get(ctx context.Context, tx *store.Tx) (i Installation, _ error) {
 	var recovered, discard int64
-	found, err := tx.Row(ctx, `SELECT name, format, recovered_us, discard_us FROM installation WHERE id = 1`, nil, &i.ID, &i.Format, &recovered, &discard)
+	found, err := tx.Row(ctx, `SELECT name, format, finalized_step, recovered_us, discard_us FROM installation WHERE id = 1`, nil, &i.ID, &i.Format, &i.FinalizedStep, &recovered, &discard)
 	if err == nil && !found {
 		err = fault.New(fault.StoreUnavailable, "the database has no installation; a restore may be in progress")
 	}
@@ -46,9 +53,11 @@ func Finalized(ctx context.Context, tx *store.Tx, format int) (bool, error) {
 	return i.Format >= format, err
 }
 
-// Finalize allows the latest format, and reports whether that is a change.
+// Finalize allows the latest format and shuts out earlier versions. It reports whether that is a change.
 func Finalize(ctx context.Context, tx *store.Tx) (bool, error) {
-	n, err := tx.Exec(ctx, `UPDATE installation SET format = ? WHERE id = 1 AND format < ?`, Latest, Latest)
+	step := store.LatestStep()
+	n, err := tx.Exec(ctx, `UPDATE installation SET format = ?, finalized_step = ? WHERE id = 1 AND format <= ? AND finalized_step <= ? AND (format < ? OR finalized_step < ?)`,
+		Latest, step, Latest, step, Latest, step)
 	return n > 0, err
 }
 

@@ -20,7 +20,13 @@ func LockQuota(ctx context.Context, tx *store.Tx, tenant string) error {
 	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO quota_lock (tenant) VALUES (?)`, []byte(tenant))
 }
 
-// QuotaUsage is the resources that count against a tenant's quota.
+// ReleaseQuota stops counting a terminating sandbox whose host has failed to confirm its removal.
+func ReleaseQuota(ctx context.Context, tx *store.Tx, id sandbox.ID) error {
+	_, err := tx.Exec(ctx, `UPDATE sandbox SET unconfirmed = 1 WHERE id = ? AND state = ? AND unconfirmed = 0`, string(id), string(sandbox.Terminating))
+	return err
+}
+
+// QuotaUsage is the resources that count against a tenant's quota. Deletes that wait for a host do not.
 type QuotaUsage struct {
 	Sandboxes int64 // excluding terminated ones
 	MilliCPU  int64 // excluding paused sandboxes
@@ -52,18 +58,19 @@ const unlessPaused = `COALESCE(SUM(CASE WHEN state = '` + string(sandbox.Paused)
 // snapshots and its volumes only.
 func QuotaUsageOf(ctx context.Context, tx *store.Tx, tenant string) (h QuotaUsage, err error) {
 	_, err = tx.Row(ctx, `SELECT COUNT(*), `+unlessPaused+`milli_cpu END), 0), `+unlessPaused+`mem_bytes END), 0), COALESCE(SUM(disk_bytes), 0)
-		FROM sandbox`+tx.ByIndex("sandbox_tenant")+` WHERE tenant = ? AND state IN `+liveStates,
+		FROM sandbox`+tx.ByIndex("sandbox_tenant")+` WHERE tenant = ? AND unconfirmed = 0 AND state IN `+liveStates,
 		[]any{[]byte(tenant)}, &h.Sandboxes, &h.MilliCPU, &h.MemBytes, &h.DiskBytes)
 	if err != nil {
 		return h, err
 	}
 	var snapshots, volumes int64
-	_, err = tx.Row(ctx, `SELECT COALESCE(SUM(size_bytes), 0) FROM snapshot WHERE tenant = ? AND state NOT IN (?, ?)`,
-		[]any{[]byte(tenant), string(sandbox.SnapFailed), string(sandbox.SnapGone)}, &snapshots)
+	_, err = tx.Row(ctx, `SELECT COALESCE(SUM(size_bytes), 0) FROM snapshot WHERE tenant = ? AND state NOT IN (?, ?, ?)`,
+		[]any{[]byte(tenant), string(sandbox.SnapFailed), string(sandbox.SnapDeleting), string(sandbox.SnapGone)}, &snapshots)
 	if err != nil {
 		return h, err
 	}
-	_, err = tx.Row(ctx, `SELECT COALESCE(SUM(size_bytes), 0) FROM volume WHERE tenant = ? AND name > ?`, []any{[]byte(tenant), []byte(afterDiscarded)}, &volumes)
+	_, err = tx.Row(ctx, `SELECT COALESCE(SUM(size_bytes), 0) FROM volume WHERE tenant = ? AND name > ? AND state <> ?`,
+		[]any{[]byte(tenant), []byte(afterDiscarded), string(sandbox.VolumeDeleting)}, &volumes)
 	h.DiskBytes += snapshots + volumes
 	return h, err
 }

@@ -12,7 +12,8 @@ import (
 
 // StateTotal sums the sandboxes in one state. As in a quota, paused ones hold no CPU or memory.
 type StateTotal struct {
-	State sandbox.State
+	Unconfirmed bool // see ReleaseQuota
+	State       sandbox.State
 	QuotaUsage
 }
 
@@ -31,9 +32,9 @@ func ownRows(ctx context.Context, tx *store.Tx, states string) (string, []any) {
 func TotalsByState(ctx context.Context, tx *store.Tx) ([]StateTotal, error) {
 	from, args := ownRows(ctx, tx, liveStates)
 	return store.Collect(ctx, tx, func(r store.Scanner) (t StateTotal, err error) {
-		err = r.Scan(&t.State, &t.Sandboxes, &t.MilliCPU, &t.MemBytes, &t.DiskBytes)
+		err = r.Scan(&t.State, &t.Unconfirmed, &t.Sandboxes, &t.MilliCPU, &t.MemBytes, &t.DiskBytes)
 		return t, err
-	}, `SELECT state, COUNT(*), `+unlessPaused+`milli_cpu END), 0), `+unlessPaused+`mem_bytes END), 0), SUM(disk_bytes) FROM `+from+` GROUP BY state`, args...)
+	}, `SELECT state, unconfirmed, COUNT(*), `+unlessPaused+`milli_cpu END), 0), `+unlessPaused+`mem_bytes END), 0), SUM(disk_bytes) FROM `+from+` GROUP BY state, unconfirmed`, args...)
 }
 
 // FailureReasons are the prefixes of the reasons with which a create fails.

@@ -3,10 +3,13 @@ package storetest
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
 func reopen(t *testing.T, dsn string, migrate bool) error {
@@ -57,6 +60,8 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{30, `DROP INDEX durable_manifest_artifact_id`},
 		{30, `ALTER TABLE durable_manifest DROP COLUMN object_id`},
 		{30, `ALTER TABLE durable_manifest DROP COLUMN artifact_id`},
+		{33, `ALTER TABLE installation DROP COLUMN finalized_step`},
+		{33, `ALTER TABLE sandbox DROP COLUMN unconfirmed`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {
@@ -111,4 +116,45 @@ func unknownSchemaIsRejected(t *testing.T, fresh Fresh) {
 			}
 		}
 	}
+}
+
+// laterSchemaOpensUntilFinalized leaves the records that a later version's migrations would.
+func laterSchemaOpensUntilFinalized(t *testing.T, fresh Fresh) {
+	dsn := fresh(t)
+	s, next := open(t, dsn), store.LatestStep()+1
+	change := func(statement string, args ...any) {
+		update(t, s, func(ctx context.Context, tx *store.Tx) error {
+			_, err := tx.Exec(ctx, statement, args...)
+			return err
+		})
+	}
+	want := func(what string, opens bool) {
+		t.Helper()
+		for _, migrate := range []bool{true, false} {
+			if err := reopen(t, dsn, migrate); opens && err != nil || !opens && (!errors.Is(err, fault.SchemaUnknown) || !strings.Contains(err.Error(), "finalized")) {
+				t.Errorf("%s, migrate %v: got %v", what, migrate, err)
+			}
+		}
+	}
+	if n := count(t, s, `SELECT finalized_step FROM installation`); int(n) != store.LatestStep() {
+		t.Errorf("a new database needs step %d, want %d", n, store.LatestStep())
+	}
+	change(`UPDATE installation SET format = ?`, store.LatestFormat+1)
+	want("a later format without a migration", false)
+	change(`UPDATE installation SET format = ?`, store.LatestFormat)
+
+	for step := next; step < next+2; step++ {
+		change(`INSERT INTO goose_db_version (version_id, is_applied) VALUES (?, ?)`, step, true)
+		want("an interrupted upgrade", true)
+		change(`INSERT INTO schema_step (name, sum) VALUES (?, 'x')`, fmt.Sprintf("%04d_later.sql", step))
+		want("an upgrade", true)
+	}
+	change(`UPDATE installation SET finalized_step = ?`, next)
+	want("a finalized upgrade", false)
+
+	update(t, s, func(ctx context.Context, tx *store.Tx) error {
+		_, err := installdb.Finalize(ctx, tx)
+		return err
+	})
+	want("finalized again by this version", false)
 }

@@ -116,14 +116,11 @@ func (c *Center) authorizeDownload(r *http.Request) (a template.Artifact, err er
 
 // checkTicket verifies that given is an unexpired ticket for the artifact's current data.
 func (c *Center) checkTicket(a template.Artifact, given string, now time.Time) error {
-	key, err := auth.NewTicketKey(c.cfg.Auth.CallbackToken, a.Token, auth.ForDownload, string(a.ID), a.SHA256)
-	switch {
-	case err != nil:
-		return err
-	case a.Token == "": // the key would depend only on the roles' shared secret
+	if a.Token == "" { // the key would depend only on the roles' shared secret
 		return fault.New(fault.TokenRejected, "download of artifact %s", a.ID)
 	}
-	return key.Check(given, now, "download of artifact "+string(a.ID))
+	check := func(key auth.TicketKey) error { return key.Check(given, now, "download of artifact "+string(a.ID)) }
+	return auth.CheckTicket(c.cfg.Auth.CallbackToken, c.cfg.Auth.AlternateCallbackToken, check, a.Token, auth.ForDownload, string(a.ID), a.SHA256)
 }
 
 // serveDelete deletes an artifact's data and then its row. It is idempotent.

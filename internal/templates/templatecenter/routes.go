@@ -76,7 +76,7 @@ func (c *Center) routes(reg *prometheus.Registry) http.Handler {
 	table := c.table(telemetry.Handler(reg))
 	open := func(h http.Handler) http.Handler { return h }
 	gates := map[string]func(http.Handler) http.Handler{
-		roleAuth:     auth.RequireToken(roleapi.HeaderCallbackToken, c.cfg.Auth.CallbackToken, c.cfg.Auth.InsecureOpen),
+		roleAuth:     auth.RequireToken(roleapi.HeaderCallbackToken, c.cfg.Auth.CallbackToken, c.cfg.Auth.InsecureOpen, c.cfg.Auth.AlternateCallbackToken),
 		artifactAuth: open,
 		"":           open,
 	}

@@ -204,3 +204,17 @@ func TestBadValuesAreRejectedByName(t *testing.T) {
 		}
 	}
 }
+
+func TestTokenRotationLeavesTheBundledServers(t *testing.T) {
+	t.Parallel()
+	const values = `tls: {enabled: false}, controller: {enabled: false}, mysql: {bundled: {enabled: true}}, redis: {bundled: {enabled: true}}`
+	before := template(t, `{`+values+`}`)
+	during := template(t, `{`+values+`, auth: {alternateHostToken: host-0123456789abcdef, alternateCallbackToken: callback-0123456789abcdef}}`)
+	for role, tokens := range map[string]string{"master": "HOST CALLBACK", "templatecenter": "CALLBACK", "proxy": "HOST", "cubelet": "HOST", "redis": ""} {
+		a, b := before.workload(t, role).Spec.Template, during.workload(t, role).Spec.Template
+		equal(t, "restart of "+role, a.Metadata.Annotations["paddock.dev/checksum"] != b.Metadata.Annotations["paddock.dev/checksum"], tokens != "")
+		for _, token := range []string{"HOST", "CALLBACK"} {
+			equal(t, "alternate "+token+" token in "+role, strings.Contains(fmt.Sprint(b), "PADDOCK_ALTERNATE_"+token+"_TOKEN"), strings.Contains(tokens, token))
+		}
+	}
+}

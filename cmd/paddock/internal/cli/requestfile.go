@@ -235,7 +235,7 @@ func (f *RequestFile) check(n *input.Node, path, field string) {
 }
 
 // unknown reports a field that the struct t does not have. It is an error in a template request. In
-// a sandbox request it is a warning, unless it affects the network policy.
+// a sandbox request it is a warning, unless it affects security.
 func (f *RequestFile) unknown(n *input.Node, path string, t reflect.Type) {
 	name, _ := nearestField(n.Key, t)
 	switch {
@@ -243,6 +243,8 @@ func (f *RequestFile) unknown(n *input.Node, path string, t reflect.Type) {
 		f.addError(n.Line, path, "a template has no such field; the nearest is %s", name)
 	case t == reflect.TypeFor[client.NetworkConfig]():
 		f.addError(n.Line, path, "a network policy has no such field; the nearest is %s", name)
+	case strings.Contains(path, "security_context.") || t == reflect.TypeFor[client.InjectRule]() || t == reflect.TypeFor[client.NamedVolumeMount]():
+		f.addError(n.Line, path, "no such field, and it may restrict access; the nearest is %s", name)
 	case looksLikePolicy(n):
 		f.addError(n.Line, path, "no such field; a network policy goes under cube_network_config, at the top level")
 	default:

@@ -30,6 +30,9 @@ func printSandbox(w io.Writer, s client.Sandbox) {
 		cli.Printf(w, "kept:\t%d MiB, memory: %t\n", s.SavedBytes>>20, s.Memory)
 	}
 	printDurable(w, s.Durable)
+	if s.Unreachable {
+		cli.Field(w, "unreachable", "its host sends no heartbeats; the status is the last known one")
+	}
 	if s.Moving {
 		cli.Field(w, "moving", "a drain has paused it, and will resume it")
 	}

@@ -26,6 +26,9 @@ func Command(a *cli.App) *cobra.Command {
 			list, err := listSandboxes(c.Context(), a, api, q)
 			const header = "SANDBOX_ID\tSTATUS\tTEMPLATE_ID\tHOST\tIP\tCREATED_AT\tDURABLE\tREASON"
 			return a.ShowResult(list, err, tenantTable(header, list, func(s client.Sandbox) string { return s.Tenant }, func(w io.Writer, s client.Sandbox) {
+				if s.Unreachable {
+					s.Reason = strings.TrimSuffix("unreachable; "+s.Reason, "; ")
+				}
 				cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.CreatedAt, durableCell(s.Durable), cli.OneLine(s.Reason))
 			}))
 		}),

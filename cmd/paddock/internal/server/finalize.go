@@ -12,10 +12,17 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// finalizeIfAlone finalizes an upgrade for `paddock up`, unless other machines are registered.
+// finalizeIfAlone finalizes an upgrade for `paddock up`, unless other machines are registered or an
+// earlier release runs a role beside it.
 func (p *process) finalizeIfAlone(ctx context.Context, db *store.Store) error {
 	due, err := store.Read(ctx, db, func(tx *store.Tx) (bool, error) {
-		if done, err := installdb.Finalized(ctx, tx, installdb.Latest); done || err != nil {
+		if own, err := installdb.Get(ctx, tx); err != nil || own.Current() {
+			return false, err
+		}
+		others, err := installdb.Processes(ctx, tx)
+		if err != nil || slices.ContainsFunc(others, func(o installdb.Process) bool {
+			return o.Role != "up" && recovery.IsEarlier(o.Version, p.version) && tx.Now.Sub(o.HeardAt) <= recovery.ProcessStaleAfter
+		}) {
 			return false, err
 		}
 		hosts, err := sandboxdb.ListHosts(ctx, tx)

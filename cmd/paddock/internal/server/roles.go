@@ -171,6 +171,7 @@ func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err
 	if p.db != nil {
 		defer func() { err = errors.Join(err, p.db.Close()) }()
 	}
+	p.reportVersion(name)
 	if name == "up" {
 		p.parts = append(p.parts, serve.Named{Name: "banner", Service: printBannerWhenReady(a, dir, p)})
 	} else if err := printBanner(a, dir, p, name); err != nil {

@@ -50,10 +50,21 @@ whose health route depends on another server has no LIVE-PATH: an outage must no
 {{- set (omit .Values.auth "previousEncryptionKey") "encryptionKey" "" | toJson -}}
 {{- end -}}
 
-{{/* (list $ KEY) */}}
+{{/* The same for the bundled servers, which a rotation of the tokens must not restart either. */}}
+{{- define "paddock.authWithoutTokens" -}}
+{{- $auth := omit (include "paddock.authWithoutKeys" . | fromJson) "alternateHostToken" "alternateCallbackToken" -}}
+{{- set (set $auth "hostToken" "") "callbackToken" "" | toJson -}}
+{{- end -}}
+
+{{/* (list $ KEY): a secret, with its alternate if it is a token that can be rotated. */}}
 {{- define "paddock.authEnv" -}}
 {{- $variables := dict "api-key" "PADDOCK_API_KEY" "host-token" "PADDOCK_HOST_TOKEN" "callback-token" "CUBE_TEMPLATE_CALLBACK_TOKEN" "encryption-key" "PADDOCK_ENCRYPTION_KEY" "join-token" "PADDOCK_JOIN_TOKEN" -}}
 {{- include "paddock.secretEnv" (list (first .) (get $variables (last .)) (last .) (first .).Values.auth.existingSecret (last .)) -}}
+{{- $auth := (first .).Values.auth -}}
+{{- $alternates := dict "host-token" $auth.alternateHostToken "callback-token" $auth.alternateCallbackToken -}}
+{{- if and (hasKey $alternates (last .)) (or $auth.existingSecret (get $alternates (last .))) }}
+- {name: PADDOCK_ALTERNATE_{{ last . | upper | replace "-" "_" }}, valueFrom: {secretKeyRef: {name: {{ $auth.existingSecret | default (include "paddock.fullname" (first .)) | quote }}, key: alternate-{{ last . }}, optional: true}}}
+{{- end -}}
 {{- end -}}
 
 {{/* (list $ ROLE): the secrets of a control role. Each gets only those that it uses. */}}

@@ -17,7 +17,7 @@ spec:
       labels:
         {{- include "paddock.selector" $id | nindent 8 }}
       annotations:
-        paddock.dev/checksum: {{ list (include "paddock.authWithoutKeys" $ | fromJson) .password | toJson | sha256sum | quote }}
+        paddock.dev/checksum: {{ list (include "paddock.authWithoutTokens" $ | fromJson) .password | toJson | sha256sum | quote }}
     spec:
       {{- include "paddock.pod" (list $ $placement) | nindent 6 }}
       securityContext: {{ toJson $.Values.control.podSecurityContext }}
@@ -84,7 +84,7 @@ spec:
       labels:
         {{- include "paddock.selector" $id | nindent 8 }}
       annotations:
-        paddock.dev/checksum: {{ list (include "paddock.authWithoutKeys" $ | fromJson) .password | toJson | sha256sum | quote }}
+        paddock.dev/checksum: {{ list (include "paddock.authWithoutTokens" $ | fromJson) .password | toJson | sha256sum | quote }}
     spec:
       {{- include "paddock.pod" (list $ $placement) | nindent 6 }}
       securityContext: {{ toJson $.Values.control.podSecurityContext }}

@@ -4,7 +4,7 @@
 {{- if not (or $v.nodeSelector (dig "affinity" "nodeAffinity" "requiredDuringSchedulingIgnoredDuringExecution" "" $v)) }}
   {{- $_ := set $v "nodeSelector" (dict "paddock.dev/compute" "true") }}
 {{- end }}
-{{- $token := ternary .Values.auth.joinToken .Values.auth.hostToken .Values.tls.enabled }}
+{{- $token := ternary .Values.auth.joinToken (print .Values.auth.hostToken (.Values.auth.alternateHostToken | default "")) .Values.tls.enabled }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

@@ -5,7 +5,9 @@
 {{- if not $v.auth.existingSecret }}
   {{- $given = dict "api-key" $v.auth.apiKey "host-token" $v.auth.hostToken "callback-token" $v.auth.callbackToken "encryption-key" $v.auth.encryptionKey "join-token" $v.auth.joinToken }}
   {{- with $v.auth.previousEncryptionKey }}{{ $_ := set $given "previous-encryption-key" . }}{{ end }}
-  {{- if not $v.control.enabled }}{{ $given = pick $given (ternary "join-token" "host-token" $v.tls.enabled) }}{{ end }}
+  {{- with $v.auth.alternateHostToken }}{{ $_ := set $given "alternate-host-token" . }}{{ end }}
+  {{- with $v.auth.alternateCallbackToken }}{{ $_ := set $given "alternate-callback-token" . }}{{ end }}
+  {{- if not $v.control.enabled }}{{ $given = ternary (pick $given "join-token") (pick $given "host-token" "alternate-host-token") $v.tls.enabled }}{{ end }}
 {{- end }}
 {{- if and (include "paddock.hasMySQL" .) (not $v.mysql.existingSecret) }}{{ $_ := set $given "mysql-password" $v.mysql.password }}{{ end }}
 {{- if and (or $v.redis.password $v.redis.bundled.enabled) (not $v.redis.existingSecret) }}{{ $_ := set $given "redis-password" $v.redis.password }}{{ end }}

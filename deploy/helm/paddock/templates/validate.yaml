@@ -68,8 +68,8 @@
   {{- end }}
 {{- end }}
 
-{{- $lengths := dict "auth.hostToken" 16 "auth.callbackToken" 16 "auth.joinToken" 16 "auth.encryptionKey" 32 }}
-{{- range $name := splitList " " "auth.apiKey auth.hostToken auth.callbackToken auth.joinToken auth.encryptionKey auth.previousEncryptionKey tls.caKey mysql.password redis.password redis.sentinelPassword s3.accessKey s3.secretKey" }}
+{{- $lengths := dict "auth.hostToken" 16 "auth.callbackToken" 16 "auth.alternateHostToken" 16 "auth.alternateCallbackToken" 16 "auth.joinToken" 16 "auth.encryptionKey" 32 }}
+{{- range $name := splitList " " "auth.apiKey auth.hostToken auth.callbackToken auth.alternateHostToken auth.alternateCallbackToken auth.joinToken auth.encryptionKey auth.previousEncryptionKey tls.caKey mysql.password redis.password redis.sentinelPassword s3.accessKey s3.secretKey" }}
   {{- $path := splitList "." $name }}
   {{- $section := get $v (first $path) }}
   {{- $secret := get $section (last $path) }}
@@ -84,7 +84,7 @@
 {{- end }}
 
 {{- /* These settings would put a secret into a ConfigMap, or come from the pod's environment. */}}
-{{- range $name := splitList " " "data_dir auth.api_key auth.host_token auth.callback_token tls.join_token database.dsn database.password redis.addr redis.url redis.password redis.sentinel_password artifact_store.s3.access_key artifact_store.s3.secret_key artifact_store.s3.session_token workspace_api.encryption_key workspace_api.previous_encryption_key cubemaster.api_key cubelet.node_id cubelet.host_ip controller.name" }}
+{{- range $name := splitList " " "data_dir auth.api_key auth.host_token auth.callback_token auth.alternate_host_token auth.alternate_callback_token tls.join_token database.dsn database.password redis.addr redis.url redis.password redis.sentinel_password artifact_store.s3.access_key artifact_store.s3.secret_key artifact_store.s3.session_token workspace_api.encryption_key workspace_api.previous_encryption_key cubemaster.api_key cubelet.node_id cubelet.host_ip controller.name" }}
   {{- $at := $v.config }}
   {{- range splitList "." $name }}{{ if kindIs "map" $at }}{{ $at = get $at . }}{{ else }}{{ $at = "" }}{{ end }}{{ end }}
   {{- if $at }}{{ $problems = append $problems (printf "config.%s: cannot be set here; use the corresponding value of values.yaml, or extraEnv with a secretKeyRef" $name) }}{{ end }}

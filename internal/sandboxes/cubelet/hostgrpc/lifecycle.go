@@ -6,6 +6,8 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
@@ -20,8 +22,19 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
+// checkUnderstood refuses a later master's request with a restriction that this host would ignore.
+func checkUnderstood(request proto.Message) error {
+	if field := hostpb.UnknownSecurityField(request); field != "" {
+		return serve.GRPCError(&fault.Error{Code: fault.Unsupported, Message: "this host does not know the security setting in " + field, Remedy: "upgrade its cubelet"})
+	}
+	return nil
+}
+
 // CreateSandbox creates a sandbox and returns when it is ready.
 func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxRequest) (*hostpb.CreateSandboxResponse, error) {
+	if err := checkUnderstood(r); err != nil {
+		return nil, err
+	}
 	if err := errors.Join(sandbox.CheckID(r.GetSandboxId()), template.CheckID(r.GetArtifactId())); err != nil {
 		return nil, serve.GRPCError(err)
 	}
@@ -115,6 +128,9 @@ func (s *Server) describeAfter(id string, err error) (*hostpb.Sandbox, error) {
 
 // ResumeSandbox restarts a paused sandbox.
 func (s *Server) ResumeSandbox(ctx context.Context, r *hostpb.ResumeSandboxRequest) (*hostpb.ResumeSandboxResponse, error) {
+	if err := checkUnderstood(r); err != nil {
+		return nil, err
+	}
 	s.c.PrepareSecrets(r.GetSandboxId(), r.GetSecrets())
 	box, err := s.describeAfter(r.GetSandboxId(), s.c.Resume(ctx, r.GetSandboxId(), r.GetGeneration(), r.GetFilesOnly(), r.GetHostGuest()))
 	return &hostpb.ResumeSandboxResponse{Sandbox: box, Truth: s.c.Usage()}, err
@@ -128,6 +144,9 @@ func (s *Server) RollbackSandbox(ctx context.Context, r *hostpb.RollbackSandboxR
 
 // UpdateSandbox changes a sandbox's egress policy and exposed ports.
 func (s *Server) UpdateSandbox(ctx context.Context, r *hostpb.UpdateSandboxRequest) (*hostpb.UpdateSandboxResponse, error) {
+	if err := checkUnderstood(r); err != nil {
+		return nil, err
+	}
 	policy, err := netpolicy.FromProto(r.GetEgress())
 	if err == nil {
 		err = s.c.Update(ctx, r.GetSandboxId(), r.GetRevision(), policy, r.GetExposedPorts(), r.GetSecrets())

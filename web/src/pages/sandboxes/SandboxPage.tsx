@@ -78,6 +78,9 @@ export default function SandboxPage() {
         }
         actions={sandbox && <HeaderActions key={id} sandbox={sandbox} />}
       />
+      {sandbox?.unreachable && (
+        <Notice tone="warn">This sandbox is unreachable, because its host is not responding. It is shown in its last known state.</Notice>
+      )}
       {onlySnapshots ? <SnapshotsTab sandboxId={id} /> : <Async query={query}>{(loaded) => <Detail key={id} sandbox={loaded} tab={tab} />}</Async>}
     </>
   );

@@ -17,9 +17,9 @@ export const columns: Column<Sandbox>[] = [
   { header: 'Sandbox', cell: ({ sandbox_id }) => <Id id={sandbox_id} href={sandboxHref(sandbox_id)} /> },
   {
     header: 'State',
-    cell: ({ status, reason, durable }) => (
+    cell: ({ status, reason, durable, unreachable }) => (
       <span title={reason}>
-        <StatusBadge status={status} /> {isDurable(durable) && <Badge>Durable</Badge>}
+        <StatusBadge status={status} /> {unreachable && <Badge tone="warn">Unreachable</Badge>} {isDurable(durable) && <Badge>Durable</Badge>}
       </span>
     ),
   },

@@ -1,0 +1,121 @@
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/lifecycle"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// ProcessStaleAfter is the time without a report after which a control role counts as stopped.
+const ProcessStaleAfter = 4 * roleapi.ProcessInterval
+
+// firstReporting is the first release whose control roles report their version.
+const firstReporting = "0.4.0"
+
+// Versions knows which version each running role and host has.
+type Versions struct {
+	DB            *masterdb.DB
+	Uptime        lifecycle.Uptime
+	SweepInterval time.Duration
+}
+
+// process is a running control role or host.
+type process struct {
+	client.RoleProcess
+	heardAt time.Time
+}
+
+// SweepSteps returns the step that looks for roles that do not report.
+func (v Versions) SweepSteps() []sweep.Step { return []sweep.Step{{Run: v.detect}} }
+
+func (v Versions) detect(ctx context.Context) error {
+	if finalized, err := v.DB.Finalized(ctx); finalized || err != nil {
+		return err
+	}
+	return v.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return installdb.DetectUnreported(ctx, tx) })
+}
+
+// running returns the control roles and the hosts that have reported lately.
+func (v Versions) running(ctx context.Context, tx *store.Tx) (list []process, _ error) {
+	roles, err := installdb.Processes(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	newest := firstReporting
+	for _, p := range roles {
+		staleAfter := ProcessStaleAfter
+		if p.ID == installdb.Unreported {
+			staleAfter = 4 * v.SweepInterval
+		}
+		if tx.Now.Sub(p.HeardAt) > staleAfter {
+			continue
+		}
+		list = append(list, process{client.RoleProcess{Role: p.Role, Name: p.Machine, Version: p.Version}, p.HeardAt})
+		if IsEarlier(newest, p.Version) {
+			newest = p.Version
+		}
+	}
+	hosts, err := sandboxdb.ListHosts(ctx, tx)
+	for _, h := range hosts {
+		// A master that has just started cannot tell a host's silence from its own absence.
+		if tx.Now.Sub(h.HeartbeatAt) <= v.Uptime.HostStaleAfter || time.Since(v.Uptime.Started) <= v.Uptime.HostStaleAfter {
+			list = append(list, process{client.RoleProcess{Role: "cubelet", Name: string(h.ID), Version: h.Registration.Version}, h.HeartbeatAt})
+		}
+	}
+	for i := range list {
+		list[i].Outdated = IsEarlier(list[i].Version, newest)
+	}
+	return list, err
+}
+
+// IsEarlier reports whether version a belongs to an earlier release than b. Builds between releases count
+// as the release that they lead to. A version of another form is neither earlier nor later.
+func IsEarlier(a, b string) bool {
+	x, y := releaseOf(a), releaseOf(b)
+	return x != nil && y != nil && slices.Compare(x, y) < 0
+}
+
+func releaseOf(version string) []int {
+	n := make([]int, 3)
+	if _, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d.%d", &n[0], &n[1], &n[2]); err != nil {
+		return nil
+	}
+	return n
+}
+
+var wordPattern = lazyregexp.New(`^[a-z0-9-]{1,64}$`)
+
+func (svc *Service) serveProcess(r *http.Request, req roleapi.ProcessReport) (client.Envelope, error) {
+	return httpapi.OK(r, ""), RecordProcess(r.Context(), svc.DB.Store, req)
+}
+
+// RecordProcess stores the report of a control role.
+func RecordProcess(ctx context.Context, db *store.Store, r roleapi.ProcessReport) error {
+	if !wordPattern.MatchString(r.ID) || r.ID == installdb.Unreported || !wordPattern.MatchString(r.Role) {
+		return fault.New(fault.InvalidInput, "id and role: each must be 1-64 lowercase letters, digits or '-'")
+	}
+	if r.Version == "" || max(len(r.Version), len(r.Machine)) > 255 {
+		return fault.New(fault.InvalidInput, "version is required, and it and machine may have at most 255 bytes")
+	}
+	return db.Update(ctx, func(tx *store.Tx) error {
+		if r.Stopped {
+			return installdb.DeleteProcess(ctx, tx, r.ID)
+		}
+		return installdb.PutProcess(ctx, tx, installdb.Process{ID: r.ID, Role: r.Role, Machine: r.Machine, Version: r.Version})
+	})
+}

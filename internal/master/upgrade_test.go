@@ -1,0 +1,115 @@
+package master_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
+	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+func TestFinalizeRefusesWhileAnEarlierReleaseRuns(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(t *testing.T, dsn string) {
+		ctx := t.Context()
+		r := newRig(t, dsn)
+		sql := func(statement string) {
+			r.update(func(ctx context.Context, tx *store.Tx) error {
+				_, err := tx.Exec(ctx, statement)
+				return err
+			})
+		}
+		sql(`UPDATE installation SET format = 3, finalized_step = 0`)
+		r.start()
+		// refusedFor repeats sign, the sign of life of an outdated process, during the call.
+		refusedFor := func(words string, sign func()) {
+			t.Helper()
+			defer periodic.Start(ctx, loopInterval, func(context.Context) { sign() })()
+			eventually(t, "it is listed as outdated", func() bool {
+				own, err := r.api.Installation(ctx)
+				return err == nil && slices.ContainsFunc(own.Processes, func(p client.RoleProcess) bool { return p.Outdated && strings.HasPrefix(words, p.Role) })
+			})
+			_, err := r.api.FinalizeUpgrade(ctx)
+			if refused(t, err, fault.OlderVersionRunning); !strings.Contains(err.Error(), words) {
+				t.Errorf("%q is missing from: %v", words, err)
+			}
+		}
+		report := func(header, secret string, p roleapi.ProcessReport) error {
+			return roleapi.ProcessReporter(r.front.URL, header, secret, nil)(ctx, p)
+		}
+
+		proxy := roleapi.ProcessReport{ID: "proc-1", Role: "proxy", Machine: "edge", Version: "0.9.0"}
+		refusedFor("proxy edge runs 0.9.0", func() {
+			_ = report(roleapi.HeaderAPIKey, apiKey, roleapi.ProcessReport{ID: "proc-2", Role: "controller", Version: "0.10.0-0.20270101000000"})
+			_ = report(roleapi.HeaderHostToken, hostToken, proxy)
+		})
+		proxy.Stopped = true
+		must(t, report(roleapi.HeaderHostToken, hostToken, proxy))
+		refused(t, report(roleapi.HeaderHostToken, "wrong", proxy), fault.TokenRejected)
+		refused(t, report(roleapi.HeaderAPIKey, apiKey, roleapi.ProcessReport{ID: "unreported", Role: "proxy", Version: "1.0.0"}), fault.InvalidInput)
+
+		// Version 0.3.0 reports nothing, and prunes every expired submission.
+		refusedFor("master or cloud runs 0.3.0", func() { sql(`DELETE FROM submission WHERE created_us < 1`) })
+
+		old := roleapi.NewHostClient(r.front.URL, hostToken)
+		refusedFor("cubelet old runs 0.3.0", func() {
+			_ = old.Register(ctx, roleapi.HostRegisterRequest{NodeID: "old", HostIP: "127.0.0.1", GRPCPort: 1, InstanceType: "cubebox", Version: "0.3.0"})
+		})
+		if own, err := r.api.Installation(ctx); err != nil || own.Finalized || own.Format != 3 {
+			t.Fatalf("after the refusals: %+v, %v", own, err)
+		}
+
+		// A host that is switched off does not hold up the upgrade.
+		sql(`UPDATE host SET heard_us = 1`)
+		r.crash()
+		r.cfg.Master.HostStaleAfter = time.Second
+		r.start()
+		if own, err := r.api.FinalizeUpgrade(ctx); err != nil || !own.Finalized || own.Format != own.LatestFormat {
+			t.Errorf("%+v, %v", own, err)
+		}
+	})
+}
+
+func TestUnknownSecurityFieldsAreRefused(t *testing.T) {
+	t.Parallel()
+	r, h, id := one(t, sqlite(t))
+	padding := ""
+	for _, c := range "abcdefghijklmnopqrst" { // more than the unknown fields that a response lists
+		padding += `"` + string(c) + `": 1, `
+	}
+	create, update, build := `{"template_id": "base", `, `{"sandbox_id": "`+id+`", `, `{"source_image_ref": "registry.local/base:1", `
+	for _, c := range []struct{ path, body, field string }{
+		{roleapi.PathSandbox, create + padding + `"cube_network_config": {"allowIPv6": false}}`, "cube_network_config.allowIPv6"},
+		{roleapi.PathSandbox, create + `"cubevs_context": {"denyPorts": [25]}}`, "cubevs_context.denyPorts"},
+		{roleapi.PathSandbox, create + `"containers": [{"security_context": {"seccomp": "strict"}}]}`, "security_context.seccomp"},
+		{roleapi.PathSandbox, create + `"named_volumes": [{"name": "v", "path": "/v", "read_only": true}]}`, "read_only"},
+		{roleapi.PathSandbox, create + `"containers": [{"volume_mounts": [{"propagation": 0, "read_only": true}]}]}`, "volume_mounts[0].read_only"},
+		{roleapi.PathSandboxBatch, create + `"count": 2, "cube_network_config": {"later": 1}}`, "later"},
+		{roleapi.PathSandboxPreview, create + `"containers": [{"security_context": {"capabilities": {"bounding": []}}}]}`, "capabilities.bounding"},
+		{roleapi.PathSandboxUpdate, update + `"cube_network_config": {"inject": [{"domain": "a.example", "header": "A", "value": "v", "ports": [443]}]}}`, "inject[0].ports"},
+		{roleapi.PathFromImage, build + `"cube_network_config": {"later": 1}}`, "later"},
+		{roleapi.PathFromImage, build + `"container_overrides": {"security_context": {"later": 1}}}`, "later"},
+		{roleapi.PathJoinTokens, `{"networks": ["10.0.0.0/8"]}`, "networks"},
+	} {
+		var e client.Envelope
+		if r.post(c.path, c.body, &e); e.Error == nil || e.Error.Code != fault.InvalidInput.Name || !strings.Contains(e.Error.Message, c.field) {
+			t.Errorf("%s %s: %+v", c.path, c.body, e.Error)
+		}
+	}
+	if live := h.live(); len(live) != 1 {
+		t.Errorf("the host has %v", live)
+	}
+
+	// CubeSandbox's clients send fields of their own beside these objects.
+	var created client.SandboxResponse
+	r.post(roleapi.PathSandbox, create+`"cube_network_config": {"allowOut": []}, "containers": [{"security_context": {}, "host_aliases": []}]}`, &created)
+	if created.SandboxID == "" || len(created.Warnings) != 1 {
+		t.Errorf("%+v", created.Envelope)
+	}
+}

@@ -1,0 +1,99 @@
+package upgrade
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/test/cluster"
+	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
+)
+
+// TestRollingUpgrade follows the order of docs/upgrading.md, and uses the cluster in each mix of versions.
+func TestRollingUpgrade(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := cluster.Start(t, cluster.Options{
+		Release: cluster.NewestRelease, Masters: 2, Hosts: 2, Database: cluster.MariaDB, Balancer: service.HAProxy,
+		Roles: []string{"master", "templatecenter", "cubelet", "proxy"}, Env: []string{"PADDOCK_ON_STOP=keep"},
+	})
+	defer func() { // so that their last stop cleans up
+		for _, host := range []string{"host0", "host1"} {
+			c.WaitStarted(c.Launch(host, "PADDOCK_ON_STOP=kill"))
+		}
+	}()
+	image := service.BusyboxImage(t, c.Registry)
+	c.AddTemplate("box", image, "--writable-layer-size", "32Mi", "--memory", "128Mi", "--cpu", "100m")
+	create := func(template, host string) string {
+		return strings.TrimSpace(c.Must("sandbox", "create", template, "--node", host))
+	}
+	kept := []string{create("box", "host0"), create("box", "host1")}
+	steps := ""
+	use := func(step string) {
+		t.Log("using the cluster after", step)
+		steps += step + "\n"
+		for i, id := range kept {
+			if out := c.Must("sandbox", "exec", id, "--", "sh", "-c", "echo "+step+" >>/steps; cat /steps"); out != steps {
+				t.Errorf("after %s, sandbox %s has %q", step, id, out)
+			}
+			fresh := create("box", fmt.Sprint("host", i))
+			c.Must("sandbox", "pause", "--durable", "--memory=false", fresh)
+			c.Must("sandbox", "resume", fresh)
+			c.Must("sandbox", "delete", fresh)
+		}
+	}
+	replace := func(name string) {
+		c.Stop(name)
+		c.WaitStarted(c.Launch(name))
+		c.WaitReady()
+		use(name)
+	}
+	// newMaster is the CLI's way past the balancer.
+	newMaster := c.For(t)
+	refusedFor := func(process string) {
+		t.Helper()
+		c.Eventually("doctor to name "+process, func() bool {
+			report := newMaster.Try("doctor").Stdout
+			return strings.Contains(report, "mixed: ") && strings.Contains(report, process)
+		})
+		if r := newMaster.Try("upgrade", "finalize"); !strings.Contains(r.Stderr, "older_version_running") || !strings.Contains(r.Stderr, process+" runs 0.3.0") {
+			t.Fatalf("finalizing beside %s: exit %d: %s", process, r.Code, r.Stderr)
+		}
+	}
+
+	c.InstallCurrent()
+	if report := c.Try("doctor").Stdout; !strings.Contains(report, "runs 0.3.0 or earlier") {
+		t.Errorf("doctor does not note the old masters:\n%s", report)
+	}
+	replace("master0")
+	newMaster.Setenv("PADDOCK_ADDRESS=http://" + c.GetenvOf("master0", "PADDOCK_MASTER_LISTEN"))
+	refusedFor("master or cloud")
+	replace("master1")
+	c.AddTemplate("old-center", image, "--writable-layer-size", "32Mi", "--memory", "129Mi", "--cpu", "100m")
+	replace("templatecenter")
+	c.AddTemplate("old-hosts", image, "--writable-layer-size", "32Mi", "--memory", "130Mi", "--cpu", "100m")
+	replace("proxy")
+	replace("host0")
+	refusedFor("cubelet host1")
+
+	// Saved state moves between the versions in both directions.
+	for _, from := range []string{"host1", "host0"} {
+		c.Must("host", "drain", from, "--move", "--wait")
+		c.Must("host", "uncordon", from)
+	}
+	replace("host1")
+
+	c.Must("upgrade", "finalize")
+	own, err := c.Master.Installation(t.Context())
+	check(t, err)
+	roles := ""
+	for _, p := range own.Processes {
+		roles += p.Role + " "
+	}
+	if report := c.Try("doctor").Stdout; roles != "master master proxy templatecenter cubelet cubelet " || strings.Contains(report, "mixed: ") || !own.Finalized {
+		t.Errorf("after finalizing: %+v\n%s", own, report)
+	}
+	use("finalize")
+	c.Must(append([]string{"sandbox", "delete", create("old-center", "host0"), create("old-hosts", "host1")}, kept...)...)
+}
