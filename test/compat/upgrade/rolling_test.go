@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -28,7 +29,18 @@ func TestRollingUpgrade(t *testing.T) {
 	create := func(template, host string) string {
 		return strings.TrimSpace(c.Must("sandbox", "create", template, "--node", host))
 	}
-	kept := []string{create("box", "host0"), create("box", "host1")}
+	var kept []string // one on each host; with --node it could not move
+	for _, other := range []string{"host1", "host0"} {
+		c.Must("host", "cordon", other)
+		c.Eventually("a create", func() bool { // the other master may still see the last cordon
+			r := c.Try("sandbox", "create", "box")
+			if r.Code == 0 {
+				kept = append(kept, strings.TrimSpace(r.Stdout))
+			}
+			return r.Code == 0
+		})
+		c.Must("host", "uncordon", other)
+	}
 	steps := ""
 	use := func(step string) {
 		t.Log("using the cluster after", step)
@@ -96,4 +108,35 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	use("finalize")
 	c.Must(append([]string{"sandbox", "delete", create("old-center", "host0"), create("old-hosts", "host1")}, kept...)...)
+}
+
+// The chart replaces the pods of all roles at once, so the masters may well be last.
+func TestMastersMayBeUpgradedLast(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	in := newInstallation(t, cluster.Options{Release: cluster.NewestRelease})
+	in.roles = cluster.SandboxRoles
+	in.start()
+	image := busybox(t)
+	addBox(in, image)
+	kept := in.run("sandbox", "create", "box")
+	in.shell(kept, "echo kept >/root/file")
+	in.InstallCurrent()
+	for i, role := range slices.Backward(in.roles) {
+		in.Stop(role)
+		in.WaitStarted(in.Spawn(role, role))
+		in.Eventually("the kept sandbox after "+role, func() bool {
+			out, _ := in.try("sandbox", "exec", kept, "--", "cat", "/root/file")
+			return out == "kept"
+		})
+		in.Eventually("a healthy host", func() bool { return strings.Contains(in.run("host", "list"), "healthy") })
+		in.run("tpl", "create-from-image", "--image", image, "--alias", role, "--writable-layer-size", fmt.Sprint(33+i, "Mi"), "--memory", "128Mi")
+		fresh := in.run("sandbox", "create", role)
+		in.run("sandbox", "pause", "--durable", fresh)
+		in.run("sandbox", "resume", fresh)
+		in.run("sandbox", "delete", fresh)
+	}
+	in.run("upgrade", "finalize")
+	in.checkFinalized(true)
+	in.run("sandbox", "delete", kept)
 }
