@@ -650,6 +650,53 @@ paths:
         - apiKey: []
         - apiKey2: []
   /cube/sandbox/exec:
+    get:
+      operationId: getCubeSandboxExec
+      tags:
+        - sandboxes
+      summary: Run a command, or reattach to one, over a WebSocket.
+      parameters:
+        - name: sandbox_id
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: reattach
+          in: query
+          description: "true: let the command outlive this connection"
+          required: false
+          schema:
+            type: boolean
+        - name: command_id
+          in: query
+          description: the command to reattach to
+          required: false
+          schema:
+            type: string
+        - name: ticket
+          in: query
+          description: from the latest ready message; omit it to take the command over from another client
+          required: false
+          schema:
+            type: string
+        - name: offset
+          in: query
+          description: how many bytes of output the client has
+          required: false
+          schema:
+            type: integer
+      responses:
+        "101":
+          description: Switching Protocols
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/StreamMessage"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
     post:
       operationId: postCubeSandboxExec
       tags:
@@ -819,6 +866,34 @@ paths:
         - apiKey: []
         - apiKey2: []
   /cube/sandbox/forward:
+    get:
+      operationId: getCubeSandboxForward
+      tags:
+        - sandboxes
+      summary: Open a TCP connection to a sandbox's port over a WebSocket.
+      parameters:
+        - name: sandbox_id
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: port
+          in: query
+          required: true
+          schema:
+            type: integer
+      responses:
+        "101":
+          description: Switching Protocols
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/StreamMessage"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
     post:
       operationId: postCubeSandboxForward
       tags:
@@ -983,7 +1058,7 @@ paths:
       operationId: getCubeSandboxLogs
       tags:
         - lifecycle
-      summary: Get the output of a sandbox's start command.
+      summary: Get the output of a sandbox's start command, as text or over a WebSocket.
       parameters:
         - name: sandbox_id
           in: query
@@ -3500,6 +3575,33 @@ paths:
       security:
         - roleToken: []
   /internal/template/jobs/{job_id}/sandbox/guest:
+    get:
+      operationId: getInternalTemplateJobsJobIdSandboxGuest
+      tags:
+        - templates
+      summary: Connects the template center to the guest of a build's sandbox over a WebSocket.
+      parameters:
+        - name: job_id
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: sandbox_id
+          in: query
+          required: true
+          schema:
+            type: string
+      responses:
+        "101":
+          description: Switching Protocols
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/StreamMessage"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - roleToken: []
     post:
       operationId: postInternalTemplateJobsJobIdSandboxGuest
       tags:
@@ -7755,6 +7857,45 @@ components:
         - requestID
         - ret
         - stats
+    StreamMessage:
+      type: object
+      properties:
+        ready:
+          $ref: "#/components/schemas/StreamReady"
+        start:
+          $ref: "#/components/schemas/ExecRequest"
+        input:
+          type: boolean
+        pid:
+          type: integer
+        ack:
+          type: integer
+          format: int64
+        eof:
+          type: boolean
+        hang_up:
+          type: boolean
+        exit:
+          $ref: "#/components/schemas/ExecExit"
+        error:
+          $ref: "#/components/schemas/Detail"
+        reconnect:
+          type: boolean
+    StreamReady:
+      type: object
+      properties:
+        command_id:
+          type: string
+        ticket:
+          type: string
+        pid:
+          type: integer
+        offset:
+          type: integer
+          format: int64
+        input_offset:
+          type: integer
+          format: int64
     Suspension:
       type: object
       properties:

@@ -21,6 +21,9 @@ import (
 func serve(t *testing.T, status int, bodies map[string]string) string {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, ok := bodies[r.RequestURI]
+		if r.Header.Get("Upgrade") != "" {
+			body, ok = bodies[r.URL.Path]
+		}
 		if !ok {
 			t.Errorf("unexpected request for %s", r.RequestURI)
 		}

@@ -65,18 +65,61 @@ type ExecStreams struct {
 	Stdout, Stderr io.Writer
 	// Started, if not nil, is called with the process ID once the command has started.
 	Started func(pid uint32)
+
+	// Attached, if not nil, is called for each connection to a command that can be reattached,
+	// before that connection's output.
+	Attached func(ExecPosition)
+	// Reconnecting, if not nil, is called with the cause before each attempt to connect again.
+	Reconnecting func(cause error)
+	// DisableReattach makes a lost connection an error, and hangs the command up at once.
+	DisableReattach bool
 }
+
+// ExecPosition is a place in the output of a command. See [Client.ReattachExec].
+type ExecPosition struct {
+	CommandID string
+	Offset    int64 // counts the bytes of standard output and standard error together
+}
+
+// ErrDetach, as the cause of a context's cancellation, makes an exec call return without hanging
+// the command up, so that [Client.ReattachExec] can continue it.
+var ErrDetach = errors.New("detached from the command")
 
 // Exec runs a command, copies its output to stdout and stderr, and returns its
 // exit status. A nonzero status is not an error. A nil writer discards the
-// output, and a writer's error is returned to the caller. Canceling ctx does
-// not kill the process; see [Client.SignalProcess].
+// output, and a writer's error is returned to the caller. Canceling ctx hangs
+// the command up: it gets the end of its input, or SIGHUP on a terminal. To kill
+// it, see [Client.SignalProcess].
+//
+// If the connection is lost, Exec reattaches for up to two minutes. The command
+// runs at most once, and input and output arrive once and in order. The error code
+// is "command_lost" if the sandbox no longer has the command. It is "output_lost",
+// with a valid exit status, if the sandbox had to drop output.
 func (c *Client) Exec(ctx context.Context, r ExecRequest, stdout, stderr io.Writer) (ExecExit, error) {
 	return c.ExecWithStreams(ctx, r, ExecStreams{Stdout: stdout, Stderr: stderr})
 }
 
 // ExecWithStreams is like [Client.Exec], and can also stream input and report the process ID.
 func (c *Client) ExecWithStreams(ctx context.Context, r ExecRequest, s ExecStreams) (ExecExit, error) {
+	if !r.Detach && (s.Stdin == nil || len(r.Stdin) == 0) { // the master rejects two inputs
+		if exit, err := c.execOverSocket(ctx, &r, r.SandboxID, ExecPosition{}, s); !errors.Is(err, errUsePlainExec) {
+			return exit, err
+		}
+	}
+	return c.execPlain(ctx, r, s)
+}
+
+// ReattachExec continues a command that another call started, from a position in its output, and
+// takes the command over from that call. [ExecStreams.Attached] reports the command's ID.
+func (c *Client) ReattachExec(ctx context.Context, sandboxID string, from ExecPosition, s ExecStreams) (ExecExit, error) {
+	if from.CommandID == "" || s.DisableReattach {
+		return ExecExit{}, publicError(fault.New(fault.InvalidInput, "reattaching needs the ID of a command, and excludes DisableReattach"))
+	}
+	return c.execOverSocket(ctx, nil, sandboxID, from, s)
+}
+
+// execPlain runs a command in one HTTP request, which every release serves.
+func (c *Client) execPlain(ctx context.Context, r ExecRequest, s ExecStreams) (ExecExit, error) {
 	b, err := json.Marshal(r)
 	if err != nil {
 		return ExecExit{}, err

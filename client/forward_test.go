@@ -14,7 +14,11 @@ import (
 func TestUnansweredForwardEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	silent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet { // as a master of 0.3.0
+			w.WriteHeader(http.StatusMethodNotAllowed)
+			return
+		}
 		cancel()
 		_, _ = io.Copy(io.Discard, r.Body) // until the client leaves
 	}))

@@ -2,9 +2,7 @@ package client
 
 import (
 	"context"
-	"io"
 	"net/http"
-	"strconv"
 	"time"
 )
 
@@ -215,25 +213,4 @@ type UsageResponse struct {
 func (c *Client) GetSandboxUsage(ctx context.Context, ids ...string) ([]SandboxUsage, error) {
 	resp, err := callFor[UsageResponse](ctx, c, http.MethodGet, query{"sandbox_id": ids}.on("/cube/sandbox/metrics"), nil)
 	return resp.Data, err
-}
-
-// LogOptions selects the output that [Client.SandboxLogs] copies.
-type LogOptions struct {
-	Tail   int  // start with this many of the last lines; 0 means all retained output
-	Follow bool // continue until the sandbox terminates or the context ends
-}
-
-// SandboxLogs copies the output of a sandbox's start command to w. It returns
-// nil if ctx ends while it is copying.
-func (c *Client) SandboxLogs(ctx context.Context, id string, w io.Writer, o LogOptions) error {
-	path := query{"sandbox_id": {id}, "tail": {strconv.Itoa(o.Tail)}, "follow": {strconv.FormatBool(o.Follow)}}.on("/cube/sandbox/logs")
-	resp, err := c.caller.Do(ctx, http.MethodGet, path, nil, "")
-	if err != nil {
-		return callError(ctx, err)
-	}
-	defer resp.Body.Close()
-	if err := copyBody(ctx, w, resp.Body, "log of sandbox "+id); ctx.Err() == nil {
-		return err
-	}
-	return nil
 }

@@ -136,6 +136,8 @@ var (
 	GuestUnreachable     = code("guest_unreachable", ClassUnavailable, 130539, "the guest agent in the sandbox did not respond", "check the cubelet's log; the image may be broken or the host overloaded")
 	ProbeFailed          = code("probe_failed", ClassConflict, 0, "the sandbox's program did not pass its readiness probe in time", "check the probe's last result and the program's output in the message; bind the program to 0.0.0.0 rather than 127.0.0.1, or correct the probe")
 	CommandNotFound      = code("command_not_found", ClassNotFound, 0, "the command does not exist in the sandbox", "check the name; commands are looked up in the image's PATH")
+	CommandLost          = code("command_lost", ClassConflict, 0, "the connection to a command was lost, and the command cannot be reattached: its grace period is over, or its sandbox was rolled back or restarted", "the command was not run again; check its effects before you repeat it")
+	OutputLost           = code("output_lost", ClassConflict, 0, "a command wrote more than the sandbox keeps while no client was attached", "if the command must survive long disconnects, send its output to a file")
 	FileNotFound         = code("file_not_found", ClassNotFound, 0, "the file does not exist in the sandbox", "check the path; it must be absolute")
 	FileIsDirectory      = code("file_is_directory", ClassInvalid, 0, "the path is a directory", "specify a file")
 	ArchiveRefused       = code("archive_refused", ClassInvalid, 0, "the archive is corrupt, is too large, or has an entry outside the target directory", "remove the entry that the message names, or create the archive again")

@@ -15,9 +15,24 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 )
 
-func TestExec(t *testing.T) {
+// withoutUpgrades acts as a reverse proxy that drops the Upgrade header, so the client uses the POST routes.
+var withoutUpgrades = client.WithRequestHook(func(r *http.Request) { r.Header.Del("Upgrade") })
+
+func overBothTransports(t *testing.T, test func(t *testing.T, r *rig, h *fakeHost, id string)) {
 	t.Parallel()
-	r, h, id := one(t, sqlite(t))
+	for name, options := range map[string][]client.Option{"WebSocket": nil, "POST": {withoutUpgrades}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r, h, id := one(t, sqlite(t))
+			r.api = r.api.With(options...)
+			test(t, r, h, id)
+		})
+	}
+}
+
+func TestExec(t *testing.T) { overBothTransports(t, testExec) }
+
+func testExec(t *testing.T, r *rig, h *fakeHost, id string) {
 	run := func(q client.ExecRequest) (client.ExecExit, string, string, error) {
 		if q.SandboxID == "" {
 			q.SandboxID = id
@@ -84,9 +99,9 @@ func TestExec(t *testing.T) {
 
 // What is written comes back before more is written: input and output flow at
 // once, for longer than any buffer.
-func TestExecIsAConversation(t *testing.T) {
-	t.Parallel()
-	r, _, id := one(t, sqlite(t))
+func TestExecIsAConversation(t *testing.T) { overBothTransports(t, testExecIsAConversation) }
+
+func testExecIsAConversation(t *testing.T, r *rig, _ *fakeHost, id string) {
 	in, give := io.Pipe()
 	hear, out := io.Pipe()
 	pid, ended := uint32(0), make(chan error, 1)
@@ -113,9 +128,9 @@ func TestExecIsAConversation(t *testing.T) {
 
 // A command that ends does not wait for the end of its input, nor does a
 // refusal; and input that breaks off ends the call of the host.
-func TestInputThatStaysOpen(t *testing.T) {
-	t.Parallel()
-	r, h, id := one(t, sqlite(t))
+func TestInputThatStaysOpen(t *testing.T) { overBothTransports(t, testInputThatStaysOpen) }
+
+func testInputThatStaysOpen(t *testing.T, r *rig, h *fakeHost, id string) {
 	with := func(in io.Reader, q client.ExecRequest, api *client.Client) (client.ExecExit, error) {
 		ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second) // before the server gives up on a silent body
 		defer cancel()

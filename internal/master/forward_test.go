@@ -14,9 +14,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 )
 
-func TestConnectionsAreForwarded(t *testing.T) {
-	t.Parallel()
-	r, h, id := one(t, sqlite(t))
+func TestConnectionsAreForwarded(t *testing.T) { overBothTransports(t, testConnectionsAreForwarded) }
+
+func testConnectionsAreForwarded(t *testing.T, r *rig, h *fakeHost, id string) {
 	f, err := r.api.DialPort(t.Context(), id, 8080)
 	must(t, err)
 	line := make([]byte, 5)

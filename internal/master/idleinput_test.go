@@ -31,7 +31,11 @@ func TestOnlyAnAcceptedStreamMayBeIdle(t *testing.T) {
 	spied := func(key string) (*client.Client, *atomic.Bool) {
 		front, deadline := newFace(t), new(atomic.Bool)
 		front.show(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { r.m.Handler().ServeHTTP(deadlineSpy{w, deadline}, q) }))
-		return client.New(front.URL, key), deadline
+		return client.New(front.URL, key, client.WithRequestHook(func(q *http.Request) {
+			if q.Method == http.MethodGet {
+				q.Method = http.MethodPatch // gets 405, after which the client uses POST
+			}
+		})), deadline
 	}
 	mayIdle := func(name string, to io.Writer, from io.Reader, deadline *atomic.Bool) {
 		for range 2 { // the first byte may come with the request

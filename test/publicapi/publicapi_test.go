@@ -42,13 +42,12 @@ func check(t *testing.T, err error) {
 }
 
 func TestDependencies(t *testing.T) {
+	clients := []string{
+		module + "/client", module + "/internal/platform/apicall", module + "/internal/fault", module + "/internal/platform/backoff",
+		module + "/internal/platform/wsstream", module + "/internal/platform/readbuf", "github.com/coder/websocket",
+	}
 	for pkg, allowed := range map[string][]string{
-		"client": {
-			module + "/client", module + "/internal/platform/apicall", module + "/internal/fault", module + "/internal/platform/backoff",
-		},
-		"client/workspaces": {
-			module + "/client", module + "/internal/platform/apicall", module + "/internal/fault", module + "/internal/platform/backoff",
-		},
+		"client": clients, "client/workspaces": clients,
 		"control/controlclient": {
 			module + "/control/", module + "/internal/fault",
 			"google.golang.org/grpc", "google.golang.org/protobuf", "google.golang.org/genproto/", "golang.org/x/",

@@ -138,10 +138,12 @@ spec('type in the terminal', async ({ page, open, check, server }) => {
   await page.getByText('Connected', { exact: true }).waitFor();
   await type(page, 'echo new-shell-${kept:-0}', 'new-shell-0');
 
+  await type(page, 'kept=2; echo kept-$kept', 'kept-2');
   await server.stop();
+  await page.getByText('Reconnecting', { exact: true }).waitFor();
   await server.start();
-  await page.locator('.xterm-rows').getByText('This is a new one').waitFor();
-  await type(page, 'echo restarted-$((1+1))', 'restarted-2');
+  await page.getByText('Connected', { exact: true }).waitFor();
+  await type(page, 'echo restarted-$kept', 'restarted-2');
 });
 
 spec('browse, upload, preview and download files', async ({ page, open, check }) => {

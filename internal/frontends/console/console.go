@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -59,7 +60,7 @@ type Console struct {
 	handler   http.Handler
 
 	running context.Context // ends streams and terminals at shutdown
-	stop    context.CancelFunc
+	stop    context.CancelCauseFunc
 	shells  sync.WaitGroup
 }
 
@@ -77,7 +78,7 @@ func New(d Deps) (*Console, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.running, c.stop = context.WithCancel(context.Background())
+	c.running, c.stop = context.WithCancelCause(context.Background())
 
 	mux := http.NewServeMux()
 	mux.Handle(Path, newAssets(d.Config.AssetsDir))
@@ -105,11 +106,11 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Run waits until ctx ends, and then ends the console's streams and shells, so that open tabs do not
-// delay a restart.
+// Run waits until ctx ends, and then ends the console's streams and detaches from its shells, so that
+// open tabs do not delay a restart.
 func (c *Console) Run(ctx context.Context) error {
 	<-ctx.Done()
-	c.stop()
+	c.stop(client.ErrDetach)
 	c.terminals.close()
 	c.shells.Wait()
 	return nil

@@ -1,9 +1,11 @@
 package console
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"sync"
@@ -28,6 +30,9 @@ func (t localTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	response, responseWriter := io.Pipe()
 	body, bodyWriter := io.Pipe() // unlike r.Body, it can be interrupted
 	in := r.Clone(r.Context())
+	if r.Header.Get("Upgrade") != "" { // the connection outlives the context of its handshake
+		in = in.WithContext(context.WithoutCancel(r.Context()))
+	}
 	in.RemoteAddr, in.Body = t.remoteAddr, body
 	go func() {
 		var err error
@@ -52,7 +57,9 @@ func (t localTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		t.handler.ServeHTTP(w, in)
 	}()
 	resp := <-w.response
-	resp.Body, resp.Request = response, r
+	if resp.Request = r; resp.Body == nil {
+		resp.Body = response
+	}
 	return resp, nil
 }
 
@@ -62,14 +69,27 @@ type localWriter struct {
 	out, body *io.PipeWriter
 	once      sync.Once
 	response  chan *http.Response
+	upgraded  net.Conn
 }
 
 func (w *localWriter) Header() http.Header { return w.header }
 
 func (w *localWriter) WriteHeader(status int) {
 	w.once.Do(func() {
-		w.response <- &http.Response{StatusCode: status, Header: w.header.Clone(), ProtoMajor: 1, ProtoMinor: 1, ContentLength: -1}
+		resp := &http.Response{StatusCode: status, Header: w.header.Clone(), ProtoMajor: 1, ProtoMinor: 1, ContentLength: -1}
+		if status == http.StatusSwitchingProtocols {
+			w.upgraded, resp.Body = net.Pipe()
+		}
+		w.response <- resp
 	})
+}
+
+// Hijack returns the connection of a response that has switched protocols.
+func (w *localWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	if w.upgraded == nil {
+		return nil, nil, http.ErrNotSupported
+	}
+	return w.upgraded, bufio.NewReadWriter(bufio.NewReader(w.upgraded), bufio.NewWriter(w.upgraded)), nil
 }
 
 func (w *localWriter) Write(p []byte) (int, error) {

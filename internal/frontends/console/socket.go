@@ -80,16 +80,19 @@ func (c *Console) show(parent context.Context, v viewer, s session, query url.Va
 	if err != nil {
 		return errorFrame(err)
 	}
-	v.terminal = c.terminals.find(query.Get("terminal"), s.token, query.Get("sandbox_id"))
+	if v.terminal, err = c.resumeShell(parent, v.master, s, query, offset); err != nil {
+		return errorFrame(err)
+	}
 	resumed := v.terminal != nil
-	if resumed {
-		_, err = v.master.WhoAmI(parent) // the output that is kept needs a valid key too
-	} else {
-		v.terminal, err = c.startShell(v.master, s, client.ExecRequest{
+	if !resumed {
+		request := client.ExecRequest{
 			SandboxID: query.Get("sandbox_id"), User: query.Get("user"), Command: loginShell, Terminal: &size,
 			Envs: map[string]string{"TERM": "xterm-256color", "COLORTERM": "truecolor"}, TimeoutMS: shellTimeout.Milliseconds(),
+		}
+		v.terminal, offset = newTerminal(s, request.SandboxID), 0
+		err = c.runShell(v.master, s, v.terminal, func(ctx context.Context, streams client.ExecStreams) (client.ExecExit, error) {
+			return v.master.ExecWithStreams(ctx, request, streams)
 		})
-		offset = 0
 	}
 	if err != nil {
 		return errorFrame(err)
@@ -100,10 +103,11 @@ func (c *Console) show(parent context.Context, v viewer, s session, query url.Va
 	defer detach()
 
 	var started bool
-	if v.await(ctx, func() bool { started = v.pid != 0; return started || v.last != nil }) != nil {
+	var name string
+	if v.await(ctx, func() bool { started, name = v.pid != 0, v.name(); return started || v.last != nil }) != nil {
 		return nil
 	}
-	if started && wsjson.Write(ctx, v.conn, frame{Type: "ready", Terminal: v.id, Resumed: &resumed, Offset: &offset}) != nil {
+	if started && wsjson.Write(ctx, v.conn, frame{Type: "ready", Terminal: name, Resumed: &resumed, Offset: &offset}) != nil {
 		return nil
 	}
 	if resumed {
@@ -117,6 +121,8 @@ func (c *Console) show(parent context.Context, v viewer, s session, query url.Va
 		switch {
 		case errors.Is(context.Cause(ctx), errTakenOver):
 			return errorFrame(errTakenOver)
+		case c.running.Err() != nil:
+			return nil
 		case last != nil:
 			v.hangUp()
 			return last
@@ -143,32 +149,73 @@ func parseTerminalQuery(query url.Values) (size client.TerminalSize, offset int6
 	return client.TerminalSize{Columns: uint32(numbers["columns"]), Rows: uint32(numbers["rows"])}, numbers["offset"], nil // checked above
 }
 
-// startShell runs a shell until it exits, its terminal is hung up, or the session ends. The terminal
+func newTerminal(s session, sandboxID string) *terminal {
+	return &terminal{id: rand.Text(), sessionToken: s.token, key: s.key, sandboxID: sandboxID, changed: make(chan struct{})}
+}
+
+// resumeShell returns the terminal that a request names, or nil if its shell is lost. If this process
+// lacks the terminal, it reattaches to the shell in the sandbox.
+func (c *Console) resumeShell(ctx context.Context, master *client.Client, s session, query url.Values, offset int64) (*terminal, error) {
+	name, sandboxID := query.Get("terminal"), query.Get("sandbox_id")
+	if t := c.terminals.find(name, s.token, sandboxID); t != nil && t.holds(offset) {
+		_, err := master.WhoAmI(ctx) // the output that is kept needs a valid key too
+		return t, err
+	}
+	t := newTerminal(s, sandboxID)
+	if !t.adopt(name) {
+		return nil, nil
+	}
+	from := client.ExecPosition{CommandID: t.command, Offset: offset}
+	t.setPosition(from)
+	err := c.runShell(master, s, t, func(ctx context.Context, streams client.ExecStreams) (client.ExecExit, error) {
+		return master.ReattachExec(ctx, sandboxID, from, streams)
+	})
+	if err != nil {
+		return nil, err
+	}
+	var started bool
+	var failure error
+	err = t.await(ctx, func() bool { started, failure = t.pid != 0, t.failure; return started || t.last != nil })
+	if started || err != nil { // after an error the console is stopping, which detaches
+		return t, err
+	}
+	if t.hangUp(); errors.Is(failure, fault.CommandLost) {
+		return nil, nil
+	}
+	return nil, failure
+}
+
+// runShell runs a shell until it exits, its terminal is hung up, or the session ends. The terminal
 // stays until it is hung up, so that a browser that reconnects learns how the shell ended.
-func (c *Console) startShell(master *client.Client, s session, req client.ExecRequest) (*terminal, error) {
+func (c *Console) runShell(master *client.Client, s session, t *terminal, exec func(context.Context, client.ExecStreams) (client.ExecExit, error)) error {
 	ctx, cancel := c.whileValid(c.running, s)
-	t := &terminal{id: rand.Text(), sessionToken: s.token, key: s.key, sandboxID: req.SandboxID, hangUp: cancel, changed: make(chan struct{})}
+	t.hangUp = cancel
 	context.AfterFunc(ctx, func() { t.update(func() { t.closed = true }) })
 	run := func() {
-		exit, err := master.ExecWithStreams(ctx, req, client.ExecStreams{Stdin: t, Stdout: t, Stderr: t, Started: func(pid uint32) { t.update(func() { t.pid = pid }) }})
+		exit, err := exec(ctx, client.ExecStreams{
+			Stdin: t, Stdout: t, Stderr: t, Attached: t.setPosition, Started: func(pid uint32) { t.update(func() { t.pid = pid }) },
+		})
 		last := &frame{Type: "exit", ExecExit: &exit}
-		if ctx.Err() != nil {
+		switch {
+		case ctx.Err() != nil:
 			last = errorFrame(context.Cause(ctx))
-		} else if err != nil {
+		case errors.Is(err, fault.StateConflict) && t.pid != 0: // only this goroutine sets pid
+			last = errorFrame(errTakenOver)
+		case err != nil && !errors.Is(err, fault.OutputLost): // the offset of the ready frame has shown that
 			if _, invalid := master.WhoAmI(ctx); invalid != nil { // a revocation only cancels the exec
 				err = invalid
 			}
 			last = errorFrame(err)
 		}
-		t.update(func() { t.closed, t.last = true, last })
+		t.update(func() { t.closed, t.failure, t.last = true, err, last })
 		<-ctx.Done()
 		c.terminals.remove(t)
 	}
-	if err := c.terminals.add(t, func() { c.shells.Go(run) }); err != nil {
+	err := c.terminals.add(t, func() { c.shells.Go(run) })
+	if err != nil {
 		cancel()
-		return nil, err
 	}
-	return t, nil
+	return err
 }
 
 // receive handles the browser's messages until the connection fails.

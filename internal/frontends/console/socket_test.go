@@ -19,6 +19,7 @@ const window = 256 << 10
 // channel gets a value when a shell ends. test/console has a real one.
 func (r *rig) addShell() <-chan struct{} {
 	ended := make(chan struct{}, 100)
+	r.mux.HandleFunc("GET /cube/sandbox/exec", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusMethodNotAllowed) })
 	r.mux.HandleFunc("POST /cube/sandbox/exec", func(w http.ResponseWriter, r *http.Request) {
 		defer func() { ended <- struct{}{} }()
 		lines, events := bufio.NewScanner(r.Body), json.NewEncoder(w)

@@ -2,10 +2,16 @@ package console
 
 import (
 	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
 	"io"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -30,16 +36,53 @@ type terminal struct {
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced at every change of the fields below
 	pid     uint32        // 0 until the shell has started
+	command string        // its ID in the sandbox; empty if it cannot be reattached
 	input   []byte
 	output  []byte // the bytes before total; appending never overwrites one
 	total   int64
 	acked   int64
 	closed  bool   // the exec has been cancelled or has ended
+	failure error  // of the exec
 	last    *frame // how the shell ended
 
 	viewers     int                // how many have attached
 	evictViewer context.CancelFunc // of the latest
 	grace       *time.Timer        // hangs up while no viewer is attached
+}
+
+// name is what a browser presents to resume the shell. With the command's ID in it, any master can
+// do that. It needs t.mu.
+func (t *terminal) name() string {
+	if t.command == "" {
+		return t.id
+	}
+	return t.id + "." + t.signature(t.command) + "." + t.command
+}
+
+// signature ties a name to its session, whose token pages cannot read.
+func (t *terminal) signature(command string) string {
+	mac := hmac.New(sha256.New, []byte(t.sessionToken))
+	mac.Write([]byte(t.id + " " + t.sandboxID + " " + command))
+	return hex.EncodeToString(mac.Sum(nil)[:16])
+}
+
+// adopt gives a new terminal the identity in name, and reports whether name is valid for it.
+func (t *terminal) adopt(name string) bool {
+	parts := strings.SplitN(name, ".", 3)
+	if len(parts) != 3 {
+		return false
+	}
+	t.id, t.command = parts[0], parts[2]
+	return hmac.Equal([]byte(parts[1]), []byte(t.signature(t.command)))
+}
+
+// setPosition records where a connection to the shell continues.
+func (t *terminal) setPosition(at client.ExecPosition) {
+	t.update(func() {
+		if t.command = at.CommandID; at.Offset != t.total {
+			t.output, t.total, t.acked = nil, at.Offset, at.Offset
+		}
+	})
 }
 
 // update makes a change and wakes those who wait.
@@ -121,6 +164,14 @@ func (t *terminal) acknowledge(offset int64) {
 
 func (t *terminal) oldest() int64 { return t.total - int64(len(t.output)) }
 
+// holds reports whether the terminal can continue from offset. It cannot if the browser has been
+// with another master since.
+func (t *terminal) holds(offset int64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.command == "" || offset <= t.total && !errors.Is(t.failure, fault.StateConflict)
+}
+
 // next waits for output at offset or, after the last of it, for the frame that ends the terminal.
 func (t *terminal) next(ctx context.Context, offset int64) (output []byte, last *frame, err error) {
 	err = t.await(ctx, func() bool {
@@ -192,7 +243,8 @@ func (s *terminalSet) add(t *terminal, start func()) error {
 }
 
 // find returns a session's terminal in a sandbox, or nil.
-func (s *terminalSet) find(id, sessionToken, sandboxID string) *terminal {
+func (s *terminalSet) find(name, sessionToken, sandboxID string) *terminal {
+	id, _, _ := strings.Cut(name, ".")
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if t := s.byID[id]; t != nil && t.sessionToken == sessionToken && t.sandboxID == sandboxID {
@@ -204,7 +256,9 @@ func (s *terminalSet) find(id, sessionToken, sandboxID string) *terminal {
 func (s *terminalSet) remove(t *terminal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.byID, t.id)
+	if s.byID[t.id] == t {
+		delete(s.byID, t.id)
+	}
 }
 
 func (s *terminalSet) close() {

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 	"syscall"
 	"time"
 
@@ -18,10 +19,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/platform/decode"
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 const (
@@ -32,7 +35,10 @@ const (
 	lastSignal         = 64
 	signalTimeout      = 10 * time.Second
 	// lingerTime is how long input is still accepted after a command exits.
-	lingerTime = time.Second
+	lingerTime        = time.Second
+	keepaliveInterval = 15 * time.Second
+	// headerBuffering tells nginx to pass on a response as it arrives.
+	headerBuffering = "X-Accel-Buffering"
 )
 
 // serveExec runs a command and streams its events as JSON lines. An error before the first line
@@ -78,8 +84,12 @@ func (c command) timedOut(ctx context.Context) error {
 	if deadline, ok := ctx.Deadline(); c.Detach || !ok || time.Until(deadline) > deadlineSkew {
 		return nil
 	}
+	return timeoutError(c.timeout())
+}
+
+func timeoutError(timeout time.Duration) error {
 	return &fault.Error{
-		Code: fault.DeadlineExceeded, Message: "the command timed out after " + c.timeout().String(),
+		Code: fault.DeadlineExceeded, Message: "the command timed out after " + timeout.String(),
 		Cause:  errors.New("it ran longer than the exec's timeout and was killed"),
 		Remedy: "raise the timeout with --timeout (timeout_ms in the API), or run the command with --detach",
 	}
@@ -182,8 +192,7 @@ func (svc *Service) exec(ctx context.Context, w http.ResponseWriter, r *http.Req
 	}
 	defer done()
 	id := s.HostID
-	// Arguments and variables often hold secrets, so only the program is recorded.
-	svc.Audit.RecordAccess(audit.For(ctx, s.Tenant), audit.ActionSandboxExec, c.SandboxID, "program", c.Command[0], "user", c.User, "cwd", c.Cwd)
+	svc.auditExec(ctx, s, c)
 	ctx, cancel := context.WithCancel(ctx)
 	stream, err := hostClient.Exec(ctx)
 	if err != nil {
@@ -213,10 +222,12 @@ func (svc *Service) exec(ctx context.Context, w http.ResponseWriter, r *http.Req
 		}
 	}()
 	w.Header().Set("Content-Type", "application/x-ndjson")
-	lines, flush := json.NewEncoder(w), http.NewResponseController(w)
+	w.Header().Set(headerBuffering, "no")
+	send, stop := keepOpen(ctx, w)
+	defer stop()
 	for {
 		event := execEvent(e)
-		if lines.Encode(event) != nil || flush.Flush() != nil || event.Exit != nil {
+		if send(event) != nil || event.Exit != nil {
 			return nil // the client disconnected, or the command exited
 		}
 		if e, err = stream.Recv(); e.GetExited().GetSignalNumber() == int32(syscall.SIGKILL) {
@@ -227,11 +238,33 @@ func (svc *Service) exec(ctx context.Context, w http.ResponseWriter, r *http.Req
 				return nil // a detached command sends no more events
 			}
 			d := fault.DetailOf(cmp.Or(c.timedOut(ctx), execFault(ctx, err, id)))
-			_ = lines.Encode(client.ExecEvent{Error: (*client.ErrorDetail)(&d)}) // the client may have disconnected
-			_ = flush.Flush()
+			_ = send(client.ExecEvent{Error: (*client.ErrorDetail)(&d)}) // the client may have disconnected
 			return nil
 		}
 	}
+}
+
+// auditExec records only the program, because arguments and variables often hold secrets.
+func (svc *Service) auditExec(ctx context.Context, s sandbox.Sandbox, c command) {
+	svc.Audit.RecordAccess(audit.For(ctx, s.Tenant), audit.ActionSandboxExec, c.SandboxID, "program", c.Command[0], "user", c.User, "cwd", c.Cwd)
+}
+
+// keepOpen serializes the writes to a response of JSON lines. Until stop is called, it also sends
+// spaces, which parsers skip, so that load balancers keep a quiet response open.
+func keepOpen(ctx context.Context, w http.ResponseWriter) (send func(client.ExecEvent) error, stop func()) {
+	var mu sync.Mutex
+	lines, flush := json.NewEncoder(w), http.NewResponseController(w)
+	stop = periodic.Start(ctx, keepaliveInterval, func(context.Context) {
+		mu.Lock()
+		defer mu.Unlock()
+		_, _ = io.WriteString(w, " ") // a disconnect ends the request's context
+		_ = flush.Flush()
+	})
+	return func(e client.ExecEvent) error {
+		mu.Lock()
+		defer mu.Unlock()
+		return errors.Join(lines.Encode(e), flush.Flush())
+	}, stop
 }
 
 // kill ends the command of a caller whose key is no longer valid.
@@ -266,12 +299,18 @@ func execFault(ctx context.Context, err error, id host.ID) error {
 	return hostconn.Error(ctx, err, id)
 }
 
+func (c command) start(stdin bool) *hostpb.ExecRequest {
+	return &hostpb.ExecRequest{Message: &hostpb.ExecRequest_Start{Start: &hostpb.ExecStart{
+		SandboxId: c.SandboxID, Command: c.Command, Envs: c.Envs, Cwd: c.Cwd, User: c.User,
+		Stdin: stdin, Terminal: terminalToProto(c.Terminal), Detach: c.Detach, TimeoutMs: c.timeout().Milliseconds(),
+	}}}
+}
+
 // sendInput sends the command and its input. It runs concurrently with the output, because a
 // command may write before it has read everything. It reports whether the input reached its end;
 // other failures appear on the receiving side.
 func sendInput(stream hostpb.HostService_ExecClient, c command) (complete bool) {
-	start := &hostpb.ExecStart{SandboxId: c.SandboxID, Command: c.Command, Envs: c.Envs, Cwd: c.Cwd, User: c.User, Stdin: c.input != nil, Terminal: terminalToProto(c.Terminal), Detach: c.Detach}
-	sent := stream.Send(&hostpb.ExecRequest{Message: &hostpb.ExecRequest_Start{Start: start}}) == nil
+	sent := stream.Send(c.start(c.input != nil)) == nil
 	if c.input != nil {
 		buffer := make([]byte, chunkSize)
 		for {

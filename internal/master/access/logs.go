@@ -7,9 +7,11 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/wsstream"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
@@ -30,13 +32,17 @@ func (svc *Service) serveSandboxLogs(w http.ResponseWriter, r *http.Request) err
 	if err != nil {
 		return err
 	}
-	client, at, err := svc.liveHost(r.Context(), q.Get("sandbox_id"))
+	request := &hostpb.ReadLogsRequest{SandboxId: q.Get("sandbox_id"), Tail: int32(tail), Follow: follow} // checked: at most maxTail
+	if wsstream.Requested(r) {
+		return svc.serveSocket(w, r, request.SandboxId, func(s *socket) error { return svc.logSocket(s, request) })
+	}
+	client, at, err := svc.liveHost(r.Context(), request.SandboxId)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	stream, err := client.ReadLogs(ctx, &hostpb.ReadLogsRequest{SandboxId: q.Get("sandbox_id"), Tail: int32(tail), Follow: follow}) // checked: at most maxTail
+	stream, err := client.ReadLogs(ctx, request)
 	if err != nil {
 		return hostconn.Error(ctx, err, at)
 	}
@@ -46,6 +52,7 @@ func (svc *Service) serveSandboxLogs(w http.ResponseWriter, r *http.Request) err
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set(headerBuffering, "no")
 	flush := http.NewResponseController(w)
 	for err == nil {
 		if _, gone := w.Write(part.GetData()); gone != nil || flush.Flush() != nil {
@@ -57,4 +64,27 @@ func (svc *Service) serveSandboxLogs(w http.ResponseWriter, r *http.Request) err
 		panic(http.ErrAbortHandler) // truncated output must not look complete
 	}
 	return nil
+}
+
+func (svc *Service) logSocket(s *socket, request *hostpb.ReadLogsRequest) error {
+	hostClient, at, err := svc.liveHost(s.ctx, request.GetSandboxId())
+	if err != nil {
+		return err
+	}
+	stream, err := hostClient.ReadLogs(s.ctx, request)
+	if err != nil {
+		return hostconn.Error(s.ctx, err, at)
+	}
+	go s.handle(func(message) error { return errInputEnded })
+	for err = s.Send(client.StreamMessage{Ready: &client.StreamReady{}}); err == nil; {
+		part, failed := stream.Recv()
+		if errors.Is(failed, io.EOF) {
+			_ = s.Send(client.StreamMessage{EOF: true}) // the client may have disconnected
+			return nil
+		} else if failed != nil {
+			return hostconn.Error(s.ctx, failed, at)
+		}
+		err = s.SendData(wsstream.Output, part.GetData())
+	}
+	return errDisconnected
 }

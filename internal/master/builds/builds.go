@@ -58,6 +58,8 @@ func (svc *Service) Routes() []httpapi.Route {
 		httpapi.RoleToken.Route("POST", roleapi.PathBuildGuest, "Connects the template center to the guest of a build's sandbox.",
 			httpapi.Handler{Serve: httpapi.OrError(svc.serveGuest), In: openapi.Bytes(roleapi.ContentForward), Out: openapi.Bytes("application/octet-stream"), Mode: httpapi.FullDuplex},
 			httpapi.Required("sandbox_id")),
+		httpapi.RoleToken.Route("GET", roleapi.PathBuildGuest, "Connects the template center to the guest of a build's sandbox over a WebSocket.",
+			access.Socket(svc.serveGuest), httpapi.Required("sandbox_id")),
 	)
 }
 

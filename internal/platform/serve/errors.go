@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math"
 	"net/http"
 	"strconv"
@@ -146,6 +147,8 @@ func FromGRPC(err error) error {
 		return fault.Wrap(fault.DeadlineExceeded, context.DeadlineExceeded, "gRPC call")
 	case codes.Unavailable:
 		return fault.Wrap(fault.PeerUnavailable, errors.New(s.Message()), "gRPC call")
+	case codes.Unimplemented:
+		return fault.Wrap(fault.Internal, fmt.Errorf("%w: %w", errors.ErrUnsupported, cause), "gRPC call")
 	case codes.Unauthenticated:
 		return fault.Wrap(fault.TokenRejected, cause, "gRPC call")
 	}

@@ -97,7 +97,8 @@ func (s *HTTPServer) Close() error { return s.listener.Close() }
 // Run serves until ctx ends, then drains requests in flight. Their contexts are canceled only when the
 // drain times out.
 func (s *HTTPServer) Run(ctx context.Context) error {
-	requests, abort := context.WithCancel(context.WithoutCancel(ctx))
+	detached, streams := trackHijacked(context.WithoutCancel(ctx), ctx)
+	requests, abort := context.WithCancel(detached)
 	defer abort()
 	s.server.BaseContext = func(net.Listener) context.Context { return requests }
 	done := make(chan error, 1)
@@ -118,6 +119,8 @@ func (s *HTTPServer) Run(ctx context.Context) error {
 	err := s.server.Shutdown(stop)
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = s.server.Close() // abort then cancels handlers that do not notice
+	} else {
+		streams.wait(stop)
 	}
 	<-done // ErrServerClosed
 	return err

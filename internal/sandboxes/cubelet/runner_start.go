@@ -227,6 +227,7 @@ func (s *Runner) initGuest(ctx context.Context) error {
 	if s.source.WithMemory() {
 		// A restored guest still expects the access token in its saved memory.
 		method, guest = "restored", s.guest.WithToken(s.source.Token)
+		settings.Resumed = s.source.Paused && !s.source.RolledBack
 		settings.NewGeneration, settings.Hostname, settings.Resolver = s.entry().GenerationID(), s.spec.Hostname, hostpolicy.ResolvConf(s.status.Egress, s.spec.Resolver, s.env.cfg.Cubelet.ResolvConf)
 	}
 	s.env.metrics.starts.WithLabelValues(method).Inc()

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/commandlink"
 )
 
 // abortWriteTimeout is the time that an aborted stream has to send its error.
@@ -47,7 +48,7 @@ func (g *generation) advance() {
 
 // unscopedRoutes are not aborted with their generation. They start a generation, reveal nothing, or hijack
 // the connection and close it themselves.
-var unscopedRoutes = map[string]bool{"/init": true, "/health": true, "/loopback": true, "/node": true}
+var unscopedRoutes = map[string]bool{"/init": true, "/health": true, "/loopback": true, "/node": true, commandlink.Path: true}
 
 // middleware aborts each call when its generation ends, even if it is blocked on the client.
 func (g *generation) middleware(next http.Handler) http.Handler {

@@ -24,6 +24,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/buildfs"
+	"github.com/paddock-dev/paddock/internal/sandboxes/commandlink"
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
 	"github.com/paddock-dev/paddock/internal/templates/buildlink"
 )
@@ -84,6 +85,7 @@ type Guest struct {
 	startCommand startCommand
 	node         nodeProcess
 	builder      builder
+	commands     commandTable
 }
 
 // New returns a Guest. It starts no goroutines or processes.
@@ -106,6 +108,7 @@ func New(d Deps) (*Guest, error) {
 		init:       d.Init,
 		setClock:   d.SetClock,
 		node:       nodeProcess{Node: d.Node},
+		commands:   commandTable{grace: commandGrace, byID: map[string]*command{}},
 	}
 	if d.Output != nil {
 		g.recorder = newRecorder(d.Output)
@@ -145,6 +148,7 @@ func (g *Guest) terminateAll() error {
 	if g.init {
 		g.signalAll(syscall.SIGKILL) // waitAll does not cover orphans
 	}
+	g.commands.removeAll()
 	g.table.closeStreams()
 	g.workMu.Lock()
 	g.stopping = true
@@ -218,6 +222,7 @@ func (g *Guest) Handler() http.Handler {
 	mux.HandleFunc("GET /envs", g.envs)
 	mux.HandleFunc("GET /metrics", g.metrics)
 	mux.HandleFunc("GET /loopback", g.loopback)
+	mux.HandleFunc("GET "+commandlink.Path, g.serveCommand)
 	if g.node.Command != nil {
 		mux.HandleFunc("GET "+g.node.Path, g.bridgeNode)
 	}

@@ -74,6 +74,8 @@ type initRequest struct {
 	Hostname     *string `json:"hostname"`
 	Resolver     *string `json:"resolvConf"` // the whole /etc/resolv.conf
 	GenerationID string  `json:"newLife"`    // starts a new generation unless it equals the current ID
+	// Resumed says that the new generation continues the previous one, so clients may reattach to its commands.
+	Resumed bool `json:"resumed"`
 	// PreferredUser replaces DefaultUser, except for the start command, if the image has it.
 	PreferredUser string `json:"preferredUser"`
 	// Interim is the temporary hostname of a sandbox in a warm pool.
@@ -151,6 +153,9 @@ func (g *Guest) apply(m initRequest, presented string) error {
 		// s.mu is held, so calls of the new generation see only the new settings.
 		g.generation.advance()
 		g.watchers.removeAll()
+		if !m.Resumed {
+			g.commands.removeAll()
+		}
 	}
 	next.envs = maps.Clone(next.envs)
 	maps.Copy(next.envs, m.EnvVars)

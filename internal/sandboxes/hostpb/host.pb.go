@@ -5407,6 +5407,9 @@ type ExecRequest struct {
 	//	*ExecRequest_Stdin
 	//	*ExecRequest_CloseStdin
 	//	*ExecRequest_Signal
+	//	*ExecRequest_Attach
+	//	*ExecRequest_Ack
+	//	*ExecRequest_HangUp
 	Message       isExecRequest_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5485,6 +5488,33 @@ func (x *ExecRequest) GetSignal() int32 {
 	return 0
 }
 
+func (x *ExecRequest) GetAttach() *ExecAttach {
+	if x != nil {
+		if x, ok := x.Message.(*ExecRequest_Attach); ok {
+			return x.Attach
+		}
+	}
+	return nil
+}
+
+func (x *ExecRequest) GetAck() int64 {
+	if x != nil {
+		if x, ok := x.Message.(*ExecRequest_Ack); ok {
+			return x.Ack
+		}
+	}
+	return 0
+}
+
+func (x *ExecRequest) GetHangUp() bool {
+	if x != nil {
+		if x, ok := x.Message.(*ExecRequest_HangUp); ok {
+			return x.HangUp
+		}
+	}
+	return false
+}
+
 type isExecRequest_Message interface {
 	isExecRequest_Message()
 }
@@ -5506,6 +5536,21 @@ type ExecRequest_Signal struct {
 	Signal int32 `protobuf:"varint,4,opt,name=signal,proto3,oneof"`
 }
 
+type ExecRequest_Attach struct {
+	// The remaining messages are only for Attach.
+	Attach *ExecAttach `protobuf:"bytes,5,opt,name=attach,proto3,oneof"`
+}
+
+type ExecRequest_Ack struct {
+	// The offset in the output that the client has reached.
+	Ack int64 `protobuf:"varint,6,opt,name=ack,proto3,oneof"`
+}
+
+type ExecRequest_HangUp struct {
+	// The client will not attach again.
+	HangUp bool `protobuf:"varint,7,opt,name=hang_up,json=hangUp,proto3,oneof"`
+}
+
 func (*ExecRequest_Start) isExecRequest_Message() {}
 
 func (*ExecRequest_Stdin) isExecRequest_Message() {}
@@ -5513,6 +5558,162 @@ func (*ExecRequest_Stdin) isExecRequest_Message() {}
 func (*ExecRequest_CloseStdin) isExecRequest_Message() {}
 
 func (*ExecRequest_Signal) isExecRequest_Message() {}
+
+func (*ExecRequest_Attach) isExecRequest_Message() {}
+
+func (*ExecRequest_Ack) isExecRequest_Message() {}
+
+func (*ExecRequest_HangUp) isExecRequest_Message() {}
+
+// Offsets count the bytes of stdout and stderr together.
+type ExecAttach struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
+	// Empty reserves a new command.
+	CommandId string `protobuf:"bytes,2,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
+	// From the client's latest ExecAttached. Empty takes the command over from another client.
+	Ticket        string `protobuf:"bytes,3,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	Offset        int64  `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExecAttach) Reset() {
+	*x = ExecAttach{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExecAttach) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExecAttach) ProtoMessage() {}
+
+func (x *ExecAttach) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExecAttach.ProtoReflect.Descriptor instead.
+func (*ExecAttach) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
+}
+
+func (x *ExecAttach) GetSandboxId() string {
+	if x != nil {
+		return x.SandboxId
+	}
+	return ""
+}
+
+func (x *ExecAttach) GetCommandId() string {
+	if x != nil {
+		return x.CommandId
+	}
+	return ""
+}
+
+func (x *ExecAttach) GetTicket() string {
+	if x != nil {
+		return x.Ticket
+	}
+	return ""
+}
+
+func (x *ExecAttach) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+type ExecAttached struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	CommandId string                 `protobuf:"bytes,1,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
+	Ticket    string                 `protobuf:"bytes,2,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	// 0 until the command has started.
+	Pid uint32 `protobuf:"varint,3,opt,name=pid,proto3" json:"pid,omitempty"`
+	// Where the output continues; above the requested offset if some was dropped.
+	Offset int64 `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
+	// How much input the guest has received.
+	InputOffset   int64 `protobuf:"varint,5,opt,name=input_offset,json=inputOffset,proto3" json:"input_offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExecAttached) Reset() {
+	*x = ExecAttached{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExecAttached) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExecAttached) ProtoMessage() {}
+
+func (x *ExecAttached) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExecAttached.ProtoReflect.Descriptor instead.
+func (*ExecAttached) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
+}
+
+func (x *ExecAttached) GetCommandId() string {
+	if x != nil {
+		return x.CommandId
+	}
+	return ""
+}
+
+func (x *ExecAttached) GetTicket() string {
+	if x != nil {
+		return x.Ticket
+	}
+	return ""
+}
+
+func (x *ExecAttached) GetPid() uint32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *ExecAttached) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *ExecAttached) GetInputOffset() int64 {
+	if x != nil {
+		return x.InputOffset
+	}
+	return 0
+}
 
 type TerminalSize struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5524,7 +5725,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5536,7 +5737,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5549,7 +5750,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *TerminalSize) GetColumns() uint32 {
@@ -5580,14 +5781,16 @@ type ExecStart struct {
 	Terminal *TerminalSize `protobuf:"bytes,7,opt,name=terminal,proto3" json:"terminal,omitempty"`
 	// Run the process in the background, without input. The call returns once the
 	// process has started.
-	Detach        bool `protobuf:"varint,8,opt,name=detach,proto3" json:"detach,omitempty"`
+	Detach bool `protobuf:"varint,8,opt,name=detach,proto3" json:"detach,omitempty"`
+	// For Attach, whose deadline does not apply to the command.
+	TimeoutMs     int64 `protobuf:"varint,9,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5599,7 +5802,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5612,7 +5815,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ExecStart) GetSandboxId() string {
@@ -5671,6 +5874,13 @@ func (x *ExecStart) GetDetach() bool {
 	return false
 }
 
+func (x *ExecStart) GetTimeoutMs() int64 {
+	if x != nil {
+		return x.TimeoutMs
+	}
+	return 0
+}
+
 type ExecResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Message:
@@ -5679,6 +5889,8 @@ type ExecResponse struct {
 	//	*ExecResponse_Stdout
 	//	*ExecResponse_Stderr
 	//	*ExecResponse_Exited
+	//	*ExecResponse_Attached
+	//	*ExecResponse_InputAck
 	Message       isExecResponse_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5686,7 +5898,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5698,7 +5910,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5711,7 +5923,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ExecResponse) GetMessage() isExecResponse_Message {
@@ -5757,6 +5969,24 @@ func (x *ExecResponse) GetExited() *ExecExited {
 	return nil
 }
 
+func (x *ExecResponse) GetAttached() *ExecAttached {
+	if x != nil {
+		if x, ok := x.Message.(*ExecResponse_Attached); ok {
+			return x.Attached
+		}
+	}
+	return nil
+}
+
+func (x *ExecResponse) GetInputAck() int64 {
+	if x != nil {
+		if x, ok := x.Message.(*ExecResponse_InputAck); ok {
+			return x.InputAck
+		}
+	}
+	return 0
+}
+
 type isExecResponse_Message interface {
 	isExecResponse_Message()
 }
@@ -5777,6 +6007,16 @@ type ExecResponse_Exited struct {
 	Exited *ExecExited `protobuf:"bytes,4,opt,name=exited,proto3,oneof"`
 }
 
+type ExecResponse_Attached struct {
+	// The remaining messages are only for Attach.
+	Attached *ExecAttached `protobuf:"bytes,5,opt,name=attached,proto3,oneof"`
+}
+
+type ExecResponse_InputAck struct {
+	// How much input the process has taken.
+	InputAck int64 `protobuf:"varint,6,opt,name=input_ack,json=inputAck,proto3,oneof"`
+}
+
 func (*ExecResponse_Started) isExecResponse_Message() {}
 
 func (*ExecResponse_Stdout) isExecResponse_Message() {}
@@ -5784,6 +6024,10 @@ func (*ExecResponse_Stdout) isExecResponse_Message() {}
 func (*ExecResponse_Stderr) isExecResponse_Message() {}
 
 func (*ExecResponse_Exited) isExecResponse_Message() {}
+
+func (*ExecResponse_Attached) isExecResponse_Message() {}
+
+func (*ExecResponse_InputAck) isExecResponse_Message() {}
 
 type ExecStarted struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5794,7 +6038,7 @@ type ExecStarted struct {
 
 func (x *ExecStarted) Reset() {
 	*x = ExecStarted{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5806,7 +6050,7 @@ func (x *ExecStarted) String() string {
 func (*ExecStarted) ProtoMessage() {}
 
 func (x *ExecStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5819,7 +6063,7 @@ func (x *ExecStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStarted.ProtoReflect.Descriptor instead.
 func (*ExecStarted) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ExecStarted) GetPid() uint32 {
@@ -5836,14 +6080,16 @@ type ExecExited struct {
 	Signal string `protobuf:"bytes,2,opt,name=signal,proto3" json:"signal,omitempty"`
 	Error  string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	// The signal's number; 0 if there was no signal or its number is unknown.
-	SignalNumber  int32 `protobuf:"varint,4,opt,name=signal_number,json=signalNumber,proto3" json:"signal_number,omitempty"`
+	SignalNumber int32 `protobuf:"varint,4,opt,name=signal_number,json=signalNumber,proto3" json:"signal_number,omitempty"`
+	// The timeout_ms of ExecStart, if the process was killed for exceeding it.
+	TimedOutMs    int64 `protobuf:"varint,5,opt,name=timed_out_ms,json=timedOutMs,proto3" json:"timed_out_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExecExited) Reset() {
 	*x = ExecExited{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5855,7 +6101,7 @@ func (x *ExecExited) String() string {
 func (*ExecExited) ProtoMessage() {}
 
 func (x *ExecExited) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5868,7 +6114,7 @@ func (x *ExecExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecExited.ProtoReflect.Descriptor instead.
 func (*ExecExited) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ExecExited) GetExitCode() int32 {
@@ -5899,6 +6145,13 @@ func (x *ExecExited) GetSignalNumber() int32 {
 	return 0
 }
 
+func (x *ExecExited) GetTimedOutMs() int64 {
+	if x != nil {
+		return x.TimedOutMs
+	}
+	return 0
+}
+
 type SignalRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
@@ -5912,7 +6165,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5924,7 +6177,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5937,7 +6190,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{79}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *SignalRequest) GetSandboxId() string {
@@ -5969,7 +6222,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5981,7 +6234,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5994,7 +6247,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{80}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
 }
 
 type ResizeTerminalRequest struct {
@@ -6009,7 +6262,7 @@ type ResizeTerminalRequest struct {
 
 func (x *ResizeTerminalRequest) Reset() {
 	*x = ResizeTerminalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6021,7 +6274,7 @@ func (x *ResizeTerminalRequest) String() string {
 func (*ResizeTerminalRequest) ProtoMessage() {}
 
 func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6034,7 +6287,7 @@ func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalRequest.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{81}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ResizeTerminalRequest) GetSandboxId() string {
@@ -6066,7 +6319,7 @@ type ResizeTerminalResponse struct {
 
 func (x *ResizeTerminalResponse) Reset() {
 	*x = ResizeTerminalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6078,7 +6331,7 @@ func (x *ResizeTerminalResponse) String() string {
 func (*ResizeTerminalResponse) ProtoMessage() {}
 
 func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6091,7 +6344,7 @@ func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalResponse.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
 }
 
 type ReadFileRequest struct {
@@ -6107,7 +6360,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6119,7 +6372,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6132,7 +6385,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ReadFileRequest) GetSandboxId() string {
@@ -6176,7 +6429,7 @@ type ReadFileResponse struct {
 
 func (x *ReadFileResponse) Reset() {
 	*x = ReadFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6188,7 +6441,7 @@ func (x *ReadFileResponse) String() string {
 func (*ReadFileResponse) ProtoMessage() {}
 
 func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6201,7 +6454,7 @@ func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileResponse.ProtoReflect.Descriptor instead.
 func (*ReadFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ReadFileResponse) GetData() []byte {
@@ -6239,7 +6492,7 @@ type ListDirectoryRequest struct {
 
 func (x *ListDirectoryRequest) Reset() {
 	*x = ListDirectoryRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6251,7 +6504,7 @@ func (x *ListDirectoryRequest) String() string {
 func (*ListDirectoryRequest) ProtoMessage() {}
 
 func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6264,7 +6517,7 @@ func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryRequest.ProtoReflect.Descriptor instead.
 func (*ListDirectoryRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ListDirectoryRequest) GetSandboxId() string {
@@ -6313,7 +6566,7 @@ type ListDirectoryResponse struct {
 
 func (x *ListDirectoryResponse) Reset() {
 	*x = ListDirectoryResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6325,7 +6578,7 @@ func (x *ListDirectoryResponse) String() string {
 func (*ListDirectoryResponse) ProtoMessage() {}
 
 func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6338,7 +6591,7 @@ func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryResponse.ProtoReflect.Descriptor instead.
 func (*ListDirectoryResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{86}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ListDirectoryResponse) GetEntries() []*DirectoryEntry {
@@ -6373,7 +6626,7 @@ type DirectoryEntry struct {
 
 func (x *DirectoryEntry) Reset() {
 	*x = DirectoryEntry{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6385,7 +6638,7 @@ func (x *DirectoryEntry) String() string {
 func (*DirectoryEntry) ProtoMessage() {}
 
 func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6398,7 +6651,7 @@ func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryEntry.ProtoReflect.Descriptor instead.
 func (*DirectoryEntry) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{87}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *DirectoryEntry) GetName() string {
@@ -6463,7 +6716,7 @@ type WriteFileRequest struct {
 
 func (x *WriteFileRequest) Reset() {
 	*x = WriteFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6475,7 +6728,7 @@ func (x *WriteFileRequest) String() string {
 func (*WriteFileRequest) ProtoMessage() {}
 
 func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6488,7 +6741,7 @@ func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{88}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *WriteFileRequest) GetMessage() isWriteFileRequest_Message {
@@ -6549,7 +6802,7 @@ type WriteFileTarget struct {
 
 func (x *WriteFileTarget) Reset() {
 	*x = WriteFileTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6561,7 +6814,7 @@ func (x *WriteFileTarget) String() string {
 func (*WriteFileTarget) ProtoMessage() {}
 
 func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6574,7 +6827,7 @@ func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileTarget.ProtoReflect.Descriptor instead.
 func (*WriteFileTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{89}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *WriteFileTarget) GetSandboxId() string {
@@ -6632,7 +6885,7 @@ type WriteFileResponse struct {
 
 func (x *WriteFileResponse) Reset() {
 	*x = WriteFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6644,7 +6897,7 @@ func (x *WriteFileResponse) String() string {
 func (*WriteFileResponse) ProtoMessage() {}
 
 func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6657,7 +6910,7 @@ func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{90}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *WriteFileResponse) GetWrittenBytes() int64 {
@@ -6694,7 +6947,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6706,7 +6959,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6719,7 +6972,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{91}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ForwardRequest) GetMessage() isForwardRequest_Message {
@@ -6778,7 +7031,7 @@ type ForwardTarget struct {
 
 func (x *ForwardTarget) Reset() {
 	*x = ForwardTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6790,7 +7043,7 @@ func (x *ForwardTarget) String() string {
 func (*ForwardTarget) ProtoMessage() {}
 
 func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6803,7 +7056,7 @@ func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardTarget.ProtoReflect.Descriptor instead.
 func (*ForwardTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{92}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ForwardTarget) GetSandboxId() string {
@@ -6848,7 +7101,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6860,7 +7113,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6873,7 +7126,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{93}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ForwardResponse) GetMessage() isForwardResponse_Message {
@@ -6941,7 +7194,7 @@ type ForwardOpened struct {
 
 func (x *ForwardOpened) Reset() {
 	*x = ForwardOpened{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6953,7 +7206,7 @@ func (x *ForwardOpened) String() string {
 func (*ForwardOpened) ProtoMessage() {}
 
 func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6966,7 +7219,7 @@ func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardOpened.ProtoReflect.Descriptor instead.
 func (*ForwardOpened) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{94}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{96}
 }
 
 var File_paddock_host_v1_host_proto protoreflect.FileDescriptor
@@ -7474,17 +7727,35 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x04tail\x18\x02 \x01(\x05R\x04tail\x12\x16\n" +
 	"\x06follow\x18\x03 \x01(\bR\x06follow\"&\n" +
 	"\x10ReadLogsResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\xa1\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\x87\x02\n" +
 	"\vExecRequest\x122\n" +
 	"\x05start\x18\x01 \x01(\v2\x1a.paddock.host.v1.ExecStartH\x00R\x05start\x12\x16\n" +
 	"\x05stdin\x18\x02 \x01(\fH\x00R\x05stdin\x12!\n" +
 	"\vclose_stdin\x18\x03 \x01(\bH\x00R\n" +
 	"closeStdin\x12\x18\n" +
-	"\x06signal\x18\x04 \x01(\x05H\x00R\x06signalB\t\n" +
-	"\amessage\"<\n" +
+	"\x06signal\x18\x04 \x01(\x05H\x00R\x06signal\x125\n" +
+	"\x06attach\x18\x05 \x01(\v2\x1b.paddock.host.v1.ExecAttachH\x00R\x06attach\x12\x12\n" +
+	"\x03ack\x18\x06 \x01(\x03H\x00R\x03ack\x12\x19\n" +
+	"\ahang_up\x18\a \x01(\bH\x00R\x06hangUpB\t\n" +
+	"\amessage\"z\n" +
+	"\n" +
+	"ExecAttach\x12\x1d\n" +
+	"\n" +
+	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1d\n" +
+	"\n" +
+	"command_id\x18\x02 \x01(\tR\tcommandId\x12\x16\n" +
+	"\x06ticket\x18\x03 \x01(\tR\x06ticket\x12\x16\n" +
+	"\x06offset\x18\x04 \x01(\x03R\x06offset\"\x92\x01\n" +
+	"\fExecAttached\x12\x1d\n" +
+	"\n" +
+	"command_id\x18\x01 \x01(\tR\tcommandId\x12\x16\n" +
+	"\x06ticket\x18\x02 \x01(\tR\x06ticket\x12\x10\n" +
+	"\x03pid\x18\x03 \x01(\rR\x03pid\x12\x16\n" +
+	"\x06offset\x18\x04 \x01(\x03R\x06offset\x12!\n" +
+	"\finput_offset\x18\x05 \x01(\x03R\vinputOffset\"<\n" +
 	"\fTerminalSize\x12\x18\n" +
 	"\acolumns\x18\x01 \x01(\rR\acolumns\x12\x12\n" +
-	"\x04rows\x18\x02 \x01(\rR\x04rows\"\xc6\x02\n" +
+	"\x04rows\x18\x02 \x01(\rR\x04rows\"\xe5\x02\n" +
 	"\tExecStart\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x18\n" +
@@ -7494,24 +7765,30 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x04user\x18\x05 \x01(\tR\x04user\x12\x14\n" +
 	"\x05stdin\x18\x06 \x01(\bR\x05stdin\x129\n" +
 	"\bterminal\x18\a \x01(\v2\x1d.paddock.host.v1.TerminalSizeR\bterminal\x12\x16\n" +
-	"\x06detach\x18\b \x01(\bR\x06detach\x1a7\n" +
+	"\x06detach\x18\b \x01(\bR\x06detach\x12\x1d\n" +
+	"\n" +
+	"timeout_ms\x18\t \x01(\x03R\ttimeoutMs\x1a7\n" +
 	"\tEnvsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbe\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9a\x02\n" +
 	"\fExecResponse\x128\n" +
 	"\astarted\x18\x01 \x01(\v2\x1c.paddock.host.v1.ExecStartedH\x00R\astarted\x12\x18\n" +
 	"\x06stdout\x18\x02 \x01(\fH\x00R\x06stdout\x12\x18\n" +
 	"\x06stderr\x18\x03 \x01(\fH\x00R\x06stderr\x125\n" +
-	"\x06exited\x18\x04 \x01(\v2\x1b.paddock.host.v1.ExecExitedH\x00R\x06exitedB\t\n" +
+	"\x06exited\x18\x04 \x01(\v2\x1b.paddock.host.v1.ExecExitedH\x00R\x06exited\x12;\n" +
+	"\battached\x18\x05 \x01(\v2\x1d.paddock.host.v1.ExecAttachedH\x00R\battached\x12\x1d\n" +
+	"\tinput_ack\x18\x06 \x01(\x03H\x00R\binputAckB\t\n" +
 	"\amessage\"\x1f\n" +
 	"\vExecStarted\x12\x10\n" +
-	"\x03pid\x18\x01 \x01(\rR\x03pid\"|\n" +
+	"\x03pid\x18\x01 \x01(\rR\x03pid\"\x9e\x01\n" +
 	"\n" +
 	"ExecExited\x12\x1b\n" +
 	"\texit_code\x18\x01 \x01(\x05R\bexitCode\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12#\n" +
-	"\rsignal_number\x18\x04 \x01(\x05R\fsignalNumber\"X\n" +
+	"\rsignal_number\x18\x04 \x01(\x05R\fsignalNumber\x12 \n" +
+	"\ftimed_out_ms\x18\x05 \x01(\x03R\n" +
+	"timedOutMs\"X\n" +
 	"\rSignalRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x10\n" +
@@ -7607,7 +7884,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x12STATE_KIND_SANDBOX\x10\x01\x12\x17\n" +
 	"\x13STATE_KIND_AUTOSAVE\x10\x02\x12\x17\n" +
 	"\x13STATE_KIND_SNAPSHOT\x10\x03\x12\x15\n" +
-	"\x11STATE_KIND_VOLUME\x10\x042\xb1\x15\n" +
+	"\x11STATE_KIND_VOLUME\x10\x042\xfc\x15\n" +
 	"\vHostService\x12a\n" +
 	"\x0eEnsureArtifact\x12&.paddock.host.v1.EnsureArtifactRequest\x1a'.paddock.host.v1.EnsureArtifactResponse\x12]\n" +
 	"\fReadArtifact\x12$.paddock.host.v1.ReadArtifactRequest\x1a%.paddock.host.v1.ReadArtifactResponse0\x01\x12a\n" +
@@ -7634,6 +7911,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"ExportRoot\x12\".paddock.host.v1.ExportRootRequest\x1a#.paddock.host.v1.ExportRootResponse0\x01\x12Q\n" +
 	"\bReadLogs\x12 .paddock.host.v1.ReadLogsRequest\x1a!.paddock.host.v1.ReadLogsResponse0\x01\x12G\n" +
 	"\x04Exec\x12\x1c.paddock.host.v1.ExecRequest\x1a\x1d.paddock.host.v1.ExecResponse(\x010\x01\x12I\n" +
+	"\x06Attach\x12\x1c.paddock.host.v1.ExecRequest\x1a\x1d.paddock.host.v1.ExecResponse(\x010\x01\x12I\n" +
 	"\x06Signal\x12\x1e.paddock.host.v1.SignalRequest\x1a\x1f.paddock.host.v1.SignalResponse\x12a\n" +
 	"\x0eResizeTerminal\x12&.paddock.host.v1.ResizeTerminalRequest\x1a'.paddock.host.v1.ResizeTerminalResponse\x12N\n" +
 	"\aPreload\x12\x1f.paddock.host.v1.PreloadRequest\x1a .paddock.host.v1.PreloadResponse(\x01\x12Q\n" +
@@ -7655,7 +7933,7 @@ func file_paddock_host_v1_host_proto_rawDescGZIP() []byte {
 }
 
 var file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 104)
+var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 106)
 var file_paddock_host_v1_host_proto_goTypes = []any{
 	(SandboxState)(0),               // 0: paddock.host.v1.SandboxState
 	(StateKind)(0),                  // 1: paddock.host.v1.StateKind
@@ -7733,42 +8011,44 @@ var file_paddock_host_v1_host_proto_goTypes = []any{
 	(*ReadLogsRequest)(nil),         // 73: paddock.host.v1.ReadLogsRequest
 	(*ReadLogsResponse)(nil),        // 74: paddock.host.v1.ReadLogsResponse
 	(*ExecRequest)(nil),             // 75: paddock.host.v1.ExecRequest
-	(*TerminalSize)(nil),            // 76: paddock.host.v1.TerminalSize
-	(*ExecStart)(nil),               // 77: paddock.host.v1.ExecStart
-	(*ExecResponse)(nil),            // 78: paddock.host.v1.ExecResponse
-	(*ExecStarted)(nil),             // 79: paddock.host.v1.ExecStarted
-	(*ExecExited)(nil),              // 80: paddock.host.v1.ExecExited
-	(*SignalRequest)(nil),           // 81: paddock.host.v1.SignalRequest
-	(*SignalResponse)(nil),          // 82: paddock.host.v1.SignalResponse
-	(*ResizeTerminalRequest)(nil),   // 83: paddock.host.v1.ResizeTerminalRequest
-	(*ResizeTerminalResponse)(nil),  // 84: paddock.host.v1.ResizeTerminalResponse
-	(*ReadFileRequest)(nil),         // 85: paddock.host.v1.ReadFileRequest
-	(*ReadFileResponse)(nil),        // 86: paddock.host.v1.ReadFileResponse
-	(*ListDirectoryRequest)(nil),    // 87: paddock.host.v1.ListDirectoryRequest
-	(*ListDirectoryResponse)(nil),   // 88: paddock.host.v1.ListDirectoryResponse
-	(*DirectoryEntry)(nil),          // 89: paddock.host.v1.DirectoryEntry
-	(*WriteFileRequest)(nil),        // 90: paddock.host.v1.WriteFileRequest
-	(*WriteFileTarget)(nil),         // 91: paddock.host.v1.WriteFileTarget
-	(*WriteFileResponse)(nil),       // 92: paddock.host.v1.WriteFileResponse
-	(*ForwardRequest)(nil),          // 93: paddock.host.v1.ForwardRequest
-	(*ForwardTarget)(nil),           // 94: paddock.host.v1.ForwardTarget
-	(*ForwardResponse)(nil),         // 95: paddock.host.v1.ForwardResponse
-	(*ForwardOpened)(nil),           // 96: paddock.host.v1.ForwardOpened
-	nil,                             // 97: paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	nil,                             // 98: paddock.host.v1.CreateSandboxRequest.MetadataEntry
-	nil,                             // 99: paddock.host.v1.EgressSecrets.ValuesEntry
-	nil,                             // 100: paddock.host.v1.VolumeList.SizesEntry
-	nil,                             // 101: paddock.host.v1.VolumeList.VersionsEntry
-	nil,                             // 102: paddock.host.v1.GetRecordResponse.MetadataEntry
-	nil,                             // 103: paddock.host.v1.Sandbox.StepUsEntry
-	nil,                             // 104: paddock.host.v1.StateInstall.VolumeGenerationsEntry
-	nil,                             // 105: paddock.host.v1.ExecStart.EnvsEntry
-	(*timestamppb.Timestamp)(nil),   // 106: google.protobuf.Timestamp
+	(*ExecAttach)(nil),              // 76: paddock.host.v1.ExecAttach
+	(*ExecAttached)(nil),            // 77: paddock.host.v1.ExecAttached
+	(*TerminalSize)(nil),            // 78: paddock.host.v1.TerminalSize
+	(*ExecStart)(nil),               // 79: paddock.host.v1.ExecStart
+	(*ExecResponse)(nil),            // 80: paddock.host.v1.ExecResponse
+	(*ExecStarted)(nil),             // 81: paddock.host.v1.ExecStarted
+	(*ExecExited)(nil),              // 82: paddock.host.v1.ExecExited
+	(*SignalRequest)(nil),           // 83: paddock.host.v1.SignalRequest
+	(*SignalResponse)(nil),          // 84: paddock.host.v1.SignalResponse
+	(*ResizeTerminalRequest)(nil),   // 85: paddock.host.v1.ResizeTerminalRequest
+	(*ResizeTerminalResponse)(nil),  // 86: paddock.host.v1.ResizeTerminalResponse
+	(*ReadFileRequest)(nil),         // 87: paddock.host.v1.ReadFileRequest
+	(*ReadFileResponse)(nil),        // 88: paddock.host.v1.ReadFileResponse
+	(*ListDirectoryRequest)(nil),    // 89: paddock.host.v1.ListDirectoryRequest
+	(*ListDirectoryResponse)(nil),   // 90: paddock.host.v1.ListDirectoryResponse
+	(*DirectoryEntry)(nil),          // 91: paddock.host.v1.DirectoryEntry
+	(*WriteFileRequest)(nil),        // 92: paddock.host.v1.WriteFileRequest
+	(*WriteFileTarget)(nil),         // 93: paddock.host.v1.WriteFileTarget
+	(*WriteFileResponse)(nil),       // 94: paddock.host.v1.WriteFileResponse
+	(*ForwardRequest)(nil),          // 95: paddock.host.v1.ForwardRequest
+	(*ForwardTarget)(nil),           // 96: paddock.host.v1.ForwardTarget
+	(*ForwardResponse)(nil),         // 97: paddock.host.v1.ForwardResponse
+	(*ForwardOpened)(nil),           // 98: paddock.host.v1.ForwardOpened
+	nil,                             // 99: paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	nil,                             // 100: paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	nil,                             // 101: paddock.host.v1.EgressSecrets.ValuesEntry
+	nil,                             // 102: paddock.host.v1.VolumeList.SizesEntry
+	nil,                             // 103: paddock.host.v1.VolumeList.VersionsEntry
+	nil,                             // 104: paddock.host.v1.GetRecordResponse.MetadataEntry
+	nil,                             // 105: paddock.host.v1.Sandbox.StepUsEntry
+	nil,                             // 106: paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	nil,                             // 107: paddock.host.v1.ExecStart.EnvsEntry
+	(*timestamppb.Timestamp)(nil),   // 108: google.protobuf.Timestamp
 }
 var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	3,   // 0: paddock.host.v1.CreateSandboxRequest.resources:type_name -> paddock.host.v1.Resources
-	97,  // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	98,  // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	99,  // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	100, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
 	19,  // 3: paddock.host.v1.CreateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
 	25,  // 4: paddock.host.v1.CreateSandboxRequest.resolver:type_name -> paddock.host.v1.Resolver
 	26,  // 5: paddock.host.v1.CreateSandboxRequest.probe:type_name -> paddock.host.v1.Probe
@@ -7779,10 +8059,10 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	13,  // 10: paddock.host.v1.CreateSandboxRequest.checkpoint_terms:type_name -> paddock.host.v1.CheckpointTerms
 	32,  // 11: paddock.host.v1.DeleteVolumeResponse.truth:type_name -> paddock.host.v1.HostTruth
 	20,  // 12: paddock.host.v1.Egress.inject:type_name -> paddock.host.v1.InjectRule
-	99,  // 13: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
+	101, // 13: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
 	24,  // 14: paddock.host.v1.GetEgressLogResponse.entries:type_name -> paddock.host.v1.EgressLogEntry
-	106, // 15: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
-	106, // 16: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
+	108, // 15: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
+	108, // 16: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
 	27,  // 17: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
 	29,  // 18: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
 	30,  // 19: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
@@ -7795,18 +8075,18 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	42,  // 26: paddock.host.v1.GetSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
 	42,  // 27: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
 	39,  // 28: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
-	100, // 29: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
-	101, // 30: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
-	102, // 31: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
+	102, // 29: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
+	103, // 30: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
+	104, // 31: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
 	0,   // 32: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
 	3,   // 33: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
-	106, // 34: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
-	103, // 35: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
+	108, // 34: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
+	105, // 35: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
 	43,  // 36: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
-	106, // 37: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
-	106, // 38: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
+	108, // 37: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
+	108, // 38: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
 	46,  // 39: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
-	106, // 40: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
+	108, // 40: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
 	42,  // 41: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
 	32,  // 42: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
 	21,  // 43: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
@@ -7817,7 +8097,7 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	42,  // 48: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
 	55,  // 49: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
 	32,  // 50: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	106, // 51: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	108, // 51: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
 	3,   // 52: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
 	32,  // 53: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
 	55,  // 54: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
@@ -7829,89 +8109,93 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	67,  // 60: paddock.host.v1.StateFrame.chunk:type_name -> paddock.host.v1.StateChunk
 	68,  // 61: paddock.host.v1.StateFrame.done:type_name -> paddock.host.v1.StateDone
 	1,   // 62: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
-	104, // 63: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	106, // 63: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
 	1,   // 64: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
-	106, // 65: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
+	108, // 65: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
 	66,  // 66: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
-	106, // 67: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
+	108, // 67: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
 	32,  // 68: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
 	32,  // 69: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
-	77,  // 70: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
-	105, // 71: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
-	76,  // 72: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
-	79,  // 73: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
-	80,  // 74: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
-	76,  // 75: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
-	89,  // 76: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
-	106, // 77: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
-	91,  // 78: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
-	94,  // 79: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
-	96,  // 80: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
-	4,   // 81: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
-	6,   // 82: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
-	8,   // 83: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
-	10,  // 84: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
-	33,  // 85: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
-	35,  // 86: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
-	37,  // 87: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
-	44,  // 88: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
-	47,  // 89: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
-	49,  // 90: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
-	51,  // 91: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
-	22,  // 92: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
-	53,  // 93: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
-	56,  // 94: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
-	58,  // 95: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
-	40,  // 96: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
-	15,  // 97: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
-	60,  // 98: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
-	62,  // 99: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
-	69,  // 100: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
-	71,  // 101: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
-	73,  // 102: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
-	75,  // 103: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
-	81,  // 104: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
-	83,  // 105: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
-	11,  // 106: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
-	85,  // 107: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
-	90,  // 108: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
-	87,  // 109: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
-	93,  // 110: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
-	5,   // 111: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
-	7,   // 112: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
-	9,   // 113: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
-	31,  // 114: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
-	34,  // 115: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
-	36,  // 116: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
-	38,  // 117: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
-	45,  // 118: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
-	48,  // 119: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
-	50,  // 120: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
-	52,  // 121: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
-	23,  // 122: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
-	54,  // 123: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
-	57,  // 124: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
-	59,  // 125: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
-	41,  // 126: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
-	16,  // 127: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
-	61,  // 128: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
-	62,  // 129: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
-	70,  // 130: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
-	72,  // 131: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
-	74,  // 132: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
-	78,  // 133: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
-	82,  // 134: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
-	84,  // 135: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
-	12,  // 136: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
-	86,  // 137: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
-	92,  // 138: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
-	88,  // 139: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
-	95,  // 140: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
-	111, // [111:141] is the sub-list for method output_type
-	81,  // [81:111] is the sub-list for method input_type
-	81,  // [81:81] is the sub-list for extension type_name
-	81,  // [81:81] is the sub-list for extension extendee
-	0,   // [0:81] is the sub-list for field type_name
+	79,  // 70: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
+	76,  // 71: paddock.host.v1.ExecRequest.attach:type_name -> paddock.host.v1.ExecAttach
+	107, // 72: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
+	78,  // 73: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
+	81,  // 74: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
+	82,  // 75: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
+	77,  // 76: paddock.host.v1.ExecResponse.attached:type_name -> paddock.host.v1.ExecAttached
+	78,  // 77: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
+	91,  // 78: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
+	108, // 79: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
+	93,  // 80: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
+	96,  // 81: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
+	98,  // 82: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
+	4,   // 83: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
+	6,   // 84: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
+	8,   // 85: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
+	10,  // 86: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
+	33,  // 87: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
+	35,  // 88: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
+	37,  // 89: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
+	44,  // 90: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
+	47,  // 91: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
+	49,  // 92: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
+	51,  // 93: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
+	22,  // 94: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
+	53,  // 95: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
+	56,  // 96: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
+	58,  // 97: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
+	40,  // 98: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
+	15,  // 99: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
+	60,  // 100: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
+	62,  // 101: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
+	69,  // 102: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
+	71,  // 103: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
+	73,  // 104: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
+	75,  // 105: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
+	75,  // 106: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
+	83,  // 107: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
+	85,  // 108: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
+	11,  // 109: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
+	87,  // 110: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
+	92,  // 111: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
+	89,  // 112: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
+	95,  // 113: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
+	5,   // 114: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
+	7,   // 115: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
+	9,   // 116: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
+	31,  // 117: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
+	34,  // 118: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
+	36,  // 119: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
+	38,  // 120: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
+	45,  // 121: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
+	48,  // 122: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
+	50,  // 123: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
+	52,  // 124: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
+	23,  // 125: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
+	54,  // 126: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
+	57,  // 127: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
+	59,  // 128: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
+	41,  // 129: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
+	16,  // 130: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
+	61,  // 131: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
+	62,  // 132: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
+	70,  // 133: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
+	72,  // 134: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
+	74,  // 135: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
+	80,  // 136: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
+	80,  // 137: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
+	84,  // 138: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
+	86,  // 139: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
+	12,  // 140: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
+	88,  // 141: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
+	94,  // 142: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
+	90,  // 143: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
+	97,  // 144: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
+	114, // [114:145] is the sub-list for method output_type
+	83,  // [83:114] is the sub-list for method input_type
+	83,  // [83:83] is the sub-list for extension type_name
+	83,  // [83:83] is the sub-list for extension extendee
+	0,   // [0:83] is the sub-list for field type_name
 }
 
 func init() { file_paddock_host_v1_host_proto_init() }
@@ -7939,24 +8223,29 @@ func file_paddock_host_v1_host_proto_init() {
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_CloseStdin)(nil),
 		(*ExecRequest_Signal)(nil),
+		(*ExecRequest_Attach)(nil),
+		(*ExecRequest_Ack)(nil),
+		(*ExecRequest_HangUp)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[76].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[78].OneofWrappers = []any{
 		(*ExecResponse_Started)(nil),
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_Exited)(nil),
+		(*ExecResponse_Attached)(nil),
+		(*ExecResponse_InputAck)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[84].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[88].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[86].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[90].OneofWrappers = []any{
 		(*WriteFileRequest_Target)(nil),
 		(*WriteFileRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[89].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[91].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[91].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[93].OneofWrappers = []any{
 		(*ForwardRequest_Target)(nil),
 		(*ForwardRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[93].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[95].OneofWrappers = []any{
 		(*ForwardResponse_Opened)(nil),
 		(*ForwardResponse_Data)(nil),
 		(*ForwardResponse_Closed)(nil),
@@ -7967,7 +8256,7 @@ func file_paddock_host_v1_host_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_host_v1_host_proto_rawDesc), len(file_paddock_host_v1_host_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   104,
+			NumMessages:   106,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

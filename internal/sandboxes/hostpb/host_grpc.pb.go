@@ -44,6 +44,7 @@ const (
 	HostService_ExportRoot_FullMethodName      = "/paddock.host.v1.HostService/ExportRoot"
 	HostService_ReadLogs_FullMethodName        = "/paddock.host.v1.HostService/ReadLogs"
 	HostService_Exec_FullMethodName            = "/paddock.host.v1.HostService/Exec"
+	HostService_Attach_FullMethodName          = "/paddock.host.v1.HostService/Attach"
 	HostService_Signal_FullMethodName          = "/paddock.host.v1.HostService/Signal"
 	HostService_ResizeTerminal_FullMethodName  = "/paddock.host.v1.HostService/ResizeTerminal"
 	HostService_Preload_FullMethodName         = "/paddock.host.v1.HostService/Preload"
@@ -137,7 +138,15 @@ type HostServiceClient interface {
 	// Exec runs one command in a sandbox. The client sends start, then stdin until it
 	// closes its side of the stream. The server sends started, the output, and finally
 	// exited.
+	// buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
 	Exec(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error)
+	// Attach is Exec for a command that outlives the call. The client sends attach, and the
+	// server answers with attached. If the command has not started, the client then sends start.
+	// The call ends after hang_up. It fails with guest_outdated if the guest cannot do this.
+	// buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
+	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
+	// buf:lint:ignore RPC_RESPONSE_STANDARD_NAME
+	Attach(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error)
 	// Signal sends a signal to a process that Exec started, and to the processes that it
 	// started in turn. Unread input does not delay the signal. It fails with NOT_FOUND
 	// if the process has exited.
@@ -433,6 +442,19 @@ func (c *hostServiceClient) Exec(ctx context.Context, opts ...grpc.CallOption) (
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type HostService_ExecClient = grpc.BidiStreamingClient[ExecRequest, ExecResponse]
 
+func (c *hostServiceClient) Attach(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[5], HostService_Attach_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ExecRequest, ExecResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type HostService_AttachClient = grpc.BidiStreamingClient[ExecRequest, ExecResponse]
+
 func (c *hostServiceClient) Signal(ctx context.Context, in *SignalRequest, opts ...grpc.CallOption) (*SignalResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SignalResponse)
@@ -455,7 +477,7 @@ func (c *hostServiceClient) ResizeTerminal(ctx context.Context, in *ResizeTermin
 
 func (c *hostServiceClient) Preload(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PreloadRequest, PreloadResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[5], HostService_Preload_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[6], HostService_Preload_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -468,7 +490,7 @@ type HostService_PreloadClient = grpc.ClientStreamingClient[PreloadRequest, Prel
 
 func (c *hostServiceClient) ReadFile(ctx context.Context, in *ReadFileRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadFileResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[6], HostService_ReadFile_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[7], HostService_ReadFile_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -487,7 +509,7 @@ type HostService_ReadFileClient = grpc.ServerStreamingClient[ReadFileResponse]
 
 func (c *hostServiceClient) WriteFile(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteFileRequest, WriteFileResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[7], HostService_WriteFile_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[8], HostService_WriteFile_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -510,7 +532,7 @@ func (c *hostServiceClient) ListDirectory(ctx context.Context, in *ListDirectory
 
 func (c *hostServiceClient) Forward(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ForwardRequest, ForwardResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[8], HostService_Forward_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[9], HostService_Forward_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -605,7 +627,15 @@ type HostServiceServer interface {
 	// Exec runs one command in a sandbox. The client sends start, then stdin until it
 	// closes its side of the stream. The server sends started, the output, and finally
 	// exited.
+	// buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
 	Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error
+	// Attach is Exec for a command that outlives the call. The client sends attach, and the
+	// server answers with attached. If the command has not started, the client then sends start.
+	// The call ends after hang_up. It fails with guest_outdated if the guest cannot do this.
+	// buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
+	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
+	// buf:lint:ignore RPC_RESPONSE_STANDARD_NAME
+	Attach(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error
 	// Signal sends a signal to a process that Exec started, and to the processes that it
 	// started in turn. Unread input does not delay the signal. It fails with NOT_FOUND
 	// if the process has exited.
@@ -706,6 +736,9 @@ func (UnimplementedHostServiceServer) ReadLogs(*ReadLogsRequest, grpc.ServerStre
 }
 func (UnimplementedHostServiceServer) Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error {
 	return status.Error(codes.Unimplemented, "method Exec not implemented")
+}
+func (UnimplementedHostServiceServer) Attach(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error {
+	return status.Error(codes.Unimplemented, "method Attach not implemented")
 }
 func (UnimplementedHostServiceServer) Signal(context.Context, *SignalRequest) (*SignalResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Signal not implemented")
@@ -1120,6 +1153,13 @@ func _HostService_Exec_Handler(srv interface{}, stream grpc.ServerStream) error 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type HostService_ExecServer = grpc.BidiStreamingServer[ExecRequest, ExecResponse]
 
+func _HostService_Attach_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(HostServiceServer).Attach(&grpc.GenericServerStream[ExecRequest, ExecResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type HostService_AttachServer = grpc.BidiStreamingServer[ExecRequest, ExecResponse]
+
 func _HostService_Signal_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SignalRequest)
 	if err := dec(in); err != nil {
@@ -1323,6 +1363,12 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Exec",
 			Handler:       _HostService_Exec_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Attach",
+			Handler:       _HostService_Attach_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
 		},

@@ -38,7 +38,8 @@ func execCommand(a *cli.App) *cobra.Command {
 		Use: "exec SANDBOX -- COMMAND [ARG...]", Short: "Run a command in a sandbox", Args: cli.Args(2, -1),
 		Long: `Run a command in a sandbox and exit with its status, or with 128 plus the number of the signal
 that killed it. Signals, including Ctrl-C, are forwarded to the command. The command is
-terminated if its output pipe is closed.
+terminated if its output pipe is closed. If the connection is lost, the command keeps running,
+and paddock reconnects for up to two minutes.
 
 With -it the command runs on a terminal of the same size as yours, as a shell needs. With -d it
 runs in the background and its process ID is printed.`,
@@ -136,9 +137,16 @@ func runAttached(outer context.Context, a *cli.App, api *client.Client, r client
 	if t != nil {
 		forwarders.Go(func() { t.forwardResizes(ctx, s) })
 	}
+	notice := &reconnectNotice{stderr: a.Stderr, raw: t != nil}
+	if t != nil {
+		stdin = notice.watchKeys(stdin, func() { cancel(signalStatus(int(syscall.SIGINT))) })
+	}
 	exit, err := api.ExecWithStreams(ctx, r, client.ExecStreams{
-		Stdin: stdin, Stdout: &outputWriter{s: s, w: a.Stdout}, Stderr: &outputWriter{s: s, w: a.Stderr}, Started: s.pid.Store,
+		Stdin: stdin, Stdout: &outputWriter{s: s, w: a.Stdout}, Stderr: &outputWriter{s: s, w: a.Stderr},
+		Started:      func(pid uint32) { notice.end(true); s.pid.Store(pid) },
+		Reconnecting: notice.begin, Attached: func(client.ExecPosition) { notice.end(true) },
 	})
+	notice.end(false)
 	cancel(err)
 	forwarders.Wait()
 	return s.exitError(context.Cause(ctx), exit, err)
@@ -235,6 +243,8 @@ func (s *session) exitError(cause error, exit client.ExecExit, err error) error 
 	switch {
 	case err != nil && errors.As(cause, &status):
 		return status
+	case errors.Is(err, fault.OutputLost) && (exit.Code != 0 || exit.Signal != ""):
+		cli.Printf(s.stderr, "%v\n", err) // the command's own failure is the exit status
 	case err != nil:
 		return err
 	case exit.Signal != "":

@@ -137,13 +137,16 @@ func forwardConn(ctx context.Context, api *client.Client, id string, port int, c
 	var up sync.WaitGroup
 	defer up.Wait()
 	up.Go(func() {
-		if _, err := io.Copy(remote, conn); err != nil {
+		if _, err := io.Copy(remote, conn); err == nil {
+			_ = remote.CloseWrite() // never fails
+		} else if !errors.Is(err, fault.PeerUnavailable) { // the other direction reports that
 			cancel() // abort, so that the sandbox does not see a clean EOF
-			return
 		}
-		_ = remote.CloseWrite() // never fails
 	})
 	_, err = io.Copy(conn, remote)
+	if tcp, ok := conn.(*net.TCPConn); ok && err != nil {
+		_ = tcp.SetLinger(0) // a reset tells the local program that the data is incomplete
+	}
 	cancel() // the sandbox closed the connection
 	if errors.Is(err, net.ErrClosed) || errors.Is(err, context.Canceled) {
 		return nil

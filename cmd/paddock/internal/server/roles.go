@@ -392,8 +392,10 @@ func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
 	}
 	p.cubelet = c
 	s := serve.NewGRPC("cubelet", p.log.With("role", "cubelet"), p.metrics, p.hostKeys.HostServer(p.cfg.Auth)...)
-	hostpb.RegisterHostServiceServer(s, hostgrpc.NewServer(c))
+	api := hostgrpc.NewServer(c)
+	hostpb.RegisterHostServiceServer(s, api)
 	p.parts = append(p.parts, serve.Named{Name: "cubelet", Service: c, StopTimeout: cubelet.StopTime}, serve.Named{Name: "cubelet.grpc", Service: serve.GRPCOn(l, s)})
+	p.parts = append(p.parts, serve.Named{Name: "cubelet.commands", Service: serve.Func(api.HandOff)})
 	return nil
 }
 

@@ -114,7 +114,7 @@ func serve(ctx context.Context, a *cli.App, r client.ExecRequest, in io.Reader, 
 	return a.WithClient(func(api *client.Client) error {
 		var stderr boundedText
 		r.TimeoutMS = connectionLimit.Milliseconds()
-		exit, err := api.ExecWithStreams(ctx, r, client.ExecStreams{Stdin: in, Stdout: out, Stderr: &stderr})
+		exit, err := api.ExecWithStreams(ctx, r, client.ExecStreams{Stdin: in, Stdout: out, Stderr: &stderr, DisableReattach: true})
 		switch {
 		case errors.Is(err, fault.SandboxNotReady):
 			state, _, _ := strings.Cut(fault.DetailOf(err).Message, ": "+fault.SandboxNotReady.Name)

@@ -170,6 +170,7 @@ type Settings struct {
 
 	// These fields reconfigure a guest that was started warm or restored from memory.
 	NewGeneration string `json:"newLife,omitempty"`
+	Resumed       bool   `json:"resumed,omitempty"` // neither a clone nor a rollback
 	Hostname      string `json:"hostname,omitempty"`
 	Resolver      string `json:"resolvConf,omitempty"`
 

@@ -2,7 +2,6 @@ package hostgrpc
 
 import (
 	"context"
-	"strings"
 	"syscall"
 	"time"
 
@@ -103,12 +102,7 @@ func execMessage(e *envdpb.ProcessEvent) *hostpb.ExecResponse {
 		}
 		return &hostpb.ExecResponse{Message: &hostpb.ExecResponse_Stdout{Stdout: e.Data.GetStdout()}}
 	case *envdpb.ProcessEvent_End:
-		// The field may hold other text, such as a plain exit status.
-		signal, ok := strings.CutPrefix(guestclient.Sanitize(e.End.GetError()), "signal: ")
-		if !ok {
-			signal = ""
-		}
-		return &hostpb.ExecResponse{Message: &hostpb.ExecResponse_Exited{Exited: &hostpb.ExecExited{ExitCode: e.End.GetExitCode(), Signal: signal, SignalNumber: guestclient.SignalNumber(signal)}}}
+		return &hostpb.ExecResponse{Message: &hostpb.ExecResponse_Exited{Exited: guestclient.Exited(e.End.GetExitCode(), e.End.GetError())}}
 	}
 	return nil
 }

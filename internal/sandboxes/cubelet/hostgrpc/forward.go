@@ -7,6 +7,7 @@ import (
 	"net"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/readbuf"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -81,11 +82,11 @@ func copyToSandbox(stream hostpb.HostService_ForwardServer, conn *net.TCPConn) e
 
 // copyToClient copies from conn to the client until EOF.
 func copyToClient(stream hostpb.HostService_ForwardServer, conn *net.TCPConn, i *cubelet.Runner) error {
-	buffer := make([]byte, cubelet.ChunkSize)
+	var buffer readbuf.Buffer
 	for {
-		n, err := conn.Read(buffer)
-		if n > 0 {
-			if err := stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Data{Data: buffer[:n]}}); err != nil {
+		data, err := buffer.Read(conn, readbuf.Max)
+		if len(data) > 0 {
+			if err := stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Data{Data: data}}); err != nil {
 				return fault.Wrap(fault.Cancelled, err, "forward")
 			}
 		}

@@ -1,5 +1,5 @@
 // Package hostgrpc serves a cubelet's gRPC API. It validates and translates requests, streams and
-// errors. It holds no state and takes no lock; package cubelet makes all decisions.
+// errors. It holds no state of sandboxes and takes no lock; package cubelet makes all decisions.
 package hostgrpc
 
 import (
@@ -15,10 +15,17 @@ import (
 type Server struct {
 	hostpb.UnimplementedHostServiceServer
 	c *cubelet.Cubelet
+
+	serving context.Context // ends with HandOff
+	handOff context.CancelFunc
 }
 
 // NewServer returns a Server for c.
-func NewServer(c *cubelet.Cubelet) *Server { return &Server{c: c} }
+func NewServer(c *cubelet.Cubelet) *Server {
+	s := &Server{c: c}
+	s.serving, s.handOff = context.WithCancel(context.Background())
+	return s
+}
 
 // EnsureArtifact downloads an artifact unless the host has it.
 func (s *Server) EnsureArtifact(ctx context.Context, r *hostpb.EnsureArtifactRequest) (*hostpb.EnsureArtifactResponse, error) {

@@ -51,6 +51,8 @@ type State struct {
 	Runtime string `json:"runtime_version,omitempty"`
 	// Guest is the SHA-256 of GuestFile, which the memory needs in place of the template's guest; empty if there is none.
 	Guest string `json:"guest_sha256,omitempty"`
+	// RolledBack says that a rollback has put the state there. It is not stored, because hosts of 0.3.0 reject unknown fields.
+	RolledBack bool `json:"-"`
 }
 
 // Path returns the directory in dir for the saved state of a generation.

@@ -27,14 +27,14 @@ func (b Boxes) Path(box string, generation int64) string {
 
 // Source locates the saved state that the journal entry of a box names.
 func (b Boxes) Source(box string, saved *savedstate.State) *Source {
-	return &Source{Path: filepath.Join(b.Journal.Path(box), saved.Dir), Memory: saved.WithMemory, Token: saved.Token, Guest: saved.Guest, Paused: true}
+	return &Source{Path: filepath.Join(b.Journal.Path(box), saved.Dir), Memory: saved.WithMemory, Token: saved.Token, Guest: saved.Guest, Paused: true, RolledBack: saved.RolledBack}
 }
 
 // Install links the files of a snapshot into a box, as the saved state of a generation. It takes
 // effect when the caller journals the result.
 func (b Boxes) Install(box string, generation int64, snap *Snapshot) (savedstate.State, error) {
 	path, saved := b.Path(box, generation), snap.State
-	saved.Dir = filepath.Base(path)
+	saved.Dir, saved.RolledBack = filepath.Base(path), true
 	if err := savedstate.Link(snap.path, path); err != nil {
 		return saved, err
 	}

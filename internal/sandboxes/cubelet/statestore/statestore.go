@@ -22,6 +22,8 @@ type Source struct {
 	Guest  string // see savedstate.State.Guest
 	Cached bool   // a start checkpoint, which the caller did not ask for
 	Paused bool   // the sandbox's own saved state
+	// RolledBack is savedstate.State.RolledBack.
+	RolledBack bool
 
 	// These are set only for a snapshot: see Snapshot.
 	Runtime string

@@ -46,6 +46,8 @@ export function connect(terminal: Terminal, sandboxId: string, onStatus: (status
     if (shell && !message.resumed) {
       // Leave whatever screen and modes the lost shell's programs had set.
       terminal.write('\x1bc[The previous shell was lost. This is a new one.]\r\n');
+    } else if (shell && message.offset > received) {
+      terminal.write(`\r\n[${message.offset - received} bytes of output were lost.]\r\n`);
     }
     shell = message.terminal;
     received = acknowledged = message.offset;

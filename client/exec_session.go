@@ -1,0 +1,285 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/wsstream"
+)
+
+const (
+	// reattachTime is how long a lost command is tried again. It is the guest's grace period.
+	reattachTime = 2 * time.Minute
+	// firstSilence is the time without a sign of life after which the client tries another connection.
+	// It doubles each time, because the master may only be slow.
+	firstSilence = 4 * time.Second
+	// startSlack is how much longer than its timeout a command may take to start.
+	startSlack = 10 * time.Second
+	// hangUpTime bounds the wait for a hang-up to be sent or confirmed.
+	hangUpTime = time.Second
+)
+
+// errUsePlainExec means that the command has not started, and that the master has no WebSocket for it.
+var errUsePlainExec = errors.New("the master has no WebSocket for commands")
+
+var errSlow = publicError(fault.Wrap(fault.PeerUnavailable, wsstream.ErrSilent, "the master did not reach the sandbox in time"))
+
+// execSession is a command across its connections.
+type execSession struct {
+	client    *Client
+	sandboxID string
+	request   *ExecRequest // nil if another call started the command
+	streams   ExecStreams
+	cancel    context.CancelCauseFunc
+
+	ready    bool // a connection has got as far as the command
+	started  bool
+	position ExecPosition // of the next output; without an ID if the command cannot be reattached
+	ticket   string
+	lost     int64
+	silence  time.Duration
+	overdue  *time.Timer // ends a command that does not get ready
+	sender   sender
+}
+
+// interruption marks an error that ended only a connection.
+type interruption struct{ error }
+
+// abort is the cause with which a session cancels itself.
+type abort struct{ error }
+
+func (c *Client) execOverSocket(ctx context.Context, r *ExecRequest, sandboxID string, from ExecPosition, s ExecStreams) (ExecExit, error) {
+	ctx, stop := c.limitTime(ctx)
+	defer stop()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	e := &execSession{client: c, sandboxID: sandboxID, request: r, streams: s, cancel: cancel, position: from, silence: firstSilence}
+	e.sender.changed.L = &e.sender.mu
+	defer e.sender.update(func() { e.sender.closed = true })
+	limit := reattachTime
+	if r != nil {
+		if len(r.Stdin) > 0 {
+			e.streams.Stdin, e.request = bytes.NewReader(r.Stdin), new(*r)
+			e.request.Stdin = nil
+		}
+		limit = cmp.Or(time.Duration(min(max(0, r.TimeoutMS), 1<<32))*time.Millisecond, time.Minute)
+	}
+	e.overdue = time.AfterFunc(limit+startSlack, func() {
+		cancel(abort{fault.New(fault.DeadlineExceeded, "sandbox %s did not respond within %s", sandboxID, limit)})
+	})
+	defer e.overdue.Stop()
+	exit, err := e.run(ctx)
+	if err == nil && e.lost > 0 {
+		err = publicError(fault.New(fault.OutputLost, "%d bytes of the command's output were dropped while the client was disconnected; it exited with status %d", e.lost, exit.Code))
+	}
+	return exit, err
+}
+
+// run connects until the command ends, or reconnecting is pointless.
+func (e *execSession) run(ctx context.Context) (ExecExit, error) {
+	var failedAt time.Time // of the first failure since the last connection
+	for delays := backoff.New(25*time.Millisecond, time.Second); ; {
+		ticket := e.ticket
+		exit, err := e.connect(ctx)
+		cut, interrupted := errors.AsType[interruption](err)
+		switch {
+		case err != nil && ctx.Err() != nil:
+			return exit, canceled(ctx)
+		case !interrupted:
+			return exit, err
+		case failedAt.IsZero(), e.ticket != ticket:
+			failedAt = time.Now()
+			delays.Reset()
+		}
+		if errors.Is(cut.error, wsstream.ErrSilent) {
+			e.silence = min(2*e.silence, streamSilence)
+		}
+		if time.Since(failedAt) >= e.patience(cut.error) {
+			return exit, cut.error
+		}
+		if e.streams.Reconnecting != nil {
+			e.streams.Reconnecting(cut.error)
+		}
+		if delays.Wait(ctx) != nil {
+			return exit, canceled(ctx)
+		}
+	}
+}
+
+// canceled returns the error of a session whose context has ended.
+func canceled(ctx context.Context) error {
+	if own, ok := errors.AsType[abort](context.Cause(ctx)); ok {
+		return publicError(own.error)
+	}
+	return callError(ctx, fault.Wrap(fault.PeerUnavailable, ctx.Err(), "the command's output stream was interrupted"))
+}
+
+// patience returns how long the session keeps trying after err.
+func (e *execSession) patience(err error) time.Duration {
+	switch {
+	case !e.ready:
+		return e.client.startPatience(err) // nothing has run yet
+	case e.position.CommandID == "":
+		return 0
+	}
+	return reattachTime
+}
+
+// connect serves one connection.
+func (e *execSession) connect(ctx context.Context) (ExecExit, error) {
+	q := query{"sandbox_id": {e.sandboxID}}.flag("reattach", !e.streams.DisableReattach)
+	if e.position.CommandID != "" {
+		q.set("command_id", e.position.CommandID).set("ticket", e.ticket).set("offset", strconv.FormatInt(e.position.Offset, 10))
+	}
+	if e.patience(errSlow) == 0 {
+		e.silence = streamSilence // there is no second attempt
+	}
+	conn, err := wsstream.Dial(ctx, e.client.caller, q.on("/cube/sandbox/exec"), e.silence)
+	switch {
+	case err == nil:
+	case errors.Is(err, wsstream.ErrNoUpgrade) && e.position.CommandID == "":
+		return ExecExit{}, errUsePlainExec
+	case fault.Of(err).Class.Retry: // also ErrNoUpgrade, since the next master may be newer
+		return ExecExit{}, interruption{publicError(err)}
+	default:
+		return ExecExit{}, callError(ctx, err)
+	}
+	conn.SetSilenceLimit(e.silence + firstSilence/2)
+	var once sync.Once
+	hangUp := func() {
+		once.Do(func() {
+			time.AfterFunc(hangUpTime, conn.Abort)
+			_ = conn.Send(StreamMessage{HangUp: true}) // otherwise the grace period ends the command
+		})
+	}
+	defer context.AfterFunc(ctx, func() {
+		if errors.Is(context.Cause(ctx), ErrDetach) {
+			conn.Abort()
+		} else {
+			hangUp()
+		}
+	})()
+	exit, err := e.receive(ctx, conn)
+	e.sender.update(func() { e.sender.conn = nil })
+	if _, interrupted := errors.AsType[interruption](err); interrupted || errors.Is(context.Cause(ctx), ErrDetach) {
+		conn.Abort()
+		return exit, err
+	}
+	hangUp()
+	// Closing with unread output would reset the connection, and could destroy the hang-up.
+	drain := func() {
+		for failed := error(nil); failed == nil; {
+			_, _, failed = conn.Receive()
+		}
+		conn.Abort()
+	}
+	if err == nil {
+		go drain()
+	} else {
+		drain()
+	}
+	return exit, err
+}
+
+// receive handles the messages of one connection.
+func (e *execSession) receive(ctx context.Context, conn *wsstream.Conn) (ExecExit, error) {
+	stdout, stderr := cmp.Or(e.streams.Stdout, io.Discard), cmp.Or(e.streams.Stderr, io.Discard)
+	// A master that has lost its database may send nothing but keepalives. So may one that waits for a move.
+	waiting := time.Now()
+	slow := time.AfterFunc(e.silence, conn.Abort)
+	if e.patience(errSlow) == 0 {
+		slow.Stop()
+	}
+	for first := true; ; first = false {
+		channel, data, m, err := receive(conn)
+		switch slow.Stop(); {
+		case err != nil && first && time.Since(waiting) >= e.silence:
+			return ExecExit{}, interruption{errSlow}
+		case err != nil:
+			return ExecExit{}, interruption{publicError(fault.Wrap(fault.PeerUnavailable, err, "the command's output stream was interrupted"))}
+		case ctx.Err() != nil:
+			return ExecExit{}, ctx.Err()
+		case m.Error != nil:
+			if err = detailError(m.Error); !e.started {
+				err = refusal(m.Error)
+			}
+			if m.Reconnect {
+				err = interruption{err}
+			}
+			return ExecExit{}, err
+		case m.Exit != nil:
+			return *m.Exit, nil
+		case m.Ready != nil:
+			err = e.begin(conn, *m.Ready)
+		case m.PID != 0:
+			e.setStarted(m.PID)
+		case m.Ack != 0:
+			e.sender.update(func() { e.sender.acknowledge(m.Ack) })
+		case channel == wsstream.Output:
+			err = e.write(stdout, data)
+		case channel == wsstream.Stderr:
+			err = e.write(stderr, data)
+		}
+		if err != nil {
+			return ExecExit{}, err
+		}
+	}
+}
+
+// begin starts or continues the command on a new connection.
+func (e *execSession) begin(conn *wsstream.Conn, ready StreamReady) error {
+	e.overdue.Stop()
+	if ready.Offset < e.position.Offset || ready.PID == 0 && (e.started || e.request == nil) {
+		return publicError(fault.New(fault.CommandLost, "sandbox %s has an earlier state of the command", e.sandboxID))
+	}
+	first := !e.ready
+	e.lost += ready.Offset - e.position.Offset
+	e.ready, e.ticket, e.position = true, ready.Ticket, ExecPosition{ready.CommandID, ready.Offset}
+	if ready.CommandID == "" {
+		conn.SetSilenceLimit(streamSilence)
+	} else if e.streams.Attached != nil {
+		e.streams.Attached(e.position)
+	}
+	var start *StreamMessage
+	if ready.PID == 0 {
+		start = &StreamMessage{Start: e.request, Input: e.streams.Stdin != nil}
+	} else {
+		e.setStarted(ready.PID)
+	}
+	if !e.sender.attach(conn, ready, start, first) {
+		return publicError(fault.New(fault.CommandLost, "sandbox %s has an earlier state of the command's input", e.sandboxID))
+	}
+	if first && e.streams.Stdin != nil {
+		go func() {
+			if err := e.sender.read(e.streams.Stdin); err != nil {
+				e.cancel(abort{fault.Wrap(fault.PeerUnavailable, err, "read the command's input")})
+			}
+		}()
+	}
+	return nil
+}
+
+func (e *execSession) setStarted(pid uint32) {
+	if !e.started && e.streams.Started != nil {
+		e.streams.Started(pid)
+	}
+	e.started = true
+}
+
+func (e *execSession) write(w io.Writer, data []byte) error {
+	if _, err := w.Write(data); err != nil {
+		return err
+	}
+	if e.position.Offset += int64(len(data)); e.position.CommandID != "" {
+		e.sender.consumed(e.position.Offset)
+	}
+	return nil
+}

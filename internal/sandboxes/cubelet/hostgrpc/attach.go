@@ -1,0 +1,88 @@
+package hostgrpc
+
+import (
+	"context"
+	"errors"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+)
+
+// HandOff waits until ctx ends, and then ends the Attach calls, which would otherwise delay a restart.
+// Their clients attach again.
+func (s *Server) HandOff(ctx context.Context) error {
+	<-ctx.Done()
+	s.handOff()
+	return nil
+}
+
+// Attach relays a command whose state is in the guest.
+func (s *Server) Attach(stream hostpb.HostService_AttachServer) error {
+	ctx, cancel := context.WithCancel(stream.Context())
+	defer cancel()
+	defer context.AfterFunc(s.serving, cancel)()
+	err := s.attach(ctx, stream)
+	if err != nil && s.serving.Err() != nil {
+		err = fault.New(fault.HostUnreachable, "the cubelet is stopping")
+	}
+	return serve.GRPCError(err)
+}
+
+func (s *Server) attach(ctx context.Context, stream hostpb.HostService_AttachServer) error {
+	first, err := stream.Recv()
+	if err != nil {
+		return fault.Wrap(fault.Cancelled, err, "attach")
+	}
+	if first.GetAttach() == nil {
+		return fault.New(fault.InvalidInput, "attach: the first message must specify a sandbox")
+	}
+	i, err := s.c.FindRunning(first.GetAttach().GetSandboxId())
+	if err != nil {
+		return err
+	}
+	ctx, cancel := i.WithLifetime(ctx)
+	defer cancel()
+	limitHit := i.WatchLimits(ctx)
+	command, err := i.Guest().Attach(ctx, first.GetAttach())
+	if err != nil {
+		return i.Explain(err)
+	}
+	defer command.Close()
+	defer context.AfterFunc(ctx, command.Close)()
+	hungUp := make(chan struct{})
+	go sendToCommand(stream, command, hungUp) // ends with this call
+	for {
+		m, err := command.Receive()
+		if err != nil {
+			select {
+			case <-hungUp:
+				if errors.Is(err, fault.GuestUnreachable) {
+					return nil // the guest confirms by closing the connection
+				}
+			default:
+			}
+			return i.Explain(err)
+		}
+		if end := m.GetExited(); end != nil {
+			end.Error = limitHit()
+		}
+		if err := stream.Send(m); err != nil {
+			return fault.Wrap(fault.Cancelled, err, "attach")
+		}
+	}
+}
+
+// sendToCommand passes on the client's messages. Errors appear on the receiving side.
+func sendToCommand(stream hostpb.HostService_AttachServer, command *guestclient.Command, hungUp chan<- struct{}) {
+	for {
+		m, err := stream.Recv()
+		if m.GetHangUp() {
+			close(hungUp)
+		}
+		if err != nil || command.Send(m) != nil || m.GetHangUp() {
+			return
+		}
+	}
+}
