@@ -3708,6 +3708,22 @@ paths:
         default:
           $ref: "#/components/responses/Refusal"
       security: []
+  /ready:
+    get:
+      operationId: getReady
+      tags:
+        - health
+      summary: Readiness check. It fails while this master cannot reach the database, and once it has begun to stop.
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ReadyResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security: []
 components:
   schemas:
     ActivityRequest:
@@ -6622,6 +6638,13 @@ components:
         no_file:
           type: integer
           format: int64
+    ReadyResponse:
+      type: object
+      properties:
+        status:
+          type: string
+      required:
+        - status
     RecoverRequest:
       type: object
       properties:

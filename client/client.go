@@ -6,8 +6,9 @@
 //	created, err := c.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: "python"})
 //
 // A call that the server rejects, or that cannot reach the server, returns an
-// [*Error]. The client does not retry calls and has no overall timeout; use the
-// context to bound a call. To retry a create safely, set its RequestID.
+// [*Error]. The client retries the calls that are safe to repeat while a master
+// restarts or fails over; see [WithRetryTime]. It has no overall timeout, so use
+// the context to bound a call. To repeat a create yourself, set its RequestID.
 //
 // The request and response types mirror the JSON of the API. A host is called a
 // node in some field names. Times are RFC 3339 strings in UTC. Wherever a call
@@ -42,6 +43,7 @@ type Client struct {
 func New(address, apiKey string, options ...Option) *Client {
 	c := &Client{caller: apicall.Caller{
 		Base: strings.TrimRight(address, "/"), Header: "X-API-KEY", Secret: apiKey, Peer: "master", HTTP: apicall.NewHTTPClient(nil),
+		RetryTime: defaultRetryTime,
 	}}
 	return c.With(options...)
 }
@@ -111,7 +113,7 @@ func (c *Client) Metrics(ctx context.Context, w io.Writer) error {
 
 // call sends in as JSON and decodes the response into out. Either may be nil.
 func (c *Client) call(ctx context.Context, method, path string, in, out any) error {
-	return callError(ctx, c.caller.Call(ctx, method, path, in, out))
+	return callError(ctx, c.callerFor(method, path, in).Call(ctx, method, path, in, out))
 }
 
 // callFor is call for a response of type T.
@@ -124,7 +126,7 @@ func callFor[T any](ctx context.Context, c *Client, method, path string, in any)
 // download copies the response body of a GET request to w. what names the
 // content in an error.
 func (c *Client) download(ctx context.Context, path, what string, w io.Writer) error {
-	resp, err := c.caller.Do(ctx, http.MethodGet, path, nil, "")
+	resp, err := c.callerFor(http.MethodGet, path, nil).Open(ctx, path)
 	if err != nil {
 		return callError(ctx, err)
 	}

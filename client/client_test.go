@@ -78,7 +78,7 @@ func TestErrorsOfTheClient(t *testing.T) {
 		code   string
 		status int
 	}{"http://127.0.0.1:1": {"peer_unavailable", 0}, gateway: {"peer_unavailable", http.StatusBadGateway}, "::": {"invalid_input", 0}} {
-		if e := asError(t, client.New(address, "key").Health(t.Context())); e.Code != want.code || e.HTTPStatus != want.status || e.Remedy == "" {
+		if e := asError(t, client.New(address, "key", client.WithRetryTime(0)).Health(t.Context())); e.Code != want.code || e.HTTPStatus != want.status || e.Remedy == "" {
 			t.Errorf("%s: got %+v with status %d", address, e.ErrorDetail, e.HTTPStatus)
 		}
 	}

@@ -59,7 +59,7 @@ func (c *Client) ReadArchive(ctx context.Context, sandboxID, path string, w io.W
 }
 
 func (c *Client) open(ctx context.Context, path string, params query) (*FileDownload, error) {
-	resp, err := c.caller.Do(ctx, http.MethodGet, params.on(filesPath), nil, "") //nolint:bodyclose // FileDownload.Close closes it
+	resp, err := c.callerFor(http.MethodGet, filesPath, nil).Open(ctx, params.on(filesPath)) //nolint:bodyclose // FileDownload.Close closes it
 	if err != nil {
 		return nil, callError(ctx, err)
 	}
@@ -96,6 +96,8 @@ type FileResponse struct {
 
 // WriteFile writes the content of r to a file in a sandbox, creating its parent
 // directories if necessary. It returns the number of bytes written.
+//
+// A failed upload is retried if r is an [io.Seeker], or if at most 4 MiB of it were read.
 func (c *Client) WriteFile(ctx context.Context, sandboxID, path string, r io.Reader) (int64, error) {
 	resp, err := c.WriteFileWithOptions(ctx, sandboxID, path, r, FileOptions{})
 	return resp.WrittenBytes, err
@@ -108,7 +110,7 @@ func (c *Client) WriteFileWithOptions(ctx context.Context, sandboxID, path strin
 		params.set("mode", strconv.FormatUint(uint64(o.Mode.Perm()), 8))
 	}
 	var resp FileResponse
-	err := c.caller.Send(ctx, http.MethodPut, params.on(filesPath), r, "application/octet-stream", &resp)
+	err := c.callerFor(http.MethodPut, filesPath, nil).Send(ctx, http.MethodPut, params.on(filesPath), r, "application/octet-stream", &resp)
 	return resp, callError(ctx, err)
 }
 
@@ -116,5 +118,5 @@ func (c *Client) WriteFileWithOptions(ctx context.Context, sandboxID, path strin
 // creating the directory if necessary.
 func (c *Client) WriteArchive(ctx context.Context, sandboxID, path string, r io.Reader) error {
 	params := c.fileQuery(sandboxID, path).set("archive", "true")
-	return callError(ctx, c.caller.Send(ctx, http.MethodPut, params.on(filesPath), r, "application/x-tar", nil))
+	return callError(ctx, c.callerFor(http.MethodPut, filesPath, nil).Send(ctx, http.MethodPut, params.on(filesPath), r, "application/x-tar", nil))
 }

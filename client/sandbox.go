@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/http"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 // Values of [Sandbox.Status].
@@ -165,7 +167,7 @@ type SandboxDeleteRequest struct {
 // sandbox no longer counts against the quota, and stays TERMINATING, with its
 // volumes, until its host confirms or is removed.
 func (c *Client) DeleteSandbox(ctx context.Context, id string) error {
-	return c.call(ctx, http.MethodDelete, "/cube/sandbox", SandboxDeleteRequest{SandboxID: id}, nil)
+	return c.remove(ctx, "/cube/sandbox", SandboxDeleteRequest{SandboxID: id}, fault.SandboxNotFound)
 }
 
 // SandboxRevokeRequest revokes the request ID of a create.

@@ -9,7 +9,7 @@ import (
 // SandboxCreateRequest creates a sandbox from a template or a snapshot.
 type SandboxCreateRequest struct {
 	// RequestID is an idempotency key. Repeating it returns the same sandbox until
-	// that sandbox terminates.
+	// that sandbox terminates. If it is empty, a client that retries generates one.
 	RequestID    string `json:"requestID"`
 	TemplateID   string `json:"template_id,omitempty"`
 	Namespace    string `json:"namespace,omitempty"`     // key for fair queuing, unless the X-Caller header is set
@@ -108,6 +108,7 @@ type SpreadConstraint struct {
 
 // CreateSandbox creates a sandbox and waits until it is ready for use.
 func (c *Client) CreateSandbox(ctx context.Context, r SandboxCreateRequest) (SandboxResponse, error) {
+	r.RequestID = c.idempotencyKey(r.RequestID)
 	return callFor[SandboxResponse](ctx, c, http.MethodPost, "/cube/sandbox", r)
 }
 
@@ -162,6 +163,7 @@ func (r BatchResult) Err() error {
 // CreateSandboxes creates a batch of sandboxes. It returns an error if it created
 // none. With [BatchBestEffort], check [BatchResult.Err] of each result.
 func (c *Client) CreateSandboxes(ctx context.Context, r SandboxBatchRequest) (SandboxBatchResponse, error) {
+	r.RequestID = c.idempotencyKey(r.RequestID)
 	return callFor[SandboxBatchResponse](ctx, c, http.MethodPost, "/cube/sandbox/batch", r)
 }
 

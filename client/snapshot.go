@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"net/http"
+
+	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 // Snapshot is the saved state of a sandbox, stored on that sandbox's host.
@@ -41,6 +43,7 @@ type SnapshotResponse struct {
 // CreateSnapshot saves the state of a sandbox, which keeps running. It returns
 // when the snapshot is ready.
 func (c *Client) CreateSnapshot(ctx context.Context, r SnapshotRequest) (*Snapshot, error) {
+	r.RequestID = c.idempotencyKey(r.RequestID)
 	resp, err := callFor[SnapshotResponse](ctx, c, http.MethodPost, "/cube/sandbox/snapshot", r)
 	return resp.Snapshot, err
 }
@@ -92,7 +95,7 @@ type SnapshotDeleteRequest struct {
 // DeleteSnapshot deletes a snapshot. Sandboxes created from it are not affected.
 // An unreachable host removes the data later.
 func (c *Client) DeleteSnapshot(ctx context.Context, id string) error {
-	return c.call(ctx, http.MethodDelete, "/cube/snapshot", SnapshotDeleteRequest{SnapshotID: id}, nil)
+	return c.remove(ctx, "/cube/snapshot", SnapshotDeleteRequest{SnapshotID: id}, fault.SnapshotNotFound)
 }
 
 // RollbackRequest restores a sandbox to one of its own snapshots.
@@ -119,6 +122,7 @@ type CloneRequest struct {
 
 // CloneSandbox creates sandboxes from the current state of another.
 func (c *Client) CloneSandbox(ctx context.Context, r CloneRequest) (SandboxBatchResponse, error) {
+	r.RequestID = c.idempotencyKey(r.RequestID)
 	return callFor[SandboxBatchResponse](ctx, c, http.MethodPost, "/cube/sandbox/clone", r)
 }
 

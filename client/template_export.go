@@ -13,7 +13,7 @@ import (
 // template's alias or ID, and "latest".
 func (c *Client) ExportTemplate(ctx context.Context, template, name string) (archive io.ReadCloser, size int64, err error) {
 	path := query{}.set("name", name).on("/cube/template/" + url.PathEscape(template) + "/export")
-	resp, err := c.caller.Do(ctx, http.MethodGet, path, nil, "") //nolint:bodyclose // the caller closes it
+	resp, err := c.callerFor(http.MethodGet, path, nil).Open(ctx, path) //nolint:bodyclose // the caller closes it
 	if err != nil {
 		return nil, 0, callError(ctx, err)
 	}

@@ -24,7 +24,9 @@ func (m *Master) Quicken(outboxPoll time.Duration) {
 	m.cleaner.DeleteRetryAfter = time.Second
 	m.create.CloneSnapshotTTL = time.Hour
 	m.create.Heartbeat = 100 * time.Millisecond
+	m.create.HostWait = 200 * time.Millisecond
 	m.create.LostAfter = 6 * time.Second
+	m.distributor.OutageWait = 0
 	m.distributor.PeerWait = 100 * time.Millisecond
 	m.distributor.TrialCapacityWait = 200 * time.Millisecond
 	m.gc.Interval = 50 * time.Millisecond
@@ -235,3 +237,12 @@ func (m *Master) CreatesInFlight() int {
 
 // StartedLongAgo makes a master take an old heartbeat as a host's silence, and not as its own outage.
 func (m *Master) StartedLongAgo() { m.hosts.Uptime.Started = time.Now().Add(-time.Hour) }
+
+// HostWait sets how long a create waits for a host that is about to report.
+func (m *Master) HostWait(d time.Duration) { m.create.HostWait = d }
+
+// LoseCreatesAfter sets the silence after which the sweep ends a create.
+func (m *Master) LoseCreatesAfter(d time.Duration) { m.create.LostAfter = d }
+
+// OutageWait sets how long a distribution waits out an outage.
+func (m *Master) OutageWait(d time.Duration) { m.distributor.OutageWait = d }

@@ -25,6 +25,8 @@ import (
 func (m *Master) routes(c config.Config, center *url.URL, metrics http.Handler) []httpapi.Route {
 	own := httpapi.Tagged("health",
 		httpapi.Public.Route("GET", roleapi.PathMasterHealth, "Liveness check.", httpapi.NoBody(serveHealth)),
+		httpapi.Public.Route("GET", roleapi.PathReady, "Readiness check. It fails while this master cannot reach the database, and once it has begun to stop.",
+			httpapi.Handler{Serve: m.readiness.ServeHTTP, Out: openapi.JSON(serve.ReadyResponse{})}),
 		httpapi.Public.Route("GET", roleapi.PathMetrics, "Metrics in the Prometheus text format.", httpapi.Handler{Serve: metrics.ServeHTTP, Out: openapi.Bytes("text/plain")}),
 		httpapi.Public.Route("GET", roleapi.PathOpenAPI, "This document.", httpapi.Handler{Out: openapi.Bytes("application/yaml")}),
 	)

@@ -8,6 +8,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -51,6 +52,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -68,11 +70,14 @@ type Deps struct {
 	Progress templates.ProgressCache
 	TLS      *mtls.Keyring // nil: plain text
 	Keys     *keyring.Ring // nil: the configured encryption keys
+	// Readiness serves the readiness route. If nil, the master is always ready.
+	Readiness *serve.Readiness
 }
 
 // Master is the control plane. Create one with New.
 type Master struct {
 	handler   http.Handler
+	readiness *serve.Readiness
 	failpoint func(name string) error
 	progress  io.Closer // nil unless the master opened the progress cache itself
 
@@ -117,7 +122,7 @@ type Master struct {
 // New returns a master. It reads the scheduler's rules file and does no other I/O. Each component is
 // created after those that it depends on.
 func New(d Deps) (m *Master, err error) {
-	m = &Master{failpoint: fail.Point}
+	m = &Master{failpoint: fail.Point, readiness: cmp.Or(d.Readiness, &serve.Readiness{})}
 	c := d.Config
 	failpoint := func(name string) error { return m.failpoint(name) } // tests replace m.failpoint after New
 	center := roleapi.NewCenterClient(c.Master.TemplateCenterAddr, c.Auth.CallbackToken.Reveal()).WithTLS(d.TLS.ClientTLS())

@@ -154,7 +154,7 @@ func newRig(t *testing.T, dsn string, change ...func(*config.Config)) *rig {
 	r.cfg = c
 	r.db = r.open()
 	r.center.db = r.db
-	r.api = client.New(r.front.URL, apiKey)
+	r.api = client.New(r.front.URL, apiKey, client.WithRetryTime(0)) // tests see each failure
 	return r
 }
 

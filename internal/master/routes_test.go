@@ -63,6 +63,7 @@ var contract = []string{
 	"GET /internal/scheduler/config apiKey",
 	"GET /metrics open",
 	"GET /notify/health open",
+	"GET /ready open",
 	"GET /openapi.yaml open",
 	"POST /cube/sandbox apiKey",
 	"GET /cube/sandbox/exec apiKey",

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -68,7 +69,7 @@ func TestInvalidResponseIsPeerUnavailable(t *testing.T) {
 		"no response":        func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
 	} {
 		url, _ := recordingServer(t, h)
-		if _, err := client.New(url, "k").ListTemplates(t.Context(), client.TemplateQuery{}); fault.Of(err) != fault.PeerUnavailable {
+		if _, err := client.New(url, "k", client.WithRetryTime(time.Millisecond)).ListTemplates(t.Context(), client.TemplateQuery{}); fault.Of(err) != fault.PeerUnavailable {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

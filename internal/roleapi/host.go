@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/platform/apicall"
@@ -184,12 +185,17 @@ type WarmTemplate struct {
 	MilliCPU int64 `json:"milli_cpu,omitempty"`
 }
 
+// failoverTime lets a call reach another master. Longer outages are left to the caller's own retries.
+const failoverTime = 500 * time.Millisecond
+
 // HostClient is a cubelet's client of the master.
 type HostClient struct{ apicall.Caller }
 
 // NewHostClient returns a client of the master at base.
 func NewHostClient(base, token string) *HostClient {
-	return &HostClient{newCaller(base, HeaderHostToken, token, "master")}
+	c := newCaller(base, HeaderHostToken, token, "master")
+	c.RetryTime = failoverTime
+	return &HostClient{c}
 }
 
 // Register registers the host.
@@ -214,7 +220,7 @@ func (c *HostClient) Report(ctx context.Context, id host.ID, r HostStatusRequest
 // Exchange is like Report, but also returns the host's desired settings.
 func (c *HostClient) Exchange(ctx context.Context, id host.ID, r HostStatusRequest) (HostStatusAnswer, error) {
 	var resp HostStatusAnswer
-	err := c.Call(ctx, http.MethodPost, hostPath(PathHostStatus, string(id)), r, &resp)
+	err := c.Repeating(apicall.OnFailover).Call(ctx, http.MethodPost, hostPath(PathHostStatus, string(id)), r, &resp)
 	return resp, err
 }
 

@@ -103,6 +103,7 @@ const (
 	PathHostIsolation    = "/internal/meta/nodes/{node_id}/isolation" // PUT cordons, DELETE uncordons
 	PathSchedulerConfig  = "/internal/scheduler/config"
 	PathMasterHealth     = "/notify/health"
+	PathReady            = "/ready" // served by every role
 	PathMetrics          = "/metrics"
 	PathOpenAPI          = "/openapi.yaml" // served by every HTTP API
 )

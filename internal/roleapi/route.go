@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/platform/apicall"
 )
 
 // Paths that proxies call on the master, authenticated by the host token.
@@ -55,7 +56,7 @@ type RouteAnswer struct {
 // RouteEvents lists the sandboxes whose routes may have changed.
 type RouteEvents struct {
 	client.Envelope
-	Feed string `json:"feed"` // identifies the sequence that Next belongs to
+	Feed string `json:"feed"` // opaque; with Next, the position for the next request
 	Next int64  `json:"next"`
 	// Reset means that events were missed, so any route may have changed.
 	Reset      bool     `json:"reset,omitempty"`
@@ -70,7 +71,7 @@ type WakeRequest struct {
 // Route returns the route of a sandbox, even a terminated one. An unknown ID is fault.SandboxNotFound.
 func (c *HostClient) Route(ctx context.Context, id string) (Route, error) {
 	var resp RouteAnswer
-	if err := c.Call(ctx, http.MethodGet, PathRoute+"?sandbox_id="+url.QueryEscape(id), nil, &resp); err != nil || resp.Route == nil {
+	if err := c.Repeating(apicall.OnFailover).Call(ctx, http.MethodGet, PathRoute+"?sandbox_id="+url.QueryEscape(id), nil, &resp); err != nil || resp.Route == nil {
 		return Route{}, err
 	}
 	return *resp.Route, nil
@@ -80,14 +81,14 @@ func (c *HostClient) Route(ctx context.Context, id string) (Route, error) {
 // new subscription.
 func (c *HostClient) RouteEvents(ctx context.Context, feed string, after int64, wait time.Duration) (RouteEvents, error) {
 	var resp RouteEvents
-	err := c.Call(ctx, http.MethodGet, fmt.Sprintf("%s?feed=%s&after=%d&wait=%d", PathRouteEvents, url.QueryEscape(feed), after, int(wait.Seconds())), nil, &resp)
+	err := c.Repeating(apicall.OnFailover).Call(ctx, http.MethodGet, fmt.Sprintf("%s?feed=%s&after=%d&wait=%d", PathRouteEvents, url.QueryEscape(feed), after, int(wait.Seconds())), nil, &resp)
 	return resp, err
 }
 
 // Wake resumes a paused sandbox that has auto-resume enabled, and returns its route.
 func (c *HostClient) Wake(ctx context.Context, id string) (Route, error) {
 	var resp RouteAnswer
-	if err := c.Call(ctx, http.MethodPost, PathRouteWake, WakeRequest{SandboxID: id}, &resp); err != nil || resp.Route == nil {
+	if err := c.Repeating(apicall.OnFailover).Call(ctx, http.MethodPost, PathRouteWake, WakeRequest{SandboxID: id}, &resp); err != nil || resp.Route == nil {
 		return Route{}, err
 	}
 	return *resp.Route, nil
@@ -97,7 +98,7 @@ func (c *HostClient) Wake(ctx context.Context, id string) (Route, error) {
 // the caller who presented apiKey. A wrong key is fault.Unauthenticated, and a
 // read-only key is fault.PermissionDenied.
 func (c *HostClient) GuestToken(ctx context.Context, id, apiKey string) (string, error) {
-	user := c.Caller
+	user := c.Repeating(apicall.OnFailover)
 	user.Header, user.Secret = HeaderAPIKey, apiKey
 	user.Prepare = func(r *http.Request) {
 		Propagate(r)
@@ -129,5 +130,5 @@ type Seen struct {
 
 // Activity reports recently used sandboxes.
 func (c *HostClient) Activity(ctx context.Context, r ActivityRequest) error {
-	return c.Call(ctx, http.MethodPost, PathSandboxActivity, r, nil)
+	return c.Repeating(apicall.OnFailover).Call(ctx, http.MethodPost, PathSandboxActivity, r, nil)
 }

@@ -61,10 +61,16 @@ func connectSQLite(path string) (dialect, pools, error) {
 	return sqliteDialect, pools{db: db, attempts: db}, nil
 }
 
-// sessionIdleTimeout is how long the server keeps the transaction of a frozen or disconnected process. A
-// fenced write locks the lease row, so MySQL's default of 8 hours would block renewal and takeover for that
-// long.
-const sessionIdleTimeout = 30 * time.Second
+// These limit how long the server keeps the locks of a frozen or disconnected process, which is 8 hours by
+// default. A session of that process may still be waiting for a lock, and then holds it for as long again.
+const (
+	sessionIdleTimeout = 20 * time.Second
+	rowLockWait        = 8 * time.Second
+	// transactionIdleTimeout is for Options.Replica. MySQL has no such limit.
+	transactionIdleTimeout = 5 * time.Second
+)
+
+func seconds(d time.Duration) string { return strconv.Itoa(int(d.Seconds())) }
 
 const (
 	connLifetime = 30 * time.Minute
@@ -100,9 +106,13 @@ func connectMySQL(source string, o Options) (dialect, pools, error) {
 	c.Timeout = cmp.Or(c.Timeout, dialTimeout)
 	c.ReadTimeout = cmp.Or(c.ReadTimeout, queryTimeout)
 	c.WriteTimeout = cmp.Or(c.WriteTimeout, queryTimeout)
-	locking, errLocking := mysql.NewConnector(c.Clone())
-	if c.Params["wait_timeout"] == "" {
-		c.Params["wait_timeout"] = strconv.Itoa(int(sessionIdleTimeout.Seconds()))
+	// A DSN's own wait_timeout is how long a transaction may be idle.
+	limitTransactions := o.Replica && c.Params["wait_timeout"] == "" && c.Params["idle_transaction_timeout"] == ""
+	forLocks := c.Clone()
+	forLocks.Params["wait_timeout"] = seconds(sessionIdleTimeout) // watchLock keeps the session from being idle
+	locking, errLocking := mysql.NewConnector(forLocks)
+	for name, d := range map[string]time.Duration{"wait_timeout": sessionIdleTimeout, "net_write_timeout": sessionIdleTimeout, "innodb_lock_wait_timeout": rowLockWait} {
+		c.Params[name] = cmp.Or(c.Params[name], seconds(d))
 	}
 	inner, err := mysql.NewConnector(c.Clone())
 	c.Params["innodb_lock_wait_timeout"] = "1" // MySQL's minimum
@@ -111,14 +121,14 @@ func connectMySQL(source string, o Options) (dialect, pools, error) {
 	if errors.Join(err, errLocking, errFailFast) != nil {
 		return dialect{}, pools{}, badDSN("rejected by the database driver")
 	}
-	db, attempts := sql.OpenDB(connector{inner}), sql.OpenDB(cachingConnector{connector{failFast}})
+	db, attempts := sql.OpenDB(connector{inner, limitTransactions}), sql.OpenDB(cachingConnector{connector{failFast, limitTransactions}})
 	db.SetConnMaxIdleTime(sessionIdleTimeout / 2)
 	attempts.SetConnMaxIdleTime(sessionIdleTimeout / 2)
 	attempts.SetConnMaxLifetime(connLifetime)
 	attempts.SetMaxOpenConns(attemptConns)
 	// A lock pins its connection while it is held. Locks get their own pool so that they cannot starve
 	// writers.
-	return mysqlDialect, pools{db: db, attempts: attempts, locks: sql.OpenDB(connector{locking}), scope: c.DBName + "."}, nil
+	return mysqlDialect, pools{db: db, attempts: attempts, locks: sql.OpenDB(connector{Connector: locking}), scope: c.DBName + "."}, nil
 }
 
 // connector configures each new MySQL session.
@@ -128,17 +138,21 @@ func connectMySQL(source string, o Options) (dialect, pools, error) {
 // the variable differently.
 //
 // It also forces strict mode. Otherwise a multi-row INSERT would store the NULL of a stale Fence as 0.
-type connector struct{ driver.Connector }
+type connector struct {
+	driver.Connector
+	limitTransactions bool // set transactionIdleTimeout
+}
 
 func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	conn, err := c.Connector.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, set := range []string{
-		"SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
-		"SET SESSION sql_mode = CONCAT(@@sql_mode, ',STRICT_TRANS_TABLES')",
-	} {
+	variables := "SET SESSION sql_mode = CONCAT(@@sql_mode, ',STRICT_TRANS_TABLES')"
+	if c.limitTransactions { // MySQL takes this for a comment
+		variables += " /*M!100300 , idle_transaction_timeout = " + seconds(transactionIdleTimeout) + " */"
+	}
+	for _, set := range []string{"SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED", variables} {
 		if _, err := conn.(driver.ExecerContext).ExecContext(ctx, set, nil); err != nil {
 			return nil, errors.Join(err, conn.Close())
 		}

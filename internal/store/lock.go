@@ -44,8 +44,8 @@ func (s *Store) WithLock(ctx context.Context, name string, wait time.Duration, f
 }
 
 const (
-	lockWait          = 10 * time.Second // for one GET_LOCK call; well below queryTimeout
-	lockCheckInterval = 5 * time.Second  // between checks that a lock is still held
+	lockWait          = 3 * time.Second // for one GET_LOCK call, which the server continues for a dead caller
+	lockCheckInterval = 5 * time.Second // between checks that a lock is still held
 )
 
 // Each lock that is held or awaited uses one server connection. A small pool is enough, because a holder
@@ -54,7 +54,7 @@ const (
 	maxLocks  = 24
 	idleLocks = 4
 
-	lockIdleTime = time.Minute
+	lockIdleTime = sessionIdleTimeout / 2
 )
 
 // lockConn returns a connection for one lock. If the pool stays exhausted for longer than wait, it fails as

@@ -39,6 +39,9 @@ type Options struct {
 	Password       config.Secret
 	CAFile         string
 	MaxConnections int
+	// Replica makes MariaDB end this process's idle transactions within seconds, because other
+	// processes may need their rows to serve requests.
+	Replica bool
 }
 
 // Store is an open database. It is safe for concurrent use.
@@ -99,6 +102,19 @@ func (s *Store) Ping(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	if err := s.db.PingContext(ctx); err != nil {
+		return fault.Wrap(fault.StoreUnavailable, err, "database")
+	}
+	return nil
+}
+
+// Reachable is Ping for a readiness check. It avoids the pool of transactions, whose exhaustion under load
+// would make all replicas unready at once.
+func (s *Store) Reachable(ctx context.Context) error {
+	pool := cmp.Or(s.locks, s.db)
+	if stats := pool.Stats(); stats.InUse == stats.MaxOpenConnections {
+		return nil // the holders of locks check their connections, and drop those that fail
+	}
+	if err := pool.PingContext(ctx); err != nil {
 		return fault.Wrap(fault.StoreUnavailable, err, "database")
 	}
 	return nil

@@ -179,12 +179,17 @@ func TestDrainThatFailsLeavesSandboxesRunning(t *testing.T) {
 
 	c.S3.Partition()
 	blockedBy("store_unavailable")
+	if log := c.Must("audit"); strings.Contains(log, "sandbox.pause") {
+		t.Errorf("a move that could not succeed paused the sandbox:\n%s", log)
+	}
+	c.S3.Heal()
 
 	// A user's pause overrides the drain's duty to resume.
+	c.Master.Start("PADDOCK_FAILPOINTS=master.durable.after_upload=hang")
 	c.Must("host", "drain", home.ID, "--move")
 	await("a move", func(s client.Sandbox) bool { return s.Moving })
 	c.Must("sandbox", "pause", id)
-	c.S3.Heal()
+	c.Master.Start()
 	c.Must("host", "drain", home.ID, "--move", "--wait", "--timeout", "4m")
 	await("a paused sandbox on the other host", func(s client.Sandbox) bool { return s.Status == client.SandboxPaused && s.HostID != home.ID })
 	c.Must("sandbox", "resume", id)

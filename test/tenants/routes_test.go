@@ -36,6 +36,7 @@ const (
 var masterRoutes = map[string]probe{
 	"GET /metrics":       {public, ""},
 	"GET /notify/health": {public, ""},
+	"GET /ready":         {public, ""},
 	"GET /openapi.yaml":  {public, ""},
 
 	"GET /cube/route":                                     {tokenOnly, sandboxQuery},

@@ -40,6 +40,8 @@ type Deps struct {
 	Log     *slog.Logger
 	Metrics prometheus.Registerer
 	TLS     *mtls.Keyring // nil: plain text
+	// RetryTime is how long calls to the master are retried; see client.WithRetryTime.
+	RetryTime time.Duration
 }
 
 type server struct {
@@ -47,6 +49,7 @@ type server struct {
 	log     *slog.Logger
 	master  string
 	http    *http.Client
+	retry   client.Option
 	samples sampleCache
 	tokens  volumeTokens
 	volumes volumeLocks
@@ -68,7 +71,7 @@ func New(d Deps) (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &server{cfg: d.Config.E2B, log: d.Log, master: d.Config.Master.Addr, http: apicall.NewHTTPClient(d.TLS.ClientTLS()), tokens: tokens}
+	s := &server{cfg: d.Config.E2B, log: d.Log, master: d.Config.Master.Addr, http: apicall.NewHTTPClient(d.TLS.ClientTLS()), retry: client.WithRetryTime(d.RetryTime), tokens: tokens}
 	mux, paths := http.NewServeMux(), http.NewServeMux()
 	allowed := map[string][]string{}
 	for _, route := range routes {
@@ -114,7 +117,7 @@ func (s *server) handler(do func(*call) error) http.HandlerFunc {
 // volumes by name, and delete what they list.
 func (c *call) useKey(key string) {
 	c.key = key
-	c.api = client.New(c.master, key, client.WithHTTPClient(c.http), client.WithTenant(client.OwnTenant), client.WithRequestHook(func(r *http.Request) {
+	c.api = client.New(c.master, key, client.WithHTTPClient(c.http), c.retry, client.WithTenant(client.OwnTenant), client.WithRequestHook(func(r *http.Request) {
 		r.Header.Set("X-Request-Id", logs.RequestID(c.ctx))
 		// A connect or a resume may need no write, and must still fail for a read-only key.
 		if c.r.Method != http.MethodGet && c.r.Method != http.MethodHead {

@@ -57,5 +57,5 @@ func (svc *Service) listDirectory(r *http.Request) (*hostpb.ListDirectoryRespons
 		SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), After: q.Get("cursor"),
 		Limit: uint32(limit), // ParseLimit bounds it
 	})
-	return page, hostconn.Error(ctx, err, s.HostID)
+	return page, svc.Hosts.HintRetry(r.Context(), string(s.ID), hostconn.Error(ctx, err, s.HostID))
 }

@@ -16,11 +16,16 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
 func (svc *Service) serveRead(w http.ResponseWriter, r *http.Request) error {
+	return svc.Hosts.HintRetry(r.Context(), r.URL.Query().Get("sandbox_id"), svc.read(w, r))
+}
+
+func (svc *Service) read(w http.ResponseWriter, r *http.Request) error {
 	ctx, q := r.Context(), r.URL.Query()
 	if err := checkFileQuery(q); err != nil {
 		return err
@@ -98,7 +103,7 @@ func (svc *Service) serveWrite(r *http.Request) (resp client.FileResponse, err e
 	return client.FileResponse{
 		Envelope: httpapi.OK(r, ""), Path: cmp.Or(written.GetPath(), target.GetPath()),
 		WrittenBytes: written.GetWrittenBytes(), ModeSupported: written.GetModeSupported(),
-	}, err
+	}, svc.Hosts.HintRetry(r.Context(), target.GetSandboxId(), err)
 }
 
 func (svc *Service) write(ctx context.Context, target *hostpb.WriteFileTarget, data io.Reader) (*hostpb.WriteFileResponse, error) {
@@ -121,6 +126,9 @@ func (svc *Service) write(ctx context.Context, target *hostpb.WriteFileTarget, d
 		if err != nil {
 			return nil, fault.Wrap(fault.Cancelled, err, "upload of %s", target.GetPath())
 		}
+	}
+	if serve.MayBeAbandoned(ctx) {
+		panic(http.ErrAbortHandler) // it could overwrite a later write; a client that still waits repeats it
 	}
 	// The response carries the cause of a failed send.
 	resp, err := stream.CloseAndRecv()

@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -42,6 +43,7 @@ type changeFeed struct {
 	next   int64
 	events []sandbox.ID // the last has the number next-1
 	reset  int64        // events before this number are unknown
+	cursor feedCursor   // corresponds to next
 }
 
 func newFeed() *changeFeed {
@@ -49,19 +51,20 @@ func newFeed() *changeFeed {
 }
 
 // since returns the changes after a number. complete is false if some may be missing.
-func (f *changeFeed) since(after int64) (list []sandbox.ID, next int64, complete bool) {
+func (f *changeFeed) since(after int64) (list []sandbox.ID, next int64, cursor feedCursor, complete bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	first := f.next - int64(len(f.events))
 	if after < max(first, f.reset) || after > f.next {
-		return nil, f.next, false
+		return nil, f.next, f.cursor, false
 	}
-	return append(list, f.events[after-first:]...), f.next, true
+	return append(list, f.events[after-first:]...), f.next, f.cursor, true
 }
 
-func (f *changeFeed) add(list []sandbox.ID, all bool) {
+func (f *changeFeed) add(list []sandbox.ID, all bool, cursor feedCursor) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.cursor = cursor
 	f.events = append(f.events, list...)
 	f.next += int64(len(list))
 	if all {
@@ -112,7 +115,7 @@ func (svc *Service) pollChanges(ctx context.Context) error {
 			delete(f.seen, id)
 		}
 	}
-	f.add(fresh, idle || len(list) == feedPageSize || revoked != f.revoked)
+	f.add(fresh, idle || len(list) == feedPageSize || revoked != f.revoked, newCursor(now, revoked, list))
 	f.at, f.from, f.revoked = time.Now(), now, revoked
 	return nil
 }
@@ -130,21 +133,34 @@ func (svc *Service) serveRouteEvents(r *http.Request) (a roleapi.RouteEvents, er
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), min(feedMaxWait, time.Duration(wait)*time.Second+time.Millisecond))
 	defer cancel()
-	a = roleapi.RouteEvents{Envelope: httpapi.OK(r, ""), Feed: svc.feed.id, SandboxIDs: []string{}}
-	for {
-		if err := svc.pollChanges(context.WithoutCancel(r.Context())); err != nil {
+	ctx, stop := serve.UntilShutdown(ctx)
+	defer stop()
+	a = roleapi.RouteEvents{Envelope: httpapi.OK(r, ""), SandboxIDs: []string{}}
+	for a.Feed, a.Next = q.Get("feed"), after; ; {
+		if err := svc.advance(context.WithoutCancel(r.Context()), &a); err != nil {
 			return a, err
 		}
-		list, next, complete := svc.feed.since(after)
-		a.Next = next
-		if a.Reset = !complete || q.Get("feed") != svc.feed.id; a.Reset {
-			return a, nil
-		}
-		for _, id := range list {
-			a.SandboxIDs = append(a.SandboxIDs, string(id))
-		}
-		if len(list) > 0 || backoff.Sleep(ctx, feedPollInterval) != nil {
+		if a.Reset || len(a.SandboxIDs) > 0 || backoff.Sleep(ctx, feedPollInterval) != nil {
 			return a, nil
 		}
 	}
+}
+
+// advance moves the position of a to the end of this master's feed, and adds the changes in between.
+func (svc *Service) advance(ctx context.Context, a *roleapi.RouteEvents) error {
+	if err := svc.pollChanges(ctx); err != nil {
+		return err
+	}
+	feedID, from := parseFeedName(a.Feed)
+	list, next, cursor, complete := svc.feed.since(a.Next)
+	a.Feed, a.Next = cursor.name(svc.feed.id), next
+	if complete && feedID == svc.feed.id {
+		for _, id := range list {
+			a.SandboxIDs = append(a.SandboxIDs, string(id))
+		}
+		return nil
+	}
+	ids, complete, err := svc.changedSince(ctx, from)
+	a.SandboxIDs, a.Reset = append(a.SandboxIDs, ids...), !complete
+	return err
 }

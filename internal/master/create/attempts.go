@@ -269,7 +269,10 @@ func (svc *Service) callCreate(ctx context.Context, p *plan, f host.Record) (*ho
 	case ctx.Err() == nil && (bounded.Err() != nil || status.Code(err) == codes.DeadlineExceeded || errors.Is(serve.FromGRPC(err), fault.DeadlineExceeded)): // the host may see the deadline first
 		return nil, fault.Wrap(fault.HostUnreachable, err, "host %s did not create sandbox %s within %s", f.ID, p.row.ID, svc.hostTimeout(p))
 	}
-	return nil, hostconn.Error(ctx, err, f.ID)
+	if err = hostconn.Error(ctx, err, f.ID); errors.Is(err, fault.HostUnreachable) {
+		err = &disconnected{err, f.ID}
+	}
+	return nil, err
 }
 
 // hostTimeout bounds one host's attempt, leaving time to try another.

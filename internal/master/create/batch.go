@@ -60,7 +60,10 @@ func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 	}
 	var members []*member
 	if err == nil {
-		members, err = svc.createBatch(r.Context(), queue, &req)
+		err = svc.awaitingHosts(r.Context(), func() (err error) {
+			members, err = svc.createBatch(r.Context(), queue, &req)
+			return err
+		})
 		err = svc.explainRevoked(r.Context(), req.RequestID, err)
 	}
 	svc.observeCreate(start, err)

@@ -41,7 +41,10 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 		queue, err = queueOf(r, &req)
 	}
 	if err == nil {
-		s, f, created, err = svc.create(r.Context(), queue, req, 0)
+		err = svc.awaitingHosts(r.Context(), func() (err error) {
+			s, f, created, err = svc.create(r.Context(), queue, req, 0)
+			return err
+		})
 		err = svc.explainRevoked(r.Context(), req.RequestID, err)
 	}
 	svc.observeCreate(start, err)
@@ -258,7 +261,11 @@ func (svc *Service) abandonTx(ctx context.Context, tx *store.Tx, p *plan, cause 
 // size in place of the template's.
 func (svc *Service) CreateForBuild(ctx context.Context, req client.SandboxCreateRequest, writable int64) (sandbox.Sandbox, error) {
 	start := time.Now()
-	s, _, _, err := svc.create(ctx, cmp.Or(auth.PrincipalOf(ctx).TenantName, "default"), req, writable)
+	var s sandbox.Sandbox
+	err := svc.awaitingHosts(ctx, func() (err error) {
+		s, _, _, err = svc.create(ctx, cmp.Or(auth.PrincipalOf(ctx).TenantName, "default"), req, writable)
+		return err
+	})
 	svc.observeCreate(start, err)
 	return s, err
 }

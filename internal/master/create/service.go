@@ -51,6 +51,8 @@ type Service struct {
 	Config
 	Heartbeat        time.Duration // between heartbeats of a create in progress
 	LostAfter        time.Duration // a create without a heartbeat for this long is lost
+	TakeOverAfter    time.Duration // the same, if its request has been repeated
+	HostWait         time.Duration // for a host that is about to report
 	CloneSnapshotTTL time.Duration // of the snapshot of a clone whose master stopped
 
 	duration *prometheus.HistogramVec
@@ -61,8 +63,10 @@ type Service struct {
 func New(c Config) *Service {
 	svc := &Service{
 		Config:           c,
-		Heartbeat:        3 * time.Second,
+		Heartbeat:        time.Second,
+		TakeOverAfter:    5 * time.Second, // a master of 0.3.0 sends a heartbeat every 3 s
 		LostAfter:        15 * time.Second,
+		HostWait:         c.CreateTimeout / 3,
 		CloneSnapshotTTL: time.Hour,
 		duration:         prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "paddock_sandbox_create_seconds", Help: "Duration of creates by outcome.", Buckets: prometheus.ExponentialBuckets(0.005, 2, 14)}, []string{"outcome"}),
 		retries:          prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_create_retries_total", Help: "Create attempts that failed on a host, by failure class and retry verdict."}, []string{"class", "verdict"}),

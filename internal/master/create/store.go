@@ -152,7 +152,8 @@ func (p *plan) store(ctx context.Context, tx *store.Tx, guard deletion.Guard) (e
 	return audit.RecordCreate(ctx, tx, p.row)
 }
 
-// follow waits until the sandbox of an earlier attempt runs.
+// follow waits until the sandbox of an earlier attempt runs. If that attempt's master has stopped, follow
+// ends the sandbox without waiting for the sweep, so that the caller can start over.
 func (svc *Service) follow(ctx context.Context, id sandbox.ID) (sandbox.Sandbox, host.Record, error) {
 	for retry := backoff.New(masterdb.MinPollInterval, masterdb.MaxPollInterval); ; {
 		s, err := svc.DB.Sandbox(ctx, id)
@@ -161,6 +162,11 @@ func (svc *Service) follow(ctx context.Context, id sandbox.ID) (sandbox.Sandbox,
 		}
 		switch s.State {
 		case sandbox.Allocating, sandbox.Starting:
+			if now, ok := svc.Fleet.Now(); ok && now.Sub(s.ChangedAt) > svc.TakeOverAfter {
+				if err := svc.terminateAbandoned(ctx, id, svc.TakeOverAfter); err != nil {
+					return s, host.Record{}, err
+				}
+			}
 		case sandbox.Terminating, sandbox.Terminated:
 			return s, host.Record{}, fault.New(fault.SandboxNotFound, "sandbox %s of this request ended: %s", id, s.Reason)
 		default:

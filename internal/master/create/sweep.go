@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
@@ -27,20 +28,20 @@ func (svc *Service) sweepAbandoned(ctx context.Context) error {
 	})
 	errs := []error{err}
 	for _, s := range list {
-		errs = append(errs, svc.terminateAbandoned(ctx, s.ID))
+		errs = append(errs, svc.terminateAbandoned(ctx, s.ID, svc.LostAfter))
 	}
 	return errors.Join(errs...)
 }
 
-// terminateAbandoned terminates such a create, unless it has made progress in the meantime.
-func (svc *Service) terminateAbandoned(ctx context.Context, id sandbox.ID) error {
+// terminateAbandoned terminates such a create, unless it has made progress within the given time.
+func (svc *Service) terminateAbandoned(ctx context.Context, id sandbox.ID, lostAfter time.Duration) error {
 	lost := false
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		s, err := sandboxdb.GetSandbox(ctx, tx, id)
 		if err != nil {
 			return err
 		}
-		lost = (s.State == sandbox.Allocating || s.State == sandbox.Starting) && s.ChangedAt.Before(tx.Now.Add(-svc.LostAfter))
+		lost = (s.State == sandbox.Allocating || s.State == sandbox.Starting) && s.ChangedAt.Before(tx.Now.Add(-lostAfter))
 		verdict, err := svc.Lifecycle.Deletion.Check(ctx, tx, s.HostID)
 		if lost = lost && verdict.Reported; !lost {
 			return err

@@ -90,7 +90,7 @@ func (svc *Service) choose(ctx context.Context, sub subject, m move) (c placemen
 	c.Request = Requiring(r, needs)
 	svc.Fleet.Invalidate() // a fresh view costs little next to a transfer
 	if rules := svc.Placer.Rules.Load(); m.dryRun {
-		err = svc.Fits(ctx, c.Request)
+		c.Decision, err = svc.decide(ctx, c.Request)
 	} else if err = svc.Placer.Score(ctx, rules, &c.Request); err == nil {
 		c.Decision, c.At, err = svc.Placer.Choose(ctx, rules, c.Request)
 	}
@@ -102,11 +102,15 @@ func (svc *Service) choose(ctx context.Context, sub subject, m move) (c placemen
 
 // Fits returns why no host can take r, and reserves nothing.
 func (svc *Service) Fits(ctx context.Context, r scheduler.Request) error {
-	_, _, err := svc.Fleet.View(ctx)
-	if err == nil {
+	_, err := svc.decide(ctx, r)
+	return err
+}
+
+func (svc *Service) decide(ctx context.Context, r scheduler.Request) (d scheduler.Decision, err error) {
+	if _, _, err = svc.Fleet.View(ctx); err == nil {
 		svc.Fleet.WithView(func(v *scheduler.View, now time.Time) {
-			_, err = svc.Placer.Rules.Load().Scheduler.Decide(v, svc.Fleet.Ledger, r, now)
+			d, err = svc.Placer.Rules.Load().Scheduler.Decide(v, svc.Fleet.Ledger, r, now)
 		})
 	}
-	return err
+	return d, err
 }

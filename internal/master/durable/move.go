@@ -56,8 +56,11 @@ func (svc *Service) CheckMove(ctx context.Context, item client.HostItem) error {
 			return fault.New(fault.Unsupported, "%s uses driver %s, which cannot move memory from host %s", sub.Object, driver, f.ID)
 		}
 	}
-	_, err = svc.choose(ctx, sub, move{Options: Options{Run: runs}, dryRun: true})
-	return err
+	c, err := svc.choose(ctx, sub, move{Options: Options{Run: runs}, dryRun: true})
+	if err != nil || sub.sandbox.State != sandbox.Running {
+		return err
+	}
+	return svc.prepareMove(ctx, sub, c)
 }
 
 // Move takes a paused sandbox with its volumes, a snapshot or a free volume to another host, which it

@@ -32,10 +32,11 @@ type Cache struct {
 	Ledger     *scheduler.Ledger
 	staleAfter time.Duration
 	age        time.Duration // at most viewAge; a view must not outlive its heartbeats
-	OnRemove   func(host.ID) // called for deregistered hosts; may be nil
+	OnRemove   func(host.ID) // called for hosts that were deregistered or have restarted; may be nil
 
-	refreshing    chan struct{} // held during a refresh
-	invalidations atomic.Uint64 // counts invalidations
+	refreshing    chan struct{}             // held during a refresh
+	invalidations atomic.Uint64             // counts invalidations
+	upSince       atomic.Pointer[time.Time] // see Uptime
 	// reported maps each host.ID that sent a heartbeat since the last refresh began to its
 	// readiness. That refresh may have missed these heartbeats.
 	reported sync.Map
@@ -72,8 +73,14 @@ func FromStore(db *store.Store, staleAfter time.Duration) ListFunc {
 // NewCache returns an empty Cache. A host that has missed its heartbeats for staleAfter (the heartbeat timeout) is
 // treated as unhealthy; see host.HealthOf.
 func NewCache(list ListFunc, staleAfter time.Duration) *Cache {
-	return &Cache{list: list, Ledger: scheduler.NewLedger(), staleAfter: staleAfter, age: min(viewAge, staleAfter/4), refreshing: make(chan struct{}, 1)}
+	f := &Cache{list: list, Ledger: scheduler.NewLedger(), staleAfter: staleAfter, age: min(viewAge, staleAfter/4), refreshing: make(chan struct{}, 1)}
+	f.upSince.Store(new(time.Now()))
+	return f
 }
+
+// Uptime returns the time since this master started or last failed to read the hosts. Before that, their
+// heartbeats may have had nowhere to go.
+func (f *Cache) Uptime() time.Duration { return time.Since(*f.upSince.Load()) }
 
 // Invalidate makes the next View refresh.
 func (f *Cache) Invalidate() { f.invalidations.Add(1) }
@@ -163,6 +170,7 @@ func (f *Cache) refresh(ctx context.Context) (*scheduler.View, time.Time, error)
 	f.reported.Clear()
 	hosts, now, err := f.list(ctx)
 	if err != nil {
+		f.upSince.Store(new(time.Now()))
 		return nil, time.Time{}, err
 	}
 	view, gone := f.apply(hosts, now, wanted, from)
@@ -174,7 +182,7 @@ func (f *Cache) refresh(ctx context.Context) (*scheduler.View, time.Time, error)
 	return view, now, nil
 }
 
-// apply updates the view to hosts and returns the IDs that left it.
+// apply updates the view to hosts and returns the IDs that left it or have registered again.
 func (f *Cache) apply(hosts []host.Record, now time.Time, wanted uint64, from time.Time) (*scheduler.View, []host.ID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -184,9 +192,11 @@ func (f *Cache) apply(hosts []host.Record, now time.Time, wanted uint64, from ti
 	} else {
 		var reset []host.ID
 		gone, reset = f.compare(hosts)
+		restarted := f.restarted(hosts)
 		if out := append(reset, gone...); len(out) > 0 {
 			f.view = f.view.With(now, nil, out...)
 		}
+		gone = append(gone, restarted...)
 		f.view = f.view.With(now, hosts)
 	}
 	f.refreshedAt, f.startedAt, f.included, f.missedHeartbeat = time.Now(), from, wanted, false
@@ -218,6 +228,16 @@ func (f *Cache) compare(hosts []host.Record) (gone, reset []host.ID) {
 		}
 	}
 	return gone, reset
+}
+
+// restarted returns the hosts that have registered again since the view was read.
+func (f *Cache) restarted(hosts []host.Record) (ids []host.ID) {
+	for i := range hosts {
+		if old, ok := f.view.Host(hosts[i].ID); ok && hosts[i].RegisteredAt.After(old.RegisteredAt) {
+			ids = append(ids, old.ID)
+		}
+	}
+	return ids
 }
 
 // withPlacements adds recently recorded placements to the artifacts that hosts report. The report

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/connectivity"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -29,12 +30,13 @@ var reconnect = backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.
 
 // Pool is a connection pool with one connection to each host.
 type Pool struct {
-	db    *masterdb.DB
-	token config.Secret
-	tls   *mtls.Keyring
-	mu    sync.Mutex
-	conns map[target]*grpc.ClientConn
-	used  map[target]bool // since the last Prune
+	db         *masterdb.DB
+	token      config.Secret
+	tls        *mtls.Keyring
+	mu         sync.Mutex
+	conns      map[target]*grpc.ClientConn
+	used       map[target]bool      // since the last Prune
+	registered map[target]time.Time // the host's registration when its connection was last used
 }
 
 // target includes the id, because a connection is verified for one host.
@@ -47,7 +49,7 @@ func targetOf(f host.Record) target { return target{f.ID, Address(f)} }
 
 // NewPool returns a Pool that authenticates to hosts with keyring, or with token if that is nil.
 func NewPool(db *masterdb.DB, token config.Secret, keyring *mtls.Keyring) *Pool {
-	return &Pool{db: db, token: token, tls: keyring, conns: map[target]*grpc.ClientConn{}, used: map[target]bool{}}
+	return &Pool{db: db, token: token, tls: keyring, conns: map[target]*grpc.ClientConn{}, used: map[target]bool{}, registered: map[target]time.Time{}}
 }
 
 // Client returns the client of a host. It connects on first use.
@@ -56,6 +58,13 @@ func (d *Pool) Client(f host.Record) (hostpb.HostServiceClient, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c := d.conns[to]
+	if f.RegisteredAt.After(d.registered[to]) {
+		// The cubelet has restarted. Calls must not fail until the connection's next attempt.
+		if d.registered[to] = f.RegisteredAt; c != nil && c.GetState() == connectivity.TransientFailure {
+			_ = c.Close() // fails only if it is closed already
+			c = nil
+		}
+	}
 	if c == nil {
 		options := append(d.tls.DialHost(string(f.ID), d.token), grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTimeout, Backoff: reconnect}))
 		if d.tls != nil {
@@ -96,6 +105,7 @@ func (d *Pool) Prune(hosts []host.Record) error {
 		if !known[addr] && !d.used[addr] {
 			errs = append(errs, c.Close())
 			delete(d.conns, addr)
+			delete(d.registered, addr)
 		}
 	}
 	return errors.Join(errs...)

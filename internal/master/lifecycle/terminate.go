@@ -175,7 +175,7 @@ func (svc *Service) serveDelete(r *http.Request, req client.SandboxDeleteRequest
 	if err := spec.CheckSandboxID(req.SandboxID); err != nil {
 		return resp, err
 	}
-	return httpapi.OK(r, req.RequestID), svc.deleteSandbox(r.Context(), sandbox.ID(req.SandboxID))
+	return httpapi.OK(r, req.RequestID), svc.Hosts.HintRetry(r.Context(), req.SandboxID, svc.deleteSandbox(r.Context(), sandbox.ID(req.SandboxID)))
 }
 
 func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {

@@ -46,6 +46,7 @@ type Distributor struct {
 	DistributorConfig
 	TrialCapacityWait time.Duration // how long one trial attempt waits for capacity on its host
 	PeerWait          time.Duration // how long a host waits for peers to get an artifact
+	OutageWait        time.Duration // how long a job is retried while it fails on every host in an outage
 
 	peers peerTracker
 }
@@ -55,6 +56,7 @@ func NewDistributor(c DistributorConfig) *Distributor {
 		DistributorConfig: c,
 		TrialCapacityWait: 5 * time.Second,
 		PeerWait:          30 * time.Second,
+		OutageWait:        30 * time.Second,
 		peers:             peerTracker{transfers: map[template.ArtifactID]*transfer{}},
 	}
 }
@@ -102,6 +104,14 @@ func (r *distribution) fail(id host.ID, err error) {
 // succeeded reports whether a target host received the artifact.
 func (r *distribution) succeeded(id host.ID) bool {
 	return r.failed[id] == nil && slices.ContainsFunc(r.hosts, func(f host.Record) bool { return f.ID == id })
+}
+
+// failedInOutage reports whether every host has failed because a service was unreachable.
+func (r *distribution) failedInOutage() bool {
+	return len(r.fallbacks) == 0 && !slices.ContainsFunc(r.hosts, func(f host.Record) bool {
+		code := fault.Of(r.failed[f.ID])
+		return r.failed[f.ID] == nil || code != fault.HostUnreachable && code != fault.PeerUnavailable && code != fault.StoreUnavailable
+	})
 }
 
 // failures returns the errors, sorted by host.
@@ -174,6 +184,16 @@ func (dist *Distributor) distribute(ctx context.Context, r *distribution) {
 	// The database lists a holder only after its fetch, so track holders in memory.
 	defer dist.peers.retain(r.artifact.ID)()
 	full := dist.forEachHost(ctx, r, r.hosts, dist.replicate)
+	// The job fails if no host succeeds, so it waits out the restart of a host or of the artifact's source.
+	for start := time.Now(); len(full) == 0 && r.failedInOutage() && time.Since(start) < dist.OutageWait; {
+		if backoff.Sleep(ctx, dist.TrialCapacityWait) != nil {
+			break
+		}
+		for _, f := range r.hosts {
+			delete(r.failed, f.ID)
+		}
+		full = dist.forEachHost(ctx, r, r.hosts, dist.replicate)
+	}
 	for start := time.Now(); len(full) > 0; {
 		_ = backoff.Sleep(ctx, dist.TrialCapacityWait) // cancellation leads to finalTrial
 		step := dist.retryTrial

@@ -125,10 +125,10 @@ func (svc *Service) runDistribution(ctx context.Context, id template.JobID) erro
 }
 
 // isTransient reports whether a job should be retried rather than failed: the database is
-// unavailable, or this master has just started and hosts have not reported yet.
+// unavailable, or it or this master has just started and hosts have not reported yet.
 func (svc *Service) isTransient(err error) bool {
 	if errors.Is(err, fault.NoTemplateHosts) {
-		return time.Since(svc.started) < svc.Timings.StartupGrace
+		return svc.Distributor.Fleet.Uptime() < svc.Timings.StartupGrace
 	}
 	return fault.Of(err).Class.Retry || errors.Is(err, fault.VersionConflict) || errors.Is(err, context.Canceled)
 }

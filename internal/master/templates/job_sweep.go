@@ -23,7 +23,7 @@ func (svc *Service) sweepBuilt(ctx context.Context) error {
 		var list []template.Job
 		err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
 			f.ChangedBefore = tx.Now.Add(-svc.BuiltStaleAfter)
-			if time.Since(svc.started) < svc.Timings.StartupGrace+svc.SweepInterval {
+			if svc.Distributor.Fleet.Uptime() < svc.Timings.StartupGrace+svc.SweepInterval {
 				f.ChangedBefore = tx.Now
 			}
 			list, err = templatedb.ListJobs(ctx, tx, f)

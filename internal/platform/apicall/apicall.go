@@ -1,10 +1,11 @@
 // Package apicall sends requests to Paddock's HTTP APIs and converts error
 // responses to faults. The public client and the role-to-role clients share it,
-// so it may import only the standard library and package fault.
+// so it may import only the standard library and the packages fault and backoff.
 package apicall
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -14,6 +15,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -33,6 +35,13 @@ type Caller struct {
 	HTTP           *http.Client
 	Prepare        func(*http.Request) // if not nil, called before each request
 	Warn           func([]string)      // if not nil, receives the warnings of each response
+
+	// RetryTime is how long Call, Send and Open retry after their first failure, as far as Repeat allows.
+	RetryTime time.Duration
+	Repeat    Repeat
+	// Ordered is for a write that must not take effect after a later one. Its body is sent only when the
+	// server asks for it, so a frozen server cannot find an abandoned attempt when it continues.
+	Ordered bool
 }
 
 // NewHTTPClient returns an HTTP client that ignores proxy settings and does not
@@ -74,7 +83,12 @@ func WithoutRedirects(c http.Client) *http.Client {
 // StatusError is a fault together with the HTTP status of the response that caused it.
 type StatusError struct {
 	Status int
-	err    error
+	// Repeated is set if an earlier attempt of the call may have had its effect.
+	Repeated bool
+
+	err        error
+	foreign    bool // the response had no Paddock error, so a load balancer may have sent it
+	retryAfter time.Duration
 }
 
 func (e *StatusError) Error() string { return e.err.Error() }
@@ -84,6 +98,19 @@ func (e *StatusError) Unwrap() error { return e.err }
 // must close. An error response becomes its fault, wrapped in a StatusError. An
 // unreachable server is fault.PeerUnavailable.
 func (c Caller) Do(ctx context.Context, method, path string, body io.Reader, contentType string) (*http.Response, error) {
+	return c.do(ctx, method, path, body, contentType, &progress{})
+}
+
+// do also leaves a failing replica. Behind a TCP load balancer, every idle connection may lead to it.
+func (c Caller) do(ctx context.Context, method, path string, body io.Reader, contentType string, p *progress) (*http.Response, error) {
+	resp, err := c.roundTrip(ctx, method, path, body, contentType, p)
+	if err != nil && fault.Of(err).Class == fault.ClassUnavailable && !errors.Is(err, fault.NoCapacity) {
+		c.HTTP.CloseIdleConnections()
+	}
+	return resp, err
+}
+
+func (c Caller) roundTrip(ctx context.Context, method, path string, body io.Reader, contentType string, p *progress) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, c.Base+path, body)
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "address of the %s", c.Peer)
@@ -111,6 +138,12 @@ func (c Caller) Do(ctx context.Context, method, path string, body io.Reader, con
 		}
 		return nil, fault.Wrap(fault.PeerUnavailable, err, "%s at %s", c.Peer, c.Base)
 	}
+	if resp.Header.Get("Content-Type") == ContentDeferred {
+		if err := c.awaitDeferred(resp, p); err != nil {
+			_ = resp.Body.Close() // err has the cause
+			return nil, cmp.Or(ctx.Err(), err)
+		}
+	}
 	if resp.StatusCode < http.StatusMultipleChoices {
 		return resp, nil
 	}
@@ -121,12 +154,13 @@ func (c Caller) Do(ctx context.Context, method, path string, body io.Reader, con
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&failure); err != nil || failure.Error == nil {
 		if resp.StatusCode == http.StatusBadRequest && resp.ProtoMinor == 0 && resp.TLS == nil { // how net/http refuses plain text
 			err = &fault.Error{Code: fault.PeerUnavailable, Message: c.Peer + " at " + c.Base + " rejected plain HTTP", Remedy: "use https:// in its address"}
-			return nil, &StatusError{resp.StatusCode, err}
+			return nil, &StatusError{Status: resp.StatusCode, err: err, foreign: true}
 		}
 		err = fault.New(fault.PeerUnavailable, "%s at %s returned HTTP %d without a Paddock error body; check that the address belongs to a %s", c.Peer, c.Base, resp.StatusCode, c.Peer)
-		return nil, &StatusError{resp.StatusCode, err}
+		return nil, &StatusError{Status: resp.StatusCode, err: err, foreign: true}
 	}
-	return nil, &StatusError{resp.StatusCode, fault.Parse(*failure.Error, resp.StatusCode)}
+	seconds, _ := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 16) // 0 if there is none
+	return nil, &StatusError{Status: resp.StatusCode, err: fault.Parse(*failure.Error, resp.StatusCode), retryAfter: time.Duration(seconds) * time.Second}
 }
 
 // Call sends in as JSON and decodes the response into out. Either may be nil.
@@ -145,6 +179,7 @@ func (c Caller) Call(ctx context.Context, method, path string, in, out any) erro
 // the server has asked for it, so a rejection arrives intact instead of breaking the transfer.
 func (c Caller) Put(ctx context.Context, path string, body io.Reader, size int64, out any) error {
 	prepare := c.Prepare
+	c.RetryTime = 0 // body can be read only once
 	c.Prepare = func(r *http.Request) {
 		if size != 0 {
 			r.Body, r.ContentLength = io.NopCloser(io.LimitReader(body, size)), size
@@ -159,10 +194,10 @@ func (c Caller) Put(ctx context.Context, path string, body io.Reader, size int64
 
 // Send sends body and decodes the JSON response into out, which may be nil.
 func (c Caller) Send(ctx context.Context, method, path string, body io.Reader, contentType string, out any) error {
-	resp, err := c.Do(ctx, method, path, body, contentType)
-	if err != nil {
-		return err
-	}
+	return c.retry(ctx, method, path, body, contentType, func(resp *http.Response) error { return c.decode(resp, out) })
+}
+
+func (c Caller) decode(resp *http.Response, out any) (err error) {
 	defer resp.Body.Close()
 	switch {
 	case c.Warn != nil:
@@ -181,7 +216,11 @@ func (c Caller) Send(ctx context.Context, method, path string, body io.Reader, c
 		err = json.NewDecoder(resp.Body).Decode(out)
 	}
 	if err != nil && out != nil {
-		return fault.Wrap(fault.PeerUnavailable, err, "read the response from the %s at %s", c.Peer, c.Base)
+		return c.readError(err)
 	}
 	return nil
+}
+
+func (c Caller) readError(err error) error {
+	return fault.Wrap(fault.PeerUnavailable, err, "read the response from the %s at %s", c.Peer, c.Base)
 }

@@ -45,6 +45,7 @@ func (c *Config) check() []error {
 		k.url("telemetry.otlp_endpoint", c.Telemetry.OTLPEndpoint)
 	}
 	k.within("telemetry.sample_ratio", c.Telemetry.SampleRatio, 0, 1)
+	c.checkBalancers(k)
 	c.Database.check(k)
 	c.Redis.check(k)
 	c.checkAuth(k)

@@ -11,25 +11,26 @@ import "time"
 // docs/config.md is generated from the tags. A preferred tag gives a setting a
 // second key and variable, which the reference shows in place of the original ones.
 type Config struct {
-	DataDir        string         `yaml:"data_dir" env:"PADDOCK_DATA_DIR" doc:"directory for all of this machine's persistent state"`
-	Log            Log            `yaml:"log"`
-	Telemetry      Telemetry      `yaml:"telemetry"`
-	Database       Database       `yaml:"database"`
-	Redis          Redis          `yaml:"redis"`
-	Auth           Auth           `yaml:"auth"`
-	TLS            TLS            `yaml:"tls"`
-	ArtifactStore  ArtifactStore  `yaml:"artifact_store"`
-	Master         Master         `yaml:"master"`
-	CubeMaster     CubeMaster     `yaml:"cubemaster"`
-	Console        Console        `yaml:"console"`
-	TemplateCenter TemplateCenter `yaml:"templatecenter"`
-	Cubelet        Cubelet        `yaml:"cubelet"`
-	Proxy          Proxy          `yaml:"proxy"`
-	E2B            E2B            `yaml:"e2b"`
-	Control        Control        `yaml:"control"`
-	WorkspaceAPI   WorkspaceAPI   `yaml:"workspace_api"`
-	Objects        Objects        `yaml:"objects"`
-	Controller     Controller     `yaml:"controller"`
+	DataDir          string         `yaml:"data_dir" env:"PADDOCK_DATA_DIR" doc:"directory for all of this machine's persistent state"`
+	TrustedBalancers []string       `yaml:"trusted_balancers" env:"PADDOCK_TRUSTED_BALANCERS" doc:"addresses or networks, such as 10.0.0.0/24, of load balancers whose forwarding headers are trusted: the proxy passes them to sandboxes, and the master records the client's address"`
+	Log              Log            `yaml:"log"`
+	Telemetry        Telemetry      `yaml:"telemetry"`
+	Database         Database       `yaml:"database"`
+	Redis            Redis          `yaml:"redis"`
+	Auth             Auth           `yaml:"auth"`
+	TLS              TLS            `yaml:"tls"`
+	ArtifactStore    ArtifactStore  `yaml:"artifact_store"`
+	Master           Master         `yaml:"master"`
+	CubeMaster       CubeMaster     `yaml:"cubemaster"`
+	Console          Console        `yaml:"console"`
+	TemplateCenter   TemplateCenter `yaml:"templatecenter"`
+	Cubelet          Cubelet        `yaml:"cubelet"`
+	Proxy            Proxy          `yaml:"proxy"`
+	E2B              E2B            `yaml:"e2b"`
+	Control          Control        `yaml:"control"`
+	WorkspaceAPI     WorkspaceAPI   `yaml:"workspace_api"`
+	Objects          Objects        `yaml:"objects"`
+	Controller       Controller     `yaml:"controller"`
 }
 
 // Log configures logging.

@@ -76,6 +76,9 @@ func prepareError(w http.ResponseWriter, r *http.Request, err error) errorRespon
 	if code.Class == fault.ClassUnauthenticated {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 	}
+	if code == fault.StoreUnavailable {
+		w.Header().Set("Connection", "close") // a new connection may reach a replica that has its database
+	}
 	if code.Class.Retry && (code.Class.HTTP == http.StatusTooManyRequests || code.Class.HTTP == http.StatusServiceUnavailable) {
 		after, seconds := retryHinter(nil), 1
 		if errors.As(err, &after) {

@@ -100,7 +100,7 @@ func (s *HTTPServer) Run(ctx context.Context) error {
 	detached, streams := trackHijacked(context.WithoutCancel(ctx), ctx)
 	requests, abort := context.WithCancel(detached)
 	defer abort()
-	s.server.BaseContext = func(net.Listener) context.Context { return requests }
+	s.server.BaseContext = func(net.Listener) context.Context { return context.WithValue(requests, shutdownKey{}, ctx) }
 	done := make(chan error, 1)
 	go func() {
 		if s.server.TLSConfig != nil {
@@ -124,6 +124,20 @@ func (s *HTTPServer) Run(ctx context.Context) error {
 	}
 	<-done // ErrServerClosed
 	return err
+}
+
+type shutdownKey struct{}
+
+// UntilShutdown returns a copy of a request's context that also ends when its server begins to stop. A
+// long poll would otherwise delay the stop.
+func UntilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	serving, ok := ctx.Value(shutdownKey{}).(context.Context)
+	if !ok {
+		return ctx, cancel
+	}
+	stop := context.AfterFunc(serving, cancel)
+	return ctx, func() { stop(); cancel() }
 }
 
 // GRPCServer serves one gRPC server on one address.

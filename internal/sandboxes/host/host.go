@@ -122,6 +122,9 @@ const (
 	Unknown  Health = "unknown"
 )
 
+// ReasonUnreported is why a host is not ready between its registration and its first heartbeat.
+const ReasonUnreported = "registered, but has not reported yet"
+
 // HealthOf returns the health of f at now. A host with missed heartbeats for longer than
 // staleAfter (the heartbeat timeout) is Unknown, whatever it last reported.
 func HealthOf(f Record, now time.Time, staleAfter time.Duration) Health {

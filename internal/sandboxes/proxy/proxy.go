@@ -31,6 +31,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 )
 
@@ -60,6 +61,7 @@ type Proxy struct {
 	log      *slog.Logger
 	source   Source
 	api      http.Handler
+	trusted  serve.Balancers
 	routes   *routeCache
 	streams  *streams
 	waking   singleflight.Group
@@ -79,6 +81,7 @@ func New(d Deps) *Proxy {
 	p := &Proxy{
 		cfg: d.Config.Proxy, log: d.Log, source: d.Source, api: d.API, routes: newRouteCache(d.Source, d.Log), streams: newStreams(d.Config.Proxy.MaxRequests, d.Config.Proxy.MaxPerSandbox),
 		apiKey:   d.Config.Auth.APIKey,
+		trusted:  d.Config.TrustedNetworks(),
 		hosts:    newHostPool(d.Config.Auth.HostToken, d.TLS),
 		changes:  make(chan string, 1024),
 		overflow: make(chan struct{}, 1),
@@ -188,7 +191,7 @@ func (p *Proxy) reject(w http.ResponseWriter, r *http.Request, t target, rej rej
 // auto-resume is enabled and the request is authorized.
 func (p *Proxy) resolve(r *http.Request, t target) (roleapi.Route, *rejection) {
 	ctx := r.Context()
-	route, err := p.routes.get(ctx, t.id)
+	route, err := p.routes.getOrStale(ctx, t.id)
 	if err == nil && route.E2B && route.Status != "RUNNING" && route.Status != "TERMINATED" {
 		// E2B's clients call right after a resume and do not retry, but the cache may still be stale. Only
 		// requests with a token bypass it, so anonymous callers cannot flood the master.
@@ -254,7 +257,7 @@ func notRunning(route roleapi.Route) *rejection {
 
 // refresh returns a route from the master instead of the cache.
 func (p *Proxy) refresh(ctx context.Context, id string) (roleapi.Route, error) {
-	p.routes.invalidate([]string{id}, false)
+	p.routes.doubt(id)
 	return p.routes.get(ctx, id)
 }
 
@@ -293,7 +296,7 @@ var isLocal = func(ip string) bool {
 	})
 }
 
-// rewrite builds the outbound request. It ignores the caller's forwarding headers.
+// rewrite builds the outbound request. It keeps forwarding headers only from trusted load balancers.
 func (p *Proxy) rewrite(r *httputil.ProxyRequest) {
 	h := hopOf(r.In.Context())
 	// Idle connections are pooled by this name, so none is reused for another generation or host key.
@@ -306,7 +309,7 @@ func (p *Proxy) rewrite(r *httputil.ProxyRequest) {
 		r.Out.URL.Scheme = "https"
 	}
 	r.Out.Host = r.In.Host
-	r.SetXForwarded()
+	p.setForwarded(r)
 	if h.port != guestPort && h.route.MaskHost != "" {
 		r.Out.Host = strings.ReplaceAll(h.route.MaskHost, "${PORT}", strconv.Itoa(h.port))
 	}
@@ -320,6 +323,22 @@ func (p *Proxy) rewrite(r *httputil.ProxyRequest) {
 	}
 }
 
+// setForwarded adds this hop to the forwarding headers of a trusted load balancer, and replaces those of
+// any other caller.
+func (p *Proxy) setForwarded(r *httputil.ProxyRequest) {
+	if !p.trusted.Sent(r.In) {
+		r.SetXForwarded()
+		return
+	}
+	r.Out.Header["X-Forwarded-For"] = r.In.Header["X-Forwarded-For"]
+	r.SetXForwarded()
+	for _, name := range []string{"X-Forwarded-Proto", "X-Forwarded-Host", "Forwarded"} {
+		if values := r.In.Header[name]; len(values) > 0 {
+			r.Out.Header[name] = values
+		}
+	}
+}
+
 // RoundTrip sends gRPC requests over HTTP/2 and all others over HTTP/1.1.
 func (p *Proxy) RoundTrip(r *http.Request) (*http.Response, error) {
 	t := p.http1
@@ -330,7 +349,8 @@ func (p *Proxy) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // dial connects to a request's sandbox: directly on this machine, otherwise through its host. Only the host
-// can reach a server on the sandbox's loopback interface, and it decides whether the proxy may.
+// can reach a server on the sandbox's loopback interface, and it decides whether the proxy may. A route that
+// may be stale also goes through the host, which checks the sandbox's ID and generation.
 func (p *Proxy) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	h := hopOf(ctx)
 	if h == nil || h.route.SandboxIP == "" {
@@ -338,7 +358,7 @@ func (p *Proxy) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	if !isLocal(h.route.HostIP) {
+	if !isLocal(h.route.HostIP) || h.route.HostPort != 0 && !p.routes.isConfirmed(h.id) {
 		return p.hosts.tunnel(ctx, h.route, h.port)
 	}
 	conn, err := (&net.Dialer{}).DialContext(ctx, network, net.JoinHostPort(h.route.SandboxIP, strconv.Itoa(h.port)))
@@ -385,7 +405,7 @@ func (p *Proxy) handleError(w http.ResponseWriter, r *http.Request, err error) {
 		panic(http.ErrAbortHandler) // the client disconnected
 	default:
 		// The cached route may be stale.
-		p.routes.invalidate([]string{h.id}, false)
+		p.routes.doubt(h.id)
 		if rej, ok := hostRejection(err); ok {
 			p.reject(w, r, h.target, rej)
 			return

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -32,6 +33,11 @@ const (
 	maxRoutes       = 50_000
 	watchTimeout    = 20 * time.Second
 	watchRetryDelay = time.Second
+
+	// staleLimit is how long after its last confirmation a route is served while lookups fail.
+	staleLimit = time.Hour
+	// staleAfter is how long a request waits for a lookup when it could use a stale route.
+	staleAfter = 2 * time.Second
 )
 
 // cacheEntry is the result of a lookup and its time.
@@ -39,6 +45,9 @@ type cacheEntry struct {
 	route roleapi.Route
 	err   error
 	at    time.Time
+	// doubtedAt, if not zero, is when the route was last known to be current. It is then only a fallback.
+	doubtedAt time.Time
+	triedAt   time.Time // of the last lookup that the fallback did not wait for
 }
 
 // routeCache caches routes. A change event invalidates an entry; a hit does not extend its TTL.
@@ -51,6 +60,8 @@ type routeCache struct {
 	mu       sync.Mutex
 	entries  map[string]cacheEntry
 	watching bool             // the change feed works
+	heardAt  time.Time        // of the feed's last response
+	failing  bool             // a lookup has failed, and nothing has succeeded since
 	count    map[string]int64 // invalidations per sandbox
 	epoch    int64            // invalidations of all sandboxes
 }
@@ -75,7 +86,7 @@ func (r *routeCache) getFresh(ctx context.Context, id string, limit time.Duratio
 		limit = min(limit, notFoundTTL)
 	}
 	r.mu.Unlock()
-	if ok && time.Since(entry.at) < limit {
+	if ok && entry.doubtedAt.IsZero() && time.Since(entry.at) < limit {
 		return entry.route, entry.err
 	}
 	wanted := r.version(id)
@@ -106,9 +117,9 @@ type lookup struct {
 	version version
 }
 
-// fetch queries the source. Concurrent callers share one lookup.
-func (r *routeCache) fetch(ctx context.Context, id string) (lookup, error) {
-	results := r.lookups.DoChan(id, func() (any, error) {
+// startLookup queries the source and caches the result. Concurrent callers share one lookup.
+func (r *routeCache) startLookup(ctx context.Context, id string) <-chan singleflight.Result {
+	return r.lookups.DoChan(id, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupTimeout)
 		defer cancel()
 		routeVersion := r.version(id)
@@ -116,8 +127,12 @@ func (r *routeCache) fetch(ctx context.Context, id string) (lookup, error) {
 		r.put(id, route, err, routeVersion)
 		return lookup{route, routeVersion}, err
 	})
+}
+
+// fetch waits for a lookup.
+func (r *routeCache) fetch(ctx context.Context, id string) (lookup, error) {
 	select {
-	case res := <-results:
+	case res := <-r.startLookup(ctx, id):
 		found, _ := res.Val.(lookup)
 		return found, res.Err
 	case <-ctx.Done():
@@ -127,35 +142,37 @@ func (r *routeCache) fetch(ctx context.Context, id string) (lookup, error) {
 
 // put caches a result, unless the route changed during the lookup.
 func (r *routeCache) put(id string, route roleapi.Route, err error, routeVersion version) {
-	if err != nil && !errors.Is(err, fault.SandboxNotFound) {
-		return // the error may be transient
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.failing = isOutage(err); r.failing {
+		return
+	}
+	if err != nil && !errors.Is(err, fault.SandboxNotFound) {
+		delete(r.entries, id) // the master has refused the route, so it is no fallback
+		return
+	}
 	if routeVersion.before(version{r.epoch, r.count[id]}) {
 		return
 	}
 	if len(r.entries) >= maxRoutes {
 		clear(r.entries)
 	}
-	r.entries[id] = cacheEntry{route, err, time.Now()}
+	r.entries[id] = cacheEntry{route: route, err: err, at: time.Now()}
 }
 
+// invalidate drops the routes that are known to have changed. With all, any other route may have.
 func (r *routeCache) invalidate(ids []string, all bool) {
 	r.mu.Lock()
 	if all {
-		clear(r.entries)
+		for id := range r.entries {
+			r.doubtLocked(id)
+		}
 		clear(r.count)
 		r.epoch++
 	}
 	for _, id := range ids {
 		delete(r.entries, id)
-		if len(r.count) < maxRoutes {
-			r.count[id]++
-		} else { // too many to track individually
-			clear(r.count)
-			r.epoch++
-		}
+		r.countChangeLocked(id)
 	}
 	r.mu.Unlock()
 	if all {
@@ -167,17 +184,26 @@ func (r *routeCache) invalidate(ids []string, all bool) {
 	}
 }
 
+func (r *routeCache) countChangeLocked(id string) {
+	if len(r.count) < maxRoutes {
+		r.count[id]++
+	} else { // too many to track individually
+		clear(r.count)
+		r.epoch++
+	}
+}
+
 // watch long-polls the source for route changes until ctx ends.
 func (r *routeCache) watch(ctx context.Context) {
 	feed, after, warned := "", int64(0), false
+	var resetAt time.Time
+	wait := watchTimeout
 	for ctx.Err() == nil {
 		callCtx, cancel := context.WithTimeout(ctx, watchTimeout+lookupTimeout)
-		events, err := r.source.RouteEvents(callCtx, feed, after, watchTimeout)
+		events, err := r.source.RouteEvents(callCtx, feed, after, wait)
 		cancel()
-		r.mu.Lock()
-		r.watching = err == nil
-		r.mu.Unlock()
 		if err != nil {
+			r.setWatching(false)
 			if !warned && ctx.Err() == nil {
 				r.log.WarnContext(ctx, "cannot watch the master for route changes; caching routes for a shorter time", slog.String("error", err.Error()))
 			}
@@ -188,6 +214,34 @@ func (r *routeCache) watch(ctx context.Context) {
 			continue
 		}
 		warned, feed, after = false, events.Feed, events.Next
+		inUse := r.recentlyFetched(events.SandboxIDs)
 		r.invalidate(events.SandboxIDs, events.Reset)
+		for _, id := range inUse {
+			r.startLookup(ctx, id) // an outage may begin before its next request
+		}
+		// Behind a round-robin load balancer, masters of 0.3.0 reset every poll at once.
+		spinning := events.Reset && time.Since(resetAt) < 2*watchRetryDelay
+		if r.setWatching(!spinning); events.Reset {
+			resetAt = time.Now()
+		}
+		if wait = watchTimeout; spinning {
+			wait = 0                                // to learn at once if the feed works again
+			_ = backoff.Sleep(ctx, watchRetryDelay) // the loop checks ctx
+		}
+	}
+}
+
+// recentlyFetched returns those of the sandboxes whose routes were looked up within routeTTL.
+func (r *routeCache) recentlyFetched(ids []string) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return time.Since(r.entries[id].at) >= routeTTL })
+}
+
+func (r *routeCache) setWatching(on bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.watching = on; on {
+		r.heardAt, r.failing = time.Now(), false
 	}
 }

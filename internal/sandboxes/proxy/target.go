@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
@@ -49,6 +50,17 @@ func targetOf(r *http.Request, domain string) (target, error) {
 	}
 	first, _, _ := strings.Cut(id[0], "-")
 	return parseTarget(first, port[0])
+}
+
+// IsHealthCheck reports whether r asks for the proxy's own readiness, and not for that path of a sandbox.
+// A load balancer's check may have any host name.
+func (p *Proxy) IsHealthCheck(r *http.Request) bool {
+	if !serve.IsReadyRequest(r) {
+		return false
+	}
+	label, _, _ := strings.Cut(hostOf(r), ".")
+	m := hostLabelPattern.FindStringSubmatch(label)
+	return (m == nil || sandbox.CheckID(m[2]) != nil) && r.Header.Get(headerSandbox) == ""
 }
 
 // hostOf returns the host name of a request in canonical form, without a port.

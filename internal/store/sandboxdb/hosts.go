@@ -20,7 +20,7 @@ func PutHost(ctx context.Context, tx *store.Tx, r host.Registration) error {
 	if err != nil {
 		return err
 	}
-	status, err := json.Marshal(host.Status{Reason: "registered, but has not reported yet"})
+	status, err := json.Marshal(host.Status{Reason: host.ReasonUnreported})
 	if err != nil {
 		return err
 	}

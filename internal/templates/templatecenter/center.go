@@ -228,6 +228,17 @@ func (c *Center) readHosts(ctx context.Context) error {
 	})
 }
 
+// Ready returns why this template center cannot build or serve artifacts, or nil.
+func (c *Center) Ready(ctx context.Context) error {
+	if !c.ready.Load() {
+		return fault.New(fault.StoreUnavailable, "the host list has not been loaded yet")
+	}
+	if err := c.db.Reachable(ctx); err != nil {
+		return err
+	}
+	return c.health.check(ctx, c.readyStore)
+}
+
 func (c *Center) serveHealth(w http.ResponseWriter, r *http.Request) {
 	resp := roleapi.TCAnswer{Status: "ok", Checks: map[string]string{"store": "ok", "nodemeta": "ok", "artifacts": "ok"}}
 	status := http.StatusOK

@@ -83,7 +83,7 @@ func New(tb testing.TB, o Options) *Cluster {
 	tb.Cleanup(func() { c.run("ip", "link", "delete", c.bridge) })
 
 	master, control := net.JoinHostPort(ip, "8089"), filepath.Join(c.Dir, "control")
-	c.API, c.StoreDir = client.New("http://"+master, c.base.APIKey), filepath.Join(control, "artifacts")
+	c.API, c.StoreDir = client.New("http://"+master, c.base.APIKey, client.WithRetryTime(0)), filepath.Join(control, "artifacts")
 	c.URL = "http://" + master
 	// The roles listen on the bridge, so the harness's loopback settings do not apply.
 	c.base.Env = append(os.Environ(),

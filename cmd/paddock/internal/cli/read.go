@@ -44,6 +44,14 @@ func (w *WatchedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// Seek lets a client send a file again. It fails if From cannot seek.
+func (w *WatchedReader) Seek(offset int64, whence int) (int64, error) {
+	if s, ok := w.From.(io.Seeker); ok {
+		return s.Seek(offset, whence)
+	}
+	return 0, errors.ErrUnsupported
+}
+
 // Failure returns the error of a failed read, if any.
 func (w *WatchedReader) Failure() error {
 	if err := w.err.Load(); err != nil {

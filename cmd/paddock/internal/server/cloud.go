@@ -75,7 +75,7 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 	if err := workspacehttp.Mount(ctx, mux, api); err != nil {
 		return err
 	}
-	handler := serve.NewMiddleware("cloud", log, p.metrics).Wrap(mux)
+	handler := p.readyIf("cloud", db.Reachable).Wrap(serve.NewMiddleware("cloud", log, p.metrics).Wrap(mux))
 
 	p.parts = append(p.parts,
 		serve.Named{Name: "cloud.signals", Service: hub},

@@ -82,12 +82,13 @@ func (p *process) dialCloud(name string) (*controlclient.Client, error) {
 	reconnect := grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff: grpcbackoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 2, Jitter: 0.2, MaxDelay: time.Second}, MinConnectTimeout: 20 * time.Second,
 	})
+	options := append(leaveFailingCloud(), reconnect, grpc.WithNoProxy())
 	o := controlclient.Options{Address: p.cfg.ControllerDialAddr(), Controller: name, Instance: id.New("")}
 	if c.CertificateFile == "" && p.controlKeys != nil {
 		o.TLS = p.controlKeys.ClientTLS()
-		return controlclient.New(o, reconnect, grpc.WithNoProxy(), grpc.WithAuthority(mtls.ControlName))
+		return controlclient.New(o, append(options, grpc.WithAuthority(mtls.ControlName))...)
 	}
-	return controlclient.New(o, reconnect, grpc.WithNoProxy(), grpc.WithTransportCredentials(fileCredentials{credentials.NewTLS(nil), files}))
+	return controlclient.New(o, append(options, grpc.WithTransportCredentials(fileCredentials{credentials.NewTLS(nil), files}))...)
 }
 
 // fileCredentials reads its files at each handshake, so that a renewal needs no restart.
@@ -123,7 +124,13 @@ func (p *process) openControllerHealth(ctx context.Context, role *controller.Con
 		serve.WriteJSON(w, http.StatusOK, map[string]string{"status": "ok", "state": state})
 	})
 	mux.Handle("GET /metrics", telemetry.Handler(p.metrics))
-	h := serve.NewMiddleware("controller", p.log, p.metrics).Wrap(mux)
+	h := p.readyIf("controller", func(context.Context) error {
+		state, err := role.Health()
+		if err == nil && state == "" {
+			err = fault.New(fault.PeerUnavailable, "the cloud role has not responded yet")
+		}
+		return err
+	}).Wrap(serve.NewMiddleware("controller", p.log, p.metrics).Wrap(mux))
 	p.parts = append(p.parts, serve.Named{Name: "controller.http", Service: serve.HTTPOn(p.controlKeys.Listener(l), p.log, h)})
 	p.listening = append(p.listening, fmt.Sprintf("%-15s %s", "controller", l.Addr()))
 	return nil

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/frontends/e2b"
@@ -16,6 +17,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
+
+// e2bRetryTime leaves time to report a failure before an SDK's request times out.
+const e2bRetryTime = 20 * time.Second
 
 // listenE2B binds the address of the E2B API. Many programs use port 3000, so unless the address is
 // configured or this is the only role, a busy port gives way to a free one.
@@ -36,7 +40,7 @@ func (p *process) listenE2B(ctx context.Context, alone bool) (net.Listener, erro
 // e2bHandler returns the E2B API, which its role and the proxy share.
 func (p *process) e2bHandler() (_ http.Handler, err error) {
 	if p.e2b == nil {
-		p.e2b, err = e2b.New(e2b.Deps{Config: p.cfg, TLS: p.controlKeys, Log: p.log.With("role", "e2b"), Metrics: p.metrics})
+		p.e2b, err = e2b.New(e2b.Deps{Config: p.cfg, TLS: p.controlKeys, Log: p.log.With("role", "e2b"), Metrics: p.metrics, RetryTime: e2bRetryTime})
 	}
 	return p.e2b, err
 }
@@ -44,7 +48,7 @@ func (p *process) e2bHandler() (_ http.Handler, err error) {
 func (p *process) openE2B(l net.Listener) error {
 	h, err := p.e2bHandler()
 	if err == nil {
-		p.parts = append(p.parts, serve.Named{Name: "e2b.http", Service: serve.HTTPOn(l, p.log, h)})
+		p.parts = append(p.parts, serve.Named{Name: "e2b.http", Service: serve.HTTPOn(l, p.log, p.readiness("e2b").Wrap(h))})
 	}
 	return err
 }

@@ -32,7 +32,7 @@ func (p *process) openMetrics(ctx context.Context, role string) error {
 		face = role
 		mux.HandleFunc("GET /notify/ready", func(w http.ResponseWriter, r *http.Request) { readyAfter(p.cubelet.Reported(), w, r) })
 	}
-	h := serve.NewMiddleware(face, p.log, p.metrics).Wrap(mux)
+	h := p.readiness(role).Wrap(serve.NewMiddleware(face, p.log, p.metrics).Wrap(mux))
 	p.parts = append(p.parts, serve.Named{Name: role + ".metrics", Service: serve.HTTPOn(cmp.Or(p.controlKeys, p.hostKeys).Listener(l), p.log, h)})
 	p.listening = append(p.listening, fmt.Sprintf("%-15s %s", role+" metrics", l.Addr()))
 	return nil

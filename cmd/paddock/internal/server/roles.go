@@ -96,6 +96,8 @@ type process struct {
 	listening []string
 	announced chan struct{} // closed after the banner of `up`
 
+	ready map[string]*serve.Readiness // by role; see readiness
+
 	console serve.Service // nil if the process serves no console
 
 	e2b                http.Handler // see e2bHandler
@@ -272,9 +274,10 @@ func (p *process) open(ctx context.Context, roles []string) error {
 			return err
 		}
 	}
-	if p.console != nil { // last, so that it stops first: its streams would delay the other roles
+	if p.console != nil { // it stops before the roles, because its streams would delay them
 		p.parts = append(p.parts, serve.Named{Name: "console", Service: p.console})
 	}
+	p.parts = append(p.parts, serve.Named{Name: "readiness", Service: serve.Func(p.drainOnStop)}) // stops while all else still serves
 	return nil
 }
 
@@ -284,7 +287,7 @@ func (p *process) store(ctx context.Context) (_ *store.Store, err error) {
 			return nil, err
 		}
 		o := store.OptionsOf(p.cfg.Database, p.log)
-		o.FreeSpace = p.makeRoom
+		o.FreeSpace, o.Replica = p.makeRoom, true
 		p.db, err = store.Open(ctx, o)
 	}
 	return p.db, err
@@ -306,7 +309,8 @@ func (p *process) openMaster(ctx context.Context, listeners map[string]net.Liste
 	if p.cfg.Master.DomainFilter, err = egress.ResolveFilter(ctx, db, p.cfg.Master.DomainFilter); err != nil {
 		return err
 	}
-	d := master.Deps{Config: p.cfg, Keys: p.encryptionKeys, TLS: p.controlKeys, Store: db, Log: p.log.With("role", "master"), Metrics: p.metrics}
+	ready := p.readyIf("master", db.Reachable)
+	d := master.Deps{Config: p.cfg, Readiness: ready, Keys: p.encryptionKeys, TLS: p.controlKeys, Store: db, Log: p.log.With("role", "master"), Metrics: p.metrics}
 	if p.progress != nil {
 		d.Progress = p.progress
 	}
@@ -325,7 +329,8 @@ func (p *process) openMaster(ctx context.Context, listeners map[string]net.Liste
 		return err
 	}
 	front := p.forwardCloud(handler, listeners["cloud"])
-	p.parts = append(p.parts, serve.Named{Name: "master", Service: m}, serve.Named{Name: "master.http", Service: serve.HTTPOn(listeners["master"], p.log, front)},
+	public := serve.Balancers(p.cfg.TrustedNetworks()).WithClientAddress(serve.KeepAlive(ready, ready.Wrap(front)))
+	p.parts = append(p.parts, serve.Named{Name: "master", Service: m}, serve.Named{Name: "master.http", Service: serve.HTTPOn(listeners["master"], p.log, public)},
 		serve.Named{Name: "master.forward", Service: front})
 	return nil
 }
@@ -376,7 +381,8 @@ func (p *process) openCenter(ctx context.Context, l net.Listener) error {
 	if err != nil {
 		return err
 	}
-	p.parts = append(p.parts, serve.Named{Name: "templatecenter", Service: c}, serve.Named{Name: "templatecenter.http", Service: serve.HTTPOn(l, p.log, c.Handler())})
+	handler := p.readyIf("templatecenter", c.Ready).Wrap(c.Handler())
+	p.parts = append(p.parts, serve.Named{Name: "templatecenter", Service: c}, serve.Named{Name: "templatecenter.http", Service: serve.HTTPOn(l, p.log, handler)})
 	return nil
 }
 
@@ -391,6 +397,7 @@ func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
 		return err
 	}
 	p.cubelet = c
+	p.readyIf("cubelet", p.hostHasReported)
 	s := serve.NewGRPC("cubelet", p.log.With("role", "cubelet"), p.metrics, p.hostKeys.HostServer(p.cfg.Auth)...)
 	api := hostgrpc.NewServer(c)
 	hostpb.RegisterHostServiceServer(s, api)
@@ -413,7 +420,7 @@ func (p *process) openProxy(l net.Listener) (err error) {
 	if p.cfg.Proxy.TLSCert == "" {
 		l = p.controlKeys.Listener(l, "h2")
 	}
-	server := serve.HTTPOn(l, log, x).WithHTTP2()
+	server := serve.HTTPOn(l, log, p.readiness("proxy").WrapIf(x.IsHealthCheck, x)).WithHTTP2()
 	if c := p.cfg.Proxy; c.TLSCert != "" {
 		if err := server.WithTLS(c.TLSCert, c.TLSKey); err != nil {
 			return fault.Wrap(fault.BadConfig, err, "proxy.tls_cert and proxy.tls_key")

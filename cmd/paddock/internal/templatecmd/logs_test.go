@@ -46,7 +46,7 @@ func TestFollowSurvivesMasterRestart(t *testing.T) {
 		}))
 		var out, ok bytes.Buffer
 		a := &cli.App{Stdout: &out, Stderr: &ok, Output: "table"}
-		if err := follow(a, client.New(server.URL, "key")); err != nil {
+		if err := follow(a, client.New(server.URL, "key", client.WithRetryTime(0))); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		if n := strings.Count(ok.String(), "Lost the connection"); n != 1 {

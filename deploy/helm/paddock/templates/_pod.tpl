@@ -25,13 +25,13 @@ securityContext:
 {{- end -}}
 
 {{/*
-(list $ PROBES LIVE-PATH READY-PATH). Every pod serves health and metrics on its port "http". A role
+(list $ PROBES LIVE-PATH). Every pod serves health and metrics on its port "http". A role
 whose health route depends on another server has no LIVE-PATH: an outage must not restart it.
 */}}
 {{- define "paddock.probes" -}}
 {{- $scheme := include "paddock.scheme" (first .) | upper -}}
 {{- $probes := index . 1 -}}
-{{- range $kind, $path := dict "startup" (index . 2) "liveness" (index . 2) "readiness" (index . 3) }}
+{{- range $kind, $path := dict "startup" (index . 2) "liveness" (index . 2) "readiness" "/ready" }}
 {{- $handler := dict "tcpSocket" (dict "port" "http") }}
 {{- if $path }}{{ $handler = dict "httpGet" (dict "port" "http" "path" $path "scheme" $scheme) }}{{ end }}
 {{ $kind }}Probe: {{ merge $handler (get $probes $kind | default dict) | toJson }}

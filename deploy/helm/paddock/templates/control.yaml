@@ -3,14 +3,14 @@
 {{- $config := "" }}
 {{- if .Values.control.enabled }}{{ $config = include "paddock.controlConfig" . }}{{ end }}
 {{- $secrets := list (include "paddock.authWithoutKeys" . | fromJson) .Values.mysql.password .Values.redis.password .Values.redis.sentinelPassword .Values.s3.accessKey .Values.s3.secretKey .Values.tls.caCert | toJson }}
-{{- /* The ports of each role, and its routes for liveness and readiness. */}}
+{{- /* The ports of each role, and its route for liveness. */}}
 {{- $table := dict
-  "master" (dict "ports" (dict "http" 8089) "live" "/notify/health" "ready" "/notify/health")
-  "templatecenter" (dict "ports" (dict "http" 8090) "live" "" "ready" "/health")
-  "cloud" (dict "ports" (dict "http" 8091 "grpc" 9444) "live" "" "ready" "/healthz")
-  "controller" (dict "ports" (dict "http" 8092) "live" "" "ready" "/healthz")
-  "e2b" (dict "ports" (dict "http" 9997 "public" 3000) "live" "/notify/health" "ready" "/notify/health")
-  "proxy" (dict "ports" (dict "http" 9997 "public" 3002) "live" "/notify/health" "ready" "/notify/health")
+  "master" (dict "ports" (dict "http" 8089) "live" "/notify/health")
+  "templatecenter" (dict "ports" (dict "http" 8090) "live" "")
+  "cloud" (dict "ports" (dict "http" 8091 "grpc" 9444) "live" "")
+  "controller" (dict "ports" (dict "http" 8092) "live" "")
+  "e2b" (dict "ports" (dict "http" 9997 "public" 3000) "live" "/notify/health")
+  "proxy" (dict "ports" (dict "http" 9997 "public" 3002) "live" "/notify/health")
 }}
 {{- range $role := include "paddock.roles" . | splitList " " | compact }}
 {{- $id := list $ $role }}
@@ -95,7 +95,7 @@ spec:
             {{- range $name, $port := $facts.ports }}
             - {name: {{ $name }}, containerPort: {{ $port }}}
             {{- end }}
-          {{- include "paddock.probes" (list $ $v.probes $facts.live $facts.ready) | trim | nindent 10 }}
+          {{- include "paddock.probes" (list $ $v.probes $facts.live) | trim | nindent 10 }}
           {{- if and $v.service $v.drainSeconds (not $single) }}
           lifecycle: {preStop: {exec: {command: [sleep, {{ int $v.drainSeconds | quote }}]}}}
           {{- end }}

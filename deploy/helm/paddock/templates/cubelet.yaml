@@ -47,7 +47,7 @@ spec:
           ports:
             - {name: grpc, containerPort: {{ int $v.port }}}
             - {name: http, containerPort: {{ int $v.metricsPort }}}
-          {{- include "paddock.probes" (list . $v.probes "/notify/health" "/notify/ready") | trim | nindent 10 }}
+          {{- include "paddock.probes" (list . $v.probes "/notify/health") | trim | nindent 10 }}
           resources: {{ toJson $v.resources }}
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext: {privileged: true, runAsUser: 0}

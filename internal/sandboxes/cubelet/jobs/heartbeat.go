@@ -19,7 +19,7 @@ import (
 const (
 	heartbeatTimeout    = 5 * time.Second
 	minHeartbeatBackoff = 100 * time.Millisecond
-	maxHeartbeatBackoff = 7 * time.Second
+	maxHeartbeatBackoff = 2 * time.Second // creates wait for the first heartbeat after an outage
 )
 
 // Master receives a host's registration and heartbeats.
