@@ -169,8 +169,12 @@ func (r rig) forward(id string) peer {
 	conn, err := (&net.Dialer{}).DialContext(r.t.Context(), "tcp", strings.Fields(line)[0])
 	r.Check(err)
 	r.t.Cleanup(func() { _ = conn.Close() })
-	return peer{r.t, "port-forward", conn, bufio.NewReader(conn), func() error { _, err := io.Copy(io.Discard, conn); return err }}
+	return peer{r.t, "port-forward", halfCloser{conn.(*net.TCPConn)}, bufio.NewReader(conn), func() error { _, err := io.Copy(io.Discard, conn); return err }}
 }
+
+type halfCloser struct{ *net.TCPConn }
+
+func (c halfCloser) Close() error { return c.CloseWrite() }
 
 func code(err error) string {
 	if e, ok := errors.AsType[*client.Error](err); ok {
