@@ -51,7 +51,10 @@ type execSession struct {
 }
 
 // interruption marks an error that ended only a connection.
-type interruption struct{ error }
+type interruption struct {
+	error
+	dialing bool
+}
 
 // abort is the cause with which a session cancels itself.
 type abort struct{ error }
@@ -102,7 +105,7 @@ func (e *execSession) run(ctx context.Context) (ExecExit, error) {
 		if errors.Is(cut.error, wsstream.ErrSilent) {
 			e.silence = min(2*e.silence, streamSilence)
 		}
-		if time.Since(failedAt) >= e.patience(cut.error) {
+		if time.Since(failedAt) >= e.patience(cut) {
 			return exit, cut.error
 		}
 		if e.streams.Reconnecting != nil {
@@ -123,10 +126,12 @@ func canceled(ctx context.Context) error {
 }
 
 // patience returns how long the session keeps trying after err.
-func (e *execSession) patience(err error) time.Duration {
+func (e *execSession) patience(err interruption) time.Duration {
 	switch {
+	case !e.ready && err.dialing:
+		return e.client.dialPatience(err.error)
 	case !e.ready:
-		return e.client.startPatience(err) // nothing has run yet
+		return e.client.startPatience(err.error) // nothing has run yet
 	case e.position.CommandID == "":
 		return 0
 	}
@@ -139,7 +144,7 @@ func (e *execSession) connect(ctx context.Context) (ExecExit, error) {
 	if e.position.CommandID != "" {
 		q.set("command_id", e.position.CommandID).set("ticket", e.ticket).set("offset", strconv.FormatInt(e.position.Offset, 10))
 	}
-	if e.patience(errSlow) == 0 {
+	if !e.ready && e.client.caller.RetryTime <= 0 {
 		e.silence = streamSilence // there is no second attempt
 	}
 	conn, err := wsstream.Dial(ctx, e.client.caller, q.on("/cube/sandbox/exec"), e.silence)
@@ -148,7 +153,7 @@ func (e *execSession) connect(ctx context.Context) (ExecExit, error) {
 	case errors.Is(err, wsstream.ErrNoUpgrade) && e.position.CommandID == "":
 		return ExecExit{}, errUsePlainExec
 	case fault.Of(err).Class.Retry: // also ErrNoUpgrade, since the next master may be newer
-		return ExecExit{}, interruption{publicError(err)}
+		return ExecExit{}, interruption{publicError(err), true}
 	default:
 		return ExecExit{}, callError(ctx, err)
 	}
@@ -195,16 +200,16 @@ func (e *execSession) receive(ctx context.Context, conn *wsstream.Conn) (ExecExi
 	// A master that has lost its database may send nothing but keepalives. So may one that waits for a move.
 	waiting := time.Now()
 	slow := time.AfterFunc(e.silence, conn.Abort)
-	if e.patience(errSlow) == 0 {
+	if !e.ready && e.client.caller.RetryTime <= 0 {
 		slow.Stop()
 	}
 	for first := true; ; first = false {
 		channel, data, m, err := receive(conn)
 		switch slow.Stop(); {
 		case err != nil && first && time.Since(waiting) >= e.silence:
-			return ExecExit{}, interruption{errSlow}
+			return ExecExit{}, interruption{error: errSlow}
 		case err != nil:
-			return ExecExit{}, interruption{publicError(fault.Wrap(fault.PeerUnavailable, err, "the command's output stream was interrupted"))}
+			return ExecExit{}, interruption{error: publicError(fault.Wrap(fault.PeerUnavailable, err, "the command's output stream was interrupted"))}
 		case ctx.Err() != nil:
 			return ExecExit{}, ctx.Err()
 		case m.Error != nil:
@@ -212,7 +217,7 @@ func (e *execSession) receive(ctx context.Context, conn *wsstream.Conn) (ExecExi
 				err = refusal(m.Error)
 			}
 			if m.Reconnect {
-				err = interruption{err}
+				err = interruption{error: err}
 			}
 			return ExecExit{}, err
 		case m.Exit != nil:
@@ -241,6 +246,10 @@ func (e *execSession) begin(conn *wsstream.Conn, ready StreamReady) error {
 		return publicError(fault.New(fault.CommandLost, "sandbox %s has an earlier state of the command", e.sandboxID))
 	}
 	first := !e.ready
+	if first && e.client.caller.RetryTime <= 0 {
+		e.silence = firstSilence // from now on there are further attempts
+		conn.SetSilenceLimit(e.silence + firstSilence/2)
+	}
 	e.lost += ready.Offset - e.position.Offset
 	e.ready, e.ticket, e.position = true, ready.Ticket, ExecPosition{ready.CommandID, ready.Offset}
 	if ready.CommandID == "" {

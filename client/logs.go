@@ -40,7 +40,7 @@ func (c *Client) openLog(ctx context.Context, path string, follow bool) (io.Read
 			return stream, err
 		}
 	}
-	resp, err := c.caller.Do(ctx, http.MethodGet, path, nil, "")
+	resp, err := c.callerFor(http.MethodGet, path, nil).Open(ctx, path)
 	if err != nil {
 		return nil, callError(ctx, err)
 	}

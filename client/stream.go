@@ -6,13 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/apicall"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/wsstream"
 )
 
@@ -80,7 +79,7 @@ type streamReader struct {
 
 // openStream opens a stream that closes when ctx ends, and waits until it is ready.
 func (c *Client) openStream(ctx context.Context, path string) (*streamReader, error) {
-	conn, err := wsstream.Dial(ctx, c.caller, path, streamSilence)
+	conn, err := c.dial(ctx, path)
 	if err != nil {
 		return nil, callError(ctx, err)
 	}
@@ -166,16 +165,40 @@ func (c *Client) limitTime(ctx context.Context) (context.Context, context.Cancel
 	return context.WithCancel(ctx)
 }
 
-// startPatience returns how long a stream that has not begun is tried again after err.
+// startPatience returns how long a stream that has not begun is tried again after err, which the
+// master has marked with Reconnect or which broke the connection.
 func (c *Client) startPatience(err error) time.Duration {
-	_, failed := errors.AsType[*net.OpError](err)
-	refused, answered := errors.AsType[*apicall.StatusError](err)
-	switch {
-	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-	case errors.Is(err, wsstream.ErrSilent), errors.Is(err, fault.HostUnreachable), errors.Is(err, fault.SandboxNotReady):
-	case !failed && answered && refused.Status >= 502:
-	default:
-		return 300 * time.Millisecond
+	if errors.Is(err, fault.StoreUnavailable) {
+		return c.caller.RetryTime / 3 // as for other calls
 	}
-	return 30 * time.Second
+	return c.caller.RetryTime
+}
+
+// dialPatience is startPatience for a failed handshake.
+func (c *Client) dialPatience(err error) time.Duration {
+	if errors.Is(err, wsstream.ErrSilent) {
+		return c.caller.RetryTime
+	}
+	return c.caller.Repeating(apicall.OnFailover).RetryTimeAfter(err)
+}
+
+// dial opens a WebSocket, and retries as a read does.
+func (c *Client) dial(ctx context.Context, path string) (*wsstream.Conn, error) {
+	timeout := firstSilence
+	if c.caller.RetryTime <= 0 {
+		timeout = streamSilence
+	}
+	var failedAt time.Time
+	for delays := backoff.New(25*time.Millisecond, time.Second); ; {
+		conn, err := wsstream.Dial(ctx, c.caller, path, timeout)
+		if failedAt.IsZero() {
+			failedAt = time.Now()
+		}
+		if err == nil || time.Since(failedAt) >= c.dialPatience(err) || delays.Wait(ctx) != nil {
+			return conn, err
+		}
+		if errors.Is(err, wsstream.ErrSilent) {
+			timeout *= 2
+		}
+	}
 }

@@ -71,15 +71,19 @@ func TestConsoleWithSplitRolesUnderTLS(t *testing.T) {
 		}
 	}
 
-	// The master alone knows no cloud. The session outlives the restart that tells it; the shell does not.
+	// The master alone knows no cloud. The session and the shell outlive the restart that tells it.
 	member.Expect(503, "GET /ui/api/cloud/api/v1/tenants/acme/runs", "")
 	term, _ = member.Dial(box)
+	term.Type("kept=7; echo set-$kept\n")
+	term.Await("set-7")
 	c.Stop("master")
 	c.Spawn("master", "master", "PADDOCK_CONSOLE_CLOUD_URL="+c.CloudURL)
 	c.WaitReady()
-	if term, _ = member.Dial(box + "&terminal=" + term.Ready.Terminal); term.Ready.Type != "ready" || term.Ready.Resumed {
+	if term, _ = member.Dial(box + "&terminal=" + term.Ready.Terminal); term.Ready.Type != "ready" || !term.Ready.Resumed {
 		t.Errorf("after a restart: %+v", term.Ready)
 	}
+	term.Type("echo kept-$kept\n")
+	term.Await("kept-7")
 	member.Expect(200, "GET /ui/api/cloud/api/v1/tenants/acme/runs", "")
 	member.Expect(403, "GET /ui/api/cloud/api/v1/tenants/default/runs", "")
 	anonymous.Login("key", c.APIKey).Expect(200, "GET /ui/api/cloud/api/v1/tenants/default/runs", "")

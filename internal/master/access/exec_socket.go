@@ -33,6 +33,7 @@ type socketCommand struct {
 	host    hostpb.HostServiceClient
 	sandbox sandbox.Sandbox
 	pid     uint32
+	ready   bool
 	exited  bool
 }
 
@@ -64,6 +65,8 @@ func (svc *Service) serveExecSocket(w http.ResponseWriter, r *http.Request) erro
 			return c.runOnce()
 		case outdated:
 			return fault.New(fault.CommandLost, "sandbox %s now has a host or a guest that cannot reattach commands", id)
+		case attach.GetCommandId() == "" && !c.ready && hostconn.IsDown(svc.Hosts.HintRetry(s.ctx, id, err)):
+			return err // a new command does not wait for a host that is not just restarting
 		}
 		return c.classify(err)
 	})
@@ -133,7 +136,7 @@ func (c *socketCommand) attach(a *hostpb.ExecAttach) error {
 		return fault.New(fault.RuntimeFailed, "the guest of sandbox %s did not identify the command", c.sandbox.ID)
 	}
 	ready := &client.StreamReady{CommandID: at.GetCommandId(), Ticket: at.GetTicket(), PID: c.pid, Offset: at.GetOffset(), InputOffset: at.GetInputOffset()}
-	if c.Send(client.StreamMessage{Ready: ready}) != nil {
+	if c.ready = true; c.Send(client.StreamMessage{Ready: ready}) != nil {
 		return errDisconnected
 	}
 	ended, started := make(chan struct{}), c.pid != 0

@@ -39,3 +39,6 @@ func (d *Pool) HintRetry(ctx context.Context, id string, cause error) error {
 	}
 	return cause
 }
+
+// IsDown reports whether HintRetry has found the host silent for too long.
+func IsDown(err error) bool { return errors.As(err, new(hostDown)) }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"syscall"
 	"time"
 
@@ -88,7 +89,7 @@ func (c Caller) retry(ctx context.Context, method, path string, body io.Reader, 
 		if failedAt.IsZero() {
 			failedAt = time.Now()
 		}
-		if ctx.Err() != nil || time.Since(failedAt) >= c.retryTime(err) {
+		if ctx.Err() != nil || time.Since(failedAt) >= c.RetryTimeAfter(err) {
 			return err
 		}
 		if delays.Wait(ctx) != nil {
@@ -149,8 +150,8 @@ func (c Caller) attempt(ctx context.Context, method, path string, content *repla
 	return resp, nil
 }
 
-// retryTime returns how long after its first failure a call that has failed with err is tried again.
-func (c Caller) retryTime(err error) time.Duration {
+// RetryTimeAfter returns how long after its first failure a call that has failed with err is tried again.
+func (c Caller) RetryTimeAfter(err error) time.Duration {
 	s, answered := errors.AsType[*StatusError](err)
 	switch {
 	case isDialError(err):
@@ -196,7 +197,8 @@ func isInterrupted(err error) bool {
 			return true
 		}
 	}
-	// net/http does not export this error.
+	// net/http does not export these errors.
 	f, ok := errors.AsType[*fault.Error](err)
-	return ok && f.Cause != nil && f.Cause.Error() == "http: server closed idle connection"
+	return ok && f.Cause != nil && (f.Cause.Error() == "http: server closed idle connection" ||
+		strings.Contains(f.Cause.Error(), "connection broken: malformed MIME header")) // cut within the response's head
 }
