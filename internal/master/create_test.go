@@ -431,15 +431,29 @@ func TestConcurrentCreatesNeverOversell(t *testing.T) {
 func TestTheLedgerKnowsWhatNoReportShows(t *testing.T) {
 	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 2, roomFor(5), patient)
+	// The hosts answer only when all ten are placed. An answer reports the host's usage, with the other
+	// creates that it has begun, and those count twice until their own answers arrive.
+	var placed, refusedByHost atomic.Int64
+	allPlaced := make(chan struct{})
+	release := sync.OnceFunc(func() { close(allPlaced) })
 	for _, h := range hosts {
 		h.hush()
+		h.set(func(h *fakeHost) {
+			h.create = func(context.Context) error {
+				if placed.Add(1) == 10 {
+					release()
+				}
+				<-allPlaced
+				return nil
+			}
+		})
 	}
-	var refusedByHost atomic.Int64
 	var callers sync.WaitGroup
 	for range 10 {
 		callers.Go(func() {
 			if _, err := r.create("base"); err != nil {
 				refusedByHost.Add(1)
+				release()
 			}
 		})
 	}
