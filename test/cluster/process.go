@@ -200,14 +200,14 @@ func (c *Cluster) WaitReady() {
 		if p := c.Process(name); p != nil && p.Running() {
 			c.Eventually(name+" to be healthy", func() bool {
 				host, err := c.Master.GetHost(c.tb.Context(), name)
-				return err == nil && p.isHealthy(host.Health, host.RegisteredAt)
+				return err == nil && p.IsHealthy(host.Health, host.RegisteredAt)
 			})
 		}
 	}
 	if p := cmp.Or(c.Process("cubelet"), c.Process("up")); p != nil {
 		c.Eventually("a healthy host", func() bool {
 			hosts, err := c.Master.ListHosts(c.tb.Context())
-			return err == nil && len(hosts) > 0 && p.isHealthy(hosts[0].Health, hosts[0].RegisteredAt)
+			return err == nil && len(hosts) > 0 && p.IsHealthy(hosts[0].Health, hosts[0].RegisteredAt)
 		})
 	}
 	if cmp.Or(c.Process("cloud"), c.Process("up")) == nil {
@@ -219,8 +219,8 @@ func (c *Cluster) WaitReady() {
 	})
 }
 
-// isHealthy reports whether a host is healthy and has registered since this process started.
-func (p *Process) isHealthy(health, registeredAt string) bool {
+// IsHealthy reports whether a host is healthy and has registered since this process started.
+func (p *Process) IsHealthy(health, registeredAt string) bool {
 	registered, err := time.Parse(time.RFC3339, registeredAt)
 	return err == nil && health == "healthy" && !registered.Before(p.Started)
 }

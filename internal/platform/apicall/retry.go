@@ -177,8 +177,10 @@ func (c Caller) RetryTimeAfter(err error) time.Duration {
 	return 0
 }
 
+// isGatewayStatus reports whether a load balancer may send status when a replica fails. Traefik uses 500 for
+// the errors of its transport that it does not classify.
 func isGatewayStatus(status int) bool {
-	return status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout
+	return status == http.StatusInternalServerError || status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout
 }
 
 // isDialError reports whether a request failed before it was sent.

@@ -1,0 +1,58 @@
+// Command availability measures what users notice while the cluster of docs/guides/cluster.md is restarted,
+// upgraded and damaged under load. It runs in a network namespace of its own.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/test/availability/site"
+	"github.com/paddock-dev/paddock/test/cluster"
+)
+
+// parts each get a new cluster, of the given release.
+var parts = []struct {
+	name, release string
+	measure       func(cluster.TB, *site.Site) []bench.Figure
+}{{"deploy", "", deploy}, {"upgrade", cluster.NewestRelease, upgrade}, {"failover", "", failover}, {"streams", "", streams}}
+
+func main() { bench.Main("bench/availability", run) }
+
+func run(ctx context.Context) error {
+	var names []string
+	for _, p := range parts {
+		names = append(names, p.name)
+	}
+	flags := flag.NewFlagSet("availability", flag.ExitOnError) // the default set gets the flags of package testing
+	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
+	only := flags.String("only", strings.Join(names, ","), "the parts to run")
+	_ = flags.Parse(os.Args[1:]) // it exits on an error
+	chosen := strings.Split(*only, ",")
+	for _, name := range chosen {
+		if !slices.Contains(names, name) {
+			return fmt.Errorf("-only: %q is none of %s", name, strings.Join(names, ", "))
+		}
+	}
+	if err := bench.Isolate(); err != nil {
+		return fmt.Errorf("enter a network namespace: %w", err)
+	}
+	var figures []bench.Figure
+	var err error
+	for _, p := range parts {
+		if !slices.Contains(chosen, p.name) || ctx.Err() != nil {
+			continue
+		}
+		err = errors.Join(err, cluster.Standalone(ctx, func(tb cluster.TB) {
+			s := site.Start(tb, p.release)
+			s.AddAgent()
+			figures = append(figures, p.measure(tb, s)...)
+		}))
+	}
+	return errors.Join(err, bench.Print(os.Stdout, *asJSON, figures...))
+}
