@@ -39,6 +39,7 @@ type execSession struct {
 	request   *ExecRequest // nil if another call started the command
 	streams   ExecStreams
 	cancel    context.CancelCauseFunc
+	detached  func() bool // the caller has canceled with ErrDetach
 
 	ready    bool // a connection has got as far as the command
 	started  bool
@@ -46,7 +47,9 @@ type execSession struct {
 	ticket   string
 	lost     int64
 	silence  time.Duration
-	overdue  *time.Timer // ends a command that does not get ready
+	slowness time.Duration // how long a master that sends keepalives may take to reach the command
+	overdue  *time.Timer   // ends a command that does not get ready, or outlasts its timeout after a reattach
+	timeLeft time.Duration // of the command's timeout, counting only the time with a connection
 	sender   sender
 }
 
@@ -60,11 +63,14 @@ type interruption struct {
 type abort struct{ error }
 
 func (c *Client) execOverSocket(ctx context.Context, r *ExecRequest, sandboxID string, from ExecPosition, s ExecStreams) (ExecExit, error) {
-	ctx, stop := c.limitTime(ctx)
+	outer, stop := c.limitTime(ctx)
 	defer stop()
-	ctx, cancel := context.WithCancelCause(ctx)
+	e := &execSession{client: c, sandboxID: sandboxID, request: r, streams: s, position: from, silence: firstSilence, slowness: firstSilence}
+	// The caller's cancellation may also end the input, and that failure could be the session's first cause.
+	e.detached = func() bool { return errors.Is(context.Cause(ctx), ErrDetach) }
+	session, cancel := context.WithCancelCause(outer)
 	defer cancel(nil)
-	e := &execSession{client: c, sandboxID: sandboxID, request: r, streams: s, cancel: cancel, position: from, silence: firstSilence}
+	e.cancel = cancel
 	e.sender.changed.L = &e.sender.mu
 	defer e.sender.update(func() { e.sender.closed = true })
 	limit := reattachTime
@@ -75,11 +81,12 @@ func (c *Client) execOverSocket(ctx context.Context, r *ExecRequest, sandboxID s
 		}
 		limit = cmp.Or(time.Duration(min(max(0, r.TimeoutMS), 1<<32))*time.Millisecond, time.Minute)
 	}
+	e.timeLeft = limit
 	e.overdue = time.AfterFunc(limit+startSlack, func() {
 		cancel(abort{fault.New(fault.DeadlineExceeded, "sandbox %s did not respond within %s", sandboxID, limit)})
 	})
 	defer e.overdue.Stop()
-	exit, err := e.run(ctx)
+	exit, err := e.run(session)
 	if err == nil && e.lost > 0 {
 		err = publicError(fault.New(fault.OutputLost, "%d bytes of the command's output were dropped while the client was disconnected; it exited with status %d", e.lost, exit.Code))
 	}
@@ -102,7 +109,9 @@ func (e *execSession) run(ctx context.Context) (ExecExit, error) {
 			failedAt = time.Now()
 			delays.Reset()
 		}
-		if errors.Is(cut.error, wsstream.ErrSilent) {
+		if errors.Is(cut.error, errSlow) {
+			e.slowness = min(2*e.slowness, streamSilence)
+		} else if errors.Is(cut.error, wsstream.ErrSilent) {
 			e.silence = min(2*e.silence, streamSilence)
 		}
 		if time.Since(failedAt) >= e.patience(cut) {
@@ -130,6 +139,8 @@ func (e *execSession) patience(err interruption) time.Duration {
 	switch {
 	case !e.ready && err.dialing:
 		return e.client.dialPatience(err.error)
+	case !e.ready && errors.Is(err.error, errSlow):
+		return e.timeLeft // the sandbox may be moving
 	case !e.ready:
 		return e.client.startPatience(err.error) // nothing has run yet
 	case e.position.CommandID == "":
@@ -166,7 +177,7 @@ func (e *execSession) connect(ctx context.Context) (ExecExit, error) {
 		})
 	}
 	defer context.AfterFunc(ctx, func() {
-		if errors.Is(context.Cause(ctx), ErrDetach) {
+		if e.detached() {
 			conn.Abort()
 		} else {
 			hangUp()
@@ -174,7 +185,7 @@ func (e *execSession) connect(ctx context.Context) (ExecExit, error) {
 	})()
 	exit, err := e.receive(ctx, conn)
 	e.sender.update(func() { e.sender.conn = nil })
-	if _, interrupted := errors.AsType[interruption](err); interrupted || errors.Is(context.Cause(ctx), ErrDetach) {
+	if _, interrupted := errors.AsType[interruption](err); interrupted || e.detached() {
 		conn.Abort()
 		return exit, err
 	}
@@ -198,15 +209,15 @@ func (e *execSession) connect(ctx context.Context) (ExecExit, error) {
 func (e *execSession) receive(ctx context.Context, conn *wsstream.Conn) (ExecExit, error) {
 	stdout, stderr := cmp.Or(e.streams.Stdout, io.Discard), cmp.Or(e.streams.Stderr, io.Discard)
 	// A master that has lost its database may send nothing but keepalives. So may one that waits for a move.
-	waiting := time.Now()
-	slow := time.AfterFunc(e.silence, conn.Abort)
+	waiting, limit := time.Now(), max(e.silence, e.slowness)
+	slow := time.AfterFunc(limit, conn.Abort)
 	if !e.ready && e.client.caller.RetryTime <= 0 {
 		slow.Stop()
 	}
 	for first := true; ; first = false {
 		channel, data, m, err := receive(conn)
 		switch slow.Stop(); {
-		case err != nil && first && time.Since(waiting) >= e.silence:
+		case err != nil && first && time.Since(waiting) >= limit:
 			return ExecExit{}, interruption{error: errSlow}
 		case err != nil:
 			return ExecExit{}, interruption{error: publicError(fault.Wrap(fault.PeerUnavailable, err, "the command's output stream was interrupted"))}
@@ -222,7 +233,8 @@ func (e *execSession) receive(ctx context.Context, conn *wsstream.Conn) (ExecExi
 			return ExecExit{}, err
 		case m.Exit != nil:
 			return *m.Exit, nil
-		case m.Ready != nil:
+		case m.Ready != nil && first:
+			defer e.timeConnection(*m.Ready)()
 			err = e.begin(conn, *m.Ready)
 		case m.PID != 0:
 			e.setStarted(m.PID)
@@ -239,9 +251,21 @@ func (e *execSession) receive(ctx context.Context, conn *wsstream.Conn) (ExecExi
 	}
 }
 
+// timeConnection enforces the command's timeout until its result is called. The master does that only on the
+// connection that starts the command, and a guest may not.
+func (e *execSession) timeConnection(ready StreamReady) (end func()) {
+	began := time.Now()
+	if e.overdue.Stop(); ready.PID != 0 && e.request != nil {
+		e.overdue.Reset(e.timeLeft + startSlack)
+	}
+	return func() {
+		e.overdue.Stop()
+		e.timeLeft -= time.Since(began)
+	}
+}
+
 // begin starts or continues the command on a new connection.
 func (e *execSession) begin(conn *wsstream.Conn, ready StreamReady) error {
-	e.overdue.Stop()
 	if ready.Offset < e.position.Offset || ready.PID == 0 && (e.started || e.request == nil) {
 		return publicError(fault.New(fault.CommandLost, "sandbox %s has an earlier state of the command", e.sandboxID))
 	}

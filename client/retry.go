@@ -23,6 +23,7 @@ func WithRetryTime(d time.Duration) Option { return func(c *Client) { c.caller.R
 
 // repeatable lists the writes that have the same effect when they are sent twice, and the
 // calls that wait for a host that restarts. All other reads are repeated on a failover.
+// The delete of a volume is absent, because a new volume may have its name by then.
 var repeatable = map[string]apicall.Repeat{
 	"GET /cube/sandbox/files":     apicall.OnHostOutage,
 	"PUT /cube/sandbox/files":     apicall.OnHostOutage,
@@ -48,7 +49,6 @@ var repeatable = map[string]apicall.Repeat{
 	"DELETE /cube/snapshot":          apicall.OnFailover,
 	"POST /cube/volume":              apicall.OnFailover,
 	"POST /cube/volume/persist":      apicall.OnFailover,
-	"DELETE /cube/volume":            apicall.OnFailover,
 }
 
 // orderedPaths have repeatable writes that would undo a later write if they arrived after it.

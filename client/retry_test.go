@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -103,6 +104,7 @@ func TestOtherFailuresAreReportedAtOnce(t *testing.T) {
 	}{
 		"not idempotent":        {hangUp, func(c *client.Client) error { return errOf(c.RollbackSandbox(ctx, client.RollbackRequest{})) }},
 		"a build without a key": {badGateway, func(c *client.Client) error { return errOf(c.Commit(ctx, client.CommitRequest{})) }},
+		"a delete by name":      {hangUp, func(c *client.Client) error { return c.DeleteVolume(ctx, "v") }},
 		"a long stream": {badGateway, func(c *client.Client) error {
 			return errOf(c.WriteFile(ctx, "s", "/f", io.MultiReader(bytes.NewReader(make([]byte, 5<<20)))))
 		}},
@@ -117,6 +119,23 @@ func TestOtherFailuresAreReportedAtOnce(t *testing.T) {
 		if bodies, _ := f.received(); len(bodies) != 1 {
 			t.Errorf("%s: %d requests", name, len(bodies))
 		}
+	}
+}
+
+func TestADeferredDownloadKeepsItsLength(t *testing.T) {
+	for body, want := range map[string]error{"whole": nil, "who": io.ErrUnexpectedEOF} {
+		_, c := newFlaky(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/x-paddock-deferred")
+			fmt.Fprint(w, "\n", `{"status":200,"header":{"Content-Length":["5"]}}`, "\n", body)
+		})
+		archive, size, err := c.ExportTemplate(t.Context(), "base", "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := io.ReadAll(archive); size != 5 || !errors.Is(err, want) {
+			t.Errorf("%q: size %d, error %v", body, size, err)
+		}
+		archive.Close()
 	}
 }
 

@@ -77,25 +77,34 @@ type streamReader struct {
 	err  error
 }
 
-// openStream opens a stream that closes when ctx ends, and waits until it is ready.
+// openStream opens a stream that closes when ctx ends, and waits until it is ready. It retries as a read does.
 func (c *Client) openStream(ctx context.Context, path string) (*streamReader, error) {
-	conn, err := c.dial(ctx, path)
-	if err != nil {
-		return nil, callError(ctx, err)
+	var failedAt time.Time
+	for delays := backoff.New(25*time.Millisecond, time.Second); ; {
+		conn, err := c.dial(ctx, path)
+		if err != nil {
+			return nil, callError(ctx, err)
+		}
+		conn.SetSilenceLimit(streamSilence)
+		r := &streamReader{ctx: ctx, conn: conn, stop: context.AfterFunc(ctx, conn.Abort)}
+		_, _, m, err := receive(conn)
+		switch {
+		case err == nil && m.Ready != nil:
+			return r, nil
+		case m.Error != nil:
+			err = refusal(m.Error)
+		default:
+			err = r.interrupted(err)
+		}
+		_ = r.Close() // never fails
+		if failedAt.IsZero() {
+			failedAt = time.Now()
+		}
+		final := m.Error != nil && !m.Reconnect && !errors.Is(err, fault.StoreUnavailable)
+		if final || time.Since(failedAt) >= c.startPatience(err) || delays.Wait(ctx) != nil {
+			return nil, err
+		}
 	}
-	conn.SetSilenceLimit(streamSilence)
-	r := &streamReader{ctx: ctx, conn: conn, stop: context.AfterFunc(ctx, conn.Abort)}
-	_, _, m, err := receive(conn)
-	switch {
-	case err == nil && m.Ready != nil:
-		return r, nil
-	case m.Error != nil:
-		err = refusal(m.Error)
-	default:
-		err = r.interrupted(err)
-	}
-	_ = r.Close() // never fails
-	return nil, err
 }
 
 func (r *streamReader) interrupted(cause error) error {

@@ -3,8 +3,6 @@ package client
 import (
 	"context"
 	"net/http"
-
-	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 // Values of [NamedVolume.Status].
@@ -103,5 +101,5 @@ type VolumeDeleteRequest struct {
 // "volume_not_found" if there is none. After "host_unreachable" the delete
 // continues in the background, and the call may be repeated.
 func (c *Client) DeleteVolume(ctx context.Context, name string) error {
-	return c.remove(ctx, "/cube/volume", VolumeDeleteRequest{Name: name}, fault.VolumeNotFound)
+	return c.call(ctx, http.MethodDelete, "/cube/volume", VolumeDeleteRequest{Name: name}, nil)
 }

@@ -130,6 +130,27 @@ func TestARepeatedCreateTakesOverFromAStoppedMaster(t *testing.T) {
 	})
 }
 
+func TestARepeatedCreateTakesOverTheVolumes(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, sqlite(t), patient)
+	r.start()
+	h := r.volumeHost(0)
+	r.template(alias("base"))
+	r.addVolume("data")
+	must(t, r.api.DeleteSandbox(t.Context(), r.mountOn(h, "data")))
+	r.crash()
+	crash, reached := crashAt("master.create.after_host")
+	r.start(crash)
+	q := mounting("data")
+	q.RequestID = "again"
+	_ = r.createError(q)
+	wait(t, "the crash", reached)
+	r.crash()
+	r.execSQL(`UPDATE sandbox SET changed_us = changed_us - 5000000`)
+	r.start(func(p *running) { p.LoseCreatesAfter(time.Hour) })
+	must(t, r.createError(q))
+}
+
 func TestADistributionWaitsOutARestartOfItsSource(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, sqlite(t))

@@ -212,6 +212,7 @@ func (t *terminal) attach(wanted int64, evict context.CancelFunc, grace time.Dur
 // terminalSet holds the terminals of this process.
 type terminalSet struct {
 	mu     sync.Mutex
+	all    map[*terminal]bool // an ID recurs when a browser reattaches to output that its terminal no longer has
 	byID   map[string]*terminal
 	closed bool
 }
@@ -221,7 +222,7 @@ func (s *terminalSet) add(t *terminal, start func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ofSession, ofKey := 0, 0
-	for _, other := range s.byID {
+	for other := range s.all {
 		if other.sessionToken == t.sessionToken {
 			ofSession++
 		}
@@ -232,12 +233,12 @@ func (s *terminalSet) add(t *terminal, start func()) error {
 	switch {
 	case s.closed:
 		return fault.New(fault.PeerUnavailable, "the master is stopping")
-	case ofSession >= maxTerminalsPerSession || ofKey >= maxTerminalsPerKey || len(s.byID) >= maxTerminals:
+	case ofSession >= maxTerminalsPerSession || ofKey >= maxTerminalsPerKey || len(s.all) >= maxTerminals:
 		return &fault.Error{Code: fault.TooManyRequests, Message: "too many terminals are open", Remedy: "close a terminal, or use `paddock sandbox exec`"}
 	case s.byID == nil:
-		s.byID = map[string]*terminal{}
+		s.all, s.byID = map[*terminal]bool{}, map[string]*terminal{}
 	}
-	s.byID[t.id] = t
+	s.all[t], s.byID[t.id] = true, t
 	start()
 	return nil
 }
@@ -256,7 +257,7 @@ func (s *terminalSet) find(name, sessionToken, sandboxID string) *terminal {
 func (s *terminalSet) remove(t *terminal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.byID[t.id] == t {
+	if delete(s.all, t); s.byID[t.id] == t {
 		delete(s.byID, t.id)
 	}
 }

@@ -42,6 +42,7 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	}
 	if err == nil {
 		err = svc.awaitingHosts(r.Context(), func() (err error) {
+			svc.freeVolumes(r.Context(), req, s.ID)
 			s, f, created, err = svc.create(r.Context(), queue, req, 0)
 			return err
 		})
@@ -59,6 +60,13 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	view := lifecycle.ViewWithTokens(s, svc.DB.TenantNamer(r.Context())(s.Tenant))
 	resp := client.SandboxResponse{Envelope: httpapi.OK(r, req.RequestID), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, ExtInfo: ext, Sandbox: &view}
 	serve.WriteJSON(w, http.StatusOK, resp)
+}
+
+// freeVolumes finishes the removal of a request's failed attempt, if there is one, because it holds the volumes.
+func (svc *Service) freeVolumes(ctx context.Context, req client.SandboxCreateRequest, failed sandbox.ID) {
+	if failed != "" && len(req.NamedVolumes) > 0 {
+		_ = svc.Lifecycle.ConfirmRemoval(ctx, failed) // otherwise the next attempt reports that a volume is in use
+	}
 }
 
 func (svc *Service) observeCreate(start time.Time, err error) {
@@ -112,6 +120,7 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 				return row, f, nil, wrapTimeout(longer, limit, followErr)
 			}
 			// The earlier attempt failed, so this request starts over.
+			svc.freeVolumes(longer, req, row.ID)
 			if leave, err = svc.Placer.Admit(longer, queue, queueType(req), 1); err != nil {
 				break
 			}

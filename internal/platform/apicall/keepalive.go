@@ -9,6 +9,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
@@ -56,12 +57,20 @@ type progress struct {
 	at       time.Time
 	sent     int64 // bytes of the request body
 	deferred bool  // a keepalive has arrived
+	excused  bool  // the body's source is the one that is slow, or the body cannot be sent again
 }
 
-func (p *progress) addSent(n int) {
+// awaitSource precedes a read of the request body, and addSent follows it.
+func (p *progress) awaitSource() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.at, p.sent = time.Now(), p.sent+int64(n)
+	p.excused = true
+}
+
+func (p *progress) addSent(n int, replayable bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.at, p.sent, p.excused = time.Now(), p.sent+int64(n), !replayable
 }
 
 func (p *progress) addKeepAlive() {
@@ -75,6 +84,9 @@ func (p *progress) remaining(patience time.Duration) (_ time.Duration, deferred 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.deferred {
+		if p.excused {
+			return patience, false
+		}
 		patience += time.Duration(p.sent/minUploadRate) * time.Second
 	}
 	return patience - time.Since(p.at), p.deferred
@@ -154,8 +166,25 @@ func (c Caller) awaitDeferred(resp *http.Response, p *progress) error {
 		}
 		resp.StatusCode, resp.Status, resp.Header = head.Status, fmt.Sprint(head.Status, " ", http.StatusText(head.Status)), head.Header
 		resp.Body = readCloser{body, resp.Body.Close}
+		if length, err := strconv.ParseInt(head.Header.Get("Content-Length"), 10, 64); err == nil && length >= 0 {
+			resp.ContentLength, resp.Body = length, readCloser{&exactReader{body, length}, resp.Body.Close}
+		}
 		return nil
 	}
+}
+
+// exactReader fails if its source ends before the announced length.
+type exactReader struct {
+	from    io.Reader
+	missing int64
+}
+
+func (r *exactReader) Read(p []byte) (int, error) {
+	n, err := r.from.Read(p)
+	if r.missing -= int64(n); r.missing > 0 && errors.Is(err, io.EOF) {
+		err = io.ErrUnexpectedEOF
+	}
+	return n, err
 }
 
 type readCloser struct {

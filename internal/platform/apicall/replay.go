@@ -78,7 +78,8 @@ func (b attemptBody) Read(p []byte) (n int, err error) {
 	r := b.replay
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	defer func() { b.progress.addSent(n) }()
+	b.progress.awaitSource()
+	defer func() { b.progress.addSent(n, !r.lost) }()
 	switch {
 	case b.attempt != r.attempt:
 		return 0, errSuperseded

@@ -214,7 +214,7 @@ func (r *routeCache) watch(ctx context.Context) {
 			continue
 		}
 		warned, feed, after = false, events.Feed, events.Next
-		inUse := r.recentlyFetched(events.SandboxIDs)
+		inUse := r.worthFetching(events.SandboxIDs)
 		r.invalidate(events.SandboxIDs, events.Reset)
 		for _, id := range inUse {
 			r.startLookup(ctx, id) // an outage may begin before its next request
@@ -231,11 +231,14 @@ func (r *routeCache) watch(ctx context.Context) {
 	}
 }
 
-// recentlyFetched returns those of the sandboxes whose routes were looked up within routeTTL.
-func (r *routeCache) recentlyFetched(ids []string) []string {
+// worthFetching returns those of the sandboxes whose routes are in use, or would be served during an outage.
+func (r *routeCache) worthFetching(ids []string) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return time.Since(r.entries[id].at) >= routeTTL })
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
+		entry, usable := r.fallbackLocked(id)
+		return !usable && time.Since(entry.at) >= routeTTL
+	})
 }
 
 func (r *routeCache) setWatching(on bool) {

@@ -91,5 +91,6 @@ func (r *routeCache) doubtLocked(id string) {
 func (r *routeCache) isConfirmed(id string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.watching && r.entries[id].doubtedAt.IsZero()
+	entry, known := r.entries[id]
+	return r.watching && !r.failing && known && entry.doubtedAt.IsZero() && time.Since(entry.at) < routeTTL
 }

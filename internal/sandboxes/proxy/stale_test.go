@@ -135,3 +135,20 @@ func TestAFeedThatAlwaysResetsIsPolledSlowly(t *testing.T) {
 		}
 	})
 }
+
+// The masters are cut off, but the poll of the feed has not timed out yet.
+func TestAFallbackIsNotConfirmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := &failingSource{}
+		r := watched(t, source)
+		_, _ = r.getOrStale(t.Context(), "s")
+		<-time.After(2*routeTTL + time.Second)
+		if ids := r.worthFetching([]string{"s", "unknown"}); len(ids) != 1 {
+			t.Errorf("after a change, %q would be looked up again", ids)
+		}
+		source.fail(refused)
+		if _, err := r.getOrStale(t.Context(), "s"); err != nil || r.isConfirmed("s") {
+			t.Errorf("the route counts as confirmed: %v", err)
+		}
+	})
+}
