@@ -24,7 +24,7 @@ import (
 
 // checkUnderstood refuses a later master's request with a restriction that this host would ignore.
 func checkUnderstood(request proto.Message) error {
-	if field := hostpb.UnknownSecurityField(request); field != "" {
+	if field := unknownSecurityField(request); field != "" {
 		return serve.GRPCError(&fault.Error{Code: fault.Unsupported, Message: "this host does not know the security setting in " + field, Remedy: "upgrade its cubelet"})
 	}
 	return nil

@@ -50,7 +50,7 @@ func TestUnknownSecurityFieldsAreRefused(t *testing.T) {
 func TestHostsOfEveryRollingReleaseKnowTheSecurityFields(t *testing.T) {
 	known := map[protoreflect.Name]int{"Egress": 7, "InjectRule": 5, "EgressSecrets": 4, "Resolver": 3, "Privileges": 4, "HostMount": 3, "VolumeMount": 5}
 	fields := map[protoreflect.Name]int{}
-	for name := range hostpb.SecurityMessages {
+	for name := range SecurityMessages {
 		fields[name] = hostpb.File_paddock_host_v1_host_proto.Messages().ByName(name).Fields().Len()
 	}
 	if !maps.Equal(fields, known) {

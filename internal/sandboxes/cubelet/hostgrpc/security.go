@@ -1,6 +1,4 @@
-// Package hostpb is the generated API between a master and a cubelet, with the check that a host understands
-// every restriction in a request.
-package hostpb
+package hostgrpc
 
 import (
 	"fmt"
@@ -16,9 +14,9 @@ var SecurityMessages = map[protoreflect.Name]bool{
 	"Egress": true, "InjectRule": true, "EgressSecrets": true, "Resolver": true, "Privileges": true, "HostMount": true, "VolumeMount": true,
 }
 
-// UnknownSecurityField names a field in the SecurityMessages of a request that this version does not know,
+// unknownSecurityField names a field in the SecurityMessages of a request that this version does not know,
 // or returns "".
-func UnknownSecurityField(request proto.Message) string { return unknownIn(request.ProtoReflect()) }
+func unknownSecurityField(request proto.Message) string { return unknownIn(request.ProtoReflect()) }
 
 func unknownIn(m protoreflect.Message) (found string) {
 	if unknown := m.GetUnknown(); len(unknown) > 0 && SecurityMessages[m.Descriptor().Name()] {
