@@ -10,9 +10,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/apicall"
 )
 
-// PathProcessesWithToken is PathProcesses for a role that has the host token and no API key.
-const PathProcessesWithToken = "/internal/meta/processes"
-
 // ProcessInterval is the time between two reports of a control role's version.
 const ProcessInterval = 5 * time.Second
 

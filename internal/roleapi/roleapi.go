@@ -117,6 +117,9 @@ const (
 	PathTCArtifactMove   = "/tc/api/v1/artifact/migrate"
 	PathTCArtifactUpload = "/tc/api/v1/artifact/upload"
 	PathTCHealth         = "/health"
+
+	// PathProcessesWithToken is PathProcesses for a role that has the host token and no API key.
+	PathProcessesWithToken = "/internal/meta/processes"
 )
 
 // OK returns the envelope of a success.

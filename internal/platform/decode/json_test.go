@@ -176,7 +176,7 @@ func FuzzJSON(f *testing.F) {
 	f.Add(uint8(0), []byte(`{"TEXT":"\u00e9\"","wordſ":["a",null],"data":"AA==","at":"2026-01-02T15:04:05Z","ports":[],"next":{"next":null,"env":{}}}`))
 	f.Add(uint8(0), []byte(`{"pairs":[{"key":"a"},{"key":"b"}],"pairs":[{"value":"c"}],"grid":[null,[1]],"raw":[null, {} ],"data":[1,2],"-":1}`))
 	decode.AlwaysReserve(f)
-	limit := regexp.MustCompile(`entries, at most|too many entries|levels deep`)
+	limit := regexp.MustCompile(`entries, at most|too many entries|levels deep|may restrict access`)
 	f.Fuzz(func(t *testing.T, which uint8, body []byte) {
 		of := reflect.TypeOf(types[int(which)%len(types)])
 		got, want := reflect.New(of).Interface(), reflect.New(of).Interface()
