@@ -46,7 +46,8 @@ func (svc *Service) serveExecSocket(w http.ResponseWriter, r *http.Request) erro
 		return err
 	}
 	return svc.serveSocket(w, r, id, func(s *socket) (err error) {
-		c, done := &socketCommand{socket: s, svc: svc}, func() {}
+		c := &socketCommand{socket: s, svc: svc}
+		var done func()
 		if c.host, c.sandbox, done, err = svc.use(s.ctx, id); err != nil {
 			return c.classify(err)
 		}
