@@ -44,6 +44,8 @@ var readyAt = map[string]string{"master": "8089", "templatecenter": "8090", "pro
 type Site struct {
 	*cluster.Cluster
 	Control, Hosts []*Machine
+	// Release is the version with which it started, or empty for this build.
+	Release string
 	// CertificateFile has the balancer's self-signed certificate.
 	CertificateFile string
 	// Direct reaches the roles without the balancer.
@@ -57,7 +59,7 @@ type Site struct {
 func Start(tb testing.TB, release string) *Site {
 	tb.Helper()
 	dir := networktest.TempDir(tb, "host0", "host1")
-	s := &Site{tb: tb, CertificateFile: dir + "/etc/traefik/tls.crt"}
+	s := &Site{tb: tb, Release: release, CertificateFile: dir + "/etc/traefik/tls.crt"}
 	s.Cluster = cluster.Prepare(tb, cluster.Options{Dir: dir, Release: release, Defaults: true})
 	s.Env = append(os.Environ(), "PATH="+s.Bin+":"+os.Getenv("PATH"), "HOME="+dir, "XDG_CONFIG_HOME="+dir)
 	s.addNetwork()
