@@ -3598,6 +3598,10 @@ components:
           format: int64
         setup:
           $ref: "#/components/schemas/RunSetup"
+        start:
+          type: string
+        startOptional:
+          type: string
         agentVersion:
           type: string
         sandboxId:
@@ -3806,6 +3810,10 @@ components:
           format: int64
         setup:
           $ref: "#/components/schemas/RunSetup"
+        start:
+          type: string
+        startOptional:
+          type: string
     StoredObject:
       type: object
       properties:

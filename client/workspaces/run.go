@@ -54,6 +54,13 @@ type RunRequest struct {
 	// then fails and saves its work.
 	SilenceTimeoutSeconds int64     `json:"silenceTimeoutSeconds,omitempty"`
 	Setup                 *RunSetup `json:"setup,omitempty"`
+
+	// Start is a shell command that runs with sudo after setup and before the agent, in every run. What
+	// it leaves running lasts through the check. The default is the repository's .paddock/start.sh.
+	Start string `json:"start,omitempty"`
+	// StartOptional is like Start and runs before it, but only warns if it fails. If it has not
+	// ended after a minute, it loses sudo and keeps running.
+	StartOptional string `json:"startOptional,omitempty"`
 }
 
 // RunSetup says how a run prepares its sandbox before the agent starts. By

@@ -59,6 +59,7 @@ func TestSetup(t *testing.T) {
 	scenarios{
 		"cache": setupIsCached, "own commit": cachedSetupKeepsCommit, "resume": resumedSetup, "failure": setupFails,
 		"sudo": setupHasSudo, "cancel": setupIsCancelled, "bad input": badSetups, "blocked": blockedSetupRunsAgain,
+		"services": servicesLastThroughCheck, "start failure": startFails, "resumed start": startPrecedesResumedWork,
 		"inject": injectedSecrets(internet), "mcp": agentGetsMCPServers,
 		"dev container": devcontainerIsBuiltOnce, "dev container by URL": devcontainerFromURL,
 	}.runOn(t, c)
@@ -221,7 +222,7 @@ func setupOutlivesController(t *testing.T, c *cluster.Cluster) {
 
 func badSetups(t *testing.T, c *cluster.Cluster) {
 	for _, flags := range [][]string{
-		{"--setup", ""}, {"--setup", "true", "--no-setup"}, {"--setup-allow-out", "not a host"}, {"--disk", "1Ki"}, {"--disk", "0"}, {"--silence-timeout", "-1s"},
+		{"--setup", ""}, {"--start", ""}, {"--start", strings.Repeat("x", 17<<10)}, {"--setup", "true", "--no-setup"}, {"--setup-allow-out", "not a host"}, {"--disk", "1Ki"}, {"--disk", "0"}, {"--silence-timeout", "-1s"},
 	} {
 		wantContains(t, c.Try(c.RunArgs("say hello", flags...)...).Stderr, "invalid_input")
 	}

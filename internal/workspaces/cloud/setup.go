@@ -45,6 +45,19 @@ func (c RecordSetup) run(ctx context.Context, t *txn) (None, error) {
 	return None{}, a.RecordSetup(e, c.Setup)
 }
 
+// SkipStart is workspace.Aggregate.SkipStart.
+type SkipStart struct{ Execution workspace.ExecutionID }
+
+func (SkipStart) class() class { return classWrite }
+
+func (c SkipStart) run(ctx context.Context, t *txn) (None, error) {
+	a, e, err := lockOwned(ctx, t, workspacedb.Executions, c.Execution)
+	if err != nil {
+		return None{}, err
+	}
+	return None{}, a.SkipStart(e)
+}
+
 func setupsOf(t workspace.TenantID) string { return "setups/" + string(t) }
 
 // setupKey returns the object key of the cache entry that r may use now.

@@ -3,6 +3,7 @@ package controlgrpc
 import (
 	"context"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
 	"github.com/paddock-dev/paddock/internal/workspaces/supportpb"
 	ws "github.com/paddock-dev/paddock/internal/workspaces/workspace"
@@ -15,16 +16,32 @@ func (s *server) GetSessionOptions(ctx context.Context, r *supportpb.GetSessionO
 	if err != nil {
 		return nil, err
 	}
+	start := run.Options.Start
+	switch { // after a session has begun, any controller can serve it
+	case r.SupportsStart || start == ws.StartOptions{} || run.Thread.State != ws.ThreadPending:
+	case start.Command != "": // with another code, an earlier controller would retry forever
+		return nil, &fault.Error{Code: fault.GuestOutdated, Message: "the controller is too old to run a start command", Remedy: "upgrade the controller, or omit --start"}
+	default:
+		if _, err := do(ctx, s, r, cloud.SkipStart{Execution: ws.ExecutionID(r.ExecutionId)}); err != nil {
+			return nil, err
+		}
+	}
 	o := run.Options.Setup
 	setup := &supportpb.Setup{
 		Command: o.Command, Disabled: o.Disabled, NoCache: o.NoCache, Network: o.Network, NetworkInherited: o.NetworkInherited,
 		CacheBytes: s.Store.SetupCacheBytes, Status: string(run.Setup.Status), AgentNetwork: run.Setup.AgentNetwork,
 	}
 	return &supportpb.GetSessionOptionsResponse{
+		Start:      &supportpb.Start{Command: start.Command, Optional: start.Optional, OptionalSeconds: run.Options.OptionalStartSeconds()},
 		McpServers: run.Options.MCP,
 		Check:      encodeCheck(run.Options.CheckOptions), Earlier: encodeEarlier(run.Earlier),
 		TenantId: string(run.Tenant), SilenceTimeoutSeconds: run.Options.SilenceSeconds, Setup: setup, Autosaves: s.Store.Objects != nil, KeepOpen: run.KeepsOpen(),
 	}, nil
+}
+
+func (s *server) SkipStart(ctx context.Context, r *supportpb.SkipStartRequest) (*supportpb.SkipStartResponse, error) {
+	_, err := do(ctx, s, r, cloud.SkipStart{Execution: ws.ExecutionID(r.ExecutionId)})
+	return &supportpb.SkipStartResponse{}, err
 }
 
 func (s *server) RecordSetup(ctx context.Context, r *supportpb.RecordSetupRequest) (*supportpb.RecordSetupResponse, error) {

@@ -18,7 +18,7 @@ import (
 )
 
 func (n *node) sessionOptions(ctx context.Context, session string) (*supportpb.GetSessionOptionsResponse, error) {
-	return n.cloud.GetSessionOptions(ctx, &supportpb.GetSessionOptionsRequest{Epoch: n.epoch, ExecutionId: session})
+	return n.cloud.GetSessionOptions(ctx, &supportpb.GetSessionOptionsRequest{Epoch: n.epoch, ExecutionId: session, SupportsStart: true})
 }
 
 func (n *node) setSetupStatus(ctx context.Context, session string, status workspace.SetupStatus) error {
@@ -40,6 +40,9 @@ func (n *node) addOptions(ctx context.Context, l *link, session string, in *node
 			return err
 		}
 	}
+	if err := n.addStart(ctx, l, session, options, in); err != nil {
+		return err
+	}
 	setup := options.GetSetup()
 	if l.revision == 0 { // such a Node would ignore them
 		if setup.GetCommand() != "" || setup.GetNetwork() != "" || setup.GetNoCache() || options.GetSilenceTimeoutSeconds() != 0 {
@@ -54,7 +57,6 @@ func (n *node) addOptions(ctx context.Context, l *link, session string, in *node
 	if e := options.GetEarlier(); e != nil {
 		in.Earlier = &nodelink.Earlier{Task: e.GetTask(), Outcome: e.GetOutcome()}
 	}
-	seconds := func(d time.Duration) int64 { return int64(math.Ceil(d.Seconds())) }
 	if interval := n.config.AutosaveInterval; interval > 0 && options.GetAutosaves() { // a Node before revision 2 ignores it
 		in.Autosave = &nodelink.Autosave{IntervalSeconds: seconds(interval), KeepOpen: options.GetKeepOpen()}
 	}
@@ -74,6 +76,26 @@ func (n *node) addOptions(ctx context.Context, l *link, session string, in *node
 	return err
 }
 
+func seconds(d time.Duration) int64 { return int64(math.Ceil(d.Seconds())) }
+
+// addStart gives a session its start commands. If its Node is too old for them, the user's own is
+// refused, and the repository's get a warning.
+func (n *node) addStart(ctx context.Context, l *link, session string, options *supportpb.GetSessionOptionsResponse, in *nodelink.Session) error {
+	start, box := options.GetStart(), n.box.GetSubstrateSandboxId()
+	switch {
+	case l.revision >= nodelink.RevisionStart:
+		in.Start = &nodelink.StartCommands{
+			Command: start.GetCommand(), TimeoutSeconds: seconds(n.config.SetupTimeout), Optional: start.GetOptional(), OptionalSeconds: start.GetOptionalSeconds(),
+		}
+	case start.GetCommand() != "":
+		return n.substrate.OutdatedGuest(ctx, box, "run a start command")
+	case start.GetOptional() != "" || start != nil && !options.GetSetup().GetDisabled() && n.substrate.MayHaveFile(ctx, box, nodelink.CheckoutDir+"/"+nodelink.StartScript):
+		_, err := n.cloud.SkipStart(ctx, &supportpb.SkipStartRequest{Epoch: n.epoch, ExecutionId: session})
+		return err
+	}
+	return nil
+}
+
 // advanceSetup applies a step that the Node reports. Cloud shows the setup as running from before
 // its network opens until after that has closed, so a new controller can continue at any point.
 func (n *node) advanceSetup(ctx context.Context, session string, step nodelink.SetupProgress) (access nodelink.SetupAccess, _ error) {
@@ -83,19 +105,33 @@ func (n *node) advanceSetup(ctx context.Context, session string, step nodelink.S
 	switch {
 	case err != nil:
 		return access, err
+	case step.Status == nodelink.SetupRunning && step.Suspend && options.GetSetup().GetStatus() == step.Status:
+		// Without a key, the record closes the cache.
+		if err := n.setSetupStatus(ctx, session, workspace.SetupRunning); err != nil {
+			return access, err
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), nodeTimeout) // as in runSetup
+		defer cancel()
+		return nodelink.SetupAccess{Suspended: true}, n.restoreAgentNetwork(ctx, options)
 	case step.Status == nodelink.SetupRunning:
 		return n.runSetup(ctx, session, options, step)
 	}
-	if setup := options.GetSetup(); setup.GetStatus() == nodelink.SetupRunning && setup.GetNetwork() != "" {
-		policy, err := netpolicy.Decode(setup.GetAgentNetwork())
-		if err == nil {
-			err = n.substrate.SetNetwork(ctx, options.GetTenantId(), n.box.GetSubstrateSandboxId(), policy)
-		}
-		if err != nil {
-			return access, err
-		}
+	if err := n.restoreAgentNetwork(ctx, options); err != nil {
+		return access, err
 	}
 	return access, n.setSetupStatus(ctx, session, workspace.SetupStatus(fault.Clip(step.Status, maxID)))
+}
+
+func (n *node) restoreAgentNetwork(ctx context.Context, options *supportpb.GetSessionOptionsResponse) error {
+	setup := options.GetSetup()
+	if setup.GetStatus() != nodelink.SetupRunning || setup.GetNetwork() == "" {
+		return nil
+	}
+	policy, err := netpolicy.Decode(setup.GetAgentNetwork())
+	if err != nil {
+		return err
+	}
+	return n.substrate.SetNetwork(ctx, options.GetTenantId(), n.box.GetSubstrateSandboxId(), policy)
 }
 
 func (n *node) runSetup(ctx context.Context, session string, options *supportpb.GetSessionOptionsResponse, step nodelink.SetupProgress) (access nodelink.SetupAccess, _ error) {

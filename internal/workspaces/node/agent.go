@@ -31,7 +31,7 @@ type agentSession struct {
 	input     nodelink.Session
 	session   *session.Session
 	launch    *agentpkg.Launch // set before the session runs
-	exports   []string         // variables from setup
+	exports   []string         // variables from setup and the start commands
 
 	setup     context.Context // an end command cancels the preparation
 	stopSetup context.CancelCauseFunc
@@ -102,6 +102,10 @@ func (a *agentSession) run() nodelink.Result {
 	}
 	defer n.openOrigin(a.setup, a.execution.id)()
 	defer n.freeHome()
+	n.services.stop() // those of a session that was never delivered
+	if a.input.Check == nil {
+		defer n.services.stop()
+	}
 	setupErr, restoreErr := a.prepareCheckout(func() error {
 		if a.input.Prior == nil {
 			return nil
@@ -113,6 +117,8 @@ func (a *agentSession) run() nodelink.Result {
 		return a.failed("prior_revision_base_unavailable", fault.RestoreFailed, "restore the prior Revision", restoreErr)
 	case restoreErr != nil:
 		return a.failed("prior_revision_unavailable", fault.RestoreFailed, "restore the prior Revision", restoreErr)
+	case errors.As(setupErr, new(startError)):
+		return a.failed("start_failed", fault.StartFailed, "run the start command", setupErr)
 	case setupErr != nil:
 		return a.failed("setup_failed", fault.SetupFailed, "set up the sandbox", setupErr)
 	}
@@ -191,7 +197,7 @@ type agentProcess struct {
 	once  sync.Once
 }
 
-// Kill kills all processes of the user, so that none changes the checkout during the delivery.
+// Kill kills all of the agent's processes, so that none changes the checkout during the delivery.
 func (p *agentProcess) Kill() {
 	p.once.Do(func() {
 		_ = p.Process.Signal(syscall.SIGKILL) // it may have exited

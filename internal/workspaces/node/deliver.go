@@ -68,6 +68,7 @@ func (n *Node) deliver(ctx context.Context, e, session *execution) nodelink.Resu
 	}
 	result := d.result()
 	result.Check = d.check(ctx, e)
+	n.services.stop()
 	return result
 }
 

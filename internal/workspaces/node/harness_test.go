@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/guest"
 	"github.com/paddock-dev/paddock/internal/workspaces/node"
 	"github.com/paddock-dev/paddock/internal/workspaces/node/lfsfilter"
+	"github.com/paddock-dev/paddock/internal/workspaces/node/sudo"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 	"github.com/paddock-dev/paddock/test/tier"
 )
@@ -36,6 +37,7 @@ const (
 // runNodeIfAsked turns the test binary into a Node, as "paddock-guest node" does, but with a
 // directory and a user of its own.
 func runNodeIfAsked() {
+	sudo.Main()
 	if len(os.Args) > 1 && os.Args[1] == lfsfilter.Mode {
 		syscall.Exit(lfsfilter.Main(context.Background(), os.Args[2:]))
 	}

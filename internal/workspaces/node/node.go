@@ -31,7 +31,7 @@ type Config struct {
 	StateDir string
 	// WorkspaceDir holds the checkout, the plugins and the agent's home. On a volume it outlives the sandbox.
 	WorkspaceDir string
-	// UID and GID run the agent and git. When a session ends, all processes of UID are killed.
+	// UID and GID run the agent and git. When a session ends, all processes of UID are killed, except its services.
 	UID, GID uint32
 	// Environ is the template's environment, which the agent inherits.
 	Environ []string
@@ -46,6 +46,7 @@ type Node struct {
 	reserve     *reserve
 	gateway     *gateway
 	plugins     *plugins
+	services    services
 	checkout    chan struct{} // a lock: one execution at a time uses the checkout
 	changed     notifier      // of new events and acknowledgements
 	avoidable   atomic.Int64  // bytes of downloads that a checkpoint could replace
@@ -115,6 +116,7 @@ func (n *Node) close() {
 	}
 	n.mu.Unlock()
 	n.work.Wait()
+	n.services.stop()
 	for _, f := range files {
 		if f != nil {
 			_ = f.Close() // all durable state has been synced

@@ -22,7 +22,8 @@ import (
 // journal, because the agent can rewrite the file that setup's variables came from.
 type checkEnvironment struct {
 	Variables []string `json:"variables"`
-	Programs  []string `json:"programs"` // see homePrograms
+	Programs  []string `json:"programs"`           // see homePrograms
+	Services  bool     `json:"services,omitempty"` // a start command has left processes
 }
 
 // prepareCheck records the environment of the session's check, if it has one.
@@ -31,7 +32,7 @@ func (a *agentSession) prepareCheck(variables []string) error {
 		return nil
 	}
 	env := slices.Concat(a.node.user.environ, variables)
-	a.execution.checkEnv = &checkEnvironment{Variables: env, Programs: a.node.homePrograms(env)}
+	a.execution.checkEnv = &checkEnvironment{Variables: env, Programs: a.node.homePrograms(env), Services: a.node.services.running()}
 	return a.node.commit(a.execution.file, journal.Encode(kindCheckEnv, a.execution.checkEnv))
 }
 
@@ -80,6 +81,8 @@ func (d *delivery) check(ctx context.Context, e *execution) *nodelink.CheckResul
 		return nil
 	case env == nil:
 		return notRun("the agent did not start")
+	case env.Services && d.session.agent == nil:
+		return notRun("the Node restarted, which stopped the run's services")
 	case d.Incomplete:
 		return notRun("the Revision lacks some of the files that the check would have seen")
 	}
@@ -90,7 +93,7 @@ func (d *delivery) check(ctx context.Context, e *execution) *nodelink.CheckResul
 		return nil
 	}
 	n.removeAll(d.dir)
-	err := errors.Join(n.user.killAll(), n.removeShadows(env), n.commit(e.file, journal.Encode(kindChecking, true)))
+	err := errors.Join(n.user.killAll(n.services.has), n.removeShadows(env), n.commit(e.file, journal.Encode(kindChecking, true)))
 	if err != nil {
 		return notRun("it could not be started: %v", err)
 	}

@@ -23,48 +23,70 @@ type setup struct {
 	status string // the final status if setup ended now; empty before it begins
 	steps  int    // shown in the thread
 
+	finished  bool
 	blockedBy string // see entryHeader
 	cached    string // the inputs of the cache entry that it has restored or stored
 }
 
-// prepareCheckout sets the sandbox up and calls restore, which brings the prior Revision. It calls
-// restore even if setup fails, because that work is a part of this run's Revision too.
+// prepareCheckout sets the sandbox up, starts its services and calls restore, which brings the prior
+// Revision. It calls restore even if they fail, because that work is a part of this run's Revision too.
 func (a *agentSession) prepareCheckout(restore func() error) (setupErr, restoreErr error) {
-	if setupErr = a.node.createHome(); setupErr != nil || a.input.Setup == nil {
+	s := &setup{agentSession: a, route: nodelink.GatewaySetup + a.execution.id}
+	if setupErr = a.node.createHome(); setupErr != nil {
 		a.finishPreload("")
 		return setupErr, restore()
 	}
-	s := &setup{Setup: *a.input.Setup, agentSession: a, route: nodelink.GatewaySetup + a.execution.id}
+	if a.input.Setup == nil {
+		a.finishPreload("")
+		return s.start(a.setup), restore()
+	}
+	s.Setup = *a.input.Setup
+	var startErr error
 	if setupErr = s.atBase(a.setup); setupErr == nil {
 		a.finishPreload(s.cached)
+		startErr = s.start(a.setup)
 	} else {
 		a.node.discardPreloaded()
 	}
-	if restoreErr = restore(); setupErr == nil && restoreErr == nil && a.input.Prior != nil {
+	if restoreErr = restore(); cmp.Or(setupErr, startErr, restoreErr) == nil && a.input.Prior != nil {
 		setupErr = s.atPrior(a.setup)
 	}
-	if s.status == "" && setupErr == nil {
-		return nil, restoreErr
-	}
-	if setupErr == nil {
-		a.exports, setupErr = a.node.readExports()
+	err := s.finish(setupErr != nil)
+	return cmp.Or(setupErr, startErr, err), restoreErr
+}
+
+// finish reports the end of setup, which restores the agent's network policy.
+func (s *setup) finish(failed bool) error {
+	if s.finished || s.status == "" && !failed {
+		return nil
 	}
 	if s.status == "" { // the script could not be read
-		_, _ = s.advance(a.node.ctx, nodelink.SetupProgress{Status: nodelink.SetupRunning}) // the session fails anyway
+		_, _ = s.advance(s.node.ctx, nodelink.SetupProgress{Status: nodelink.SetupRunning}) // the session fails anyway
 	}
-	if setupErr != nil {
+	if failed {
 		s.status = nodelink.SetupFailed
 	}
-	_, err := s.advance(a.node.ctx, nodelink.SetupProgress{Status: s.status})
+	_, err := s.advance(s.node.ctx, nodelink.SetupProgress{Status: s.status})
+	s.finished = err == nil
 	debug.FreeOSMemory() // the lists of files are large, and the agent needs the memory
-	return cmp.Or(setupErr, err), restoreErr
+	return err
+}
+
+// suspend gives the sandbox the agent's network policy. Setup ends, unless it may have to run again.
+func (s *setup) suspend(ctx context.Context) error {
+	if s.status != "" && s.input.Prior != nil && !s.BaseOnly {
+		if access, err := s.advance(ctx, nodelink.SetupProgress{Status: nodelink.SetupRunning, Suspend: true}); err != nil || access.Suspended {
+			return err
+		}
+	}
+	return s.finish(false)
 }
 
 func (s *setup) atBase(ctx context.Context) (err error) {
 	if s.base, err = s.node.planSetup(ctx, s.Command, "HEAD"); err != nil || s.base.argv == nil {
 		return err
 	}
-	defer func() { err = cmp.Or(err, s.node.recordSetupOutput(s.node.ctx)) }()
+	defer func() { err = cmp.Or(err, s.recordResults()) }()
 	s.node.reserve.grow(reserveSize)
 	p, replace := s.base, s.NoCache
 	if s.CacheBytes == 0 {
@@ -80,7 +102,7 @@ func (s *setup) atBase(ctx context.Context) (err error) {
 		switch {
 		case err == nil:
 			s.cached = p.inputs
-			return s.newStep(p.title+" (cached)")("completed", "", 0)
+			return s.newStep("setup: "+p.title+" (cached)")("completed", "", 0)
 		case !changed: // there is no usable entry, or the store is down
 			replace = errors.Is(err, errCacheMismatch)
 		case isDiskFull(err) || ctx.Err() != nil:
@@ -100,15 +122,17 @@ func (s *setup) atPrior(ctx context.Context) error {
 	case err != nil:
 	case p.argv == nil || p.inputs == s.base.inputs:
 		return nil
-	case s.BaseOnly || p.script != s.base.script && !s.NewScript:
+	case s.BaseOnly || p.text != s.base.text && !s.NewScript:
 		return s.session.Note("The resumed work has another setup script or other lock files. Setup did not run again, because it would run an agent's changes " +
 			"with sudo and its network. To allow that, pass --setup-internet or --setup-allow-out with --resume, and repeat any --setup-inject.")
+	case s.finished:
+		return s.session.Note("The resumed work has another setup script or other lock files. Setup did not run again, because the controller is too old to do that after a start command.")
 	default:
 		p.title += " (again, for the resumed work)"
 		if err = s.run(ctx, p, "", false); err != nil {
 			s.status = nodelink.SetupFailed
 		}
-		if err := s.node.recordSetupOutput(s.node.ctx); err != nil {
+		if err := s.recordResults(); err != nil {
 			return err
 		}
 	}
@@ -148,13 +172,21 @@ func (s *setup) run(ctx context.Context, p setupPlan, inputs string, replace boo
 	return nil
 }
 
-// newStep returns a function that shows one command of setup in the thread, like a tool call.
-func (s *setup) newStep(title string) func(status, output string, exit int) error {
+// recordResults takes the variables of a script, and notes the files that it left in the checkout.
+func (s *setup) recordResults() (err error) {
+	s.exports, err = s.node.readExports()
+	return cmp.Or(s.node.recordSetupOutput(s.node.ctx), err)
+}
+
+// step shows one command in the thread, like a tool call.
+type step func(status, output string, exit int) error
+
+func (s *setup) newStep(title string) step {
 	s.steps++
 	id := fmt.Sprint("paddock-setup-", s.steps)
 	return func(status, output string, exit int) error {
 		update := map[string]any{
-			"sessionUpdate": "tool_call", "toolCallId": id, "kind": "execute", "title": "setup: " + title, "status": status,
+			"sessionUpdate": "tool_call", "toolCallId": id, "kind": "execute", "title": title, "status": status,
 			"content": []any{map[string]any{"type": "content", "content": map[string]string{"type": "text", "text": output}}},
 		}
 		if status != "in_progress" {
@@ -164,7 +196,7 @@ func (s *setup) newStep(title string) func(status, output string, exit int) erro
 	}
 }
 
-func (s *setup) advance(ctx context.Context, step nodelink.SetupProgress) (access nodelink.SetupAccess, err error) {
-	err = s.node.gateway.post(ctx, s.route, step, &access)
+func (s *setup) advance(ctx context.Context, progress nodelink.SetupProgress) (access nodelink.SetupAccess, err error) {
+	err = s.node.gateway.post(ctx, s.route, progress, &access)
 	return access, err
 }

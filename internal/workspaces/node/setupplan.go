@@ -37,12 +37,17 @@ var dependencyFile = lazyregexp.New(`(?i)(^|/)(` +
 	`Package\.(swift|resolved)|vcpkg\.json|conanfile\.(txt|py)|[^/]*\.cabal|cabal\.project[^/]*|stack\.yaml|(Project|Manifest)\.toml|MODULE\.bazel|` +
 	`\.tool-versions|\.?mise\.toml|\.[a-z]+-version|\.pre-commit-config\.yaml)$`)
 
+// script is a command of the user or a script of the repository. Without argv, there is none.
+type script struct {
+	title string
+	text  string
+	argv  []string
+}
+
 // setupPlan is the setup of the commit that is checked out.
 type setupPlan struct {
-	title  string
-	script string
-	argv   []string
-	inputs string            // digest of the inputs that determine the result
+	script
+	inputs string            // digest of the inputs that are known before it runs
 	tree   map[string]string // the commit's paths, each with "MODE TYPE ID"
 }
 
@@ -52,25 +57,39 @@ func (n *Node) shell() string {
 	return cmp.Or(path, "/bin/sh")
 }
 
+// commandScript returns a shell command as a script that calls itself name.
+func (n *Node) commandScript(name, command string) script {
+	s := script{title: command, text: command, argv: []string{n.shell(), "-e", "-c", command, name}}
+	if first, _, more := strings.Cut(command, "\n"); more && strings.HasPrefix(first, "# ") { // a script's heading
+		s.title = first[len("# "):]
+	}
+	return s
+}
+
+func (n *Node) hasFile(name string) bool {
+	_, err := os.Lstat(filepath.Join(n.dirs.checkout(), name))
+	return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR)
+}
+
+// findScript returns the command, or else the repository's script at file, if it exists.
+func (n *Node) findScript(command, file string) (s script, err error) {
+	if command != "" {
+		return n.commandScript(strings.TrimSuffix(path.Base(file), ".sh"), command), nil
+	}
+	if s.title = file; !n.hasFile(file) {
+		return s, nil
+	}
+	if s.text, err = readUserFile(n.dirs.checkout(), file, maxScript); err == nil {
+		s.argv, err = scriptCommand(file, s.text, n.shell())
+	}
+	return s, err
+}
+
 // planSetup returns the plan for a command or else for the repository's script. Without either, it
 // has no argv. commit must have the files of the work tree.
 func (n *Node) planSetup(ctx context.Context, command, commit string) (p setupPlan, err error) {
-	shell, text := n.shell(), command
-	if p.title = cmp.Or(command, setupScript); command != "" {
-		p.argv = []string{shell, "-e", "-c", command, "setup"}
-		if first, _, more := strings.Cut(command, "\n"); more && strings.HasPrefix(first, "# ") { // a script's heading
-			p.title = first[len("# "):]
-		}
-	} else {
-		if _, err := os.Lstat(filepath.Join(n.dirs.checkout(), setupScript)); errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
-			return p, nil
-		}
-		if text, err = readUserFile(n.dirs.checkout(), setupScript, maxScript); err != nil {
-			return p, err
-		}
-		if p.argv, err = scriptCommand(text, shell); err != nil {
-			return p, err
-		}
+	if p.script, err = n.findScript(command, setupScript); err != nil || p.argv == nil {
+		return p, err
 	}
 	listing, err := n.git(n.dirs.checkout()).output(ctx, "ls-tree", "-r", "-t", "-z", commit)
 	if err != nil {
@@ -83,7 +102,7 @@ func (n *Node) planSetup(ctx context.Context, command, commit string) (p setupPl
 		}
 	}
 	repository, err := n.repositoryID()
-	p.script, p.inputs = text, setupInputs(repository, text, p.tree, func(name string) string {
+	p.inputs = setupInputs(repository, p.text, p.tree, func(name string) string {
 		text, _ := readUserFile(n.dirs.checkout(), name, maxScript) // an unreadable script refers to no files
 		return text
 	})
@@ -91,9 +110,9 @@ func (n *Node) planSetup(ctx context.Context, command, commit string) (p setupPl
 }
 
 // scriptCommand returns the command line for the repository's script, which need not be executable.
-func scriptCommand(text, shell string) ([]string, error) {
+func scriptCommand(file, text, shell string) ([]string, error) {
 	if strings.ContainsRune(text, 0) {
-		return nil, errors.New(setupScript + " contains NUL bytes; save it as UTF-8")
+		return nil, errors.New(file + " contains NUL bytes; save it as UTF-8")
 	}
 	plain := strings.ReplaceAll(strings.TrimPrefix(text, "\ufeff"), "\r\n", "\n")
 	if !strings.Contains(plain, "\n") {
@@ -107,9 +126,9 @@ func scriptCommand(text, shell string) ([]string, error) {
 	if plain != text { // shells take a byte order mark or a carriage return for a part of a word
 		// The copy is beside the script, which may find the checkout from its own path.
 		const runCopy = `printf %s "$1" >"$0" || exit; shift; "$@" "$0"; status=$?; rm -f "$0"; exit $status`
-		return append([]string{"/bin/sh", "-c", runCopy, setupScript + ".lf", plain}, argv...), nil
+		return append([]string{"/bin/sh", "-c", runCopy, file + ".lf", plain}, argv...), nil
 	}
-	return append(argv, setupScript), nil
+	return append(argv, file), nil
 }
 
 func isTree(entry string) bool { return strings.Contains(entry, " tree ") }

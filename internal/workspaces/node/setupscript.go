@@ -29,33 +29,21 @@ var networkError = lazyregexp.New(`(?i)(could ?n.t|unable to|failed to|cannot) (
 	`connection (refused|reset|timed out|failed|error)|network is unreachable|no route to host|fetch failed|` +
 	`\b(EAI_AGAIN|ENOTFOUND|ECONNREFUSED|ECONNRESET|ENETUNREACH|EHOSTUNREACH|ETIMEDOUT)\b`)
 
-// sudo has the sudo command of a setup that is running.
+// sudo has the sudo command of a script that is running.
 func (d dirs) sudo() string { return filepath.Join(d.state, "sudo") }
 
-// execute runs a plan's script, and shows its output in the thread. None of its processes outlives it.
-func (s *setup) execute(ctx context.Context, p setupPlan, access nodelink.SetupAccess) error {
-	n, show, timeout := s.node, s.newStep(p.title), time.Duration(s.TimeoutSeconds)*time.Second
-	variables := s.userVariables()
-	profile := append(slices.Clip(variables), "PATH="+n.dirs.sudo()+":"+getenv(variables, "PATH"))
-	if err := errors.Join(n.writeProfile(profile), show("in_progress", "", 0)); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	argv, output := sudo.Command(n.dirs.sudo(), n.user.uid, n.user.gid, p.argv), scriptOutput{&tail{keep: maxSetupOutput}}
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+// sudoCommand prepares a script to run as the user, with sudo and with more variables.
+func (s *setup) sudoCommand(p script, exports []string) (*exec.Cmd, error) {
+	n, variables := s.node, slices.Concat(s.userVariables(), exports)
+	argv := sudo.Command(n.dirs.sudo(), n.user.uid, n.user.gid, p.argv)
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Dir = n.dirs.checkout()
 	cmd.Env = slices.Concat([]string{"DEBIAN_FRONTEND=noninteractive"}, n.user.environ, variables, []string{"PADDOCK_ENV=" + filepath.Join(n.dirs.home(), exportsFile)})
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = n.dirs.checkout(), output, output, killTimeout
-	stop, err := cmd.StdinPipe()
-	if err != nil {
-		return err
-	}
-	cmd.Cancel = stop.Close
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	exited := make(chan error, 1)
-	go func() { exited <- cmd.Wait() }()
+	return cmd, n.writeProfile(append(variables, "PATH="+n.dirs.sudo()+":"+getenv(variables, "PATH")))
+}
+
+// showProgress shows the end of a script's output until it has ended or ctx has.
+func showProgress(ctx context.Context, show step, output scriptOutput, ended <-chan struct{}) {
 	for shown, delay := "", 2*time.Second; ; delay = min(delay+time.Second, 30*time.Second) {
 		select {
 		case <-time.After(delay):
@@ -63,31 +51,78 @@ func (s *setup) execute(ctx context.Context, p setupPlan, access nodelink.SetupA
 				shown = text
 				_ = show("in_progress", text, 0) // the last record fails in the same way
 			}
-		case err := <-exited:
-			if err == nil {
-				_, err = n.readExports() // before the setup is cached
-				if err = errors.Join(err, show("completed", output.String(), 0)); err != nil || access.Internet || !networkError.MatchString(output.String()) {
-					return err
-				}
-				s.blockedBy = access.Policy
-				return s.session.Note("Setup succeeded, but its output shows a failed connection. It may need --setup-allow-out HOST or --setup-internet.")
-			}
-			status := cmd.ProcessState.ExitCode()
-			what := fmt.Sprintf("exited with status %d", status)
-			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				what = fmt.Sprintf("took longer than %s (controller.setup_timeout)", timeout)
-			} else if status == 137 || status == -1 {
-				what += ": it was killed, perhaps for lack of memory (--memory)"
-			}
-			return errors.Join(scriptFailure(p, what, status, output.String(), access), show("failed", output.String(), status))
+		case <-ended:
+			return
+		case <-ctx.Done():
+			return
 		}
 	}
+}
+
+// execute runs a plan's script, and shows its output in the thread. None of its processes outlives it.
+func (s *setup) execute(ctx context.Context, p setupPlan, access nodelink.SetupAccess) error {
+	show, timeout, output := s.newStep("setup: "+p.title), time.Duration(s.TimeoutSeconds)*time.Second, scriptOutput{&tail{keep: maxSetupOutput}}
+	cmd, err := s.sudoCommand(p.script, nil)
+	if err := errors.Join(err, show("in_progress", "", 0)); err != nil {
+		return err
+	}
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = output, output, killTimeout
+	stop, err := cmd.StdinPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		err = cmd.Wait()
+	}()
+	showProgress(ctx, show, output, exited)
+	_ = stop.Close() // it may be closed
+	kill := time.AfterFunc(killTimeout, func() { _ = cmd.Process.Kill() })
+	<-exited
+	if kill.Stop(); err == nil {
+		_, err = s.node.readExports() // before the setup is cached
+		if err = errors.Join(err, show("completed", output.String(), 0)); err != nil || access.Internet || !networkError.MatchString(output.String()) {
+			return err
+		}
+		s.blockedBy = access.Policy
+		return s.session.Note(blockedNote)
+	}
+	status := cmd.ProcessState.ExitCode()
+	what := describeExit(status)
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		what = fmt.Sprintf("took longer than %s (controller.setup_timeout)", timeout)
+	}
+	return errors.Join(scriptFailure(p, what, status, output.String(), access), show("failed", output.String(), status))
+}
+
+const blockedNote = "Setup succeeded, but its output shows a failed connection. It may need --setup-allow-out HOST or --setup-internet."
+
+func describeExit(status int) string {
+	what := fmt.Sprintf("exited with status %d", status)
+	if status == 137 || status == -1 {
+		what += ": it was killed, perhaps for lack of memory (--memory)"
+	}
+	return what
+}
+
+// withOutput adds the end of a script's output to its failure.
+func withOutput(e *nodelink.Error, output string) *nodelink.Error {
+	if output != "" {
+		e.Message += "; its output ends: " + strings.ReplaceAll(lastLines(output, errorLines), "\n", " | ")
+	}
+	return e
 }
 
 // scriptFailure describes a failed script. Its code names the likely cause.
 func scriptFailure(p setupPlan, what string, status int, output string, access nodelink.SetupAccess) *nodelink.Error {
 	// With -s and -q, these programs report a failed connection only in their status.
-	silent := strings.Contains(p.script, "curl ") && (status == 6 || status == 7) || strings.Contains(p.script, "wget ") && status == 4
+	silent := strings.Contains(p.text, "curl ") && (status == 6 || status == 7) || strings.Contains(p.text, "wget ") && status == 4
 	code := fault.SetupFailed
 	switch {
 	case strings.Contains(strings.ToLower(output), "no space left on device"):
@@ -95,11 +130,7 @@ func scriptFailure(p setupPlan, what string, status int, output string, access n
 	case !access.Internet && (silent || networkError.MatchString(output)):
 		code = fault.SetupNeedsNetwork
 	}
-	e := failure(code, "setup %s", what)
-	if output != "" {
-		e.Message += "; its output ends: " + strings.ReplaceAll(lastLines(output, errorLines), "\n", " | ")
-	}
-	return e
+	return withOutput(failure(code, "setup %s", what), output)
 }
 
 func lastLines(text string, n int) string {

@@ -141,8 +141,9 @@ func (n *Node) recoverExecutions() error {
 	return nil
 }
 
+// killUser kills the user's processes, except the services.
 func (n *Node) killUser() {
-	if err := n.user.killAll(); err != nil {
+	if err := n.user.killAll(n.services.has); err != nil {
 		n.log.Warn("failed to kill the agent's processes", slog.String("error", err.Error()))
 	}
 }

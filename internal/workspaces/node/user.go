@@ -88,9 +88,9 @@ func (u user) mkdir(path string) error {
 	return os.Chown(path, int(u.uid), int(u.gid))
 }
 
-// killAll kills the user's processes and waits until they are gone. It goes by the user id because
-// a daemon leaves its process group, and a restarted Node does not know its predecessor's children.
-func (u user) killAll() error {
+// killAll kills the user's processes, except those to spare, and waits until they are gone. It goes by the user id
+// because a daemon leaves its process group, and a restarted Node does not know its predecessor's children.
+func (u user) killAll(spare func(pid int) bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
 	for delay := backoff.New(time.Millisecond, 100*time.Millisecond); ; {
@@ -100,7 +100,7 @@ func (u user) killAll() error {
 		}
 		alive := 0
 		for _, entry := range entries {
-			if pid, err := strconv.Atoi(entry.Name()); err == nil && u.runs(pid) {
+			if pid, err := strconv.Atoi(entry.Name()); err == nil && u.runs(pid) && !spare(pid) {
 				_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited since
 				alive++
 			}

@@ -40,6 +40,8 @@ type Session struct {
 
 	MCPServers []MCPServer `json:"mcpServers,omitempty"`
 
+	Start *StartCommands `json:"start,omitempty"` // nil: only the repository's script, with the timeout of Setup
+
 	Setup          *Setup    `json:"setup,omitempty"`          // nil: none
 	SilenceSeconds int64     `json:"silenceSeconds,omitempty"` // that a turn may be silent; 0: no limit
 	Autosave       *Autosave `json:"autosave,omitempty"`       // nil: none

@@ -17,6 +17,21 @@ type Setup struct {
 	NewScript bool `json:"newScript,omitempty"`
 }
 
+// RevisionStart is the first [Revision] that runs start commands.
+const RevisionStart = 4
+
+// StartScript is the path of a repository's start script.
+const StartScript = ".paddock/start.sh"
+
+// StartCommands start a session's services, after its setup.
+type StartCommands struct {
+	Command        string `json:"command,omitempty"` // empty: [StartScript], if it exists and the session has a [Setup]
+	TimeoutSeconds int64  `json:"timeoutSeconds"`
+	// Optional runs first. If it fails, or has not ended after OptionalSeconds, the session only warns.
+	Optional        string `json:"optional,omitempty"`
+	OptionalSeconds int64  `json:"optionalSeconds,omitempty"`
+}
+
 // Values of [SetupProgress.Status].
 const (
 	SetupRunning   = "running"
@@ -34,6 +49,8 @@ type SetupProgress struct {
 	Inputs string `json:"inputs,omitempty"`
 	// Network asks for the network policy of setup.
 	Network bool `json:"network,omitempty"`
+	// Suspend closes the cache, and restores the agent's network policy until a later step asks for setup's.
+	Suspend bool `json:"suspend,omitempty"`
 }
 
 // SetupAccess is the response to a [SetupProgress].
@@ -41,4 +58,6 @@ type SetupAccess struct {
 	Internet bool `json:"internet,omitempty"` // the sandbox has internet access now
 	// Policy identifies the network policy of setup, whether or not it is in effect.
 	Policy string `json:"policy,omitempty"`
+	// Suspended confirms [SetupProgress.Suspend], which earlier controllers ignore.
+	Suspended bool `json:"suspended,omitempty"`
 }

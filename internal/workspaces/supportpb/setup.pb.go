@@ -24,9 +24,11 @@ const (
 )
 
 type GetSessionOptionsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Epoch         int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	ExecutionId   string                 `protobuf:"bytes,2,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Epoch       int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	ExecutionId string                 `protobuf:"bytes,2,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	// The controller knows the field start. Otherwise a run with a start command is refused.
+	SupportsStart bool `protobuf:"varint,3,opt,name=supports_start,json=supportsStart,proto3" json:"supports_start,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -75,6 +77,13 @@ func (x *GetSessionOptionsRequest) GetExecutionId() string {
 	return ""
 }
 
+func (x *GetSessionOptionsRequest) GetSupportsStart() bool {
+	if x != nil {
+		return x.SupportsStart
+	}
+	return false
+}
+
 type GetSessionOptionsResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	TenantId string                 `protobuf:"bytes,1,opt,name=tenant_id,json=tenantId,proto3" json:"tenant_id,omitempty"`
@@ -91,6 +100,7 @@ type GetSessionOptionsResponse struct {
 	KeepOpen bool `protobuf:"varint,5,opt,name=keep_open,json=keepOpen,proto3" json:"keep_open,omitempty"`
 	// The agent's MCP servers, as a JSON array.
 	McpServers    string `protobuf:"bytes,12,opt,name=mcp_servers,json=mcpServers,proto3" json:"mcp_servers,omitempty"`
+	Start         *Start `protobuf:"bytes,20,opt,name=start,proto3" json:"start,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -181,6 +191,75 @@ func (x *GetSessionOptionsResponse) GetMcpServers() string {
 	return ""
 }
 
+func (x *GetSessionOptionsResponse) GetStart() *Start {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+type Start struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty means the repository's script.
+	Command string `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
+	// Runs first, and only warns if it fails or has not ended after optional_seconds.
+	Optional        string `protobuf:"bytes,2,opt,name=optional,proto3" json:"optional,omitempty"`
+	OptionalSeconds int64  `protobuf:"varint,3,opt,name=optional_seconds,json=optionalSeconds,proto3" json:"optional_seconds,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Start) Reset() {
+	*x = Start{}
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Start) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Start) ProtoMessage() {}
+
+func (x *Start) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Start.ProtoReflect.Descriptor instead.
+func (*Start) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Start) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+func (x *Start) GetOptional() string {
+	if x != nil {
+		return x.Optional
+	}
+	return ""
+}
+
+func (x *Start) GetOptionalSeconds() int64 {
+	if x != nil {
+		return x.OptionalSeconds
+	}
+	return 0
+}
+
 type Setup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty means the repository's script.
@@ -202,7 +281,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[2]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -214,7 +293,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[2]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -227,7 +306,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{2}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Setup) GetCommand() string {
@@ -296,7 +375,7 @@ type Check struct {
 
 func (x *Check) Reset() {
 	*x = Check{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[3]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -308,7 +387,7 @@ func (x *Check) String() string {
 func (*Check) ProtoMessage() {}
 
 func (x *Check) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[3]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -321,7 +400,7 @@ func (x *Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Check.ProtoReflect.Descriptor instead.
 func (*Check) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{3}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Check) GetCommand() string {
@@ -350,7 +429,7 @@ type Earlier struct {
 
 func (x *Earlier) Reset() {
 	*x = Earlier{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[4]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -362,7 +441,7 @@ func (x *Earlier) String() string {
 func (*Earlier) ProtoMessage() {}
 
 func (x *Earlier) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[4]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -375,7 +454,7 @@ func (x *Earlier) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Earlier.ProtoReflect.Descriptor instead.
 func (*Earlier) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{4}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Earlier) GetTask() string {
@@ -409,7 +488,7 @@ type RecordSetupRequest struct {
 
 func (x *RecordSetupRequest) Reset() {
 	*x = RecordSetupRequest{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[5]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -421,7 +500,7 @@ func (x *RecordSetupRequest) String() string {
 func (*RecordSetupRequest) ProtoMessage() {}
 
 func (x *RecordSetupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[5]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -434,7 +513,7 @@ func (x *RecordSetupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordSetupRequest.ProtoReflect.Descriptor instead.
 func (*RecordSetupRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{5}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RecordSetupRequest) GetEpoch() int64 {
@@ -480,7 +559,7 @@ type RecordSetupResponse struct {
 
 func (x *RecordSetupResponse) Reset() {
 	*x = RecordSetupResponse{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[6]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -492,7 +571,7 @@ func (x *RecordSetupResponse) String() string {
 func (*RecordSetupResponse) ProtoMessage() {}
 
 func (x *RecordSetupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[6]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -505,7 +584,7 @@ func (x *RecordSetupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordSetupResponse.ProtoReflect.Descriptor instead.
 func (*RecordSetupResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{6}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{7}
 }
 
 type GrantSetupCacheRequest struct {
@@ -521,7 +600,7 @@ type GrantSetupCacheRequest struct {
 
 func (x *GrantSetupCacheRequest) Reset() {
 	*x = GrantSetupCacheRequest{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[7]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -533,7 +612,7 @@ func (x *GrantSetupCacheRequest) String() string {
 func (*GrantSetupCacheRequest) ProtoMessage() {}
 
 func (x *GrantSetupCacheRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[7]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -546,7 +625,7 @@ func (x *GrantSetupCacheRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSetupCacheRequest.ProtoReflect.Descriptor instead.
 func (*GrantSetupCacheRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{7}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GrantSetupCacheRequest) GetEpoch() int64 {
@@ -588,7 +667,7 @@ type GrantSetupCacheResponse struct {
 
 func (x *GrantSetupCacheResponse) Reset() {
 	*x = GrantSetupCacheResponse{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[8]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -600,7 +679,7 @@ func (x *GrantSetupCacheResponse) String() string {
 func (*GrantSetupCacheResponse) ProtoMessage() {}
 
 func (x *GrantSetupCacheResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[8]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -613,7 +692,7 @@ func (x *GrantSetupCacheResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSetupCacheResponse.ProtoReflect.Descriptor instead.
 func (*GrantSetupCacheResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{8}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GrantSetupCacheResponse) GetUrl() string {
@@ -640,7 +719,7 @@ type RemoveSetupCacheRequest struct {
 
 func (x *RemoveSetupCacheRequest) Reset() {
 	*x = RemoveSetupCacheRequest{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[9]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -652,7 +731,7 @@ func (x *RemoveSetupCacheRequest) String() string {
 func (*RemoveSetupCacheRequest) ProtoMessage() {}
 
 func (x *RemoveSetupCacheRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[9]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -665,7 +744,7 @@ func (x *RemoveSetupCacheRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSetupCacheRequest.ProtoReflect.Descriptor instead.
 func (*RemoveSetupCacheRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{9}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RemoveSetupCacheRequest) GetEpoch() int64 {
@@ -690,7 +769,7 @@ type RemoveSetupCacheResponse struct {
 
 func (x *RemoveSetupCacheResponse) Reset() {
 	*x = RemoveSetupCacheResponse{}
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[10]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -702,7 +781,7 @@ func (x *RemoveSetupCacheResponse) String() string {
 func (*RemoveSetupCacheResponse) ProtoMessage() {}
 
 func (x *RemoveSetupCacheResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[10]
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -715,17 +794,106 @@ func (x *RemoveSetupCacheResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSetupCacheResponse.ProtoReflect.Descriptor instead.
 func (*RemoveSetupCacheResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{10}
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{11}
+}
+
+type SkipStartRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Epoch         int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	ExecutionId   string                 `protobuf:"bytes,2,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SkipStartRequest) Reset() {
+	*x = SkipStartRequest{}
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SkipStartRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SkipStartRequest) ProtoMessage() {}
+
+func (x *SkipStartRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SkipStartRequest.ProtoReflect.Descriptor instead.
+func (*SkipStartRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *SkipStartRequest) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *SkipStartRequest) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
+type SkipStartResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SkipStartResponse) Reset() {
+	*x = SkipStartResponse{}
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SkipStartResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SkipStartResponse) ProtoMessage() {}
+
+func (x *SkipStartResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_setup_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SkipStartResponse.ProtoReflect.Descriptor instead.
+func (*SkipStartResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_setup_proto_rawDescGZIP(), []int{13}
 }
 
 var File_paddock_cloud_v1_setup_proto protoreflect.FileDescriptor
 
 const file_paddock_cloud_v1_setup_proto_rawDesc = "" +
 	"\n" +
-	"\x1cpaddock/cloud/v1/setup.proto\x12\x10paddock.cloud.v1\"S\n" +
+	"\x1cpaddock/cloud/v1/setup.proto\x12\x10paddock.cloud.v1\"z\n" +
 	"\x18GetSessionOptionsRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
-	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\"\xdf\x02\n" +
+	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\x12%\n" +
+	"\x0esupports_start\x18\x03 \x01(\bR\rsupportsStart\"\x8e\x03\n" +
 	"\x19GetSessionOptionsResponse\x12\x1b\n" +
 	"\ttenant_id\x18\x01 \x01(\tR\btenantId\x12-\n" +
 	"\x05check\x18\n" +
@@ -736,7 +904,12 @@ const file_paddock_cloud_v1_setup_proto_rawDesc = "" +
 	"\tautosaves\x18\x04 \x01(\bR\tautosaves\x12\x1b\n" +
 	"\tkeep_open\x18\x05 \x01(\bR\bkeepOpen\x12\x1f\n" +
 	"\vmcp_servers\x18\f \x01(\tR\n" +
-	"mcpServers\"\xfd\x01\n" +
+	"mcpServers\x12-\n" +
+	"\x05start\x18\x14 \x01(\v2\x17.paddock.cloud.v1.StartR\x05start\"h\n" +
+	"\x05Start\x12\x18\n" +
+	"\acommand\x18\x01 \x01(\tR\acommand\x12\x1a\n" +
+	"\boptional\x18\x02 \x01(\tR\boptional\x12)\n" +
+	"\x10optional_seconds\x18\x03 \x01(\x03R\x0foptionalSeconds\"\xfd\x01\n" +
 	"\x05Setup\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\tR\acommand\x12\x1a\n" +
 	"\bdisabled\x18\x02 \x01(\bR\bdisabled\x12\x19\n" +
@@ -774,12 +947,17 @@ const file_paddock_cloud_v1_setup_proto_rawDesc = "" +
 	"\x17RemoveSetupCacheRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\"\x1a\n" +
-	"\x18RemoveSetupCacheResponse2\xab\x03\n" +
+	"\x18RemoveSetupCacheResponse\"K\n" +
+	"\x10SkipStartRequest\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
+	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\"\x13\n" +
+	"\x11SkipStartResponse2\x81\x04\n" +
 	"\fSetupService\x12l\n" +
 	"\x11GetSessionOptions\x12*.paddock.cloud.v1.GetSessionOptionsRequest\x1a+.paddock.cloud.v1.GetSessionOptionsResponse\x12Z\n" +
 	"\vRecordSetup\x12$.paddock.cloud.v1.RecordSetupRequest\x1a%.paddock.cloud.v1.RecordSetupResponse\x12f\n" +
 	"\x0fGrantSetupCache\x12(.paddock.cloud.v1.GrantSetupCacheRequest\x1a).paddock.cloud.v1.GrantSetupCacheResponse\x12i\n" +
-	"\x10RemoveSetupCache\x12).paddock.cloud.v1.RemoveSetupCacheRequest\x1a*.paddock.cloud.v1.RemoveSetupCacheResponseB>Z<github.com/paddock-dev/paddock/internal/workspaces/supportpbb\x06proto3"
+	"\x10RemoveSetupCache\x12).paddock.cloud.v1.RemoveSetupCacheRequest\x1a*.paddock.cloud.v1.RemoveSetupCacheResponse\x12T\n" +
+	"\tSkipStart\x12\".paddock.cloud.v1.SkipStartRequest\x1a#.paddock.cloud.v1.SkipStartResponseB>Z<github.com/paddock-dev/paddock/internal/workspaces/supportpbb\x06proto3"
 
 var (
 	file_paddock_cloud_v1_setup_proto_rawDescOnce sync.Once
@@ -793,39 +971,45 @@ func file_paddock_cloud_v1_setup_proto_rawDescGZIP() []byte {
 	return file_paddock_cloud_v1_setup_proto_rawDescData
 }
 
-var file_paddock_cloud_v1_setup_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_paddock_cloud_v1_setup_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_paddock_cloud_v1_setup_proto_goTypes = []any{
 	(*GetSessionOptionsRequest)(nil),  // 0: paddock.cloud.v1.GetSessionOptionsRequest
 	(*GetSessionOptionsResponse)(nil), // 1: paddock.cloud.v1.GetSessionOptionsResponse
-	(*Setup)(nil),                     // 2: paddock.cloud.v1.Setup
-	(*Check)(nil),                     // 3: paddock.cloud.v1.Check
-	(*Earlier)(nil),                   // 4: paddock.cloud.v1.Earlier
-	(*RecordSetupRequest)(nil),        // 5: paddock.cloud.v1.RecordSetupRequest
-	(*RecordSetupResponse)(nil),       // 6: paddock.cloud.v1.RecordSetupResponse
-	(*GrantSetupCacheRequest)(nil),    // 7: paddock.cloud.v1.GrantSetupCacheRequest
-	(*GrantSetupCacheResponse)(nil),   // 8: paddock.cloud.v1.GrantSetupCacheResponse
-	(*RemoveSetupCacheRequest)(nil),   // 9: paddock.cloud.v1.RemoveSetupCacheRequest
-	(*RemoveSetupCacheResponse)(nil),  // 10: paddock.cloud.v1.RemoveSetupCacheResponse
-	nil,                               // 11: paddock.cloud.v1.GrantSetupCacheResponse.HeadersEntry
+	(*Start)(nil),                     // 2: paddock.cloud.v1.Start
+	(*Setup)(nil),                     // 3: paddock.cloud.v1.Setup
+	(*Check)(nil),                     // 4: paddock.cloud.v1.Check
+	(*Earlier)(nil),                   // 5: paddock.cloud.v1.Earlier
+	(*RecordSetupRequest)(nil),        // 6: paddock.cloud.v1.RecordSetupRequest
+	(*RecordSetupResponse)(nil),       // 7: paddock.cloud.v1.RecordSetupResponse
+	(*GrantSetupCacheRequest)(nil),    // 8: paddock.cloud.v1.GrantSetupCacheRequest
+	(*GrantSetupCacheResponse)(nil),   // 9: paddock.cloud.v1.GrantSetupCacheResponse
+	(*RemoveSetupCacheRequest)(nil),   // 10: paddock.cloud.v1.RemoveSetupCacheRequest
+	(*RemoveSetupCacheResponse)(nil),  // 11: paddock.cloud.v1.RemoveSetupCacheResponse
+	(*SkipStartRequest)(nil),          // 12: paddock.cloud.v1.SkipStartRequest
+	(*SkipStartResponse)(nil),         // 13: paddock.cloud.v1.SkipStartResponse
+	nil,                               // 14: paddock.cloud.v1.GrantSetupCacheResponse.HeadersEntry
 }
 var file_paddock_cloud_v1_setup_proto_depIdxs = []int32{
-	3,  // 0: paddock.cloud.v1.GetSessionOptionsResponse.check:type_name -> paddock.cloud.v1.Check
-	4,  // 1: paddock.cloud.v1.GetSessionOptionsResponse.earlier:type_name -> paddock.cloud.v1.Earlier
-	2,  // 2: paddock.cloud.v1.GetSessionOptionsResponse.setup:type_name -> paddock.cloud.v1.Setup
-	11, // 3: paddock.cloud.v1.GrantSetupCacheResponse.headers:type_name -> paddock.cloud.v1.GrantSetupCacheResponse.HeadersEntry
-	0,  // 4: paddock.cloud.v1.SetupService.GetSessionOptions:input_type -> paddock.cloud.v1.GetSessionOptionsRequest
-	5,  // 5: paddock.cloud.v1.SetupService.RecordSetup:input_type -> paddock.cloud.v1.RecordSetupRequest
-	7,  // 6: paddock.cloud.v1.SetupService.GrantSetupCache:input_type -> paddock.cloud.v1.GrantSetupCacheRequest
-	9,  // 7: paddock.cloud.v1.SetupService.RemoveSetupCache:input_type -> paddock.cloud.v1.RemoveSetupCacheRequest
-	1,  // 8: paddock.cloud.v1.SetupService.GetSessionOptions:output_type -> paddock.cloud.v1.GetSessionOptionsResponse
-	6,  // 9: paddock.cloud.v1.SetupService.RecordSetup:output_type -> paddock.cloud.v1.RecordSetupResponse
-	8,  // 10: paddock.cloud.v1.SetupService.GrantSetupCache:output_type -> paddock.cloud.v1.GrantSetupCacheResponse
-	10, // 11: paddock.cloud.v1.SetupService.RemoveSetupCache:output_type -> paddock.cloud.v1.RemoveSetupCacheResponse
-	8,  // [8:12] is the sub-list for method output_type
-	4,  // [4:8] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	4,  // 0: paddock.cloud.v1.GetSessionOptionsResponse.check:type_name -> paddock.cloud.v1.Check
+	5,  // 1: paddock.cloud.v1.GetSessionOptionsResponse.earlier:type_name -> paddock.cloud.v1.Earlier
+	3,  // 2: paddock.cloud.v1.GetSessionOptionsResponse.setup:type_name -> paddock.cloud.v1.Setup
+	2,  // 3: paddock.cloud.v1.GetSessionOptionsResponse.start:type_name -> paddock.cloud.v1.Start
+	14, // 4: paddock.cloud.v1.GrantSetupCacheResponse.headers:type_name -> paddock.cloud.v1.GrantSetupCacheResponse.HeadersEntry
+	0,  // 5: paddock.cloud.v1.SetupService.GetSessionOptions:input_type -> paddock.cloud.v1.GetSessionOptionsRequest
+	6,  // 6: paddock.cloud.v1.SetupService.RecordSetup:input_type -> paddock.cloud.v1.RecordSetupRequest
+	8,  // 7: paddock.cloud.v1.SetupService.GrantSetupCache:input_type -> paddock.cloud.v1.GrantSetupCacheRequest
+	10, // 8: paddock.cloud.v1.SetupService.RemoveSetupCache:input_type -> paddock.cloud.v1.RemoveSetupCacheRequest
+	12, // 9: paddock.cloud.v1.SetupService.SkipStart:input_type -> paddock.cloud.v1.SkipStartRequest
+	1,  // 10: paddock.cloud.v1.SetupService.GetSessionOptions:output_type -> paddock.cloud.v1.GetSessionOptionsResponse
+	7,  // 11: paddock.cloud.v1.SetupService.RecordSetup:output_type -> paddock.cloud.v1.RecordSetupResponse
+	9,  // 12: paddock.cloud.v1.SetupService.GrantSetupCache:output_type -> paddock.cloud.v1.GrantSetupCacheResponse
+	11, // 13: paddock.cloud.v1.SetupService.RemoveSetupCache:output_type -> paddock.cloud.v1.RemoveSetupCacheResponse
+	13, // 14: paddock.cloud.v1.SetupService.SkipStart:output_type -> paddock.cloud.v1.SkipStartResponse
+	10, // [10:15] is the sub-list for method output_type
+	5,  // [5:10] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_paddock_cloud_v1_setup_proto_init() }
@@ -839,7 +1023,7 @@ func file_paddock_cloud_v1_setup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_cloud_v1_setup_proto_rawDesc), len(file_paddock_cloud_v1_setup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const (
 	SetupService_RecordSetup_FullMethodName       = "/paddock.cloud.v1.SetupService/RecordSetup"
 	SetupService_GrantSetupCache_FullMethodName   = "/paddock.cloud.v1.SetupService/GrantSetupCache"
 	SetupService_RemoveSetupCache_FullMethodName  = "/paddock.cloud.v1.SetupService/RemoveSetupCache"
+	SetupService_SkipStart_FullMethodName         = "/paddock.cloud.v1.SetupService/SkipStart"
 )
 
 // SetupServiceClient is the client API for SetupService service.
@@ -41,6 +42,8 @@ type SetupServiceClient interface {
 	GrantSetupCache(ctx context.Context, in *GrantSetupCacheRequest, opts ...grpc.CallOption) (*GrantSetupCacheResponse, error)
 	// Removes a running setup's cache entry, if it exists.
 	RemoveSetupCache(ctx context.Context, in *RemoveSetupCacheRequest, opts ...grpc.CallOption) (*RemoveSetupCacheResponse, error)
+	// Warns in the thread, once, that the session's Node is too old to run a start command.
+	SkipStart(ctx context.Context, in *SkipStartRequest, opts ...grpc.CallOption) (*SkipStartResponse, error)
 }
 
 type setupServiceClient struct {
@@ -91,6 +94,16 @@ func (c *setupServiceClient) RemoveSetupCache(ctx context.Context, in *RemoveSet
 	return out, nil
 }
 
+func (c *setupServiceClient) SkipStart(ctx context.Context, in *SkipStartRequest, opts ...grpc.CallOption) (*SkipStartResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SkipStartResponse)
+	err := c.cc.Invoke(ctx, SetupService_SkipStart_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SetupServiceServer is the server API for SetupService service.
 // All implementations must embed UnimplementedSetupServiceServer
 // for forward compatibility.
@@ -105,6 +118,8 @@ type SetupServiceServer interface {
 	GrantSetupCache(context.Context, *GrantSetupCacheRequest) (*GrantSetupCacheResponse, error)
 	// Removes a running setup's cache entry, if it exists.
 	RemoveSetupCache(context.Context, *RemoveSetupCacheRequest) (*RemoveSetupCacheResponse, error)
+	// Warns in the thread, once, that the session's Node is too old to run a start command.
+	SkipStart(context.Context, *SkipStartRequest) (*SkipStartResponse, error)
 	mustEmbedUnimplementedSetupServiceServer()
 }
 
@@ -126,6 +141,9 @@ func (UnimplementedSetupServiceServer) GrantSetupCache(context.Context, *GrantSe
 }
 func (UnimplementedSetupServiceServer) RemoveSetupCache(context.Context, *RemoveSetupCacheRequest) (*RemoveSetupCacheResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveSetupCache not implemented")
+}
+func (UnimplementedSetupServiceServer) SkipStart(context.Context, *SkipStartRequest) (*SkipStartResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SkipStart not implemented")
 }
 func (UnimplementedSetupServiceServer) mustEmbedUnimplementedSetupServiceServer() {}
 func (UnimplementedSetupServiceServer) testEmbeddedByValue()                      {}
@@ -220,6 +238,24 @@ func _SetupService_RemoveSetupCache_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SetupService_SkipStart_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SkipStartRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SetupServiceServer).SkipStart(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SetupService_SkipStart_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SetupServiceServer).SkipStart(ctx, req.(*SkipStartRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SetupService_ServiceDesc is the grpc.ServiceDesc for SetupService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -242,6 +278,10 @@ var SetupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveSetupCache",
 			Handler:    _SetupService_RemoveSetupCache_Handler,
+		},
+		{
+			MethodName: "SkipStart",
+			Handler:    _SetupService_SkipStart_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -149,6 +149,8 @@ type Run struct {
 	CheckResult CheckResult `json:",omitzero"`
 	Earlier     Earlier     `json:",omitzero"`
 
+	StartSkipped bool `json:",omitzero"` // see SkipStart
+
 	State    RunState
 	Since    time.Time // when State last changed
 	Target   Target    // only Workspace is set until provisioning completes

@@ -52,6 +52,7 @@ type RunOptions struct {
 	DiskBytes      int64        `json:",omitzero"`
 	SilenceSeconds int64        `json:",omitzero"` // maximum time that a turn may produce no output
 	Setup          SetupOptions `json:",omitzero"`
+	Start          StartOptions `json:",omitzero"`
 
 	CheckOptions   CheckOptions `json:",omitzero"`
 	NoConversation bool         `json:",omitzero"` // a resumed run's agent does not get the earlier conversation
@@ -100,6 +101,7 @@ func (k *Task) Inherit(prior *Run, project *Project) error {
 	k.TokenBudget, k.TimeoutSeconds = cmp.Or(k.TokenBudget, prev.TokenBudget), cmp.Or(k.TimeoutSeconds, prev.TimeoutSeconds)
 	k.DiskBytes, k.SilenceSeconds = cmp.Or(k.DiskBytes, prev.DiskBytes), cmp.Or(k.SilenceSeconds, prev.SilenceSeconds)
 	k.Setup.inherit(prior)
+	k.Start.inherit(prev.Start)
 	k.CheckOptions.inherit(prev.CheckOptions)
 	return nil
 }
@@ -124,7 +126,7 @@ func (k *Task) Check() error {
 	case o.DiskBytes != 0 && (o.DiskBytes < 16<<20 || o.DiskBytes > 16<<40):
 		return fault.New(fault.InvalidInput, "a disk of %d bytes: must be between 16Mi and 16Ti", o.DiskBytes)
 	}
-	return cmp.Or(o.Setup.check(), o.CheckOptions.validate(), CheckRepository(o.Repository), checkName("the template", cmp.Or(o.Template, "default")),
+	return cmp.Or(o.Setup.check(), o.Start.check(), o.CheckOptions.validate(), CheckRepository(o.Repository), checkName("the template", cmp.Or(o.Template, "default")),
 		checkName("repositoryName", cmp.Or(o.RepositoryName, "default")),
 		checkAmount("cpuMillis", o.CPUMillis), checkAmount("memoryBytes", o.MemoryBytes), checkAmount("tokenBudget", o.TokenBudget))
 }

@@ -37,6 +37,9 @@ type RunSettings struct {
 	DiskBytes             int64     `json:"diskBytes,omitempty"`             // default: the template's
 	SilenceTimeoutSeconds int64     `json:"silenceTimeoutSeconds,omitempty"` // default: controller.silence_timeout
 	Setup                 *RunSetup `json:"setup,omitempty"`
+
+	Start         string `json:"start,omitempty"`         // a shell command that starts services, with sudo; default: the repository's .paddock/start.sh
+	StartOptional string `json:"startOptional,omitempty"` // runs before start, and only warns if it fails or does not end
 }
 
 // RunSetup configures how a run prepares its sandbox before the agent starts.
@@ -61,6 +64,7 @@ func showSettings(r *workspace.Run) RunSettings {
 	out.Publish = (*RunPublish)(o.Publish)
 	out.RepositoryName = o.RepositoryName
 	out.Check, out.CheckTimeoutSeconds, out.NoConversation = o.CheckOptions.Command, o.CheckOptions.TimeoutSeconds, o.NoConversation
+	out.Start, out.StartOptional = o.Start.Command, o.Start.Optional
 	out.MCP = showMCP(o.MCP)
 	out.Network, _ = netpolicy.Decode(o.Network) // Encode wrote it
 	if s := o.Setup; s != (workspace.SetupOptions{}) {
@@ -87,6 +91,7 @@ func startRun(r *request, in StartRunRequest) cloud.StartRun {
 		Prompt:   in.Prompt, Ref: in.Ref, Agent: in.Agent, Model: in.Model, Git: workspace.GitIdentity{Name: in.GitName, Email: in.GitEmail},
 		RunOptions: workspace.RunOptions{
 			CheckOptions: workspace.CheckOptions{Command: in.Check, TimeoutSeconds: in.CheckTimeoutSeconds}, NoConversation: in.NoConversation,
+			Start: workspace.StartOptions{Command: in.Start, Optional: in.StartOptional},
 
 			Publish:    (*workspace.PublishOptions)(in.Publish),
 			Repository: in.Repository, Credential: in.Credential, Template: in.Template, CPUMillis: in.CPUMillis, MemoryBytes: in.MemoryBytes,

@@ -134,6 +134,8 @@ func printRun(w io.Writer, r workspaces.Run) {
 		cli.Field(w, "Blocked", strings.Join(r.Egress.Blocked, ", "))
 	}
 	printSetup(w, r)
+	cli.Field(w, "Optional start", cli.OneLine(r.StartOptional))
+	cli.Field(w, "Start command", cli.OneLine(r.Start))
 	printCheckFields(w, r)
 	cli.Field(w, "Sandbox", r.SandboxID)
 	cli.Field(w, "Revision", formatDelivery(r.Delivery))

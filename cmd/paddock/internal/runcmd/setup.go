@@ -27,7 +27,7 @@ func (s *setupFlags) addTo(c *cobra.Command) {
 	f.BoolVar(&s.internet, "setup-internet", false, "let setup, but not the agent, connect to all public addresses")
 	s.inject.AddTo(c, "setup-inject", "like --inject, but the `RULE` ends before the agent starts")
 	f.BoolVar(&s.setup.NoCache, "no-setup-cache", false, "run setup even if it is cached, and replace its cached files")
-	f.BoolVar(&s.setup.Disabled, "no-setup", false, "run no setup")
+	f.BoolVar(&s.setup.Disabled, "no-setup", false, "run no setup, and not the repository's .paddock/start.sh")
 }
 
 // request returns the setup that the flags ask for, or nil.

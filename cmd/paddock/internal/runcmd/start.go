@@ -54,6 +54,7 @@ The subcommands accept a run's ID, or a unique part of its beginning or end.`,
   paddock run --setup 'npm ci' --setup-internet 'Fix the failing test'
   paddock run --repo https://github.com/acme/site --pr 'Fix the footer'
   paddock run --setup 'npm ci' --setup-internet --check 'npm test' -n 3 'Upgrade the router'
+  paddock run --start 'sudo service postgresql start' --check 'make test' 'Add an index'
   paddock run --devcontainer --setup-internet --mcp-config .mcp.json 'Fix the failing test'
   paddock run --from https://github.com/acme/site/issues/12 'Keep the old URLs working'
   id=$(paddock run --detach --timeout 30m < task.md)
@@ -96,6 +97,7 @@ The subcommands accept a run's ID, or a unique part of its beginning or end.`,
 	flags.network.AddInjectTo(c)
 	flags.config.addTo(c)
 	flags.setup.addTo(c)
+	f.StringVar(&r.Start, "start", "", "shell command that starts services after setup, with sudo; they last through the check (default: the repository's .paddock/start.sh)")
 	flags.publish.addTo(c)
 	flags.check.addTo(c)
 	return c
@@ -119,7 +121,7 @@ func (f *startFlags) apply(a *cli.App, c *cobra.Command) (err error) {
 		return fault.New(fault.InvalidInput, "--token-budget %d: must not be negative", r.TokenBudget)
 	}
 	// An unset shell variable must not select the current directory or a fresh start.
-	for _, name := range []string{"repo", "from", "resume", "setup", "disk"} {
+	for _, name := range []string{"repo", "from", "resume", "setup", "start", "disk"} {
 		if flag := c.Flag(name); flag.Changed && flag.Value.String() == "" {
 			return fault.New(fault.InvalidInput, "--%s is empty", name)
 		}
@@ -153,7 +155,7 @@ func (f *startFlags) apply(a *cli.App, c *cobra.Command) (err error) {
 	if err := f.config.apply(a, c, r); err != nil {
 		return err
 	}
-	return cli.RequireUTF8("--setup", f.setup.setup.Command)
+	return cmp.Or(cli.RequireUTF8("--setup", f.setup.setup.Command), cli.RequireUTF8("--start", r.Start))
 }
 
 // start creates the runs and, unless they are detached, follows them to their end.

@@ -223,6 +223,16 @@ func (s *Substrate) AccessToken(ctx context.Context, id string) (string, error) 
 	return box.AccessToken, nil
 }
 
+// MayHaveFile reports false if a sandbox is known to have no file at a path.
+func (s *Substrate) MayHaveFile(ctx context.Context, id, path string) bool {
+	file, err := s.Master.OpenFile(ctx, id, path)
+	if err != nil {
+		return fault.Of(err).Class != fault.ClassNotFound
+	}
+	_ = file.Close() // nothing was read
+	return true
+}
+
 // DialGuest connects to a sandbox's guest. The connection closes when ctx ends.
 func (s *Substrate) DialGuest(ctx context.Context, id string) (io.ReadWriteCloser, error) {
 	conn, err := s.Master.DialPort(ctx, id, guestPort)

@@ -3,7 +3,8 @@
 // nothing that an agent could use later.
 //
 // A supervisor process, which is root, starts the script and each command that the script's sudo
-// sends to its socket. It adopts their orphans, and kills them all when the script has ended.
+// sends to its socket. It adopts their orphans, and kills them all when the script has ended, or
+// keeps them as [Services].
 package sudo
 
 import (
@@ -18,6 +19,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -27,6 +29,7 @@ import (
 // The first arguments with which this program acts as a supervisor or as sudo.
 const (
 	supervisorMode = "sudo-supervisor"
+	servicesMode   = "sudo-services"
 	clientMode     = "sudo"
 )
 
@@ -38,6 +41,8 @@ func Main() {
 	switch args := os.Args[1:]; {
 	case len(args) >= 4 && args[0] == supervisorMode:
 		status, err = supervise(args[1], args[2], args[3:])
+	case len(args) >= 4 && args[0] == servicesMode:
+		err = keepServices(args[1], args[2], args[3:])
 	case len(args) >= 2 && args[0] == clientMode:
 		if status, err = runClient(args[1], args[2:]); err != nil {
 			err = fmt.Errorf("sudo: %w", err)
@@ -65,52 +70,76 @@ type request struct {
 }
 
 type supervisor struct {
+	dir      string
+	listener *net.UnixListener
+	script   int           // its process id
+	exited   chan int      // gets the script's status
+	reaped   chan struct{} // closed when no process is left
+	serving  atomic.Int32  // sudo commands that have started and not exited
+
 	mu      sync.Mutex
-	waiting map[int]chan int // for exit statuses, by process id; nil once the script has ended
+	waiting map[int]chan int // for exit statuses, by process id
+	revoked bool             // no further process may start
 }
 
 func supervise(dir, user string, argv []string) (int, error) {
-	script := request{Argv: argv}
-	if _, err := fmt.Sscan(user, &script.User.Uid, &script.User.Gid); err != nil {
-		return 0, err
-	}
-	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
-		return 0, fmt.Errorf("become a subreaper: %w", err)
-	}
 	defer os.RemoveAll(dir)
-	listener, err := install(dir, script.User)
+	s, err := startScript(dir, user, argv)
 	if err != nil {
 		return 0, err
+	}
+	go func() {
+		_, _ = io.Copy(io.Discard, os.Stdin) // an error ends the input too
+		s.signal(s.script, syscall.SIGKILL)
+	}()
+	status := <-s.exited
+	return status, errors.Join(s.revoke(), s.killAll())
+}
+
+func startScript(dir, user string, argv []string) (_ *supervisor, err error) {
+	script := request{Argv: argv}
+	if _, err := fmt.Sscan(user, &script.User.Uid, &script.User.Gid); err != nil {
+		return nil, err
+	}
+	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
+		return nil, fmt.Errorf("become a subreaper: %w", err)
+	}
+	s := &supervisor{dir: dir, waiting: map[int]chan int{}, reaped: make(chan struct{})}
+	if s.listener, err = install(dir, script.User); err != nil {
+		return nil, err
 	}
 	null, err := os.Open(os.DevNull)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	_ = os.Stdout.Chown(int(script.User.Uid), int(script.User.Gid)) // only opening /dev/stdout and the like needs it
 	script.Env = os.Environ()
-	s := &supervisor{waiting: map[int]chan int{}}
-	pid, exited := s.start(script, []*os.File{null, os.Stdout, os.Stderr})
-	go s.serve(listener)
-	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin) // an error ends the input too
-		s.signal(pid, syscall.SIGKILL)
-	}()
-	reaped := make(chan struct{})
+	s.script, s.exited = s.start(script, []*os.File{null, os.Stdout, os.Stderr})
+	go s.serve(s.listener)
 	go func() {
 		s.reap()
-		close(reaped)
+		close(s.reaped)
 	}()
-	status := <-exited
+	return s, nil
+}
+
+// revoke ends sudo, also for clients that have connected. Commands that have started keep running.
+func (s *supervisor) revoke() error {
 	s.mu.Lock()
-	s.waiting = nil
+	s.revoked = true
 	s.mu.Unlock()
+	return errors.Join(s.listener.Close(), os.RemoveAll(s.dir))
+}
+
+// killAll kills all descendants, and waits until they are gone.
+func (s *supervisor) killAll() error {
 	for {
 		if err := killChildren(); err != nil {
-			return 0, err
+			return err
 		}
 		select {
-		case <-reaped:
-			return status, nil
+		case <-s.reaped:
+			return nil
 		case <-time.After(5 * time.Millisecond): // their children become ours
 		}
 	}
@@ -139,7 +168,7 @@ func (s *supervisor) start(r request, streams []*os.File) (pid int, exited chan 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	path, err := r.Argv[0], error(nil)
-	if s.waiting == nil {
+	if s.revoked {
 		err = errors.New("the script has ended")
 	} else if !strings.Contains(path, "/") {
 		path, err = exec.LookPath(path)
@@ -176,7 +205,7 @@ func (s *supervisor) reap() {
 		s.mu.Lock()
 		exited, last := s.waiting[pid], errors.Is(err, syscall.ECHILD) && len(s.waiting) == 0
 		if delete(s.waiting, pid); last {
-			s.waiting = nil
+			s.revoked = true
 		}
 		s.mu.Unlock()
 		switch {
@@ -231,6 +260,8 @@ func (s *supervisor) serveClient(conn *net.UnixConn) {
 	if exited == nil {
 		return
 	}
+	s.serving.Add(1)
+	defer s.serving.Add(-1)
 	go func() {
 		_, _ = io.Copy(io.Discard, conn) // until either end closes
 		s.signal(pid, syscall.SIGTERM)
