@@ -79,32 +79,47 @@ type streamReader struct {
 
 // openStream opens a stream that closes when ctx ends, and waits until it is ready. It retries as a read does.
 func (c *Client) openStream(ctx context.Context, path string) (*streamReader, error) {
+	timeout := firstSilence
+	if c.caller.RetryTime <= 0 {
+		timeout = streamSilence
+	}
 	var failedAt time.Time
 	for delays := backoff.New(25*time.Millisecond, time.Second); ; {
-		conn, err := c.dial(ctx, path)
-		if err != nil {
-			return nil, callError(ctx, err)
-		}
-		conn.SetSilenceLimit(streamSilence)
-		r := &streamReader{ctx: ctx, conn: conn, stop: context.AfterFunc(ctx, conn.Abort)}
-		_, _, m, err := receive(conn)
-		switch {
-		case err == nil && m.Ready != nil:
-			return r, nil
-		case m.Error != nil:
-			err = refusal(m.Error)
-		default:
-			err = r.interrupted(err)
-		}
-		_ = r.Close() // never fails
+		r, patience, err := c.tryStream(ctx, path, timeout)
 		if failedAt.IsZero() {
 			failedAt = time.Now()
 		}
-		final := m.Error != nil && !m.Reconnect && !errors.Is(err, fault.StoreUnavailable)
-		if final || time.Since(failedAt) >= c.startPatience(err) || delays.Wait(ctx) != nil {
-			return nil, err
+		if err == nil || time.Since(failedAt) >= patience || delays.Wait(ctx) != nil {
+			return r, err
+		}
+		if errors.Is(err, wsstream.ErrSilent) {
+			timeout *= 2
 		}
 	}
+}
+
+// tryStream makes one attempt to open a stream. With an error, it returns how long to keep trying.
+func (c *Client) tryStream(ctx context.Context, path string, timeout time.Duration) (*streamReader, time.Duration, error) {
+	conn, err := wsstream.Dial(ctx, c.caller, path, timeout)
+	if err != nil {
+		return nil, c.dialPatience(err), callError(ctx, err)
+	}
+	conn.SetSilenceLimit(streamSilence)
+	r := &streamReader{ctx: ctx, conn: conn, stop: context.AfterFunc(ctx, conn.Abort)}
+	_, _, m, err := receive(conn)
+	switch {
+	case err == nil && m.Ready != nil:
+		return r, 0, nil
+	case m.Error != nil:
+		err = refusal(m.Error)
+	default:
+		err = r.interrupted(err)
+	}
+	_ = r.Close() // never fails
+	if m.Error != nil && !m.Reconnect && !errors.Is(err, fault.StoreUnavailable) {
+		return nil, 0, err
+	}
+	return nil, c.startPatience(err), err
 }
 
 func (r *streamReader) interrupted(cause error) error {
@@ -189,25 +204,4 @@ func (c *Client) dialPatience(err error) time.Duration {
 		return c.caller.RetryTime
 	}
 	return c.caller.Repeating(apicall.OnFailover).RetryTimeAfter(err)
-}
-
-// dial opens a WebSocket, and retries as a read does.
-func (c *Client) dial(ctx context.Context, path string) (*wsstream.Conn, error) {
-	timeout := firstSilence
-	if c.caller.RetryTime <= 0 {
-		timeout = streamSilence
-	}
-	var failedAt time.Time
-	for delays := backoff.New(25*time.Millisecond, time.Second); ; {
-		conn, err := wsstream.Dial(ctx, c.caller, path, timeout)
-		if failedAt.IsZero() {
-			failedAt = time.Now()
-		}
-		if err == nil || time.Since(failedAt) >= c.dialPatience(err) || delays.Wait(ctx) != nil {
-			return conn, err
-		}
-		if errors.Is(err, wsstream.ErrSilent) {
-			timeout *= 2
-		}
-	}
 }

@@ -37,7 +37,7 @@ func (svc *Service) serveInfo(r *http.Request) (resp client.SandboxResponse, err
 	var s sandbox.Sandbox
 	var f host.Record
 	var shm int64
-	var responsive, silent bool
+	var responsive bool
 	err = svc.DB.View(ctx, func(tx *store.Tx) (err error) {
 		if s, err = sandboxdb.GetSandbox(ctx, tx, sandbox.ID(id)); err != nil {
 			return err
@@ -47,7 +47,6 @@ func (svc *Service) serveInfo(r *http.Request) (resp client.SandboxResponse, err
 			return nil
 		}
 		responsive = host.HealthOf(f, tx.Now, svc.HostStaleAfter) != host.Unknown
-		silent = !responsive
 		return err
 	})
 	var exit *hostpb.StartExit
@@ -62,8 +61,8 @@ func (svc *Service) serveInfo(r *http.Request) (resp client.SandboxResponse, err
 	if tokens && auth.PrincipalOf(ctx).CanWrite() && CheckNotBuilding(ctx, s) == nil {
 		view = ViewWithTokens(s, tenant)
 	}
-	view.ShmBytes, view.E2B, view.Unreachable = shm, spec.E2B(s), silent && s.State != sandbox.Terminated
-	if view.Durable, err = svc.Durable.Describe(ctx, id); err != nil {
+	view.ShmBytes, view.E2B = shm, spec.E2B(s)
+	if err := svc.addStatus(ctx, &view, s); err != nil {
 		return resp, err
 	}
 	if exit != nil {

@@ -1,15 +1,18 @@
 package lifecycle
 
 import (
+	"context"
 	"net/http"
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
@@ -19,18 +22,24 @@ func (svc *Service) sandboxResponse(r *http.Request, id string, s sandbox.Sandbo
 		return client.SandboxResponse{}, err
 	}
 	view := sandboxView(s, svc.DB.TenantNamer(r.Context())(s.Tenant))
-	if view.Durable, err = svc.Durable.Describe(r.Context(), string(s.ID)); err != nil {
-		return client.SandboxResponse{}, err
-	}
-	err = svc.DB.View(r.Context(), func(tx *store.Tx) error {
-		heard, registered, err := sandboxdb.LastHeartbeat(r.Context(), tx, s.HostID)
-		view.Unreachable = registered && s.State != sandbox.Terminated && tx.Now.Sub(heard) > svc.HostStaleAfter
-		return err
-	})
-	if err != nil {
+	if err := svc.addStatus(r.Context(), &view, s); err != nil {
 		return client.SandboxResponse{}, err
 	}
 	return client.SandboxResponse{Envelope: httpapi.OK(r, id, warnings...), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), Sandbox: &view}, nil
+}
+
+// addStatus adds what a sandbox's row does not say: its durable copy, and whether its host is silent.
+func (svc *Service) addStatus(ctx context.Context, view *client.Sandbox, s sandbox.Sandbox) error {
+	return svc.DB.View(ctx, func(tx *store.Tx) error {
+		stored, err := durabledb.Get(ctx, tx, string(s.ID))
+		if err != nil {
+			return err
+		}
+		heard, registered, err := sandboxdb.LastHeartbeat(ctx, tx, s.HostID)
+		view.Durable = durable.View(stored)
+		view.Unreachable = registered && s.State != sandbox.Terminated && tx.Now.Sub(heard) > svc.HostStaleAfter
+		return err
+	})
 }
 
 func sandboxView(s sandbox.Sandbox, tenant string) client.Sandbox {
