@@ -620,6 +620,47 @@ paths:
       security:
         - user: []
         - user2: []
+  /api/v1/tenants/{tenant}/models/{name}/rules:
+    post:
+      operationId: postApiV1TenantsTenantModelsNameRules
+      tags:
+        - agents
+      summary: Drop or pass fields and types of a model's requests (administrators)
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: name
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; repeating a key replays the first response
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ModelRulesRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Model"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
   /api/v1/tenants/{tenant}/models/{name}/test:
     post:
       operationId: postApiV1TenantsTenantModelsNameTest
@@ -2497,6 +2538,7 @@ components:
             enum:
               - openai
               - anthropic
+              - gemini
         updatedAt:
           type: string
       required:
@@ -2541,6 +2583,7 @@ components:
             enum:
               - openai
               - anthropic
+              - gemini
       required:
         - version
         - sha256
@@ -3093,6 +3136,7 @@ components:
           enum:
             - openai
             - anthropic
+            - gemini
         url:
           type: string
         model:
@@ -3124,6 +3168,22 @@ components:
           type: boolean
         allowProviderTools:
           type: boolean
+        protocols:
+          type: array
+          items:
+            type: string
+            enum:
+              - openai
+              - anthropic
+              - gemini
+        drop:
+          type: array
+          items:
+            type: string
+        pass:
+          type: array
+          items:
+            type: string
       required:
         - name
         - protocol
@@ -3140,6 +3200,7 @@ components:
         - outputLimit
         - imageInput
         - allowProviderTools
+        - protocols
     ModelList:
       type: object
       properties:
@@ -3160,6 +3221,7 @@ components:
           enum:
             - openai
             - anthropic
+            - gemini
         url:
           type: string
         model:
@@ -3189,6 +3251,21 @@ components:
           type: boolean
       required:
         - model
+    ModelRulesRequest:
+      type: object
+      properties:
+        drop:
+          type: array
+          items:
+            type: string
+        pass:
+          type: array
+          items:
+            type: string
+        remove:
+          type: array
+          items:
+            type: string
     ModelTest:
       type: object
       properties:

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Makes a partial Debian mirror with the packages of the starter templates, once for each
 # list of packages, and prints its path. Tests serve it on loopback.
+# usage: debian-mirror.sh [PACKAGE...]; with packages, it has those and their dependencies instead
 . "$(dirname "$0")/lib.sh"
 starter=$ROOT/internal/templates/starter
 key=$(cat "$starter/starter.go" "$starter/debian/index.go" "$starter"/debian/keys/* | sha256sum | cut -c1-12)
-mirror=$ROOT/.cache/debian-$key
+mirror=$ROOT/.cache/debian-$key$(IFS=-; echo "${*:+-$*}")
 if ! [ -d "$mirror" ]; then
 	mkdir -p "$ROOT/.cache"
 	work=$(mktemp -d "$mirror.XXXXXX")
@@ -29,7 +30,12 @@ if ! [ -d "$mirror" ]; then
 	apt-get update -q -o Acquire::GzipIndexes=true >&2
 	cp "$work"/lists/*_InRelease "$dists/InRelease"
 	cp "$work"/lists/*_Packages.xz "$dists/main/binary-$arch/Packages.xz"
-	CGO_ENABLED=0 go -C "$ROOT" run -trimpath ./test/starters/listdebs "$work/mirror" >"$work/packages"
+	if [ $# = 0 ]; then
+		CGO_ENABLED=0 go -C "$ROOT" run -trimpath ./test/starters/listdebs "$work/mirror"
+	else
+		apt-get install --simulate --no-install-recommends "$@" | awk '/^Inst /{print $2}' | xargs apt-cache --no-all-versions show |
+			awk '/^Package:/{name = $2} /^Version:/{version = $2} /^Filename:/{print name, version, $2}'
+	fi >"$work/packages"
 	cut -d' ' -f1,2 --output-delimiter== "$work/packages" | env -C "$work" xargs apt-get download -q >&2
 	while read -r name _ path; do
 		mkdir -p "$work/mirror/${path%/*}"

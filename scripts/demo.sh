@@ -181,7 +181,7 @@ printf '%-22s %s ms\n%-22s %s ms\n%-22s %s ms\n\n' 'create to usable' "$create" 
 
 agent_run() {
 	local repo=$work/site cache run began
-	cache=$(with_progress "known agents" "$ROOT/scripts/agents.sh")
+	cache=$(with_progress "known agents" "$ROOT/scripts/agents.sh" opencode)
 	demo_git() { GIT_CONFIG_GLOBAL=/dev/null git -C "$repo" --no-pager -c user.name=Demo -c user.email=demo@localhost "$@"; }
 	mkdir "$repo"
 	printf '<h1>Paddock</h1>\n<p>Sandboxes for agents.</p>\n<footer>Copyrihgt 2026</footer>\n' >"$repo/index.html"

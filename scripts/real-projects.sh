@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Downloads the two projects of test/real and their dependencies, once for each set of pins, and
-# prints their directory. It has the sources in node/ and python/, and the packages in mirror/.
+# Downloads the projects of test/real and their dependencies, once for each set of pins, and
+# prints their directory. It has the sources by project, and the packages in mirror/.
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 pins=$ROOT/test/real/pins
@@ -10,7 +10,7 @@ if ! [ -d "$out" ]; then
 	work=$(mktemp -d "$out.XXXXXX")
 	trap 'rm -rf "$work"' EXIT
 	cd "$work"
-	mkdir -p out/{node,python,mirror}
+	mkdir -p out/{node,python,postgres,mirror}
 
 	tar -xf "$(npm pack --silent light-my-request@6.6.0)" -C out/node --strip-components=1
 	cp "$pins/node.json" out/node/package-lock.json # its tests fail with set-cookie-parser 2.7.3
@@ -24,6 +24,20 @@ if ! [ -d "$out" ]; then
 	cp "$pins/python.txt" out/python/requirements.txt
 	# For the Python of the starter template.
 	"$PYTHON" -m pip download --no-deps --only-binary :all: --python-version 3.13 --dest out/mirror/wheels -r "$pins/python.txt"
+
+	"$PYTHON" -m pip download --no-deps --no-binary pgspecial pgspecial==2.2.1
+	tar -xf pgspecial-*.tar.gz -C out/postgres --strip-components=1
+	cp "$pins/postgres.txt" out/postgres/requirements.txt
+	"$PYTHON" -m pip download --no-deps --only-binary :all: --python-version 3.13 --dest out/mirror/wheels -r "$pins/postgres.txt"
+
+	export GOMODCACHE=$work/modules GOFLAGS=-modcacherw
+	go mod download github.com/spf13/cobra@v1.10.2
+	cp -r modules/github.com/spf13/cobra@v1.10.2 out/go
+	chmod -R u+w out/go
+	go -C out/go mod download
+	mv modules/cache/download out/mirror/go # it has the layout of a module proxy
+
+	cp -al "$("$ROOT/scripts/debian-mirror.sh" golang-go locales postgresql)" out/mirror/debian
 	mv -T out "$out"
 fi >&2
 echo "$out"

@@ -7,7 +7,7 @@ import (
 
 // ModelRequest describes a model's endpoint.
 type ModelRequest struct {
-	Protocol string `json:"protocol"` // openai or anthropic
+	Protocol string `json:"protocol"` // openai, anthropic or gemini
 	URL      string `json:"url"`      // the base URL; a final /v1 is optional
 	Model    string `json:"model"`    // the provider's ID of the model
 	// Key is stored encrypted and added to requests outside the sandbox.
@@ -18,7 +18,7 @@ type ModelRequest struct {
 	// Provider names a preset for the fields that are not given: anthropic, azure, gemini, ollama,
 	// openai, openrouter or vllm.
 	Provider    string `json:"provider,omitempty"`
-	API         string `json:"api,omitempty"`         // chat, responses or messages; it implies the protocol
+	API         string `json:"api,omitempty"`         // chat, responses, messages or gemini; it implies the protocol
 	BaseURL     string `json:"baseUrl,omitempty"`     // instead of URL; no /v1 is added to it
 	KeyHeader   string `json:"keyHeader,omitempty"`   // authorization sends a bearer token
 	ContextSize int64  `json:"contextSize,omitempty"` // in tokens
@@ -40,7 +40,7 @@ type Model struct {
 	UpdatedAt     string `json:"updatedAt"`
 
 	Provider           string `json:"provider,omitempty"`
-	API                string `json:"api"`     // chat, responses or messages
+	API                string `json:"api"`     // chat, responses, messages or gemini
 	BaseURL            string `json:"baseUrl"` // requests go to the API's path below it
 	KeyHeader          string `json:"keyHeader"`
 	ContextSize        int64  `json:"contextSize"` // in tokens; 0: unknown
@@ -52,6 +52,30 @@ type Model struct {
 // PutModel adds or replaces a model.
 func (c *Client) PutModel(ctx context.Context, name string, r ModelRequest) (Model, error) {
 	return callFor[Model](ctx, c, http.MethodPut, apiPath("models", name), r)
+}
+
+// ModelRules lists the fields and types that the gateway drops from a model's requests, and those that it passes.
+type ModelRules struct {
+	Drop []string `json:"drop,omitempty"`
+	Pass []string `json:"pass,omitempty"`
+}
+
+// GetModelRules returns a model's rules.
+func (c *Client) GetModelRules(ctx context.Context, name string) (ModelRules, error) {
+	return callFor[ModelRules](ctx, c, http.MethodGet, apiPath("models", name), nil)
+}
+
+// ModelRulesRequest changes a model's rules. Each names a field of its requests, as in messages.output_config,
+// or a type, as in input.type=note.
+type ModelRulesRequest struct {
+	Drop   []string `json:"drop,omitempty"`   // to remove from every request
+	Pass   []string `json:"pass,omitempty"`   // to accept from runs without internet access
+	Remove []string `json:"remove,omitempty"` // whose rules to remove
+}
+
+// ChangeModelRules changes the rules for the named fields and types, and keeps the others.
+func (c *Client) ChangeModelRules(ctx context.Context, name string, r ModelRulesRequest) (ModelRules, error) {
+	return callFor[ModelRules](ctx, c, http.MethodPost, apiPath("models", name, "rules"), r)
 }
 
 // ListModels returns the tenant's models.

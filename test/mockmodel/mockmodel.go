@@ -1,5 +1,5 @@
 // Package mockmodel is a scripted model server that real coding agents accept. It speaks OpenAI
-// Chat Completions, OpenAI Responses and Anthropic Messages, streamed or not.
+// Chat Completions, OpenAI Responses, Anthropic Messages and Gemini's own API, streamed or not.
 //
 // The last user message that contains steps is the script. Each tool result advances it:
 //
@@ -28,7 +28,7 @@ import (
 const (
 	InputTokens  = 10
 	OutputTokens = 5
-	// ThinkingTokens are added by the gemini mode, and only to the total.
+	// ThinkingTokens are added by Gemini's API, and by the gemini mode to the total of Chat Completions.
 	ThinkingTokens = 100
 )
 
@@ -81,7 +81,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		err = json.Unmarshal(raw, &body)
 	}
 	endpoint, key := s.route(r)
-	objection := s.objection(r, endpoint, raw)
+	if isGemini(endpoint) {
+		body.fromGemini(r, endpoint)
+	}
+	objection := s.objection(r, endpoint, body.Model, raw)
 	s.mu.Lock()
 	s.requests = append(s.requests, Request{Method: r.Method, Path: r.URL.Path, Header: r.Header.Clone(), Key: key, Body: raw, Model: body.Model, Stream: body.Stream, Objection: objection})
 	id := len(s.requests)
@@ -90,22 +93,24 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	protocol := protocols[endpoint]
 	switch {
 	case endpoint == "" || r.Method != http.MethodPost:
-		s.refuse(w, http.StatusNotFound, "no such route")
+		s.refuse(w, endpoint, http.StatusNotFound, "no such route")
 	case s.key != "" && key != s.key:
-		s.refuse(w, http.StatusUnauthorized, "wrong key")
+		s.refuse(w, endpoint, http.StatusUnauthorized, "wrong key")
 	case err != nil:
-		s.refuse(w, http.StatusBadRequest, err.Error())
+		s.refuse(w, endpoint, http.StatusBadRequest, err.Error())
 	case objection != "":
-		s.refuse(w, http.StatusBadRequest, objection)
+		s.refuse(w, endpoint, http.StatusBadRequest, objection)
 	case endpoint == atCount:
 		reply(w, http.StatusOK, object{"input_tokens": InputTokens})
+	case endpoint == atCountGemini:
+		reply(w, http.StatusOK, object{"totalTokens": InputTokens})
 	default:
 		next := s.decide(body)
 		switch next.provider = s.Provider; {
 		case next.hang:
 			<-r.Context().Done()
 		case next.fail != 0:
-			s.refuse(w, next.fail, "scripted failure")
+			s.refuse(w, endpoint, next.fail, "scripted failure")
 		case body.Stream:
 			_, events := protocol(body.Model, id, next)
 			stream(w, events)
@@ -122,7 +127,12 @@ func reply(w http.ResponseWriter, status int, body any) {
 	_, _ = io.WriteString(w, toJSON(body))
 }
 
-func (s *Server) refuse(w http.ResponseWriter, status int, message string) {
+func (s *Server) refuse(w http.ResponseWriter, endpoint string, status int, message string) {
+	if isGemini(endpoint) {
+		status, body := generateError(status, message)
+		reply(w, status, body)
+		return
+	}
 	reply(w, status, providers[s.Provider].errorBody(status, message))
 }
 

@@ -3,6 +3,7 @@ package mockmodel
 import (
 	"fmt"
 	"maps"
+	"strings"
 )
 
 // protocols gives each route's answer, both whole and as a stream of events.
@@ -10,6 +11,8 @@ var protocols = map[string]func(model string, id int, s step) (whole object, eve
 	atChat:      chat,
 	atResponses: responses,
 	atMessages:  messages,
+	atGenerate:  generate,
+	atStream:    generate,
 }
 
 func with(base, more object) object {
@@ -63,8 +66,14 @@ func responses(model string, id int, s step) (object, []object) {
 	if s.provider != "" && reasons.MatchString(model) {
 		add(object{"type": "reasoning", "id": fmt.Sprint("rs_", id), "summary": []object{}}, object{"encrypted_content": signature})
 	}
-	if s.tool != "" {
-		add(object{"type": "function_call", "id": fmt.Sprint("fc_", id), "call_id": fmt.Sprint("call_", id), "name": s.tool, "arguments": ""},
+	call := object{"call_id": fmt.Sprint("call_", id), "name": s.tool}
+	if namespace, name, ok := strings.Cut(s.tool, "."); ok {
+		call["namespace"], call["name"] = namespace, name
+	}
+	if s.code != "" {
+		add(with(call, object{"type": "custom_tool_call", "id": fmt.Sprint("ctc_", id), "input": ""}), object{"status": "completed", "input": s.code})
+	} else if s.tool != "" {
+		add(with(call, object{"type": "function_call", "id": fmt.Sprint("fc_", id), "arguments": ""}),
 			object{"status": "completed", "arguments": toJSON(s.input)},
 			object{"type": "response.function_call_arguments.delta", "delta": toJSON(s.input)})
 	} else {

@@ -49,6 +49,12 @@ func (s *Server) route(r *http.Request) (endpoint, key string) {
 	if s.Provider == "azure" && azureDeployment.MatchString(r.URL.Path) && r.URL.Query().Get("api-version") != "" {
 		return atChat, r.Header.Get("Api-Key") // a bearer token would have to come from Entra ID
 	}
+	if match := geminiPath.FindStringSubmatch(r.URL.Path); match != nil && (s.Provider == "" || s.Provider == "gemini") {
+		if match[2] == atStream && r.URL.Query().Get("alt") != "sse" { // the real answer would not be a stream of events
+			return "", ""
+		}
+		return match[2], r.Header.Get("X-Goog-Api-Key")
+	}
 	for _, name := range p.keyHeader {
 		if value, isBearer := strings.CutPrefix(r.Header.Get(name), "Bearer "); key == "" && isBearer == (name == bearer) {
 			key = value

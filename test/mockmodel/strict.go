@@ -23,16 +23,18 @@ type request struct {
 	contextSize     int
 }
 
-func (s *Server) objection(r *http.Request, endpoint string, raw []byte) string {
+func (s *Server) objection(r *http.Request, endpoint, model string, raw []byte) string {
 	check := providers[s.Provider].check
 	if check == nil {
 		return ""
 	}
-	q := request{endpoint: endpoint, header: r.Header, size: len(raw), contextSize: s.ContextSize}
+	q := request{endpoint: endpoint, model: model, header: r.Header, size: len(raw), contextSize: s.ContextSize}
 	if err := json.Unmarshal(raw, &q.body); err != nil {
 		return err.Error()
 	}
-	q.model, _ = q.body["model"].(string)
+	if isGemini(endpoint) {
+		return checkGenerate(q)
+	}
 	return cmp.Or(
 		when(q.model == "", "model is required"),
 		when(endpoint != atResponses && len(list(q.body["messages"])) == 0, "messages must not be empty"),
@@ -109,7 +111,7 @@ func (q request) paired() string {
 	count(slices.Concat(at(q.body, "messages", "tool_calls", "id"), at(q.body, "messages", "content", "id")), 1)
 	count(slices.Concat(at(q.body, "messages", "tool_call_id"), at(q.body, "messages", "content", "tool_use_id")), -1)
 	for _, item := range list(q.body["input"]) {
-		if len(at(item, "name")) > 0 {
+		if len(at(item, "name")) > 0 && len(at(item, "output")) == 0 {
 			count(at(item, "call_id"), 1)
 		} else {
 			count(at(item, "call_id"), -1)
@@ -134,8 +136,10 @@ func (q request) signed(path ...string) string {
 }
 
 var (
-	reasons      = regexp.MustCompile(`^(gpt-5|o\d)`)
-	fromGPT54    = regexp.MustCompile(`^gpt-5\.[4-9]`)
+	reasons      = regexp.MustCompile(`^(gpt-[5-9]|o\d)`)
+	fromGPT54    = regexp.MustCompile(`^gpt-(5\.[4-9]|[6-9])`)
+	fromGPT56    = regexp.MustCompile(`^gpt-(5\.[6-9]|[6-9])`)
+	fromClaude5  = regexp.MustCompile(`^claude-[a-z]+-[5-9]`)
 	functionName = regexp.MustCompile(`^[\w-]{1,64}$`)
 )
 
@@ -174,7 +178,7 @@ func checkOpenAI(q request) string {
 			frequency_penalty presence_penalty functions function_call modalities audio prediction web_search_options`),
 		when(strings.Contains(q.model, "codex"), "this model is available only in the Responses API"),
 		when(reasoning && q.has("max_tokens"), "this model does not support max_tokens; use max_completion_tokens"),
-		when(fromGPT54.MatchString(q.model) && q.has("tools") && q.has("reasoning_effort") && q.body["reasoning_effort"] != "none",
+		when(fromGPT54.MatchString(q.model) && q.has("tools") && (q.has("reasoning_effort") || fromGPT56.MatchString(q.model)) && q.body["reasoning_effort"] != "none",
 			"this model does not support function tools with reasoning_effort here; use the Responses API"))
 }
 
@@ -184,13 +188,17 @@ func checkAnthropic(q request) string {
 		fields += "max_tokens stream metadata temperature top_k top_p stop_sequences service_tier container inference_geo "
 	}
 	if q.header.Get("Anthropic-Beta") != "" {
-		fields += "context_management mcp_servers"
+		fields += "context_management mcp_servers safeguards"
+	}
+	size, current := q.fits(200_000, 64_000), fromClaude5.MatchString(q.model)
+	if current {
+		size = q.fits(1_000_000, 128_000)
 	}
 	marks := slices.Concat(at(q.body, "system", "cache_control"), at(q.body, "tools", "cache_control"), at(q.body, "messages", "content", "cache_control"))
 	return cmp.Or(
 		when(q.header.Get("Anthropic-Version") == "", "the anthropic-version header is required"),
-		q.only(fields), q.fits(200_000, 64_000), q.paired(), q.toolsNamed("name"),
-		when(q.contains("system", "messages", "role") || q.contains("tool", "messages", "role"), "a message's role must be user or assistant"),
+		q.only(fields), size, q.paired(), q.toolsNamed("name"),
+		when(q.contains("system", "messages", "role") && !current || q.contains("tool", "messages", "role"), "a message's role must be user or assistant"),
 		when(q.contains("", "messages", "content", "text"), "text blocks must not be empty"),
 		when(len(marks) > 4, "at most 4 blocks may have cache_control"))
 }

@@ -1,4 +1,4 @@
-// Package real_test lets OpenCode and Codex fix published projects, with the README's commands.
+// Package real_test lets the known agents fix published projects, with the README's commands.
 package real_test
 
 import (
@@ -18,6 +18,7 @@ import (
 // task is a project with a planted bug, which replaces right with wrong in one file.
 type task struct {
 	rig.Project
+	agents             []string
 	file, right, wrong string
 	unitTests, failure string // a command, and a pattern of its output with the bug
 	suite, success     string // the same without the bug
@@ -25,13 +26,26 @@ type task struct {
 }
 
 var tasks = []task{{
-	Project: rig.Node, file: "lib/parse-url.js", right: "searchParams.set(", wrong: "searchParams.has(",
+	Project: rig.Node, agents: []string{"opencode", "codex"},
+	file: "lib/parse-url.js", right: "searchParams.set(", wrong: "searchParams.has(",
 	unitTests: "node --test", failure: `not ok \d+ - passes query`,
 	suite: "npm test", success: `# pass \d{3}\s+# fail 0\s`, // also ESLint, full coverage and the types
 }, {
-	Project: rig.Python, file: "src/flask/config.py", right: "removeprefix", wrong: "removesuffix", commit: true,
+	Project: rig.Python, agents: []string{"opencode", "codex"},
+	file: "src/flask/config.py", right: "removeprefix", wrong: "removesuffix", commit: true,
 	unitTests: "pytest -q", failure: `FAILED tests/test_config.py::test_from_prefixed_env`,
 	suite: "pytest -q", success: `\d{3} passed`,
+}, {
+	Project: rig.Go, agents: []string{"claude"},
+	file: "args.go", right: "len(args) > n {", wrong: "len(args) > n+1 {",
+	unitTests: "go test .", failure: `FAIL: TestMaximumNArgs_WithMoreArgs`,
+	suite: "go test ./...", success: `ok\s+github.com/spf13/cobra/doc`,
+}, {
+	Project: rig.Postgres, agents: []string{"gemini"},
+	file: "pgspecial/dbcommands.py", right: "AS name, pg_catalog.pg_get_userbyid(n.nspowner)", wrong: "AS name, pg_catalog.pg_get_userbyid(n.oid)",
+	unitTests: "pytest -q -rf -k slash_dn", failure: `FAILED tests/test_specials.py::test_slash_dn`,
+	// Without a server, nearly all tests are skipped. Those of \ddp expect the privileges of PostgreSQL 16.
+	suite: "pytest -q -k 'not slash_ddp'", success: `[5-9]\d passed`,
 }}
 
 func TestAgentsFixRealProjects(t *testing.T) {
@@ -40,7 +54,7 @@ func TestAgentsFixRealProjects(t *testing.T) {
 	}
 	r, ran := rig.Start(t), false
 	for _, k := range tasks {
-		for _, agent := range []string{"opencode", "codex"} {
+		for _, agent := range k.agents {
 			t.Run(k.Name+"-"+agent, func(t *testing.T) {
 				ran = true
 				k.solve(t, r, agent)
@@ -56,7 +70,7 @@ func TestAgentsFixRealProjects(t *testing.T) {
 func (k task) solve(t *testing.T, r *rig.Rig, agent string) {
 	c, dir := r.For(t), k.Repository(t)
 	k.plant(t, dir)
-	c.Must("agent", "add", agent)
+	c.MustSlowly(c.Dir, "agent", "add", agent)
 	run := func(prompt, wantSetup string, steps ...step) (id string) {
 		t.Helper()
 		addModel(t, c, agent, steps...)

@@ -16,8 +16,10 @@ func TestKnownAgentsWithFailingModel(t *testing.T) {
 		"PADDOCK_CONTROLLER_MODEL_RETRY_TIME=2s",
 	}})
 	all := scenarios{}
-	for _, agent := range []string{"opencode", "codex"} {
-		c.Must("agent", "add", agent)
+	c.AddModel("claude", "anthropic", c.ModelURL, c.ModelKey)
+	c.AddModel("gemini", "gemini", c.ModelURL, c.ModelKey)
+	for agent, model := range map[string]string{"opencode": cluster.Model, "codex": cluster.Model, "claude": "claude", "gemini": "gemini"} {
+		c.MustSlowly(c.Dir, "agent", "add", agent)
 		for _, bad := range []badRun{
 			{"401", "model_auth_failed", "@@fail 401@@", nil},
 			{"429", "model_rate_limited", "@@fail 429@@", nil},
@@ -27,7 +29,7 @@ func TestKnownAgentsWithFailingModel(t *testing.T) {
 			{"budget", "model_budget_exceeded", "@@run true@@ @@run true@@ @@run true@@", []string{"--token-budget", "40"}},
 		} {
 			all[agent+" "+bad.name] = func(t *testing.T, c *cluster.Cluster) {
-				id := c.Detach("@@write work.txt@@ "+bad.script, append(bad.flags, "--agent", agent)...)
+				id := c.Detach("@@write work.txt@@ "+bad.script, append(bad.flags, "--agent", agent, "--model", model)...)
 				wantFailure(t, c, id, bad.code)
 				wantContains(t, c.Delivered(id, cluster.Repo, "work.txt"), "hello from the mock")
 			}

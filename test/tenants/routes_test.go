@@ -324,6 +324,7 @@ var workspaceRoutes = map[string]probe{
 	"HEAD ~/uploads/{sha256}":     {write, ""},
 	"GET ~/uploads/{sha256}":      {write, ""},
 
+	"POST ~/models/{name}/rules":       {write, `{"drop":["a"]}`},
 	"POST ~/models/{name}/test":        {write, ""},
 	"POST ~/run-drafts":                {writeOwn, "{}"},
 	"GET ~/repositories/{key}/uploads": {writeOwn, ""},

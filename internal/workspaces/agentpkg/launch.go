@@ -44,6 +44,9 @@ type Launch struct {
 
 // Launch resolves the agent's command and fills in its templates.
 func (m *Manifest) Launch(p Params) (*Launch, error) {
+	if p.Model.AlsoGemini && slices.Contains(m.Protocols, Gemini) && !slices.Contains(m.Protocols, p.Model.Protocol) {
+		p.Model.Protocol, p.Model.API = Gemini, "gemini"
+	}
 	if speaks := strings.Join(m.Protocols, " or "); speaks != "" && p.ModelURL == "" {
 		return nil, fault.New(fault.AgentStartFailed, "the agent needs a model of protocol %s, but the run has no model", speaks)
 	} else if speaks != "" && !slices.Contains(m.Protocols, p.Model.Protocol) {

@@ -36,6 +36,7 @@ const (
 const (
 	OpenAI    = "openai"
 	Anthropic = "anthropic"
+	Gemini    = "gemini"
 )
 
 // Manifest says how to start an agent. Its arguments, variables and files are templates; see [Params].
@@ -87,13 +88,13 @@ func (m *Manifest) Validate() error {
 		}
 	}
 	for _, protocol := range protocols {
-		if protocol != OpenAI && protocol != Anthropic {
-			return invalid("model protocol %q is not %s or %s", protocol, OpenAI, Anthropic)
+		if protocol != OpenAI && protocol != Anthropic && protocol != Gemini {
+			return invalid("model protocol %q is not %s, %s or %s", protocol, OpenAI, Anthropic, Gemini)
 		}
 	}
 	for key, settings := range m.ByAPI {
-		if api, _, _ := strings.Cut(key, "/"); api != "chat" && api != "responses" && api != "messages" {
-			return invalid("model API %q is not chat, responses or messages", api)
+		if api, _, _ := strings.Cut(key, "/"); api != "chat" && api != "responses" && api != "messages" && api != "gemini" {
+			return invalid("model API %q is not chat, responses, messages or gemini", api)
 		}
 		if err := settings.validate(); err != nil {
 			return err

@@ -99,6 +99,7 @@ type GetSessionModel struct{ Execution workspace.ExecutionID }
 // SessionModel is a model as one session uses it. TokenBudget is that of the session's run.
 type SessionModel struct {
 	workspace.ModelSpec
+	workspace.ModelRules
 	Key           config.Secret
 	OperatorAdded bool
 	TokensUsed    int64
@@ -119,7 +120,7 @@ func (c GetSessionModel) run(ctx context.Context, t *txn) (none SessionModel, _ 
 	if err != nil {
 		return none, err
 	}
-	out := SessionModel{ModelSpec: m.ModelSpec, OperatorAdded: m.OperatorAdded, TokensUsed: a.Run.Usage.Tokens()}
+	out := SessionModel{ModelSpec: m.ModelSpec, ModelRules: m.ModelRules, OperatorAdded: m.OperatorAdded, TokensUsed: a.Run.Usage.Tokens()}
 	out.TokenBudget = m.Budget(a.Run.Options.TokenBudget)
 	out.Key, err = t.openSecret(ctx, m.Key, modelPurpose(m))
 	return out, err

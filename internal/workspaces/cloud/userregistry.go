@@ -73,7 +73,13 @@ func (c PutModel) run(ctx context.Context, t *txn) (*workspace.Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.OperatorAdded = c.Operator
+	old, err := workspacedb.Models.Find(ctx, t.u, workspacedb.NameKey(m.Tenant, m.Name))
+	if err != nil {
+		return nil, err
+	}
+	if m.OperatorAdded = c.Operator; old != nil && old.Effective().BaseURL == m.Effective().BaseURL {
+		m.ModelRules = old.ModelRules // they are about the server, not about its key or limits
+	}
 	if m.Key, err = t.sealSecret(ctx, c.Key, modelPurpose(m)); err != nil {
 		return nil, err
 	}

@@ -54,7 +54,13 @@ func EncodeModel(m cloud.SessionModel) *supportpb.GetModelResponse {
 		OperatorAdded: m.OperatorAdded, TokenBudget: m.TokenBudget, TokensUsed: m.TokensUsed,
 		Provider: m.Provider, Api: m.API, BaseUrl: m.BaseURL, KeyHeader: m.KeyHeader,
 		ContextSize: m.ContextSize, OutputLimit: m.OutputLimit, ImageInput: *m.ImageInput, AllowProviderTools: m.AllowProviderTools,
+		Drop: m.Drop, Pass: m.Pass,
 	}
+}
+
+func (s *server) RecordPassed(ctx context.Context, r *supportpb.RecordPassedRequest) (*supportpb.RecordPassedResponse, error) {
+	_, err := do(ctx, s, r, cloud.RecordPassed{Execution: ws.ExecutionID(r.ExecutionId), Elements: r.Elements})
+	return &supportpb.RecordPassedResponse{}, err
 }
 
 func (s *server) RecordModelUsage(ctx context.Context, r *supportpb.RecordModelUsageRequest) (*supportpb.RecordModelUsageResponse, error) {

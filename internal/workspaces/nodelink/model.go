@@ -9,11 +9,12 @@ const (
 // Model is what an agent may know about its model. A controller of an earlier release sends only
 // Protocol and ID.
 type Model struct {
-	Protocol    string `json:"protocol"` // openai or anthropic
+	Protocol    string `json:"protocol"` // openai, anthropic or gemini
 	ID          string `json:"id"`
-	API         string `json:"api,omitempty"` // chat, responses or messages
+	API         string `json:"api,omitempty"` // chat, responses, messages or gemini
 	Provider    string `json:"provider,omitempty"`
 	ContextSize int64  `json:"contextSize,omitempty"`
 	OutputLimit int64  `json:"outputLimit,omitempty"`
 	ImageInput  bool   `json:"imageInput,omitempty"`
+	AlsoGemini  bool   `json:"alsoGemini,omitempty"` // the gateway also serves Gemini's own API for it
 }

@@ -560,7 +560,7 @@ func (x *GetModelRequest) GetExecutionId() string {
 // It contains a secret: do not log or store it.
 type GetModelResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// openai or anthropic.
+	// openai, anthropic or gemini.
 	Protocol string `protobuf:"bytes,1,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	// The base URL, without /v1.
 	Url   string `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`
@@ -573,7 +573,7 @@ type GetModelResponse struct {
 	TokensUsed  int64 `protobuf:"varint,7,opt,name=tokens_used,json=tokensUsed,proto3" json:"tokens_used,omitempty"`
 	// The name of a preset, if the model was added with one.
 	Provider string `protobuf:"bytes,8,opt,name=provider,proto3" json:"provider,omitempty"`
-	// chat, responses or messages.
+	// chat, responses, messages or gemini.
 	Api string `protobuf:"bytes,9,opt,name=api,proto3" json:"api,omitempty"`
 	// The base URL of the API's paths, possibly with a query. Empty means url followed by /v1.
 	BaseUrl string `protobuf:"bytes,10,opt,name=base_url,json=baseUrl,proto3" json:"base_url,omitempty"`
@@ -585,8 +585,12 @@ type GetModelResponse struct {
 	ImageInput  bool  `protobuf:"varint,14,opt,name=image_input,json=imageInput,proto3" json:"image_input,omitempty"`
 	// A run without internet access may have the provider run tools and fetch URLs.
 	AllowProviderTools bool `protobuf:"varint,15,opt,name=allow_provider_tools,json=allowProviderTools,proto3" json:"allow_provider_tools,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Fields and types to remove from every request.
+	Drop []string `protobuf:"bytes,16,rep,name=drop,proto3" json:"drop,omitempty"`
+	// Unknown fields and types that a run without internet access may send.
+	Pass          []string `protobuf:"bytes,17,rep,name=pass,proto3" json:"pass,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetModelResponse) Reset() {
@@ -724,6 +728,124 @@ func (x *GetModelResponse) GetAllowProviderTools() bool {
 	return false
 }
 
+func (x *GetModelResponse) GetDrop() []string {
+	if x != nil {
+		return x.Drop
+	}
+	return nil
+}
+
+func (x *GetModelResponse) GetPass() []string {
+	if x != nil {
+		return x.Pass
+	}
+	return nil
+}
+
+type RecordPassedRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SubmissionId  string                 `protobuf:"bytes,1,opt,name=submission_id,json=submissionId,proto3" json:"submission_id,omitempty"`
+	Epoch         int64                  `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	ExecutionId   string                 `protobuf:"bytes,3,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	Elements      []string               `protobuf:"bytes,4,rep,name=elements,proto3" json:"elements,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordPassedRequest) Reset() {
+	*x = RecordPassedRequest{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordPassedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordPassedRequest) ProtoMessage() {}
+
+func (x *RecordPassedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordPassedRequest.ProtoReflect.Descriptor instead.
+func (*RecordPassedRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *RecordPassedRequest) GetSubmissionId() string {
+	if x != nil {
+		return x.SubmissionId
+	}
+	return ""
+}
+
+func (x *RecordPassedRequest) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *RecordPassedRequest) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
+func (x *RecordPassedRequest) GetElements() []string {
+	if x != nil {
+		return x.Elements
+	}
+	return nil
+}
+
+type RecordPassedResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordPassedResponse) Reset() {
+	*x = RecordPassedResponse{}
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordPassedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordPassedResponse) ProtoMessage() {}
+
+func (x *RecordPassedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordPassedResponse.ProtoReflect.Descriptor instead.
+func (*RecordPassedResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{11}
+}
+
 type RecordModelUsageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Repeating an id counts the request once.
@@ -738,7 +860,7 @@ type RecordModelUsageRequest struct {
 
 func (x *RecordModelUsageRequest) Reset() {
 	*x = RecordModelUsageRequest{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[10]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -750,7 +872,7 @@ func (x *RecordModelUsageRequest) String() string {
 func (*RecordModelUsageRequest) ProtoMessage() {}
 
 func (x *RecordModelUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[10]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -763,7 +885,7 @@ func (x *RecordModelUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordModelUsageRequest.ProtoReflect.Descriptor instead.
 func (*RecordModelUsageRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{10}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RecordModelUsageRequest) GetSubmissionId() string {
@@ -810,7 +932,7 @@ type RecordModelUsageResponse struct {
 
 func (x *RecordModelUsageResponse) Reset() {
 	*x = RecordModelUsageResponse{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[11]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -822,7 +944,7 @@ func (x *RecordModelUsageResponse) String() string {
 func (*RecordModelUsageResponse) ProtoMessage() {}
 
 func (x *RecordModelUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[11]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -835,7 +957,7 @@ func (x *RecordModelUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordModelUsageResponse.ProtoReflect.Descriptor instead.
 func (*RecordModelUsageResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{11}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RecordModelUsageResponse) GetTokensUsed() int64 {
@@ -866,7 +988,7 @@ type ReportFailureRequest struct {
 
 func (x *ReportFailureRequest) Reset() {
 	*x = ReportFailureRequest{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[12]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -878,7 +1000,7 @@ func (x *ReportFailureRequest) String() string {
 func (*ReportFailureRequest) ProtoMessage() {}
 
 func (x *ReportFailureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[12]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -891,7 +1013,7 @@ func (x *ReportFailureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportFailureRequest.ProtoReflect.Descriptor instead.
 func (*ReportFailureRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{12}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReportFailureRequest) GetEpoch() int64 {
@@ -951,7 +1073,7 @@ type ReportFailureResponse struct {
 
 func (x *ReportFailureResponse) Reset() {
 	*x = ReportFailureResponse{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[13]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1085,7 @@ func (x *ReportFailureResponse) String() string {
 func (*ReportFailureResponse) ProtoMessage() {}
 
 func (x *ReportFailureResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[13]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1098,7 @@ func (x *ReportFailureResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportFailureResponse.ProtoReflect.Descriptor instead.
 func (*ReportFailureResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{13}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{15}
 }
 
 type BeginAutosaveRequest struct {
@@ -989,7 +1111,7 @@ type BeginAutosaveRequest struct {
 
 func (x *BeginAutosaveRequest) Reset() {
 	*x = BeginAutosaveRequest{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[14]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1001,7 +1123,7 @@ func (x *BeginAutosaveRequest) String() string {
 func (*BeginAutosaveRequest) ProtoMessage() {}
 
 func (x *BeginAutosaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[14]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1014,7 +1136,7 @@ func (x *BeginAutosaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginAutosaveRequest.ProtoReflect.Descriptor instead.
 func (*BeginAutosaveRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{14}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BeginAutosaveRequest) GetEpoch() int64 {
@@ -1045,7 +1167,7 @@ type BeginAutosaveResponse struct {
 
 func (x *BeginAutosaveResponse) Reset() {
 	*x = BeginAutosaveResponse{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[15]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1179,7 @@ func (x *BeginAutosaveResponse) String() string {
 func (*BeginAutosaveResponse) ProtoMessage() {}
 
 func (x *BeginAutosaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[15]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1192,7 @@ func (x *BeginAutosaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginAutosaveResponse.ProtoReflect.Descriptor instead.
 func (*BeginAutosaveResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{15}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *BeginAutosaveResponse) GetNumber() int64 {
@@ -1120,7 +1242,7 @@ type GrantAutosaveRequest struct {
 
 func (x *GrantAutosaveRequest) Reset() {
 	*x = GrantAutosaveRequest{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[16]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1254,7 @@ func (x *GrantAutosaveRequest) String() string {
 func (*GrantAutosaveRequest) ProtoMessage() {}
 
 func (x *GrantAutosaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[16]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1267,7 @@ func (x *GrantAutosaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantAutosaveRequest.ProtoReflect.Descriptor instead.
 func (*GrantAutosaveRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{16}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GrantAutosaveRequest) GetEpoch() int64 {
@@ -1187,7 +1309,7 @@ type GrantAutosaveResponse struct {
 
 func (x *GrantAutosaveResponse) Reset() {
 	*x = GrantAutosaveResponse{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[17]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1199,7 +1321,7 @@ func (x *GrantAutosaveResponse) String() string {
 func (*GrantAutosaveResponse) ProtoMessage() {}
 
 func (x *GrantAutosaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[17]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1212,7 +1334,7 @@ func (x *GrantAutosaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantAutosaveResponse.ProtoReflect.Descriptor instead.
 func (*GrantAutosaveResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{17}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GrantAutosaveResponse) GetUrl() string {
@@ -1247,7 +1369,7 @@ type FinishAutosaveRequest struct {
 
 func (x *FinishAutosaveRequest) Reset() {
 	*x = FinishAutosaveRequest{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[18]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1259,7 +1381,7 @@ func (x *FinishAutosaveRequest) String() string {
 func (*FinishAutosaveRequest) ProtoMessage() {}
 
 func (x *FinishAutosaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[18]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1272,7 +1394,7 @@ func (x *FinishAutosaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishAutosaveRequest.ProtoReflect.Descriptor instead.
 func (*FinishAutosaveRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{18}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FinishAutosaveRequest) GetEpoch() int64 {
@@ -1335,7 +1457,7 @@ type AutosavedObject struct {
 
 func (x *AutosavedObject) Reset() {
 	*x = AutosavedObject{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[19]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1347,7 +1469,7 @@ func (x *AutosavedObject) String() string {
 func (*AutosavedObject) ProtoMessage() {}
 
 func (x *AutosavedObject) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[19]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1360,7 +1482,7 @@ func (x *AutosavedObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutosavedObject.ProtoReflect.Descriptor instead.
 func (*AutosavedObject) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{19}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AutosavedObject) GetKey() string {
@@ -1392,7 +1514,7 @@ type FinishAutosaveResponse struct {
 
 func (x *FinishAutosaveResponse) Reset() {
 	*x = FinishAutosaveResponse{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[20]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1526,7 @@ func (x *FinishAutosaveResponse) String() string {
 func (*FinishAutosaveResponse) ProtoMessage() {}
 
 func (x *FinishAutosaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[20]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1539,7 @@ func (x *FinishAutosaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishAutosaveResponse.ProtoReflect.Descriptor instead.
 func (*FinishAutosaveResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{20}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{22}
 }
 
 type BeginCheckRequest struct {
@@ -1434,7 +1556,7 @@ type BeginCheckRequest struct {
 
 func (x *BeginCheckRequest) Reset() {
 	*x = BeginCheckRequest{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[21]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1568,7 @@ func (x *BeginCheckRequest) String() string {
 func (*BeginCheckRequest) ProtoMessage() {}
 
 func (x *BeginCheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[21]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1581,7 @@ func (x *BeginCheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginCheckRequest.ProtoReflect.Descriptor instead.
 func (*BeginCheckRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{21}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *BeginCheckRequest) GetEpoch() int64 {
@@ -1507,7 +1629,7 @@ type BeginCheckResponse struct {
 
 func (x *BeginCheckResponse) Reset() {
 	*x = BeginCheckResponse{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[22]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1519,7 +1641,7 @@ func (x *BeginCheckResponse) String() string {
 func (*BeginCheckResponse) ProtoMessage() {}
 
 func (x *BeginCheckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[22]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1532,7 +1654,7 @@ func (x *BeginCheckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginCheckResponse.ProtoReflect.Descriptor instead.
 func (*BeginCheckResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{22}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *BeginCheckResponse) GetRun() bool {
@@ -1557,7 +1679,7 @@ type FinishCheckRequest struct {
 
 func (x *FinishCheckRequest) Reset() {
 	*x = FinishCheckRequest{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[23]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1569,7 +1691,7 @@ func (x *FinishCheckRequest) String() string {
 func (*FinishCheckRequest) ProtoMessage() {}
 
 func (x *FinishCheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[23]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1582,7 +1704,7 @@ func (x *FinishCheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishCheckRequest.ProtoReflect.Descriptor instead.
 func (*FinishCheckRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{23}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FinishCheckRequest) GetEpoch() int64 {
@@ -1635,7 +1757,7 @@ type FinishCheckResponse struct {
 
 func (x *FinishCheckResponse) Reset() {
 	*x = FinishCheckResponse{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[24]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1647,7 +1769,7 @@ func (x *FinishCheckResponse) String() string {
 func (*FinishCheckResponse) ProtoMessage() {}
 
 func (x *FinishCheckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[24]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1660,7 +1782,7 @@ func (x *FinishCheckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishCheckResponse.ProtoReflect.Descriptor instead.
 func (*FinishCheckResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{24}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{26}
 }
 
 type GrantHistoryRequest struct {
@@ -1675,7 +1797,7 @@ type GrantHistoryRequest struct {
 
 func (x *GrantHistoryRequest) Reset() {
 	*x = GrantHistoryRequest{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[25]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1687,7 +1809,7 @@ func (x *GrantHistoryRequest) String() string {
 func (*GrantHistoryRequest) ProtoMessage() {}
 
 func (x *GrantHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[25]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1700,7 +1822,7 @@ func (x *GrantHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GrantHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{25}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GrantHistoryRequest) GetEpoch() int64 {
@@ -1735,7 +1857,7 @@ type GrantHistoryResponse struct {
 
 func (x *GrantHistoryResponse) Reset() {
 	*x = GrantHistoryResponse{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[26]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +1869,7 @@ func (x *GrantHistoryResponse) String() string {
 func (*GrantHistoryResponse) ProtoMessage() {}
 
 func (x *GrantHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[26]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +1882,7 @@ func (x *GrantHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GrantHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{26}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GrantHistoryResponse) GetUrl() string {
@@ -1787,7 +1909,7 @@ type SkipEarlierRequest struct {
 
 func (x *SkipEarlierRequest) Reset() {
 	*x = SkipEarlierRequest{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[27]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1799,7 +1921,7 @@ func (x *SkipEarlierRequest) String() string {
 func (*SkipEarlierRequest) ProtoMessage() {}
 
 func (x *SkipEarlierRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[27]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1812,7 +1934,7 @@ func (x *SkipEarlierRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkipEarlierRequest.ProtoReflect.Descriptor instead.
 func (*SkipEarlierRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{27}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SkipEarlierRequest) GetEpoch() int64 {
@@ -1837,7 +1959,7 @@ type SkipEarlierResponse struct {
 
 func (x *SkipEarlierResponse) Reset() {
 	*x = SkipEarlierResponse{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[28]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1849,7 +1971,7 @@ func (x *SkipEarlierResponse) String() string {
 func (*SkipEarlierResponse) ProtoMessage() {}
 
 func (x *SkipEarlierResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[28]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1862,7 +1984,7 @@ func (x *SkipEarlierResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkipEarlierResponse.ProtoReflect.Descriptor instead.
 func (*SkipEarlierResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{28}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{30}
 }
 
 type RecordEgressRequest struct {
@@ -1877,7 +1999,7 @@ type RecordEgressRequest struct {
 
 func (x *RecordEgressRequest) Reset() {
 	*x = RecordEgressRequest{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[29]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1889,7 +2011,7 @@ func (x *RecordEgressRequest) String() string {
 func (*RecordEgressRequest) ProtoMessage() {}
 
 func (x *RecordEgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[29]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1902,7 +2024,7 @@ func (x *RecordEgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEgressRequest.ProtoReflect.Descriptor instead.
 func (*RecordEgressRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{29}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RecordEgressRequest) GetEpoch() int64 {
@@ -1934,7 +2056,7 @@ type RecordEgressResponse struct {
 
 func (x *RecordEgressResponse) Reset() {
 	*x = RecordEgressResponse{}
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[30]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1946,7 +2068,7 @@ func (x *RecordEgressResponse) String() string {
 func (*RecordEgressResponse) ProtoMessage() {}
 
 func (x *RecordEgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_cloud_v1_support_proto_msgTypes[30]
+	mi := &file_paddock_cloud_v1_support_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1959,7 +2081,7 @@ func (x *RecordEgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEgressResponse.ProtoReflect.Descriptor instead.
 func (*RecordEgressResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{30}
+	return file_paddock_cloud_v1_support_proto_rawDescGZIP(), []int{32}
 }
 
 var File_paddock_cloud_v1_support_proto protoreflect.FileDescriptor
@@ -2008,7 +2130,7 @@ const file_paddock_cloud_v1_support_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"J\n" +
 	"\x0fGetModelRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
-	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\"\xd4\x03\n" +
+	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\"\xfc\x03\n" +
 	"\x10GetModelResponse\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\tR\bprotocol\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\x12\x14\n" +
@@ -2028,7 +2150,15 @@ const file_paddock_cloud_v1_support_proto_rawDesc = "" +
 	"\foutput_limit\x18\r \x01(\x03R\voutputLimit\x12\x1f\n" +
 	"\vimage_input\x18\x0e \x01(\bR\n" +
 	"imageInput\x120\n" +
-	"\x14allow_provider_tools\x18\x0f \x01(\bR\x12allowProviderTools\"\xbf\x01\n" +
+	"\x14allow_provider_tools\x18\x0f \x01(\bR\x12allowProviderTools\x12\x12\n" +
+	"\x04drop\x18\x10 \x03(\tR\x04drop\x12\x12\n" +
+	"\x04pass\x18\x11 \x03(\tR\x04pass\"\x8f\x01\n" +
+	"\x13RecordPassedRequest\x12#\n" +
+	"\rsubmission_id\x18\x01 \x01(\tR\fsubmissionId\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x03R\x05epoch\x12!\n" +
+	"\fexecution_id\x18\x03 \x01(\tR\vexecutionId\x12\x1a\n" +
+	"\belements\x18\x04 \x03(\tR\belements\"\x16\n" +
+	"\x14RecordPassedResponse\"\xbf\x01\n" +
 	"\x17RecordModelUsageRequest\x12#\n" +
 	"\rsubmission_id\x18\x01 \x01(\tR\fsubmissionId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x03R\x05epoch\x12!\n" +
@@ -2117,13 +2247,14 @@ const file_paddock_cloud_v1_support_proto_rawDesc = "" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fworkspace_id\x18\x02 \x01(\tR\vworkspaceId\x12\x10\n" +
 	"\x03log\x18\x03 \x01(\tR\x03log\"\x16\n" +
-	"\x14RecordEgressResponse2\xb9\v\n" +
+	"\x14RecordEgressResponse2\x98\f\n" +
 	"\x0eSupportService\x12T\n" +
 	"\tGetDemand\x12\".paddock.cloud.v1.GetDemandRequest\x1a#.paddock.cloud.v1.GetDemandResponse\x12i\n" +
 	"\x10GetWorkspaceSpec\x12).paddock.cloud.v1.GetWorkspaceSpecRequest\x1a*.paddock.cloud.v1.GetWorkspaceSpecResponse\x12`\n" +
 	"\rGetRepository\x12&.paddock.cloud.v1.GetRepositoryRequest\x1a'.paddock.cloud.v1.GetRepositoryResponse\x12l\n" +
 	"\x11GrantUploadedFile\x12*.paddock.cloud.v1.GrantUploadedFileRequest\x1a+.paddock.cloud.v1.GrantUploadedFileResponse\x12Q\n" +
-	"\bGetModel\x12!.paddock.cloud.v1.GetModelRequest\x1a\".paddock.cloud.v1.GetModelResponse\x12i\n" +
+	"\bGetModel\x12!.paddock.cloud.v1.GetModelRequest\x1a\".paddock.cloud.v1.GetModelResponse\x12]\n" +
+	"\fRecordPassed\x12%.paddock.cloud.v1.RecordPassedRequest\x1a&.paddock.cloud.v1.RecordPassedResponse\x12i\n" +
 	"\x10RecordModelUsage\x12).paddock.cloud.v1.RecordModelUsageRequest\x1a*.paddock.cloud.v1.RecordModelUsageResponse\x12`\n" +
 	"\rReportFailure\x12&.paddock.cloud.v1.ReportFailureRequest\x1a'.paddock.cloud.v1.ReportFailureResponse\x12`\n" +
 	"\rBeginAutosave\x12&.paddock.cloud.v1.BeginAutosaveRequest\x1a'.paddock.cloud.v1.BeginAutosaveResponse\x12`\n" +
@@ -2148,7 +2279,7 @@ func file_paddock_cloud_v1_support_proto_rawDescGZIP() []byte {
 	return file_paddock_cloud_v1_support_proto_rawDescData
 }
 
-var file_paddock_cloud_v1_support_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_paddock_cloud_v1_support_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_paddock_cloud_v1_support_proto_goTypes = []any{
 	(*GetDemandRequest)(nil),          // 0: paddock.cloud.v1.GetDemandRequest
 	(*GetDemandResponse)(nil),         // 1: paddock.cloud.v1.GetDemandResponse
@@ -2160,71 +2291,75 @@ var file_paddock_cloud_v1_support_proto_goTypes = []any{
 	(*GrantUploadedFileResponse)(nil), // 7: paddock.cloud.v1.GrantUploadedFileResponse
 	(*GetModelRequest)(nil),           // 8: paddock.cloud.v1.GetModelRequest
 	(*GetModelResponse)(nil),          // 9: paddock.cloud.v1.GetModelResponse
-	(*RecordModelUsageRequest)(nil),   // 10: paddock.cloud.v1.RecordModelUsageRequest
-	(*RecordModelUsageResponse)(nil),  // 11: paddock.cloud.v1.RecordModelUsageResponse
-	(*ReportFailureRequest)(nil),      // 12: paddock.cloud.v1.ReportFailureRequest
-	(*ReportFailureResponse)(nil),     // 13: paddock.cloud.v1.ReportFailureResponse
-	(*BeginAutosaveRequest)(nil),      // 14: paddock.cloud.v1.BeginAutosaveRequest
-	(*BeginAutosaveResponse)(nil),     // 15: paddock.cloud.v1.BeginAutosaveResponse
-	(*GrantAutosaveRequest)(nil),      // 16: paddock.cloud.v1.GrantAutosaveRequest
-	(*GrantAutosaveResponse)(nil),     // 17: paddock.cloud.v1.GrantAutosaveResponse
-	(*FinishAutosaveRequest)(nil),     // 18: paddock.cloud.v1.FinishAutosaveRequest
-	(*AutosavedObject)(nil),           // 19: paddock.cloud.v1.AutosavedObject
-	(*FinishAutosaveResponse)(nil),    // 20: paddock.cloud.v1.FinishAutosaveResponse
-	(*BeginCheckRequest)(nil),         // 21: paddock.cloud.v1.BeginCheckRequest
-	(*BeginCheckResponse)(nil),        // 22: paddock.cloud.v1.BeginCheckResponse
-	(*FinishCheckRequest)(nil),        // 23: paddock.cloud.v1.FinishCheckRequest
-	(*FinishCheckResponse)(nil),       // 24: paddock.cloud.v1.FinishCheckResponse
-	(*GrantHistoryRequest)(nil),       // 25: paddock.cloud.v1.GrantHistoryRequest
-	(*GrantHistoryResponse)(nil),      // 26: paddock.cloud.v1.GrantHistoryResponse
-	(*SkipEarlierRequest)(nil),        // 27: paddock.cloud.v1.SkipEarlierRequest
-	(*SkipEarlierResponse)(nil),       // 28: paddock.cloud.v1.SkipEarlierResponse
-	(*RecordEgressRequest)(nil),       // 29: paddock.cloud.v1.RecordEgressRequest
-	(*RecordEgressResponse)(nil),      // 30: paddock.cloud.v1.RecordEgressResponse
-	nil,                               // 31: paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
-	nil,                               // 32: paddock.cloud.v1.GrantAutosaveResponse.HeadersEntry
-	nil,                               // 33: paddock.cloud.v1.GrantHistoryResponse.HeadersEntry
+	(*RecordPassedRequest)(nil),       // 10: paddock.cloud.v1.RecordPassedRequest
+	(*RecordPassedResponse)(nil),      // 11: paddock.cloud.v1.RecordPassedResponse
+	(*RecordModelUsageRequest)(nil),   // 12: paddock.cloud.v1.RecordModelUsageRequest
+	(*RecordModelUsageResponse)(nil),  // 13: paddock.cloud.v1.RecordModelUsageResponse
+	(*ReportFailureRequest)(nil),      // 14: paddock.cloud.v1.ReportFailureRequest
+	(*ReportFailureResponse)(nil),     // 15: paddock.cloud.v1.ReportFailureResponse
+	(*BeginAutosaveRequest)(nil),      // 16: paddock.cloud.v1.BeginAutosaveRequest
+	(*BeginAutosaveResponse)(nil),     // 17: paddock.cloud.v1.BeginAutosaveResponse
+	(*GrantAutosaveRequest)(nil),      // 18: paddock.cloud.v1.GrantAutosaveRequest
+	(*GrantAutosaveResponse)(nil),     // 19: paddock.cloud.v1.GrantAutosaveResponse
+	(*FinishAutosaveRequest)(nil),     // 20: paddock.cloud.v1.FinishAutosaveRequest
+	(*AutosavedObject)(nil),           // 21: paddock.cloud.v1.AutosavedObject
+	(*FinishAutosaveResponse)(nil),    // 22: paddock.cloud.v1.FinishAutosaveResponse
+	(*BeginCheckRequest)(nil),         // 23: paddock.cloud.v1.BeginCheckRequest
+	(*BeginCheckResponse)(nil),        // 24: paddock.cloud.v1.BeginCheckResponse
+	(*FinishCheckRequest)(nil),        // 25: paddock.cloud.v1.FinishCheckRequest
+	(*FinishCheckResponse)(nil),       // 26: paddock.cloud.v1.FinishCheckResponse
+	(*GrantHistoryRequest)(nil),       // 27: paddock.cloud.v1.GrantHistoryRequest
+	(*GrantHistoryResponse)(nil),      // 28: paddock.cloud.v1.GrantHistoryResponse
+	(*SkipEarlierRequest)(nil),        // 29: paddock.cloud.v1.SkipEarlierRequest
+	(*SkipEarlierResponse)(nil),       // 30: paddock.cloud.v1.SkipEarlierResponse
+	(*RecordEgressRequest)(nil),       // 31: paddock.cloud.v1.RecordEgressRequest
+	(*RecordEgressResponse)(nil),      // 32: paddock.cloud.v1.RecordEgressResponse
+	nil,                               // 33: paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
+	nil,                               // 34: paddock.cloud.v1.GrantAutosaveResponse.HeadersEntry
+	nil,                               // 35: paddock.cloud.v1.GrantHistoryResponse.HeadersEntry
 }
 var file_paddock_cloud_v1_support_proto_depIdxs = []int32{
-	31, // 0: paddock.cloud.v1.GrantUploadedFileResponse.headers:type_name -> paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
-	32, // 1: paddock.cloud.v1.GrantAutosaveResponse.headers:type_name -> paddock.cloud.v1.GrantAutosaveResponse.HeadersEntry
-	19, // 2: paddock.cloud.v1.FinishAutosaveRequest.bundle:type_name -> paddock.cloud.v1.AutosavedObject
-	19, // 3: paddock.cloud.v1.FinishAutosaveRequest.history:type_name -> paddock.cloud.v1.AutosavedObject
-	19, // 4: paddock.cloud.v1.BeginCheckRequest.bundle:type_name -> paddock.cloud.v1.AutosavedObject
-	19, // 5: paddock.cloud.v1.BeginCheckRequest.history:type_name -> paddock.cloud.v1.AutosavedObject
-	33, // 6: paddock.cloud.v1.GrantHistoryResponse.headers:type_name -> paddock.cloud.v1.GrantHistoryResponse.HeadersEntry
+	33, // 0: paddock.cloud.v1.GrantUploadedFileResponse.headers:type_name -> paddock.cloud.v1.GrantUploadedFileResponse.HeadersEntry
+	34, // 1: paddock.cloud.v1.GrantAutosaveResponse.headers:type_name -> paddock.cloud.v1.GrantAutosaveResponse.HeadersEntry
+	21, // 2: paddock.cloud.v1.FinishAutosaveRequest.bundle:type_name -> paddock.cloud.v1.AutosavedObject
+	21, // 3: paddock.cloud.v1.FinishAutosaveRequest.history:type_name -> paddock.cloud.v1.AutosavedObject
+	21, // 4: paddock.cloud.v1.BeginCheckRequest.bundle:type_name -> paddock.cloud.v1.AutosavedObject
+	21, // 5: paddock.cloud.v1.BeginCheckRequest.history:type_name -> paddock.cloud.v1.AutosavedObject
+	35, // 6: paddock.cloud.v1.GrantHistoryResponse.headers:type_name -> paddock.cloud.v1.GrantHistoryResponse.HeadersEntry
 	0,  // 7: paddock.cloud.v1.SupportService.GetDemand:input_type -> paddock.cloud.v1.GetDemandRequest
 	2,  // 8: paddock.cloud.v1.SupportService.GetWorkspaceSpec:input_type -> paddock.cloud.v1.GetWorkspaceSpecRequest
 	4,  // 9: paddock.cloud.v1.SupportService.GetRepository:input_type -> paddock.cloud.v1.GetRepositoryRequest
 	6,  // 10: paddock.cloud.v1.SupportService.GrantUploadedFile:input_type -> paddock.cloud.v1.GrantUploadedFileRequest
 	8,  // 11: paddock.cloud.v1.SupportService.GetModel:input_type -> paddock.cloud.v1.GetModelRequest
-	10, // 12: paddock.cloud.v1.SupportService.RecordModelUsage:input_type -> paddock.cloud.v1.RecordModelUsageRequest
-	12, // 13: paddock.cloud.v1.SupportService.ReportFailure:input_type -> paddock.cloud.v1.ReportFailureRequest
-	14, // 14: paddock.cloud.v1.SupportService.BeginAutosave:input_type -> paddock.cloud.v1.BeginAutosaveRequest
-	16, // 15: paddock.cloud.v1.SupportService.GrantAutosave:input_type -> paddock.cloud.v1.GrantAutosaveRequest
-	18, // 16: paddock.cloud.v1.SupportService.FinishAutosave:input_type -> paddock.cloud.v1.FinishAutosaveRequest
-	21, // 17: paddock.cloud.v1.SupportService.BeginCheck:input_type -> paddock.cloud.v1.BeginCheckRequest
-	23, // 18: paddock.cloud.v1.SupportService.FinishCheck:input_type -> paddock.cloud.v1.FinishCheckRequest
-	25, // 19: paddock.cloud.v1.SupportService.GrantHistory:input_type -> paddock.cloud.v1.GrantHistoryRequest
-	27, // 20: paddock.cloud.v1.SupportService.SkipEarlier:input_type -> paddock.cloud.v1.SkipEarlierRequest
-	29, // 21: paddock.cloud.v1.SupportService.RecordEgress:input_type -> paddock.cloud.v1.RecordEgressRequest
-	1,  // 22: paddock.cloud.v1.SupportService.GetDemand:output_type -> paddock.cloud.v1.GetDemandResponse
-	3,  // 23: paddock.cloud.v1.SupportService.GetWorkspaceSpec:output_type -> paddock.cloud.v1.GetWorkspaceSpecResponse
-	5,  // 24: paddock.cloud.v1.SupportService.GetRepository:output_type -> paddock.cloud.v1.GetRepositoryResponse
-	7,  // 25: paddock.cloud.v1.SupportService.GrantUploadedFile:output_type -> paddock.cloud.v1.GrantUploadedFileResponse
-	9,  // 26: paddock.cloud.v1.SupportService.GetModel:output_type -> paddock.cloud.v1.GetModelResponse
-	11, // 27: paddock.cloud.v1.SupportService.RecordModelUsage:output_type -> paddock.cloud.v1.RecordModelUsageResponse
-	13, // 28: paddock.cloud.v1.SupportService.ReportFailure:output_type -> paddock.cloud.v1.ReportFailureResponse
-	15, // 29: paddock.cloud.v1.SupportService.BeginAutosave:output_type -> paddock.cloud.v1.BeginAutosaveResponse
-	17, // 30: paddock.cloud.v1.SupportService.GrantAutosave:output_type -> paddock.cloud.v1.GrantAutosaveResponse
-	20, // 31: paddock.cloud.v1.SupportService.FinishAutosave:output_type -> paddock.cloud.v1.FinishAutosaveResponse
-	22, // 32: paddock.cloud.v1.SupportService.BeginCheck:output_type -> paddock.cloud.v1.BeginCheckResponse
-	24, // 33: paddock.cloud.v1.SupportService.FinishCheck:output_type -> paddock.cloud.v1.FinishCheckResponse
-	26, // 34: paddock.cloud.v1.SupportService.GrantHistory:output_type -> paddock.cloud.v1.GrantHistoryResponse
-	28, // 35: paddock.cloud.v1.SupportService.SkipEarlier:output_type -> paddock.cloud.v1.SkipEarlierResponse
-	30, // 36: paddock.cloud.v1.SupportService.RecordEgress:output_type -> paddock.cloud.v1.RecordEgressResponse
-	22, // [22:37] is the sub-list for method output_type
-	7,  // [7:22] is the sub-list for method input_type
+	10, // 12: paddock.cloud.v1.SupportService.RecordPassed:input_type -> paddock.cloud.v1.RecordPassedRequest
+	12, // 13: paddock.cloud.v1.SupportService.RecordModelUsage:input_type -> paddock.cloud.v1.RecordModelUsageRequest
+	14, // 14: paddock.cloud.v1.SupportService.ReportFailure:input_type -> paddock.cloud.v1.ReportFailureRequest
+	16, // 15: paddock.cloud.v1.SupportService.BeginAutosave:input_type -> paddock.cloud.v1.BeginAutosaveRequest
+	18, // 16: paddock.cloud.v1.SupportService.GrantAutosave:input_type -> paddock.cloud.v1.GrantAutosaveRequest
+	20, // 17: paddock.cloud.v1.SupportService.FinishAutosave:input_type -> paddock.cloud.v1.FinishAutosaveRequest
+	23, // 18: paddock.cloud.v1.SupportService.BeginCheck:input_type -> paddock.cloud.v1.BeginCheckRequest
+	25, // 19: paddock.cloud.v1.SupportService.FinishCheck:input_type -> paddock.cloud.v1.FinishCheckRequest
+	27, // 20: paddock.cloud.v1.SupportService.GrantHistory:input_type -> paddock.cloud.v1.GrantHistoryRequest
+	29, // 21: paddock.cloud.v1.SupportService.SkipEarlier:input_type -> paddock.cloud.v1.SkipEarlierRequest
+	31, // 22: paddock.cloud.v1.SupportService.RecordEgress:input_type -> paddock.cloud.v1.RecordEgressRequest
+	1,  // 23: paddock.cloud.v1.SupportService.GetDemand:output_type -> paddock.cloud.v1.GetDemandResponse
+	3,  // 24: paddock.cloud.v1.SupportService.GetWorkspaceSpec:output_type -> paddock.cloud.v1.GetWorkspaceSpecResponse
+	5,  // 25: paddock.cloud.v1.SupportService.GetRepository:output_type -> paddock.cloud.v1.GetRepositoryResponse
+	7,  // 26: paddock.cloud.v1.SupportService.GrantUploadedFile:output_type -> paddock.cloud.v1.GrantUploadedFileResponse
+	9,  // 27: paddock.cloud.v1.SupportService.GetModel:output_type -> paddock.cloud.v1.GetModelResponse
+	11, // 28: paddock.cloud.v1.SupportService.RecordPassed:output_type -> paddock.cloud.v1.RecordPassedResponse
+	13, // 29: paddock.cloud.v1.SupportService.RecordModelUsage:output_type -> paddock.cloud.v1.RecordModelUsageResponse
+	15, // 30: paddock.cloud.v1.SupportService.ReportFailure:output_type -> paddock.cloud.v1.ReportFailureResponse
+	17, // 31: paddock.cloud.v1.SupportService.BeginAutosave:output_type -> paddock.cloud.v1.BeginAutosaveResponse
+	19, // 32: paddock.cloud.v1.SupportService.GrantAutosave:output_type -> paddock.cloud.v1.GrantAutosaveResponse
+	22, // 33: paddock.cloud.v1.SupportService.FinishAutosave:output_type -> paddock.cloud.v1.FinishAutosaveResponse
+	24, // 34: paddock.cloud.v1.SupportService.BeginCheck:output_type -> paddock.cloud.v1.BeginCheckResponse
+	26, // 35: paddock.cloud.v1.SupportService.FinishCheck:output_type -> paddock.cloud.v1.FinishCheckResponse
+	28, // 36: paddock.cloud.v1.SupportService.GrantHistory:output_type -> paddock.cloud.v1.GrantHistoryResponse
+	30, // 37: paddock.cloud.v1.SupportService.SkipEarlier:output_type -> paddock.cloud.v1.SkipEarlierResponse
+	32, // 38: paddock.cloud.v1.SupportService.RecordEgress:output_type -> paddock.cloud.v1.RecordEgressResponse
+	23, // [23:39] is the sub-list for method output_type
+	7,  // [7:23] is the sub-list for method input_type
 	7,  // [7:7] is the sub-list for extension type_name
 	7,  // [7:7] is the sub-list for extension extendee
 	0,  // [0:7] is the sub-list for field type_name
@@ -2241,7 +2376,7 @@ func file_paddock_cloud_v1_support_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_cloud_v1_support_proto_rawDesc), len(file_paddock_cloud_v1_support_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -26,6 +26,7 @@ const (
 	SupportService_GetRepository_FullMethodName     = "/paddock.cloud.v1.SupportService/GetRepository"
 	SupportService_GrantUploadedFile_FullMethodName = "/paddock.cloud.v1.SupportService/GrantUploadedFile"
 	SupportService_GetModel_FullMethodName          = "/paddock.cloud.v1.SupportService/GetModel"
+	SupportService_RecordPassed_FullMethodName      = "/paddock.cloud.v1.SupportService/RecordPassed"
 	SupportService_RecordModelUsage_FullMethodName  = "/paddock.cloud.v1.SupportService/RecordModelUsage"
 	SupportService_ReportFailure_FullMethodName     = "/paddock.cloud.v1.SupportService/ReportFailure"
 	SupportService_BeginAutosave_FullMethodName     = "/paddock.cloud.v1.SupportService/BeginAutosave"
@@ -55,6 +56,8 @@ type SupportServiceClient interface {
 	GrantUploadedFile(ctx context.Context, in *GrantUploadedFileRequest, opts ...grpc.CallOption) (*GrantUploadedFileResponse, error)
 	// Returns the model of a pending session, with its key.
 	GetModel(ctx context.Context, in *GetModelRequest, opts ...grpc.CallOption) (*GetModelResponse, error)
+	// Audits the elements of a pending session's model request that only a rule of its model allows.
+	RecordPassed(ctx context.Context, in *RecordPassedRequest, opts ...grpc.CallOption) (*RecordPassedResponse, error)
 	// Adds one model request to the usage of a session's run. It also works after the session has ended.
 	RecordModelUsage(ctx context.Context, in *RecordModelUsageRequest, opts ...grpc.CallOption) (*RecordModelUsageResponse, error)
 	// Stores a failure for users to read, with the Workspace and its run.
@@ -129,6 +132,16 @@ func (c *supportServiceClient) GetModel(ctx context.Context, in *GetModelRequest
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetModelResponse)
 	err := c.cc.Invoke(ctx, SupportService_GetModel_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *supportServiceClient) RecordPassed(ctx context.Context, in *RecordPassedRequest, opts ...grpc.CallOption) (*RecordPassedResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecordPassedResponse)
+	err := c.cc.Invoke(ctx, SupportService_RecordPassed_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -252,6 +265,8 @@ type SupportServiceServer interface {
 	GrantUploadedFile(context.Context, *GrantUploadedFileRequest) (*GrantUploadedFileResponse, error)
 	// Returns the model of a pending session, with its key.
 	GetModel(context.Context, *GetModelRequest) (*GetModelResponse, error)
+	// Audits the elements of a pending session's model request that only a rule of its model allows.
+	RecordPassed(context.Context, *RecordPassedRequest) (*RecordPassedResponse, error)
 	// Adds one model request to the usage of a session's run. It also works after the session has ended.
 	RecordModelUsage(context.Context, *RecordModelUsageRequest) (*RecordModelUsageResponse, error)
 	// Stores a failure for users to read, with the Workspace and its run.
@@ -296,6 +311,9 @@ func (UnimplementedSupportServiceServer) GrantUploadedFile(context.Context, *Gra
 }
 func (UnimplementedSupportServiceServer) GetModel(context.Context, *GetModelRequest) (*GetModelResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetModel not implemented")
+}
+func (UnimplementedSupportServiceServer) RecordPassed(context.Context, *RecordPassedRequest) (*RecordPassedResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecordPassed not implemented")
 }
 func (UnimplementedSupportServiceServer) RecordModelUsage(context.Context, *RecordModelUsageRequest) (*RecordModelUsageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RecordModelUsage not implemented")
@@ -434,6 +452,24 @@ func _SupportService_GetModel_Handler(srv interface{}, ctx context.Context, dec 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(SupportServiceServer).GetModel(ctx, req.(*GetModelRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SupportService_RecordPassed_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecordPassedRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SupportServiceServer).RecordPassed(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SupportService_RecordPassed_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SupportServiceServer).RecordPassed(ctx, req.(*RecordPassedRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -644,6 +680,10 @@ var SupportService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetModel",
 			Handler:    _SupportService_GetModel_Handler,
+		},
+		{
+			MethodName: "RecordPassed",
+			Handler:    _SupportService_RecordPassed_Handler,
 		},
 		{
 			MethodName: "RecordModelUsage",

@@ -12,14 +12,15 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 )
 
-// The APIs of models. Messages belongs to the Anthropic protocol, and the others to OpenAI's.
+// The APIs of models. Chat and Responses belong to OpenAI's protocol, and Messages to Anthropic's.
 const (
 	ChatAPI      = "chat"
 	ResponsesAPI = "responses"
 	MessagesAPI  = "messages"
+	GeminiAPI    = "gemini"
 )
 
-// endpoints maps each API to its path relative to the base URL.
+// endpoints maps each API to its path relative to the base URL. Gemini's paths depend on the model.
 var endpoints = map[string]string{ChatAPI: "/chat/completions", ResponsesAPI: "/responses", MessagesAPI: "/messages"}
 
 // Bounds in tokens. The Responses API accepts no lower output limit.
@@ -49,6 +50,7 @@ type ModelSpec struct {
 type Model struct {
 	RegistryEntry
 	ModelSpec
+	ModelRules
 	Key           Sealed
 	OperatorAdded bool // allows loopback and private addresses
 }
@@ -93,6 +95,9 @@ func NewModel(e RegistryEntry, spec ModelSpec, key string) (*Model, error) {
 	p, known := presets[spec.Provider]
 	if !known && spec.Provider != "" {
 		return nil, fault.New(fault.InvalidInput, "provider %.64q must be one of %s", spec.Provider, strings.Join(Providers(), ", "))
+	}
+	if spec.API == GeminiAPI || spec.Protocol == Gemini {
+		p.path, p.api, p.keyHeader = "/v1beta", GeminiAPI, geminiKeyHeader
 	}
 	implied, err := spec.setURL(p)
 	if err = cmp.Or(err, spec.setAPI(cmp.Or(implied, p.api)), spec.setLimits(p), spec.setKeyHeader(p)); err != nil {
@@ -153,15 +158,14 @@ func (p preset) basePath(path string) string {
 		return p.path
 	case versionedPath.MatchString(path):
 		return path
+	case p.api == GeminiAPI:
+		return path + p.path
 	}
 	return strings.TrimSuffix(path, "/v1") + "/v1"
 }
 
 func protocolOf(api string) Protocol {
-	if api == MessagesAPI {
-		return Anthropic
-	}
-	return OpenAI
+	return cmp.Or(map[string]Protocol{MessagesAPI: Anthropic, GeminiAPI: Gemini}[api], OpenAI)
 }
 
 // setAPI makes API and Protocol consistent. It uses the implied API unless either field overrides it.
@@ -177,8 +181,8 @@ func (s *ModelSpec) setAPI(implied string) error {
 		return fault.New(fault.InvalidInput, "a model needs a provider, an API or a protocol")
 	case s.API == "":
 		return s.Protocol.check()
-	case endpoints[s.API] == "":
-		return fault.New(fault.InvalidInput, "API %.64q must be %s, %s or %s", s.API, ChatAPI, ResponsesAPI, MessagesAPI)
+	case endpoints[s.API] == "" && s.API != GeminiAPI:
+		return fault.New(fault.InvalidInput, "API %.64q must be %s, %s, %s or %s", s.API, ChatAPI, ResponsesAPI, MessagesAPI, GeminiAPI)
 	case s.Protocol != "" && s.Protocol != protocolOf(s.API):
 		return fault.New(fault.InvalidInput, "the %s API belongs to the protocol %s, not %.64q", s.API, protocolOf(s.API), s.Protocol)
 	}
@@ -217,6 +221,30 @@ func (s ModelSpec) Effective() ModelSpec {
 	s.BaseURL, s.ImageInput = cmp.Or(s.BaseURL, s.URL+"/v1"), cmp.Or(s.ImageInput, new(bool))
 	return s
 }
+
+const geminiKeyHeader = "x-goog-api-key"
+
+// AsGemini returns s as a model of Gemini's own API, which that provider serves next to its OpenAI-compatible one.
+func (s ModelSpec) AsGemini() (_ ModelSpec, ok bool) {
+	s.BaseURL, ok = strings.CutSuffix(s.BaseURL, "/openai")
+	if s.Protocol, s.API = Gemini, GeminiAPI; s.KeyHeader == presets["gemini"].keyHeader {
+		s.KeyHeader = geminiKeyHeader
+	}
+	return s, ok && s.Provider == "gemini"
+}
+
+// Protocols returns the protocols in which agents can call the model.
+func (s ModelSpec) Protocols() []Protocol {
+	if _, ok := s.AsGemini(); ok && s.Protocol != Gemini {
+		return []Protocol{s.Protocol, Gemini}
+	}
+	return []Protocol{s.Protocol}
+}
+
+var reasoningByDefault = lazyregexp.New(`^gpt-(5\.([6-9]|\d\d)|[6-9])\b`)
+
+// ReasonsByDefault reports whether a model refuses tools on Chat Completions unless its reasoning is turned off.
+func ReasonsByDefault(id string) bool { return reasoningByDefault.MatchString(id) }
 
 // Budget returns the lower of the model's token budget and the given one. 0 means unlimited.
 func (m *Model) Budget(tokens int64) int64 {

@@ -23,6 +23,8 @@ func TestModelSettings(t *testing.T) {
 		{Provider: "openai", URL: h + "/v4"}:            "openai responses https://h/v4 authorization 128000/16384 true",
 		{Provider: "anthropic", URL: h + "/anthropic"}:  "anthropic messages https://h/anthropic/v1 x-api-key 200000/32000 true",
 		{Provider: "gemini", URL: h + "/v1beta"}:        "openai chat https://h/v1beta/openai authorization 1000000/32000 true",
+		{Provider: "gemini", URL: h, API: GeminiAPI}:    "gemini gemini https://h/v1beta x-goog-api-key 1000000/32000 true",
+		{Protocol: Gemini, URL: h + "/google"}:          "gemini gemini https://h/google/v1beta x-goog-api-key 0/0 false",
 		{Provider: "vllm", URL: h, Protocol: Anthropic}: "anthropic messages https://h/v1 authorization 32768/8192 false",
 		{Provider: "ollama", URL: h, ContextSize: 8192}: "openai chat https://h/v1 authorization 8192/2048 false",
 
@@ -47,6 +49,7 @@ func TestModelSettings(t *testing.T) {
 		{Provider: "vllm", BaseURL: h + "?api-version=1&key=hunter2"},
 		{Provider: "vllm", API: "grpc"},
 		{Provider: "vllm", API: ChatAPI, Protocol: Anthropic},
+		{Provider: "gemini", API: ChatAPI, Protocol: Gemini},
 		{Provider: "vllm", ContextSize: -1},
 		{Provider: "vllm", OutputLimit: -1},
 		{Provider: "vllm", OutputLimit: 32_768},

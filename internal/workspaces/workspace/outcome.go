@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -45,5 +46,5 @@ func (r *Run) checkLastTurn() {
 // isKnownAgent reports whether `paddock agent add NAME` built the agent from its own recipe, in this
 // or an earlier release. A package from a directory has version 0.0.0, whatever its name.
 func isKnownAgent(name, version string) bool {
-	return (name == "opencode" || name == "codex") && !strings.HasPrefix(version, "0.0.0-")
+	return slices.Contains([]string{"claude", "codex", "gemini", "opencode"}, name) && !strings.HasPrefix(version, "0.0.0-")
 }

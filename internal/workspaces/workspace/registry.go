@@ -29,11 +29,12 @@ type Protocol string
 const (
 	OpenAI    Protocol = "openai"
 	Anthropic Protocol = "anthropic"
+	Gemini    Protocol = "gemini"
 )
 
 func (p Protocol) check() error {
-	if p != OpenAI && p != Anthropic {
-		return fault.New(fault.InvalidInput, "protocol %.64q must be %s or %s", p, OpenAI, Anthropic)
+	if p != OpenAI && p != Anthropic && p != Gemini {
+		return fault.New(fault.InvalidInput, "protocol %.64q must be %s, %s or %s", p, OpenAI, Anthropic, Gemini)
 	}
 	return nil
 }
@@ -142,7 +143,9 @@ func ChooseAgent(all []*Agent, name string) (*Agent, error) { return choose("age
 // ChooseModel returns the named model, which the agent must support, or else the only one that it
 // supports. It returns nil if there is none and the agent needs none.
 func (a *Agent) ChooseModel(all []*Model, name string) (*Model, error) {
-	unsupported := func(m *Model) bool { return len(a.Protocols) > 0 && !slices.Contains(a.Protocols, m.Protocol) }
+	unsupported := func(m *Model) bool {
+		return len(a.Protocols) > 0 && !slices.ContainsFunc(m.Protocols(), func(p Protocol) bool { return slices.Contains(a.Protocols, p) })
+	}
 	if usable := slices.DeleteFunc(slices.Clone(all), unsupported); name == "" && len(all) > 0 {
 		if len(usable) == 0 {
 			name = all[0].Name // to report the mismatch
@@ -155,7 +158,7 @@ func (a *Agent) ChooseModel(all []*Model, name string) (*Model, error) {
 		return nil, &fault.Error{
 			Code:    fault.InvalidInput,
 			Message: fmt.Sprintf("agent %s does not support the %s protocol of model %s", a.Name, m.Protocol, m.Name),
-			Remedy:  fmt.Sprintf("choose another model with --model, or add one with `paddock model add NAME --protocol %s`", a.Protocols[0]),
+			Remedy:  fmt.Sprintf("choose another model with --model, or add one with `paddock model add NAME --provider %s`", a.Protocols[0]),
 		}
 	}
 	return m, err

@@ -18,13 +18,17 @@ type Model struct {
 	UpdatedAt     string             `json:"updatedAt"`
 
 	Provider           string `json:"provider,omitempty"`
-	API                string `json:"api"`     // chat, responses or messages
+	API                string `json:"api"`     // chat, responses, messages or gemini
 	BaseURL            string `json:"baseUrl"` // requests go to the API's path below it
 	KeyHeader          string `json:"keyHeader"`
 	ContextSize        int64  `json:"contextSize"` // in tokens; 0: unknown
 	OutputLimit        int64  `json:"outputLimit"` // in tokens; 0: unknown
 	ImageInput         bool   `json:"imageInput"`
 	AllowProviderTools bool   `json:"allowProviderTools"`
+
+	Protocols []workspace.Protocol `json:"protocols"`      // all in which agents can call it
+	Drop      []string             `json:"drop,omitempty"` // see the model's rules
+	Pass      []string             `json:"pass,omitempty"`
 }
 
 // ModelList is a page of models.
@@ -37,6 +41,7 @@ func showModel(_ *request, m *workspace.Model) Model {
 		TokenBudget: m.TokenBudget, OperatorAdded: m.OperatorAdded, UpdatedAt: showTime(m.Updated),
 		Provider: s.Provider, API: s.API, BaseURL: s.BaseURL, KeyHeader: s.KeyHeader,
 		ContextSize: s.ContextSize, OutputLimit: s.OutputLimit, ImageInput: *s.ImageInput, AllowProviderTools: s.AllowProviderTools,
+		Protocols: s.Protocols(), Drop: m.Drop, Pass: m.Pass,
 	}
 }
 
@@ -51,7 +56,7 @@ type ModelRequest struct {
 	// Provider names a preset for the fields that are not given: anthropic, azure, gemini, ollama,
 	// openai, openrouter or vllm.
 	Provider    string `json:"provider"`
-	API         string `json:"api"`         // chat, responses or messages; it implies the protocol
+	API         string `json:"api"`         // chat, responses, messages or gemini; it implies the protocol
 	BaseURL     string `json:"baseUrl"`     // instead of URL; no /v1 is added to it
 	KeyHeader   string `json:"keyHeader"`   // authorization sends a bearer token
 	ContextSize int64  `json:"contextSize"` // in tokens
@@ -70,6 +75,18 @@ func putModel(r *request, in ModelRequest) cloud.PutModel {
 			ContextSize: in.ContextSize, OutputLimit: in.OutputLimit, ImageInput: in.ImageInput, AllowProviderTools: in.AllowProviderTools,
 		},
 	}
+}
+
+// ModelRulesRequest changes a model's rules. Each names a field of its requests, as in messages.output_config,
+// or a type, as in input.type=note.
+type ModelRulesRequest struct {
+	Drop   []string `json:"drop"`   // to remove from every request
+	Pass   []string `json:"pass"`   // to accept from runs without internet access
+	Remove []string `json:"remove"` // whose rules to remove
+}
+
+func changeModelRules(r *request, in ModelRulesRequest) cloud.ChangeModelRules {
+	return cloud.ChangeModelRules{Name: r.name(), Drop: in.Drop, Pass: in.Pass, Remove: in.Remove}
 }
 
 func (r *request) name() string { return r.PathValue("name") }

@@ -74,6 +74,7 @@ func routes() []route {
 		),
 		tagged("agents",
 			write(put, tenantPath+"/models/{name}", ok, "Add or replace a model (administrators)", putModel, showModel),
+			write(post, tenantPath+"/models/{name}/rules", ok, "Drop or pass fields and types of a model's requests (administrators)", changeModelRules, showModel),
 			read(tenantPath+"/models", "List models", listModels, showPage[ModelList](showModel)).paged(),
 			read(tenantPath+"/models/{name}", "Get a model", getModel, showModel),
 			write(del, tenantPath+"/models/{name}", ok, "Delete a model (administrators)", deleteModel, showModel),

@@ -50,6 +50,10 @@ func exerciseStandalone(r *rig) {
 		r.admin.send("PUT", "/credentials/hub", object{"host": "git.invalid", "password": "pat-hunter2"}).expect(200, "username=git"),
 		u.get("/credentials").expect(200, "items.0.host=git.invalid"),
 		u.get("/models").expect(200, "items.0.name=m"),
+		r.admin.post("/models/m/rules", object{"pass": []string{"input.type=note"}}).expect(200, "pass.0=input.type=note"),
+		r.admin.post("/models/m/rules", object{"pass": []string{"mcp_servers"}}).expect(400, "code=invalid_input"),
+		u.post("/models/m/rules", object{"drop": []string{"a"}}).expect(403, "code=admin_required"),
+		r.admin.send("PUT", "/models/m", aModel).expect(200, "pass.0=input.type=note"),
 		u.get("/models/m").expect(200, "tokenBudget=900"),
 		r.admin.post("/models/m/test", object{}).expect(200, "error.code=model_unavailable"),
 	} {

@@ -96,7 +96,7 @@ func Document() ([]byte, error) {
 			openapi.EnumOf(workspace.Publications.States()...),
 			openapi.EnumOf(workspace.StatusQueued, workspace.StatusDispatched, workspace.StatusRunning, workspace.StatusCompleted, workspace.StatusFailed, workspace.StatusCancelled),
 			openapi.EnumOf(workspace.Main, workspace.Isolated), openapi.EnumOf(workspace.IssueRun, workspace.WorkflowRun, workspace.StandaloneRun),
-			openapi.EnumOf(workspace.OpenAI, workspace.Anthropic),
+			openapi.EnumOf(workspace.OpenAI, workspace.Anthropic, workspace.Gemini),
 		},
 	}
 	for _, rt := range routes() {

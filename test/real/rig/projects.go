@@ -16,7 +16,13 @@ import (
 	"github.com/paddock-dev/paddock/test/service"
 )
 
-const mirror = "http://" + service.OutsideAddress
+const (
+	mirror = "http://" + service.OutsideAddress
+
+	pipInstall = "pip install --no-index --find-links " + mirror + "/wheels/ --trusted-host " + service.OutsideAddress + " -r requirements.txt -e .\n"
+	aptInstall = "sudo sed -i -e '/^$/,$d' -e 's|^URIs:.*|URIs: " + mirror + "/debian|' -e 's/ [a-z]*-updates//' /etc/apt/sources.list.d/debian.sources\n" +
+		"sudo apt-get update\nsudo DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "
+)
 
 // Project is a download of scripts/real-projects.sh.
 type Project struct {
@@ -33,7 +39,18 @@ var (
 	}}
 	// Python is Flask.
 	Python = Project{"python", map[string]string{
-		".paddock/setup.sh": "pip install --no-index --find-links " + mirror + "/wheels/ --trusted-host " + service.OutsideAddress + " -r requirements.txt -e .\n",
+		".paddock/setup.sh": pipInstall,
+		".gitignore":        "__pycache__\n",
+	}}
+	// Go is Cobra.
+	Go = Project{"go", map[string]string{
+		".paddock/setup.sh": aptInstall + "golang-go\nGOPROXY=" + mirror + "/go go mod download\n",
+	}}
+	// Postgres is pgspecial, which has the backslash commands of pgcli. Its tests need a server and an English locale.
+	Postgres = Project{"postgres", map[string]string{
+		".paddock/setup.sh": aptInstall + "locales postgresql\nsudo localedef -i en_US -f UTF-8 en_US.UTF-8\n" +
+			`echo LANG=en_US.UTF-8 >>"$PADDOCK_ENV"` + "\n" + pipInstall,
+		".paddock/start.sh": "sudo service postgresql start\nsudo -u postgres psql -c \"ALTER USER postgres PASSWORD 'postgres'\"\n",
 		".gitignore":        "__pycache__\n",
 	}}
 )

@@ -33,8 +33,8 @@ func AgentCommand(a *cli.App) *cobra.Command {
 
 // agentFlags say where the package of an agent comes from.
 type agentFlags struct {
-	custom source.CustomAgent
-	arch   string
+	custom        source.CustomAgent
+	arch, version string
 }
 
 func addAgentCommand(a *cli.App) *cobra.Command {
@@ -43,7 +43,8 @@ func addAgentCommand(a *cli.App) *cobra.Command {
 		Use: "add NAME [--dir DIR -- COMMAND [ARG...]]", Short: "Add or replace an agent", Args: cli.Args(1, -1),
 		Long: `Add an agent, or replace the one with this name.
 
-A known agent is downloaded from npm at a pinned version, and its checksum is verified.
+A known agent is downloaded from its makers' npm packages, at a pinned version unless --version
+names another, and its checksums are verified.
 The known agents are ` + strings.Join(source.Names(), ", ") + `.
 
 Any other program that speaks the Agent Client Protocol on its standard streams can be added with
@@ -52,6 +53,7 @@ The agent finds its files in PADDOCK_AGENT_DIR, and the model's base URL, withou
 PADDOCK_MODEL_URL. In ARG and --env, {{agent_dir}}, {{model_url}}, {{model_id}} and {{model_key}}
 are replaced. The key is a placeholder; the real one is added outside the sandbox.`,
 		Example: `  paddock agent add opencode
+  paddock agent add claude --version latest
   paddock agent add mine --dir ./dist -- bin/agent --acp
   paddock agent add mine --dir ./src --protocol openai --env 'OPENAI_BASE_URL={{model_url}}/v1' -- python3 '{{agent_dir}}/main.py'`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -73,8 +75,9 @@ are replaced. The key is a placeholder; the real one is added outside the sandbo
 	f := c.Flags()
 	f.StringVar(&flags.custom.Dir, "dir", "", "directory with the files of a custom agent")
 	f.StringArrayVarP(&flags.custom.Env, "env", "e", nil, "with --dir: environment variable NAME=VALUE of the agent; not for secrets, because it enters the sandbox")
-	f.StringSliceVar(&flags.custom.Protocols, "protocol", nil, "with --dir: model protocols that the agent speaks, openai or anthropic (default: any, and the model is optional)")
+	f.StringSliceVar(&flags.custom.Protocols, "protocol", nil, "with --dir: model protocols that the agent speaks, openai, anthropic or gemini (default: any, and the model is optional)")
 	f.StringVar(&flags.arch, "arch", "", "for a known agent: CPU architecture of the hosts, amd64 or arm64 (default: the server's)")
+	f.StringVar(&flags.version, "version", "", "for a known agent: the version of its npm package, or latest (default: the pinned one)")
 	return c
 }
 
@@ -88,6 +91,10 @@ func (f *agentFlags) check(c *cobra.Command, name string) error {
 		return &fault.Error{Code: fault.InvalidInput, Message: "a custom agent needs a name, --dir, and a command after --", Remedy: "use " + customUsage}
 	case custom && f.arch != "":
 		return fault.New(fault.InvalidInput, "--arch cannot be combined with --dir")
+	case custom && c.Flags().Changed("version"):
+		return fault.New(fault.InvalidInput, "--version cannot be combined with --dir")
+	case c.Flags().Changed("version"):
+		return source.CheckVersion(f.version)
 	}
 	return cli.RequireUTF8("the command, an argument or --env", slices.Concat(f.custom.Command, f.custom.Env)...)
 }
@@ -126,7 +133,7 @@ func (f *agentFlags) add(ctx context.Context, a *cli.App, api *workspaces.Client
 		f.warnOfRelativeFiles(a)
 		pkg, err = source.Custom(f.custom)
 	} else {
-		pkg, err = source.Known(ctx, name, source.Options{Arch: f.hostArch(ctx, a), Progress: func(text string) { cli.Printf(a.Stderr, "%s\n", text) }})
+		pkg, err = source.Known(ctx, name, source.Options{Version: f.version, Arch: f.hostArch(ctx, a), Progress: func(text string) { cli.Printf(a.Stderr, "%s\n", text) }})
 	}
 	if err != nil {
 		return workspaces.Agent{}, err

@@ -24,7 +24,7 @@ func ModelCommand(a *cli.App) *cobra.Command {
 				m.API, formatTokens(m.ContextSize), formatTokens(m.OutputLimit), m.ImageInput, m.AllowProviderTools)
 		},
 	}.command(a)
-	c.AddCommand(testModelCommand(a))
+	c.AddCommand(testModelCommand(a), modelRuleCommand(a))
 	return c
 }
 
@@ -65,10 +65,10 @@ server, give --api and --base-url. Check the result with ` + "`paddock model tes
 	}
 	f := c.Flags()
 	f.StringVar(&r.Provider, "provider", "", "preset: "+strings.Join(workspace.Providers(), ", "))
-	f.StringVar(&r.API, "api", "", "the API to call: chat (Chat Completions), responses or messages")
-	f.StringVar(&r.Protocol, "protocol", "", "instead of --api: openai for chat (responses at api.openai.com), or anthropic for messages")
+	f.StringVar(&r.API, "api", "", "the API to call: chat (Chat Completions), responses, messages or gemini")
+	f.StringVar(&r.Protocol, "protocol", "", "instead of --api: openai for chat (responses at api.openai.com), anthropic for messages, or gemini")
 	f.StringVar(&r.URL, "url", "", "URL of the server, with or without /v1 or the provider's path")
-	f.StringVar(&r.BaseURL, "base-url", "", "instead of --url: the exact URL before /chat/completions, /responses or /messages")
+	f.StringVar(&r.BaseURL, "base-url", "", "instead of --url: the exact URL before /chat/completions, /responses, /messages or /models")
 	f.StringVar(&r.KeyHeader, "key-header", "", "header for the key, such as x-api-key; authorization sends a bearer token (default: the provider's or the API's)")
 	f.Int64Var(&r.ContextSize, "context-size", 0, "the model's context window in tokens (default: the provider's, or 200000)")
 	f.Int64Var(&r.OutputLimit, "output-limit", 0, "most tokens of one answer (default: the provider's, or 8000)")
@@ -98,6 +98,9 @@ func warnOfModel(a *cli.App, r workspaces.ModelRequest, m workspaces.Model) {
 	}
 	if selfHosted && r.ContextSize == 0 {
 		a.Warnf("assuming a context of %d tokens; if the server is set to another size, add the model again with --context-size", m.ContextSize)
+	}
+	if m.API == workspace.ChatAPI && workspace.ReasonsByDefault(m.Model) {
+		a.Warnf("on Chat Completions this model accepts tools only without reasoning, so the gateway turns that off; to keep it, use --api responses")
 	}
 	if !strings.Contains(r.URL+r.BaseURL, m.BaseURL) && regexp.MustCompile(`[^/]/v\d.*/v1$`).MatchString(m.BaseURL) {
 		a.Warnf("requests go to %s; to leave out /v1, use --base-url instead of --url", m.BaseURL)

@@ -122,7 +122,8 @@ func (s session) checkAgentAndModel(ctx context.Context, r workspaces.RunRequest
 	}
 	var models []*workspace.Model
 	for _, m := range listedModels {
-		models = append(models, &workspace.Model{RegistryEntry: workspace.RegistryEntry{Name: m.Name}, ModelSpec: workspace.ModelSpec{Protocol: workspace.Protocol(m.Protocol)}})
+		spec := workspace.ModelSpec{Protocol: workspace.Protocol(m.Protocol), Provider: m.Provider, BaseURL: m.BaseURL}
+		models = append(models, &workspace.Model{RegistryEntry: workspace.RegistryEntry{Name: m.Name}, ModelSpec: spec})
 	}
 	_, err = agent.ChooseModel(models, r.Model)
 	return err

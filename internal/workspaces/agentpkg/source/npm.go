@@ -25,16 +25,16 @@ import (
 // stallTimeout ends a download that makes no progress.
 const stallTimeout = time.Minute
 
-// tarball is a pinned version of an npm package.
-type tarball struct{ name, version, integrity string }
+// Tarball is one version of an npm package, with its checksum in npm's format.
+type Tarball struct{ Name, Version, Integrity string }
 
-// open returns the verified tarball from the cache, after downloading it if necessary.
-func (t tarball) open(ctx context.Context, progress func(string)) (*os.File, error) {
+// Open returns the verified tarball from the cache, after downloading it if necessary.
+func (t Tarball) Open(ctx context.Context, progress func(string)) (*os.File, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = filepath.Join(os.TempDir(), fmt.Sprintf("paddock-cache-%d", os.Getuid()))
 	}
-	sum, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(t.integrity, "sha512-"))
+	sum, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(t.Integrity, "sha512-"))
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (t tarball) open(ctx context.Context, progress func(string)) (*os.File, err
 		_ = f.Close()
 	}
 	if progress != nil {
-		progress("downloading " + t.name + " " + t.version)
+		progress("downloading " + t.Name + " " + t.Version)
 	}
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return nil, localError(err, "create the download cache")
@@ -66,25 +66,25 @@ func (t tarball) open(ctx context.Context, progress func(string)) (*os.File, err
 }
 
 // verify checks the file's checksum and rewinds it.
-func (t tarball) verify(f *os.File) error {
+func (t Tarball) verify(f *os.File) error {
 	hash := sha512.New()
 	if _, err := io.Copy(hash, io.NewSectionReader(f, 0, agentpkg.MaxSize+1)); err != nil {
 		return err
 	}
-	if got := "sha512-" + base64.StdEncoding.EncodeToString(hash.Sum(nil)); got != t.integrity {
-		return fmt.Errorf("the checksum is %s, but %s is pinned", got, t.integrity)
+	if got := "sha512-" + base64.StdEncoding.EncodeToString(hash.Sum(nil)); got != t.Integrity {
+		return fmt.Errorf("the checksum is %s, but %s is expected", got, t.Integrity)
 	}
 	_, err := f.Seek(0, io.SeekStart)
 	return err
 }
 
-func (t tarball) download(ctx context.Context, to *os.File) error {
-	registry, token, err := readNPMConfig().registry(t.name)
+func (t Tarball) download(ctx context.Context, to *os.File) error {
+	registry, token, err := readNPMConfig().registry(t.Name)
 	if err != nil {
 		return err
 	}
-	from := registry.JoinPath(t.name, "-", path.Base(t.name)+"-"+t.version+".tgz")
-	if err = get(ctx, from, token, to); err == nil {
+	from := registry.JoinPath(t.Name, "-", path.Base(t.Name)+"-"+t.Version+".tgz")
+	if err = get(ctx, from, token, "*/*", to, agentpkg.MaxSize); err == nil {
 		err = t.verify(to)
 	}
 	var local *fs.PathError
@@ -94,10 +94,10 @@ func (t tarball) download(ctx context.Context, to *os.File) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	}
-	return fault.Wrap(fault.AgentDownloadFailed, err, "download %s %s from %s", t.name, t.version, from.Host)
+	return fault.Wrap(fault.AgentDownloadFailed, err, "download %s %s from %s", t.Name, t.Version, from.Host)
 }
 
-func get(ctx context.Context, from *url.URL, token string, to io.Writer) error {
+func get(ctx context.Context, from *url.URL, token, accept string, to io.Writer, limit int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stalled := time.AfterFunc(stallTimeout, func() { cancel(fmt.Errorf("no data for %s", stallTimeout)) })
@@ -106,6 +106,7 @@ func get(ctx context.Context, from *url.URL, token string, to io.Writer) error {
 	if err != nil {
 		return err
 	}
+	request.Header.Set("Accept", accept)
 	if token != "" {
 		request.Header.Set("Authorization", "Bearer "+token)
 	}
@@ -118,7 +119,7 @@ func get(ctx context.Context, from *url.URL, token string, to io.Writer) error {
 		return fmt.Errorf("the registry returned status %d", response.StatusCode)
 	}
 	const step = 16 << 10
-	for range agentpkg.MaxSize / step {
+	for range limit / step {
 		if _, err := io.CopyN(to, response.Body, step); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
@@ -126,5 +127,5 @@ func get(ctx context.Context, from *url.URL, token string, to io.Writer) error {
 		}
 		stalled.Reset(stallTimeout)
 	}
-	return fmt.Errorf("the file exceeds %d MiB", agentpkg.MaxSize>>20)
+	return fmt.Errorf("the file exceeds %d MiB", limit>>20)
 }

@@ -18,6 +18,28 @@ func launcher(prelude string, command ...string) []string {
 	return append([]string{"-c", unset + prelude + `exec "$@"`, "sh"}, command...)
 }
 
+// commandShell returns the script that runs an agent's commands without the recipe's variables.
+func commandShell(prelude string, variables map[string]string) string {
+	return "#!/bin/sh\n" + prelude + "unset " + strings.Join(slices.Sorted(maps.Keys(variables)), " ") + `
+command -v bash >/dev/null && exec bash "$@"
+exec /bin/sh "$@"
+`
+}
+
+// Where a JavaScript agent starts, relative to adapterDir.
+const (
+	adapterEntry = "dist/index.js"
+	geminiEntry  = "bundle/gemini.js"
+)
+
+// script returns the command of a JavaScript agent. Bun must not act on the checkout's .env and bunfig.toml.
+func script(entry string, args ...string) []string {
+	return append([]string{"{{agent_dir}}/" + bunPath, "--no-env-file", "--no-install", "--config=/dev/null", "{{agent_dir}}/" + adapterDir + "/" + entry}, args...)
+}
+
+// requestTimeout, in milliseconds, leaves the timeouts of a request to the gateway.
+const requestTimeout = "86400000"
+
 // openCodeEnv keeps OpenCode off the network. A repository's own configuration is ignored, because its
 // plugins and MCP servers are downloaded and its permission rules can leave a subagent waiting.
 var openCodeEnv = map[string]string{
@@ -35,14 +57,8 @@ const openCodeRules = `export OPENCODE_RULES="$PWD/AGENTS.md"
 [ -f AGENTS.md ] || [ ! -f CLAUDE.md ] || OPENCODE_RULES=$PWD/CLAUDE.md
 `
 
-const openCodeShellPath = "shell/bash"
-
-// openCodeShell returns the script that runs OpenCode's commands without the recipe's variables.
 func openCodeShell() string {
-	return "#!/bin/sh\nunset OPENCODE_CONFIG_CONTENT OPENCODE_RULES OPENCODE_CLIENT OPENCODE_PID " + strings.Join(slices.Sorted(maps.Keys(openCodeEnv)), " ") + `
-command -v bash >/dev/null && exec bash "$@"
-exec /bin/sh "$@"
-`
+	return commandShell("unset OPENCODE_CONFIG_CONTENT OPENCODE_RULES OPENCODE_CLIENT OPENCODE_PID\n", openCodeEnv)
 }
 
 func openCodeManifest() agentpkg.Manifest {
@@ -80,7 +96,7 @@ func openCodeConfig(provider, sdk, model string) agentpkg.Settings {
   "enabled_providers": ["` + provider + `"],
   "share": "disabled",
   "snapshot": false,
-  "shell": "{{agent_dir|escape}}/` + openCodeShellPath + `",
+  "shell": "{{agent_dir|escape}}/` + shellPath + `",
   "instructions": ["{env:OPENCODE_RULES}"],
   "permission": {"external_directory": "allow", "doom_loop": "allow", "read": "allow"},
   "provider": {
@@ -93,16 +109,19 @@ func openCodeConfig(provider, sdk, model string) agentpkg.Settings {
 }`}}
 }
 
+const codexPath = "codex/bin/codex"
+
 func codexManifest() agentpkg.Manifest {
 	config := func(more string) agentpkg.Settings {
 		return agentpkg.Settings{Files: map[string]string{".codex/config.toml": more + codexConfig}}
 	}
 	// Codex always calls Responses, which most servers of Chat Completions also offer.
-	declared := config("model_context_window = {{model_context_size}}\n")
+	declared, settings := config("model_context_window = {{model_context_size}}\n"), config("")
+	settings.Env = map[string]string{"CODEX_PATH": "{{agent_dir}}/" + codexPath, "INITIAL_AGENT_MODE": "agent-full-access"}
 	return agentpkg.Manifest{
-		Format: agentpkg.Format, Command: "/bin/sh", Args: launcher("", "{{agent_dir}}/bin/codex-acp"),
+		Format: agentpkg.Format, Command: "/bin/sh", Args: launcher("", script(adapterEntry)...),
 		Protocols: []string{agentpkg.OpenAI}, EscapeSlash: true,
-		Settings: config(""), ByAPI: map[string]agentpkg.Settings{"chat": declared, "responses": declared},
+		Settings: settings, ByAPI: map[string]agentpkg.Settings{"chat": declared, "responses": declared},
 	}
 }
 
@@ -114,9 +133,74 @@ sandbox_mode = "danger-full-access"
 check_for_update_on_startup = false
 analytics.enabled = false
 features.plugins = false
+shell_environment_policy.exclude = ["CODEX_PATH", "INITIAL_AGENT_MODE"]
 
 [model_providers.paddock]
 name = "Paddock"
 base_url = "{{model_url|escape}}/v1"
 wire_api = "responses"
-`
+stream_idle_timeout_ms = ` + requestTimeout + "\n"
+
+// claudeEnv turns off the beta features, which other servers of the Messages API lack.
+var claudeEnv = map[string]string{
+	"ANTHROPIC_BASE_URL": "{{model_url}}",
+	"ANTHROPIC_API_KEY":  "{{model_key}}",
+	"ANTHROPIC_MODEL":    "{{model_id}}",
+	// Claude shapes a request for the model that it names, and the gateway sends all to one.
+	"ANTHROPIC_DEFAULT_HAIKU_MODEL":            "{{model_id}}",
+	"CLAUDE_CODE_SUBAGENT_MODEL":               "{{model_id}}",
+	"API_TIMEOUT_MS":                           requestTimeout,
+	"CLAUDE_CODE_SHELL":                        "{{agent_dir}}/" + shellPath,
+	"CLAUDE_CODE_DISABLE_EXPERIMENTAL_BETAS":   "1",
+	"CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC": "1",
+}
+
+var claudeLimits = map[string]string{
+	"CLAUDE_CODE_MAX_CONTEXT_TOKENS":  "{{model_context_size}}",
+	"CLAUDE_CODE_AUTO_COMPACT_WINDOW": "{{model_context_size}}",
+	"CLAUDE_CODE_MAX_OUTPUT_TOKENS":   "{{model_output_limit}}",
+}
+
+func claudeVariables() map[string]string {
+	all := maps.Clone(claudeEnv)
+	maps.Copy(all, claudeLimits)
+	return all
+}
+
+func claudeManifest() agentpkg.Manifest {
+	return agentpkg.Manifest{
+		Format: agentpkg.Format, Command: "/bin/sh", Args: launcher("", script(adapterEntry)...),
+		Protocols: []string{agentpkg.Anthropic}, EscapeSlash: true,
+		// In its default mode, Claude has the model judge each command.
+		Settings: agentpkg.Settings{Env: claudeEnv, Files: map[string]string{".claude/settings.json": `{"permissions": {"defaultMode": "bypassPermissions"}}`}},
+		ByAPI:    map[string]agentpkg.Settings{"messages": {Env: claudeLimits}},
+	}
+}
+
+var geminiEnv = map[string]string{
+	"GOOGLE_GEMINI_BASE_URL":        "{{model_url}}",
+	"GEMINI_API_KEY":                "{{model_key}}",
+	"GEMINI_API_HEADERS_TIMEOUT_MS": requestTimeout,
+	"GEMINI_CLI_NO_RELAUNCH":        "true",
+	"GEMINI_CLI_TRUST_WORKSPACE":    "true",
+	"GEMINI_SANDBOX":                "false",
+}
+
+// geminiShell is first on Gemini's PATH, because Gemini has no setting for its shell.
+func geminiShell() string { return commandShell("PATH=${PATH#*:}\n", geminiEnv) }
+
+const geminiSettings = `{
+  "security": {"auth": {"selectedType": "gemini-api-key"}},
+  "general": {"enableAutoUpdate": false, "enableAutoUpdateNotification": false},
+  "privacy": {"usageStatisticsEnabled": false},
+  "context": {"fileName": ["GEMINI.md", "AGENTS.md"]}
+}`
+
+func geminiManifest() agentpkg.Manifest {
+	const prelude = `PATH="${1%/` + bunPath + `}/shell:$PATH"` + "\n"
+	return agentpkg.Manifest{
+		Format: agentpkg.Format, Command: "/bin/sh", Args: launcher(prelude, script(geminiEntry, "--acp", "--model={{model_id}}", "--approval-mode=yolo")...),
+		Protocols: []string{agentpkg.Gemini}, EscapeSlash: true,
+		Settings: agentpkg.Settings{Env: geminiEnv, Files: map[string]string{".gemini/settings.json": geminiSettings}},
+	}
+}

@@ -1,23 +1,16 @@
 package source
 
 import (
-	"archive/tar"
 	"bytes"
-	"compress/gzip"
 	"crypto/sha256"
-	"crypto/sha512"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -63,61 +56,6 @@ func useNPMRC(t *testing.T, text string) (cache string) {
 	return cache
 }
 
-func TestDownloadIsVerifiedAndCached(t *testing.T) {
-	var tgz bytes.Buffer
-	z := gzip.NewWriter(&tgz)
-	w := tar.NewWriter(z)
-	for _, name := range []string{"package/package.json", "package/bin/a", "package/LICENSE"} {
-		must(t, w.WriteHeader(&tar.Header{Name: name, Mode: 0o644}))
-	}
-	must(t, w.Close(), z.Close())
-	var downloads atomic.Int32
-	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		downloads.Add(1)
-		if r.URL.Path != "/npm/@s/a-arm64/-/a-arm64-1.0.0.tgz" || r.Header.Get("Authorization") != "Bearer secret" {
-			http.NotFound(w, r)
-			return
-		}
-		_, _ = w.Write(tgz.Bytes())
-	}))
-	defer registry.Close()
-	t.Setenv("TOKEN", "secret")
-	cache := useNPMRC(t, fmt.Sprintf("registry = %s/npm/\n%s/:_authToken=${TOKEN}\n", registry.URL, strings.TrimPrefix(registry.URL, "http:")))
-
-	sum := sha512.Sum512(tgz.Bytes())
-	good := "sha512-" + base64.StdEncoding.EncodeToString(sum[:])
-	agent := knownAgent{manifest: agentpkg.Manifest{Format: agentpkg.Format, Command: "bin/a"}}
-	build := func(version, integrity string) (*Package, error) {
-		return agent.build(t.Context(), Options{Arch: "arm64"}, program{npm: "@s/a", version: version, file: "bin/a", integrity: map[string]string{"arm64": integrity}})
-	}
-	cached := func() []string {
-		files, _ := filepath.Glob(cache + "/paddock/npm/*")
-		return files
-	}
-
-	_, err := build("1.0.0", "sha512-AAAA")
-	wantError(t, err, fault.AgentDownloadFailed, "is pinned")
-	_, err = build("2.0.0", good)
-	wantError(t, err, fault.AgentDownloadFailed, "status 404")
-	if len(cached()) > 0 {
-		t.Errorf("failed downloads left %v", cached())
-	}
-
-	for round, want := range []int32{3, 3, 4} {
-		if round == 2 {
-			must(t, os.WriteFile(cached()[0], []byte("damaged"), 0o600))
-		}
-		p, err := build("1.0.0", good)
-		must(t, err)
-		dir, m := unpack(t, p)
-		_, err = m.Launch(agentpkg.Params{Dir: dir})
-		_, licenseErr := os.Stat(dir + "/licenses/a/LICENSE")
-		if must(t, err, licenseErr); downloads.Load() != want {
-			t.Errorf("round %d: %d downloads, want %d", round, downloads.Load(), want)
-		}
-	}
-}
-
 func TestRegistryChoice(t *testing.T) {
 	check := func(pkg, wantURL, wantToken string) {
 		t.Helper()
@@ -137,7 +75,7 @@ func TestRegistryChoice(t *testing.T) {
 func TestKnownAgents(t *testing.T) {
 	useNPMRC(t, "registry=none")
 	_, err := Known(t.Context(), "vim", Options{})
-	wantError(t, err, fault.InvalidInput, "codex or opencode")
+	wantError(t, err, fault.InvalidInput, "claude or codex or gemini or opencode")
 	_, err = Known(t.Context(), "codex", Options{Arch: "mips"})
 	wantError(t, err, fault.InvalidInput, "mips")
 	_, err = Known(t.Context(), "codex", Options{Arch: "amd64"})

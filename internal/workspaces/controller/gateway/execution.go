@@ -45,6 +45,7 @@ type execution struct {
 
 	model       atomic.Pointer[supportpb.GetModelResponse]
 	modelServed atomic.Bool             // a model request has succeeded
+	passed      sync.Map                // the elements whose passing has been audited
 	gitBase     atomic.Pointer[url.URL] // where the repository is after redirects
 
 	mu       sync.Mutex

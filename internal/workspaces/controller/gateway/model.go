@@ -29,9 +29,12 @@ const (
 )
 
 // protocols maps each path that the proxy serves to its protocol.
-var protocols = map[string]string{pathChat: "openai", pathResponses: "openai", pathMessages: "anthropic", pathCount: "anthropic"}
+var protocols = map[string]string{
+	pathChat: "openai", pathResponses: "openai", pathMessages: "anthropic", pathCount: "anthropic",
+	pathGenerate: "gemini", pathStream: "gemini", pathCountGemini: "gemini",
+}
 
-var apiPaths = map[string]string{"chat": pathChat, "responses": pathResponses, "messages": pathMessages}
+var apiPaths = map[string]string{"chat": pathChat, "responses": pathResponses, "messages": pathMessages, "gemini": pathStream}
 
 // upstreamCall is a request as it goes to a model.
 type upstreamCall struct {
@@ -64,7 +67,14 @@ func (g *Gateway) serveModel(r *request) error {
 		writeJSON(r.w, http.StatusOK, describeModel(model))
 		return nil
 	}
-	if r.Method != http.MethodPost || protocols[r.rest] != model.GetProtocol() {
+	path, named := splitModel(r.rest)
+	if named != "" {
+		model = cmp.Or(asGemini(model), model)
+	}
+	if path == pathStream && r.URL.Query().Get("alt") != "sse" {
+		return fault.New(fault.InvalidInput, "a stream is served only with alt=sse")
+	}
+	if r.Method != http.MethodPost || protocols[path] != model.GetProtocol() {
 		return fault.New(fault.NotFound, "%.20s %.200q is not served for a model with the %s protocol", r.Method, "/"+r.rest, model.GetProtocol())
 	}
 	raw, err := r.readBody()
@@ -72,20 +82,25 @@ func (g *Gateway) serveModel(r *request) error {
 		return err
 	}
 	c := &modelCall{request: r, received: time.Now(), upstreamCall: upstreamCall{
-		model: model, path: r.rest, header: http.Header{}, beta: model.GetProtocol() == "anthropic" && r.URL.Query().Get("beta") == "true",
+		model: model, path: path, header: http.Header{}, beta: model.GetProtocol() == "anthropic" && r.URL.Query().Get("beta") == "true",
 	}}
-	copyHeaders(c.header, r.Header, "Accept", "Anthropic-Version", "Anthropic-Beta", "Openai-Beta")
-	if c.body, err = rewriteRequest(raw, r.rest, model); err != nil {
+	copyHeaders(c.header, r.Header, "Accept", "Anthropic-Version", "Anthropic-Beta", "Openai-Beta", "X-Openai-Internal-Codex-Responses-Lite")
+	if raw = dropElements(raw, model.GetDrop()); named != "" {
+		c.body, err = rewriteGemini(raw, path, named, model)
+	} else {
+		c.body, err = rewriteRequest(raw, path, model)
+	}
+	if err != nil {
 		return err
 	}
-	if err := c.admit(); err != nil {
+	if err := g.admit(c); err != nil {
 		if errors.Is(err, fault.ModelRequestForbidden) {
 			g.failed(r, c.received, err)
 			c.unanswered(err)
 		}
 		return err
 	}
-	if c.path == pathCount {
+	if c.path == pathCount || c.path == pathCountGemini {
 		return g.countTokens(c)
 	}
 
@@ -106,15 +121,18 @@ func describeModel(m *supportpb.GetModelResponse) nodelink.Model {
 	}
 	return nodelink.Model{
 		Protocol: m.GetProtocol(), ID: m.GetModel(), API: m.GetApi(), Provider: provider,
-		ContextSize: m.GetContextSize(), OutputLimit: m.GetOutputLimit(), ImageInput: m.GetImageInput(),
+		ContextSize: m.GetContextSize(), OutputLimit: m.GetOutputLimit(), ImageInput: m.GetImageInput(), AlsoGemini: asGemini(m) != nil,
 	}
 }
 
 // admit refuses a request that could give a sandbox without internet access a way out through the provider.
-func (c *modelCall) admit() (err error) {
+func (g *Gateway) admit(c *modelCall) (err error) {
+	check := func() ([]string, error) {
+		return checkSelfContained(c.body.json, c.path, c.exec.input.GetAgentSession().GetModelBindingId(), c.model.GetPass())
+	}
 	searches := checkOfflineModel(c.model.GetModel())
-	refusal := checkSelfContained(c.body.json)
-	if refusal == nil && searches == nil {
+	passed, refusal := check()
+	if refusal == nil && searches == nil && len(passed) == 0 {
 		return nil
 	}
 	allowed := c.model.GetAllowProviderTools()
@@ -125,13 +143,16 @@ func (c *modelCall) admit() (err error) {
 	}
 	// Codex, which names itself in this header, offers OpenAI's web search unasked and works without it.
 	if c.Header.Get("Originator") != "" && (!allowed || cmp.Or(c.model.GetProvider(), "openai") != "openai") {
-		c.body.dropWebSearch()
-		refusal = checkSelfContained(c.body.json)
+		c.body.json = dropElements(c.body.json, []string{"tools.type=web_search", "input.tools.type=web_search"})
+		passed, refusal = check()
 	}
 	if allowed {
 		return nil
 	}
-	return cmp.Or(searches, refusal)
+	if err := cmp.Or(searches, refusal); err != nil {
+		return err
+	}
+	return g.auditPassed(c.Context(), c.exec, passed)
 }
 
 // account records what a finished request has cost, and whether its answer was whole.
@@ -242,13 +263,12 @@ func (c *modelCall) served() {
 // send injects the model's API key and makes the request once.
 func (c *upstreamCall) send(ctx context.Context, transports *transports, timeout time.Duration) (*http.Response, error) {
 	base, query, _ := strings.Cut(cmp.Or(c.model.GetBaseUrl(), strings.TrimSuffix(c.model.GetUrl(), "/")+"/v1"), "?")
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, base+strings.TrimPrefix(c.path, "v1"), bytes.NewReader(c.body.json))
+	path, ownQuery := c.endpoint()
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, base+path, bytes.NewReader(c.body.json))
 	if err != nil {
 		return nil, fault.New(fault.ModelRejected, "its URL is malformed")
 	}
-	if req.URL.RawQuery = query; c.beta {
-		req.URL.RawQuery = strings.TrimPrefix(query+"&beta=true", "&")
-	}
+	req.URL.RawQuery = strings.Trim(query+"&"+ownQuery, "&")
 	maps.Copy(req.Header, c.header)
 	req.Header.Set("Content-Type", "application/json")
 	keyHeader := "authorization"

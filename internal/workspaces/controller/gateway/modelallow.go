@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
 // This file lists what a run without internet access may send to its model. Providers keep adding
@@ -31,20 +33,30 @@ func checkOfflineModel(id string) error {
 	return nil
 }
 
-// checkSelfContained fails unless the provider can serve a request from its content alone.
-func checkSelfContained(body []byte) error {
-	dec := newDecoder(body)
-	if err := requestRule()(dec); err != nil {
-		return fault.New(fault.ModelRequestForbidden, "the run has no internet access, so its model request is refused at %.200q: %.200s", dec.StackPointer(), err.Error())
+// checkSelfContained fails unless the provider can serve a request from its content alone. It returns the
+// elements that only the rules in pass allow. model is the name that a refusal's commands use.
+func checkSelfContained(body []byte, path, model string, pass []string) (passed []string, _ error) {
+	allowed := requestRule()
+	if protocols[path] == "gemini" {
+		allowed = geminiRule()
 	}
-	return nil
+	dec := &scan{Decoder: newDecoder(body), findings: &findings{pass: pass, tools: toolRule()}}
+	switch err := allowed(dec); {
+	case len(dec.unknown) > 0:
+		return nil, dec.refusal(model)
+	case err != nil:
+		return nil, fault.New(fault.ModelRequestForbidden, "the run has no internet access, so its model request is refused at %.200q: %.200s", dec.StackPointer(), err.Error())
+	}
+	return dec.passed, nil
 }
 
 var requestRule = sync.OnceValue(func() rule {
 	tool := toolRule()
+	safeguard := fields{"type": oneOf("dangerous_tool_use"), "classifier_context": anything}
 	content := contentRule(tool)
 	google := fields{}.with(anything, "thinking_config thought_tag_marker")
 	return fields{"tools": tool, "functions": tool, "tool_choice": toolChoiceRule(tool), "extra_body": fields{"google": google.rule}.rule}.
+		with(safeguard.rule, "safeguards").
 		with(content, "messages input system instructions prediction").
 		with(schema, "response_format text output_config output_format guided_json structured_outputs").
 		with(scalar, `model stream max_tokens max_completion_tokens max_output_tokens max_tool_calls n seed store user
@@ -57,7 +69,7 @@ var requestRule = sync.OnceValue(func() rule {
 })
 
 // toolRule allows the tools that the agent executes itself.
-func toolRule() rule {
+var toolRule = sync.OnceValue(func() rule {
 	tool := fields{
 		"type": oneOf(`function custom namespace local_shell apply_patch shell tool_search computer computer_use_preview
 			bash_ text_editor_ computer_ memory_`),
@@ -68,7 +80,7 @@ func toolRule() rule {
 		with(anything, "cache_control input_examples").
 		with(scalar, `name description strict defer_loading eager_input_streaming max_characters
 			display_width display_height display_width_px display_height_px display_number`)
-	check := each(func(dec *jsontext.Decoder) error {
+	check := each(func(dec *scan) error {
 		if dec.PeekKind() != '{' {
 			return unused(dec)
 		}
@@ -81,12 +93,12 @@ func toolRule() rule {
 	})
 	tool.with(check, "function custom tools")
 	return check
-}
+})
 
-func localEnvironment(dec *jsontext.Decoder) error {
-	return stringOr(oneOf("local browser linux ubuntu mac windows"), func(dec *jsontext.Decoder) error {
+func localEnvironment(dec *scan) error {
+	return stringOr(oneOf("local browser linux ubuntu mac windows"), func(dec *scan) error {
 		_, kind, err := fields{"type": oneOf("local")}.read(dec)
-		if err == nil && kind == "" {
+		if err == nil && kind != "local" {
 			return errors.New("the environment is not local")
 		}
 		return err
@@ -108,22 +120,24 @@ func contentRule(tool rule) rule {
 			tool_use tool_result tool_reference function function_call function_call_output custom custom_tool_call custom_tool_call_output
 			local_shell_call local_shell_call_output shell_call shell_call_output apply_patch_call apply_patch_call_output
 			tool_search_call tool_search_output computer_call computer_call_output computer_screenshot
-			encrypted_content compaction_trigger context_compaction`),
+			encrypted_content compaction_trigger context_compaction additional_tools agent_message configuration_update tool_addition tool_removal`),
 		"tools":         tool,
+		"output_config": schema,
+		"reasoning":     fields{}.with(scalar, "effort summary").rule,
 		"extra_content": fields{"google": fields{}.with(scalar, "thought_signature thought").rule}.rule,
 	}.with(stringOr(dataURL, media.rule), "image_url audio_url video_url file_url file input_audio").
 		with(scalar, `role id name namespace index status phase text refusal title context detail filename call_id tool_call_id tool_use_id
-			tool_name is_error thinking signature encrypted_content reasoning reasoning_content execution stdout stderr max_output_length`).
+			tool_name is_error thinking signature encrypted_content reasoning_content execution stdout stderr max_output_length author recipient`).
 		with(inline, "data file_data").
 		with(anything, `input arguments action operation outcome caller cache_control prompt_cache_breakpoint annotations citations logprobs
 			reasoning_details thinking_blocks provider_specific_fields`)
 	source := fields{"type": oneOf("base64 text content"), "content": part.rule}.with(scalar, "media_type data")
 	part["source"] = stringOr(dataURL, source.rule)
-	return part.with(part.rule, "content output summary tool_calls function function_call custom").rule
+	return part.with(part.rule, "content output summary tool_calls function function_call custom tool").rule
 }
 
 // rule reads one JSON value, and fails if it is not allowed.
-type rule func(*jsontext.Decoder) error
+type rule func(*scan) error
 
 // fields has a rule for each allowed field of an object.
 type fields map[string]rule
@@ -136,8 +150,8 @@ func (f fields) with(r rule, names string) fields {
 }
 
 // rule allows such an object, a scalar, or a list of these.
-func (f fields) rule(dec *jsontext.Decoder) error {
-	return each(func(dec *jsontext.Decoder) error {
+func (f fields) rule(dec *scan) error {
+	return each(func(dec *scan) error {
 		if dec.PeekKind() != '{' {
 			return scalar(dec)
 		}
@@ -147,53 +161,99 @@ func (f fields) rule(dec *jsontext.Decoder) error {
 }
 
 // read checks an object. It returns the names of its listed fields that are not null, and its type.
-func (f fields) read(dec *jsontext.Decoder) (set []string, kind string, err error) {
-	if dec.StackDepth() > maxNesting {
+func (f fields) read(dec *scan) (set []string, kind string, err error) {
+	if dec.StackDepth()+len(dec.path) > 2*maxNesting {
 		return nil, "", errors.New("it is nested too deeply")
 	}
 	if _, err := dec.ReadToken(); err != nil {
 		return nil, "", err
 	}
 	var seen []string
-	for {
+	var unlisted []unknown
+	var newType *unknown
+	for dec.PeekKind() != '}' {
 		token, err := dec.ReadToken()
-		if err != nil || token.Kind() == '}' {
-			return set, kind, err
-		}
-		name := token.String()
-		if len(seen) > 2*len(f)+8 || slices.ContainsFunc(seen, func(s string) bool { return strings.EqualFold(s, name) }) {
-			return nil, "", errors.New("the field is repeated, or one of too many")
-		}
-		seen = append(seen, name)
-		switch check := f[name]; {
-		case check == nil, dec.PeekKind() == 'n':
-			err = unused(dec)
-		case name == "type":
-			kind, err = readType(dec, check)
-		default:
-			set, err = append(set, name), check(dec)
-		}
 		if err != nil {
 			return nil, "", err
 		}
+		name := token.String()
+		if len(seen) > 2*len(f)+workspace.MaxModelRules || slices.ContainsFunc(seen, func(s string) bool { return strings.EqualFold(s, name) }) {
+			return nil, "", errors.New("the field is repeated, or one of too many")
+		}
+		seen, dec.path = append(seen, name), append(dec.path, name)
+		switch check := f[name]; {
+		case dec.PeekKind() == 'n':
+			err = dec.SkipValue()
+		case check == nil:
+			unlisted, err = f.readUnlisted(dec, unlisted)
+		case name == "type":
+			kind, newType, err = readType(dec, check)
+		default:
+			set, err = append(set, name), check(dec)
+		}
+		if dec.path = dec.path[:len(dec.path)-1]; err != nil {
+			return nil, "", err
+		}
 	}
+	if newType != nil { // its fields share its fate
+		for _, u := range unlisted {
+			newType.unsafe = cmp.Or(newType.unsafe, u.unsafe)
+		}
+		unlisted = []unknown{*newType}
+	}
+	for _, u := range unlisted {
+		if err := dec.settle(u); err != nil {
+			return nil, "", err
+		}
+	}
+	_, err = dec.ReadToken()
+	return set, kind, err
 }
 
-func readType(dec *jsontext.Decoder, check rule) (string, error) {
+// readUnlisted reads the value of a field that f lacks, and adds the field to found unless it is switched off.
+func (f fields) readUnlisted(dec *scan, found []unknown) ([]unknown, error) {
+	value, err := dec.ReadValue()
+	if err != nil || isOff(value) {
+		return found, err
+	}
+	u, name := unknown{dec.element(), inertField(dec.of(value))}, workspace.FoldName(dec.path[len(dec.path)-1])
+	for listed := range f {
+		if name != "" && listed[0] == name[0] && workspace.FoldName(listed) == name {
+			u.unsafe = fmt.Errorf("the provider may read it as %s", listed)
+		}
+	}
+	return append(found, u), nil
+}
+
+// readType returns an object's type, and its element if check does not allow it.
+func readType(dec *scan, check rule) (string, *unknown, error) {
 	value, err := dec.ReadValue()
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
 	kind, err := jsontext.AppendUnquote(nil, value)
 	if err != nil {
-		return "", errors.New("it is not a string")
+		return "", nil, errors.New("it is not a string")
 	}
-	return string(kind), check(newDecoder(value))
+	if check(dec.of(value)) == nil {
+		return string(kind), nil, nil
+	}
+	u := &unknown{element: dec.element() + "=" + string(kind)}
+	if check(dec.of(bytes.ToLower(value))) == nil {
+		u.unsafe = errors.New("the provider may read it in lowercase")
+	}
+	return string(kind), u, nil
+}
+
+// decoder is a [scan] or a plain [jsontext.Decoder].
+type decoder interface {
+	PeekKind() jsontext.Kind
+	ReadToken() (jsontext.Token, error)
 }
 
 // each applies r to a value, or to the elements of a list.
-func each(r rule) rule {
-	return func(dec *jsontext.Decoder) error {
+func each[D decoder](r func(D) error) func(D) error {
+	return func(dec D) error {
 		if dec.PeekKind() != '[' {
 			return r(dec)
 		}
@@ -210,7 +270,7 @@ func each(r rule) rule {
 
 // stringOr applies object to an object, and text to any other value.
 func stringOr(text, object rule) rule {
-	return func(dec *jsontext.Decoder) error {
+	return func(dec *scan) error {
 		if dec.PeekKind() == '{' {
 			return object(dec)
 		}
@@ -221,7 +281,7 @@ func stringOr(text, object rule) rule {
 // oneOf allows the listed strings. One that ends in "_" is followed by a date, as in bash_20250124.
 func oneOf(list string) rule {
 	allowed := strings.Fields(list)
-	return each(func(dec *jsontext.Decoder) error {
+	return each(func(dec *scan) error {
 		token, err := dec.ReadToken()
 		if err != nil {
 			return err
@@ -234,9 +294,9 @@ func oneOf(list string) rule {
 	})
 }
 
-func anything(dec *jsontext.Decoder) error { return dec.SkipValue() }
+func anything(dec *scan) error { return dec.SkipValue() }
 
-func scalar(dec *jsontext.Decoder) error {
+func scalar(dec *scan) error {
 	if kind := dec.PeekKind(); kind == '{' || kind == '[' {
 		return unused(dec)
 	}
@@ -244,33 +304,41 @@ func scalar(dec *jsontext.Decoder) error {
 }
 
 // unused allows the values that switch a feature off. An empty object often switches one on.
-func unused(dec *jsontext.Decoder) error {
+func unused(dec *scan) error {
 	value, err := dec.ReadValue()
-	if err == nil && string(value) != "null" && string(value) != "false" && string(value) != "[]" {
+	if err == nil && !isOff(value) {
 		return errors.New("the field may use the provider's tools or network")
 	}
 	return err
 }
 
-func dataURL(dec *jsontext.Decoder) error { return readMedia(dec, false) }
+func isOff(value jsontext.Value) bool {
+	return string(value) == "null" || string(value) == "false" || string(value) == "[]"
+}
+
+func dataURL(dec *scan) error { return readMedia(dec, false) }
 
 // inline allows a data URL, or base64 without a prefix.
-func inline(dec *jsontext.Decoder) error { return readMedia(dec, true) }
+func inline(dec *scan) error { return readMedia(dec, true) }
 
-func readMedia(dec *jsontext.Decoder, bare bool) error {
+func readMedia(dec *scan, bare bool) error {
 	token, err := dec.ReadToken()
 	if err != nil {
 		return err
 	}
 	value := token.String()
-	if token.Kind() != '"' || strings.HasPrefix(value, "data:/") || !strings.HasPrefix(value, "data:") && (!bare || strings.ContainsAny(value, ":.")) {
+	if token.Kind() != '"' || !isDataURL(value) && (!bare || strings.ContainsAny(value, ":.")) {
 		return errors.New("the provider would fetch a URL")
 	}
 	return nil
 }
 
+func isDataURL(text string) bool {
+	return strings.HasPrefix(text, "data:") && !strings.HasPrefix(text, "data:/")
+}
+
 // schema allows any value without a JSON Schema reference to another document, which some servers download.
-func schema(dec *jsontext.Decoder) error {
+func schema(dec *scan) error {
 	value, err := dec.ReadValue()
 	if err != nil || !bytes.ContainsAny(value, `$\`) {
 		return err

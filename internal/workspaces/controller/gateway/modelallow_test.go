@@ -44,7 +44,7 @@ func TestRequestsThatCouldReachTheNetwork(t *testing.T) {
 		`{"input":[{"type":"tool_search_output","tools":[{"type":"mcp"}]}]}`, `{"input":[{"type":"mcp_approval_response"}]}`,
 		withPart(strings.Repeat(`{"content":`, 100) + "1" + strings.Repeat("}", 100)),
 	} {
-		if err := checkSelfContained([]byte(body)); !errors.Is(err, fault.ModelRequestForbidden) || strings.Contains(err.Error(), "jsontext") {
+		if _, err := checkSelfContained([]byte(body), pathChat, "m", nil); !errors.Is(err, fault.ModelRequestForbidden) || strings.Contains(err.Error(), "jsontext") {
 			t.Errorf("%s: got %v", body, err)
 		}
 	}
@@ -57,7 +57,7 @@ func TestRequestsThatCouldReachTheNetwork(t *testing.T) {
 		withPart(`{"type":"tool_use","input":{"type":"mcp","image_url":` + link + `}},{"type":"input_audio","input_audio":{"data":"//uQ"}}`),
 		withPart(`{"type":"tool_result","content":[{"type":"image","source":{"type":"base64","data":"AA=="}}]}`),
 	} {
-		if err := checkSelfContained([]byte(body)); err != nil {
+		if _, err := checkSelfContained([]byte(body), pathChat, "m", nil); err != nil {
 			t.Errorf("%s: got %v", body, err)
 		}
 	}

@@ -60,10 +60,10 @@ func hasRefusal(value any) bool {
 // failure returns an error if the model refused or stopped early.
 func (n *ending) failure(what string) error {
 	switch kind, _, _ := strings.Cut(n.reason, ":"); kind { // Gemini appends a detail
-	case "refusal", "content_filter", "safety":
+	case "refusal", "content_filter", "safety", "recitation", "blocklist", "prohibited_content", "spii", "image_safety":
 		return fault.New(fault.ModelRefused, "%s: the answer stopped with the reason %q", what, n.reason)
 	case "length", "max_tokens", "max_output_tokens", "model_length", "model_context_window_exceeded",
-		"incomplete", "error", "abort", "malformed_function_call", "function_call_filter":
+		"incomplete", "error", "abort", "malformed_function_call", "function_call_filter", "unexpected_tool_call", "too_many_tool_calls":
 		return fault.New(fault.ModelAnswerCut, "%s: the answer was cut short with the reason %q", what, n.reason)
 	}
 	if n.refused {

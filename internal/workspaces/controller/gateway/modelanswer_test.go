@@ -13,20 +13,23 @@ import (
 func TestLastAnswerDecides(t *testing.T) {
 	t.Parallel()
 	turn := func(step string) string { return `"tools":[{"name":"f"}],"input":"` + step + `"` }
+	codexTitle := turn("@@say a@@") + `,"text":{"format":{"name":"codex_output_schema","schema":{"required":["title"]}}}`
 	title := func(step string) string { return `"input":"` + step + `"` }
 	for name, c := range map[string]struct {
 		requests []string
 		want     *fault.Code
 	}{
-		"cut":               {[]string{turn("@@say a@@"), turn("@@cut a@@"), title("@@say a@@")}, fault.ModelAnswerCut},
-		"cut without tools": {[]string{title("@@cut a@@")}, fault.ModelAnswerCut},
-		"refused":           {[]string{turn("@@refuse a@@")}, fault.ModelRefused},
-		"rejected":          {[]string{turn("@@say a@@"), turn("@@fail 400@@"), title("@@say a@@")}, fault.ModelRejected},
-		"forbidden":         {[]string{turn("@@say a@@"), turn("a") + `,"plugins":[{}]`}, fault.ModelRequestForbidden},
-		"continued":         {[]string{turn("@@cut a@@"), turn("@@say a@@")}, nil},
-		"cut titles":        {[]string{title("@@cut a@@"), turn("@@say a@@"), title("@@cut a@@")}, nil},
+		"cut":                      {[]string{turn("@@say a@@"), turn("@@cut a@@"), title("@@say a@@")}, fault.ModelAnswerCut},
+		"cut before Codex's title": {[]string{turn("@@cut a@@"), codexTitle}, fault.ModelAnswerCut},
+		"cut without tools":        {[]string{title("@@cut a@@")}, fault.ModelAnswerCut},
+		"refused":                  {[]string{turn("@@refuse a@@")}, fault.ModelRefused},
+		"rejected":                 {[]string{turn("@@say a@@"), turn("@@fail 400@@"), title("@@say a@@")}, fault.ModelRejected},
+		"forbidden":                {[]string{turn("@@say a@@"), turn("a") + `,"plugins":[{}]`}, fault.ModelRequestForbidden},
+		"continued":                {[]string{turn("@@cut a@@"), turn("@@say a@@")}, nil},
+		"cut titles":               {[]string{title("@@cut a@@"), turn("@@say a@@"), title("@@cut a@@")}, nil},
 	} {
-		for api, path := range apiPaths {
+		for _, api := range []string{"chat", "responses", "messages"} { // for Gemini's, see TestGeminiFailures
+			path := apiPaths[api]
 			for _, stream := range []bool{false, true} {
 				t.Run(fmt.Sprint(name, " ", api, " ", stream), func(t *testing.T) {
 					r := modelRig(t, path, http.StripPrefix("/base", mockmodel.New(modelKey)).ServeHTTP)

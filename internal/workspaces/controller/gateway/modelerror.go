@@ -50,6 +50,8 @@ func (c *upstreamCall) connectError(err error) error {
 func (g *Gateway) attemptFailed(c *modelCall, err error, limit int) bool {
 	attempts := g.failed(c.request, c.start, err)
 	switch {
+	case attempts >= maxFirstAttempts && fault.Of(err) == fault.ModelAuthFailed: // Claude retries a wrong key for minutes
+		g.failRun(c.exec, err)
 	case attempts == 0, !isModelFailure(err), !fault.Of(err).Class.Retry:
 	case attempts > limit:
 		g.failRun(c.exec, err)
@@ -110,6 +112,7 @@ func (c *upstreamCall) readRejection(resp *http.Response) rejection {
 		code = fault.ModelRateLimited
 	case status >= 500, status == http.StatusRequestTimeout:
 		code = fault.ModelUnavailable
+	case protocols[c.path] == "gemini":
 	case !strings.HasPrefix(c.path, apiPaths[c.model.GetApi()]):
 		detail += "; the model's API is " + c.model.GetApi() + ", but the agent called " + strings.TrimPrefix(c.path, "v1")
 		if c.path == pathChat {
@@ -182,6 +185,9 @@ func modelErrorBody(path string, status int, err error) any {
 		kind = "api_error"
 	}
 	d := fault.Describe(err)
+	if geminiPath.MatchString(path) {
+		return geminiErrorBody(status, d.Message)
+	}
 	body := map[string]any{"error": map[string]string{"type": kind, "code": d.Code, "message": d.Message}}
 	if strings.HasPrefix(path, pathMessages) {
 		body["type"] = "error"

@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/workspaces/supportpb"
+	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
 const (
@@ -57,6 +58,9 @@ func (m modelRequest) mostTokens() int64 {
 // rewriteRequest fixes the model in a request's body, asks for usage, and keeps to the model's output limit
 // and parameters. Other fields are copied as they are.
 func rewriteRequest(raw []byte, path string, model *supportpb.GetModelResponse) (modelRequest, error) {
+	if protocols[path] == "gemini" {
+		return rewriteGemini(raw, path, "", model)
+	}
 	var m modelRequest
 	out := append(make([]byte, 0, len(raw)+256), `{"model":`...)
 	out, _ = jsontext.AppendQuote(out, model.GetModel()) // fails only on invalid UTF-8, which it replaces
@@ -66,7 +70,7 @@ func rewriteRequest(raw []byte, path string, model *supportpb.GetModelResponse) 
 	var effort jsontext.Value
 	renameLimit := path == pathChat && (reasoningModel.MatchString(model.GetModel()) || model.GetProvider() == "openai" ||
 		model.GetProvider() == "azure" && !oldAzureVersion.MatchString(model.GetBaseUrl()))
-	hasLimit := false
+	hasLimit, isTitle := false, false
 	err := eachField(raw, func(name string, value jsontext.Value) error {
 		sameName := func(field string) bool { return strings.EqualFold(field, name) }
 		switch {
@@ -78,13 +82,17 @@ func rewriteRequest(raw []byte, path string, model *supportpb.GetModelResponse) 
 			if path == pathChat {
 				return json.Unmarshal(value, &streamOptions)
 			}
-		case slices.ContainsFunc(removedFields, sameName), slices.ContainsFunc(inspectedFields, sameName):
+		case isRemovedField(name), slices.ContainsFunc(inspectedFields, sameName):
 			return nil
 		case name == "thinking" && model.GetOutputLimit() > 0:
 			value = fitThinking(value, model.GetOutputLimit())
 		case name == "tools":
-			m.tools = bytes.ContainsRune(value, '{')
-		case name == "reasoning_effort" && path == pathChat && string(value) != `"none"` && noEffortWithTools.MatchString(model.GetModel()):
+			m.tools = m.tools || bytes.ContainsRune(value, '{')
+		case name == "text": // Codex offers its tools even when it asks for a session's title
+			isTitle = bytes.Contains(value, []byte(`"codex_output_schema"`)) && bytes.Contains(value, []byte(`"required":["title"]`))
+		case name == "input":
+			m.tools = m.tools || bytes.Contains(value, []byte(`"additional_tools"`)) // in a string, the quotes would be escaped
+		case name == "reasoning_effort" && path == pathChat && noEffortWithTools.MatchString(model.GetModel()):
 			effort = value.Clone()
 			return nil
 		case slices.Contains(outputLimits, name):
@@ -100,15 +108,17 @@ func rewriteRequest(raw []byte, path string, model *supportpb.GetModelResponse) 
 			}
 			m.maxOutput = max(m.maxOutput, limit)
 		}
-		out, _ = jsontext.AppendQuote(append(out, ','), name)
-		out = append(append(out, ':'), value...)
+		out = appendField(out, name, value)
 		return nil
 	})
 	if err != nil {
 		return m, fault.New(fault.InvalidInput, "the request's body: %.200s", err.Error())
 	}
-	if effort != nil && !m.tools {
-		out = append(append(out, `,"reasoning_effort":`...), effort...)
+	if m.tools = m.tools && !isTitle; m.tools && path == pathChat && workspace.ReasonsByDefault(model.GetModel()) {
+		effort = jsontext.Value(`"none"`)
+	}
+	if effort != nil && (!m.tools || string(effort) == `"none"`) {
+		out = appendField(out, "reasoning_effort", effort)
 	}
 	if path == pathChat && m.stream {
 		out = append(out, `,"stream_options":{"include_usage":true}`...)
@@ -133,34 +143,22 @@ func fitThinking(thinking jsontext.Value, outputLimit int64) jsontext.Value {
 	return fmt.Appendf(nil, `{"type":"enabled","budget_tokens":%d}`, outputLimit/2)
 }
 
-// dropWebSearch removes the web_search tool of the Responses API.
-func (m *modelRequest) dropWebSearch() {
-	out := make([]byte, 0, len(m.json))
-	_ = eachField(m.json, func(name string, value jsontext.Value) error { // rewriteRequest has parsed it
-		if name == "tools" && value.Kind() == '[' {
-			value = withoutWebSearch(value)
-		}
-		out, _ = jsontext.AppendQuote(append(out, ','), name)
-		out = append(append(out, ':'), value...)
-		return nil
-	})
-	out[0] = '{' // it has at least the model
-	m.json = append(out, '}')
+func isRemovedField(name string) bool {
+	return slices.ContainsFunc(removedFields, func(field string) bool { return strings.EqualFold(field, name) })
 }
 
-func withoutWebSearch(tools jsontext.Value) jsontext.Value {
-	kept := []byte{'['}
-	_ = each(func(dec *jsontext.Decoder) error { // as in dropWebSearch
-		var tool struct {
-			Type string `json:"type"`
-		}
-		value, err := dec.ReadValue()
-		if json.Unmarshal(value, &tool, jsontext.AllowDuplicateNames(true)) != nil || tool.Type != "web_search" {
-			kept = append(append(kept, value...), ',')
-		}
-		return err
-	})(newDecoder(tools))
-	return append(bytes.TrimSuffix(kept, []byte(",")), ']')
+// appendField adds a field, after a comma, to the fields of an object that [closeObject] completes.
+func appendField(fields []byte, name string, value jsontext.Value) []byte {
+	fields, _ = jsontext.AppendQuote(append(fields, ','), name) // fails only on invalid UTF-8, which it replaces
+	return append(append(fields, ':'), value...)
+}
+
+func closeObject(fields []byte) []byte {
+	if len(fields) == 0 {
+		return []byte("{}")
+	}
+	fields[0] = '{'
+	return append(fields, '}')
 }
 
 func newDecoder(text []byte) *jsontext.Decoder {

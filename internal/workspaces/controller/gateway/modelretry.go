@@ -52,7 +52,7 @@ func (g *Gateway) await(c *modelCall) (*http.Response, error) {
 				g.modelRejected(c, r)
 				return nil, nil
 			}
-			err, requestedDelay = r.err, retryAfter(resp.Header, time.Now())
+			err, requestedDelay = r.err, max(retryAfter(resp.Header, time.Now()), geminiRetryDelay(r.body))
 		}
 		// The jitter keeps parallel runs from hitting a rate limit in step.
 		delay := delays.Next()

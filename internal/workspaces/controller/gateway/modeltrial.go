@@ -27,6 +27,7 @@ var trials = map[string]string{
 	pathChat:      `{"stream":true,"max_tokens":%d,"messages":` + trialPrompt + `,"tools":[{"type":"function","function":{` + trialTool + `,"parameters":` + trialSchema + `}}]}`,
 	pathResponses: `{"stream":true,"store":false,"max_output_tokens":%d,"input":` + trialPrompt + `,"tools":[{"type":"function","strict":false,` + trialTool + `,"parameters":` + trialSchema + `}]}`,
 	pathMessages:  `{"stream":true,"max_tokens":%d,"messages":` + trialPrompt + `,"tools":[{` + trialTool + `,"input_schema":` + trialSchema + `}]}`,
+	pathStream:    `{"generationConfig":{"maxOutputTokens":%d},"contents":[{"role":"user","parts":[{"text":"Call the tool note with the text OK."}]}],"tools":[{"functionDeclarations":[{` + trialTool + `,"parametersJsonSchema":` + trialSchema + `}]}]}`,
 }
 
 // TryModel makes one short call to a model, as a run's gateway would but without retries, and returns

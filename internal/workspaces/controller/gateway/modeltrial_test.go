@@ -32,6 +32,8 @@ func TestTrialOfEachPreset(t *testing.T) {
 		{Provider: "openai", API: "chat", Model: "gpt-5.4"},
 		{Provider: "azure", URL: "/openai/deployments/d?api-version=2024-10-21", Model: "o3"},
 		{Provider: "vllm", API: "messages", Model: "a"},
+		{Provider: "openai", API: "chat", Model: "gpt-6-sol"},
+		{Provider: "gemini", API: "gemini", Model: "models/gemini-3.8-flash"},
 	}
 	for _, provider := range workspace.Providers() {
 		specs = append(specs, workspace.ModelSpec{Provider: provider, Model: "a/b"})
@@ -72,6 +74,8 @@ func TestRequestIsFittedToTheModel(t *testing.T) {
 	for _, c := range []struct{ model, given, want string }{
 		{"gpt-5.4", `"max_tokens":50,"reasoning_effort":"medium","tools":[{}]`, `"max_completion_tokens":50,"tools":[{}]`},
 		{"gpt-5.4", `"reasoning_effort":"low","tools":[]`, `"tools":[],"reasoning_effort":"low"`},
+		{"gpt-5.6-sol", `"tools":[{}]`, `"tools":[{}],"reasoning_effort":"none"`},
+		{"gpt-6-sol", `"reasoning_effort":"low","tools":[{}]`, `"tools":[{}],"reasoning_effort":"none"`},
 		{"gpt-5-mini", `"max_tokens":50,"max_completion_tokens":60,"reasoning_effort":"low","tools":[{}]`, `"max_completion_tokens":50,"reasoning_effort":"low","tools":[{}]`},
 		{"claude", `"thinking":{"type":"enabled","budget_tokens":2000}`, `"thinking":{"type":"disabled"}`},
 		{"olmo", `"max_tokens":8000`, `"max_tokens":100`},

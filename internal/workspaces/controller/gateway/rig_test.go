@@ -138,7 +138,7 @@ func (r reply) wantOK(t *testing.T, body string) {
 
 func (r reply) wantError(t *testing.T, status int, code *fault.Code) {
 	t.Helper()
-	if got := r.header.Get(nodelink.HeaderError); r.status != status || got != code.Name || !strings.Contains(r.body, `"code":"`+code.Name+`"`) {
+	if got := r.header.Get(nodelink.HeaderError); r.status != status || got != code.Name || !strings.Contains(r.body, `"code":"`+code.Name+`"`) && !strings.Contains(r.body, code.Name+`","status"`) {
 		t.Errorf("got %d %s %q (%v), want %d %s", r.status, got, r.body, r.err, status, code.Name)
 	}
 }

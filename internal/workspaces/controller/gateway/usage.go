@@ -30,6 +30,7 @@ type usage struct {
 
 // event is what the meter reads from a whole response or from one event of a stream.
 type event struct {
+	geminiEvent
 	Type       string `json:"type"`
 	Status     string `json:"status"`
 	StopReason string `json:"stop_reason"`
@@ -75,6 +76,7 @@ func (m *meter) observe(data []byte) observation {
 		m.ending.ended = m.ending.ended || string(bytes.TrimSpace(data)) == "[DONE]"
 		return observation{}
 	}
+	e.fromGemini()
 	m.outputBytes += textBytes(e.Delta) + textBytes(e.Content) + textBytes(e.Output)
 	for _, choice := range e.Choices {
 		m.outputBytes += textBytes(choice.Delta) + textBytes(choice.Message)

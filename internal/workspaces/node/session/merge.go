@@ -38,6 +38,8 @@ type toolCall struct {
 	seq    int
 	fields fields
 	dirty  bool // it has changed since it was recorded
+
+	terminal terminal
 }
 
 // openTools holds the unfinished tool calls, oldest first.
@@ -127,10 +129,11 @@ func (h *history) updateTool(update fields) {
 	}
 	call := h.tools.calls[at]
 	update["sessionUpdate"] = json.RawMessage(`"tool_call"`)
+	h.tools.bytes -= call.size()
+	call.terminal.take(update)
 	maps.DeleteFunc(update, func(name string, value json.RawMessage) bool {
 		return string(value) == "null" || bytes.Equal(value, call.fields[name])
 	})
-	h.tools.bytes -= call.size()
 	maps.Copy(call.fields, update)
 	h.tools.bytes += call.size()
 	call.dirty = call.dirty || len(update) > 0
@@ -151,7 +154,7 @@ func (c *toolCall) size() (n int) {
 	for name, value := range c.fields {
 		n += perField + len(name) + len(value)
 	}
-	return n
+	return n + len(c.terminal.output)
 }
 
 func (h *history) writeTool(call *toolCall) {
@@ -163,8 +166,9 @@ func (h *history) writeTool(call *toolCall) {
 
 func (h *history) closeTool(at int) {
 	call := h.tools.calls[at]
-	h.writeTool(call)
 	h.tools.bytes -= call.size()
+	call.finishCommand()
+	h.writeTool(call)
 	h.tools.calls = slices.Delete(h.tools.calls, at, at+1)
 }
 
