@@ -2728,6 +2728,10 @@ components:
           type: string
         allowPush:
           type: boolean
+        appId:
+          type: string
+        committer:
+          type: string
         updatedAt:
           type: string
       required:
@@ -2761,6 +2765,10 @@ components:
           type: string
         allowPush:
           type: boolean
+        appId:
+          type: string
+        committer:
+          type: string
       required:
         - host
         - password
@@ -3284,6 +3292,13 @@ components:
           format: int64
         error:
           $ref: "#/components/schemas/Failure"
+        estimatedTokens:
+          type: integer
+          format: int64
+        toolCalled:
+          type: boolean
+        warning:
+          type: string
       required:
         - api
         - baseUrl
@@ -3495,6 +3510,8 @@ components:
           type: string
         error:
           $ref: "#/components/schemas/Failure"
+        waiting:
+          $ref: "#/components/schemas/Failure"
       required:
         - state
         - branch
@@ -3507,6 +3524,10 @@ components:
           type: boolean
         credential:
           type: string
+        branch:
+          type: string
+        allowConfidential:
+          type: boolean
     Refusal:
       type: object
       properties:
@@ -3779,6 +3800,10 @@ components:
           type: boolean
         disabled:
           type: boolean
+        branch:
+          type: string
+        allowConfidential:
+          type: boolean
     RunSetup:
       type: object
       properties:
@@ -3978,6 +4003,9 @@ components:
           type: integer
           format: int64
         requests:
+          type: integer
+          format: int64
+        estimatedTokens:
           type: integer
           format: int64
       required:

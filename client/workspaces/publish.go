@@ -12,6 +12,10 @@ type RunPublish struct {
 	AllowCIChanges bool `json:"allowCiChanges,omitempty"`
 	// Disabled keeps a resumed run from inheriting publishing.
 	Disabled bool `json:"disabled,omitempty"`
+	// Branch names the pull request's branch, which must be new. The default is the resumed run's, or paddock/ID.
+	Branch string `json:"branch,omitempty"`
+	// AllowConfidential publishes a run that works on a confidential issue.
+	AllowConfidential bool `json:"allowConfidential,omitempty"`
 }
 
 // PublishRequest has the options of [Client.PublishRun].
@@ -22,6 +26,10 @@ type PublishRequest struct {
 	NewBranch bool `json:"newBranch,omitempty"`
 	// Credential defaults to the run's, or to the only one for the host that allows pushing.
 	Credential string `json:"credential,omitempty"`
+	// Branch names the pull request's branch, which must be new. The default is the resumed run's, or paddock/ID.
+	Branch string `json:"branch,omitempty"`
+	// AllowConfidential publishes a run that works on a confidential issue.
+	AllowConfidential bool `json:"allowConfidential,omitempty"`
 }
 
 // Publication is the progress of pushing a run's Revision and opening its pull request.
@@ -32,6 +40,7 @@ type Publication struct {
 	Number   int64     `json:"number,omitempty"`
 	CommitID string    `json:"commitId,omitempty"`
 	Error    *RunError `json:"error,omitempty"`
+	Waiting  *RunError `json:"waiting,omitempty"` // the outage or rate limit that a pending publication waits out
 }
 
 // Publishing reports whether the run has a publication without a result.

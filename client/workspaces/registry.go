@@ -91,9 +91,13 @@ type ModelTest struct {
 	InputTokens  int64     `json:"inputTokens"`
 	OutputTokens int64     `json:"outputTokens"`
 	Error        *RunError `json:"error,omitempty"` // nil if the model answered
+
+	EstimatedTokens int64  `json:"estimatedTokens,omitempty"` // those of the tokens that the model did not report
+	ToolCalled      bool   `json:"toolCalled,omitempty"`      // the model called the trial's tool with valid arguments
+	Warning         string `json:"warning,omitempty"`         // why a model that answered may not serve an agent
 }
 
-// TestModel has the server make one short call to a model with its stored key. A failure of
+// TestModel has the server ask a model, with its stored key, to call a tool. A failure of
 // the model is in the result, not in the error.
 func (c *Client) TestModel(ctx context.Context, name string) (ModelTest, error) {
 	return callFor[ModelTest](ctx, c, http.MethodPost, apiPath("models", name, "test"), struct{}{})
@@ -116,6 +120,10 @@ type CredentialRequest struct {
 	// AllowPush lets publishing push branches and open pull requests with the
 	// credential. It needs Forge. A sandbox can only ever fetch.
 	AllowPush bool `json:"allowPush,omitempty"`
+	// AppID is the App ID or client ID of a GitHub App. The password is then its private key, as PEM.
+	AppID string `json:"appId,omitempty"`
+	// Committer, as "NAME <EMAIL>", commits the work of runs that this credential would publish. The user stays the author.
+	Committer string `json:"committer,omitempty"`
 }
 
 // Credential is a stored login for a Git server. Its password is never returned.
@@ -125,6 +133,8 @@ type Credential struct {
 	Username  string `json:"username"`
 	Forge     string `json:"forge,omitempty"`
 	AllowPush bool   `json:"allowPush"`
+	AppID     string `json:"appId,omitempty"`
+	Committer string `json:"committer,omitempty"`
 	UpdatedAt string `json:"updatedAt"`
 }
 

@@ -133,6 +133,9 @@ type RunUsage struct {
 	InputTokens  int64 `json:"inputTokens"`
 	OutputTokens int64 `json:"outputTokens"`
 	Requests     int64 `json:"requests"`
+	// EstimatedTokens is how many of the input and output tokens are estimated from the size of the
+	// text, because the model reported no count, as for a cancelled request.
+	EstimatedTokens int64 `json:"estimatedTokens,omitempty"`
 }
 
 // Settled reports whether the run's status and delivery are final. Its sandbox

@@ -7,14 +7,21 @@ on:
     types: [labeled]
   # This event uses the workflow of the repository itself, never that of the pull request.
   # Do not add a checkout: the job has the API key.
+  # A public repository gets it only if an Actions policy allows it.
   pull_request_target:
     types: [labeled]
+  # The comment "/paddock" on a pull request needs no such policy.
+  issue_comment:
+    types: [created]
 
 permissions: {}
 
 jobs:
   run:
-    if: github.event.label.name == 'paddock'
+    if: >-
+      github.event.label.name == 'paddock' ||
+      (github.event.issue.pull_request && github.event.comment.body == '/paddock' &&
+      contains(fromJSON('["OWNER", "MEMBER", "COLLABORATOR"]'), github.event.comment.author_association))
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     concurrency: paddock-${{ github.event.issue.number || github.event.pull_request.number }}

@@ -3,6 +3,7 @@ package fault
 // Agents and their packages.
 var (
 	AgentStartFailed    = code("agent_start_failed", ClassInvalid, 0, "the agent did not start or did not open a session", "check that the agent's command speaks ACP version 1 on stdin and stdout, and that the template has what it needs")
+	AgentStartTimedOut  = code("agent_start_timed_out", ClassUnavailable, 0, "the agent was still running, but had not opened a session in time", "for a busy host or a slow MCP server, try again with more --cpu, or ask the operator to raise controller.agent_start_timeout; a new custom agent may be waiting for input other than ACP")
 	AgentTurnFailed     = code("agent_turn_failed", ClassUnavailable, 0, "the agent responded to a prompt with an error, usually one from its model", "fix what the message names, such as the model's key, rate limit or token budget, then continue with `paddock run --resume`")
 	AgentExited         = code("agent_exited", ClassUnavailable, 0, "the agent exited or closed its output before the session ended", "read the agent's output in the message; if the agent was killed, give the run more memory")
 	AgentOutputInvalid  = code("agent_output_invalid", ClassInvalid, 0, "the agent wrote something other than an ACP message to stdout", "make the agent write one JSON-RPC message a line to stdout, and its logs to stderr")

@@ -9,5 +9,6 @@ var (
 
 	ModelRefused          = code("model_refused", ClassConflict, 0, "the model or its content filter declined to answer", "reword the task, or choose another model")
 	ModelAnswerCut        = code("model_answer_cut", ClassConflict, 0, "the model's last answer was cut short", "raise the model's --output-limit or its server's context size, then continue with `paddock run --resume`")
+	ModelContextExceeded  = code("model_context_exceeded", ClassInvalid, 0, "the agent's prompt does not fit in the model's context", "give the model's server a larger context, and add the model again with that --context-size; or choose another model")
 	ModelRequestForbidden = code("model_request_forbidden", ClassForbidden, 0, "a run without internet access asked its model's provider to run a tool or fetch a URL", "turn that feature off in the agent, run with --allow-internet-access, or add the model with --allow-provider-tools")
 )

@@ -21,6 +21,7 @@ func (s *Server) serveGitHub(c *call) {
 	switch {
 	case c.UserAgent() == "":
 		c.refuse(http.StatusForbidden, "Please make sure your request has a User-Agent header")
+	case s.serveApp(c, path):
 	case may == invalid, scheme != "" && scheme != "Bearer" && scheme != "token":
 		c.refuse(http.StatusUnauthorized, "Bad credentials")
 	case s.limited > 0:
@@ -29,7 +30,7 @@ func (s *Server) serveGitHub(c *call) {
 	case may == anonymous && c.Method != http.MethodGet:
 		c.refuse(http.StatusUnauthorized, "Requires authentication")
 	case c.Method+" "+c.URL.Path == "POST /api/graphql":
-		s.reviewThreads(c)
+		s.graphQL(c)
 	case len(path) < 3 || path[0] != "repos":
 		c.refuse(http.StatusNotFound, "Not Found")
 	default:
@@ -59,6 +60,10 @@ func (s *Server) serveGitHubRepo(c *call, may rights, name string, path []string
 		s.page(c, r.githubPulls(cmp.Or(c.URL.Query().Get("state"), "open"), c.URL.Query().Get("head")))
 	case route == "POST pulls":
 		r.githubCreate(c)
+	case route == "GET commits/N/check-runs", route == "GET commits/N/status":
+		r.githubChecks(c, path[1], path[2])
+	case route == "GET check-runs/N/annotations":
+		r.githubAnnotations(c, number)
 	case r.item(number) == nil, path[0] == "pulls" && r.item(number).Head == "":
 		c.refuse(http.StatusNotFound, "Not Found")
 	default:
@@ -79,11 +84,11 @@ func (r *Repo) githubItem(c *call, route string, item *Item) {
 			c.reply(http.StatusOK, r.githubPull(item))
 		}
 	case "GET issues/N/comments":
-		r.s.page(c, githubComments(item, func(m Comment) bool { return m.Path == "" && m.Review == "" }))
+		r.s.page(c, r.githubComments(item, func(m Comment) bool { return m.Path == "" && m.Review == "" }))
 	case "GET pulls/N/reviews":
-		r.s.page(c, githubComments(item, func(m Comment) bool { return m.Review != "" }))
+		r.s.page(c, r.githubComments(item, func(m Comment) bool { return m.Review != "" }))
 	case "GET pulls/N/comments":
-		r.s.page(c, githubComments(item, func(m Comment) bool { return m.Path != "" }))
+		r.s.page(c, r.githubComments(item, func(m Comment) bool { return m.Path != "" }))
 	default:
 		c.refuse(http.StatusNotFound, "Not Found")
 	}
@@ -130,7 +135,7 @@ func (r *Repo) githubCreate(c *call) {
 	switch head := strings.TrimPrefix(in.Head, r.owner()+":"); {
 	case !r.hasBranch(in.Base):
 		validationFailed(c, object{"code": "invalid", "field": "base"})
-	case !r.hasBranch(head):
+	case !r.hasBranch(head), r.s.lags():
 		validationFailed(c, object{"code": "invalid", "field": "head"})
 	case r.duplicate(head, in.Base) != nil:
 		custom("A pull request already exists for %s:%s.", r.owner(), head)
@@ -187,9 +192,9 @@ func (r *Repo) githubPull(p *Item) object {
 
 func timeOf(n int) time.Time { return time.Date(2025, 1, 1, 0, n, 0, 0, time.UTC) }
 
-func githubComments(item *Item, keep func(Comment) bool) (comments []object) {
+func (r *Repo) githubComments(item *Item, keep func(Comment) bool) (comments []object) {
 	for i, m := range item.Comments {
-		out := object{"id": i + 1, "body": m.Body, "user": nil}
+		out := object{"id": i + 1, "node_id": fmt.Sprintf("%s:%d:%d", r.path, item.Number, i), "body": m.Body, "user": nil}
 		if m.Author != "" { // else the account was deleted
 			out["user"] = object{"login": m.Author}
 		}
@@ -218,19 +223,24 @@ func githubComments(item *Item, keep func(Comment) bool) (comments []object) {
 	return comments
 }
 
-// reviewThreads answers the one GraphQL query that Paddock needs. Its errors have status 200.
-func (s *Server) reviewThreads(c *call) {
+// graphQL answers the two queries that Paddock needs. Its errors have status 200.
+func (s *Server) graphQL(c *call) {
 	var in struct {
 		Query     string
 		Variables struct {
 			Owner, Name, After string
 			Number             int
+			IDs                []string
 		}
 	}
 	if !decodeGitHub(c, &in) {
 		return
 	}
 	v := in.Variables
+	if strings.Contains(in.Query, "... on Minimizable { isMinimized }") {
+		s.minimized(c, v.IDs)
+		return
+	}
 	r := s.repos[strings.ToLower(v.Owner+"/"+v.Name)]
 	if r == nil || r.item(v.Number) == nil || !strings.Contains(in.Query, "reviewThreads(first: 100,") {
 		c.reply(http.StatusOK, object{"data": object{"repository": nil}, "errors": []object{{"type": "NOT_FOUND", "message": "Could not resolve the query."}}})

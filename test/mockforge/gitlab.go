@@ -23,7 +23,12 @@ func (s *Server) serveGitLab(c *call) {
 	rest, ok := strings.CutPrefix(c.URL.EscapedPath(), "/api/v4/projects/")
 	path := strings.Split(rest, "/") // a project's path is one element, with its slashes encoded
 	name, _ := url.PathUnescape(path[0])
-	r := s.repos[strings.ToLower(name)]
+	r, moved := s.repos[strings.ToLower(name)], s.moved[strings.ToLower(name)]
+	for _, other := range s.repos {
+		if name == strconv.Itoa(other.id) {
+			r = other
+		}
+	}
 	route, number := c.route(path[1:])
 	switch {
 	case s.limited > 0:
@@ -36,15 +41,26 @@ func (s *Server) serveGitLab(c *call) {
 		c.refuse(http.StatusUnauthorized, "401 Unauthorized")
 	case may == fetch, may == read && c.Method != http.MethodGet:
 		c.reply(http.StatusForbidden, object{"error": "insufficient_scope", "error_description": "The request requires higher privileges than provided by the access token."})
+	case moved != nil && c.Method == http.MethodGet:
+		path[0] = strconv.Itoa(moved.id)
+		http.Redirect(c.w, c.Request, "https://"+s.Host+"/api/v4/projects/"+strings.Join(path, "/")+"?"+c.URL.RawQuery, http.StatusMovedPermanently)
+	case moved != nil:
+		c.refuse(http.StatusMethodNotAllowed, "Non GET methods are not allowed for moved projects")
 	case r == nil, r.options.Private && may == anonymous:
 		c.refuse(http.StatusNotFound, "404 Project Not Found")
 	case route == "GET":
-		c.reply(http.StatusOK, object{"id": r.id, "path_with_namespace": r.path, "default_branch": "main"})
+		c.reply(http.StatusOK, object{"id": r.id, "path_with_namespace": r.path, "default_branch": "main", "merge_requests_template": orNull(r.options.Template)})
 	case route == "GET merge_requests":
 		s.page(c, r.gitlabPulls(c.URL.Query()))
 	case route == "POST merge_requests":
 		r.gitlabWrite(c, nil)
-	case r.item(number) == nil, (path[1] == "issues") != (r.item(number).Head == ""):
+	case route == "GET pipelines/N/jobs" && r.item(number) != nil:
+		s.page(c, gitlabJobs(r.item(number).Checks, false, c.URL.Query().Get("scope[]")))
+	case route == "GET pipelines/N/bridges":
+		s.page(c, nil)
+	case len(path) == 5 && route == "GET repository/N/"+path[3]+"/statuses":
+		s.page(c, gitlabJobs(r.checksAt(path[3]), true, ""))
+	case r.item(number) == nil, r.item(number).Confidential && may == anonymous, (path[1] == "issues") != (r.item(number).Head == ""):
 		c.refuse(http.StatusNotFound, "404 Not found")
 	case route == "GET merge_requests/N", route == "GET issues/N":
 		c.reply(http.StatusOK, r.gitlabItem(r.item(number)))
@@ -79,7 +95,7 @@ func (r *Repo) gitlabWrite(c *call, p *Item) {
 		c.reply(http.StatusOK, r.gitlabItem(p))
 	case in.Source == in.Target:
 		c.refuse(http.StatusUnprocessableEntity, []string{"You can't use same project/branch for source and target"})
-	case !r.hasBranch(in.Source):
+	case !r.hasBranch(in.Source), r.s.lags():
 		c.refuse(http.StatusBadRequest, object{"source_branch": []string{"does not exist"}})
 	case !r.hasBranch(in.Target):
 		c.refuse(http.StatusBadRequest, object{"target_branch": []string{"does not exist"}})
@@ -116,7 +132,12 @@ func (r *Repo) gitlabItem(item *Item) object {
 	if item.Head != "" {
 		out["draft"], out["source_branch"], out["target_branch"] = item.Draft, item.Head, item.Base
 		out["source_project_id"], out["target_project_id"] = r.sourceID(item), r.id
-		out["sha"] = r.tip(item.Head)
+		out["sha"], out["head_pipeline"] = r.tip(item.Head), nil
+	} else {
+		out["confidential"] = item.Confidential
+	}
+	if len(item.Checks) > 0 {
+		out["head_pipeline"] = object{"id": item.Number}
 	}
 	return out
 }

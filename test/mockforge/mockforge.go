@@ -5,6 +5,7 @@ package mockforge
 
 import (
 	"crypto/rand"
+	"crypto/rsa"
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
@@ -35,12 +37,17 @@ type Server struct {
 
 	git, root string
 
-	mu       sync.Mutex
-	repos    map[string]*Repo // by lowercase path
-	moved    map[string]*Repo
-	limited  int
-	lose     bool
-	requests []string
+	mu        sync.Mutex
+	repos     map[string]*Repo // by lowercase path
+	moved     map[string]*Repo
+	limited   int
+	until     time.Time // when the rate limit ends by itself, if it does
+	lag       int
+	noGraphQL bool
+	appKey    *rsa.PublicKey
+	appTokens map[string]rights
+	lose      bool
+	requests  []string
 }
 
 // New starts a forge of kind github or gitlab, without repositories.
@@ -54,7 +61,7 @@ func New(tb testing.TB, kind string) *Server {
 	}
 	s := &Server{
 		Kind: kind, WriteToken: "write-" + rand.Text(), ReadToken: "read-" + rand.Text(), FetchToken: "fetch-" + rand.Text(),
-		git: git, root: tb.TempDir(), repos: map[string]*Repo{}, moved: map[string]*Repo{},
+		git: git, root: tb.TempDir(), repos: map[string]*Repo{}, moved: map[string]*Repo{}, appTokens: map[string]rights{},
 	}
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasPrefix(r.URL.Path, "/api/") {
@@ -64,6 +71,9 @@ func New(tb testing.TB, kind string) *Server {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.requests = append(s.requests, r.Method+" "+r.URL.RequestURI())
+		if !s.until.IsZero() && time.Now().After(s.until) {
+			s.limited, s.until = 0, time.Time{}
+		}
 		api(s, &call{w, r})
 	}))
 	server.Config.ErrorLog = log.New(io.Discard, "", 0) // clients that distrust the certificate
@@ -80,7 +90,33 @@ func New(tb testing.TB, kind string) *Server {
 func (s *Server) RateLimit(seconds int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.limited = seconds
+	s.limited, s.until = seconds, time.Time{}
+}
+
+// Throttle is RateLimit for a limit that ends by itself.
+func (s *Server) Throttle(seconds int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.limited, s.until = seconds, time.Now().Add(time.Duration(seconds)*time.Second)
+}
+
+// Lag makes the next requests that open a pull request miss its branch, as they do right after a push.
+func (s *Server) Lag(requests int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lag = requests
+}
+
+func (s *Server) lags() bool {
+	s.lag = max(s.lag-1, -1)
+	return s.lag >= 0
+}
+
+// BreakGraphQL makes GitHub's query for hidden comments fail.
+func (s *Server) BreakGraphQL() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.noGraphQL = true
 }
 
 // LoseNextCreate makes the next pull request that is opened succeed, but with HTTP 502 as the response.
@@ -109,7 +145,7 @@ const (
 )
 
 func (s *Server) rightsOf(token string) rights {
-	return map[string]rights{"": anonymous, s.FetchToken: fetch, s.ReadToken: read, s.WriteToken: write}[token]
+	return max(s.appTokens[token], map[string]rights{"": anonymous, s.FetchToken: fetch, s.ReadToken: read, s.WriteToken: write}[token])
 }
 
 type object = map[string]any
@@ -138,8 +174,10 @@ func (s *Server) created(c *call, pull object) {
 	c.reply(http.StatusCreated, pull)
 }
 
-// page responds with one page of items. Both forges lower a page size above 100.
-func (s *Server) page(c *call, items []object) {
+func (s *Server) page(c *call, items []object) { c.reply(http.StatusOK, s.pageOf(c, items)) }
+
+// pageOf returns the requested page of items, and links to the next. Both forges lower a page size above 100.
+func (s *Server) pageOf(c *call, items []object) []object {
 	query := c.URL.Query()
 	number, _ := strconv.Atoi(query.Get("page"))
 	size, _ := strconv.Atoi(query.Get("per_page"))
@@ -154,7 +192,7 @@ func (s *Server) page(c *call, items []object) {
 			c.w.Header().Set("X-Next-Page", query.Get("page"))
 		}
 	}
-	c.reply(http.StatusOK, append([]object{}, items[min((number-1)*size, len(items)):min(number*size, len(items))]...))
+	return append([]object{}, items[min((number-1)*size, len(items)):min(number*size, len(items))]...)
 }
 
 // route returns the method and the path with its number replaced by N, and that number.

@@ -33,6 +33,10 @@ type Options struct {
 	Private   bool
 	NoDrafts  bool              // as for a private repository on GitHub's free plan
 	Protected string            // a shell pattern of the branches that refuse every push
+	Committer string            // the only email address that may commit what is pushed
+	Template  string            // GitLab: the default description in the project's settings
+	NoApp     bool              // GitHub: the App is not installed for it
+	NoChecks  bool              // GitHub: no token may read its checks
 	Files     map[string]string // of the first commit on main; default: a README
 }
 
@@ -43,6 +47,8 @@ type Item struct {
 	State               string // open, closed or merged
 	Head, Base          string
 	Draft, Fork         bool
+	Confidential        bool // GitLab
+	Checks              []Check
 	Comments            []Comment
 	Commands            []string // the quick actions that GitLab has run from its description
 }
@@ -56,6 +62,7 @@ type Comment struct {
 	ReplyTo      int  // the position of the thread's first comment, counted from 1
 	Outdated     bool // GitHub: the line is no longer in the diff
 	Resolved     bool
+	Hidden       bool // GitHub: only GraphQL shows that
 	System       bool // GitLab: an event, such as a new label
 	Internal     bool // GitLab: visible only to members
 }
@@ -72,6 +79,11 @@ func (s *Server) Create(tb testing.TB, path string, o Options) *Repo {
 	if o.Protected != "" {
 		hook := fmt.Sprintf("#!/bin/sh\ncase $1 in refs/heads/%s) [ -z \"$REMOTE_USER\" ] || { echo 'error: the branch is protected'; exit 1; };; esac\n", o.Protected)
 		writeFile(tb, filepath.Join(r.Dir, "hooks", "update"), hook, 0o755)
+	}
+	if o.Committer != "" {
+		hook := fmt.Sprintf("#!/bin/sh\nread -r _ new _\n[ -z \"$REMOTE_USER\" ] || ! git log --format=%%ce $new --not --all | grep -qvxF '%s' || "+
+			"{ echo 'You can only push commits that were committed with one of your own verified emails.'; exit 1; }\n", o.Committer)
+		writeFile(tb, filepath.Join(r.Dir, "hooks", "pre-receive"), hook, 0o755)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,7 +116,7 @@ func writeFile(tb testing.TB, path, text string, mode os.FileMode) {
 	}
 }
 
-// Move transfers the repository to another path. The API of GitHub redirects from the old one.
+// Move transfers the repository to another path. From the old one, GitHub redirects every request, and GitLab only GET.
 func (r *Repo) Move(path string) {
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()
@@ -206,11 +218,11 @@ func (s *Server) serveGit(w http.ResponseWriter, req *http.Request) {
 			path, rest = strings.ToLower(strings.TrimSuffix(before, ".git")), suffix
 		}
 	}
-	s.mu.Lock()
-	r := cmp.Or(s.repos[path], s.moved[path])
-	s.mu.Unlock()
 	_, token, _ := req.BasicAuth()
-	may, push := s.rightsOf(token), rest == "/git-receive-pack" || req.URL.Query().Get("service") == "git-receive-pack"
+	s.mu.Lock()
+	r, may := cmp.Or(s.repos[path], s.moved[path]), s.rightsOf(token)
+	s.mu.Unlock()
+	push := rest == "/git-receive-pack" || req.URL.Query().Get("service") == "git-receive-pack"
 	switch {
 	case may == invalid, may == anonymous && (r == nil || r.options.Private || push):
 		w.Header().Set("WWW-Authenticate", `Basic realm="git"`)

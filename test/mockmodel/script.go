@@ -125,6 +125,11 @@ func (s *Server) decide(body requestBody) step {
 	if body.Tools = flatten(body.Tools); s.Next != nil && len(body.Tools) > 0 {
 		script, done = stepPattern.FindAllStringSubmatch(s.Next(all), 1), 0
 	}
+	if len(script) == 0 && len(body.Tools) == 1 { // the trial of `paddock model test`
+		if call, ok := callTool(body.Tools, []string{"note"}, object{"text": "OK"}); ok {
+			return call
+		}
+	}
 	finished := step{say: fmt.Sprintf("Done after %d prompts.", prompts)}
 	if done >= len(script) {
 		return finished

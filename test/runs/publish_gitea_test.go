@@ -14,7 +14,10 @@ func TestPublishToGitea(t *testing.T) {
 	t.Parallel()
 	g := service.NewGitea(t)
 	c := cluster.New(t, cluster.Options{Env: []string{"PADDOCK_CONTROLLER_ALLOWED_ADDRESSES=" + g.Host, "PADDOCK_CONTROLLER_UPSTREAM_CA_FILE=" + g.CAFile}})
-	p := publisher{c, t, g.Create(t, "site", true, map[string]string{".gitattributes": "*.bin filter=lfs -text\n", "long.txt": strings.Repeat("line\n", 999)})}
+	p := publisher{c, t, g.Create(t, "site", true, map[string]string{
+		".gitattributes": "*.bin filter=lfs -text\n", "long.txt": strings.Repeat("line\n", 999),
+		".gitea/PULL_REQUEST_TEMPLATE.md": "---\nname: Change\nabout: Any\n---\n## Rollback plan\n",
+	})}
 	api := "/repos/" + g.Username + "/site"
 	type pull struct {
 		Title, Body string
@@ -51,7 +54,7 @@ func TestPublishToGitea(t *testing.T) {
 			t.Errorf("the description lacks %q:\n%s", want, pr.Body)
 		}
 	}
-	if !pr.Draft || pr.Title != "WIP: Fix the footer" || pr.Head.SHA != first.Delivery.Revision.FinalCommitID || file(branch, "logo.bin") != "pixels\n" {
+	if !pr.Draft || !strings.HasPrefix(pr.Body, "## Rollback plan\n") || pr.Title != "WIP: Fix the footer" || pr.Head.SHA != first.Delivery.Revision.FinalCommitID || file(branch, "logo.bin") != "pixels\n" {
 		t.Fatalf("%+v, with the LFS file %q", pr, file(branch, "logo.bin"))
 	}
 

@@ -113,6 +113,14 @@ func TestPublish(t *testing.T) {
 		publishContents(t, on(t, lab, mockforge.Options{Files: map[string]string{".gitlab-ci.yml": "old", "long.txt": strings.Repeat("line\n", 999)}}))
 	})
 	t.Run("from", func(t *testing.T) { issueToReview(t, on(t, hub, mockforge.Options{})) })
+	t.Run("app", func(t *testing.T) {
+		publishAsApp(t, on(t, hub, mockforge.Options{Committer: botEmail, Files: map[string]string{".github/PULL_REQUEST_TEMPLATE.md": "## Rollback plan\n"}}), hub)
+	})
+	t.Run("confidential", func(t *testing.T) {
+		m := on(t, lab, mockforge.Options{Files: map[string]string{".gitlab/merge_request_templates/Default.md": "## Risk\n"}})
+		m.git("config", "uploadpack.allowFilter", "true")
+		publishConfidential(t, m, lab)
+	})
 	t.Run("crashes", func(t *testing.T) { publishCrashes(t, on(t, lab, mockforge.Options{})) })
 	for _, token := range []string{hub.WriteToken, hub.ReadToken, lab.WriteToken} {
 		if strings.Contains(c.Logs(), token) {
@@ -178,7 +186,7 @@ func publishRefusals(t *testing.T, m mockRepo, s *mockforge.Server) {
 	m.login(s.Kind, s.Host, s.ReadToken, "--forge", s.Kind, "--allow-push")
 	m.refuses(publishArgs(run), "push_denied", "HTTP 403")
 	m.login(s.Kind, s.Host, s.WriteToken, "--forge", s.Kind, "--allow-push")
-	s.RateLimit(90)
+	s.RateLimit(2 * 60 * 60) // too long to wait for
 	m.refuses(publishArgs(run), "forge_rate_limited")
 	s.RateLimit(0)
 	hook := filepath.Join(m.Repo.Dir, "hooks", "pre-receive")

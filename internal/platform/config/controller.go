@@ -31,6 +31,7 @@ type Controller struct {
 	ModelTimeout     time.Duration `yaml:"model_timeout" env:"PADDOCK_CONTROLLER_MODEL_TIMEOUT" doc:"longest time that a model may send nothing before its request fails"`
 	ModelRetryTime   time.Duration `yaml:"model_retry_time" env:"PADDOCK_CONTROLLER_MODEL_RETRY_TIME" doc:"how long a model that is rate limited or failing is retried before its run fails"`
 	SilenceTimeout   time.Duration `yaml:"silence_timeout" env:"PADDOCK_CONTROLLER_SILENCE_TIMEOUT" doc:"longest time that an agent may be silent in a turn, unless the run sets it; the run then fails and saves its work"`
+	StartTimeout     time.Duration `yaml:"agent_start_timeout" env:"PADDOCK_CONTROLLER_AGENT_START_TIMEOUT" doc:"longest time that an agent may take to start, and again to open its session"`
 	SetupTimeout     time.Duration `yaml:"setup_timeout" env:"PADDOCK_CONTROLLER_SETUP_TIMEOUT" doc:"longest time that the setup script of a run may take"`
 	AutosaveInterval time.Duration `yaml:"autosave_interval" env:"PADDOCK_CONTROLLER_AUTOSAVE_INTERVAL" doc:"time between autosaves of a run's work, which is also saved after each turn; 0: only the end of a run saves it"`
 	AttemptWait      time.Duration `yaml:"attempt_wait" env:"PADDOCK_CONTROLLER_ATTEMPT_WAIT" doc:"longest time that parallel attempts at one task wait for the setup and the checkpoint of the first; 0: they do not wait"`
@@ -43,7 +44,7 @@ func defaultController() Controller {
 		Lease: LeaseAuto, Listen: "127.0.0.1:8092", Template: "base",
 		CPUMillis: 1000, MemoryMiB: 2048, VolumeMiB: 4096, ModelTimeout: 5 * time.Minute, MaxCreates: 8, MaxOperations: 256,
 		ModelRetryTime: 3 * time.Minute, SilenceTimeout: 30 * time.Minute, SetupTimeout: time.Hour,
-		AutosaveInterval: 2 * time.Minute, AttemptWait: 3 * time.Minute,
+		AutosaveInterval: 2 * time.Minute, AttemptWait: 3 * time.Minute, StartTimeout: 3 * time.Minute,
 	}
 }
 
@@ -79,6 +80,7 @@ func (c Controller) check(k *checker) {
 	k.positive("controller.model_timeout", c.ModelTimeout)
 	k.positive("controller.model_retry_time", c.ModelRetryTime)
 	k.positive("controller.silence_timeout", c.SilenceTimeout)
+	k.positive("controller.agent_start_timeout", c.StartTimeout)
 	k.positive("controller.setup_timeout", c.SetupTimeout)
 	k.require(c.AutosaveInterval >= 0, "controller.autosave_interval", formatDuration(c.AutosaveInterval), "must not be negative")
 	k.require(c.AttemptWait >= 0 && c.AttemptWait <= time.Hour, "controller.attempt_wait", formatDuration(c.AttemptWait), "must be between 0 and 1h")

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
+	"github.com/paddock-dev/paddock/internal/workspaces/forge"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
@@ -34,6 +35,7 @@ type PublishJob struct {
 type PushTarget struct {
 	URL, Forge, Username string
 	Password             config.Secret
+	AppID                string // of a GitHub App, whose private key is then in Password
 }
 
 // WatchPublications returns a channel that receives a value when this process makes a publication due.
@@ -101,7 +103,7 @@ func (s *Store) BeginPush(ctx context.Context, job *PublishJob, keep string) err
 // EndPublication records a job's result, unless its claim has passed to another.
 func (s *Store) EndPublication(ctx context.Context, job *PublishJob, pr workspace.PullRequest, failure error) error {
 	return s.changeRun(ctx, job.Run.ID, func(_ context.Context, _ *txn, a *workspace.Aggregate) error {
-		return a.EndPublication(job.Run.Publication.Claim, pr, failure)
+		return a.EndPublication(job.Run.Publication.Claim, pr, failure, forge.RetryAfter(failure))
 	})
 }
 
@@ -116,7 +118,7 @@ func (s *Store) PushTarget(ctx context.Context, job *PublishJob) (target PushTar
 		if err != nil {
 			return err
 		}
-		target = PushTarget{URL: project.Repository, Forge: c.Forge, Username: c.Username}
+		target = PushTarget{URL: project.Repository, Forge: c.Forge, Username: c.Username, AppID: c.AppID}
 		target.Password, err = t.openSecret(ctx, c.Password, credentialPurpose(c))
 		return err
 	})
@@ -136,6 +138,7 @@ func (s *Store) Activity(ctx context.Context, job *PublishJob) (all Activity, _ 
 	for _, r := range slices.Backward(append(workspace.Lineage{job.Run}, job.Earlier...)) {
 		all.Usage.InputTokens += r.Usage.InputTokens
 		all.Usage.OutputTokens += r.Usage.OutputTokens
+		all.Usage.EstimatedTokens += r.Usage.EstimatedTokens
 		log, err := s.readEgress(ctx, r)
 		if err != nil && !errors.Is(err, fault.NotFound) {
 			return all, err

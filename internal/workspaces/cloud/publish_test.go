@@ -1,8 +1,10 @@
 package cloud_test
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
+	"github.com/paddock-dev/paddock/internal/workspaces/forge"
 	ws "github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
@@ -66,6 +69,55 @@ func TestPublicationHasOneClaimAndBoundedAttempts(t *testing.T) {
 		again := request(r, cloud.PublishRun{Run: j.runID, NewBranch: true}).Publication
 		r.equal(values{again.State, again.Number, r.claimPublication()}, values{"published", 7, nil})
 	})
+}
+
+func TestPublicationWaitsOutOutagesAndRateLimits(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		r.withPushCredential()
+		j := r.standalone(aPublishedTask).provision().start()
+		j.endWithChanges(ws.UserEnded)
+		// waited returns how long a failure is retried, to within a step for each attempt.
+		waited := func(failure error, step time.Duration) (total time.Duration) {
+			request(r, cloud.PublishRun{Run: j.runID})
+			for ; j.run().Publication.Pending(); total += step {
+				if job := r.claimPublication(); job != nil {
+					r.ok(r.cloud.EndPublication(r.Context(), job, ws.PullRequest{}, failure))
+				}
+				p := j.run().Publication
+				r.equal(values{cmp.Or(p.Waiting, p.Error).Code, p.Waiting != nil}, values{fault.Of(failure).Name, p.Pending()})
+				r.advanceClock(step)
+			}
+			return total - step
+		}
+		limit := func(seconds string) error {
+			return forge.RateLimited("HTTP 429", map[string][]string{"Retry-After": {seconds}})
+		}
+		r.equal(waited(fault.New(fault.ForgeUnavailable, "HTTP 502"), 30*time.Second), 13*30*time.Second)
+		r.equal(waited(limit("3500"), 30*time.Minute), 5*time.Hour)
+		r.equal(waited(limit("7200"), time.Minute), time.Duration(0))
+		r.equal(waited(fault.New(fault.ForgeRejected, "HTTP 422"), time.Minute), time.Duration(0))
+	})
+}
+
+func TestPublishChoicesAreValidated(t *testing.T) {
+	for name, valid := range map[string]bool{
+		"fix/JIRA-12_é": true, "v1.2+x": true, "HEADER": true,
+		"-f": false, "a b": false, "a'b": false, "a..b": false, "a//b": false, "a/": false, "a/.b": false, "a.lock/b": false, "a@{1}": false, "a\n": false,
+		"refs/tags/v1": false, "HEAD": false, strings.Repeat("a", 40): false, strings.Repeat("x", 201): false,
+	} {
+		if err := (ws.PublishOptions{Branch: name}).Check(&ws.Run{}, nil); (err == nil) != valid {
+			t.Errorf("branch %q: %v", name, err)
+		}
+	}
+	for committer, valid := range map[string]bool{
+		"Bot <bot@localhost>": true, "a[bot] <1+a[bot]@localhost>": true,
+		"bot@localhost": false, "<bot@localhost>": false, "Bot <>": false, "Bot <a@b> c": false, "B\not <a@b>": false, "Bot <a@b><c@d>": false,
+	} {
+		var c ws.Credential
+		if err := c.SetCommitter(committer); (err == nil) != valid || valid && c.Committer.Address() != committer {
+			t.Errorf("committer %q: %v", committer, err)
+		}
+	}
 }
 
 func TestUnfinishedOrDeletedRunIsNotPublished(t *testing.T) {

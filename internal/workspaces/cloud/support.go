@@ -57,6 +57,7 @@ type GetRepository struct{ Workspace workspace.ID }
 type Repository struct {
 	URL, Username string
 	Password      config.Secret
+	AppID         string // of a GitHub App, whose private key is then in Password
 
 	credential string // name of the credential
 }
@@ -90,7 +91,7 @@ func (t *txn) repository(ctx context.Context, tenant workspace.TenantID, url, na
 		return Repository{URL: url}, err
 	}
 	password, err := t.openSecret(ctx, c.Password, credentialPurpose(c))
-	return Repository{URL: url, Username: c.Username, Password: password, credential: c.Name}, err
+	return Repository{URL: url, Username: c.Username, Password: password, AppID: c.AppID, credential: c.Name}, err
 }
 
 // GetSessionModel returns the model of a pending session, with its key.
@@ -130,6 +131,7 @@ func (c GetSessionModel) run(ctx context.Context, t *txn) (none SessionModel, _ 
 type RecordModelUsage struct {
 	Execution                 workspace.ExecutionID
 	InputTokens, OutputTokens int64
+	EstimatedTokens           int64 `json:",omitzero"`
 }
 
 func (RecordModelUsage) class() class { return classWrite }
@@ -137,7 +139,7 @@ func (RecordModelUsage) class() class { return classWrite }
 func (c RecordModelUsage) run(ctx context.Context, t *txn) (workspace.Usage, error) {
 	a, e, err := lockOwned(ctx, t, workspacedb.Executions, c.Execution)
 	if err == nil {
-		err = a.RecordUsage(e, c.InputTokens, c.OutputTokens)
+		err = a.RecordUsage(e, c.InputTokens, c.OutputTokens, c.EstimatedTokens)
 	}
 	if err != nil {
 		return workspace.Usage{}, err

@@ -17,6 +17,7 @@ type OpenForge struct{ Repository, Credential string }
 type ForgeLogin struct {
 	Forge string
 	Token config.Secret
+	AppID string // of a GitHub App, whose private key is then in Token
 }
 
 func (OpenForge) access() access { return accessRead }
@@ -36,11 +37,14 @@ func (c OpenForge) run(ctx context.Context, t *txn) (none ForgeLogin, _ error) {
 		return none, err
 	}
 	token, err := t.openSecret(ctx, k.Password, credentialPurpose(k))
-	return ForgeLogin{Forge: k.Forge, Token: token}, err
+	return ForgeLogin{Forge: k.Forge, Token: token, AppID: k.AppID}, err
 }
 
 // FindBranchRuns finds the tenant's runs behind the pull request of a repository's branch.
-type FindBranchRuns struct{ Repository, Branch string }
+type FindBranchRuns struct {
+	Repository, Branch string
+	Number             int64 // of the pull request, because a name that a user chose may be used again
+}
 
 // BranchRuns has the runs of one branch. Either may be nil.
 type BranchRuns struct {
@@ -51,9 +55,6 @@ type BranchRuns struct {
 func (FindBranchRuns) access() access { return accessRead }
 
 func (c FindBranchRuns) run(ctx context.Context, t *txn) (found BranchRuns, _ error) {
-	if !strings.HasPrefix(c.Branch, "paddock/") {
-		return found, nil
-	}
 	runs, err := t.u.RunsOnBranch(ctx, t.caller.Tenant, c.Branch)
 	if err != nil {
 		return found, err
@@ -66,7 +67,7 @@ func (c FindBranchRuns) run(ctx context.Context, t *txn) (found BranchRuns, _ er
 		case repositoryName(p.Repository) != repositoryName(c.Repository):
 		case r.Publication.Pending() && !r.Deleted:
 			found.Pending = r.Summary()
-		case r.Publication.State == workspace.PublicationPublished:
+		case r.Publication.State == workspace.PublicationPublished && (!r.Publication.Named || r.Publication.Number == c.Number):
 			if !r.Deleted {
 				found.Last = r.Summary()
 			}

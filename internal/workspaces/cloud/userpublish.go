@@ -3,7 +3,10 @@ package cloud
 import (
 	"cmp"
 	"context"
+	"fmt"
 
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
@@ -16,6 +19,8 @@ type PublishRun struct {
 	Run                       workspace.RunID
 	Credential                string
 	AllowCIChanges, NewBranch bool
+	Branch                    string `json:",omitzero"`
+	AllowConfidential         bool   `json:",omitzero"`
 }
 
 func (PublishRun) access() access { return accessWrite }
@@ -27,6 +32,12 @@ func (c PublishRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 	}
 	r := a.Run
 	if p := r.Publication; p != nil && p.State != workspace.PublicationFailed {
+		if c.Branch != "" && c.Branch != p.Branch {
+			return nil, &fault.Error{
+				Code: fault.StateConflict, Message: fmt.Sprintf("the publication of run %s is already %s on branch %s", r.ID, p.State, p.Branch),
+				Remedy: fmt.Sprintf("to open another pull request, use `paddock run --resume %s --pr --pr-branch NAME`", r.ID),
+			}
+		}
 		return r.Summary(), nil
 	}
 	if err := r.CheckPublishable(); err != nil {
@@ -44,8 +55,34 @@ func (c PublishRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.Publish(earlier, credential.Name, c.AllowCIChanges, c.NewBranch)
+	o := workspace.PublishOptions{AllowCIChanges: c.AllowCIChanges, Branch: c.Branch, AllowConfidential: c.AllowConfidential}
+	if err := t.checkPublishOptions(ctx, o, r, earlier); err != nil {
+		return nil, err
+	}
+	a.Publish(earlier, credential.Name, o, c.NewBranch)
 	return r.Summary(), nil
+}
+
+func (t *txn) checkPublishOptions(ctx context.Context, o workspace.PublishOptions, r *workspace.Run, earlier workspace.Lineage) error {
+	if err := o.Check(r, earlier); err != nil || o.Branch == "" {
+		return err
+	}
+	return t.requireFinalized(ctx, "choose a branch") // an earlier release would push to one that exists
+}
+
+// requireFinalized returns an error while version 0.3.0 may still read the database.
+func (t *txn) requireFinalized(ctx context.Context, what string) error {
+	if finalized, err := installdb.Finalized(ctx, t.tx, installdb.Format4); finalized || err != nil {
+		return err
+	}
+	return fault.New(fault.UpgradeNotFinalized, "%s", what)
+}
+
+// chooseCommitter sets the task's committer from the credentials.
+func (c *StartRun) chooseCommitter(ctx context.Context, t *txn) error {
+	all, err := workspacedb.Credentials.Of(ctx, t.u, t.caller.Tenant)
+	c.Committer = workspace.ChooseCommitter(all, c.Credential, c.Repository)
+	return err
 }
 
 func (t *txn) pushCredential(ctx context.Context, tenant workspace.TenantID, name, preferred, repository string) (*workspace.Credential, error) {
@@ -70,7 +107,9 @@ func (t *txn) lineage(ctx context.Context, r *workspace.Run) (earlier workspace.
 // choosePublisher returns the name of the credential that will publish the run, or "" if it is not
 // to be published. That credential also clones, unless the task has another.
 func (c *StartRun) choosePublisher(ctx context.Context, t *txn) (string, error) {
-	if c.Publish == nil || c.Publish.Disabled {
+	if c.Publish != nil && c.Publish.Disabled && c.Publish.Branch != "" {
+		return "", fault.New(fault.InvalidInput, "publish.branch cannot be combined with publish.disabled")
+	} else if c.Publish == nil || c.Publish.Disabled {
 		c.Publish = nil
 		return "", nil
 	}

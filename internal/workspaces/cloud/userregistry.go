@@ -7,6 +7,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
+	"github.com/paddock-dev/paddock/internal/workspaces/forge"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
@@ -141,15 +142,16 @@ type PutCredential struct {
 	Password             config.Secret
 	Forge                string `json:",omitzero"`
 	AllowPush            bool   `json:",omitzero"`
+	AppID, Committer     string `json:",omitzero"`
 }
 
 func (PutCredential) access() access          { return accessAdmin }
 func (c PutCredential) secret() config.Secret { return c.Password }
 
 func (c PutCredential) run(ctx context.Context, t *txn) (*workspace.Credential, error) {
-	k, err := workspace.NewCredential(t.newEntry(c.Name), c.Host, c.Username, c.Password.Reveal())
+	k, err := c.validate(ctx, t)
 	if err == nil {
-		err = k.SetForge(c.Forge, c.AllowPush)
+		err = cmp.Or(k.SetForge(c.Forge, c.AllowPush), k.SetCommitter(c.Committer))
 	}
 	if err != nil {
 		return nil, err
@@ -160,6 +162,15 @@ func (c PutCredential) run(ctx context.Context, t *txn) (*workspace.Credential, 
 	err = put(ctx, t, workspacedb.Credentials, "credential", c.Name, *k)
 	k.Password.Data = nil
 	return k, err
+}
+
+func (c PutCredential) validate(ctx context.Context, t *txn) (*workspace.Credential, error) {
+	if c.AppID == "" {
+		return workspace.NewCredential(t.newEntry(c.Name), c.Host, c.Username, c.Password.Reveal())
+	}
+	k, err := workspace.NewAppCredential(t.newEntry(c.Name), c.Host, c.Username, c.Forge, c.AppID, c.Password.Reveal())
+	// An earlier release would send the private key as a password.
+	return k, cmp.Or(err, forge.App{ID: c.AppID, Key: c.Password.Reveal()}.Check(), t.requireFinalized(ctx, "add a GitHub App"))
 }
 
 // ListCredentials lists the tenant's Git credentials by name.

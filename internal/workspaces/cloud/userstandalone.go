@@ -43,7 +43,11 @@ func (c StartRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Credential = repo.credential
+	if c.Credential = repo.credential; c.Credential != "" {
+		if err := c.chooseCommitter(ctx, t); err != nil {
+			return nil, err
+		}
+	}
 	p, err := t.u.LockImplicitProject(ctx, t.caller.Tenant, c.Repository)
 	if err != nil {
 		return nil, err
@@ -64,10 +68,13 @@ func (c StartRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 	}
 	if publisher != "" {
 		earlier, err := t.lineage(ctx, r)
+		if err == nil {
+			err = t.checkPublishOptions(ctx, *c.Publish, r, earlier)
+		}
 		if err != nil {
 			return nil, err
 		}
-		r.PlanPublication(earlier, publisher, c.Publish.AllowCIChanges)
+		r.PlanPublication(earlier, publisher, *c.Publish)
 	}
 	return r.Summary(), nil
 }

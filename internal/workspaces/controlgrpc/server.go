@@ -37,6 +37,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud/signals"
+	"github.com/paddock-dev/paddock/internal/workspaces/forge"
 	"github.com/paddock-dev/paddock/internal/workspaces/supportpb"
 )
 
@@ -59,6 +60,8 @@ type Options struct {
 	Identity string       // SPIFFE ID of controllers; empty: certs.DefaultIdentity
 	Log      *slog.Logger
 	Metrics  prometheus.Registerer
+
+	AppTokens *forge.FetchTokens // needed once a credential is a GitHub App
 }
 
 type server struct {

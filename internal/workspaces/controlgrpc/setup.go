@@ -32,6 +32,8 @@ func (s *server) GetSessionOptions(ctx context.Context, r *supportpb.GetSessionO
 		CacheBytes: s.Store.SetupCacheBytes, Status: string(run.Setup.Status), AgentNetwork: run.Setup.AgentNetwork,
 	}
 	return &supportpb.GetSessionOptionsResponse{
+		CommitterName: run.Options.Committer.Name, CommitterEmail: run.Options.Committer.Email,
+
 		Start:      &supportpb.Start{Command: start.Command, Optional: start.Optional, OptionalSeconds: run.Options.OptionalStartSeconds()},
 		McpServers: run.Options.MCP,
 		Check:      encodeCheck(run.Options.CheckOptions), Earlier: encodeEarlier(run.Earlier),

@@ -8,6 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
+	"github.com/paddock-dev/paddock/internal/workspaces/forge"
 	"github.com/paddock-dev/paddock/internal/workspaces/supportpb"
 	ws "github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
@@ -29,7 +30,13 @@ func (s *server) GetWorkspaceSpec(ctx context.Context, r *supportpb.GetWorkspace
 
 func (s *server) GetRepository(ctx context.Context, r *supportpb.GetRepositoryRequest) (*supportpb.GetRepositoryResponse, error) {
 	repo, err := do(ctx, s, r, cloud.GetRepository{Workspace: ws.ID(r.WorkspaceId)})
-	return &supportpb.GetRepositoryResponse{Url: repo.URL, Username: repo.Username, Password: repo.Password.Reveal()}, err
+	out := &supportpb.GetRepositoryResponse{Url: repo.URL, Username: repo.Username, Password: repo.Password.Reveal()}
+	if err == nil && repo.AppID != "" { // the private key stays in this role
+		if out.Password, err = s.AppTokens.Get(ctx, forge.App{ID: repo.AppID, Key: out.Password}, repo.URL); out.Password == "" {
+			out.Username = ""
+		}
+	}
+	return out, err
 }
 
 func (s *server) GrantUploadedFile(ctx context.Context, r *supportpb.GrantUploadedFileRequest) (*supportpb.GrantUploadedFileResponse, error) {
@@ -64,7 +71,9 @@ func (s *server) RecordPassed(ctx context.Context, r *supportpb.RecordPassedRequ
 }
 
 func (s *server) RecordModelUsage(ctx context.Context, r *supportpb.RecordModelUsageRequest) (*supportpb.RecordModelUsageResponse, error) {
-	used, err := do(ctx, s, r, cloud.RecordModelUsage{Execution: ws.ExecutionID(r.ExecutionId), InputTokens: r.InputTokens, OutputTokens: r.OutputTokens})
+	used, err := do(ctx, s, r, cloud.RecordModelUsage{
+		Execution: ws.ExecutionID(r.ExecutionId), InputTokens: r.InputTokens, OutputTokens: r.OutputTokens, EstimatedTokens: r.EstimatedTokens,
+	})
 	return &supportpb.RecordModelUsageResponse{TokensUsed: used.Tokens()}, err
 }
 

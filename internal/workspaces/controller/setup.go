@@ -35,6 +35,9 @@ func (n *node) addOptions(ctx context.Context, l *link, session string, in *node
 	if err := n.addMCPServers(ctx, l, options, in); err != nil {
 		return err
 	}
+	if in.CommitterName, in.CommitterEmail = options.GetCommitterName(), options.GetCommitterEmail(); in.CommitterName != "" && l.revision < nodelink.RevisionCommitter {
+		return n.substrate.OutdatedGuest(ctx, n.box.GetSubstrateSandboxId(), "set a committer")
+	}
 	if options.GetEarlier() != nil && l.revision < nodelink.RevisionEarlier {
 		if _, err := n.cloud.SkipEarlier(ctx, &supportpb.SkipEarlierRequest{Epoch: n.epoch, ExecutionId: session}); err != nil {
 			return err
@@ -57,6 +60,7 @@ func (n *node) addOptions(ctx context.Context, l *link, session string, in *node
 	if e := options.GetEarlier(); e != nil {
 		in.Earlier = &nodelink.Earlier{Task: e.GetTask(), Outcome: e.GetOutcome()}
 	}
+	in.AgentStartSeconds = seconds(n.config.StartTimeout)
 	if interval := n.config.AutosaveInterval; interval > 0 && options.GetAutosaves() { // a Node before revision 2 ignores it
 		in.Autosave = &nodelink.Autosave{IntervalSeconds: seconds(interval), KeepOpen: options.GetKeepOpen()}
 	}

@@ -28,6 +28,7 @@ type wireComment struct {
 	DiffHunk    string `json:"diff_hunk"`
 
 	// GitHub
+	NodeID       string `json:"node_id"`
 	Line         int
 	OriginalLine int   `json:"original_line"`
 	InReplyTo    int64 `json:"in_reply_to_id"`
@@ -41,7 +42,7 @@ type wireComment struct {
 }
 
 func (w wireComment) comment() Comment {
-	m := Comment{Author: w.User.Login, Body: w.Body, Time: cmp.Or(w.SubmittedAt, w.CreatedAt)}
+	m := Comment{Author: w.User.Login, Body: w.Body, Time: cmp.Or(w.SubmittedAt, w.CreatedAt), node: short(w.NodeID, 200)}
 	if !w.Dismissed {
 		m.Verdict = verdicts[w.State]
 	}
@@ -122,10 +123,7 @@ type wireThreads struct {
 
 // markResolved marks GitHub's resolved threads, which only its GraphQL API knows. It reports whether it could.
 func (c *Client) markResolved(ctx context.Context, d *Discussion) bool {
-	address := webURL(c.host, "api/graphql")
-	if c.hostedGitHub() {
-		address = webURL(c.apiHost(), "graphql")
-	}
+	address := c.graphQLURL()
 	variables := map[string]any{"owner": c.path[0], "name": c.path[1], "number": d.Number}
 	for page := 0; page < maxCommentPages && c.token != ""; page++ {
 		var out struct {

@@ -27,6 +27,7 @@ type Report struct {
 	Task                      string // the prompt
 	Summary                   string // the agent's last message
 	InputTokens, OutputTokens int64
+	Estimated                 bool     // some of the tokens are estimates
 	Hosts                     []string // that the sandbox contacted
 	Check                     *Check   // nil if the run has no check
 }
@@ -59,8 +60,12 @@ func Describe(r Report) (title, body string) {
 		section("### Check: "+c.outcome(), "$ "+c.Command, 2<<10, false)
 		section("Its output:", c.Output, 8<<10, true)
 	}
-	section("### Run", fmt.Sprintf("Paddock run:     %s\nTokens:          %d in, %d out\nHosts contacted: %s",
-		oneLine(r.RunID), r.InputTokens, r.OutputTokens, cmp.Or(oneLine(strings.Join(r.Hosts, ", ")), "none")), 4<<10, false)
+	estimated := ""
+	if r.Estimated {
+		estimated = " (includes estimates)"
+	}
+	section("### Run", fmt.Sprintf("Paddock run:     %s\nTokens:          %d in, %d out%s\nHosts contacted: %s",
+		oneLine(r.RunID), r.InputTokens, r.OutputTokens, estimated, cmp.Or(oneLine(strings.Join(r.Hosts, ", ")), "none")), 4<<10, false)
 	return titleOf(r), strings.Join(append(parts, endMarker), "\n\n")
 }
 

@@ -27,7 +27,9 @@ type Discussion struct {
 	Title, Body, Author string
 	Pull                *PullRequest // nil for an issue
 	Threads             []*Thread    // by the time of their last comment
-	Gaps                []string     // what could not be read
+	Checks              []FailedCheck
+	Confidential        bool     // the forge shows it only to the project's members
+	Gaps                []string // what could not be read
 
 	kind     Kind
 	comments int
@@ -50,6 +52,7 @@ type Comment struct {
 	Verdict      string // of a review, such as "requested changes"
 	Time         time.Time
 	shortened    bool
+	node         string // its ID in GitHub's GraphQL API
 }
 
 // Read returns the issue or pull request with the number and the type of a link. If the token lacks the
@@ -76,6 +79,8 @@ func (c *Client) read(ctx context.Context, link Link) (*Discussion, error) {
 		wirePull
 		User, Author wireUser
 		PullRequest  *struct{} `json:"pull_request"`
+		Confidential bool
+		Pipeline     wirePipeline `json:"head_pipeline"`
 	}
 	if _, err := c.call(ctx, http.MethodGet, path, nil, &w); err != nil {
 		return nil, err
@@ -90,13 +95,19 @@ func (c *Client) read(ctx context.Context, link Link) (*Discussion, error) {
 	}
 	d := &Discussion{
 		URL: pr.URL, Number: pr.Number, Title: pr.Title, Body: pr.Body, Author: cmp.Or(w.User.Login, w.Author.Username), Pull: pr,
-		kind: c.kind, byKey: map[string]*Thread{},
+		Confidential: w.Confidential, kind: c.kind, byKey: map[string]*Thread{},
 	}
 	if !link.Pull {
 		d.Pull, d.URL = nil, webURL(c.host, c.path...)+map[Kind]string{GitLab: "/-"}[c.kind]+path
 	}
 	if err := c.readComments(ctx, d, path); err != nil {
 		return nil, err
+	}
+	if err := c.dropHidden(ctx, d); err != nil {
+		return nil, err
+	}
+	if link.Pull {
+		c.readChecks(ctx, d, w.Pipeline)
 	}
 	for _, t := range d.Threads {
 		slices.SortStableFunc(t.Comments, func(a, b Comment) int { return a.Time.Compare(b.Time) })

@@ -105,12 +105,12 @@ func TestReadPullRequest(t *testing.T) {
 }
 
 func TestReadPublic(t *testing.T) {
-	for kind, want := range map[forge.Kind]string{forge.GitHub: "which threads are resolved", forge.GitLab: "read_api"} {
+	for kind, want := range map[forge.Kind]string{forge.GitHub: "which threads are resolved; that needs a token.\n\nNote: GitHub reports which comments are hidden only to a token", forge.GitLab: "read_api"} {
 		s := mockforge.New(t, string(kind))
 		url := s.Create(t, "acme/site", mockforge.Options{}).Add(mockforge.Item{Body: "Why", Head: "work", Comments: []mockforge.Comment{{Path: "a", Body: "Nit"}}})
 		for _, token := range []string{"", "a password"} {
 			prompt, omitted := promptOf(t, kind, url, token, s.Client)
-			if wantInOrder(t, prompt, "> Why", want); len(omitted) != 1 {
+			if wantInOrder(t, prompt, "> Why", want); len(omitted) != map[forge.Kind]int{forge.GitHub: 2, forge.GitLab: 1}[kind] {
 				t.Errorf("%s omitted %q", kind, omitted)
 			}
 		}

@@ -49,9 +49,7 @@ func (c *Client) statusError(what string, resp response) error {
 	limited := resp.header.Get("X-RateLimit-Remaining") == "0" || resp.header.Get("Retry-After") != "" || strings.Contains(reason, "rate limit")
 	switch {
 	case resp.status == http.StatusTooManyRequests, forbidden && limited:
-		wait := retryDelay(resp.header, time.Now())
-		e.Code = fault.ForgeRateLimited
-		e.Message += fmt.Sprintf("; retry in %s, at %s", wait, time.Now().Add(wait).UTC().Format(time.RFC3339))
+		return RateLimited(e.Message, resp.header)
 	case resp.status == http.StatusUnauthorized, forbidden && c.token == "":
 		e.Code = fault.ForgeAuthFailed
 	case forbidden:
@@ -66,6 +64,26 @@ func (c *Client) statusError(what string, resp response) error {
 		e.Code = fault.ForgeRejected
 	}
 	return e
+}
+
+// rateLimit is an error that ends after a known time.
+type rateLimit struct {
+	error
+	wait time.Duration
+}
+
+func (r rateLimit) Unwrap() error { return r.error }
+
+// RateLimited returns the error for a response that reports a rate limit.
+func RateLimited(message string, h http.Header) error {
+	wait := retryDelay(h, time.Now())
+	return rateLimit{fault.New(fault.ForgeRateLimited, "%s; retry in %s, at %s", message, wait, time.Now().Add(wait).UTC().Format(time.RFC3339)), wait}
+}
+
+// RetryAfter returns how long the forge asked to wait before the request that failed with err is repeated, or 0.
+func RetryAfter(err error) time.Duration {
+	limit, _ := errors.AsType[rateLimit](err)
+	return limit.wait
 }
 
 // retryDelay reads a rate limit's headers. A reset time counts from the forge's own clock.

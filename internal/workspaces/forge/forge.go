@@ -44,6 +44,7 @@ type Client struct {
 	path  []string // of the repository's web page
 	root  int      // how many elements of path lead to the forge itself
 	moved bool     // the API has redirected a request
+	id    int64    // of a GitLab project that was renamed
 }
 
 // New returns a client for the repository at an https URL. The token may be empty. hc decides which
@@ -93,6 +94,8 @@ func webURL(host string, path ...string) string {
 func (c *Client) apiURL() string {
 	root, name := c.path[:c.root], c.path[c.root:]
 	switch {
+	case c.id != 0:
+		return webURL(c.host, slices.Concat(root, []string{"api/v4/projects", strconv.FormatInt(c.id, 10)})...)
 	case c.kind == GitLab:
 		return webURL(c.host, slices.Concat(root, []string{"api/v4/projects/"})...) + url.PathEscape(strings.Join(name, "/"))
 	case c.kind == Gitea:

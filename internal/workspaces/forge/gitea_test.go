@@ -33,12 +33,21 @@ func testDiscussions(t *testing.T, g *service.Gitea) {
 		want = append(want, fmt.Sprintf(`"a.txt", line %d`, i), fmt.Sprint("> nit ", i))
 	}
 	g.Call(t, http.MethodPost, api+"/pulls/2/reviews", object{"event": "PENDING", "body": "unsent"}, nil)
+	var branch struct{ Commit struct{ ID string } }
+	g.Call(t, http.MethodGet, api+"/branches/work", nil, &branch)
+	for _, job := range []string{"spelling failure", "unit error", "fixed failure", "fixed success", "a success", "b pending", "lint failure"} {
+		name, state, _ := strings.Cut(job, " ")
+		g.Call(t, http.MethodPost, api+"/statuses/"+branch.Commit.ID, object{"context": name, "state": state, "description": "line 1"}, nil)
+	}
 	for _, token := range []string{"", g.ReadToken, g.PersonToken} {
 		prompt, omitted := promptOf(t, forge.Gitea, url+"/issues/1#issuecomment-1", token, g.Client)
 		wantInOrder(t, prompt, `Resolve issue 1: "Typo"`, "> On the first page", "\"person\" wrote:\n> remark 1", "> remark 5")
 		review, _ := promptOf(t, forge.Gitea, url+"/issues/2", token, g.Client)
 		wantInOrder(t, review, want...)
 		wantInOrder(t, review, "refs/pull/2/head", "> review 1", "> review 5")
+		if wantInOrder(t, review, "> spelling (failure)\n> line 1"); strings.Count(review, "Failed CI check") != 3 {
+			t.Error(review)
+		}
 		if strings.Count(prompt, "> remark") != 5 || strings.Count(review, "> review") != 5 || strings.Contains(review, "unsent") || omitted != nil {
 			t.Errorf("omitted %q:\n%s\n%s", omitted, prompt, review)
 		}

@@ -11,10 +11,13 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 )
 
 // maxSearchPages bounds the search for a branch's pull request.
 const maxSearchPages = 400
+
+var missingHead = lazyregexp.New(`(?i)source.branch.*does not exist|head invalid|head sha can.t be blank`)
 
 // State is the state of a pull request.
 type State string
@@ -55,6 +58,8 @@ type Proposal struct {
 	Head        string // a branch of the repository itself
 	Base        string // default: the repository's default branch
 	Title, Body string // from Describe
+	Template    string // the repository's, which a new description begins with
+	Pushed      bool   // Head is known to exist, even if the API does not show it yet
 
 	Number int64     // the branch's pull request, if it is known
 	Since  time.Time // see Find
@@ -107,13 +112,14 @@ func (c *Client) search(ctx context.Context, owner, head string, since time.Time
 
 // Create opens a draft pull request. If the forge rejects it because the branch has one, it returns that.
 func (c *Client) Create(ctx context.Context, p Proposal) (*PullRequest, error) {
-	if p.Base == "" {
+	if p.Base == "" || c.kind == GitLab { // a template in its settings precedes the file
 		repo, err := c.repository(ctx)
 		if err != nil {
 			return nil, err
 		}
-		p.Base = repo.DefaultBranch
+		p.Base, p.Template = cmp.Or(p.Base, repo.DefaultBranch), cmp.Or(strings.TrimSpace(repo.Template), p.Template)
 	}
+	p.Body = c.withTemplate(p.Template, p.Body)
 	in := map[string]any{"title": p.Title, "head": p.Head, "base": p.Base, "body": p.Body}
 	switch c.kind {
 	case GitHub:
@@ -130,11 +136,23 @@ func (c *Client) Create(ctx context.Context, p Proposal) (*PullRequest, error) {
 	}
 	// GitHub has no distinct status for a duplicate, and a request that failed may still have taken effect.
 	if errors.Is(err, fault.ForgeRejected) || errors.Is(err, fault.ForgeUnavailable) {
-		if existing, _ := c.Find(ctx, p.Head, p.Since); existing != nil {
+		if existing, _ := c.Find(ctx, p.Head, p.Since); existing != nil && existing.State == Open {
 			return existing, nil
 		}
 	}
+	if e, ok := errors.AsType[*fault.Error](err); ok && p.Pushed && c.missesBranch(e) {
+		err = fault.New(fault.ForgeUnavailable, "the forge's API does not show branch %s yet: %s", p.Head, e.Message)
+	}
 	return pr, err
+}
+
+// missesBranch reports whether a forge refused a pull request because it does not know its branch. Each
+// updates the branches of its API some time after a push.
+func (c *Client) missesBranch(e *fault.Error) bool {
+	if c.kind == Gitea {
+		return e.Code == fault.ForgeNotFound
+	}
+	return e.Code == fault.ForgeRejected && missingHead.MatchString(e.Message)
 }
 
 // Update replaces Paddock's section of an open pull request's description with body, which is from
@@ -184,6 +202,7 @@ type wireRepository struct {
 	ID            int64
 	DefaultBranch string `json:"default_branch"`
 	Owner         wireUser
+	Template      string `json:"merge_requests_template"`
 }
 
 type wireUser struct{ Login, Username string }

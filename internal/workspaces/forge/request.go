@@ -38,6 +38,15 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) (ht
 		c.root = 1
 		resp, err = c.send(ctx, method, c.apiURL()+path, in)
 	}
+	if err == nil && c.kind == GitLab && c.id == 0 && method != http.MethodGet && resp.status == http.StatusMethodNotAllowed {
+		// GitLab redirects only GET requests from a project's former path.
+		repo, err := c.repository(ctx)
+		if err != nil {
+			return nil, err
+		} else if c.id = repo.ID; c.id != 0 {
+			return c.call(ctx, method, path, in, out)
+		}
+	}
 	resource, _, _ := strings.Cut(c.apiURL()+path, "?")
 	return resp.header, c.decode(method+" "+resource, resp, err, out)
 }
@@ -140,6 +149,11 @@ func (b *bounded[T]) UnmarshalJSON(text []byte) error {
 // list calls visit for each item of a collection until it returns false. more reports that there are
 // items after maxPages pages. It counts the pages itself and never requests a link from a response.
 func list[T any](ctx context.Context, c *Client, path string, query url.Values, maxPages int, visit func(T) bool) (more bool, _ error) {
+	return listIn(ctx, c, path, false, query, maxPages, visit)
+}
+
+// listIn is list for a collection that may be wrapped in an object, as the checks of a commit are.
+func listIn[T any](ctx context.Context, c *Client, path string, wrapped bool, query url.Values, maxPages int, visit func(T) bool) (more bool, _ error) {
 	size := "per_page"
 	if c.kind == Gitea {
 		size = "limit"
@@ -150,7 +164,14 @@ func list[T any](ctx context.Context, c *Client, path string, query url.Values, 
 	seen := 0
 	for page := 1; page <= maxPages; page++ {
 		var items bounded[json.RawMessage]
-		header, err := c.call(ctx, http.MethodGet, fmt.Sprintf("%s?%s=%d&page=%d", path, size, pageSize, page), nil, &items)
+		out := any(&items)
+		if wrapped {
+			out = &struct {
+				Runs     any `json:"check_runs"`
+				Statuses any
+			}{&items, &items}
+		}
+		header, err := c.call(ctx, http.MethodGet, fmt.Sprintf("%s?%s=%d&page=%d", path, size, pageSize, page), nil, out)
 		if err != nil {
 			return false, err
 		}
@@ -166,6 +187,9 @@ func list[T any](ctx context.Context, c *Client, path string, query url.Values, 
 		seen += len(items)
 		total, _ := strconv.Atoi(header.Get("X-Total-Count")) // some of Gitea's collections have only this
 		linked := header.Get("X-Next-Page") != "" || strings.Contains(strings.Join(header.Values("Link"), ","), `rel="next"`)
+		if wrapped && c.kind == Gitea { // the headers of a combined status may count only its own page
+			linked = len(items) > 0
+		}
 		if !linked && (len(items) == 0 || seen >= total) {
 			return false, nil
 		}

@@ -37,6 +37,9 @@ type Entry struct {
 // IsSubmodule reports whether e points at a commit of another repository.
 func (e Entry) IsSubmodule() bool { return e.Mode&modeMask == modeSubmodule }
 
+// IsRegular reports whether e is a file, and not a link or a submodule.
+func (e Entry) IsRegular() bool { return e.Mode&modeMask == 0o100000 }
+
 func (e Entry) isTree() bool { return e.Mode&modeMask == modeTree }
 
 // IsID reports whether id is an object id in lowercase hex.
@@ -224,6 +227,29 @@ func (s *Store) Lookup(commit, path string) (file Entry, _ error) {
 			return Entry{}, err
 		}
 		file, tree = entries[name].split()
+	}
+	return file, nil
+}
+
+// LookupFold is Lookup without regard to case. Of the names that match in one directory, it takes the first.
+func (s *Store) LookupFold(commit, path string) (file Entry, _ error) {
+	links, err := s.commit(commit)
+	if err != nil {
+		return file, err
+	}
+	tree := links[0]
+	for name := range strings.SplitSeq(path, "/") {
+		entries, err := s.tree(tree)
+		if err != nil {
+			return Entry{}, err
+		}
+		first := ""
+		for candidate := range entries {
+			if strings.EqualFold(candidate, name) && (first == "" || candidate < first) {
+				first = candidate
+			}
+		}
+		file, tree = entries[first].split()
 	}
 	return file, nil
 }

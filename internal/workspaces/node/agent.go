@@ -52,6 +52,7 @@ func (n *Node) newAgentSession(e *execution) *agentSession {
 	a.session = session.New(session.Config{
 		SessionID: e.id, AgentRef: a.input.PluginID, Dir: n.dirs.checkout(), Start: a.startProcess, Record: a.record,
 		SilenceTimeout: time.Duration(a.input.SilenceSeconds) * time.Second, TurnEnded: a.turnEnded,
+		Limits: session.Limits{Start: time.Duration(a.input.AgentStartSeconds) * time.Second},
 	})
 	a.session.Submit(a.input.Turn)
 	return a

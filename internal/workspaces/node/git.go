@@ -46,7 +46,7 @@ func (n *Node) git(dir string) git {
 	return git{user: n.user, dir: dir, opts: gitOptions, env: []string{
 		"PATH=" + getenv(n.user.environ, "PATH"), "HOME=/nonexistent", "LC_ALL=C",
 		"GIT_CONFIG_NOSYSTEM=1", "GIT_TERMINAL_PROMPT=0", "GIT_NO_REPLACE_OBJECTS=1", "GIT_ALLOW_PROTOCOL=http:file",
-	}}.withIdentity("", "")
+	}}.withIdentity(&nodelink.Session{})
 }
 
 // with returns g with more environment variables.
@@ -82,11 +82,14 @@ func (g git) bound(ctx context.Context) gitsource.Git {
 	}
 }
 
-func (g git) withIdentity(name, email string) git { return g.with(identityEnv(name, email)...) }
+func (g git) withIdentity(s *nodelink.Session) git { return g.with(identityEnv(s)...) }
 
-func identityEnv(name, email string) []string {
-	name, email = cmp.Or(name, "Paddock"), cmp.Or(email, "paddock@localhost")
-	return []string{"GIT_AUTHOR_NAME=" + name, "GIT_AUTHOR_EMAIL=" + email, "GIT_COMMITTER_NAME=" + name, "GIT_COMMITTER_EMAIL=" + email}
+func identityEnv(s *nodelink.Session) []string {
+	name, email := cmp.Or(s.GitName, "Paddock"), cmp.Or(s.GitEmail, "paddock@localhost")
+	return []string{
+		"GIT_AUTHOR_NAME=" + name, "GIT_AUTHOR_EMAIL=" + email,
+		"GIT_COMMITTER_NAME=" + cmp.Or(s.CommitterName, name), "GIT_COMMITTER_EMAIL=" + cmp.Or(s.CommitterEmail, email),
+	}
 }
 
 // gitError is a git command that exited with a failure.

@@ -84,7 +84,7 @@ func (a *agentSession) userVariables() []string {
 	}
 	users, _ := passwd.Files{Passwd: open("/etc/passwd"), Group: open("/etc/group")}.Names()
 	name := cmp.Or(users[n.user.uid], "agent")
-	return append(append(n.trustVariables(), identityEnv(a.input.GitName, a.input.GitEmail)...),
+	return append(append(n.trustVariables(), identityEnv(&a.input)...),
 		"HOME="+n.dirs.home(), "PATH="+path+cmp.Or(getenv(n.user.environ, "PATH"), defaultPath), "USER="+name, "LOGNAME="+name, "GIT_TERMINAL_PROMPT=0")
 }
 

@@ -60,7 +60,7 @@ func (d *delivery) scratchGit(store objectStore) git {
 	if d.live { // git shares the sandbox's memory with the agent
 		g = g.withConfig("core.bigFileThreshold=8m").withConfig("pack.windowMemory=16m").withConfig("pack.deltaCacheSize=16m").withConfig("core.deltaBaseCacheLimit=16m")
 	}
-	return g.at(d.node.dirs.checkout()).withIdentity(identity.GitName, identity.GitEmail).with(
+	return g.at(d.node.dirs.checkout()).withIdentity(identity).with(
 		"GIT_DIR="+d.scratchRepository(store.Format), "GIT_ALTERNATE_OBJECT_DIRECTORIES="+strings.Join(alternates, ":"),
 		"GIT_SHALLOW_FILE="+cmp.Or(store.Shallow, filepath.Join(store.GitDirs[0], "shallow")),
 	)

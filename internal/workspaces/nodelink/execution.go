@@ -40,6 +40,11 @@ type Session struct {
 
 	MCPServers []MCPServer `json:"mcpServers,omitempty"`
 
+	AgentStartSeconds int64 `json:"agentStartSeconds,omitempty"` // for each request that opens the session; 0: the Node's default
+
+	CommitterName  string `json:"committerName,omitempty"` // default: GitName
+	CommitterEmail string `json:"committerEmail,omitempty"`
+
 	Start *StartCommands `json:"start,omitempty"` // nil: only the repository's script, with the timeout of Setup
 
 	Setup          *Setup    `json:"setup,omitempty"`          // nil: none

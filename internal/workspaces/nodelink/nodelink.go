@@ -19,8 +19,11 @@ const Version = 1
 // Revision counts the compatible additions to [Version]. Revision 1 has setup and the silence limit.
 // Revision 2 has autosaves, and trusts the egress proxy even if the rules arrive after its start.
 // Revision 3 has MCP servers, checks and the earlier conversation.
-// Revision 4 has start commands, and caches a setup with what it read.
+// Revision 4 has start commands, the committer and the limit on an agent's start, and caches a setup with what it read.
 const Revision = 4
+
+// RevisionCommitter is the first [Revision] that honors Session.CommitterName.
+const RevisionCommitter = 4
 
 // The upgrade request on the guest's port.
 const (

@@ -47,10 +47,16 @@ func (p *Publisher) publish(ctx context.Context, job *cloud.PublishJob) (none wo
 	defer transport.CloseIdleConnections()
 	a := &attempt{PublishJob: job, store: p.Store, bundle: &bundle{}}
 	defer a.bundle.close()
-	if a.api, err = forge.New(forge.Kind(target.Forge), target.URL, target.Password.Reveal(), &http.Client{Transport: transport}); err != nil {
+	token, hc := target.Password.Reveal(), &http.Client{Transport: transport}
+	if target.AppID != "" {
+		if token, err = (forge.App{ID: target.AppID, Key: token}).Token(ctx, target.URL, forge.ToPublish, hc); err != nil {
+			return none, err
+		}
+	}
+	if a.api, err = forge.New(forge.Kind(target.Forge), target.URL, token, hc); err != nil {
 		return none, err
 	}
-	origin := &remote{http: transport, username: target.Username, password: target.Password.Reveal()}
+	origin := &remote{http: transport, username: target.Username, password: token}
 	if origin.url, err = url.Parse(target.URL); err != nil {
 		return none, err
 	}
@@ -67,7 +73,9 @@ func (p *Publisher) publish(ctx context.Context, job *cloud.PublishJob) (none wo
 		return none, err
 	}
 	if a.pr == nil {
-		a.pr, err = a.api.Create(ctx, a.proposal)
+		if a.proposal.Pushed, err = true, a.readTemplate(ctx); err == nil {
+			a.pr, err = a.api.Create(ctx, a.proposal)
+		}
 	} else {
 		a.pr, err = a.api.Get(ctx, a.pr.Number) // a person may have edited it meanwhile
 	}
@@ -89,7 +97,7 @@ func (a *attempt) describe(ctx context.Context) error {
 	r := a.Run
 	report := forge.Report{
 		RunID: string(r.ID), Task: strings.Join(activity.Prompts, "\n\nFollow-up: "), Summary: activity.Summary,
-		InputTokens: activity.Usage.InputTokens, OutputTokens: activity.Usage.OutputTokens, Hosts: activity.Hosts,
+		InputTokens: activity.Usage.InputTokens, OutputTokens: activity.Usage.OutputTokens, Estimated: activity.Usage.EstimatedTokens > 0, Hosts: activity.Hosts,
 	}
 	if command, c := r.Options.CheckOptions.Command, r.CheckResult; command != "" {
 		report.Check = &forge.Check{Command: command, State: string(c.State), ExitCode: c.ExitCode, Milliseconds: c.Milliseconds, Output: c.Output}
@@ -120,7 +128,10 @@ func (a *attempt) prepare(ctx context.Context, origin *remote) error {
 		err = a.bundle.load(ctx, a.store.Files.Store, a.Run.Delivery.Revision, a.fetcher)
 	}
 	reads.Wait()
-	switch err = cmp.Or(errPusher, errPull, errBase, err); {
+	if err = cmp.Or(errPusher, errPull, errBase, err); err != nil {
+		return err
+	}
+	switch err = a.checkName(); {
 	case err != nil:
 		return err
 	case a.pr != nil:
@@ -130,6 +141,26 @@ func (a *attempt) prepare(ctx context.Context, origin *remote) error {
 			Code: fault.BranchNotFound, Message: fmt.Sprintf("the run started from %q, which is not a branch that a pull request could target", a.Run.Ref),
 			Remedy: "continue from a branch with `paddock run --resume RUN --ref BRANCH --pr`",
 		}
+	}
+	return nil
+}
+
+// checkName returns an error unless the branch is free or the runs' own. A name that a user chose may
+// have been used before, so it also forgets a former pull request of that name.
+func (a *attempt) checkName() error {
+	name, runs := a.proposal.Head, append(workspace.Lineage{a.Run}, a.Earlier.On(a.proposal.Head)...)
+	if a.pusher.obstacle != "" {
+		return fault.New(fault.BranchTaken, "Git cannot store branch %s beside the repository's branch %.200q", name, a.pusher.obstacle)
+	} else if !a.Run.Publication.Named {
+		return nil
+	}
+	pushed := slices.ContainsFunc(runs, func(r *workspace.Run) bool { return r.Publication.Pushed })
+	if !pushed && (a.pusher.head != "" || a.pr != nil && a.pr.State == forge.Open) {
+		return fault.New(fault.BranchTaken, "the repository already has a branch %s", name)
+	}
+	if a.pr != nil && a.pr.State != forge.Open && a.proposal.Number == 0 &&
+		!slices.ContainsFunc(runs, func(r *workspace.Run) bool { return strings.Contains(a.pr.Body, string(r.ID)) }) {
+		a.pr = nil
 	}
 	return nil
 }

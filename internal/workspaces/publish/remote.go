@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/workspaces/forge"
 )
 
 const (
@@ -64,8 +65,8 @@ func (r *remote) send(req *http.Request, what string) (*http.Response, error) {
 		message = strings.TrimSuffix(message+": "+r.quote(string(text)), ": ")
 	}
 	switch status := resp.StatusCode; {
-	case status == http.StatusTooManyRequests:
-		return nil, &fault.Error{Code: fault.ForgeRateLimited, Message: message, Remedy: "wait a few minutes, then repeat `paddock run publish RUN`"}
+	case status == http.StatusTooManyRequests, status == http.StatusForbidden && resp.Header.Get("Retry-After") != "":
+		return nil, forge.RateLimited(message, resp.Header)
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		return nil, fault.New(fault.PushDenied, "%s", message)
 	case status == http.StatusNotFound:

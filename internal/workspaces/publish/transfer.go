@@ -122,6 +122,7 @@ type pusher struct {
 	remote
 	ref          string
 	head         string // of the branch; empty if it does not exist
+	obstacle     string // a branch beside which Git cannot store this one, as "a" is for "a/b"
 	capabilities []string
 }
 
@@ -135,6 +136,8 @@ func (r *remote) openPusher(ctx context.Context, branch string) (*pusher, error)
 		}
 		if id, ref, _ := strings.Cut(line, " "); ref == p.ref && gitpack.IsID(id) {
 			p.head = id
+		} else if strings.HasPrefix(p.ref, ref+"/") || strings.HasPrefix(ref, p.ref+"/") {
+			p.obstacle = strings.TrimPrefix(ref, headsPrefix)
 		}
 	})
 	return p, err

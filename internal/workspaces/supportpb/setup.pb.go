@@ -99,10 +99,13 @@ type GetSessionOptionsResponse struct {
 	// The session waits for messages after its turns.
 	KeepOpen bool `protobuf:"varint,5,opt,name=keep_open,json=keepOpen,proto3" json:"keep_open,omitempty"`
 	// The agent's MCP servers, as a JSON array.
-	McpServers    string `protobuf:"bytes,12,opt,name=mcp_servers,json=mcpServers,proto3" json:"mcp_servers,omitempty"`
-	Start         *Start `protobuf:"bytes,20,opt,name=start,proto3" json:"start,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	McpServers string `protobuf:"bytes,12,opt,name=mcp_servers,json=mcpServers,proto3" json:"mcp_servers,omitempty"`
+	// The committer of the session's commits. Empty means their author.
+	CommitterName  string `protobuf:"bytes,21,opt,name=committer_name,json=committerName,proto3" json:"committer_name,omitempty"`
+	CommitterEmail string `protobuf:"bytes,22,opt,name=committer_email,json=committerEmail,proto3" json:"committer_email,omitempty"`
+	Start          *Start `protobuf:"bytes,20,opt,name=start,proto3" json:"start,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GetSessionOptionsResponse) Reset() {
@@ -187,6 +190,20 @@ func (x *GetSessionOptionsResponse) GetKeepOpen() bool {
 func (x *GetSessionOptionsResponse) GetMcpServers() string {
 	if x != nil {
 		return x.McpServers
+	}
+	return ""
+}
+
+func (x *GetSessionOptionsResponse) GetCommitterName() string {
+	if x != nil {
+		return x.CommitterName
+	}
+	return ""
+}
+
+func (x *GetSessionOptionsResponse) GetCommitterEmail() string {
+	if x != nil {
+		return x.CommitterEmail
 	}
 	return ""
 }
@@ -893,7 +910,7 @@ const file_paddock_cloud_v1_setup_proto_rawDesc = "" +
 	"\x18GetSessionOptionsRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\x12%\n" +
-	"\x0esupports_start\x18\x03 \x01(\bR\rsupportsStart\"\x8e\x03\n" +
+	"\x0esupports_start\x18\x03 \x01(\bR\rsupportsStart\"\xde\x03\n" +
 	"\x19GetSessionOptionsResponse\x12\x1b\n" +
 	"\ttenant_id\x18\x01 \x01(\tR\btenantId\x12-\n" +
 	"\x05check\x18\n" +
@@ -904,7 +921,9 @@ const file_paddock_cloud_v1_setup_proto_rawDesc = "" +
 	"\tautosaves\x18\x04 \x01(\bR\tautosaves\x12\x1b\n" +
 	"\tkeep_open\x18\x05 \x01(\bR\bkeepOpen\x12\x1f\n" +
 	"\vmcp_servers\x18\f \x01(\tR\n" +
-	"mcpServers\x12-\n" +
+	"mcpServers\x12%\n" +
+	"\x0ecommitter_name\x18\x15 \x01(\tR\rcommitterName\x12'\n" +
+	"\x0fcommitter_email\x18\x16 \x01(\tR\x0ecommitterEmail\x12-\n" +
 	"\x05start\x18\x14 \x01(\v2\x17.paddock.cloud.v1.StartR\x05start\"h\n" +
 	"\x05Start\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\tR\acommand\x12\x1a\n" +

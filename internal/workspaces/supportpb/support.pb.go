@@ -849,13 +849,15 @@ func (*RecordPassedResponse) Descriptor() ([]byte, []int) {
 type RecordModelUsageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Repeating an id counts the request once.
-	SubmissionId  string `protobuf:"bytes,1,opt,name=submission_id,json=submissionId,proto3" json:"submission_id,omitempty"`
-	Epoch         int64  `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	ExecutionId   string `protobuf:"bytes,3,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
-	InputTokens   int64  `protobuf:"varint,4,opt,name=input_tokens,json=inputTokens,proto3" json:"input_tokens,omitempty"`
-	OutputTokens  int64  `protobuf:"varint,5,opt,name=output_tokens,json=outputTokens,proto3" json:"output_tokens,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SubmissionId string `protobuf:"bytes,1,opt,name=submission_id,json=submissionId,proto3" json:"submission_id,omitempty"`
+	Epoch        int64  `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	ExecutionId  string `protobuf:"bytes,3,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	InputTokens  int64  `protobuf:"varint,4,opt,name=input_tokens,json=inputTokens,proto3" json:"input_tokens,omitempty"`
+	OutputTokens int64  `protobuf:"varint,5,opt,name=output_tokens,json=outputTokens,proto3" json:"output_tokens,omitempty"`
+	// How many of those tokens are estimates, because the model did not report them.
+	EstimatedTokens int64 `protobuf:"varint,6,opt,name=estimated_tokens,json=estimatedTokens,proto3" json:"estimated_tokens,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RecordModelUsageRequest) Reset() {
@@ -919,6 +921,13 @@ func (x *RecordModelUsageRequest) GetInputTokens() int64 {
 func (x *RecordModelUsageRequest) GetOutputTokens() int64 {
 	if x != nil {
 		return x.OutputTokens
+	}
+	return 0
+}
+
+func (x *RecordModelUsageRequest) GetEstimatedTokens() int64 {
+	if x != nil {
+		return x.EstimatedTokens
 	}
 	return 0
 }
@@ -2158,13 +2167,14 @@ const file_paddock_cloud_v1_support_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x03R\x05epoch\x12!\n" +
 	"\fexecution_id\x18\x03 \x01(\tR\vexecutionId\x12\x1a\n" +
 	"\belements\x18\x04 \x03(\tR\belements\"\x16\n" +
-	"\x14RecordPassedResponse\"\xbf\x01\n" +
+	"\x14RecordPassedResponse\"\xea\x01\n" +
 	"\x17RecordModelUsageRequest\x12#\n" +
 	"\rsubmission_id\x18\x01 \x01(\tR\fsubmissionId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x03R\x05epoch\x12!\n" +
 	"\fexecution_id\x18\x03 \x01(\tR\vexecutionId\x12!\n" +
 	"\finput_tokens\x18\x04 \x01(\x03R\vinputTokens\x12#\n" +
-	"\routput_tokens\x18\x05 \x01(\x03R\foutputTokens\";\n" +
+	"\routput_tokens\x18\x05 \x01(\x03R\foutputTokens\x12)\n" +
+	"\x10estimated_tokens\x18\x06 \x01(\x03R\x0festimatedTokens\";\n" +
 	"\x18RecordModelUsageResponse\x12\x1f\n" +
 	"\vtokens_used\x18\x01 \x01(\x03R\n" +
 	"tokensUsed\"\xdb\x01\n" +

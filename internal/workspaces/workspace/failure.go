@@ -140,7 +140,7 @@ func (r *Run) cause() *Failure {
 	case failed && r.End == ReasonTimedOut:
 		message := fmt.Sprintf("the run exceeded its timeout of %d s", r.Options.TimeoutSeconds)
 		if r.Error.isModelFailure() {
-			message += "; its last model request failed: " + r.Error.Message
+			return &Failure{fault.RunTimedOut.Name, message + "; its last model request failed: " + r.Error.Message, r.Error.Remedy}
 		}
 		return of(fault.RunTimedOut, message)
 	case failed:

@@ -12,9 +12,15 @@ import (
 )
 
 const (
-	// maxPublishAttempts bounds the attempts of one request, including those that a crash ended.
+	// maxPublishAttempts bounds the attempts in a row that a crash ended.
 	maxPublishAttempts = 4
 	minPublishBackoff  = 2 * time.Second
+	maxPublishBackoff  = 30 * time.Second
+	// maxPublishRetries waits out five minutes of an outage, or of a forge's lag behind a push.
+	maxPublishRetries = 13
+	// maxRateLimitWait covers GitHub's hourly limit. Such a wait counts as rateLimitRetries retries.
+	maxRateLimitWait = 65 * time.Minute
+	rateLimitRetries = 3
 )
 
 // PublicationState is the state of a run's publication.
@@ -47,23 +53,21 @@ var Publications = fsm.Must(fsm.Spec[PublicationState, PublicationEvent, fsm.Non
 	},
 })
 
-// PublishOptions are a user's choices for a publication.
-type PublishOptions struct {
-	AllowCIChanges bool `json:",omitzero"`
-	Disabled       bool `json:",omitzero"` // a resumed run does not inherit publishing
-}
-
 // Publication is the progress of publishing a run's Revision.
 type Publication struct {
 	State          PublicationState
 	Branch         string // shared with the runs that this one resumes, once one of them has it
+	Named          bool   `json:",omitzero"` // a user chose Branch, so it may be someone else's
 	Credential     string
 	AllowCIChanges bool
 	// Due is when the next attempt may start, which for an attempt in progress is when its claim
 	// expires. It is zero until the run has settled.
 	Due      time.Time
 	Claim    int // counts all attempts; only the latest may record a result
-	Attempts int // of the latest request
+	Attempts int // since the latest request or retry
+	Retries  int `json:",omitzero"` // of the latest request
+	// Waiting is why the latest attempt failed, if another follows.
+	Waiting *Failure `json:",omitzero"`
 	// Keep is the newest commit on the branch that someone else pushed. Every later push must contain it.
 	Keep string
 	// Pushed is set before an attempt moves the branch. Without it, a branch that is at the Revision's
@@ -151,12 +155,26 @@ func (l Lineage) On(branch string) Lineage {
 func (r *Run) ownBranch() string { return "paddock/" + string(r.ID[max(0, len(r.ID)-8):]) }
 
 // PlanPublication makes the run publish its Revision if it completes.
-func (r *Run) PlanPublication(earlier Lineage, credential string, allowCIChanges bool) {
-	r.Publication = &Publication{State: Publications.Initial(), Branch: r.ownBranch(), Credential: credential, AllowCIChanges: allowCIChanges}
+func (r *Run) PlanPublication(earlier Lineage, credential string, o PublishOptions) {
+	p := &Publication{State: Publications.Initial(), Branch: r.ownBranch(), Credential: credential, AllowCIChanges: o.AllowCIChanges}
 	if last := earlier.Last(); last != nil {
-		r.Publication.Branch = last.Branch
+		p.Branch, p.Named = last.Branch, last.Named
+	}
+	if r.Publication = p; o.Branch != "" {
+		p.moveTo(o.Branch, true)
 	}
 }
+
+// moveTo makes p use a branch, unless it already does.
+func (p *Publication) moveTo(branch string, named bool) {
+	if branch != p.Branch {
+		p.Branch, p.Named, p.Keep, p.Pushed = branch, named, "", false
+	}
+}
+
+// flatBranch returns the name that replaces one of Paddock's own in a repository with the branch "paddock",
+// beside which Git cannot store "paddock/ID".
+func flatBranch(name string) string { return strings.Replace(name, "/", "-", 1) }
 
 // CheckPublishable returns an error unless the run has ended with a change.
 func (r *Run) CheckPublishable() error {
@@ -174,27 +192,29 @@ func (r *Run) CheckPublishable() error {
 // Publish starts the publication of a run that passed CheckPublishable, or repeats one that failed.
 // newBranch leaves the branch that the run would otherwise use. Publish does not change a
 // publication that is pending or has succeeded, so repeating a request has no further effect.
-func (a *Aggregate) Publish(earlier Lineage, credential string, allowCIChanges, newBranch bool) {
+func (a *Aggregate) Publish(earlier Lineage, credential string, o PublishOptions, newBranch bool) {
 	r := a.Run
 	switch p := r.Publication; {
 	case p == nil:
-		r.PlanPublication(earlier, credential, allowCIChanges)
+		r.PlanPublication(earlier, credential, o)
 	case p.State != PublicationFailed:
 		return
 	default:
 		transition(a.Change, Publications, r.ID, &p.State, OnPublicationRepeated)
-		p.Credential, p.AllowCIChanges = credential, p.AllowCIChanges || allowCIChanges
+		p.Credential, p.AllowCIChanges = credential, p.AllowCIChanges || o.AllowCIChanges
 	}
 	p := r.Publication
 	// After any other failure, the run's own branch may have a pull request that was not recorded.
 	unusable := p.Error != nil && (p.Error.Code == fault.BranchDiverged.Name || p.Error.Code == fault.PullRequestClosed.Name)
-	switch own := strings.HasPrefix(p.Branch, r.ownBranch()); {
+	switch own := strings.HasPrefix(flatBranch(p.Branch), flatBranch(r.ownBranch())); {
+	case o.Branch != "":
+		p.moveTo(o.Branch, true)
 	case newBranch && !own:
-		p.Branch, p.Keep, p.Pushed = r.ownBranch(), "", false
+		p.moveTo(r.ownBranch(), false)
 	case newBranch && unusable:
-		p.Branch, p.Keep, p.Pushed = fmt.Sprintf("%s-%d", r.ownBranch(), p.Claim+1), "", false
+		p.moveTo(fmt.Sprintf("%s-%d", r.ownBranch(), p.Claim+1), false)
 	}
-	p.Due, p.Attempts, p.Error = a.Now, 0, nil
+	p.Due, p.Attempts, p.Retries, p.Error = a.Now, 0, 0, nil
 	r.Version++
 }
 
@@ -217,12 +237,17 @@ func (a *Aggregate) startPublication() {
 }
 
 func (a *Aggregate) failPublication(err error) {
-	r, d := a.Run, fault.Describe(err)
+	r := a.Run
 	transition(a.Change, Publications, r.ID, &r.Publication.State, OnPublicationFailed)
+	r.Publication.Due, r.Publication.Waiting, r.Publication.Error = time.Time{}, nil, r.publishFailure(err)
+	r.Version++
+}
+
+func (r *Run) publishFailure(err error) *Failure {
+	d := fault.Describe(err)
 	message := strings.Replace(d.Message, ": "+d.Code, "", 1)
 	remedy := strings.NewReplacer(" RUN ", " "+string(r.ID)+" ", " RUN`", " "+string(r.ID)+"`").Replace(d.Remedy)
-	r.Publication.Due, r.Publication.Error = time.Time{}, FailureReport{Failure: Failure{d.Code, message, remedy}}.failure()
-	r.Version++
+	return FailureReport{Failure: Failure{d.Code, message, remedy}}.failure()
 }
 
 // ClaimPublication starts an attempt at a due publication, which expires after ttl unless it is
@@ -276,8 +301,9 @@ type PullRequest struct {
 	Number int64
 }
 
-// EndPublication records the result of an attempt. After an outage it schedules another.
-func (a *Aggregate) EndPublication(claim int, pr PullRequest, failure error) error {
+// EndPublication records the result of an attempt. After an outage or a rate limit it schedules another.
+// retryAfter is how long the forge asked to wait, or 0.
+func (a *Aggregate) EndPublication(claim int, pr PullRequest, failure error, retryAfter time.Duration) error {
 	p, err := a.claimedPublication(claim)
 	switch {
 	case err != nil:
@@ -285,11 +311,21 @@ func (a *Aggregate) EndPublication(claim int, pr PullRequest, failure error) err
 	case failure == nil:
 		transition(a.Change, Publications, a.Run.ID, &p.State, OnPublicationSucceeded)
 		p.Due, p.URL, p.Number, p.Commit = time.Time{}, pr.URL, pr.Number, a.Run.Delivery.Revision.FinalCommit
-		a.Run.Version++
-	case fault.Of(failure).Class == fault.ClassUnavailable && p.Attempts < maxPublishAttempts:
-		p.Due = a.Now.Add(minPublishBackoff << (p.Attempts - 1))
-	default:
+		p.Waiting = nil
+	case fault.Of(failure) == fault.BranchTaken && !p.Named && flatBranch(p.Branch) != p.Branch:
+		p.moveTo(flatBranch(p.Branch), false)
+		p.Due, p.Attempts = a.Now, 0
+	case fault.Of(failure).Class != fault.ClassUnavailable && retryAfter == 0, retryAfter > maxRateLimitWait, p.Retries >= maxPublishRetries:
 		a.failPublication(failure)
+		return nil
+	default:
+		p.Due = a.Now.Add(max(retryAfter, min(minPublishBackoff<<p.Retries, maxPublishBackoff)))
+		if p.Attempts, p.Waiting = 0, a.Run.publishFailure(failure); retryAfter > maxPublishBackoff {
+			p.Retries += rateLimitRetries
+		} else {
+			p.Retries++
+		}
 	}
+	a.Run.Version++
 	return nil
 }

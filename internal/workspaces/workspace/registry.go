@@ -61,10 +61,21 @@ type Credential struct {
 
 	Forge     string `json:",omitzero"` // github, gitlab, gitea or empty
 	AllowPush bool   `json:",omitzero"` // publishing may use it; a sandbox can only ever fetch
+
+	AppID     string      `json:",omitzero"` // of a GitHub App, whose private key is then in Password
+	Committer GitIdentity `json:",omitzero"` // of the commits that it publishes
 }
 
 // NewCredential validates a Git credential and normalizes its host. The caller seals the password.
 func NewCredential(e RegistryEntry, host, username, password string) (*Credential, error) {
+	c, err := newCredential(e, host, username)
+	if err == nil && (password == "" || len(password) > maxSecret || !utf8.ValidString(password) || strings.ContainsFunc(password, unicode.IsControl)) {
+		return nil, fault.New(fault.InvalidInput, "the password must be one line of 1 to %d bytes", maxSecret)
+	}
+	return c, err
+}
+
+func newCredential(e RegistryEntry, host, username string) (*Credential, error) {
 	if httpsHost("https://"+host) == "bitbucket.org" { // its API tokens require a specific username
 		username = cmp.Or(username, "x-bitbucket-api-token-auth")
 	}
@@ -77,8 +88,6 @@ func NewCredential(e RegistryEntry, host, username, password string) (*Credentia
 		return nil, fault.New(fault.InvalidInput, "the host must be a name or an address with an optional port, such as github.com, and not a URL")
 	case strings.Contains(username, ":"):
 		return nil, fault.New(fault.InvalidInput, "the username must not contain a colon")
-	case password == "" || len(password) > maxSecret || !utf8.ValidString(password) || strings.ContainsFunc(password, unicode.IsControl):
-		return nil, fault.New(fault.InvalidInput, "the password must be one line of 1 to %d bytes", maxSecret)
 	}
 	return &Credential{RegistryEntry: e, Host: httpsHost(u.String()), Username: username}, nil
 }

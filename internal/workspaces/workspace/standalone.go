@@ -47,7 +47,9 @@ type RunOptions struct {
 	TimeoutSeconds int64 // from the dispatch of the session
 	KeepOpen       bool  // the session waits for messages after its turn
 
-	Publish *PublishOptions `json:",omitzero"`
+	Publish      *PublishOptions `json:",omitzero"`
+	Confidential string          `json:",omitzero"` // the URL of a confidential issue that the run or one before it was given
+	Committer    GitIdentity     `json:",omitzero"` // default: the author
 
 	DiskBytes      int64        `json:",omitzero"`
 	SilenceSeconds int64        `json:",omitzero"` // maximum time that a turn may produce no output
@@ -93,6 +95,7 @@ func (k *Task) Inherit(prior *Run, project *Project) error {
 	if k.Publish == nil && prev.Publish != nil && !isUpload(k.Repository) {
 		k.Publish = &PublishOptions{}
 	}
+	k.Confidential = cmp.Or(k.Confidential, prev.Confidential)
 	k.Network = cmp.Or(k.Network, prev.Network)
 	k.Agent, k.Model = cmp.Or(k.Agent, prior.AgentName()), cmp.Or(k.Model, prior.ModelBinding)
 	k.Git = GitIdentity{Name: cmp.Or(k.Git.Name, prior.Git.Name), Email: cmp.Or(k.Git.Email, prior.Git.Email)}
@@ -183,18 +186,25 @@ func (r *Run) NextTick() time.Time {
 func (r *Run) hasDeadline() bool { return !r.Deadline.IsZero() && r.Thread.open() }
 
 // Usage is a run's cumulative model usage.
-type Usage struct{ InputTokens, OutputTokens, Requests int64 }
+type Usage struct {
+	InputTokens, OutputTokens, Requests int64
+
+	EstimatedTokens int64 `json:",omitzero"` // those of the tokens that the model did not report
+}
 
 // Tokens returns the count that a budget limits.
 func (u Usage) Tokens() int64 { return u.InputTokens + u.OutputTokens }
 
 // RecordUsage counts one model request of session e, even if the session has ended.
-func (a *Aggregate) RecordUsage(e *Execution, input, output int64) error {
-	if err := cmp.Or(e.checkSession(), checkAmount("input_tokens", input), checkAmount("output_tokens", output)); err != nil {
+func (a *Aggregate) RecordUsage(e *Execution, input, output, estimated int64) error {
+	if err := cmp.Or(e.checkSession(), checkAmount("input_tokens", input), checkAmount("output_tokens", output), checkAmount("estimated_tokens", estimated)); err != nil {
 		return err
 	}
 	r := a.Run
-	r.Usage = Usage{min(r.Usage.InputTokens+input, maxAmount), min(r.Usage.OutputTokens+output, maxAmount), r.Usage.Requests + 1}
+	r.Usage = Usage{
+		InputTokens: min(r.Usage.InputTokens+input, maxAmount), OutputTokens: min(r.Usage.OutputTokens+output, maxAmount),
+		Requests: r.Usage.Requests + 1, EstimatedTokens: min(r.Usage.EstimatedTokens+estimated, maxAmount),
+	}
 	if r.Warning() != nil { // the model has recovered
 		r.Error = nil
 	}

@@ -3,6 +3,7 @@ package workspacehttp
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -73,7 +74,7 @@ func draftRun(w http.ResponseWriter, r *request, h handler) error {
 	}
 	var runs cloud.BranchRuns
 	if pr := d.Pull; pr != nil && pr.State == forge.Open && !pr.Fork {
-		if runs, err = cloud.DoRequest(r.Context(), h.store, r.caller, cloud.FindBranchRuns{Repository: link.Repository, Branch: pr.Head}); err != nil {
+		if runs, err = cloud.DoRequest(r.Context(), h.store, r.caller, cloud.FindBranchRuns{Repository: link.Repository, Branch: pr.Head, Number: pr.Number}); err != nil {
 			return err
 		}
 	}
@@ -110,11 +111,23 @@ func (f *forges) read(ctx context.Context, tenant workspace.TenantID, link forge
 	}
 	hc := &http.Client{Transport: transport}
 	defer hc.CloseIdleConnections()
-	c, err := forge.New(kind, link.Repository, login.Token.Reveal(), hc)
+	token := login.Token.Reveal()
+	if login.AppID != "" { // without an installation, the repository may still be public
+		token, err = forge.App{ID: login.AppID, Key: token}.Token(ctx, link.Repository, forge.ToRead, hc)
+		if err != nil && !errors.Is(err, forge.ErrNotInstalled) {
+			return nil, err
+		}
+	}
+	notInstalled := err
+	c, err := forge.New(kind, link.Repository, token, hc)
 	if err != nil {
 		return nil, err
 	}
-	return c.Read(ctx, link)
+	d, err := c.Read(ctx, link)
+	if errors.Is(err, fault.ForgeNotFound) {
+		err = cmp.Or(notInstalled, err)
+	}
+	return d, err
 }
 
 func showDraft(link forge.Link, d *forge.Discussion, runs cloud.BranchRuns, instructions string) RunDraft {
@@ -130,6 +143,9 @@ func showDraft(link forge.Link, d *forge.Discussion, runs cloud.BranchRuns, inst
 		out.Ref, out.Warnings = pr.Base, append(out.Warnings, "the pull request comes from a fork, so the run starts from its base branch, and the agent is told to merge it")
 	default:
 		out.Ref, start.HasHead = pr.Head, true
+	}
+	if d.Confidential {
+		out.Warnings = append(out.Warnings, "the issue is confidential: the model and the tenant's members see its text, and publishing the run needs --allow-confidential")
 	}
 	if runs.Pending != nil {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("run %s has yet to update this pull request, and the new run does not include its work", runs.Pending.ID))

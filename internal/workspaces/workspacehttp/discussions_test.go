@@ -24,6 +24,8 @@ func (cannedForge) RoundTrip(r *http.Request) (*http.Response, error) {
 		fmt.Fprintf(w, `{"number": %s, "base": {"ref": "main"}, "head": {"ref": "paddock/1234", "sha": "abc", "repo": %s}}`, number, more)
 	case number == "5":
 		fmt.Fprint(w, `{"number": 5, "base": {"ref": "main", "repo": {"id": 1}}, "head": {"label": "", "ref": "refs/pull/5/head", "sha": "abc", "repo": {"id": 1}}}`)
+	case strings.HasSuffix(r.URL.Path, "/status"):
+		fmt.Fprint(w, `{"statuses": null}`)
 	case r.URL.Query().Has("page"):
 		fmt.Fprint(w, "[]")
 	default:

@@ -12,8 +12,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
 )
 
-// ModelTester makes one call to a model and returns the tokens that it used.
-type ModelTester func(context.Context, cloud.SessionModel) (input, output int64, err error)
+// ModelTester makes one call to a model, and returns the fields of the result that describe its answer.
+type ModelTester func(context.Context, cloud.SessionModel) (ModelTest, error)
 
 // ModelTest is the result of a trial call. A model's failure is a result, not a failure of the request.
 type ModelTest struct {
@@ -23,6 +23,10 @@ type ModelTest struct {
 	InputTokens  int64    `json:"inputTokens"`
 	OutputTokens int64    `json:"outputTokens"`
 	Error        *Failure `json:"error,omitempty"`
+
+	EstimatedTokens int64  `json:"estimatedTokens,omitempty"` // those of the tokens that the model did not report
+	ToolCalled      bool   `json:"toolCalled,omitempty"`      // the model called the trial's tool with valid arguments
+	Warning         string `json:"warning,omitempty"`         // why a model that answered may not serve an agent
 }
 
 func modelTestRoute() route {
@@ -41,8 +45,8 @@ func testModel(w http.ResponseWriter, r *request, h handler) error {
 		return fault.New(fault.Unsupported, "this server cannot call models")
 	}
 	spec, start := model.Effective(), time.Now()
-	result := ModelTest{API: spec.API, BaseURL: spec.BaseURL}
-	if result.InputTokens, result.OutputTokens, err = h.testModel(r.Context(), model); err != nil {
+	result, err := h.testModel(r.Context(), model)
+	if result.API, result.BaseURL = spec.API, spec.BaseURL; err != nil {
 		d := fault.Describe(err)
 		result.Error = &Failure{Code: d.Code, Message: strings.Replace(d.Message, ": "+d.Code, "", 1), Remedy: d.Remedy}
 	}

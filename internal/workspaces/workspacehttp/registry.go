@@ -105,6 +105,8 @@ type Credential struct {
 	Username  string `json:"username"`
 	Forge     string `json:"forge,omitempty"`
 	AllowPush bool   `json:"allowPush"`
+	AppID     string `json:"appId,omitempty"`
+	Committer string `json:"committer,omitempty"`
 	UpdatedAt string `json:"updatedAt"`
 }
 
@@ -112,7 +114,10 @@ type Credential struct {
 type CredentialList page[Credential]
 
 func showCredential(_ *request, c *workspace.Credential) Credential {
-	return Credential{Name: c.Name, Host: c.Host, Username: c.Username, Forge: c.Forge, AllowPush: c.AllowPush, UpdatedAt: showTime(c.Updated)}
+	return Credential{
+		Name: c.Name, Host: c.Host, Username: c.Username, Forge: c.Forge, AllowPush: c.AllowPush, UpdatedAt: showTime(c.Updated),
+		AppID: c.AppID, Committer: c.Committer.Address(),
+	}
 }
 
 // CredentialRequest replaces a Git credential.
@@ -123,10 +128,17 @@ type CredentialRequest struct {
 	// Forge is the kind of server: github, gitlab, or gitea, for which forgejo is also accepted.
 	Forge     string `json:"forge"`
 	AllowPush bool   `json:"allowPush"` // publishing may push and open pull requests with it; needs forge
+	// AppID is the App ID or client ID of a GitHub App. The password is then its private key, as PEM.
+	AppID string `json:"appId,omitempty"`
+	// Committer, as "NAME <EMAIL>", commits the work of runs that this credential would publish. The user stays the author.
+	Committer string `json:"committer,omitempty"`
 }
 
 func putCredential(r *request, in CredentialRequest) cloud.PutCredential {
-	return cloud.PutCredential{Name: r.name(), Host: in.Host, Username: in.Username, Password: config.Secret(in.Password), Forge: in.Forge, AllowPush: in.AllowPush}
+	return cloud.PutCredential{
+		Name: r.name(), Host: in.Host, Username: in.Username, Password: config.Secret(in.Password), Forge: in.Forge, AllowPush: in.AllowPush,
+		AppID: in.AppID, Committer: in.Committer,
+	}
 }
 
 func listCredentials(r *request) cloud.ListCredentials { return cloud.ListCredentials{Page: r.page()} }

@@ -77,8 +77,8 @@ func newRig(t *testing.T, dsn string, adjust ...func(*Options)) *rig {
 	r := &rig{t: t, store: &cloud.Store{DB: db, LeaseTTL: time.Hour, CallTimeout: 5 * time.Minute}}
 	o := Options{Store: r.store, Auth: config.Auth{APIKey: "admin"}, API: config.Default().WorkspaceAPI}
 	o.API.Keys = []string{keyEntry("bob", "default", "bob"), keyEntry("eve", "other", "eve")}
-	o.TestModel = func(_ context.Context, m cloud.SessionModel) (int64, int64, error) {
-		return 0, 0, fault.New(fault.ModelUnavailable, "call %s", m.URL)
+	o.TestModel = func(_ context.Context, m cloud.SessionModel) (ModelTest, error) {
+		return ModelTest{}, fault.New(fault.ModelUnavailable, "call %s", m.URL)
 	}
 	o.ForgeTransport = func() (http.RoundTripper, error) { return cannedForge{}, nil }
 	for _, f := range adjust {

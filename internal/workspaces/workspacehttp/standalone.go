@@ -4,6 +4,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
+	"github.com/paddock-dev/paddock/internal/workspaces/forge"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
@@ -93,7 +94,7 @@ func startRun(r *request, in StartRunRequest) cloud.StartRun {
 			CheckOptions: workspace.CheckOptions{Command: in.Check, TimeoutSeconds: in.CheckTimeoutSeconds}, NoConversation: in.NoConversation,
 			Start: workspace.StartOptions{Command: in.Start, Optional: in.StartOptional},
 
-			Publish:    (*workspace.PublishOptions)(in.Publish),
+			Publish: (*workspace.PublishOptions)(in.Publish), Confidential: forge.ConfidentialSource(in.Prompt),
 			Repository: in.Repository, Credential: in.Credential, Template: in.Template, CPUMillis: in.CPUMillis, MemoryBytes: in.MemoryBytes,
 			RepositoryName: in.RepositoryName,
 			Network:        network, TokenBudget: in.TokenBudget, TimeoutSeconds: in.TimeoutSeconds, KeepOpen: in.KeepOpen, MCP: readMCP(r, in.MCP),
@@ -108,6 +109,9 @@ type Usage struct {
 	InputTokens  int64 `json:"inputTokens"`
 	OutputTokens int64 `json:"outputTokens"`
 	Requests     int64 `json:"requests"`
+	// EstimatedTokens is how many of the input and output tokens are estimated from the size of the
+	// text, because the model reported no count, as for a cancelled request.
+	EstimatedTokens int64 `json:"estimatedTokens,omitempty"`
 }
 
 // Failure explains why a run, its delivery or a Workspace's operation failed.

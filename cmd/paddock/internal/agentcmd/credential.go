@@ -2,7 +2,9 @@ package agentcmd
 
 import (
 	"cmp"
+	"context"
 	"io"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -18,11 +20,14 @@ func CredentialCommand(a *cli.App) *cobra.Command {
 		list: (*workspaces.Client).ListCredentials, remove: (*workspaces.Client).DeleteCredential,
 		header: "NAME\tHOST\tUSERNAME\tUPDATED_AT\tFORGE\tACCESS",
 		row: func(w io.Writer, c workspaces.Credential) {
-			access := "fetch"
+			access, user := "fetch", c.Username
+			if c.AppID != "" {
+				user = "app:" + c.AppID
+			}
 			if c.AllowPush {
 				access = "push"
 			}
-			cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", c.Name, c.Host, c.Username, c.UpdatedAt, cmp.Or(c.Forge, "-"), access)
+			cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", c.Name, c.Host, user, c.UpdatedAt, cmp.Or(c.Forge, "-"), access)
 		},
 	}.command(a)
 }
@@ -35,9 +40,13 @@ func addCredentialCommand(a *cli.App) *cobra.Command {
 		Long: `Add a login for an https Git server, or replace the one with this name. The password is stored
 encrypted, is sent only to that host, and never enters a sandbox. Read access is enough, except
 with --allow-push, which lets "paddock run --pr" and "paddock run publish" push a run's branch and open
-its pull request. An agent can never push.`,
+its pull request. An agent can never push.
+
+With --app-id, the password is the private key of a GitHub App, and the server mints the
+installation's tokens as it needs them.`,
 		Example: `  paddock credential add github --host github.com --password-stdin < token.txt
-  paddock credential add forge --host git.example.com --forge gitea --allow-push --password-stdin < token.txt`,
+  paddock credential add forge --host git.example.com --forge gitea --allow-push --password-stdin < token.txt
+  paddock credential add app --host github.com --forge github --app-id 123456 --allow-push --password-stdin < app.pem`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := requireFlags(c, "host"); err != nil {
 				return err
@@ -46,7 +55,7 @@ its pull request. An agent can never push.`,
 				return &fault.Error{Code: fault.InvalidInput, Message: "--password-stdin is required", Remedy: "pass --password-stdin, and pipe the password or token to the command"}
 			}
 			return a.WithWorkspaces(func(api *workspaces.Client) (err error) {
-				if r.Password, err = a.ReadSecret(c.Context(), "password"); err != nil {
+				if r.Password, err = readPassword(c.Context(), a, r.AppID != ""); err != nil {
 					return err
 				}
 				credential, err := api.PutCredential(c.Context(), args[0], r)
@@ -59,6 +68,22 @@ its pull request. An agent can never push.`,
 	f.StringVar(&r.Username, "username", "", "user name (default: git, or x-bitbucket-api-token-auth for bitbucket.org, whose access tokens need x-token-auth)")
 	f.StringVar(&r.Forge, "forge", "", "kind of server, for pull requests: github, gitlab, gitea or forgejo")
 	f.BoolVar(&r.AllowPush, "allow-push", false, "let runs be published with this credential; needs --forge")
+	f.StringVar(&r.AppID, "app-id", "", "App ID or client ID of a GitHub App; needs --forge github")
+	f.StringVar(&r.Committer, "committer", "", "committer of the runs that it would publish, as \"NAME <EMAIL>\" (default: their author)")
 	f.BoolVar(&passwordOnStdin, "password-stdin", false, "read the password or access token from standard input")
 	return c
+}
+
+// readPassword reads a password, or the lines of a private key.
+func readPassword(ctx context.Context, a *cli.App, privateKey bool) (string, error) {
+	if !privateKey {
+		return a.ReadSecret(ctx, "password")
+	} else if cli.IsTerminal(a.Stdin) {
+		return "", &fault.Error{Code: fault.InvalidInput, Message: "a terminal would show the private key", Remedy: "redirect the App's .pem file to the command"}
+	}
+	key, err := cli.Interruptibly(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(a.Stdin, 16<<10)) }) // the server accepts less
+	if err == nil && (len(key) == 0 || !utf8.Valid(key)) {
+		err = &fault.Error{Code: fault.InvalidInput, Message: "standard input has no private key in PEM format", Remedy: "redirect the App's .pem file to the command"}
+	}
+	return string(key), err
 }

@@ -111,7 +111,8 @@ func testModelCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "test NAME", Short: "Make a trial call to a model", Args: cli.Args(1, 1),
 		Long: `Have the server send the model one short request with the stored key. Like an agent's requests,
-it is streamed, offers a tool and names the output limit. The provider bills its tokens.`,
+it is streamed and names the output limit. It asks for a tool call, and a warning says if the model
+makes none. The provider bills its tokens.`,
 		Example: "  paddock model test gpt",
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.WithWorkspaces(func(api *workspaces.Client) error {
@@ -119,9 +120,19 @@ it is streamed, offers a tool and names the output limit. The provider bills its
 				if e := result.Error; e != nil {
 					return &fault.Error{Code: fault.Of(fault.FromName(e.Code, 0, "")), Message: result.API + " API at " + result.BaseURL + ": " + e.Message, Remedy: e.Remedy}
 				}
+				if result.Warning != "" {
+					a.Warnf("%s", result.Warning)
+				}
 				return a.ShowResult(result, err, func(w io.Writer) {
-					cli.Printf(w, "model %s answered in %d ms (%s API at %s, %d input and %d output tokens)\n",
-						args[0], result.Milliseconds, result.API, result.BaseURL, result.InputTokens, result.OutputTokens)
+					var called, estimated string
+					if result.ToolCalled {
+						called = " with a tool call"
+					}
+					if result.EstimatedTokens > 0 {
+						estimated = ", estimated"
+					}
+					cli.Printf(w, "model %s answered in %d ms%s (%s API at %s, %d input and %d output tokens%s)\n",
+						args[0], result.Milliseconds, called, result.API, result.BaseURL, result.InputTokens, result.OutputTokens, estimated)
 				})
 			})
 		},

@@ -150,8 +150,8 @@ func (s session) compareAttempts(attempts []*follower, errs []error) error {
 			fmt.Fprint(w, "\nATTEMPT\tRUN_ID\tSTATUS\tCHECK\tFILES\tLINES\tTOKENS\tTIME\n")
 			for i, f := range attempts {
 				r, c := f.run, f.changes
-				cli.Printf(w, "%d\t%s\t%s\t%s\t%d\t+%d -%d\t%d\t%s\n", i+1, r.ID, formatStatus(r), checkState(r),
-					c.FilesChanged, c.Insertions, c.Deletions, r.Usage.InputTokens+r.Usage.OutputTokens, elapsed(r))
+				cli.Printf(w, "%d\t%s\t%s\t%s\t%d\t+%d -%d\t%s\t%s\n", i+1, r.ID, formatStatus(r), checkState(r),
+					c.FilesChanged, c.Insertions, c.Deletions, formatTokens(r.Usage), elapsed(r))
 			}
 			cli.Printf(w, "Passed the check: %s\n", cmp.Or(strings.Join(passed, ", "), "none"))
 		})

@@ -99,6 +99,7 @@ func (s session) warnOfModel(run workspaces.Run, label, warned string) string {
 // reportProgress reports the failures that have no entry: of the model, and of an attempt to deliver.
 func (f *follower) reportProgress(now workspaces.Run) {
 	f.reportCheck(now)
+	f.warnOfDelay(f.run, now)
 	f.warned = f.warnOfModel(now, f.transcript.label, f.warned)
 	if d := now.Delivery; d.State == "pending" && d.ErrorCode != "" && d.Attempts != f.run.Delivery.Attempts {
 		cause := d.ErrorCode

@@ -38,8 +38,8 @@ func listCommand(a *cli.App) *cobra.Command {
 					runs = append(runs, run)
 				}
 				return a.Show(runs, cli.Table("RUN_ID\tSTATUS\tREVISION\tAGENT\tTOKENS\tCREATED_AT\tCHECK\tPROMPT", runs, func(w io.Writer, r workspaces.Run) {
-					cli.Printf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", r.ID, formatStatus(r), formatDelivery(r.Delivery), cmp.Or(r.Agent, r.ExecutorID),
-						r.Usage.InputTokens+r.Usage.OutputTokens, r.CreatedAt, checkState(r), abbreviate(cli.OneLine(r.Prompt), 50))
+					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.ID, formatStatus(r), formatDelivery(r.Delivery), cmp.Or(r.Agent, r.ExecutorID),
+						formatTokens(r.Usage), r.CreatedAt, checkState(r), abbreviate(cli.OneLine(r.Prompt), 50))
 				}))
 			})
 		},

@@ -16,24 +16,39 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspaces/gitsource"
 )
 
-const allowCIUsage = "publish even if the run changed CI configuration, which the forge may then execute with the repository's secrets"
+const (
+	allowCIUsage           = "publish even if the run changed CI configuration, which the forge may then execute with the repository's secrets"
+	allowConfidentialUsage = "publish even if the run works on a confidential issue, whose title the pull request then shows"
+	branchUsage            = "name of the pull request's branch, which must be new (default: the resumed run's, or paddock/ID)"
+)
 
 // publishFlags are the flags of `paddock run` that ask for a pull request.
-type publishFlags struct{ pr, allowCIChanges bool }
+type publishFlags struct {
+	pr, allowCIChanges, allowConfidential bool
+	branch                                string
+}
 
 func (p *publishFlags) addTo(c *cobra.Command) {
 	c.Flags().BoolVar(&p.pr, "pr", false, "when the run completes, push its branch and open or update a draft pull request; --resume inherits it, unless --pr=false")
 	c.Flags().BoolVar(&p.allowCIChanges, "allow-ci-changes", false, "with --pr, "+allowCIUsage)
+	c.Flags().BoolVar(&p.allowConfidential, "allow-confidential", false, "with --pr, "+allowConfidentialUsage)
+	c.Flags().StringVar(&p.branch, "pr-branch", "", "with --pr, "+branchUsage)
 }
 
 func (p *publishFlags) request(c *cobra.Command, attempts int) (*workspaces.RunPublish, error) {
 	switch {
 	case p.allowCIChanges && !p.pr:
 		return nil, fault.New(fault.InvalidInput, "--allow-ci-changes needs --pr")
+	case p.allowConfidential && !p.pr:
+		return nil, fault.New(fault.InvalidInput, "--allow-confidential needs --pr")
+	case p.branch != "" && !p.pr:
+		return nil, fault.New(fault.InvalidInput, "--pr-branch needs --pr")
+	case p.branch == "" && c.Flags().Changed("pr-branch"):
+		return nil, fault.New(fault.InvalidInput, "--pr-branch is empty")
 	case p.pr && attempts > 1:
 		return nil, &fault.Error{Code: fault.InvalidInput, Message: "--pr cannot be combined with -n", Remedy: "compare the attempts, then publish one with `paddock run publish RUN`"}
 	case p.pr:
-		return &workspaces.RunPublish{AllowCIChanges: p.allowCIChanges}, nil
+		return &workspaces.RunPublish{AllowCIChanges: p.allowCIChanges, Branch: p.branch, AllowConfidential: p.allowConfidential}, nil
 	case c.Flags().Changed("pr"), attempts > 1 && (c.Flags().Changed("resume") || c.Flags().Changed("from")):
 		return &workspaces.RunPublish{Disabled: true}, nil
 	}
@@ -73,7 +88,7 @@ never opens a second pull request. The repository's host needs a credential with
 			}
 			run, err := s.api.PublishRun(ctx, run.ID, r)
 			if err == nil && run.Publishing() {
-				run, err = s.api.WaitPublication(ctx, run.ID)
+				run, err = s.waitPublication(ctx, run.ID)
 			}
 			if ctx.Err() != nil {
 				return interrupted
@@ -87,11 +102,51 @@ never opens a second pull request. The repository's host needs a credential with
 			}), publicationFailure(run))
 		}),
 	}
+	c.PreRunE = func(c *cobra.Command, _ []string) error {
+		if r.Branch == "" && c.Flags().Changed("branch") {
+			return fault.New(fault.InvalidInput, "--branch is empty")
+		}
+		return nil
+	}
 	f := c.Flags()
+	f.StringVar(&r.Branch, "branch", "", branchUsage)
+	f.BoolVar(&r.AllowConfidential, "allow-confidential", false, allowConfidentialUsage)
 	f.BoolVar(&r.AllowCIChanges, "allow-ci-changes", false, allowCIUsage)
 	f.BoolVar(&r.NewBranch, "new-branch", false, "open another pull request, if the branch has diverged or its pull request is closed")
 	f.StringVar(&r.Credential, "credential", "", "Git login that allows pushing (default: the run's, or the only one for the host)")
 	return c
+}
+
+// waitPublication waits for the result of a run's publication, and says what delays it.
+func (s session) waitPublication(ctx context.Context, id string) (workspaces.Run, error) {
+	var last workspaces.Run
+	for event, err := range s.api.Follow(ctx, id, workspaces.NoEntries) {
+		switch run := event.Run; {
+		case err != nil:
+			return last, err
+		case run == nil:
+		case finished(*run):
+			return *run, nil
+		default:
+			s.warnOfDelay(last, *run)
+			last = *run
+		}
+	}
+	return s.api.GetRun(ctx, id)
+}
+
+// warnOfDelay prints why a publication waits, unless that was known before.
+func (s session) warnOfDelay(before, run workspaces.Run) {
+	if now := delayOf(run); now.Code != "" && now.Code != delayOf(before).Code {
+		s.screen.statusf("Publishing is delayed, and will be tried again: %s\n", cli.OneLine(now.Message))
+	}
+}
+
+func delayOf(run workspaces.Run) (none workspaces.RunError) {
+	if run.Publishing() && run.Publication.Waiting != nil {
+		return *run.Publication.Waiting
+	}
+	return none
 }
 
 // finished reports whether the outcome of a run, and of its publication, is known.
@@ -159,6 +214,9 @@ func printPublication(w io.Writer, p *workspaces.Publication) {
 	}
 	cli.Field(w, "Publication", fmt.Sprintf("%s (branch %s)", p.State, p.Branch))
 	cli.Field(w, "Pull request", p.URL)
+	if e := p.Waiting; e != nil {
+		cli.Field(w, "Waiting for", e.Code+": "+cli.OneLine(e.Message))
+	}
 	if e := p.Error; e != nil {
 		cli.Field(w, "Publish error", e.Code+": "+cli.OneLine(e.Message))
 		cli.Field(w, "Remedy", e.Remedy)

@@ -117,7 +117,20 @@ func printChanges(w io.Writer, c workspaces.Changes) {
 }
 
 func formatUsage(u workspaces.RunUsage) string {
-	return fmt.Sprintf("%d input and %d output tokens in %s", u.InputTokens, u.OutputTokens, count(u.Requests, "model request"))
+	text := fmt.Sprintf("%d input and %d output tokens in %s", u.InputTokens, u.OutputTokens, count(u.Requests, "model request"))
+	if u.EstimatedTokens > 0 {
+		text += fmt.Sprintf("; %d of the tokens are estimated", u.EstimatedTokens)
+	}
+	return text
+}
+
+// formatTokens returns a run's total for a table, with a tilde if it includes estimates.
+func formatTokens(u workspaces.RunUsage) string {
+	total := fmt.Sprint(u.InputTokens + u.OutputTokens)
+	if u.EstimatedTokens > 0 {
+		return "~" + total
+	}
+	return total
 }
 
 func count[N int | int64](n N, noun string) string {

@@ -228,7 +228,7 @@ func (t *transcript) toolOutput(u update) string {
 	var parts []string
 	for _, item := range items {
 		if text := strings.Trim(item.Content.Text, "\r\n"); text != "" {
-			parts = append(parts, text)
+			parts = append(parts, unfence(text))
 		}
 	}
 	output := cmp.Or(strings.Join(parts, "\n"), strings.Trim(u.Output.Text, "\r\n"))
@@ -242,6 +242,17 @@ func (t *transcript) toolOutput(u update) string {
 		output = strings.TrimPrefix(output+"\n("+failure+")", "\n")
 	}
 	return output
+}
+
+// unfence removes the Markdown code fence that some agents put around a tool's whole output.
+func unfence(text string) string {
+	first, rest, _ := strings.Cut(text, "\n")
+	fence := first[:len(first)-len(strings.TrimLeft(first, "`"))]
+	inner, closed := strings.CutSuffix("\n"+rest, "\n"+fence)
+	if len(fence) < 3 || !closed || first != "```console" && strings.Contains(inner, "\n"+fence) {
+		return text
+	}
+	return strings.Trim(inner, "\r\n")
 }
 
 // clip shortens text to a few short lines, unless the transcript is verbose.

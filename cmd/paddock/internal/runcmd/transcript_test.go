@@ -125,3 +125,14 @@ func TestUnfinishedToolCallsUseBoundedMemory(t *testing.T) {
 		t.Errorf("%d calls are remembered", len(view.tools))
 	}
 }
+
+func TestFenceAroundToolOutputIsRemoved(t *testing.T) {
+	const two = "```\na\n```\ntext\n```\nb\n```"
+	for text, want := range map[string]string{
+		"```console\nok\n```": "ok", "````\n```go\n```\n````": "```go\n```", "```\n```": "", "```": "```", "```\nopen": "```\nopen", two: two,
+	} {
+		if got := unfence(text); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}

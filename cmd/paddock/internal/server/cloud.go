@@ -28,6 +28,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud/signals"
 	"github.com/paddock-dev/paddock/internal/workspaces/controlgrpc"
 	"github.com/paddock-dev/paddock/internal/workspaces/controller/gateway"
+	"github.com/paddock-dev/paddock/internal/workspaces/forge"
 	"github.com/paddock-dev/paddock/internal/workspaces/objects"
 	"github.com/paddock-dev/paddock/internal/workspaces/publish"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspacehttp"
@@ -54,19 +55,25 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 		return err
 	}
 	p.metrics.MustRegister(s.Metrics())
-	contract := controlgrpc.New(controlgrpc.Options{Store: s, Hub: hub, TLS: mutual, Identity: c.ControllerIdentity, Log: log, Metrics: p.metrics})
+	guard := gateway.Options{AllowedAddresses: p.cfg.Controller.AllowedAddresses, CAFile: p.cfg.Controller.UpstreamCAFile, ModelTimeout: p.cfg.Controller.ModelTimeout}
+	forgeTransport := func() (http.RoundTripper, error) { return gateway.UserTransport(guard) }
+	contract := controlgrpc.New(controlgrpc.Options{
+		Store: s, Hub: hub, TLS: mutual, Identity: c.ControllerIdentity, Log: log, Metrics: p.metrics, AppTokens: &forge.FetchTokens{NewTransport: forgeTransport},
+	})
 
 	mux.HandleFunc("GET /healthz", cloudHealth(db.Ping))
 	mux.Handle("GET /metrics", telemetry.Handler(p.metrics))
 	shutdown := make(chan struct{})
 	api := workspacehttp.Options{Store: s, Auth: p.cfg.Auth, API: p.cfg.WorkspaceAPI, Log: log, Streams: workspacehttp.StreamOptions{Shutdown: shutdown}}
 	// The cloud role makes trial calls itself, because no controller is active before the first agent is added.
-	guard := gateway.Options{AllowedAddresses: p.cfg.Controller.AllowedAddresses, CAFile: p.cfg.Controller.UpstreamCAFile}
-	api.TestModel = func(ctx context.Context, m cloud.SessionModel) (int64, int64, error) {
-		return gateway.TryModel(ctx, guard, controlgrpc.EncodeModel(m))
+	api.TestModel = func(ctx context.Context, m cloud.SessionModel) (workspacehttp.ModelTest, error) {
+		t, err := gateway.TryModel(ctx, guard, controlgrpc.EncodeModel(m))
+		return workspacehttp.ModelTest{
+			InputTokens: t.InputTokens, OutputTokens: t.OutputTokens, EstimatedTokens: t.EstimatedTokens, ToolCalled: t.ToolCalled, Warning: t.Warning,
+		}, err
 	}
 	publisher := &publish.Publisher{Store: s, Log: log, OpenTransport: func() (*outbound.Transport, error) { return gateway.UserTransport(guard) }}
-	api.ForgeTransport = func() (http.RoundTripper, error) { return gateway.UserTransport(guard) }
+	api.ForgeTransport = forgeTransport
 	endStreams := serve.Func(func(ctx context.Context) error {
 		<-ctx.Done()
 		close(shutdown)

@@ -54,6 +54,7 @@ type execution struct {
 	failedAt time.Time // when it was recorded
 	failures int       // attempts that failed in a row
 	outage   outage
+	overflow overflow
 
 	// See [modelCall.conclude].
 	usesTools  bool

@@ -3,6 +3,7 @@ package gateway
 import (
 	"bytes"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -41,6 +42,9 @@ func (g *Gateway) serveGit(r *request) error {
 	}
 	source, err := call(r.Context(), g.support.GetRepository, &supportpb.GetRepositoryRequest{Epoch: e.Epoch, WorkspaceId: e.WorkspaceID})
 	if err != nil {
+		if strings.HasPrefix(fault.Of(err).Name, "forge_") || errors.Is(err, fault.AddressForbidden) || errors.Is(err, fault.CertificateUntrusted) {
+			g.recordClone(r, time.Now(), err) // the cloud role got no token for a GitHub App
+		}
 		return err
 	}
 	if digest, uploaded := strings.CutPrefix(source.GetUrl(), uploadScheme); uploaded {

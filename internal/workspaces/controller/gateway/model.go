@@ -165,10 +165,10 @@ func (g *Gateway) account(c *modelCall, reserved int64) {
 	if failure := c.meter.ending.failure(c.what()); failure != nil {
 		c.conclude(failure)
 	}
-	e := c.exec
+	e, estimated := c.exec, c.meter.estimated(len(c.body.json))
 	e.requests.Go(func() {
 		e.storing.RLock()
-		g.recordUsage(e, input, output)
+		g.recordUsage(e, input, output, estimated)
 		e.storing.RUnlock()
 		g.storeUnanswered(e)
 	})
@@ -207,9 +207,9 @@ func (g *Gateway) modelOf(ctx context.Context, e *execution) (*supportpb.GetMode
 }
 
 // recordUsage stores a request's tokens. It outlives the session, whose end may have cut the request.
-func (g *Gateway) recordUsage(e *execution, input, output int64) {
+func (g *Gateway) recordUsage(e *execution, input, output, estimated int64) {
 	resp, err := persist(e.ctx, g.support.RecordModelUsage, &supportpb.RecordModelUsageRequest{
-		SubmissionId: id.New("usage-"), Epoch: e.Epoch, ExecutionId: e.id, InputTokens: input, OutputTokens: output,
+		SubmissionId: id.New("usage-"), Epoch: e.Epoch, ExecutionId: e.id, InputTokens: input, OutputTokens: output, EstimatedTokens: estimated,
 	})
 	if err != nil {
 		g.log.Warn("failed to record model usage", "execution_id", e.id, "input_tokens", input, "output_tokens", output, logs.Err(err))
@@ -231,7 +231,7 @@ func (g *Gateway) forward(c *modelCall) error {
 		if err := c.relayStream(resp); err != nil {
 			// Some agents close a stream after its last event, without waiting for its end.
 			if c.Context().Err() != nil && c.meter.failure == "" && c.meter.output+int64(c.meter.outputBytes) > 0 {
-				c.served()
+				g.served(c)
 			}
 			g.failed(c.request, c.start, c.connectError(err))
 			if !c.meter.ending.ended {
@@ -246,18 +246,21 @@ func (g *Gateway) forward(c *modelCall) error {
 		return g.modelFailed(c, c.connectError(err))
 	}
 	if c.meter.failure != "" {
-		g.failed(c.request, c.start, c.eventError(c.meter.failure))
-		c.unanswered(c.eventError(c.meter.failure))
+		failure := c.eventError(c.meter.failure)
+		g.failed(c.request, c.start, failure)
+		c.unanswered(failure)
+		g.watchContext(c, failure)
 	} else {
-		c.served()
+		g.served(c)
 	}
 	return nil
 }
 
 // served records that the model has responded.
-func (c *modelCall) served() {
+func (g *Gateway) served(c *modelCall) {
 	c.exec.succeeded(c.start)
 	c.exec.modelServed.Store(true)
+	g.watchContext(c, nil)
 }
 
 // send injects the model's API key and makes the request once.

@@ -82,7 +82,11 @@ func (c *modelCall) stop(err error) {
 }
 
 func (c *upstreamCall) eventError(message string) error {
-	return fault.New(fault.ModelUnavailable, "%s: %q", c.what(), fault.Clip(message, maxQuote))
+	code := fault.ModelUnavailable
+	if contextExceeded.MatchString(message) {
+		code = fault.ModelContextExceeded
+	}
+	return fault.New(code, "%s: %q", c.what(), fault.Clip(message, maxQuote))
 }
 
 // rejection is an error response of a model.
@@ -110,6 +114,8 @@ func (c *upstreamCall) readRejection(resp *http.Response) rejection {
 		code = fault.ModelAuthFailed
 	case status == http.StatusTooManyRequests, status == http.StatusPaymentRequired:
 		code = fault.ModelRateLimited
+	case contextExceeded().Match(body): // some servers report it as their own failure
+		code = fault.ModelContextExceeded
 	case status >= 500, status == http.StatusRequestTimeout:
 		code = fault.ModelUnavailable
 	case protocols[c.path] == "gemini":
@@ -137,6 +143,7 @@ func (g *Gateway) modelRejected(c *modelCall, r rejection) {
 		return
 	}
 	c.unanswered(r.err)
+	g.watchContext(c, r.err)
 	c.relayRejection(r)
 }
 

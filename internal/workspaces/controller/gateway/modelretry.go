@@ -80,7 +80,7 @@ func (c *upstreamCall) overloadEvent(resp *http.Response) error {
 	for lines.Scan() { // the next read repeats an error
 		if data, ok := bytes.CutPrefix(lines.Bytes(), []byte("data:")); ok {
 			var m meter
-			if m.observe(newRedactor(c.model.GetKey(), minKeyInError).redact(data)); m.failure != "" && transientEvent.MatchString(string(data)) {
+			if m.observe(newRedactor(c.model.GetKey(), minKeyInError).redact(data)); m.failure != "" && transientEvent.MatchString(string(data)) && !contextExceeded.MatchString(m.failure) {
 				return c.eventError(m.failure)
 			}
 			break

@@ -5,7 +5,9 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/workspaces/supportpb"
@@ -43,8 +45,8 @@ func TestTrialOfEachPreset(t *testing.T) {
 		if spec.Provider == "gemini" {
 			want += mockmodel.ThinkingTokens
 		}
-		if input, output, err := TryModel(t.Context(), Options{}, strictModel(t, spec)); err != nil || input != mockmodel.InputTokens || output != want {
-			t.Errorf("%+v: got %d and %d tokens, %v", spec, input, output, err)
+		if got, err := TryModel(t.Context(), Options{}, strictModel(t, spec)); err != nil || got != (Trial{InputTokens: mockmodel.InputTokens, OutputTokens: want, ToolCalled: true}) {
+			t.Errorf("%+v: got %+v, %v", spec, got, err)
 		}
 	}
 }
@@ -60,13 +62,59 @@ func TestTrialFindsMistakes(t *testing.T) {
 	} {
 		m := strictModel(t, workspace.ModelSpec{Provider: "gemini", Model: "g"})
 		change(m)
-		if _, _, err := TryModel(t.Context(), Options{}, m); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := TryModel(t.Context(), Options{}, m); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
 	tooLong := strictModel(t, workspace.ModelSpec{Provider: "openai", Model: "gpt-4o", OutputLimit: 20_000})
-	if _, _, err := TryModel(t.Context(), Options{}, tooLong); !errors.Is(err, fault.ModelRejected) {
+	if _, err := TryModel(t.Context(), Options{}, tooLong); !errors.Is(err, fault.ModelRejected) {
 		t.Errorf("an output limit above the model's: got %v", err)
+	}
+}
+
+func tryHandler(t *testing.T, o Options, handler http.HandlerFunc) (Trial, error) {
+	return TryModel(t.Context(), o, &supportpb.GetModelResponse{Protocol: "openai", Api: "chat", BaseUrl: serve(t, handler).URL, Model: "m", OperatorAdded: true})
+}
+
+func TestTrialJudgesTheToolCall(t *testing.T) {
+	t.Parallel()
+	call := func(fields string) string {
+		return `{"choices":[{"delta":{"tool_calls":[{"function":{` + fields + `}}]}}]}`
+	}
+	end := func(reason string) string { return `{"choices":[{"finish_reason":"` + reason + `"}]}` }
+	for _, c := range []struct{ answer, warning string }{
+		{events(call(`"name":"note","arguments":"{\"te"`), call(`"arguments":"xt\":\"OK\"}"`), end("tool_calls")), ""},
+		{events(`{"choices":[{"delta":{"content":"{\"name\":\"note\"}"}}]}`, end("stop")), "did not call the tool"},
+		{events(`{"type":"response.completed","response":{"tools":[{"function":{"name":"note"}}]}}`), "did not call the tool"},
+		{events(call(`"name":"note","arguments":"text=OK"`), end("tool_calls")), "invalid arguments"},
+		{events(call(`"name":"other","arguments":"{\"text\":\"\"}"`), end("tool_calls")), "wrong name"},
+		{events(`{"choices":[{"delta":{"reasoning":"Hm"}}]}`, end("length")), "--output-limit"},
+		{strings.Repeat(events(`{"choices":[{"delta":{"content":"`+strings.Repeat("a", 999)+`"}}]}`), 1100), "still answering"},
+	} {
+		got, err := tryHandler(t, Options{}, func(w http.ResponseWriter, r *http.Request) { startStream(w, r, c.answer) })
+		if err != nil || got.ToolCalled != (c.warning == "") || !strings.Contains(got.Warning, c.warning) || got.EstimatedTokens != got.InputTokens+got.OutputTokens {
+			t.Errorf("%.200s: got %+v, %v", c.answer, got, err)
+		}
+	}
+}
+
+func TestTrialWaitsForASlowModel(t *testing.T) {
+	t.Parallel()
+	var calls atomic.Int32
+	_, err := tryHandler(t, Options{}, func(w http.ResponseWriter, r *http.Request) {
+		if calls.Add(1) == 1 {
+			http.Error(w, `{"error":{"message":"Loading model","code":503}}`, http.StatusServiceUnavailable)
+			return
+		}
+		startStream(w, r, events(`{"choices":[{"finish_reason":"stop"}]}`))
+	})
+	must(t, err)
+	_, err = tryHandler(t, Options{ModelTimeout: 7 * time.Millisecond}, func(w http.ResponseWriter, r *http.Request) {
+		startStream(w, r, "")
+		<-r.Context().Done()
+	})
+	if !errors.Is(err, fault.ModelTimeout) || !strings.Contains(err.Error(), "7ms") {
+		t.Errorf("the trial ignores the timeout that its error names: %v", err)
 	}
 }
 

@@ -134,6 +134,12 @@ func (m *meter) tokens(requestBytes int) (input, output int64) {
 	return cmp.Or(m.input, estimate(requestBytes)), m.output + estimate(m.outputBytes)
 }
 
+// estimated returns how many of the tokens the model did not report.
+func (m *meter) estimated(requestBytes int) int64 {
+	input, output := m.tokens(requestBytes)
+	return max(0, input+output-m.input-m.output)
+}
+
 func estimate(size int) int64 { return int64(size+bytesPerToken-1) / bytesPerToken }
 
 // budget admits a session's requests until its tokens are used up. A request's cost is known only

@@ -161,7 +161,7 @@ func (c *conversation) timedOut() *failure {
 		return fail(detailSilent, fault.AgentSilent, "the agent was silent for %s during a turn", c.config.SilenceTimeout)
 	}
 	if !c.cancelled {
-		return startFailure("the agent did not respond to %s within %s", c.awaiting, c.config.Limits.Start)
+		return fail(detailStart, fault.AgentStartTimedOut, "the agent did not respond to %s within %s", c.awaiting, c.config.Limits.Start).withOutput()
 	}
 	f := fail(detailCancelIgnored, fault.AgentUnresponsive, "the agent did not stop within %s of being canceled, and was killed", c.config.Limits.Cancel)
 	f.reason = c.endReason()

@@ -73,7 +73,7 @@ type Limits struct {
 
 func (l Limits) withDefaults() Limits {
 	return Limits{
-		Start:   cmp.Or(l.Start, 90*time.Second),
+		Start:   cmp.Or(l.Start, 3*time.Minute),
 		Cancel:  cmp.Or(l.Cancel, 10*time.Second),
 		Exit:    cmp.Or(l.Exit, time.Second),
 		Quiet:   cmp.Or(l.Quiet, 100*time.Millisecond),

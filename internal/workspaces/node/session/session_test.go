@@ -131,7 +131,7 @@ func TestStartFailures(t *testing.T) {
 		contains(t, p.ends("agent_failed", "agent_start_failed", "agent_start_failed"), want)
 	}
 	p := start(t, session.Config{Limits: session.Limits{Start: time.Millisecond}})
-	contains(t, p.ends("agent_failed", "agent_start_failed", "agent_start_failed"), "did not respond to initialize")
+	contains(t, p.ends("agent_failed", "agent_start_failed", "agent_start_timed_out"), "did not respond to initialize")
 
 	r := session.New(session.Config{Start: func(_, _, _ *os.File) (session.Process, error) { return nil, syscall.ENOEXEC }}).Run(t.Context())
 	contains(t, fmt.Sprint(r.Reason, r.Error), "agent_failed", "agent_start_failed", "exec format error")
