@@ -153,6 +153,7 @@ spec('a run is published, and a change to CI needs a confirmation', async ({ pag
   await page.getByLabel('Template').fill(env.template);
   await page.getByLabel('Check command').fill('grep -q quantity cart.js');
   await page.getByLabel('Open a draft pull request').check();
+  await page.getByLabel('Name of the pull request’s branch').fill(`cart/${credential}`);
   await button(page, 'Start run').click();
   await panel.getByText('opens when the run completes').waitFor();
   await status(page, 'Waiting');
@@ -160,7 +161,7 @@ spec('a run is published, and a change to CI needs a confirmation', async ({ pag
   await link.waitFor();
   await page.getByText('Check passed').waitFor();
   const second = page.url().split('/').at(-1);
-  assert.match(await pushed(second, 'cart.js'), /item.quantity/);
+  assert.match(await run('git', ['--git-dir', dir, 'show', `cart/${credential}:cart.js`]), /item.quantity/);
   await page.locator('.file', { hasText: 'cart.test.js' }).locator('.syntax-keyword').first().waitFor();
   await check('run-published');
 

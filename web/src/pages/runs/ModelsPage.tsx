@@ -2,7 +2,7 @@ import { useState } from 'react';
 import { body, cloud, useAction, useSession, type Cloud } from '../../api';
 import { ApiError } from '../../api/errors';
 import { Badge, Button, confirmAction, Empty, PagedTable, PageHeader, usePaged, type Column } from '../../components';
-import { formatDuration, formatNumber } from '../../lib/format';
+import { capitalize, formatDuration, formatNumber } from '../../lib/format';
 import { newKey } from './api';
 import { apiNames, ModelDialog } from './ModelDialog';
 import { NeedsCloud, useRegistry } from './Setup';
@@ -16,7 +16,7 @@ function Actions({ name }: { name: string }) {
       if (result.error) throw new ApiError(200, result.error);
       return result;
     },
-    { done: ({ milliseconds }) => `${name} answered in ${formatDuration(milliseconds)}` },
+    { done: ({ milliseconds, toolCalled }) => `${name} answered in ${formatDuration(milliseconds)}, ${toolCalled ? 'with' : 'without'} a tool call` },
   );
   const remove = useAction(() => cloud.DELETE('/api/v1/tenants/{tenant}/models/{name}', { params: { path, header: newKey() }, body: {} }), {
     done: `Deleted ${name}`,
@@ -27,6 +27,11 @@ function Actions({ name }: { name: string }) {
   return (
     canWrite && (
       <div className="row">
+        {test.data?.warning && (
+          <span className="small wrap" role="alert">
+            {capitalize(test.data.warning)}
+          </span>
+        )}
         <Button small aria-label={`Test ${name}`} busy={test.isPending} onClick={() => test.mutate()}>
           Test
         </Button>

@@ -44,6 +44,7 @@ const blank = {
   setup: '',
   check: '',
   setupAllowOut: '',
+  prBranch: '',
 };
 const scaled = (text: string, unit: number) => (text === '' ? undefined : Math.round(Number(text) * unit));
 const destinations = (text: string) => text.split(/[\s,]+/).filter(Boolean);
@@ -62,7 +63,8 @@ function RunForm({ registry }: { registry: Registry }) {
   const field = (name: keyof typeof blank) => ({ value: form[name], onChange: (value: string) => setForm({ ...form, [name]: value }) });
 
   const agent = registry.agents.find(({ name }) => name === form.agent) ?? registry.agents[0];
-  const models = registry.models.filter(({ protocol }) => agent?.protocols.includes(protocol));
+  // An agent that names no protocol takes any model.
+  const models = registry.models.filter(({ protocol }) => agent?.protocols.length === 0 || agent?.protocols.includes(protocol));
   const model = models.find(({ name }) => name === form.model) ?? models[0];
   const allowOut = destinations(form.allowOut);
   const setupAllowOut = destinations(form.setupAllowOut);
@@ -89,7 +91,7 @@ function RunForm({ registry }: { registry: Registry }) {
         network: allowOut.length > 0 ? { allowOut } : undefined,
         keepOpen,
         check: form.check.trim(),
-        publish: source === 'url' && publish ? { allowCiChanges } : undefined,
+        publish: source === 'url' && publish ? { allowCiChanges, branch: form.prBranch.trim() } : undefined,
       }),
     { inline: true, onSuccess: (run) => navigate(`/runs/${run.id}`) },
   );
@@ -144,6 +146,7 @@ function RunForm({ registry }: { registry: Registry }) {
         {...field('check')}
       />
       {source === 'url' && <Checkbox label="Open a draft pull request when the run completes" checked={publish} onChange={setPublish} />}
+      {source === 'url' && publish && <TextField label="Name of the pull request’s branch" placeholder="paddock/ID" {...field('prBranch')} />}
       {source === 'url' && publish && (
         <Checkbox
           label="Allow unreviewed changes to CI configuration, which may run with the repository’s secrets"

@@ -1,5 +1,6 @@
-import { body, cloud, queryClient, useAction, useSession, type Cloud } from '../../api';
-import { Badge, Button, confirmAction, ErrorBox, Icon } from '../../components';
+import { useState, type ReactNode } from 'react';
+import { ApiError, body, cloud, queryClient, useAction, useSession, type Cloud } from '../../api';
+import { Badge, Button, confirmAction, ErrorBox, Icon, TextField } from '../../components';
 import { capitalize } from '../../lib/format';
 import { reveal } from '../../lib/reveal';
 import { isSettled, isUpload, newKey, runKey, useRunPath, webUrl, type Run } from './api';
@@ -46,14 +47,34 @@ function usePublish(run: Run) {
 /** The next step of a run that is not published: the first attempt, or what its failure needs. */
 function NextStep({ run, publish }: { run: Run; publish: ReturnType<typeof usePublish> }) {
   const error = run.publication?.error;
+  const [branch, setBranch] = useState('');
   const button = (label: string, choices: Choices, question?: Parameters<typeof confirmAction>[0]) => {
-    const ask = async () => (!question || (await confirmAction(question))) && publish.mutate(choices);
+    const ask = async () => (!question || (await confirmAction(question))) && publish.mutate({ ...choices, branch: branch.trim() });
     return (
       <Button small variant={error ? undefined : 'primary'} icon="upload" busy={publish.isPending} onClick={() => void ask()}>
         {label}
       </Button>
     );
   };
+  const withBranch = (next: ReactNode) => (
+    <>
+      <TextField label="Branch to push" hideLabel placeholder="Branch name (optional)" value={branch} onChange={setBranch} />
+      {next}
+    </>
+  );
+  if (publish.error instanceof ApiError && publish.error.fault.code === 'confidential_source') {
+    return withBranch(
+      button(
+        'Publish anyway',
+        { allowConfidential: true },
+        {
+          title: 'Publish work on a confidential issue?',
+          action: 'Publish',
+          body: 'Everyone who can read the repository will see the issue’s title, the agent’s summary and the commits.',
+        },
+      ),
+    );
+  }
   switch (error?.code) {
     case 'ci_change_not_allowed':
       return button(
@@ -75,21 +96,23 @@ function NextStep({ run, publish }: { run: Run; publish: ReturnType<typeof usePu
       );
     case 'branch_diverged':
     case 'pull_request_closed':
-      return (
+      return withBranch(
         <>
           {button('Try again', {})}
           {button('Open another pull request', { newBranch: true })}
-        </>
+        </>,
       );
     case 'nothing_to_publish':
     case 'revision_not_publishable':
       return null;
     default: {
       const doubt = doubtOf(run);
-      return button(
-        run.publication ? 'Try again' : 'Publish',
-        {},
-        doubt ? { title: 'Publish this run?', body: doubt, action: 'Publish', danger: false } : undefined,
+      return withBranch(
+        button(
+          run.publication ? 'Try again' : 'Publish',
+          {},
+          doubt ? { title: 'Publish this run?', body: doubt, action: 'Publish', danger: false } : undefined,
+        ),
       );
     }
   }
@@ -118,6 +141,7 @@ export function Publication({ run }: { run: Run }) {
         </span>
         {possible && (!publication || state === 'failed') && <NextStep run={run} publish={publish} />}
       </div>
+      {publication?.waiting && <p className="muted small wrap">Will be tried again: {reveal(publication.waiting.message)}</p>}
       {error && <ErrorBox error={error} />}
     </section>
   );

@@ -4,7 +4,7 @@ import { Link, useParams } from 'wouter';
 import { hasStatus, useSession } from '../../api';
 import { Async, CopyButton, ErrorBox, Id, Notice, PageHeader, RelativeTime } from '../../components';
 import { capitalize, formatNumber } from '../../lib/format';
-import { branchOf, getRun, isSettled, runKey, shortId, sourceOf, titleOf, useRunPath, type Run } from './api';
+import { branchOf, getRun, isSettled, runKey, shortId, sourceOf, titleOf, tokensOf, useRunPath, type Run } from './api';
 import { Changes } from './Changes';
 import { Check } from './Check';
 import { Duration } from './list';
@@ -22,7 +22,7 @@ const crumbs = [{ label: 'Runs', href: '/runs' }];
 function Summary({ run }: { run: Run }) {
   const { grants, isOperator } = useSession();
   const { usage, tokenBudget, sandboxId, resume } = run;
-  const tokens = formatNumber(usage.inputTokens + usage.outputTokens);
+  const tokens = tokenBudget ? `${tokensOf(run)} of ${formatNumber(tokenBudget)}` : tokensOf(run);
   const facts: [string, ReactNode][] = [
     [
       'Run',
@@ -34,7 +34,7 @@ function Summary({ run }: { run: Run }) {
     ['Source', [sourceOf(run), branchOf(run), run.baseCommitId?.slice(0, 8)].filter(Boolean).join(' · ')],
     ['Continues', resume && <Link href={`/runs/${resume}`}>{shortId(resume)}</Link>],
     ['Agent', [run.agent ?? run.executorId, run.model].filter(Boolean).join(' · ')],
-    ['Tokens', usage.requests > 0 && (tokenBudget ? `${tokens} of ${formatNumber(tokenBudget)}` : tokens)],
+    ['Tokens', usage.requests > 0 && (usage.estimatedTokens ? `${tokens} (${formatNumber(usage.estimatedTokens)} estimated)` : tokens)],
     [
       'Sandbox',
       sandboxId && run.phase !== 'done' && (isOperator || grants.sandboxes) && <Id id={sandboxId} short href={`/sandboxes/${sandboxId}`} />,

@@ -1,4 +1,5 @@
 import { body, cloud, useSession, type Cloud } from '../../api';
+import { formatNumber } from '../../lib/format';
 import { reveal } from '../../lib/reveal';
 
 export type Run = Cloud['Run'];
@@ -50,6 +51,9 @@ export const sourceOf = (run: Run) =>
   reveal(run.repositoryName || (isUpload(run) ? 'Uploaded repository' : (run.repository ?? '').replace(/^https?:\/\/|\.git$/g, '')));
 /** The branch that the run started from, unless that is the default one. */
 export const branchOf = ({ ref = '' }: Run) => (ref === 'HEAD' ? '' : reveal(ref));
+
+/** A run's tokens, with a tilde if they include estimates. */
+export const tokensOf = ({ usage }: Run) => (usage.estimatedTokens ? '~' : '') + formatNumber(usage.inputTokens + usage.outputTokens);
 
 /** An address in the form that a browser will open, if it is a web page without a user name, which could pose as its host. */
 export function webUrl(address = ''): string | undefined {

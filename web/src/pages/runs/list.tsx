@@ -1,9 +1,9 @@
 import { Link } from 'wouter';
 import { body, cloud } from '../../api';
 import { RelativeTime, type Column } from '../../components';
-import { formatDuration, formatNumber, plural } from '../../lib/format';
+import { formatDuration, plural } from '../../lib/format';
 import { useNow } from '../../lib/hooks';
-import { branchOf, shortId, sourceOf, titleOf, type Run } from './api';
+import { branchOf, shortId, sourceOf, titleOf, tokensOf, type Run } from './api';
 import { Counts } from './Counts';
 import { PullRequest } from './Publication';
 import './runs.css';
@@ -81,7 +81,7 @@ export const runColumns = {
       </div>
     ),
   },
-  tokens: { header: 'Tokens', optional: true, align: 'right', cell: ({ usage }) => formatNumber(usage.inputTokens + usage.outputTokens) },
+  tokens: { header: 'Tokens', optional: true, align: 'right', cell: tokensOf },
   duration: { header: 'Duration', optional: true, align: 'right', cell: (run) => <Duration run={run} /> },
   started: { header: 'Started', optional: true, align: 'right', cell: (run) => <RelativeTime at={run.createdAt} /> },
 } satisfies Record<string, Column<Run>>;

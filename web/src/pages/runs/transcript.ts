@@ -152,9 +152,17 @@ function describeTool(update: Fields) {
   const edits = kind === 'execute' ? [] : editsOf(update);
   const files = edits.map((edit) => edit.path).join(', ') || (['read', 'edit'].includes(kind) ? path : '');
   const summary = command || files || (title.includes(path) ? title : `${title} ${path}`);
-  const content = list(update.content).map((part) => text(fields(fields(part).content).text));
+  const content = list(update.content).map((part) => unfence(text(fields(fields(part).content).text)));
   const output = text(result.aggregated_output) || content.filter(Boolean).join('\n') || text(result.stderr);
   return { kind, path, edits, text: clip(summary), output: clip(output.trimEnd()) };
+}
+
+/** Removes the Markdown code fence that some agents put around a tool's whole output. */
+function unfence(output: string): string {
+  const [first = '', ...lines] = output.trim().split('\n');
+  const fence = /^`{3,}/.exec(first)?.[0];
+  const closed = fence !== undefined && lines.pop() === fence;
+  return closed && (first === '```console' || !lines.some((line) => line.startsWith(fence))) ? lines.join('\n') : output;
 }
 
 /** Some agents call a command completed whatever its exit status. OpenCode's is null if it killed the command. */
