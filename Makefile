@@ -54,9 +54,10 @@ test-ui: build ## Test the web console in Chromium [SPEC=area]
 	@$(GO_BUILD) -ldflags "-s -w" -o bin/mockforge ./test/mockforge/cmd/mockforge
 	@scripts/test-ui.sh $(SPEC)
 
-test-real: build ## Let the known agents fix published projects, and test Python harnesses, everyday tools and Gitea [ONLY=node-codex] [ONLY=harnesses] [ONLY=everyday] [ONLY=forge] [ONLY=recovery]
-	@[[ '$(ONLY)' = harnesses* || '$(ONLY)' = everyday* || '$(ONLY)' = forge ]] || { scripts/setup.sh test && scripts/setup.sh real; }
+test-real: build ## Let the known agents fix published projects, and test Python harnesses, everyday tools, Gitea and llama.cpp [ONLY=node-codex] [ONLY=harnesses] [ONLY=everyday] [ONLY=forge] [ONLY=llama] [ONLY=recovery]
+	@[[ '$(ONLY)' = harnesses* || '$(ONLY)' = everyday* || '$(ONLY)' = forge || '$(ONLY)' = llama ]] || { scripts/setup.sh test && scripts/setup.sh real; }
 	@[[ '$(or $(ONLY),forge)' != forge ]] || scripts/setup.sh forge
+	@[[ '$(or $(ONLY),llama)' != llama ]] || scripts/setup.sh llama
 	@[[ '$(or $(ONLY),everyday)' != everyday* ]] || { scripts/setup.sh everyday && scripts/setup.sh microvm; }
 	@[[ '$(or $(ONLY),harnesses)' != harnesses* ]] || scripts/setup.sh harnesses
 	@scripts/test-real.sh '$(ONLY)'

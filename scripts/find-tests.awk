@@ -5,7 +5,7 @@
 #   upgrade  the package that upgrades from the newest release
 #   fuzz     fuzz targets
 #   deploy   tests of a package that reads PADDOCK_DIST
-#   real     tests that read TEST_REAL or start Gitea
+#   real     tests that read TEST_REAL or start Gitea or llama.cpp
 #   slice    other tests that call tier.Slice, Size or Sample
 #   long     those, and tests that call tier.Long
 
@@ -30,7 +30,7 @@ $1 ~ /^\/\// { next }
 }
 /service\.[A-Za-z]*MariaDB/ { print "mysql", dir ":" }
 /Getenv\("PADDOCK_DIST"\)/ { marked["deploy", dir, ""] = 1 }
-/Getenv\("TEST_REAL"\)|service\.NewGitea\(/ { mark("real") }
+/Getenv\("TEST_REAL"\)|service\.New(Gitea|Llama)\(/ { mark("real") }
 /tier\.(Slice|Size|Sample)\(/ { mark("slice") }
 /tier\.(Slice|Size|Sample|Long)\(/ { mark("long") }
 

@@ -258,6 +258,16 @@ provide_harnesses() {
 	done
 }
 
+# provide_llama puts llama.cpp and a small model, model.gguf, into .tools/llama.
+provide_llama() {
+	local dir=$TOOLS/llama script=$ROOT/scripts/small-model.py
+	from_conda llama 'llama.cpp ==9222 cpu*' python=3.13.16 pip
+	! cmp -s "$script" "$dir/converted" || return 0
+	quiet "model converter" "$dir/bin/python" -m pip install --no-compile --only-binary :all: gguf==0.19.0 huggingface-hub==2.4.0
+	quiet "small model" "$dir/bin/python" "$script" "$dir/model.gguf"
+	cp "$script" "$dir/converted"
+}
+
 # provide_kubernetes puts the programs of a one-node cluster below .tools. They stay
 # out of PATH, and the machine's own containerd, if any, is not used.
 provide_kubernetes() {

@@ -12,12 +12,12 @@
 #   real: run, with the agents, projects and packages of test/real
 #   harnesses: run, with the Python packages and the image of test/harnesses
 #   everyday: run, with the image of test/everyday
-#   forge: run, with Gitea
+#   forge: run, with Gitea; llama: llama.cpp and a small model
 #   package: run, with nfpm; deploy: test, package and chart, with Kubernetes
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
-levels='run|demo|microvm|ui|real|harnesses|everyday|forge|test|release|releases|mysql|builds|bench|check|chart|package|deploy'
+levels='run|demo|microvm|ui|real|harnesses|everyday|forge|llama|test|release|releases|mysql|builds|bench|check|chart|package|deploy'
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
 runsc=$ROOT/bin/runsc build_runsc=runsc.sh
@@ -70,6 +70,11 @@ everyday)
 forge)
 	"$0" run
 	from_conda gitea gitea=1.25.5
+	quiet "Go modules" go -C "$ROOT" mod download
+	exit
+	;;
+llama)
+	provide_llama
 	quiet "Go modules" go -C "$ROOT" mod download
 	exit
 	;;

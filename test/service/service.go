@@ -4,7 +4,7 @@
 // Each listens on 127.0.0.1 at a free port, keeps its files in a directory of
 // its own, and is gone with both when the test ends, or when the test process
 // ends in whatever way. A test that asks for a server is skipped under -short
-// and, except for Gitea, never otherwise: a missing program fails it and names the command that
+// and, except for Gitea and llama.cpp, never otherwise: a missing program fails it and names the command that
 // installs it.
 package service
 
