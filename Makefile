@@ -54,7 +54,7 @@ test-ui: build ## Test the web console in Chromium [SPEC=area]
 	@$(GO_BUILD) -ldflags "-s -w" -o bin/mockforge ./test/mockforge/cmd/mockforge
 	@scripts/test-ui.sh $(SPEC)
 
-test-real: build ## Let the known agents fix published projects, and test Python harnesses, everyday tools, Gitea and llama.cpp [ONLY=node-codex] [ONLY=harnesses] [ONLY=everyday] [ONLY=forge] [ONLY=llama] [ONLY=recovery]
+test-real: build ## Let the known agents fix published projects, and test Python harnesses, everyday tools, Gitea and llama.cpp [ONLY=node-codex] [ONLY=harnesses] [ONLY=everyday] [ONLY=forge] [ONLY=llama] [ONLY=recovery] [ONLY=cache]
 	@[[ '$(ONLY)' = harnesses* || '$(ONLY)' = everyday* || '$(ONLY)' = forge || '$(ONLY)' = llama ]] || { scripts/setup.sh test && scripts/setup.sh real; }
 	@[[ '$(or $(ONLY),forge)' != forge ]] || scripts/setup.sh forge
 	@[[ '$(or $(ONLY),llama)' != llama ]] || scripts/setup.sh llama

@@ -49,6 +49,7 @@ real)
 	quiet "packages of the starter templates" "$ROOT/scripts/debian-mirror.sh"
 	quiet "known agents" "$ROOT/scripts/agents.sh"
 	quiet "published projects" "$ROOT/scripts/real-projects.sh"
+	quiet "tools for setups" "$ROOT/scripts/setup-tools.sh"
 	exit
 	;;
 harnesses)

@@ -1,11 +1,14 @@
 package runs
 
 import (
+	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/paddock-dev/paddock/client/workspaces"
 	"github.com/paddock-dev/paddock/test/cluster"
+	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func servicesLastThroughCheck(t *testing.T, c *cluster.Cluster) {
@@ -56,4 +59,29 @@ func startPrecedesResumedWork(t *testing.T, c *cluster.Cluster) {
 	id := r.want("succeeded", "echo edited >code.txt; echo v2 >app.lock; echo false >.paddock/start.sh", "", "--setup-allow-out", mirrorAddress, "--deny-out", "203.0.113.99")
 	// Setup has its network before and after the start script.
 	r.want("succeeded", "cat /tmp/seen code.txt deps; "+connectToMirror+" || echo offline", "first offline edited v2 offline", "--resume", id, "--no-setup-cache")
+}
+
+func TestEarlierRolesDoNotSkipStartSilently(t *testing.T) {
+	tier.Long(t)
+	c := cluster.New(t, cluster.Options{Roles: cluster.SplitRoles})
+	const release, warning = "released-a708f9d6", "without the repository's start command"
+	r := newSetupRepo(t, c, "true")
+	c.AddTemplate("old", c.Registry+"/git:latest", "--envd", service.Tool(release, "paddock-guest"))
+	wantContains(t, wantFailure(t, c, c.Detach("say hello", "--template", "old", "--start", "true"), "guest_outdated").Error.Message, "start command")
+	wantEqual(t, "a warning without a script", strings.Contains(c.Output(r.want("succeeded", "true", "", "--template", "old")), warning), false)
+	r.run("succeeded", "true", "--template", "old") // its cache cannot be trusted
+	r.commit(".paddock/start.sh", "echo started >/tmp/started")
+	wantContains(t, c.Output(r.want("succeeded", "cat /tmp/started", "", "--template", "old")), warning)
+
+	c.Stop("controller")
+	c.SpawnWith(func(cmd *exec.Cmd) error {
+		cmd.Path = service.Tool(release, "paddock")
+		return cmd.Start()
+	}, "controller", "controller")
+	wantContains(t, wantFailure(t, c, c.Detach("say hello", "--start", "true"), "guest_outdated").Error.Message, "controller is too old")
+	r.want("succeeded", "cat /tmp/started", "started")
+	created, err := c.API.CreateRun(t.Context(), workspaces.RunRequest{Repository: c.Git.URL(cluster.Repo), Template: cluster.Template, Prompt: "say hello", StartOptional: "true"})
+	c.Check(err)
+	wantEqual(t, "status", c.WaitDone(created.ID).Status, "completed")
+	wantContains(t, c.Output(created.ID), warning)
 }

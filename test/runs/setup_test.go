@@ -57,7 +57,7 @@ func TestSetup(t *testing.T) {
 	listenAsMirror(t)
 	setupOutlivesController(t, c)
 	scenarios{
-		"cache": setupIsCached, "own commit": cachedSetupKeepsCommit, "resume": resumedSetup, "failure": setupFails,
+		"cache": setupIsCached, "sources": cachedSetupFollowsItsSources, "own commit": cachedSetupKeepsCommit, "resume": resumedSetup, "failure": setupFails,
 		"sudo": setupHasSudo, "cancel": setupIsCancelled, "bad input": badSetups, "blocked": blockedSetupRunsAgain,
 		"services": servicesLastThroughCheck, "start failure": startFails, "resumed start": startPrecedesResumedWork,
 		"inject": injectedSecrets(internet), "mcp": agentGetsMCPServers,
@@ -140,6 +140,19 @@ func cachedSetupKeepsCommit(t *testing.T, c *cluster.Cluster) {
 	r.commit("new.txt", "committed\n")
 	r.want("succeeded", "cat code.txt new.txt", "second+ committed")
 	r.want("cached", "cat code.txt new.txt", "second+ committed")
+}
+
+// The script names none of the files that it reads.
+func cachedSetupFollowsItsSources(t *testing.T, c *cluster.Cluster) {
+	r := newSetupRepo(t, c, `find sch?ma -type f | while read -r f; do cat "$f"; done >deps
+git config core.hooksPath hooks; echo 192.0.2.1 db | sudo sh -c 'cat >>/etc/hosts'; echo 'export LOST=1' >>~/.bashrc`)
+	r.commit("schema/one", "a\n")
+	const look = "cat deps; git config core.hooksPath; grep -c db$ /etc/hosts; test deps -nt schema/one && git diff-files --quiet && echo fresh"
+	r.want("succeeded", look, "a hooks 1 fresh")
+	r.commit("code.txt", "second\n")
+	wantContains(t, c.Output(r.want("cached", look, "a hooks 1 fresh")), "LOST in /workspace/home/.bashrc", "PADDOCK_ENV")
+	r.commit("schema/one", "broken\n")
+	r.want("succeeded", look, "broken hooks 1 fresh")
 }
 
 func resumedSetup(t *testing.T, c *cluster.Cluster) {

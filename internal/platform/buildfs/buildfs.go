@@ -34,6 +34,7 @@ type Root struct {
 	OnChange func(name string, isDir bool)
 
 	ignore   func(name string) bool // may be nil
+	exact    bool                   // layers have modification times in nanoseconds
 	dir      string
 	resolver map[string][]byte
 	overlay  overlay

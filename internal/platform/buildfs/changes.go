@@ -126,6 +126,9 @@ func (w layerWriter) add(name string, s *status) (err error) {
 	}
 	at := w.root.path(name)
 	h := &tar.Header{Name: name, Mode: int64(s.mode & 0o7777), Uid: int(s.uid), Gid: int(s.gid), ModTime: time.Unix(s.mtime.Sec, 0)}
+	if w.root.exact {
+		h.ModTime, h.Format = time.Unix(s.mtime.Unix()), tar.FormatPAX
+	}
 	if id := [2]uint64{s.dev, s.ino}; s.linked && s.kind() != unix.S_IFDIR {
 		if first, ok := w.links[id]; ok {
 			h.Typeflag, h.Linkname = tar.TypeLink, first

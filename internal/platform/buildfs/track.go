@@ -9,13 +9,14 @@ import (
 )
 
 // Track is Open and Prepare for a caller that has no list of the image's files. Changes at and
-// below the paths that ignore selects are left out. The caller must close the result.
+// below the paths that ignore selects are left out, and times are exact, because build tools compare them.
+// The caller must close the result.
 func Track(dir string, ignore func(name string) bool) (*Root, error) {
 	r, err := Open(dir)
 	if err != nil {
 		return nil, err
 	}
-	r.ignore = ignore
+	r.ignore, r.exact = ignore, true
 	if r.overlay.known { // otherwise the scan enters every directory
 		r.baseline, err = r.list("")
 	}

@@ -77,6 +77,9 @@ func (n *node) addOptions(ctx context.Context, l *link, session string, in *node
 		BaseOnly:  setup.GetNetworkInherited() && (netpolicy.HasInternet(policy) || injects(policy)),
 		NewScript: !setup.GetNetworkInherited() && setup.GetNetwork() != "",
 	}
+	if l.revision < nodelink.RevisionSources { // its cache may have output that was made from other sources
+		in.Setup.CacheBytes = 0
+	}
 	return err
 }
 

@@ -85,7 +85,10 @@ func (s *setup) start(ctx context.Context) error {
 		}
 	}
 	if err == nil && required.argv != nil {
-		err = s.runStart(ctx, required, time.Duration(c.TimeoutSeconds)*time.Second, false)
+		startup := n.startupFiles()
+		if err = s.runStart(ctx, required, time.Duration(c.TimeoutSeconds)*time.Second, false); err == nil {
+			err = s.warnOfLostExports("The start command", required, startup)
+		}
 	}
 	if err != nil {
 		n.services.stop()

@@ -8,7 +8,6 @@ import (
 	"runtime/debug"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/buildfs"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 )
 
@@ -68,7 +67,7 @@ func (s *setup) finish(failed bool) error {
 	}
 	_, err := s.advance(s.node.ctx, nodelink.SetupProgress{Status: s.status})
 	s.finished = err == nil
-	debug.FreeOSMemory() // the lists of files are large, and the agent needs the memory
+	go debug.FreeOSMemory() // the lists of files are large, and the agent needs the memory
 	return err
 }
 
@@ -86,7 +85,12 @@ func (s *setup) atBase(ctx context.Context) (err error) {
 	if s.base, err = s.node.planSetup(ctx, s.Command, "HEAD"); err != nil || s.base.argv == nil {
 		return err
 	}
-	defer func() { err = cmp.Or(err, s.recordResults()) }()
+	startup := s.node.startupFiles()
+	defer func() {
+		if err = cmp.Or(err, s.recordResults()); err == nil {
+			err = s.warnOfLostExports("Setup", s.base.script, startup)
+		}
+	}()
 	s.node.reserve.grow(reserveSize)
 	p, replace := s.base, s.NoCache
 	if s.CacheBytes == 0 {
@@ -102,7 +106,10 @@ func (s *setup) atBase(ctx context.Context) (err error) {
 		switch {
 		case err == nil:
 			s.cached = p.inputs
-			return s.newStep("setup: "+p.title+" (cached)")("completed", "", 0)
+			if err := s.newStep("setup: "+p.title+" (cached)")("completed", "", 0); err != nil || s.blockedBy == "" {
+				return err
+			}
+			return s.session.Note(blockedNote)
 		case !changed: // there is no usable entry, or the store is down
 			replace = errors.Is(err, errCacheMismatch)
 		case isDiskFull(err) || ctx.Err() != nil:
@@ -154,15 +161,15 @@ func (s *setup) run(ctx context.Context, p setupPlan, inputs string, replace boo
 	if inputs == "" {
 		return s.execute(ctx, p, access)
 	}
-	root, cacheErr := buildfs.Track("/", s.node.dirs.uncached)
+	recorded, cacheErr := s.node.record(ctx, p)
 	if cacheErr == nil {
-		defer root.Close()
+		defer recorded.close()
 	}
 	if err := s.execute(ctx, p, access); err != nil {
 		return err
 	}
 	if cacheErr == nil {
-		if cacheErr = s.store(ctx, p, root, replace); cacheErr == nil {
+		if cacheErr = s.store(ctx, p, recorded, replace); cacheErr == nil {
 			s.cached = inputs
 		}
 	}

@@ -26,11 +26,18 @@ import (
 // entryHeader says where a cache entry applies. An entry is a Zstandard stream of its header as a line
 // of JSON, and then a layer with all that the script changed in the sandbox.
 type entryHeader struct {
-	ID    string // random, to tell an entry from the one that it replaced
-	Paths overwrites
+	ID      string // random, to tell an entry from the one that it replaced
+	Paths   overwrites
+	Sources sources
+
 	// BlockedBy is the network policy under which the script ignored a failed connection, as
 	// `curl | sh` does. Under another policy, it may install more.
 	BlockedBy string
+
+	// These are the changes that the layer lacks.
+	Config    []configChange `json:",omitempty"`
+	Hosts     []byte         `json:",omitempty"` // appended to /etc/hosts
+	UVRecords []string       `json:",omitempty"` // see uvRecord
 }
 
 // overwrites has the paths of the checkout that a cached setup changes, quoted, each with what its
@@ -80,10 +87,24 @@ func readEntry(body io.Reader, use func(header entryHeader, layer io.Reader) err
 	return use(header, entry)
 }
 
+// fits reports whether the plan's script would have the result that an entry has.
+func (s *setup) fits(ctx context.Context, h entryHeader, p setupPlan, policy string) bool {
+	if h.BlockedBy != "" && h.BlockedBy != policy || !h.Paths.fit(p.tree) {
+		return false
+	}
+	if h.Sources.History != "" {
+		if now, err := s.node.historyDigest(ctx); err != nil || now != h.Sources.History {
+			return false
+		}
+	}
+	return h.Sources.fit(p, func(name string) (string, error) { return readUserFile(s.node.dirs.checkout(), name, maxScript) })
+}
+
 // restoreCached applies the plan's cache entry. It reports whether it has changed any files.
 func (s *setup) restoreCached(ctx context.Context, p setupPlan, policy string) (changed bool, _ error) {
+	var applied entryHeader
 	apply := func(header entryHeader, layer io.Reader) error {
-		if !header.Paths.fit(p.tree) || header.BlockedBy != "" && header.BlockedBy != policy {
+		if !s.fits(ctx, header, p, policy) {
 			return errCacheMismatch
 		}
 		root, err := buildfs.Open("/")
@@ -91,7 +112,7 @@ func (s *setup) restoreCached(ctx context.Context, p setupPlan, policy string) (
 			return err
 		}
 		defer root.Close()
-		if changed = true; s.node.adoptSetup(root, p.inputs, header.ID) {
+		if changed, applied = true, header; s.node.adoptSetup(root, p.inputs, header.ID) {
 			return errPreloaded
 		}
 		s.node.discardPreloaded()
@@ -100,21 +121,19 @@ func (s *setup) restoreCached(ctx context.Context, p setupPlan, policy string) (
 	err := s.node.gateway.download(ctx, s.route+"/cache", "", s.CacheBytes, func(body io.Reader) error {
 		return readEntry(avoidableReader{body, s.node}, apply)
 	})
-	if errors.Is(err, errPreloaded) {
-		return true, nil
+	if err == nil || errors.Is(err, errPreloaded) {
+		s.blockedBy, err = applied.BlockedBy, s.node.replay(ctx, applied)
 	}
 	return changed, err
 }
 
-// uncached reports whether a path, without its first slash, belongs to one run. Of the checkout's
-// Git directory, only the hooks do not.
-func (d dirs) uncached(name string) bool {
-	name = "/" + name
-	return name == d.managed() || path.Dir(name) == d.checkout()+"/.git" && path.Base(name) != "hooks"
-}
-
-// store uploads what has changed in root as the plan's cache entry.
-func (s *setup) store(ctx context.Context, p setupPlan, root *buildfs.Root, replace bool) error {
+// store uploads a recorded setup as the plan's cache entry.
+func (s *setup) store(ctx context.Context, p setupPlan, r *recording, replace bool) error {
+	header, err := r.header(ctx, s.node, p)
+	if err != nil {
+		return err
+	}
+	header.ID, header.Paths, header.BlockedBy = rand.Text(), overwrites{}, s.blockedBy
 	layer, err := os.CreateTemp(s.node.dirs.state, "layer")
 	if err != nil {
 		return err
@@ -127,9 +146,11 @@ func (s *setup) store(ctx context.Context, p setupPlan, root *buildfs.Root, repl
 	if err != nil {
 		return err
 	}
-	header := entryHeader{ID: rand.Text(), Paths: overwrites{}, BlockedBy: s.blockedBy}
 	var uncacheable error
-	root.OnChange = func(name string, isDir bool) {
+	r.root.OnChange = func(name string, isDir bool) {
+		if strings.HasSuffix(name, uvRecord) {
+			header.UVRecords = append(header.UVRecords, "/"+name)
+		}
 		if name, ok := strings.CutPrefix("/"+name, s.node.dirs.checkout()+"/"); ok {
 			header.Paths.add(p.tree, name, isDir)
 			if dir := path.Dir(name); path.Base(name) == ".git" && !isDir && strings.Contains(p.tree[dir], " commit ") {
@@ -137,7 +158,7 @@ func (s *setup) store(ctx context.Context, p setupPlan, root *buildfs.Root, repl
 			}
 		}
 	}
-	if err := errors.Join(root.WriteChanges(z), z.Close()); err != nil || uncacheable != nil {
+	if err := errors.Join(r.root.WriteChanges(z), z.Close()); err != nil || uncacheable != nil {
 		return errors.Join(err, uncacheable)
 	}
 	line, err := json.Marshal(header)

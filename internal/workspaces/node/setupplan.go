@@ -18,18 +18,23 @@ import (
 	"syscall"
 
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 )
 
 const (
 	setupScript = ".paddock/setup.sh"
 	maxScript   = 120 << 10 // it may become one argument
 	// setupFormat is a part of every cache key. Change it with the format of an entry.
-	setupFormat = 1
+	setupFormat = 2
 )
+
+const lockName = `[^/]*[.-]lock(b|ed|file|\.(json|ya?ml|toml|txt|hcl))?`
+
+var lockFile = lazyregexp.New(`(?i)(^|/)` + lockName + `$`)
 
 // dependencyFile matches the paths of lock files, manifests and package managers' settings.
 var dependencyFile = lazyregexp.New(`(?i)(^|/)(` +
-	`\.paddock/.*|[^/]*[.-]lock(b|ed|file|\.(json|ya?ml|toml|txt|hcl))?|` +
+	`\.paddock/.*|\.gitattributes|` + lockName + `|` +
 	`package\.json|npm-shrinkwrap\.json|pnpm-workspace\.yaml|deno\.jsonc?|bunfig\.toml|\.npmrc|\.nvmrc|\.yarnrc(\.yml)?|patches/[^/]*\.patch|` +
 	`pyproject\.toml|setup\.(py|cfg)|Pipfile|(uv|pixi|pylock[^/]*)\.toml|[^/]*(requirements|constraints).*\.(txt|in)|environment[^/]*\.ya?ml|` +
 	`go\.(mod|sum|work|work\.sum)|Cargo\.toml|rust-toolchain(\.toml)?|Gemfile|[^/]*\.gemspec|composer\.json|mix\.exs|pubspec\.yaml|` +
@@ -150,7 +155,7 @@ func setupInputs(repository, script string, tree map[string]string, read func(na
 	}
 	follow(path.Dir(setupScript), script)
 	for name, entry := range tree {
-		if strings.Contains(entry, " commit ") || !isTree(entry) && dependencyFile.MatchString(name) {
+		if strings.Contains(entry, " commit ") || !isTree(entry) && name != nodelink.StartScript && dependencyFile.MatchString(name) {
 			inputs[name] = entry
 		}
 	}

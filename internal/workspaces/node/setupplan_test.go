@@ -1,7 +1,9 @@
 package node
 
 import (
+	"encoding/json"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,5 +53,78 @@ func TestSetupFailureNamesTheNetwork(t *testing.T) {
 				t.Errorf("%q with internet %v: %s", output, internet, e.Code)
 			}
 		}
+	}
+}
+
+func TestCachedSetupDependsOnWhatItRead(t *testing.T) {
+	const file, dir = "100644 blob 1", "040000 tree 1"
+	tree := map[string]string{
+		"README.md": file, "gen": dir, "gen/run.py": file, "gen/other.py": file, "schema": dir, "schema/a.sql": file,
+		"src": dir, "src/app.js": file, "src/link": "120000 blob 1", "src/extra.cfg": file, "odd\xff": file,
+	}
+	recorded := newSources(t.TempDir(), tree, func(name string) bool { return slices.Contains([]string{"gen/run.py", "schema", "odd\xff"}, name) })
+	var s sources
+	if text, err := json.Marshal(recorded); err != nil || json.Unmarshal(text, &s) != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		name, entry string
+		fits        bool
+	}{
+		{"README.md", file + "2", true},
+		{"src/app.js", file + "2", true},
+		{"gen/other.py", file + "2", true},
+		{"schema/a.sql", file + "2", true},
+		{"schema", dir + "2", true},
+		{"src/new.js", file, true},
+		{"src/app.js", "", true},
+		{"NOTES.md", file, true},
+
+		{"gen/run.py", file + "2", false},
+		{"gen/run.py", "", false},
+		{"gen/run.py", "100755 blob 1", false},
+		{"odd\xff", file + "2", false},
+		{"schema/b.md", file, false},
+		{"schema/a.sql", "", false},
+		{"src/link", "120000 blob 2", false},
+		{".babelrc", file, false},
+		{"gen/plugin.py", file, false},
+		{"src/extra.cfg", "", false},
+		{"src/local.txt", file, false},
+	} {
+		changed := maps.Clone(tree)
+		if changed[c.name] = c.entry; c.entry == "" {
+			delete(changed, c.name)
+		}
+		read := func(name string) (string, error) {
+			return map[string]string{"gen/run.py": `exists("src/extra.cfg")`}[name], nil
+		}
+		if got := s.fit(setupPlan{script: script{text: "test -e $d/local.txt"}, tree: changed}, read); got != c.fits {
+			t.Errorf("%q as %q fits: %v, want %v", c.name, c.entry, got, c.fits)
+		}
+	}
+}
+
+func TestLostExports(t *testing.T) {
+	const sourced = "those from source or eval"
+	for script, want := range map[string]string{
+		"export A=1 B=\"x y\"; make":                           "A, B",
+		"A=1\nif true; then export A; fi":                      "A",
+		"PATH=$HOME/go/bin:$PATH\ngo version":                  "PATH",
+		"python3 -m venv v && . v/bin/activate":                sourced,
+		`eval "$(fnm env)"`:                                    sourced,
+		"PATH=/opt/bin:$PATH make":                             "",
+		"# export A=1\ndocker export box; pip install -e . -q": "",
+		"export DEBIAN_FRONTEND=noninteractive":                "",
+		". /etc/os-release; . ~/.cargo/env":                    "",
+	} {
+		if got := strings.Join(lostExports(script, nil, nil, nil), "; "); got != want {
+			t.Errorf("%q loses %q, want %q", script, got, want)
+		}
+	}
+	before := map[string]string{"/h/.bashrc": "export OLD=1\n"}
+	after := map[string]string{"/h/.bashrc": "export OLD=1\nexport NEW=1 PATH=/x\n", "/etc/environment": "JAVA_HOME=/j\n"}
+	if got := strings.Join(lostExports("export PATH=/x", before, after, []string{"PATH=/x"}), "; "); got != "JAVA_HOME in /etc/environment; NEW in /h/.bashrc" {
+		t.Errorf("the startup files lose %q", got)
 	}
 }

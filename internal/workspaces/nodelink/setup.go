@@ -17,6 +17,9 @@ type Setup struct {
 	NewScript bool `json:"newScript,omitempty"`
 }
 
+// RevisionSources is the first [Revision] whose cached setups depend on the files that they read.
+const RevisionSources = 4
+
 // RevisionStart is the first [Revision] that runs start commands.
 const RevisionStart = 4
 

@@ -142,9 +142,12 @@ func addCachedSetup(in *installation, clone process) func() {
 		in.want("the run", in.releasedRun(id), `"setupStatus":"`+status+`"`)
 		return in.runWith(clone, "run", "diff", id)
 	}
-	before := run("succeeded")
-	in.want("the diff", before, "+setup ")
-	return func() { in.want("the diff with a cached setup", run("cached"), before) }
+	in.want("the diff", run("succeeded"), "+setup ")
+	// The release did not record what a setup read, so its entry may not fit the commit.
+	return func() {
+		after := run("succeeded")
+		in.want("the diff with a cached setup", run("cached"), after)
+	}
 }
 
 // addRuns adds a Workspace, finished runs from an upload and from a URL, and a run that stays open.

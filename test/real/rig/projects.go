@@ -63,14 +63,17 @@ type Rig struct {
 }
 
 // Start starts a rig with additional settings. The process must have a network namespace of its own.
-func Start(tb cluster.TB, env ...string) *Rig {
+func Start(tb cluster.TB, env ...string) *Rig { return StartRoles(tb, nil, env...) }
+
+// StartRoles is Start with a process for each role, in place of `paddock up`.
+func StartRoles(tb cluster.TB, roles []string, env ...string) *Rig {
 	r := &Rig{}
 	files := http.FileServer(http.Dir(filepath.Join(service.Downloaded(tb, "real-projects.sh"), "mirror")))
 	service.ServeOutside(tb, http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		r.MirrorRequests.Add(1)
 		files.ServeHTTP(w, req)
 	}))
-	r.Cluster = cluster.Start(tb, cluster.Options{Defaults: true, Env: append([]string{
+	r.Cluster = cluster.Start(tb, cluster.Options{Roles: roles, Defaults: true, Env: append([]string{
 		"DEBIAN_MIRROR=" + service.DebianMirror(tb), "DEBIAN_SECURITY_MIRROR=none", "XDG_CACHE_HOME=" + service.AgentCache(tb),
 	}, env...)})
 	r.MustSlowly(r.Dir, "tpl", "starter", "base")
