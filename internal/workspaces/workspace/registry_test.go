@@ -113,8 +113,8 @@ func TestChooseModel(t *testing.T) {
 		{nil, []*Model{a, o}, "", "invalid_input", "--model"},
 		{open, nil, "", "not_found", "paddock model add"},
 		{open, []*Model{a, o}, "", "o", ""},
-		{open, []*Model{a}, "", "invalid_input", "--protocol openai"},
-		{open, []*Model{a, o}, "a", "invalid_input", "--protocol openai"},
+		{open, []*Model{a}, "", "invalid_input", "--provider openai"},
+		{open, []*Model{a, o}, "a", "invalid_input", "--provider openai"},
 		{open, []*Model{o}, "gone", "not_found", "paddock model add"},
 	} {
 		chosen, err := (&Agent{Protocols: c.protocols}).ChooseModel(c.all, c.name)
