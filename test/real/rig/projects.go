@@ -21,7 +21,7 @@ const (
 
 	pipInstall = "pip install --no-index --find-links " + mirror + "/wheels/ --trusted-host " + service.OutsideAddress + " -r requirements.txt -e .\n"
 	aptInstall = "sudo sed -i -e '/^$/,$d' -e 's|^URIs:.*|URIs: " + mirror + "/debian|' -e 's/ [a-z]*-updates//' /etc/apt/sources.list.d/debian.sources\n" +
-		"sudo apt-get update\nsudo DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "
+		"sudo apt-get update -o Acquire::Languages=none\nsudo apt-get install -y --no-install-recommends "
 )
 
 // Project is a download of scripts/real-projects.sh.
