@@ -209,7 +209,8 @@ func appendWithout(out []byte, dec *jsontext.Decoder, prefix string, elements []
 			name, _ = jsontext.AppendUnquote(nil, quoted)
 			out, inner = append(append(out, quoted...), ':'), prefix+string(name)+"."
 		}
-		at, discard := len(out), false
+		var discard bool
+		at := len(out)
 		if out, discard = appendWithout(out, dec, inner, elements); string(name) == "type" && out[at] == '"' {
 			typeName, _ := jsontext.AppendUnquote(nil, out[at:])
 			dropped = dropped || slices.Contains(elements, prefix+"type="+string(typeName))

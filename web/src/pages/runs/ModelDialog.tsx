@@ -15,7 +15,7 @@ const providers = [
   ['', 'Another server'],
 ] as const;
 
-export const apiNames: Record<string, string> = { chat: 'Chat Completions', responses: 'Responses', messages: 'Messages' };
+export const apiNames: Record<string, string> = { chat: 'Chat Completions', responses: 'Responses', messages: 'Messages', gemini: 'Gemini' };
 
 const imageChoices = [
   ['', 'Default'],

@@ -64,7 +64,7 @@ function RunForm({ registry }: { registry: Registry }) {
 
   const agent = registry.agents.find(({ name }) => name === form.agent) ?? registry.agents[0];
   // An agent that names no protocol takes any model.
-  const models = registry.models.filter(({ protocol }) => agent?.protocols.length === 0 || agent?.protocols.includes(protocol));
+  const models = registry.models.filter(({ protocols }) => agent?.protocols.length === 0 || protocols.some((p) => agent?.protocols.includes(p)));
   const model = models.find(({ name }) => name === form.model) ?? models[0];
   const allowOut = destinations(form.allowOut);
   const setupAllowOut = destinations(form.setupAllowOut);

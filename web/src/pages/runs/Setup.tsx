@@ -40,7 +40,7 @@ export type Registry = NonNullable<ReturnType<typeof useRegistry>['data']>;
 
 /** Whether some agent can run: it needs no model, or one that exists. */
 export const isReady = ({ agents, models }: Registry) =>
-  agents.some(({ protocols }) => protocols.length === 0 || models.some(({ protocol }) => protocols.includes(protocol)));
+  agents.some(({ protocols }) => protocols.length === 0 || models.some((model) => model.protocols.some((p) => protocols.includes(p))));
 
 export function Setup({ registry: { agents, models } }: { registry: Registry }) {
   const { tenant, isOperator } = useSession();
