@@ -31,6 +31,14 @@ type Template struct {
 	CreateRequest any           `json:"create_request,omitempty"` // see Client.GetTemplateWithRequest
 
 	Resources *TemplateResources `json:"resources,omitempty"`
+	Image     *TemplateImage     `json:"image_config,omitempty"` // see Client.GetTemplateWithRequest
+}
+
+// TemplateImage describes the accounts of a template's image, and its settings as a dev container.
+type TemplateImage struct {
+	User                 string            `json:"user,omitempty"`                  // as after USER; empty means root
+	Users                map[string]uint32 `json:"users,omitempty"`                 // up to 500 uids by name; only if a build made the image
+	DevcontainerMetadata string            `json:"devcontainer_metadata,omitempty"` // the label devcontainer.metadata
 }
 
 // TemplateResources are the resources of each sandbox of a template, with units
@@ -68,7 +76,7 @@ func (c *Client) GetTemplate(ctx context.Context, name string) (Template, error)
 	return resp.Template, err
 }
 
-// GetTemplateWithRequest is like [Client.GetTemplate], and also fills in CreateRequest.
+// GetTemplateWithRequest is like [Client.GetTemplate], and also fills in CreateRequest and Image.
 func (c *Client) GetTemplateWithRequest(ctx context.Context, name string) (Template, error) {
 	resp, err := callFor[TemplateResponse](ctx, c, http.MethodGet, query{"template_id": {name}, "include_request": {"true"}}.on("/cube/template"), nil)
 	return resp.Template, err

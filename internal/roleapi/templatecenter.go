@@ -95,6 +95,9 @@ type ImageConfig struct {
 	Env        []string `json:"env,omitempty"`
 	WorkingDir string   `json:"working_dir,omitempty"`
 	User       string   `json:"user,omitempty"`
+
+	Devcontainer string            `json:"devcontainer,omitempty"`
+	Users        map[string]uint32 `json:"users,omitempty"`
 }
 
 // TCArtifactRequest names an artifact.

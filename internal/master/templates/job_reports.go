@@ -325,7 +325,7 @@ func registerArtifact(ctx context.Context, tx *store.Tx, j template.Job, rep rol
 		a.Token = id.Secret("", 16)
 	}
 	if c := rep.ImageConfig; c != nil {
-		a.ImageConfig = template.ImageConfig{Entrypoint: c.Entrypoint, Cmd: c.Cmd, Env: c.Env, WorkingDir: c.WorkingDir, User: c.User}
+		a.ImageConfig = template.ImageConfig(*c)
 	}
 	if _, err = templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactStored); err != nil {
 		return err

@@ -126,6 +126,13 @@ func templateDetail(ctx context.Context, tx *store.Tx, d template.Definition, re
 		if t.CreateRequest, err = visibleRequest(ctx, d.Request); err != nil {
 			return t, err
 		}
+		a, err := templatedb.GetArtifact(ctx, tx, d.ArtifactID)
+		if err != nil && !errors.Is(err, fault.ArtifactNotFound) {
+			return t, err
+		}
+		if a.Users != nil || a.Devcontainer != "" {
+			t.Image = &client.TemplateImage{User: a.User, Users: a.Users, DevcontainerMetadata: a.Devcontainer}
+		}
 	}
 	if d.State == template.Deleting {
 		if t.PendingHosts, err = pendingHosts(ctx, tx, d.ArtifactID); err != nil {

@@ -120,6 +120,21 @@ func (f Files) addMemberships(groups []uint32, name string) []uint32 {
 	return groups
 }
 
+// Users returns the uids of root and of the first users, by name. It has at most limit entries.
+func (f Files) Users(limit int) map[string]uint32 {
+	const maxName = 64
+	users := map[string]uint32{"root": 0}
+	scan(f.Passwd, func(fields []string) bool {
+		if _, seen := users[fields[0]]; !seen && len(fields) >= 4 && len(fields[0]) <= maxName {
+			if uid, ok := parseID(fields[2]); ok {
+				users[fields[0]] = uid
+			}
+		}
+		return len(users) >= limit
+	})
+	return users
+}
+
 // Names returns the names of all uids and gids. Id 0 always has one.
 func (f Files) Names() (users, groups map[uint32]string) {
 	return names(f.Passwd), names(f.Group)

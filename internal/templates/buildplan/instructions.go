@@ -74,7 +74,13 @@ func configure(s *State, parsed any, keyword string) (Op, error) {
 				Interval: h.Interval, Timeout: h.Timeout, StartPeriod: h.StartPeriod, StartInterval: h.StartInterval, Retries: h.Retries,
 			}
 		}
-	case *instructions.LabelCommand, *instructions.MaintainerCommand: // descriptions, which a template does not keep
+	case *instructions.LabelCommand:
+		for _, label := range c.Labels {
+			if label.Key == "devcontainer.metadata" { // a template keeps no other
+				config.Devcontainer = label.Value
+			}
+		}
+	case *instructions.MaintainerCommand:
 	case *instructions.OnbuildCommand: // it is a step of the stages that start from this one
 	case *instructions.VolumeCommand, *instructions.StopSignalCommand:
 		return Op{Warnings: []string{keyword + " has no effect on a template"}}, nil

@@ -78,6 +78,7 @@ type Config struct {
 	ExposedPorts                []string // such as "80/tcp"
 	Healthcheck                 *Healthcheck
 	OnBuild                     []string // the triggers of an image; see [Plan.Triggers]
+	Devcontainer                string   // the label devcontainer.metadata
 
 	// args holds the ARG values as NAME=VALUE. They hide Env, and a stage that starts from
 	// this configuration inherits them.

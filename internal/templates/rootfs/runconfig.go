@@ -16,7 +16,7 @@ const maxListed = 8
 
 // runConfig normalizes the fields that take effect in a sandbox.
 func runConfig(c source.Config) template.ImageConfig {
-	run := template.ImageConfig{Entrypoint: c.Entrypoint, Cmd: c.Cmd, Env: c.Env, User: c.User}
+	run := template.ImageConfig{Entrypoint: c.Entrypoint, Cmd: c.Cmd, Env: c.Env, User: c.User, Devcontainer: c.Devcontainer}
 	if slices.Equal(c.Entrypoint, []string{""}) { // resets the entrypoint of a base image
 		run.Entrypoint = nil
 	}

@@ -91,6 +91,10 @@ type ImageConfig struct {
 	Env        []string `json:"env,omitempty"`
 	WorkingDir string   `json:"working_dir,omitempty"`
 	User       string   `json:"user,omitempty"`
+
+	// These only describe the image to clients.
+	Devcontainer string            `json:"devcontainer,omitempty"` // the label devcontainer.metadata
+	Users        map[string]uint32 `json:"users,omitempty"`        // uids by name, if a build made the image
 }
 
 // Placement records that a host has a copy of an artifact.

@@ -260,6 +260,7 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 		return err
 	}
 	rep.logf("image %s is %s", req.SourceImageRef, im.Digest)
+	im.Config.Users = built.users
 	defer func() {
 		if err := im.Close(); err != nil {
 			c.log.WarnContext(ctx, "failed to close the image", slog.String("error", err.Error()))
@@ -367,7 +368,7 @@ func (c *Center) ensureArtifact(ctx context.Context, j claim, im *rootfs.Image, 
 	done = roleapi.JobReport{
 		Status: client.StatusBuilt, ArtifactID: string(id), ContentKey: key, SourceImageDigest: im.Digest,
 		StorageBackend: c.artifacts.Backend(), ObjectKey: objectKey(id), Ext4Path: c.artifacts.Location(objectKey(id)),
-		ImageConfig: &roleapi.ImageConfig{Entrypoint: im.Config.Entrypoint, Cmd: im.Config.Cmd, Env: im.Config.Env, WorkingDir: im.Config.WorkingDir, User: im.Config.User},
+		ImageConfig: new(roleapi.ImageConfig(im.Config)),
 	}
 	if c.artifacts.Chunked {
 		done.Ext4Path += chunks.ManifestSuffix

@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/templates/buildplan"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs"
+	"github.com/paddock-dev/paddock/internal/templates/rootfs/source"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter/imagebuild"
 )
 
@@ -34,6 +35,7 @@ type stepsResult struct {
 	ports    []int
 	probe    *client.Probe
 	warnings []string
+	users    map[string]uint32
 }
 
 // runSteps executes a Dockerfile or a list of steps, and writes the image to an OCI layout in dir.
@@ -79,7 +81,7 @@ func (c *Center) trySteps(ctx context.Context, j claim, req client.FromImageRequ
 	if err != nil {
 		return res, err
 	}
-	res = stepsResult{probe: im.Probe(), warnings: im.Warnings}
+	res = stepsResult{probe: im.Probe(), warnings: im.Warnings, users: im.Users}
 	if req.Build.Dockerfile != "" {
 		res.ports = tcpPorts(im.Config.ExposedPorts)
 	}
@@ -103,6 +105,9 @@ func ociConfig(c buildplan.Config) v1.Config {
 	config := v1.Config{Entrypoint: c.Entrypoint, Cmd: c.Cmd, Env: c.Env, WorkingDir: c.WorkingDir, User: c.User, ExposedPorts: map[string]struct{}{}}
 	for _, p := range c.ExposedPorts {
 		config.ExposedPorts[p] = struct{}{}
+	}
+	if c.Devcontainer != "" {
+		config.Labels = map[string]string{source.DevcontainerLabel: c.Devcontainer}
 	}
 	return config
 }

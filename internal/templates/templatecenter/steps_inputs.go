@@ -112,7 +112,7 @@ func templateConfig(d template.Definition, a template.Artifact) (buildplan.Confi
 	if err := json.Unmarshal(d.Request, &r); err != nil {
 		return buildplan.Config{}, fault.Wrap(fault.Internal, err, "stored request of template %s", d.ID)
 	}
-	c := buildplan.Config{Entrypoint: a.Entrypoint, Cmd: a.Cmd, Env: slices.Clone(a.Env), WorkingDir: a.WorkingDir, User: a.User}
+	c := buildplan.Config{Entrypoint: a.Entrypoint, Cmd: a.Cmd, Env: slices.Clone(a.Env), WorkingDir: a.WorkingDir, User: a.User, Devcontainer: a.Devcontainer}
 	for _, p := range r.ExposedPorts {
 		c.ExposedPorts = append(c.ExposedPorts, fmt.Sprintf("%d/tcp", p))
 	}

@@ -38,6 +38,7 @@ func (s *Store) rekey(ctx context.Context, keys keyring.State) ([]string, error)
 	}
 	if err == nil {
 		s.Vault.opensNothing.Store(scan.readable == 0 && len(scan.unreadable) > 0)
+		err = s.resealMCP(ctx, keys)
 	}
 	return scan.unreadable, err
 }

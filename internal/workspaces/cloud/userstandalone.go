@@ -35,6 +35,9 @@ func (c StartRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.MCP, err = t.sealMCP(ctx, t.caller.Tenant, c.MCP); err != nil {
+		return nil, err
+	}
 	publisher, err := c.choosePublisher(ctx, t)
 	if err != nil {
 		return nil, err

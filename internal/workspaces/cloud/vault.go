@@ -11,14 +11,16 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/keyring"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/secrets"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
-// Vault encrypts model keys and Git credentials. A nil Vault stores no secrets.
+// Vault encrypts model keys, Git credentials and runs' MCP servers. A nil Vault stores no secrets.
 type Vault struct {
 	Ring *keyring.Ring
 
-	opensNothing atomic.Bool // the last scan found secrets, and could read none
+	opensNothing  atomic.Bool                  // the last scan found secrets, and could read none
+	mcpSealedWith atomic.Pointer[keyring.Root] // see resealMCP
 }
 
 // NewVault returns a Vault with one key, which is random text.
@@ -54,17 +56,28 @@ func (t *txn) vaultKeys(ctx context.Context) (keyring.State, error) {
 	return t.s.Vault.Ring.Read(ctx, t.tx)
 }
 
-func (t *txn) sealSecret(ctx context.Context, secret config.Secret, p purpose) (none workspace.Sealed, _ error) {
+// sealingKey returns the key for new secrets.
+func (t *txn) sealingKey(ctx context.Context, p purpose) (*secrets.Key, error) {
 	keys, err := t.vaultKeys(ctx)
 	switch {
-	case err != nil || secret == "":
-		return none, err
+	case err != nil:
+		return nil, err
 	case keys.Own == nil:
-		return none, fault.New(fault.Unsupported, "this server has no encryption key for the secret of %s %s", p.kind, p.Name)
+		return nil, fault.New(fault.Unsupported, "this server has no encryption key for the secret of %s %s", p.kind, p.Name)
 	case keys.Current == nil && (keys.Rotated() || t.s.Vault.opensNothing.Load()):
-		return none, keys.Err()
+		return nil, keys.Err()
 	}
-	key := cmp.Or(keys.Current, keys.Own).Vault // until a rotation, the cloud role's key may differ from the masters'
+	return cmp.Or(keys.Current, keys.Own).Vault, nil // until a rotation, the cloud role's key may differ from the masters'
+}
+
+func (t *txn) sealSecret(ctx context.Context, secret config.Secret, p purpose) (none workspace.Sealed, _ error) {
+	if secret == "" {
+		return none, nil
+	}
+	key, err := t.sealingKey(ctx, p)
+	if err != nil {
+		return none, err
+	}
 	return workspace.Sealed{KeyID: key.ID(), Data: key.Seal(secret.Reveal(), p.binding())}, nil
 }
 

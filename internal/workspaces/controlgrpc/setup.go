@@ -26,6 +26,10 @@ func (s *server) GetSessionOptions(ctx context.Context, r *supportpb.GetSessionO
 			return nil, err
 		}
 	}
+	servers, err := s.Store.OpenMCP(ctx, run)
+	if err != nil {
+		return nil, err
+	}
 	o := run.Options.Setup
 	setup := &supportpb.Setup{
 		Command: o.Command, Disabled: o.Disabled, NoCache: o.NoCache, Network: o.Network, NetworkInherited: o.NetworkInherited,
@@ -35,7 +39,7 @@ func (s *server) GetSessionOptions(ctx context.Context, r *supportpb.GetSessionO
 		CommitterName: run.Options.Committer.Name, CommitterEmail: run.Options.Committer.Email,
 
 		Start:      &supportpb.Start{Command: start.Command, Optional: start.Optional, OptionalSeconds: run.Options.OptionalStartSeconds()},
-		McpServers: run.Options.MCP,
+		McpServers: servers,
 		Check:      encodeCheck(run.Options.CheckOptions), Earlier: encodeEarlier(run.Earlier),
 		TenantId: string(run.Tenant), SilenceTimeoutSeconds: run.Options.SilenceSeconds, Setup: setup, Autosaves: s.Store.Objects != nil, KeepOpen: run.KeepsOpen(),
 	}, nil

@@ -14,7 +14,10 @@ import (
 
 // dirs names the Node's files. Root owns everything except the checkout, a clone in progress, and
 // the directories that an execution hands to the user inside its scratch directory.
-type dirs struct{ state, workspace string }
+type dirs struct {
+	state, workspace string
+	accountHome      string // see user.accountHome
+}
 
 func (d dirs) journal() string { return filepath.Join(d.state, "journal") }
 

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
-	"github.com/paddock-dev/paddock/internal/platform/passwd"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 )
 
@@ -28,7 +27,9 @@ const (
 
 // home is the home directory of setup and of the agent. Its path is the same in every run, because
 // installed programs refer to it.
-func (d dirs) home() string { return filepath.Join(d.workspace, "home") }
+func (d dirs) home() string { return cmp.Or(d.accountHome, d.defaultHome()) }
+
+func (d dirs) defaultHome() string { return filepath.Join(d.workspace, "home") }
 
 func (d dirs) profile() string { return filepath.Join(d.managed(), filepath.Base(nodelink.Profile)) }
 
@@ -42,7 +43,10 @@ func (n *Node) createHome() error {
 		".profile": fmt.Sprintf("[ ! -r %[1]s ] || . %[1]s\n", shellQuote(n.dirs.profile())), // /etc/profile resets PATH
 		".npmrc":   "prefix=~/.local\n",                                                      // for `npm install -g`
 	}
-	if getenv(n.user.environ, "NVM_DIR") != "" { // nvm rejects a prefix
+	if err := n.adoptHome(files[".profile"]); err != nil {
+		return err
+	}
+	if getenv(n.user.environ, "NVM_DIR") != "" || isDirectory(filepath.Join(n.dirs.home(), ".nvm")) { // nvm rejects a prefix
 		delete(files, ".npmrc")
 	}
 	for name, text := range files {
@@ -79,10 +83,7 @@ func (a *agentSession) userVariables() []string {
 	for _, dir := range []string{".local", ".cargo", "go", ".bun", ".deno", ".yarn"} { // where package managers install programs
 		path += filepath.Join(n.dirs.home(), dir, "bin") + ":"
 	}
-	open := func(name string) func() (io.ReadCloser, error) {
-		return func() (io.ReadCloser, error) { return os.Open(name) }
-	}
-	users, _ := passwd.Files{Passwd: open("/etc/passwd"), Group: open("/etc/group")}.Names()
+	users, _ := accountFiles().Names()
 	name := cmp.Or(users[n.user.uid], "agent")
 	return append(append(n.trustVariables(), identityEnv(&a.input)...),
 		"HOME="+n.dirs.home(), "PATH="+path+cmp.Or(getenv(n.user.environ, "PATH"), defaultPath), "USER="+name, "LOGNAME="+name, "GIT_TERMINAL_PROMPT=0")

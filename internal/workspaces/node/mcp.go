@@ -11,6 +11,16 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 )
 
+// withoutMCPSettings returns an input as the journal has it. The settings of MCP servers may be
+// private, and a session is never started from the journal.
+func withoutMCPSettings(in nodelink.Input) nodelink.Input {
+	if in.Session != nil {
+		session := *in.Session
+		session.MCPServers, in.Session = nil, &session
+	}
+	return in
+}
+
 // prepareMCP gives the session its MCP servers. It runs after setup, which may install their programs.
 func (a *agentSession) prepareMCP() error {
 	var servers []nodelink.MCPServer

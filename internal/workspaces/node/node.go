@@ -77,6 +77,7 @@ func Run(ctx context.Context, c Config, listener net.Listener) error {
 		links:       map[string]context.CancelFunc{},
 		executions:  map[string]*execution{},
 	}
+	n.dirs.accountHome = n.user.accountHome(accountFiles(), c.WorkspaceDir)
 	n.plugins = &plugins{dir: n.dirs.plugins(), inUse: map[string]int{}}
 	defer n.close()
 	defer stop()

@@ -35,7 +35,7 @@ func (d dirs) sudo() string { return filepath.Join(d.state, "sudo") }
 // sudoCommand prepares a script to run as the user, with sudo and with more variables.
 func (s *setup) sudoCommand(p script, exports []string) (*exec.Cmd, error) {
 	n, variables := s.node, slices.Concat(s.userVariables(), exports)
-	argv := sudo.Command(n.dirs.sudo(), n.user.uid, n.user.gid, p.argv)
+	argv := sudo.Command(n.dirs.sudo(), n.user.credential(), p.argv)
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Dir = n.dirs.checkout()
 	cmd.Env = slices.Concat([]string{"DEBIAN_FRONTEND=noninteractive"}, n.user.environ, variables, []string{"PADDOCK_ENV=" + filepath.Join(n.dirs.home(), exportsFile)})

@@ -22,9 +22,9 @@ func (n *Node) start(s nodelink.Start) (nodelink.Execution, error) {
 	if err := checkStart(s); err != nil {
 		return nodelink.Execution{}, err
 	}
-	input := journal.Encode(kindInput, s.Input)
+	input := journal.Encode(kindInput, withoutMCPSettings(s.Input))
 	if e := n.executions[s.ExecutionID]; e != nil {
-		if !bytes.Equal(journal.Encode(kindInput, e.input).Value, input.Value) {
+		if !bytes.Equal(journal.Encode(kindInput, withoutMCPSettings(e.input)).Value, input.Value) {
 			return nodelink.Execution{}, failure(fault.DispatchConflict, "execution %s was started with a different input", e.id)
 		}
 		return nodelink.Execution{Completed: e.progress().completed}, nil

@@ -28,6 +28,10 @@ type user struct {
 	environ  []string // the template's
 }
 
+func (u user) credential() syscall.Credential {
+	return syscall.Credential{Uid: u.uid, Gid: u.gid, Groups: u.groups(accountFiles())}
+}
+
 // getenv returns the last value of a variable in env.
 func getenv(env []string, name string) string {
 	for _, pair := range slices.Backward(env) {
@@ -61,7 +65,7 @@ func (u user) command(ctx context.Context, dir string, env, argv []string) (*exe
 	}
 	cmd := exec.CommandContext(ctx, path, argv[1:]...)
 	cmd.Dir, cmd.Env = dir, env
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: &syscall.Credential{Uid: u.uid, Gid: u.gid}}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: new(u.credential())}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	return cmd, nil
 }

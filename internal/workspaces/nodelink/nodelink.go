@@ -94,6 +94,10 @@ const (
 	AgentGID = 1000
 )
 
+// DevcontainerVariable is 1 in the template of a dev container. There, the agent has the groups and
+// the home directory of the template's account with AgentUID.
+const DevcontainerVariable = "PADDOCK_DEVCONTAINER"
+
 // Error is a failure with a fault code.
 type Error struct {
 	Code    string `json:"code"`

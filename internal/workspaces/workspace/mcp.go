@@ -45,20 +45,28 @@ var (
 	mcpHeader   = lazyregexp.New("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$")
 
 	credentialName = lazyregexp.New(`(?i)(token|secret|passw(or)?d|(api|access|private|secret)key|authorization|cookie|(^|[_.-])(key|pat|pass|auth))$`)
-	// vagueName also names settings such as `--auth oauth`, so only a long value counts.
-	vagueName = lazyregexp.New(`(?i)(^-*key|auth)$`)
+	// vagueName also names settings such as `--auth oauth` and PROJECT_KEY=SHOP, so the value decides.
+	vagueName = lazyregexp.New(`(?i)((^|[_.-])key|auth)$`)
+	// secretKeyName and plainKeyName are the kinds of keys that are, and that are not, credentials.
+	secretKeyName = lazyregexp.New(`(?i)(api|access|private|secret|auth|account|master|admin|service|role|encryption|signing|licen[sc]e|subscription)[_.-]key$`)
+	plainKeyName  = lazyregexp.New(`(?i)(project|space|issue|team|board|org|organization|repo|partition|sort|primary|foreign|cache|routing|object|row|public)[_.-]key$`)
+	// notSecret matches a switch, and the path of a file.
+	notSecret = lazyregexp.New(`^((?i:true|false|yes|no|on|off|none|null|0|1)|(~|\.\.?|/workspace|/etc|/home|/run|/var|/opt|/tmp)/[\w./-]+)$`)
 	// credentialText matches the keys of common providers, and the value of an Authorization header.
 	credentialText = lazyregexp.New(`\b(gh[opsu]_|github_pat_|glpat-|xox[abp]-|sk-|sk_live_|AKIA)[\w-]{16,}|\bBearer [\w.~+/-]{16,}`)
 	embeddedURL    = lazyregexp.New(`[a-z][a-z0-9+]*://[^"']+`)
 )
 
 // IsCredentialName reports whether a variable, header, flag or query parameter is named like a credential.
-func IsCredentialName(name string) bool { return credentialName.MatchString(name) }
+func IsCredentialName(name string) bool {
+	return credentialName.MatchString(name) && !plainKeyName.MatchString(name)
+}
 
 // IsCredential reports whether a named value looks like a real credential. The name may be empty.
 func IsCredential(name, value string) bool {
-	if words := strings.Fields(value); IsCredentialName(name) && len(words) > 0 && (len(value) >= 12 || !vagueName.MatchString(name)) {
-		return len(words) > 2 || !slices.Contains([]string{MCPPlaceholder, "true", "false"}, words[len(words)-1])
+	vague := vagueName.MatchString(name) && !secretKeyName.MatchString(name)
+	if words := strings.Fields(value); IsCredentialName(name) && len(words) > 0 && (len(value) >= 12 || !vague) && !notSecret.MatchString(value) {
+		return len(words) > 2 || words[len(words)-1] != MCPPlaceholder
 	}
 	for word := range strings.FieldsSeq(value) {
 		match := embeddedURL.FindStringSubmatch(word)
@@ -86,7 +94,7 @@ func IsLoopbackHost(host string) bool {
 	return slices.Contains([]string{"localhost", "127.0.0.1", "::1"}, strings.ToLower(host))
 }
 
-// EncodeMCP validates servers and returns them as [RunOptions] store them. Its errors quote no values.
+// EncodeMCP validates servers and returns them as a [Task] has them. Its errors quote no values.
 func EncodeMCP(servers []MCPServer) (string, error) {
 	if len(servers) > maxMCPServers {
 		return "", fault.New(fault.MCPConfigInvalid, "a run can have at most %d MCP servers", maxMCPServers)

@@ -7,7 +7,11 @@ type RunMCP struct {
 	Servers []workspace.MCPServer `json:"servers" max:"32"` // an empty list removes those of a resumed run
 }
 
-func showMCP(stored string) *RunMCP {
+func showMCP(r *request, run *workspace.Run) *RunMCP {
+	if run.Options.MCP == "" {
+		return nil
+	}
+	stored, _ := r.store.OpenMCP(r.Context(), run) // a lost key must not hide the run; its session and --resume report it
 	if servers := workspace.DecodeMCP(stored); len(servers) > 0 {
 		return &RunMCP{Servers: servers}
 	}

@@ -28,6 +28,7 @@ const (
 // in which case the store is not called.
 type request struct {
 	*http.Request
+	store     *cloud.Store
 	principal identity
 	caller    cloud.Caller
 	maxBody   int64

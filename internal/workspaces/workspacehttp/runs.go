@@ -90,14 +90,14 @@ type StoredObject struct {
 // RunList is a page of runs.
 type RunList page[Run]
 
-func showRun(_ *request, r *workspace.Run) Run {
+func showRun(req *request, r *workspace.Run) Run {
 	d := r.Delivery
 	return Run{
 		ID: r.ID, ProjectID: r.Project, Kind: r.Kind, SubjectID: r.Subject, ActorUserID: r.Actor, ExecutorType: executorAgent,
 		ExecutorID: r.Plugin, BaseRef: r.Ref, Status: r.Status(), Phase: r.State, ThreadState: r.Thread.State,
 		EndReason: r.End, ErrorCode: r.Failure, Residual: r.Residual, Version: r.Version, CreatedAt: showTime(r.Created),
 		EndedAt:     showEnd(r),
-		RunSettings: showSettings(r), AgentVersion: r.PluginVersion, SandboxID: r.SubstrateID, Usage: Usage(r.Usage), Error: (*Failure)(r.Explanation()),
+		RunSettings: showSettings(req, r), AgentVersion: r.PluginVersion, SandboxID: r.SubstrateID, Usage: Usage(r.Usage), Error: (*Failure)(r.Explanation()),
 		CheckResult: showCheck(r.CheckResult),
 		Publication: showPublication(r.Publication),
 		Delivery: Delivery{

@@ -54,7 +54,7 @@ type RunSetup struct {
 // StartRunRequest gives a prompt to an added agent.
 type StartRunRequest struct{ RunSettings }
 
-func showSettings(r *workspace.Run) RunSettings {
+func showSettings(req *request, r *workspace.Run) RunSettings {
 	o := r.Options
 	out := RunSettings{
 		Prompt: r.Title, Repository: o.Repository, Ref: r.Ref, Credential: o.Credential, Agent: r.AgentName(), Model: r.ModelBinding,
@@ -66,7 +66,7 @@ func showSettings(r *workspace.Run) RunSettings {
 	out.RepositoryName = o.RepositoryName
 	out.Check, out.CheckTimeoutSeconds, out.NoConversation = o.CheckOptions.Command, o.CheckOptions.TimeoutSeconds, o.NoConversation
 	out.Start, out.StartOptional = o.Start.Command, o.Start.Optional
-	out.MCP = showMCP(o.MCP)
+	out.MCP = showMCP(req, r)
 	out.Network, _ = netpolicy.Decode(o.Network) // Encode wrote it
 	if s := o.Setup; s != (workspace.SetupOptions{}) {
 		out.Setup = &RunSetup{Command: s.Command, NoCache: s.NoCache, Disabled: s.Disabled}

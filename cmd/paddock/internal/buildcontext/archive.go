@@ -10,8 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"math/bits"
-	"os"
-	"syscall"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -29,7 +27,7 @@ var modTime = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // Archive is a part of a context. Its bytes depend only on names, modes and content.
 type Archive struct {
-	root    *os.Root
+	files   Files
 	entries []entry
 }
 
@@ -45,10 +43,19 @@ func (c *Context) Archives() []Archive {
 		cut := binary.BigEndian.Uint64(sum[:])%average < uint64(e.size)+headerSize // as above
 		last := i+1 == len(c.entries)
 		if last || len(all) < maxArchives-1 && (cut || uint64(c.entries[i+1].size) >= average) { // as above
-			all, start = append(all, Archive{c.root, c.entries[start : i+1]}), i+1
+			all, start = append(all, Archive{c.files, c.entries[start : i+1]}), i+1
 		}
 	}
 	return all
+}
+
+// PackedBytes returns a bound on the size of all archives.
+func (c *Context) PackedBytes() int64 {
+	size := c.Bytes
+	for _, e := range c.entries {
+		size += int64(4*headerSize + len(e.name) + len(e.link))
+	}
+	return size
 }
 
 // Write writes the archive to w in tar format, and returns its size.
@@ -105,7 +112,7 @@ func (e entry) header() *tar.Header {
 }
 
 func (a Archive) copyFile(ctx context.Context, w io.Writer, e entry, buf []byte) error {
-	f, err := a.root.OpenFile(e.name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may have become a pipe
+	f, err := a.files.Open(e.name)
 	if err != nil {
 		return fault.Wrap(fault.InvalidInput, err, "read the build context")
 	}

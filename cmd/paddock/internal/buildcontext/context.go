@@ -16,13 +16,13 @@ import (
 	"github.com/moby/patternmatcher"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/localfs"
 	"github.com/paddock-dev/paddock/internal/templates/buildplan"
 )
 
 const (
 	maxEntries = 500_000
-	maxLinks   = 40 // followed for one source, as in Linux
+	maxNames   = 128 << 20 // bytes in the names and link targets of all entries
+	maxLinks   = 40        // followed for one source, as in Linux
 )
 
 // Context is the selected part of a directory.
@@ -30,7 +30,7 @@ type Context struct {
 	Bytes    int64 // of file content
 	Warnings []string
 
-	root    *os.Root
+	files   Files
 	entries []entry // sorted by name, so a directory precedes its content
 }
 
@@ -46,17 +46,23 @@ type selection struct {
 	ignore   *patternmatcher.PatternMatcher
 	dirs     map[string]bool // the directories in entries; true once their content is too
 	ignored  bool            // the current source has matched an ignored file
+	names    int             // see maxNames
 	absolute int             // links with an absolute target
 }
 
 // Select finds the files that needs refer to, apart from those that the patterns of a
 // .dockerignore exclude. It reads no file content.
 func Select(ctx context.Context, root *os.Root, ignore []string, needs []buildplan.Need) (*Context, error) {
+	return SelectFrom(ctx, directory{root}, ignore, needs)
+}
+
+// SelectFrom is [Select] for any source of files.
+func SelectFrom(ctx context.Context, files Files, ignore []string, needs []buildplan.Need) (*Context, error) {
 	matcher, err := patternmatcher.New(ignore)
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, ".dockerignore")
 	}
-	s := &selection{Context: Context{root: root}, ignore: matcher, dirs: map[string]bool{}}
+	s := &selection{Context: Context{files: files}, ignore: matcher, dirs: map[string]bool{}}
 	for _, need := range needs {
 		s.ignored = false
 		found, err := s.match(ctx, ".", split(need.Path), 0)
@@ -69,13 +75,9 @@ func Select(ctx context.Context, root *os.Root, ignore []string, needs []buildpl
 		case s.ignored:
 			return nil, fault.New(fault.InvalidInput, "%s: %q is excluded by .dockerignore", need.Where, need.Path)
 		default:
-			dir, err := filepath.Abs(root.Name())
-			if err != nil {
-				dir = root.Name()
-			}
 			return nil, &fault.Error{
 				Code: fault.InvalidInput, Message: fmt.Sprintf("%s: %q is not in the build context", need.Where, need.Path),
-				Remedy: fmt.Sprintf("correct the path, which is relative to the context %q, or name another directory as the context", dir),
+				Remedy: fmt.Sprintf("correct the path, which is relative to the context %q, or name another directory as the context", files.Name()),
 			}
 		}
 	}
@@ -105,7 +107,7 @@ func (s *selection) match(ctx context.Context, dir string, parts []string, links
 	}
 	names := parts[:1]
 	if hasWildcard(parts[0]) {
-		all, err := s.list(dir)
+		all, err := s.files.List(dir)
 		if err != nil {
 			return false, err
 		}
@@ -181,7 +183,7 @@ func (s *selection) walk(ctx context.Context, dir string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	names, err := s.list(dir)
+	names, err := s.files.List(dir)
 	for _, name := range names {
 		if err == nil {
 			err = s.walkEntry(ctx, path.Join(dir, name))
@@ -233,31 +235,13 @@ func (s *selection) mayInclude(dir string) bool {
 	})
 }
 
-func (s *selection) list(dir string) ([]string, error) {
-	f, err := s.root.Open(dir)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	names, err := f.Readdirnames(0)
-	slices.Sort(names)
-	return names, err
-}
-
 func (s *selection) stat(name string) (e entry, excluded bool, err error) {
-	info, err := s.root.Lstat(name)
-	if err != nil {
-		return e, false, err
+	if e.name = name; name != "." {
+		if excluded, err = s.ignore.MatchesOrParentMatches(name); err != nil {
+			return e, false, err
+		}
 	}
-	e = entry{name: name, mode: localfs.Mode(info)}
-	if e.mode.IsRegular() {
-		e.size = info.Size()
-	} else if e.mode&fs.ModeSymlink != 0 {
-		e.link, err = localfs.Readlink(s.root, name)
-	}
-	if err == nil && name != "." {
-		excluded, err = s.ignore.MatchesOrParentMatches(name)
-	}
+	e.mode, e.size, e.link, err = s.files.Stat(name, !excluded)
 	return e, excluded, err
 }
 
@@ -285,8 +269,8 @@ func (s *selection) add(e entry) error {
 			return err
 		}
 	}
-	if len(s.entries) == maxEntries {
-		return fmt.Errorf("the build context is too large: it has more than %d files; list those that the build does not need in .dockerignore", maxEntries)
+	if s.names += len(e.name) + len(e.link); len(s.entries) == maxEntries || s.names > maxNames {
+		return fmt.Errorf("the build context is too large: it has more than %d files, or %d MiB of names; list those that the build does not need in .dockerignore", maxEntries, maxNames>>20)
 	}
 	s.entries = append(s.entries, e)
 	return nil

@@ -2,14 +2,11 @@ package devcontainer
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -17,17 +14,15 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/buildcontext"
-	"github.com/paddock-dev/paddock/cmd/paddock/internal/gitrepo"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/jsonc"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/input"
 	"github.com/paddock-dev/paddock/internal/templates/buildplan"
-	"github.com/paddock-dev/paddock/internal/workspaces/gitsource"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 )
 
-// noCommand ends every Dockerfile, because a dev container does not start its image's command.
-const noCommand = "\nENTRYPOINT []\nCMD []\nHEALTHCHECK NONE\n"
+// lastLines end every Dockerfile. A dev container does not start its image's command.
+const lastLines = "\nENV " + nodelink.DevcontainerVariable + "=1\nENTRYPOINT []\nCMD []\nHEALTHCHECK NONE\n"
 
 var imageName = regexp.MustCompile(`^[\w][\w.:/@+\[\]-]*$`)
 
@@ -35,35 +30,28 @@ var imageName = regexp.MustCompile(`^[\w][\w.:/@+\[\]-]*$`)
 type Build struct {
 	Spec    client.BuildSpec // without its context
 	Context *buildcontext.Context
-
-	root *os.Root // of the context's temporary directory, if it has one
 }
 
-// Close removes the build's temporary files.
-func (b *Build) Close() error {
-	if b == nil || b.root == nil {
-		return nil
-	}
-	return errors.Join(b.root.Close(), os.RemoveAll(b.root.Name()))
+// aliasOf returns a template alias that depends on the inputs of a build, and on the features of the
+// guest that a run expects.
+func aliasOf(inputs ...any) string {
+	sum := sha256.Sum256(encode([]any{nodelink.Revision, inputs}))
+	return fmt.Sprintf("devcontainer-%x", sum[:12])
 }
 
-// Alias returns a template alias that depends on all inputs of the build, and on the features
-// of the guest that a run expects.
-func (b *Build) Alias(ctx context.Context) (string, error) {
+// alias reads the context, and returns the build's alias.
+func (b *Build) alias(ctx context.Context) (string, error) {
 	sum := sha256.New()
-	if err := json.NewEncoder(sum).Encode([]any{nodelink.Revision, b.Spec.Dockerfile, b.Spec.Args}); err != nil {
-		return "", err
-	}
 	for _, archive := range b.Context.Archives() {
 		if _, err := archive.Write(ctx, sum); err != nil {
 			return "", err
 		}
 	}
-	return fmt.Sprintf("devcontainer-%x", sum.Sum(nil)[:12]), nil
+	return aliasOf(b.Spec.Dockerfile, b.Spec.Args, sum.Sum(nil)), nil
 }
 
-// source is an image, or the properties of a build.
-type source struct {
+// recipe is an image, or the properties of a build, or neither.
+type recipe struct {
 	image               string
 	dockerfile, context place
 	spec                client.BuildSpec
@@ -82,7 +70,7 @@ func (p place) error(err error) error {
 	return p.Errorf("%s: %v", p.name, err)
 }
 
-func (r *reader) readSource() (s source) {
+func (r *reader) readRecipe() (s recipe) {
 	build, image := r.root.Get("build"), r.root.Get("image")
 	for _, v := range build.Members() {
 		if !slices.Contains([]string{"dockerfile", "dockerFile", "context", "args", "target"}, v.Key) {
@@ -91,10 +79,11 @@ func (r *reader) readSource() (s source) {
 	}
 	dockerfile := firstSet(build.Get("dockerfile"), build.Get("dockerFile"), r.root.Get("dockerFile"), r.root.Get("dockerfile"))
 	if !dockerfile.IsSet() {
-		if s.image = r.expand(image.Text()); !image.IsSet() {
-			r.root.Failf(`the file has neither "image" nor "build.dockerfile"`)
-		} else if !imageName.MatchString(s.image) {
+		if s.image = r.expand(image.Text()); image.IsSet() && !imageName.MatchString(s.image) {
 			image.Failf("%.200q is not the name of an image", s.image)
+		}
+		if !image.IsSet() && build.IsSet() && !build.IsEmpty() {
+			build.Failf(`"dockerfile" is missing`)
 		}
 		return s
 	}
@@ -124,10 +113,10 @@ func (r *reader) locate(v jsonc.Value) place {
 	return place{v, name}
 }
 
-func (r *reader) build(ctx context.Context, s source) (*Build, error) {
+func (r *reader) newBuild(ctx context.Context, s recipe) (*Build, error) {
 	b := &Build{Spec: s.spec, Context: &buildcontext.Context{}}
 	if s.image != "" {
-		b.Spec.Dockerfile = "FROM " + client.FromImagePrefix + s.image + noCommand
+		b.Spec.Dockerfile = "FROM " + client.FromImagePrefix + s.image + lastLines
 		if _, err := buildplan.Needs(b.Spec); err != nil {
 			return nil, r.root.Get("image").Errorf("%v", err)
 		}
@@ -148,17 +137,14 @@ func (r *reader) build(ctx context.Context, s source) (*Build, error) {
 	if b.Spec.Dockerfile += "\n"; b.Spec.Target != "" {
 		b.Spec.Dockerfile, b.Spec.Target = b.Spec.Dockerfile+"FROM "+b.Spec.Target, ""
 	}
-	b.Spec.Dockerfile += noCommand
-	entries, err := r.files.List(ctx, s.context.name)
-	if err != nil {
+	b.Spec.Dockerfile += lastLines
+	if r.tree, err = r.files.Tree(ctx, s.context.name); err != nil {
 		return nil, s.context.error(err)
 	}
 	if len(needs) > 0 {
-		if err := r.selectContext(ctx, b, s, needed(entries, needs), needs); err != nil {
-			return nil, errors.Join(err, b.Close())
-		}
+		b.Context, err = r.selectContext(ctx, s, needs)
 	}
-	return b, nil
+	return b, err
 }
 
 func (r *reader) readText(ctx context.Context, name string) ([]byte, error) {
@@ -169,8 +155,8 @@ func (r *reader) readText(ctx context.Context, name string) ([]byte, error) {
 	return input.ReadAll(bytes.NewReader(data), buildplan.MaxDockerfile)
 }
 
-// selectContext copies entries to a temporary directory, and selects the build's context there.
-func (r *reader) selectContext(ctx context.Context, b *Build, s source, entries []gitrepo.Entry, needs []buildplan.Need) error {
+// selectContext selects the build's context among the commit's files. It reads nothing that is ignored.
+func (r *reader) selectContext(ctx context.Context, s recipe, needs []buildplan.Need) (*buildcontext.Context, error) {
 	patterns, err := r.readText(ctx, s.dockerfile.name+".dockerignore")
 	if errors.Is(err, fs.ErrNotExist) {
 		patterns, err = r.readText(ctx, path.Join(s.context.name, ".dockerignore"))
@@ -180,50 +166,11 @@ func (r *reader) selectContext(ctx context.Context, b *Build, s source, entries 
 		ignore, err = buildcontext.ParseIgnore(patterns)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fault.Wrap(fault.DevcontainerInvalid, err, "read the .dockerignore of %s", s.dockerfile.name)
+		return nil, fault.Wrap(fault.DevcontainerInvalid, err, "read the .dockerignore of %s", s.dockerfile.name)
 	}
-	dir, err := os.MkdirTemp("", "paddock-")
-	if err != nil {
-		return err
+	files, err := buildcontext.SelectFrom(ctx, r.tree, ignore, needs)
+	if problem, ok := errors.AsType[*fault.Error](err); ok && problem.Code == fault.InvalidInput {
+		return nil, fault.New(fault.DevcontainerInvalid, "%s, with the committed files of the context %q: %s", s.dockerfile.name, s.context.name, problem.Message)
 	}
-	if b.root, err = os.OpenRoot(dir); err != nil {
-		return errors.Join(err, os.Remove(dir))
-	}
-	incomplete, err := r.files.Extract(ctx, entries, b.root)
-	if err != nil {
-		return cmp.Or[error](ctx.Err(), fault.Wrap(fault.InvalidInput, err, "copy the build context %s to %s", s.context.name, dir))
-	}
-	if b.Context, err = buildcontext.Select(ctx, b.root, ignore, needs); errors.Is(err, fault.InvalidInput) {
-		problem, _ := errors.AsType[*fault.Error](err)
-		return fault.New(fault.DevcontainerInvalid, "%s, with the committed files of the context %q: %s", s.dockerfile.name, s.context.name, problem.Message)
-	} else if err != nil {
-		return err
-	}
-	if len(incomplete) > 0 {
-		b.Context.Warnings = append(b.Context.Warnings, "the build context lacks the content of submodules and LFS files: "+gitsource.ListPaths(incomplete))
-	}
-	return nil
-}
-
-// needed returns the entries that lie on or below the build's sources. If one is a link, which may
-// lead anywhere, it returns all.
-func needed(entries []gitrepo.Entry, needs []buildplan.Need) []gitrepo.Entry {
-	var sources [][]string
-	for _, need := range needs {
-		sources = append(sources, strings.FieldsFunc(path.Clean("/"+need.Path), func(r rune) bool { return r == '/' }))
-	}
-	var some []gitrepo.Entry
-	for _, e := range entries {
-		parts := strings.Split(e.Name, "/")
-		if slices.ContainsFunc(sources, func(source []string) bool {
-			n := min(len(source), len(parts))
-			ok, _ := path.Match(strings.Join(source[:n], "/"), strings.Join(parts[:n], "/")) // the plan has checked the pattern
-			return ok
-		}) {
-			if some = append(some, e); e.IsLink() {
-				return entries
-			}
-		}
-	}
-	return some
+	return files, err
 }

@@ -1,6 +1,6 @@
 // Package devcontainer turns a repository's devcontainer.json (https://containers.dev) into a
-// template build and a setup command. It reads only the files of one commit, and only those local
-// variables that the user passes.
+// template, a setup command and a start command. It reads only the files of one commit, the features
+// that those name, and the local variables that the user passes.
 package devcontainer
 
 import (
@@ -10,14 +10,20 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/gitrepo"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/jsonc"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/internal/workspaces/gitsource"
+	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 )
 
 // Options say how to read a configuration.
@@ -30,30 +36,58 @@ type Options struct {
 	KeepTemplate bool
 	Setup        string
 	NoSetup      bool
+	Network      *client.NetworkConfig // of builds
 }
 
-// Config is what a run takes from a devcontainer.json.
+// Templates finds and builds templates. All results have their Image, if the server knows that.
+type Templates interface {
+	Get(ctx context.Context, alias string) (client.Template, error)
+	// Reuse returns the template of an earlier build, unless it has to be built.
+	Reuse(ctx context.Context, alias string) (_ client.Template, found bool, _ error)
+	Build(ctx context.Context, alias string, b *Build) (client.Template, error)
+}
+
+// Config is a checked devcontainer.json. The caller closes it.
 type Config struct {
-	Path     string
-	Setup    string // a shell script, or empty
-	Build    *Build // nil with KeepTemplate; the caller closes it
-	Warnings []string
+	*reader
+	build *Build // nil with KeepTemplate, or if the file names no image
+	alias string
 }
 
-// reader is the state of Read.
+// Environment is what a run takes from a dev container.
+type Environment struct {
+	Template string // empty: the run's own, or the default
+	Setup    string // a shell script, or empty
+	Start    string // likewise; its failure is only a warning
+}
+
+// reader is the state of a Config.
 type reader struct {
 	Options
-	files   gitrepo.Files
-	root    jsonc.Value
-	subdir  string   // of the checkout, in which commands run
-	ignored []string // properties
-	unset   []string // local variables
+	files  gitrepo.Files
+	tree   *gitrepo.Tree // the build's context, if there is a Dockerfile
+	root   jsonc.Value
+	subdir string // of the checkout, in which commands run
+
+	features        []request
+	order           []string // see installOrder
+	ownSetup        string   // the setup command without what the image adds
+	repositorySetup *string  // the text of setupScript, if it would run without the file
+
+	expanded int             // bytes that references have added
+	ignored  []string        // properties
+	unset    map[string]bool // local variables
+	warnings []string
+	reported int // of the warnings
 }
+
+// maxWarnings bounds what a hostile file, image or feature can print.
+const maxWarnings = 100
 
 // used are the properties that have an effect, or that nobody expects to have one.
 var used = []string{
 	"$schema", "name", "image", "build", "dockerFile", "dockerfile", "context", "containerEnv", "remoteEnv", "remoteUser", "containerUser",
-	"workspaceFolder", "onCreateCommand", "updateContentCommand", "postCreateCommand",
+	"workspaceFolder", "onCreateCommand", "updateContentCommand", "postCreateCommand", "postStartCommand", "features", "overrideFeatureInstallOrder",
 }
 
 // Read finds and checks the configuration of a commit.
@@ -67,7 +101,7 @@ func Read(ctx context.Context, files gitrepo.Files, o Options) (*Config, error) 
 		return nil, err
 	}
 	o.Path, o.Name = name, cmp.Or(o.Name, "repo")
-	r, c := &reader{Options: o, files: files, root: f.Root}, &Config{Path: name}
+	r := &reader{Options: o, files: files, root: f.Root, unset: map[string]bool{}}
 	if compose := r.root.Get("dockerComposeFile"); compose.IsSet() && !o.KeepTemplate {
 		err := compose.Errorf("Docker Compose is not supported")
 		err.Code = fault.DevcontainerUnsupported
@@ -79,53 +113,171 @@ func Read(ctx context.Context, files gitrepo.Files, o Options) (*Config, error) 
 		}
 	}
 	r.readFolder()
-	if c.Setup = r.script(); c.Setup != "" && o.Setup == "" {
-		if _, err := files.ReadFile(ctx, ".paddock/setup.sh", jsonc.MaxSize); err == nil {
-			c.Warnings = append(c.Warnings, name+" replaces .paddock/setup.sh; to run that instead of its commands, pass --setup 'bash -e .paddock/setup.sh'")
-		}
+	r.readCommands(ctx)
+	var s recipe
+	if !o.KeepTemplate {
+		s = r.readRecipe()
+	}
+	if r.expanded > maxExpanded {
+		r.root.Failf("its references expand to more than %d MiB", maxExpanded>>20)
 	}
 	if err := f.Err(); err != nil {
 		return nil, err
 	}
-	if !o.KeepTemplate {
-		source := r.readSource()
-		if err := f.Err(); err != nil {
+	c := &Config{reader: r}
+	if s.image != "" || s.dockerfile.IsSet() {
+		if err := c.readBuild(ctx, s); err != nil {
+			c.Close()
 			return nil, err
 		}
-		if c.Build, err = r.build(ctx, source); err != nil {
-			return nil, err
-		}
-		c.Warnings = append(c.Warnings, c.Build.Context.Warnings...)
 	}
-	c.Warnings = append(r.warnings(), c.Warnings...)
+	r.readFeatures()
+	r.summarize()
 	return c, nil
 }
 
-func (r *reader) warnings() (warnings []string) {
-	if len(r.ignored) > 0 {
-		warnings = append(warnings, fmt.Sprintf("%s: ignored: %s", r.Path, fault.Clip(strings.Join(r.ignored, ", "), 2000)))
+// readCommands checks the variables and commands, before anything is built.
+func (r *reader) readCommands(ctx context.Context) {
+	if !r.NoSetup && r.Setup == "" { // it decides how the creation commands run
+		r.root.Get("remoteUser").Text()
+		r.root.Get("containerUser").Text()
 	}
-	if slices.Sort(r.unset); len(r.unset) > 0 {
-		warnings = append(warnings, fmt.Sprintf("%s: these local variables count as unset: %s; pass one that is no secret with --devcontainer-env NAME",
-			r.Path, fault.Clip(strings.Join(slices.Compact(r.unset), ", "), 2000)))
+	user := r.account(image{})
+	if r.ownSetup = r.script(user, nil, ""); len(r.ownSetup) > maxScript && r.ownSetup != r.Setup {
+		r.root.Failf("the variables and commands exceed %d KiB; move the commands to a script", maxScript>>10)
 	}
-	return warnings
+	r.start(user, nil, false)
+	if text, err := r.files.ReadFile(ctx, setupScript, jsonc.MaxSize); err == nil && r.Setup == "" {
+		if r.repositorySetup = new(string(text)); r.ownSetup != "" {
+			r.warn(r.Path + " replaces " + setupScript + "; to run that instead of its commands, pass --setup 'bash -e " + setupScript + "'")
+		}
+	}
 }
 
-// ignore adds a property to the warning. Features are named, because their tools will be missing.
-func (r *reader) ignore(v jsonc.Value) {
-	if v.IsEmpty() {
-		return
+func (c *Config) readBuild(ctx context.Context, s recipe) (err error) {
+	if c.build, err = c.newBuild(ctx, s); err != nil {
+		return err
 	}
-	name := v.Path()
-	if name == "features" && v.IsObject() {
-		var features []string
-		for _, feature := range v.Members() {
-			features = append(features, path.Base(feature.Key))
+	if c.alias, err = c.build.alias(ctx); err != nil {
+		return err
+	}
+	for _, warning := range c.build.Context.Warnings {
+		c.warn(warning)
+	}
+	if c.tree != nil && len(c.tree.Incomplete()) > 0 {
+		c.warn("the build context lacks the content of submodules and LFS files: " + gitsource.ListPaths(c.tree.Incomplete()))
+	}
+	return nil
+}
+
+func (r *reader) readFeatures() {
+	r.optional(r.root.Get("features"), func(v jsonc.Value) { r.features = r.requests(v) })
+	r.optional(r.root.Get("overrideFeatureInstallOrder"), func(v jsonc.Value) { r.order = r.resources(v) })
+	if r.KeepTemplate {
+		r.skipFeatures("--template replaces the image")
+	}
+}
+
+// skipFeatures names the features, because their tools will be missing.
+func (r *reader) skipFeatures(cause string) {
+	var names []string
+	for _, f := range r.features {
+		names = append(names, path.Base(f.ID))
+	}
+	if r.features = nil; len(names) > 0 {
+		r.warnf("the features are not installed, because %s: %s", cause, strings.Join(names, ", "))
+	}
+}
+
+// Close releases the build's context.
+func (c *Config) Close() {
+	if c.tree != nil {
+		c.tree.Close()
+	}
+}
+
+// Prepare builds or finds the template, and returns the run's settings.
+func (c *Config) Prepare(ctx context.Context, templates Templates) (env Environment, _ error) {
+	base, err := c.base(ctx, templates)
+	if err != nil {
+		return env, err
+	}
+	t := base
+	if base.TemplateID != "" {
+		if t, err = c.extend(ctx, templates, base, c.imageOf(base)); err != nil {
+			return env, err
 		}
-		name += " (" + strings.Join(features, ", ") + ")"
 	}
-	r.ignored = append(r.ignored, name)
+	im := c.imageOf(t)
+	c.warnOfImage(im)
+	env.Setup, env.Start = c.scripts(im)
+	if c.build != nil || t.TemplateID != base.TemplateID {
+		env.Template = t.Alias
+	}
+	return env, nil
+}
+
+// base returns the template of the file's image, or none if the run needs no build.
+func (c *Config) base(ctx context.Context, templates Templates) (t client.Template, err error) {
+	if c.build != nil {
+		var found bool
+		if t, found, err = templates.Reuse(ctx, c.alias); found || err != nil {
+			return t, err
+		}
+		return templates.Build(ctx, c.alias, c.build)
+	}
+	if len(c.features) == 0 {
+		return t, nil
+	}
+	if t, err = templates.Get(ctx, template.StarterBase); errors.Is(err, fault.TemplateNotFound) {
+		c.skipFeatures("the file names no image, and the template " + template.StarterBase + " is missing (see `paddock tpl starter`)")
+		return client.Template{}, nil
+	}
+	return t, err
+}
+
+// imageOf describes a template. The default image has the agent's user, not root.
+func (c *Config) imageOf(t client.Template) image {
+	im := readImage(t)
+	if c.build == nil && !c.KeepTemplate {
+		im.defaultUser = strconv.Itoa(nodelink.AgentUID)
+	}
+	return im
+}
+
+// Warnings returns the warnings since its last call.
+func (c *Config) Warnings() []string {
+	list := c.warnings[c.reported:]
+	c.reported = len(c.warnings)
+	return list
+}
+
+func (r *reader) warn(text string) {
+	if text = fault.Clip(text, 2200); len(r.warnings) < maxWarnings && !slices.Contains(r.warnings, text) {
+		r.warnings = append(r.warnings, text)
+	}
+}
+
+func (r *reader) warnf(format string, args ...any) {
+	r.warn(r.Path + ": " + strings.TrimPrefix(fmt.Sprintf(format, args...), r.Path+": "))
+}
+
+// summarize warns of the ignored properties and the unset variables so far.
+func (r *reader) summarize() {
+	if len(r.ignored) > 0 {
+		r.warnf("ignored: %s", strings.Join(r.ignored, ", "))
+	}
+	if len(r.unset) > 0 {
+		r.warnf("these local variables count as unset: %s; pass one that is no secret with --devcontainer-env NAME",
+			fault.Clip(strings.Join(slices.Sorted(maps.Keys(r.unset)), ", "), 2000))
+	}
+}
+
+// ignore adds a property to the summary.
+func (r *reader) ignore(v jsonc.Value) {
+	if !v.IsEmpty() && len(r.ignored) < maxWarnings {
+		r.ignored = append(r.ignored, v.Path())
+	}
 }
 
 // find returns the configuration that the user names, or else the first in the specification's order.
@@ -145,15 +297,9 @@ func find(ctx context.Context, files gitrepo.Files, given string) (name string, 
 	if given != "" {
 		return "", nil, fault.New(fault.DevcontainerNotFound, "the run's commit has no configuration at %s", given)
 	}
-	entries, err := files.List(ctx, ".devcontainer")
+	found, err := findInFolders(ctx, files)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", nil, fault.Wrap(fault.DevcontainerInvalid, err, "read .devcontainer")
-	}
-	var found []string
-	for _, e := range entries {
-		if ok, _ := path.Match("*/devcontainer.json", e.Name); ok { // the pattern is valid
-			found = append(found, ".devcontainer/"+e.Name)
-		}
 	}
 	switch len(found) {
 	case 0:
@@ -165,4 +311,20 @@ func find(ctx context.Context, files gitrepo.Files, given string) (name string, 
 		Code: fault.InvalidInput, Message: "the repository has several dev containers: " + fault.Clip(strings.Join(found, ", "), 2000),
 		Remedy: "choose one with --devcontainer=PATH",
 	}
+}
+
+// findInFolders returns the paths that match .devcontainer/*/devcontainer.json.
+func findInFolders(ctx context.Context, files gitrepo.Files) (found []string, _ error) {
+	tree, err := files.Tree(ctx, ".devcontainer")
+	if err != nil {
+		return nil, err
+	}
+	defer tree.Close()
+	folders, err := tree.List(".")
+	for _, folder := range folders {
+		if mode, _, _, err := tree.Stat(folder+"/devcontainer.json", false); err == nil && !mode.IsDir() {
+			found = append(found, ".devcontainer/"+folder+"/devcontainer.json")
+		}
+	}
+	return found, err
 }

@@ -29,7 +29,22 @@ func check(t *testing.T, err error) {
 // read commits files and reads their configuration.
 func read(t *testing.T, all files, o Options) (*Config, error) {
 	t.Helper()
-	dir := t.TempDir()
+	return readRepo(t, commit(t, all), o)
+}
+
+func shell(t *testing.T, dir, script string) {
+	t.Helper()
+	cmd := exec.Command("sh", "-ec", script)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GIT_CONFIG_GLOBAL=/dev/null",
+		"GIT_AUTHOR_NAME=a", "GIT_AUTHOR_EMAIL=a@example.test", "GIT_COMMITTER_NAME=a", "GIT_COMMITTER_EMAIL=a@example.test")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+}
+
+func commit(t *testing.T, all files) (dir string) {
+	t.Helper()
+	dir = t.TempDir()
 	for name, text := range all {
 		name = filepath.Join(dir, name)
 		check(t, os.MkdirAll(filepath.Dir(name), 0o755))
@@ -39,16 +54,19 @@ func read(t *testing.T, all files, o Options) (*Config, error) {
 			check(t, os.WriteFile(name, []byte(text), 0o644))
 		}
 	}
-	commit := exec.Command("sh", "-ec", "git init -q; git add -A; git -c user.name=a -c user.email=a@example.test commit -qm a")
-	commit.Dir, commit.Env = dir, append(os.Environ(), "GIT_CONFIG_GLOBAL=/dev/null")
-	check(t, commit.Run())
+	shell(t, dir, "git init -q; git add -A; git commit -qm a")
+	return dir
+}
+
+func readRepo(t *testing.T, dir string, o Options) (*Config, error) {
+	t.Helper()
 	repo, err := gitrepo.Open(t.Context(), dir)
 	check(t, err)
 	source, err := repo.Source(t.Context(), "")
 	check(t, err)
 	c, err := Read(t.Context(), source.Files(), o)
 	if err == nil {
-		t.Cleanup(func() { check(t, c.Build.Close()) })
+		t.Cleanup(c.Close)
 	}
 	return c, err
 }
@@ -67,7 +85,7 @@ func TestLocations(t *testing.T) {
 		{files{standard: "\xff\xfe" + strings.Join(strings.Split(image+"\r\n//", ""), "\x00") + "\x00"}, "", standard},
 	} {
 		got, err := read(t, c.files, Options{Path: c.given})
-		if err != nil || got.Path != c.want || !strings.HasPrefix(got.Build.Spec.Dockerfile, "FROM docker://debian\n") || got.Setup != "" || got.Warnings != nil {
+		if err != nil || got.Path != c.want || !strings.HasPrefix(got.build.Spec.Dockerfile, "FROM docker://debian\n") || got.ownSetup != "" || len(got.Warnings()) > 0 {
 			t.Errorf("%q: got %+v, %v", c.files, got, err)
 		}
 	}
@@ -94,11 +112,13 @@ func TestErrors(t *testing.T) {
 		{files{standard: `{"dockerComposeFile": "c.yml"}`}, "line 1, column 23", fault.DevcontainerUnsupported},
 		{files{standard: ""}, "is empty", nil},
 		{files{standard: "[]"}, "one JSON object", nil},
-		{files{standard: strings.Repeat("[", 200<<10)}, "unexpected EOF", nil},
+		{files{standard: strings.Repeat("[", 200<<10)}, "column 10001: values are nested", nil},
+		{files{standard: `{"image": "a", "workspaceFolder": "/workspaces/` + strings.Repeat("a", 1<<17) + `", "build": {"dockerfile": "` + strings.Repeat("${devcontainerId}", 7000) + `"}}`}, "expand to more than", nil},
 		{files{standard: "{\n\"image\": \"a\"\n\"name\": 1}"}, "line 3, column 1", nil},
 		{files{standard: `{"name": "é", "image": 1}`}, "line 1, column 24: image: must be a string", nil},
+		{files{standard: `{"image": "a", "remoteUser": ["a"]}`}, "remoteUser: must be a string", nil},
 		{files{standard: `{"image": "a\nRUN b"}`}, "not the name of an image", nil},
-		{files{standard: `{"name": "a"}`}, `neither "image" nor`, nil},
+		{files{standard: `{"build": {"context": "."}}`}, `"dockerfile" is missing`, nil},
 		{files{standard: `{"image": "a", "postCreateCommand": {"a": {}}}`}, "postCreateCommand.a: must be a string", nil},
 		{files{standard: `{"image": "a", "postCreateCommand": "` + strings.Repeat("a", maxScript) + `"}`}, "exceed 16 KiB", nil},
 		{files{standard: "-> " + outside + "/file"}, "out of the repository", nil},
@@ -129,16 +149,14 @@ func TestAliasDependsOnInputsOfBuild(t *testing.T) {
 		c, err := read(t, all, Options{})
 		check(t, err)
 		var archive bytes.Buffer
-		for _, a := range c.Build.Context.Archives() {
+		for _, a := range c.build.Context.Archives() {
 			_, err := a.Write(t.Context(), &archive)
 			check(t, err)
 		}
 		if strings.Contains(archive.String(), "unused") {
 			t.Error("the context has a file that the build does not read")
 		}
-		alias, err := c.Build.Alias(t.Context())
-		check(t, err)
-		return alias
+		return c.alias
 	}
 	base := alias("code", "unused")
 	for name, text := range map[string]string{
@@ -151,13 +169,33 @@ func TestAliasDependsOnInputsOfBuild(t *testing.T) {
 	}
 }
 
+// The ignored directory has 10^12 files, and the ignored file's object is missing, so reading either would fail the test.
+func TestIgnoredFilesAreNotRead(t *testing.T) {
+	dir := commit(t, files{
+		standard: `{"build": {"dockerfile": "Dockerfile", "context": ".."}}`, ".devcontainer/Dockerfile": "FROM a\nCOPY . /\n", ".dockerignore": "data\n*.bin\n",
+		"big.bin": "ignored", "lfs": "version https://git-lfs.github.com/spec/v1\noid sha256:" + strings.Repeat("a", 64) + "\nsize 1\n",
+	})
+	shell(t, dir, `kind="100644 blob" id=$(git rev-parse HEAD:.dockerignore)
+		for _ in 1 2 3 4; do id=$(seq -f "$kind $id	%g" 1000 | git mktree); kind="040000 tree"; done
+		tree=$({ git ls-tree HEAD; printf '040000 tree %s\tdata\n160000 commit %s\tmodule\n' $id $(git rev-parse HEAD); } | git mktree)
+		git update-ref HEAD $(git commit-tree -m b $tree)
+		rm -f .git/objects/$(git rev-parse HEAD:big.bin | sed 's,..,&/,')`)
+	t.Setenv("TMPDIR", filepath.Join(dir, "missing"))
+	c, err := readRepo(t, dir, Options{})
+	check(t, err)
+	if got := strings.Join(c.Warnings(), "\n"); c.build.Context.Bytes > 1000 || !strings.Contains(got, "lfs") || !strings.Contains(got, "module") {
+		t.Errorf("got %d bytes, and the warnings %q", c.build.Context.Bytes, got)
+	}
+}
+
 // runScript runs a setup command. It returns its output and the agent's variables.
 func runScript(t *testing.T, script string) (output string, err error) {
 	t.Helper()
 	dir := t.TempDir()
+	check(t, os.WriteFile(filepath.Join(dir, "env"), nil, 0o644))
 	check(t, os.WriteFile(filepath.Join(dir, "sudo"), []byte("#!/bin/sh\n"), 0o755)) // the link to the checkout needs root
 	cmd := exec.Command("sh", "-e", "-c", script+"\ncat \"$PADDOCK_ENV\"")
-	cmd.Dir, cmd.Env = dir, []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "PADDOCK_ENV=" + dir + "/env", "IMAGE=a  b"}
+	cmd.Dir, cmd.Env = dir, []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "PADDOCK_ENV=" + dir + "/env", "IMAGE=a  b", "HOME=" + dir}
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
@@ -165,7 +203,7 @@ func runScript(t *testing.T, script string) (output string, err error) {
 func TestScript(t *testing.T) {
 	t.Setenv("PRIVATE", "hunter2")
 	all := files{standard: `{
-		"image": "debian", "remoteUser": "vscode", "postStartCommand": "sleep 100", "mounts": [], "build": {"cacheFrom": "a"},
+		"image": "debian", "remoteUser": "vscode", "postAttachCommand": "sleep 100", "mounts": [], "build": {"cacheFrom": "a"},
 		"containerEnv": {"A": "'$(id)' \"\\", "UID": 5, "a.b": "c", "N": 1},
 		"remoteEnv": {"N": "2", "B": "${containerEnv:N}|${containerEnv:IMAGE}|${containerEnv:NONE:$x'\"y}|${localEnv:PRIVATE}|${env:GIVEN}", "C": null},
 		"postCreateCommand": {"z": "echo ${N} ${localWorkspaceFolderBasename}; exit", "a": ["printf", "[%s]\n", "$N; b", ""]},
@@ -176,23 +214,23 @@ func TestScript(t *testing.T) {
 	check(t, err)
 	const variables = "A='$(id)' \"\\\nN=1\nN=2\nB=1|a  b|$x'\"y||it's\n"
 	const commands = "Running onCreateCommand\nfirst\nRunning postCreateCommand.z\n2 site\nRunning postCreateCommand.a\n[$N; b]\n[]\n"
-	if out, err := runScript(t, c.Setup); err != nil || out != commands+variables {
-		t.Errorf("got %q, %v from:\n%s", out, err, c.Setup)
+	if out, err := runScript(t, c.ownSetup); err != nil || out != commands+variables {
+		t.Errorf("got %q, %v from:\n%s", out, err, c.ownSetup)
 	}
-	if got := strings.Join(c.Warnings, "\n"); !strings.Contains(got, "ignored: postStartCommand, containerEnv.UID, containerEnv.a.b, build.cacheFrom\n") || !strings.Contains(got, "unset: PRIVATE;") {
+	if got := strings.Join(c.Warnings(), "\n"); !strings.Contains(got, "ignored: postAttachCommand, containerEnv.UID, containerEnv.a.b, build.cacheFrom\n") || !strings.Contains(got, "unset: PRIVATE;") {
 		t.Errorf("warnings: %s", got)
 	}
 
 	o.Setup, o.KeepTemplate = "echo own", true
 	c, err = read(t, all, o)
 	check(t, err)
-	if out, err := runScript(t, c.Setup); err != nil || out != "own\n"+variables || c.Build != nil {
+	if out, err := runScript(t, c.ownSetup); err != nil || out != "own\n"+variables || c.build != nil {
 		t.Errorf("with flags: got %q, %v, %+v", out, err, c.Build)
 	}
 
 	c, err = read(t, files{standard: `{"image": "a", "remoteUser": "a", "onCreateCommand": "false && true", "postCreateCommand": "echo later"}`}, Options{})
 	check(t, err)
-	if out, err := runScript(t, c.Setup); err == nil || strings.Contains(out, "later") {
+	if out, err := runScript(t, c.ownSetup); err == nil || strings.Contains(out, "later") {
 		t.Errorf("a failed command did not end the setup: %q", out)
 	}
 }

@@ -19,6 +19,11 @@ import (
 // MaxSize is the size limit of a file.
 const MaxSize = 256 << 10
 
+const (
+	maxDepth = 10000 // as in encoding/json; the parser needs 2 KiB of stack for each level
+	maxPath  = 200   // every value has its own copy
+)
+
 // File is a parsed file. It records the first error of its values, so that a caller can read all
 // of them and then check [File.Err] once.
 type File struct {
@@ -54,6 +59,9 @@ func Parse(name string, r io.Reader, code *fault.Code) (*File, error) {
 		return nil, fault.New(code, "%s is empty", name)
 	}
 	f := &File{name: name, code: code, text: text}
+	if at := tooDeep(text); at >= 0 {
+		return nil, Value{file: f, node: hujson.Value{StartOffset: at}}.Errorf("values are nested more than %d deep", maxDepth)
+	}
 	root, err := hujson.Parse(text)
 	if err != nil {
 		message := strings.TrimPrefix(err.Error(), "hujson: ")
@@ -66,6 +74,38 @@ func Parse(name string, r io.Reader, code *fault.Code) (*File, error) {
 		f.Root.Failf("the file must contain one JSON object")
 	}
 	return f, f.Err()
+}
+
+// tooDeep returns the offset of the first bracket beyond maxDepth, or -1.
+func tooDeep(text []byte) int {
+	depth := 0
+	skip := func(from int, end string) int { // returns the last offset of end
+		if n := bytes.Index(text[from:], []byte(end)); n >= 0 {
+			return from + n + len(end) - 1
+		}
+		return len(text)
+	}
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '"':
+			for i++; i < len(text) && text[i] != '"'; i++ {
+				if text[i] == '\\' {
+					i++
+				}
+			}
+		case bytes.HasPrefix(text[i:], []byte("//")):
+			i = skip(i+2, "\n")
+		case bytes.HasPrefix(text[i:], []byte("/*")):
+			i = skip(i+2, "*/")
+		case c == ']' || c == '}':
+			depth--
+		case c == '[' || c == '{':
+			if depth++; depth > maxDepth {
+				return i
+			}
+		}
+	}
+	return -1
 }
 
 // Err returns the first error of the file's values.
@@ -82,7 +122,7 @@ func (v Value) Errorf(format string, args ...any) *fault.Error {
 	line, column := 1+bytes.Count(before, []byte("\n")), 1+utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:])
 	message := fmt.Sprintf(format, args...)
 	if v.path != "" {
-		message = fault.Clip(v.path, 200) + ": " + message
+		message = fault.Clip(v.path, maxPath) + ": " + message
 	}
 	return &fault.Error{Code: v.file.code, Message: fmt.Sprintf("%s: line %d, column %d: %s", v.file.name, line, column, message)}
 }
@@ -99,6 +139,23 @@ func (v Value) kind() hujson.Kind {
 		return 'n'
 	}
 	return v.node.Value.Kind()
+}
+
+// Optional returns a copy of v whose errors, and those of its members, do not reach its file. err
+// returns the first of them.
+func (v Value) Optional() (_ Value, err func() error) {
+	v.file = &File{name: v.file.name, code: v.file.code, text: v.file.text}
+	return v, v.file.Err
+}
+
+// JSON returns v as standard JSON.
+func (v Value) JSON() []byte {
+	if !v.IsSet() {
+		return []byte("null")
+	}
+	node := v.node.Clone()
+	node.Minimize()
+	return node.Pack()
 }
 
 // Path returns the keys that lead to v, such as build.args.
@@ -145,7 +202,7 @@ func (v Value) Members() (members []Value) {
 }
 
 func (v Value) child(key string, node hujson.Value) Value {
-	return Value{Key: key, file: v.file, path: strings.TrimPrefix(v.path+"."+key, "."), node: node}
+	return Value{Key: key, file: v.file, path: strings.TrimPrefix(fault.Clip(v.path, maxPath)+"."+key, "."), node: node}
 }
 
 // Get returns a member of an object. A missing one has the object's position.
@@ -168,7 +225,7 @@ func (v Value) Elements() (elements []Value) {
 		return nil
 	}
 	for i, node := range array.Elements {
-		elements = append(elements, Value{file: v.file, path: fmt.Sprintf("%s[%d]", v.path, i), node: node})
+		elements = append(elements, Value{file: v.file, path: fmt.Sprintf("%s[%d]", fault.Clip(v.path, maxPath), i), node: node})
 	}
 	return elements
 }

@@ -26,8 +26,10 @@ type Config struct {
 	Servers  []workspaces.MCPServer
 	Warnings []string
 
-	inject  []client.InjectRule
-	ignored []string
+	inject   []client.InjectRule
+	ignored  []string
+	own      map[string]string // the variables of the server that is being read
+	expanded int               // bytes that references to those have added
 }
 
 // Parse reads a file with "mcpServers", or with VS Code's "servers". inject has the run's injection
@@ -65,24 +67,31 @@ func Parse(name string, r io.Reader, inject []client.InjectRule) (*Config, error
 
 func (c *Config) server(v jsonc.Value) workspace.MCPServer {
 	s := workspace.MCPServer{Name: v.Key}
+	remote := slices.ContainsFunc([]string{"url", "httpUrl", "serverUrl"}, func(key string) bool { return v.Get(key).IsSet() })
+	if s.Env = c.variables(v); remote && len(s.Env) > 0 { // they serve only references
+		c.ignored = append(c.ignored, v.Key+".env")
+	}
+	c.own = s.Env
 	for _, m := range v.Members() {
 		switch m.Key {
 		case "type", "transport":
 			if s.Type = m.Text(); slices.Contains([]string{"streamable-http", "streamableHttp", "streamable_http"}, s.Type) {
 				s.Type = workspace.MCPHTTP
+			} else if s.Type == "local" {
+				s.Type = workspace.MCPStdio
 			}
 		case "command":
-			s.Command = required(m, m.Text())
+			s.Command = c.required(m, m.Text())
 		case "args":
 			for _, arg := range m.Elements() {
-				s.Args = append(s.Args, required(arg, arg.Scalar()))
+				s.Args = append(s.Args, c.required(arg, arg.Scalar()))
 			}
 		case "url", "httpUrl", "serverUrl":
-			s.URL = required(m, m.Text())
+			s.URL = c.required(m, m.Text())
 		case "env", "headers", "disabled", "enabled", "description":
 		default:
 			if !m.IsEmpty() {
-				c.ignored = append(c.ignored, v.Key+"."+m.Key)
+				c.ignored = append(c.ignored, fault.Clip(v.Key, 128)+"."+m.Key)
 			}
 		}
 	}
@@ -91,7 +100,9 @@ func (c *Config) server(v jsonc.Value) workspace.MCPServer {
 			s.Type = workspace.MCPHTTP
 		}
 	}
-	s.Env, s.Headers = c.variables(v), c.headers(v, s.URL)
+	if s.Headers = c.headers(v, s.URL); remote {
+		s.Env = nil
+	}
 	return s
 }
 
@@ -99,16 +110,17 @@ func (c *Config) server(v jsonc.Value) workspace.MCPServer {
 // refuse to start without one.
 func (c *Config) variables(server jsonc.Value) map[string]string {
 	env := map[string]string{}
+	c.own = nil
 	for _, v := range server.Get("env").Members() {
-		value, local := expand(v.Scalar())
+		value, local := c.expand(v.Scalar())
 		switch {
 		case !v.IsSet():
 		case local == "" && !workspace.IsCredential(v.Key, value):
 			env[v.Key] = value
 		case workspace.IsCredentialName(v.Key):
-			if env[v.Key] = workspace.MCPPlaceholder; len(c.inject) == 0 {
-				c.warn(server, "%s is set to %q, because secrets do not enter a sandbox; add the real one to its requests with --inject (docs/guides/secrets.md)", v.Key, workspace.MCPPlaceholder)
-			}
+			env[v.Key] = workspace.MCPPlaceholder
+			c.warn(server, "%s is set to %q, because it seems to be a secret, and secrets do not enter a sandbox; "+
+				"an --inject rule must add the real one to its requests (docs/guides/secrets.md)", v.Key, workspace.MCPPlaceholder)
 		case local != "":
 			c.warn(server, "%s is left out, because %s is not taken from this machine; write the value in the file", v.Key, local)
 		default:
@@ -122,13 +134,13 @@ func (c *Config) variables(server jsonc.Value) map[string]string {
 func (c *Config) headers(server jsonc.Value, address string) map[string]string {
 	headers, host := map[string]string{}, "HOST"
 	if u, err := url.Parse(address); err == nil {
-		host = cmp.Or(u.Hostname(), host)
+		host = cmp.Or(fault.Clip(u.Hostname(), 255), host)
 	}
 	for _, v := range server.Get("headers").Members() {
-		value, local := expand(v.Scalar())
+		value, local := c.expand(v.Scalar())
 		switch {
 		case !v.IsSet():
-		case local == "" && !workspace.IsCredential(v.Key, value):
+		case local == "" && !workspace.IsCredential(v.Key, value) && (value == v.Scalar() || !strings.Contains(value, workspace.MCPPlaceholder)):
 			headers[v.Key] = value
 		case !c.injects(host, v.Key):
 			scheme := ""
@@ -150,12 +162,12 @@ func (c *Config) injects(host, header string) bool {
 }
 
 func (c *Config) warn(server jsonc.Value, format string, args ...any) {
-	c.Warnings = append(c.Warnings, fmt.Sprintf("MCP server %q: ", server.Key)+fmt.Sprintf(format, args...))
+	c.Warnings = append(c.Warnings, fmt.Sprintf("MCP server %.128q: ", server.Key)+fmt.Sprintf(format, args...))
 }
 
 // required expands a value that cannot be left out.
-func required(v jsonc.Value, text string) string {
-	text, local := expand(text)
+func (c *Config) required(v jsonc.Value, text string) string {
+	text, local := c.expand(text)
 	if local != "" {
 		v.Failf("%s is not taken from this machine: write the value, or %q for a secret that --inject supplies", local, workspace.MCPPlaceholder)
 	}
@@ -173,11 +185,16 @@ var (
 	}
 )
 
-// expand replaces the references that have a default or a value in the sandbox. local is the first other one.
-func expand(text string) (expanded, local string) {
+// expand replaces the references that have a value in the sandbox or in the server's own variables, or a
+// default. local is the first other one.
+func (c *Config) expand(text string) (expanded, local string) {
 	expanded = reference.ReplaceAllStringFunc(text, func(match string) string {
 		parts := reference.FindStringSubmatch(match)
 		if value, ok := sandboxValues[strings.TrimPrefix(parts[1], "env:")]; ok {
+			return value
+		}
+		if value, ok := c.own[strings.TrimPrefix(parts[1], "env:")]; ok && c.expanded < jsonc.MaxSize { // the server takes far less
+			c.expanded += len(value)
 			return value
 		}
 		if fallback, ok := strings.CutPrefix(parts[2], ":-"); ok {

@@ -25,6 +25,21 @@ func TestParse(t *testing.T) {
 			text:    `{"mcpServers": {"s": {"command": "x", "env": {"GITHUB_TOKEN": "${GITHUB_TOKEN}", "apiKey": "hunter2", "A": "${env:GITHUB_TOKEN}", "DB": "postgres://u:hunter2@db.example.test"}}}}`,
 			servers: `[{"name":"s","type":"stdio","command":"x","env":{"GITHUB_TOKEN":"injected","apiKey":"injected"}}]`, warning: "A is left out, because ${env:GITHUB_TOKEN}",
 		},
+		"settings that are named like secrets": {
+			text: `{"mcpServers": {"s": {"type": "local", "command": "x", "args": ["--project-key", "my-organization_shop", "${TEAM_KEY}"],
+				"env": {"JIRA_PROJECT_KEY": "SHOP", "TEAM_KEY": "web", "WIKI_KEY": "DOCS", "SSH_KEY": "~/.ssh/id_ed25519", "USE_TOKEN": "0"}}}}`,
+			servers: `[{"name":"s","type":"stdio","command":"x","args":["--project-key","my-organization_shop","web"],` +
+				`"env":{"JIRA_PROJECT_KEY":"SHOP","SSH_KEY":"~/.ssh/id_ed25519","TEAM_KEY":"web","USE_TOKEN":"0","WIKI_KEY":"DOCS"}}]`,
+		},
+		"a replacement is reported despite a rule": {
+			text:    `{"mcpServers": {"s": {"command": "x", "args": ["Authorization:${AUTH}"], "env": {"API_KEY": "hunter2", "AUTH": "Bearer hunter2"}}}}`,
+			servers: `[{"name":"s","type":"stdio","command":"x","args":["Authorization:injected"],"env":{"API_KEY":"injected","AUTH":"injected"}}]`, warning: "API_KEY is set to",
+			inject: []client.InjectRule{{Domain: "a.example.test", Header: "authorization"}},
+		},
+		"variables of a remote server": {
+			text:    `{"mcpServers": {"s": {"url": "https://mcp.example.test/", "env": {"A": "b"}}}}`,
+			servers: `[{"name":"s","type":"http","url":"https://mcp.example.test/"}]`, warning: "ignored: s.env",
+		},
 		"secret header": {
 			text: remote, servers: `[{"name":"s","type":"http","url":"https://mcp.example.test/"}]`,
 			warning: "--inject 'mcp.example.test:Authorization=Bearer ${secrets.NAME}'",

@@ -3,7 +3,6 @@ package runcmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"os"
 	"path"
 	"regexp"
@@ -19,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/templatecmd"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
@@ -44,7 +44,7 @@ type configFlags struct {
 
 func (p *configFlags) addTo(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&p.devcontainer, "devcontainer", "", "take the template, variables and setup from the commit's devcontainer.json; --devcontainer=`PATH` names the file")
+	f.StringVar(&p.devcontainer, "devcontainer", "", "take the template, user, setup and start command from the commit's devcontainer.json; --devcontainer=`PATH` names the file")
 	f.Lookup("devcontainer").NoOptDefVal = standardLocations
 	f.StringArrayVar(&p.env, "devcontainer-env", nil, "value of ${localEnv:NAME}, as NAME=VALUE, or NAME to take it from the environment; it is stored with the run, so pass no secret")
 	f.BoolVar(&p.rebuild, "devcontainer-rebuild", false, "build the dev container's template again, without the cache, for example after its image's tag has moved")
@@ -102,78 +102,100 @@ func (s session) prepareSource(ctx context.Context, flags configFlags, r *worksp
 	if flags.devcontainer != standardLocations {
 		o.Path = flags.devcontainer
 	}
-	config, err := s.readDevcontainer(ctx, *r, o)
+	if n := setup.Network; n != nil { // a build may reach the internet, as any build, and the destinations of setup
+		o.Network = &client.NetworkConfig{AllowInternetAccess: n.AllowInternetAccess, AllowOut: n.AllowOut}
+	}
+	files, remove, err := s.commitFiles(ctx, *r, &o.Name)
 	if err != nil {
 		return err
 	}
-	defer config.Build.Close()
-	s.Warn(config.Warnings)
-	if setup.Command = cmp.Or(config.Setup, setup.Command); setup.Command != "" {
-		r.Setup = &setup
-	}
-	if err := s.chooseSource(ctx, r); err != nil || config.Build == nil {
+	defer remove()
+	config, err := devcontainer.Read(ctx, files, o)
+	if err != nil {
 		return err
 	}
-	if r.Template, err = config.Build.Alias(ctx); err != nil {
+	defer config.Close()
+	s.Warn(config.Warnings())
+	if err := s.chooseSource(ctx, r); err != nil {
 		return err
 	}
 	return s.WithClient(func(api *client.Client) error {
-		return s.ensureTemplate(ctx, api, config, r.Template, setup.Network, flags.rebuild)
+		env, err := config.Prepare(ctx, devcontainerTemplates{s, api, config.Path, o.Network, flags.rebuild})
+		s.Warn(config.Warnings())
+		if setup.Command = cmp.Or(env.Setup, setup.Command); setup.Command != "" {
+			r.Setup = &setup
+		}
+		r.Template, r.StartOptional = cmp.Or(env.Template, r.Template), env.Start
+		return err
 	})
 }
 
-// readDevcontainer reads the configuration from the commit that r starts from.
-func (s session) readDevcontainer(ctx context.Context, r workspaces.RunRequest, o devcontainer.Options) (*devcontainer.Config, error) {
+// commitFiles returns the files of the commit that r starts from, and sets the repository's name. The
+// caller calls remove when it has read them.
+func (s session) commitFiles(ctx context.Context, r workspaces.RunRequest, name *string) (files gitrepo.Files, remove func(), _ error) {
 	if !isURL(r.Repository) {
 		dir, err := localPath(r.Repository)
 		if err != nil {
-			return nil, err
+			return files, nil, err
 		}
 		repo, err := gitrepo.Open(ctx, dir)
 		if err != nil {
-			return nil, withRemedy(err, fault.InvalidInput, "pass an https:// URL or the path of a clone with --repo")
+			return files, nil, withRemedy(err, fault.InvalidInput, "pass an https:// URL or the path of a clone with --repo")
 		}
 		source, err := repo.Source(ctx, r.Ref)
 		if err != nil {
-			return nil, err
+			return files, nil, err
 		}
-		o.Name = source.Name(ctx)
-		return devcontainer.Read(ctx, source.Files(), o)
+		*name = source.Name(ctx)
+		return source.Files(), func() {}, nil
 	}
 	if !strings.HasPrefix(r.Repository, "https://") {
-		return nil, fault.New(fault.InvalidInput, "--devcontainer needs an https:// URL or the path of a clone as --repo")
+		return files, nil, fault.New(fault.InvalidInput, "--devcontainer needs an https:// URL or the path of a clone as --repo")
 	}
 	if err := cmp.Or(workspace.CheckRepository(r.Repository), s.checkAgentAndModel(ctx, r)); err != nil {
-		return nil, err
+		return files, nil, err
 	}
 	dir, err := os.MkdirTemp("", "paddock-")
 	if err != nil {
-		return nil, err
+		return files, nil, err
 	}
-	defer os.RemoveAll(dir)
+	remove = func() { _ = os.RemoveAll(dir) } // it is temporary
 	s.screen.statusf("Reading the dev container of %s\n", r.Repository)
-	files, err := gitrepo.FetchFiles(ctx, dir, r.Repository, r.Ref)
-	if err != nil {
-		return nil, withRemedy(err, fault.InvalidInput, "check the URL and --ref; --devcontainer reads the repository with your own git and its login, not with a stored credential")
+	if files, err = gitrepo.FetchFiles(ctx, dir, r.Repository, r.Ref); err != nil {
+		remove()
+		return files, nil, withRemedy(err, fault.InvalidInput, "check the URL and --ref; --devcontainer reads the repository with your own git and its login, not with a stored credential")
 	}
-	o.Name = strings.TrimSuffix(path.Base(r.Repository), ".git")
-	return devcontainer.Read(ctx, files, o)
+	*name = strings.TrimSuffix(path.Base(r.Repository), ".git")
+	return files, remove, nil
 }
 
-// ensureTemplate builds the template with the given alias, unless it exists. The build may reach
-// the internet, as any build, and the destinations of the run's setup.
-func (s session) ensureTemplate(ctx context.Context, api *client.Client, config *devcontainer.Config, alias string, network *client.NetworkConfig, rebuild bool) error {
-	switch t, err := api.GetTemplate(ctx, alias); {
-	case err != nil && !errors.Is(err, fault.TemplateNotFound):
-		return err
-	case err == nil && !rebuild && (t.Status == client.StatusReady || t.Status == "PARTIALLY_READY"):
-		s.screen.statusf("Using template %s for %s\n", alias, config.Path)
-		return nil
+// devcontainerTemplates finds and builds the templates of the dev container at path.
+type devcontainerTemplates struct {
+	session session
+	api     *client.Client
+	path    string
+	network *client.NetworkConfig
+	rebuild bool
+}
+
+func (d devcontainerTemplates) Get(ctx context.Context, alias string) (client.Template, error) {
+	return d.api.GetTemplateWithRequest(ctx, alias)
+}
+
+func (d devcontainerTemplates) Reuse(ctx context.Context, alias string) (_ client.Template, found bool, _ error) {
+	t, err := d.Get(ctx, alias)
+	if found = err == nil && !d.rebuild && (t.Status == client.StatusReady || t.Status == "PARTIALLY_READY"); found {
+		d.session.screen.statusf("Using template %s for %s\n", alias, d.path)
 	}
-	s.screen.statusf("Building template %s for %s\n", alias, config.Path)
-	r := client.BuildRequest{RequestID: id.New("cli-"), Alias: alias, WritableLayerSize: devcontainerDisk, Build: config.Build.Spec}
-	if r.Build.NoCache = rebuild; network != nil {
-		r.Build.Network = &client.NetworkConfig{AllowInternetAccess: network.AllowInternetAccess, AllowOut: network.AllowOut}
+	return t, found, ignore.Error(err, fault.TemplateNotFound)
+}
+
+func (d devcontainerTemplates) Build(ctx context.Context, alias string, b *devcontainer.Build) (client.Template, error) {
+	d.session.screen.statusf("Building template %s for %s\n", alias, d.path)
+	r := client.BuildRequest{RequestID: id.New("cli-"), Alias: alias, WritableLayerSize: devcontainerDisk, Build: b.Spec}
+	r.Build.NoCache, r.Build.Network = d.rebuild, d.network
+	if err := templatecmd.Build(ctx, d.session.App, d.api, r, b.Context); err != nil {
+		return client.Template{}, err
 	}
-	return templatecmd.Build(ctx, s.App, api, r, config.Build.Context)
+	return d.Get(ctx, alias)
 }

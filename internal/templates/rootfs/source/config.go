@@ -105,7 +105,8 @@ func readRuntimeConfig(m map[string]json.RawMessage, l Limits) (Config, error) {
 		return c, err
 	}
 	c.Other = otherFields(m)
-	return c, checkLabels(m, l)
+	err = c.readLabels(m, l)
+	return c, err
 }
 
 // otherFields lists the fields that are set and have no member in Config.
@@ -166,8 +167,8 @@ func readSet(m map[string]json.RawMessage, field, item string, maxLen int, l Lim
 	return list, l.checkList(field, list)
 }
 
-// checkLabels enforces the limits on labels, which are otherwise ignored.
-func checkLabels(m map[string]json.RawMessage, l Limits) error {
+// readLabels enforces the limits on labels, and reads the only one that a template keeps.
+func (c *Config) readLabels(m map[string]json.RawMessage, l Limits) error {
 	labels, err := nestedObject("config.Labels", m, "Labels")
 	if err != nil {
 		return err
@@ -177,6 +178,9 @@ func checkLabels(m map[string]json.RawMessage, l Limits) error {
 	}
 	if n := int64(len(m["Labels"])); n > l.ConfigBytes {
 		return fault.New(fault.ImageConfigRefused, "its labels have %d bytes, the limit is %d", n, l.ConfigBytes)
+	}
+	if json.Unmarshal(labels[DevcontainerLabel], &c.Devcontainer) == nil && len(labels) == 1 {
+		c.Other = slices.DeleteFunc(c.Other, func(field string) bool { return field == "Labels" })
 	}
 	return nil
 }

@@ -67,9 +67,15 @@ func (r Request) throughMirror(mirror name.Repository) Request {
 	return r
 }
 
-func openRepository(ctx context.Context, repo name.Repository, identifier string, r Request, want platform) (_ *Image, err error) {
-	o := &registry{repo: repo, limits: r.Limits, manifests: &r.Registries.manifests}
-	if o.transport, err = newRegistryTransport(repo.RegistryStr(), r); err != nil {
+func newRegistry(repo name.Repository, r Request) (o *registry, err error) {
+	o = &registry{repo: repo, limits: r.Limits, manifests: &r.Registries.manifests}
+	o.transport, err = newRegistryTransport(repo.RegistryStr(), r)
+	return o, err
+}
+
+func openRepository(ctx context.Context, repo name.Repository, identifier string, r Request, want platform) (*Image, error) {
+	o, err := newRegistry(repo, r)
+	if err != nil {
 		return nil, err
 	}
 	im, err := o.image(ctx, identifier, r, want)

@@ -96,12 +96,16 @@ func setDefault[T int | int64](field *T, to T) {
 	}
 }
 
-// Config holds an image's execution parameters. Labels are omitted, because nothing may act on them.
+// DevcontainerLabel is the label with an image's settings as a dev container.
+const DevcontainerLabel = "devcontainer.metadata"
+
+// Config holds an image's execution parameters. Its labels must not affect a sandbox.
 type Config struct {
 	Entrypoint, Cmd, Env []string
 	WorkingDir, User     string
 	ExposedPorts         []string // 80/tcp, sorted
 	Volumes              []string // sorted
+	Devcontainer         string   // the value of DevcontainerLabel
 	// Other names the remaining fields that the image sets to a value other than
 	// the default, sorted.
 	Other []string

@@ -95,6 +95,7 @@ type Image struct {
 	Config   buildplan.Config
 	Layers   []Layer
 	Warnings []string
+	Users    map[string]uint32 // uids by name
 }
 
 type builder struct {
@@ -280,7 +281,7 @@ func (b *builder) result(ctx context.Context, s *stage) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Image{Config: withCommands(s.config, b.Spec, s.tree), Layers: layers, Warnings: b.warnings}, nil
+	return &Image{Config: withCommands(s.config, b.Spec, s.tree), Layers: layers, Warnings: b.warnings, Users: s.tree.accounts().Users(maxUsers)}, nil
 }
 
 // keyOf returns a digest of values that JSON can encode.

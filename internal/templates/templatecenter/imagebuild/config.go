@@ -41,7 +41,7 @@ func ConfigOf(im *source.Image) (buildplan.Config, error) {
 	}
 	c := buildplan.Config{
 		Entrypoint: im.Config.Entrypoint, Cmd: im.Config.Cmd, Env: im.Config.Env, Shell: file.Config.Shell, OnBuild: file.Config.OnBuild,
-		WorkingDir: im.Config.WorkingDir, User: im.Config.User, ExposedPorts: im.Config.ExposedPorts,
+		WorkingDir: im.Config.WorkingDir, User: im.Config.User, ExposedPorts: im.Config.ExposedPorts, Devcontainer: im.Config.Devcontainer,
 	}
 	if h := file.Config.Healthcheck; len(h.Test) > 1 {
 		c.Healthcheck = &buildplan.Healthcheck{Command: h.Test[1:], Interval: h.Interval, Timeout: h.Timeout, StartPeriod: h.StartPeriod, Retries: h.Retries}

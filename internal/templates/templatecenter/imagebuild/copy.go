@@ -255,6 +255,14 @@ func (t *tree) account(spec string) (uid, gid uint32, err error) {
 	if spec == "" {
 		return 0, 0, nil
 	}
+	a, err := t.accounts().Find(spec)
+	if err != nil {
+		return 0, 0, fault.Wrap(fault.BuildStepFailed, err, "owner %.200q", spec)
+	}
+	return a.UID, a.GID, nil
+}
+
+func (t *tree) accounts() passwd.Files {
 	opener := func(name string) func() (io.ReadCloser, error) {
 		return func() (io.ReadCloser, error) {
 			if _, n, _ := t.resolve(name, true); n != nil && n.Type == tarfile.Regular {
@@ -263,11 +271,7 @@ func (t *tree) account(spec string) (uid, gid uint32, err error) {
 			return nil, fs.ErrNotExist
 		}
 	}
-	a, err := passwd.Files{Passwd: opener("etc/passwd"), Group: opener("etc/group")}.Find(spec)
-	if err != nil {
-		return 0, 0, fault.Wrap(fault.BuildStepFailed, err, "owner %.200q", spec)
-	}
-	return a.UID, a.GID, nil
+	return passwd.Files{Passwd: opener("etc/passwd"), Group: opener("etc/group")}
 }
 
 // mkdir applies a WORKDIR to t.

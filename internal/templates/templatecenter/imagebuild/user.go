@@ -8,6 +8,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/passwd"
 )
 
+// maxUsers is how many of an image's users its template lists.
+const maxUsers = 500
+
 // userLine is a stage's user, and the position of the step that chose it.
 type userLine struct{ name, where string }
 

@@ -21,6 +21,7 @@ import (
 type options struct {
 	user, group, dir               string
 	keepEnv, setHome, shell, login bool
+	keepUser                       bool // Paddock's own: the command has the caller's identity, and root's power over files and processes
 	query                          bool // such as -l, which only asks for permission
 }
 
@@ -29,6 +30,7 @@ func shortOption(name string) string {
 	return map[string]string{
 		"user": "u", "group": "g", "chdir": "D", "prompt": "p", "preserve-env": "E", "set-home": "H", "shell": "s", "login": "i",
 		"non-interactive": "n", "stdin": "S", "askpass": "A", "validate": "v", "list": "l", "version": "V", "reset-timestamp": "k", "remove-timestamp": "K",
+		"keep-user": "=",
 	}[name]
 }
 
@@ -38,7 +40,7 @@ func parse(args []string) (o options, rest []string, _ error) {
 	values := map[byte]*string{'u': &o.user, 'g': &o.group, 'D': &o.dir, 'p': new(string)}
 	switches := map[byte]*bool{
 		'E': &o.keepEnv, 'H': &o.setHome, 's': &o.shell, 'i': &o.login, 'v': &o.query, 'l': &o.query, 'V': &o.query,
-		'n': &ignored, 'S': &ignored, 'A': &ignored, 'k': &ignored, 'K': &ignored,
+		'n': &ignored, 'S': &ignored, 'A': &ignored, 'k': &ignored, 'K': &ignored, '=': &o.keepUser,
 	}
 	for len(args) > 0 {
 		arg := args[0]
@@ -83,6 +85,9 @@ func newRequest(o options, command []string) (request, error) {
 		return func() (io.ReadCloser, error) { return os.Open(name) }
 	}
 	accounts := passwd.Files{Passwd: open("/etc/passwd"), Group: open("/etc/group")}
+	if o.keepUser {
+		o.user = strconv.Itoa(os.Getuid())
+	}
 	account, err := accounts.Find(strings.TrimSuffix(strings.TrimPrefix(cmp.Or(o.user, "root"), "#")+":"+strings.TrimPrefix(o.group, "#"), ":"))
 	if err != nil {
 		return request{}, err
@@ -109,7 +114,12 @@ func newRequest(o options, command []string) (request, error) {
 	}
 	// The new user may have no access to the current directory.
 	argv = append(argv, "-c", `cd "$1" 2>/dev/null || cd /; [ -z "$2" ] || cd "$2" || exit; shift 2; exec "$@"`, "sudo", dir, o.dir)
-	return request{Argv: append(argv, command...), Env: os.Environ(), User: syscall.Credential{Uid: account.UID, Gid: account.GID, Groups: account.Groups}}, err
+	r := request{Argv: append(argv, command...), Env: os.Environ(), User: syscall.Credential{Uid: account.UID, Gid: account.GID, Groups: account.Groups}}
+	if o.keepUser {
+		r.User.Gid = uint32(os.Getgid()) // an id is not negative
+		r.Capabilities = []uintptr{unix.CAP_CHOWN, unix.CAP_DAC_OVERRIDE, unix.CAP_FOWNER, unix.CAP_FSETID, unix.CAP_KILL, unix.CAP_SETGID, unix.CAP_SETUID, unix.CAP_NET_BIND_SERVICE}
+	}
+	return r, err
 }
 
 // runClient has the supervisor run a command on this process's standard streams.

@@ -59,14 +59,16 @@ func Main() {
 
 // Command returns the command line of a supervisor that runs argv as a user and exits with its
 // status. The supervisor keeps its files in dir. The end of its standard input kills the script.
-func Command(dir string, uid, gid uint32, argv []string) []string {
-	return append([]string{"/proc/self/exe", supervisorMode, dir, fmt.Sprint(uid, " ", gid)}, argv...)
+func Command(dir string, user syscall.Credential, argv []string) []string {
+	ids, _ := json.Marshal(user) // it is plain data
+	return append([]string{"/proc/self/exe", supervisorMode, dir, string(ids)}, argv...)
 }
 
 // request is a process to start.
 type request struct {
-	Argv, Env []string
-	User      syscall.Credential
+	Argv, Env    []string
+	User         syscall.Credential
+	Capabilities []uintptr // ambient
 }
 
 type supervisor struct {
@@ -98,7 +100,7 @@ func supervise(dir, user string, argv []string) (int, error) {
 
 func startScript(dir, user string, argv []string) (_ *supervisor, err error) {
 	script := request{Argv: argv}
-	if _, err := fmt.Sscan(user, &script.User.Uid, &script.User.Gid); err != nil {
+	if err := json.Unmarshal([]byte(user), &script.User); err != nil {
 		return nil, err
 	}
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
@@ -176,7 +178,7 @@ func (s *supervisor) start(r request, streams []*os.File) (pid int, exited chan 
 	if err == nil {
 		pid, err = syscall.ForkExec(path, r.Argv, &syscall.ProcAttr{
 			Env: r.Env, Files: []uintptr{streams[0].Fd(), streams[1].Fd(), streams[2].Fd()},
-			Sys: &syscall.SysProcAttr{Setsid: true, Credential: &r.User},
+			Sys: &syscall.SysProcAttr{Setsid: true, Credential: &r.User, AmbientCaps: r.Capabilities},
 		})
 	}
 	if err != nil {

@@ -1,0 +1,26 @@
+package node
+
+import (
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/internal/platform/passwd"
+	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
+)
+
+func TestAccountGrantsNoPrivileges(t *testing.T) {
+	file := func(text string) func() (io.ReadCloser, error) {
+		return func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(text)), nil }
+	}
+	files := passwd.Files{Passwd: file("dev:x:1000:1001::/etc:/bin/sh\n"), Group: file("zero:x:0:dev\ndocker:x:5:dev\nalias:x:5:dev\ntools:x:7:dev\n")}
+	u := user{uid: 1000, gid: 1000}
+	if got := u.groups(files); got != nil {
+		t.Errorf("outside a dev container, got the groups %v", got)
+	}
+	u.environ = []string{nodelink.DevcontainerVariable + "=1"}
+	if got, home := u.groups(files), u.accountHome(files, nodelink.WorkspaceDir); !slices.Equal(got, []uint32{7, 1001}) || home != "" {
+		t.Errorf("got the groups %v and the home %q", got, home)
+	}
+}
