@@ -5758,6 +5758,12 @@ components:
           type: string
         user:
           type: string
+        devcontainer:
+          type: string
+        users:
+          type: object
+          additionalProperties:
+            type: integer
     InjectRule:
       type: object
       properties:
@@ -8035,6 +8041,8 @@ components:
         create_request: {}
         resources:
           $ref: "#/components/schemas/TemplateResources"
+        image_config:
+          $ref: "#/components/schemas/TemplateImage"
     TemplateAnswer:
       type: object
       properties:
@@ -8091,6 +8099,8 @@ components:
         create_request: {}
         resources:
           $ref: "#/components/schemas/TemplateResources"
+        image_config:
+          $ref: "#/components/schemas/TemplateImage"
       required:
         - requestID
         - ret
@@ -8251,6 +8261,17 @@ components:
           type: boolean
       required:
         - template_id
+    TemplateImage:
+      type: object
+      properties:
+        user:
+          type: string
+        users:
+          type: object
+          additionalProperties:
+            type: integer
+        devcontainer_metadata:
+          type: string
     TemplateListAnswer:
       type: object
       properties:

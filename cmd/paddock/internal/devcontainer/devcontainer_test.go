@@ -169,17 +169,14 @@ func TestAliasDependsOnInputsOfBuild(t *testing.T) {
 	}
 }
 
-// The ignored directory has 10^12 files, and the ignored file's object is missing, so reading either would fail the test.
+// The objects of the ignored file and directory are missing, so reading either would fail the test.
 func TestIgnoredFilesAreNotRead(t *testing.T) {
 	dir := commit(t, files{
 		standard: `{"build": {"dockerfile": "Dockerfile", "context": ".."}}`, ".devcontainer/Dockerfile": "FROM a\nCOPY . /\n", ".dockerignore": "data\n*.bin\n",
-		"big.bin": "ignored", "lfs": "version https://git-lfs.github.com/spec/v1\noid sha256:" + strings.Repeat("a", 64) + "\nsize 1\n",
+		"big.bin": "ignored", "data/file": "ignored too", "lfs": "version https://git-lfs.github.com/spec/v1\noid sha256:" + strings.Repeat("a", 64) + "\nsize 1\n",
 	})
-	shell(t, dir, `kind="100644 blob" id=$(git rev-parse HEAD:.dockerignore)
-		for _ in 1 2 3 4; do id=$(seq -f "$kind $id	%g" 1000 | git mktree); kind="040000 tree"; done
-		tree=$({ git ls-tree HEAD; printf '040000 tree %s\tdata\n160000 commit %s\tmodule\n' $id $(git rev-parse HEAD); } | git mktree)
-		git update-ref HEAD $(git commit-tree -m b $tree)
-		rm -f .git/objects/$(git rev-parse HEAD:big.bin | sed 's,..,&/,')`)
+	shell(t, dir, `mkdir module; git update-index --add --cacheinfo 160000,$(git rev-parse HEAD),module; git commit -qm b
+		for id in $(git rev-parse HEAD:big.bin HEAD:data); do rm -f .git/objects/$(echo $id | sed 's,..,&/,'); done`)
 	t.Setenv("TMPDIR", filepath.Join(dir, "missing"))
 	c, err := readRepo(t, dir, Options{})
 	check(t, err)
@@ -225,7 +222,7 @@ func TestScript(t *testing.T) {
 	c, err = read(t, all, o)
 	check(t, err)
 	if out, err := runScript(t, c.ownSetup); err != nil || out != "own\n"+variables || c.build != nil {
-		t.Errorf("with flags: got %q, %v, %+v", out, err, c.Build)
+		t.Errorf("with flags: got %q, %v, %+v", out, err, c.build)
 	}
 
 	c, err = read(t, files{standard: `{"image": "a", "remoteUser": "a", "onCreateCommand": "false && true", "postCreateCommand": "echo later"}`}, Options{})

@@ -28,6 +28,7 @@ import (
 const (
 	maxFeatures     = 64        // with their dependencies; each is a stage of the build
 	maxFeatureBytes = 256 << 20 // of all features, both packed and unpacked
+	maxMetadata     = 1 << 20   // of all their files featureFile, which stay in memory
 	featureFile     = "devcontainer-feature.json"
 	featureLayer    = "application/vnd.devcontainers.layer.v1+tar"
 	// officialFeatures has the features that old files name without a registry.
@@ -138,6 +139,7 @@ type resolver struct {
 	failures map[featureRef]error
 	features []*feature
 	bytes    int64 // see maxFeatureBytes
+	metadata int   // see maxMetadata
 }
 
 // resolve returns the file's features and their dependencies.
@@ -327,6 +329,9 @@ func isGzip(r *bufio.Reader) bool {
 var dockerfileQuoting = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "${containerEnv:", "${")
 
 func (s *resolver) readMetadata(p *featurePackage, text []byte) error {
+	if s.metadata += len(text); s.metadata > maxMetadata {
+		return fmt.Errorf("the features' metadata exceeds %d MiB", maxMetadata>>20)
+	}
 	f, err := jsonc.Parse(featureFile, bytes.NewReader(text), fault.DevcontainerInvalid)
 	if err != nil {
 		return err
