@@ -69,7 +69,7 @@ func TestFeatureOrder(t *testing.T) {
 		{`{"./orphan": {}, "./c": {}}`, "c", "./orphan is not installed: it depends on ./absent"},
 		{`{"./broken": {}, "./c": {}}`, "c", "options: must be an object"},
 		{`{"./env": {}, "./c": {}}`, "c", "./env is not installed"},
-		{`{"../../out": {}, "https://a.example.test/f.tgz": {}, "./d": {"x": []}, "./c": {}}`, "c", "out of the repository"},
+		{`{"../../out": {}, "https://localhost/f.tgz": {}, "./d": {"x": []}, "./c": {}}`, "c", "out of the repository"},
 		{`["./c"], "postStartCommand": 1`, "", "features: must be an object; it is ignored"},
 	} {
 		all[standard] = `{"image": "a", "features": ` + c.properties + `}`
