@@ -85,6 +85,7 @@ RUN printf 'ubuntu:x:1000:1000::/home/ubuntu:/bin/sh\ndev:x:1001:1001::/home/dev
 		run, stderr, said := runDevcontainer(t, c, look, "--repo", r.dir)
 		wantEqual(t, "the agent's output", said, want)
 		wantEqual(t, "the setup", run.SetupStatus, status)
+		wantEqual(t, "a needless warning", strings.Contains(c.Output(run.ID), "sets variables"), false)
 		wantEqual(t, "a build", strings.Contains(stderr, "Building"), status != "cached")
 		for _, text := range []string{"broken is not installed: its script exited with status 7; its last output: no such release", "./addon asks for privileged"} {
 			wantContains(t, stderr, text)

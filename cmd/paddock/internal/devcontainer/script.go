@@ -28,7 +28,7 @@ const tryFunction = `paddock_try() { paddock_name=$1; shift; echo "Running $padd
 
 // rootPrograms puts wrappers with sudo beside sudo, for the programs that insist on uid 0.
 const rootPrograms = `for p in apt apt-get aptitude add-apt-repository dpkg dpkg-reconfigure apk dnf microdnf yum rpm zypper pacman adduser addgroup chsh su runuser service; do ` +
-	`if at=$(PATH=$PATH:/usr/sbin:/sbin; command -v $p); then printf '#!/bin/sh\n[ -O / ] && exec %s "$@"\nexec %s -E %s "$@"\n' "$at" "$paddock_sudo" "$at" | ` +
+	`if at=$(command -v $p || command -v /usr/sbin/$p || command -v /sbin/$p); then printf '#!/bin/sh\n[ -O / ] && exec %s "$@"\nexec %s -E %s "$@"\n' "$at" "$paddock_sudo" "$at" | ` +
 	`sudo sh -c 'cat >"$0" && chmod 755 "$0"' "${paddock_sudo%/*}/$p"; fi; done`
 
 // handBack gives root's files to the agent, and only those, because the cache holds every file that
