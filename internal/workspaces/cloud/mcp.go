@@ -100,10 +100,10 @@ func (s *Store) resealMCP(ctx context.Context, keys keyring.State) error {
 			return err
 		}
 		for _, r := range list.Items {
-			// A run with a lost key cannot be helped, and does not hold up a rotation.
+			// A run with a lost key or a damaged record cannot be helped, and does not hold up a rotation.
 			if err := s.resealRun(ctx, r.ID); err == nil {
 				complete = false
-			} else if !errors.Is(err, fault.SecretUnreadable) {
+			} else if workspacedb.IgnoreDamaged(err) != nil && !errors.Is(err, fault.SecretUnreadable) {
 				return err
 			}
 		}

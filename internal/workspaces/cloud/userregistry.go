@@ -153,6 +153,9 @@ func (c PutCredential) run(ctx context.Context, t *txn) (*workspace.Credential, 
 	if err == nil {
 		err = cmp.Or(k.SetForge(c.Forge, c.AllowPush), k.SetCommitter(c.Committer))
 	}
+	if err == nil && c.Committer != "" {
+		err = t.requireFinalized(ctx, "set a committer")
+	}
 	if err != nil {
 		return nil, err
 	}

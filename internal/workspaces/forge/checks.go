@@ -45,7 +45,11 @@ type wireCheck struct {
 	}
 }
 
-type wirePipeline struct{ ID int64 }
+type wirePipeline struct {
+	ID     int64
+	Status string
+	Errors string `json:"yaml_errors"`
+}
 
 // readChecks adds the checks that failed. If the forge refuses to list them, the discussion is still of use.
 func (c *Client) readChecks(ctx context.Context, d *Discussion, pipeline wirePipeline) {
@@ -78,6 +82,9 @@ func (c *Client) readChecks(ctx context.Context, d *Discussion, pipeline wirePip
 			}
 		}
 		read("/repository/commits/"+commit+"/statuses", nil)
+		if len(d.Checks) == 0 { // the pipeline is invalid, or its jobs are in a fork
+			c.addCheck(ctx, d, wireCheck{Name: "pipeline", Status: pipeline.Status, Description: pipeline.Errors})
+		}
 	}
 }
 

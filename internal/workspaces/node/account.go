@@ -41,14 +41,28 @@ func (u user) groups(files passwd.Files) []uint32 {
 	if !ok {
 		return nil
 	}
-	denied := []uint32{0}
-	for _, name := range privilegedGroups {
-		if with, err := files.Find("0:" + name); err == nil {
-			denied = append(denied, with.GID)
-		}
-	}
+	denied := privilegedGIDs(files)
 	slices.Sort(a.Groups)
 	return slices.DeleteFunc(a.Groups, func(gid uint32) bool { return slices.Contains(denied, gid) })
+}
+
+// primaryGroup returns the user's gid, unless a dev container has given that to a privileged group.
+func (u user) primaryGroup(files passwd.Files) uint32 {
+	const nogroup = 65534
+	if getenv(u.environ, nodelink.DevcontainerVariable) == "1" && slices.Contains(privilegedGIDs(files), u.gid) {
+		return nogroup
+	}
+	return u.gid
+}
+
+func privilegedGIDs(files passwd.Files) []uint32 {
+	gids := []uint32{0}
+	for _, name := range privilegedGroups {
+		if with, err := files.Find("0:" + name); err == nil {
+			gids = append(gids, with.GID)
+		}
+	}
+	return gids
 }
 
 // accountHome returns the home directory of the user's account, or "". The Node writes to it and may

@@ -23,4 +23,10 @@ func TestAccountGrantsNoPrivileges(t *testing.T) {
 	if got, home := u.groups(files), u.accountHome(files, nodelink.WorkspaceDir); !slices.Equal(got, []uint32{7, 1001}) || home != "" {
 		t.Errorf("got the groups %v and the home %q", got, home)
 	}
+	if got := u.primaryGroup(files); got != 1000 {
+		t.Errorf("got the primary group %d", got)
+	}
+	if files.Group = file("docker:x:1000:\n"); u.primaryGroup(files) == 1000 {
+		t.Error("the primary group is docker")
+	}
 }

@@ -67,8 +67,9 @@ func (n *Node) deliver(ctx context.Context, e, session *execution) nodelink.Resu
 		return nodelink.Result{Reason: reason, Error: explain(err, fault.DeliveryFailed, "deliver the Revision")}
 	}
 	result := d.result()
-	result.Check = d.check(ctx, e)
-	n.services.stop()
+	if result.Check = d.check(ctx, e); result.Check != nil { // otherwise a repeated delivery may run it
+		n.services.stop()
+	}
 	return result
 }
 

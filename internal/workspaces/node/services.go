@@ -79,6 +79,10 @@ func (s *setup) start(ctx context.Context) error {
 		return err
 	}
 	n.reserve.grow(reserveSize)
+	before := s.exports
+	defer func() {
+		s.startExports = slices.DeleteFunc(slices.Clone(s.exports), func(v string) bool { return slices.Contains(before, v) })
+	}()
 	if c.Optional != "" {
 		if err = s.runStart(ctx, n.commandScript("start", c.Optional), time.Duration(c.OptionalSeconds)*time.Second, true); err != nil && ctx.Err() == nil {
 			err = s.session.Note("The run continues although " + explain(err, fault.StartFailed, "the start command did not run").Message)

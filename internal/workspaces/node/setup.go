@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
@@ -25,6 +26,8 @@ type setup struct {
 	finished  bool
 	blockedBy string // see entryHeader
 	cached    string // the inputs of the cache entry that it has restored or stored
+
+	startExports []string // the variables that the start commands have added
 }
 
 // prepareCheckout sets the sandbox up, starts its services and calls restore, which brings the prior
@@ -129,24 +132,35 @@ func (s *setup) atPrior(ctx context.Context) error {
 	case err != nil:
 	case p.argv == nil || p.inputs == s.base.inputs:
 		return nil
-	case s.BaseOnly || p.text != s.base.text && !s.NewScript:
+	case s.BaseOnly || !s.NewScript && p.otherScript(s.base):
 		return s.session.Note("The resumed work has another setup script or other lock files. Setup did not run again, because it would run an agent's changes " +
 			"with sudo and its network. To allow that, pass --setup-internet or --setup-allow-out with --resume, and repeat any --setup-inject.")
 	case s.finished:
 		return s.session.Note("The resumed work has another setup script or other lock files. Setup did not run again, because the controller is too old to do that after a start command.")
 	default:
 		p.title += " (again, for the resumed work)"
+		hadServices := s.node.services.running()
 		if err = s.run(ctx, p, "", false); err != nil {
 			s.status = nodelink.SetupFailed
 		}
 		if err := s.recordResults(); err != nil {
 			return err
 		}
+		if s.exports = append(s.exports, s.startExports...); hadServices && !s.node.services.running() {
+			if err := s.session.Note("The second setup stopped the run's services."); err != nil {
+				return err
+			}
+		}
 	}
 	if err == nil {
 		return nil
 	}
 	return s.session.Note("The agent starts although the setup of the resumed work failed: " + explain(err, fault.SetupFailed, "run it").Message)
+}
+
+// otherScript reports whether p runs another script than base. A dev container's command may call the repository's.
+func (p setupPlan) otherScript(base setupPlan) bool {
+	return p.text != base.text || strings.Contains(p.text, setupScript) && p.tree[setupScript] != base.tree[setupScript]
 }
 
 // run runs a plan's script with the network policy of setup, and caches its files unless inputs is

@@ -60,6 +60,8 @@ func TestCachedSetupDependsOnWhatItRead(t *testing.T) {
 	const file, dir = "100644 blob 1", "040000 tree 1"
 	tree := map[string]string{
 		"README.md": file, "gen": dir, "gen/run.py": file, "gen/other.py": file, "schema": dir, "schema/a.sql": file,
+		"schema/empty.sql": "100644 blob " + emptyBlobs["sha1"],
+
 		"src": dir, "src/app.js": file, "src/link": "120000 blob 1", "src/extra.cfg": file, "odd\xff": file,
 	}
 	recorded := newSources(t.TempDir(), tree, func(name string) bool { return slices.Contains([]string{"gen/run.py", "schema", "odd\xff"}, name) })
@@ -85,6 +87,7 @@ func TestCachedSetupDependsOnWhatItRead(t *testing.T) {
 		{"gen/run.py", "100755 blob 1", false},
 		{"odd\xff", file + "2", false},
 		{"schema/b.md", file, false},
+		{"schema/empty.sql", file, false},
 		{"schema/a.sql", "", false},
 		{"src/link", "120000 blob 2", false},
 		{".babelrc", file, false},
@@ -102,6 +105,15 @@ func TestCachedSetupDependsOnWhatItRead(t *testing.T) {
 		if got := s.fit(setupPlan{script: script{text: "test -e $d/local.txt"}, tree: changed}, read); got != c.fits {
 			t.Errorf("%q as %q fits: %v, want %v", c.name, c.entry, got, c.fits)
 		}
+	}
+}
+
+func TestADevContainerHidesNoChangeOfTheScript(t *testing.T) {
+	plan := func(blob string) setupPlan {
+		return setupPlan{script: script{text: "export A=1\nbash -e " + setupScript}, tree: map[string]string{setupScript: blob}}
+	}
+	if plan("1").otherScript(plan("1")) || !plan("2").otherScript(plan("1")) {
+		t.Error("only another blob makes another script")
 	}
 }
 

@@ -42,8 +42,9 @@ func newSources(dir string, tree map[string]string, opened func(name string) boo
 	}
 	for name, entry := range tree {
 		quoted, used := strconv.Quote(name), opened(name)
-		// Following a link opens only its target.
-		if s.Tree[quoted] = modeOf(entry); used && !isTree(entry) || modeOf(entry) == "120000" {
+		// Following a link opens only its target, and tar does not open an empty file.
+		empty := strings.HasSuffix(entry, " "+emptyBlobs["sha1"]) || strings.HasSuffix(entry, " "+emptyBlobs["sha256"])
+		if s.Tree[quoted] = modeOf(entry); used && !isTree(entry) || modeOf(entry) == "120000" || empty && opened(path.Dir(name)) {
 			s.Tree[quoted] = entry
 		}
 		if !used {

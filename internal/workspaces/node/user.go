@@ -29,7 +29,8 @@ type user struct {
 }
 
 func (u user) credential() syscall.Credential {
-	return syscall.Credential{Uid: u.uid, Gid: u.gid, Groups: u.groups(accountFiles())}
+	files := accountFiles()
+	return syscall.Credential{Uid: u.uid, Gid: u.primaryGroup(files), Groups: u.groups(files)}
 }
 
 // getenv returns the last value of a variable in env.

@@ -154,8 +154,11 @@ func (a *attempt) checkName() error {
 	} else if !a.Run.Publication.Named {
 		return nil
 	}
-	pushed := slices.ContainsFunc(runs, func(r *workspace.Run) bool { return r.Publication.Pushed })
-	if !pushed && (a.pusher.head != "" || a.pr != nil && a.pr.State == forge.Open) {
+	// Pushed is also set after a push that failed, and someone else may have taken the name since.
+	ours := slices.ContainsFunc(runs, func(r *workspace.Run) bool {
+		return r.Publication.Number != 0 || r.Publication.Pushed && r.Delivery.Revision.FinalCommit == a.pusher.head
+	})
+	if !ours && (a.pusher.head != "" || a.pr != nil && a.pr.State == forge.Open) {
 		return fault.New(fault.BranchTaken, "the repository already has a branch %s", name)
 	}
 	if a.pr != nil && a.pr.State != forge.Open && a.proposal.Number == 0 &&

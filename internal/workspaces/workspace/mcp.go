@@ -49,7 +49,7 @@ var (
 	vagueName = lazyregexp.New(`(?i)((^|[_.-])key|auth)$`)
 	// secretKeyName and plainKeyName are the kinds of keys that are, and that are not, credentials.
 	secretKeyName = lazyregexp.New(`(?i)(api|access|private|secret|auth|account|master|admin|service|role|encryption|signing|licen[sc]e|subscription)[_.-]key$`)
-	plainKeyName  = lazyregexp.New(`(?i)(project|space|issue|team|board|org|organization|repo|partition|sort|primary|foreign|cache|routing|object|row|public)[_.-]key$`)
+	plainKeyName  = lazyregexp.New(`(?i)(^|[_.-])(project|space|issue|team|board|org|organization|repo|partition|sort|primary|foreign|cache|routing|object|row|public)[_.-]key$`)
 	// notSecret matches a switch, and the path of a file.
 	notSecret = lazyregexp.New(`^((?i:true|false|yes|no|on|off|none|null|0|1)|(~|\.\.?|/workspace|/etc|/home|/run|/var|/opt|/tmp)/[\w./-]+)$`)
 	// credentialText matches the keys of common providers, and the value of an Authorization header.

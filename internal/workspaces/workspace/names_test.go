@@ -147,3 +147,11 @@ func TestPluginCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAWholeWordMakesAKeyPlain(t *testing.T) {
+	for name, want := range map[string]bool{"JIRA_PROJECT_KEY": false, "BOARD_KEY": false, "DASHBOARD_KEY": true, "LOG_WORKSPACE_KEY": true} {
+		if IsCredentialName(name) != want {
+			t.Errorf("%s is a credential: want %v", name, want)
+		}
+	}
+}

@@ -38,9 +38,16 @@ func (r *Run) checkLastTurn() {
 		fail(fault.AgentRefused, "the agent's last turn ended in a refusal")
 	case t.StopReason != stopEndTurn:
 		fail(fault.AgentStoppedEarly, fmt.Sprintf("the agent's last turn stopped with the reason %q", t.StopReason))
-	case len(t.Queued) == 0 && r.Usage.Requests == t.RequestsBefore && isKnownAgent(r.AgentName(), r.PluginVersion):
+	case len(t.Queued) == 0 && r.Usage.Requests == t.RequestsBefore && r.usesGateway():
 		fail(fault.AgentIgnoredPrompt, "the last prompt never reached the model")
 	}
+}
+
+// usesGateway reports whether the agent is known to send each prompt to the gateway. Under 0.3.0, the API
+// could add a custom claude or gemini with any version, and that may call its provider directly.
+func (r *Run) usesGateway() bool {
+	name := r.AgentName()
+	return isKnownAgent(name, r.PluginVersion) && (r.Usage.Requests > 0 || name == "opencode" || name == "codex")
 }
 
 // isKnownAgent reports whether `paddock agent add NAME` built the agent from its own recipe, in this

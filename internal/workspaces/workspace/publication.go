@@ -18,6 +18,8 @@ const (
 	maxPublishBackoff  = 30 * time.Second
 	// maxPublishRetries waits out five minutes of an outage, or of a forge's lag behind a push.
 	maxPublishRetries = 13
+	// maxPublishOutage ends the retries sooner if the attempts themselves are slow.
+	maxPublishOutage = 10 * time.Minute
 	// maxRateLimitWait covers GitHub's hourly limit. Such a wait counts as rateLimitRetries retries.
 	maxRateLimitWait = 65 * time.Minute
 	rateLimitRetries = 3
@@ -66,6 +68,8 @@ type Publication struct {
 	Claim    int // counts all attempts; only the latest may record a result
 	Attempts int // since the latest request or retry
 	Retries  int `json:",omitzero"` // of the latest request
+	// FailingSince is when the current outage began. A rate limit is no outage.
+	FailingSince time.Time `json:",omitzero"`
 	// Waiting is why the latest attempt failed, if another follows.
 	Waiting *Failure `json:",omitzero"`
 	// Keep is the newest commit on the branch that someone else pushed. Every later push must contain it.
@@ -205,16 +209,18 @@ func (a *Aggregate) Publish(earlier Lineage, credential string, o PublishOptions
 	}
 	p := r.Publication
 	// After any other failure, the run's own branch may have a pull request that was not recorded.
+	// So may a chosen branch after an outage.
 	unusable := p.Error != nil && (p.Error.Code == fault.BranchDiverged.Name || p.Error.Code == fault.PullRequestClosed.Name)
+	unsure := p.Named && p.Pushed && p.Error != nil && slices.Contains([]string{fault.ForgeUnavailable.Name, fault.ForgeRateLimited.Name, fault.PeerUnavailable.Name}, p.Error.Code)
 	switch own := strings.HasPrefix(flatBranch(p.Branch), flatBranch(r.ownBranch())); {
 	case o.Branch != "":
 		p.moveTo(o.Branch, true)
-	case newBranch && !own:
+	case newBranch && !own && !unsure:
 		p.moveTo(r.ownBranch(), false)
 	case newBranch && unusable:
 		p.moveTo(fmt.Sprintf("%s-%d", r.ownBranch(), p.Claim+1), false)
 	}
-	p.Due, p.Attempts, p.Retries, p.Error = a.Now, 0, 0, nil
+	p.Due, p.Attempts, p.Retries, p.FailingSince, p.Error = a.Now, 0, 0, time.Time{}, nil
 	r.Version++
 }
 
@@ -315,10 +321,14 @@ func (a *Aggregate) EndPublication(claim int, pr PullRequest, failure error, ret
 	case fault.Of(failure) == fault.BranchTaken && !p.Named && flatBranch(p.Branch) != p.Branch:
 		p.moveTo(flatBranch(p.Branch), false)
 		p.Due, p.Attempts = a.Now, 0
-	case fault.Of(failure).Class != fault.ClassUnavailable && retryAfter == 0, retryAfter > maxRateLimitWait, p.Retries >= maxPublishRetries:
+	case fault.Of(failure).Class != fault.ClassUnavailable && retryAfter == 0, retryAfter > maxRateLimitWait, p.Retries >= maxPublishRetries,
+		retryAfter == 0 && a.Now.Sub(cmp.Or(p.FailingSince, a.Now)) > maxPublishOutage:
 		a.failPublication(failure)
 		return nil
 	default:
+		if p.FailingSince = cmp.Or(p.FailingSince, a.Now); retryAfter > 0 {
+			p.FailingSince = time.Time{}
+		}
 		p.Due = a.Now.Add(max(retryAfter, min(minPublishBackoff<<p.Retries, maxPublishBackoff)))
 		if p.Attempts, p.Waiting = 0, a.Run.publishFailure(failure); retryAfter > maxPublishBackoff {
 			p.Retries += rateLimitRetries

@@ -34,11 +34,14 @@ func (o PublishOptions) Check(r *Run, earlier Lineage) error {
 			Remedy: "use a branch name such as fix/footer: up to 200 bytes of letters, digits and _./+#@=,- that Git accepts, without refs/",
 		}
 	}
-	// Any publication of the same issue, even one that failed, had the consent.
-	if r.Options.Confidential != "" && !o.AllowConfidential && r.Publication == nil && !slices.ContainsFunc(earlier, func(e *Run) bool {
-		return e.Publication != nil && e.Options.Confidential == r.Options.Confidential
-	}) {
-		return fault.New(fault.ConfidentialSource, "the run works on the confidential issue %s", r.Options.Confidential)
+	// The description has the prompts of all these runs. Any publication of an issue, even one that failed, had the consent.
+	for _, e := range append(Lineage{r}, earlier...) {
+		if o.AllowConfidential || e.Publication != nil {
+			break
+		}
+		if url := e.Options.Confidential; url != "" && !slices.ContainsFunc(earlier, func(p *Run) bool { return p.Publication != nil && p.Options.Confidential == url }) {
+			return fault.New(fault.ConfidentialSource, "the run works on the confidential issue %s", url)
+		}
 	}
 	return nil
 }

@@ -202,6 +202,9 @@ func (c *Config) Prepare(ctx context.Context, templates Templates) (env Environm
 	if err != nil {
 		return env, err
 	}
+	if c.build != nil && base.Image == nil {
+		c.warnf("an earlier release built the template, so the user and the commands of the image and its features are ignored; after the upgrade, pass --devcontainer-rebuild")
+	}
 	t := base
 	if base.TemplateID != "" {
 		if t, err = c.extend(ctx, templates, base, c.imageOf(base)); err != nil {

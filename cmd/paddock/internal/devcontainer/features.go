@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/buildcontext"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/jsonc"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/templates/buildplan"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs/source"
 )
@@ -276,7 +277,11 @@ func (s *resolver) pull(ctx context.Context, p *featurePackage) ([]byte, error) 
 	}
 	defer f.Close()
 	left := max(1, maxFeatureBytes-s.bytes)
-	r := source.Request{Reference: p.String(), InsecureRegistries: loopback, Limits: source.Limits{Compressed: left}}
+	r := source.Request{Reference: p.String(), Limits: source.Limits{Compressed: left}}
+	// Only that registry, or any other could send the download to a service on the user's machine.
+	if host, _, _ := strings.Cut(p.resource, "/"); config.InsecureRegistry(loopback, host) {
+		r.InsecureRegistries = []string{host}
+	}
 	if p.digest, err = source.PullArtifact(ctx, r, featureLayer, f); err != nil {
 		return nil, err
 	}

@@ -91,8 +91,15 @@ func TestFeatureOrder(t *testing.T) {
 	}
 }
 
+func TestStartCommandIsNeverRoot(t *testing.T) {
+	env, _ := prepare(t, files{standard: `{"image": "a", "remoteUser": "root", "postStartCommand": "npm run dev"}`}, &recorder{})
+	if !strings.Contains(env.Start, "\n/bin/sh -c 'npm run dev' &") {
+		t.Errorf("got:\n%s", env.Start)
+	}
+}
+
 func TestUser(t *testing.T) {
-	const asRoot, asUser, asBoth = "\nsudo -E /bin/sh", "\n/bin/sh", "\nsudo -E --keep-user /bin/sh"
+	const asRoot, asUser, asBoth = "\nsudo -E /bin/sh", "\n/bin/sh", "\npaddock_own /bin/sh"
 	for _, c := range []struct {
 		file, label, user, want, warning string
 		builds                           int

@@ -27,9 +27,15 @@ const tryFunction = `paddock_try() { paddock_name=$1; shift; echo "Running $padd
 	`"$@" || echo "$paddock_name failed during setup, with status $?" >>` + failuresFile + `; }`
 
 // rootPrograms puts wrappers with sudo beside sudo, for the programs that insist on uid 0.
-const rootPrograms = `for p in apt apt-get aptitude add-apt-repository dpkg dpkg-reconfigure apk dnf microdnf yum rpm zypper pacman adduser addgroup chsh su runuser service; do ` +
+const rootPrograms = `for p in apt apt-get aptitude add-apt-repository dpkg dpkg-reconfigure apk dnf microdnf yum rpm zypper pacman adduser addgroup chsh su runuser service pg_ctlcluster; do ` +
 	`if at=$(command -v $p || command -v /usr/sbin/$p || command -v /sbin/$p); then printf '#!/bin/sh\n[ -O / ] && exec %s "$@"\nexec %s -E %s "$@"\n' "$at" "$paddock_sudo" "$at" | ` +
 	`sudo sh -c 'cat >"$0" && chmod 755 "$0"' "${paddock_sudo%/*}/$p"; fi; done`
+
+// ownFunction runs a creation command of the file as the image's user. Release 0.3.0 ran it as root, which some need.
+const ownFunction = `paddock_own() { sudo -E --keep-user "$@" || { echo "Trying again as root"; sudo -E "$@"; }; }`
+
+// asDaemon runs a command as root, with nothing in its PATH or home directory that the agent can write.
+const asDaemon = "sudo -E -H PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "
 
 // handBack gives root's files to the agent, and only those, because the cache holds every file that
 // changes. BusyBox has no --from.
@@ -155,7 +161,7 @@ func (r *reader) commands(user account, inherited []jsonc.Value) (lines []string
 	if user.root {
 		as, ownAs = "sudo -E ", "sudo -E "
 	} else if user.implied {
-		ownAs = "sudo -E --keep-user "
+		ownAs = "paddock_own "
 	}
 	var own, tries bool
 	for _, property := range creationCommands {
@@ -169,13 +175,17 @@ func (r *reader) commands(user account, inherited []jsonc.Value) (lines []string
 		}
 	}
 	if len(lines) > 0 && r.subdir != "" {
-		lines = slices.Insert(lines, 0, "cd "+quote(r.folder()))
+		cd := "cd " + quote(r.folder())
+		if !own {
+			cd += " || :" // the image's commands never fail a run
+		}
+		lines = slices.Insert(lines, 0, cd)
 	}
 	if tries {
 		lines = slices.Insert(lines, 0, tryFunction)
 	}
 	if own && user.implied {
-		lines = slices.Insert(lines, 0, rootPrograms)
+		lines = slices.Insert(lines, 0, rootPrograms, ownFunction)
 	}
 	if len(lines) > 0 && user.root || own && user.implied {
 		lines = append(lines, handBack)
@@ -185,35 +195,33 @@ func (r *reader) commands(user account, inherited []jsonc.Value) (lines []string
 
 // start returns the run's optional start command: the features' entrypoints, and then each
 // postStartCommand. One that fails does not stop the others. report adds the failures of setup.
+// A postStartCommand is never root, because a server that it leaves may run the agent's code.
 func (r *reader) start(user account, inherited []jsonc.Value, report bool) string {
 	if r.NoSetup {
 		r.ignore(r.root.Get("postStartCommand"))
 		return ""
 	}
 	var lines []string
-	add := func(steps []step, of string, root bool) {
+	add := func(steps []step, of, as string) {
 		for i, s := range steps { // the commands of an object run side by side
-			if root {
-				s.command = "sudo -E " + s.command
-			}
-			lines = append(lines, fmt.Sprintf("%s & paddock_%d=$!", s.command, i))
+			lines = append(lines, fmt.Sprintf("%s & paddock_%d=$!", as+s.command, i))
 		}
 		for i, s := range steps {
 			lines = append(lines, fmt.Sprintf(`wait $paddock_%d || { echo %s "failed with status $?"; paddock_status=1; }`, i, quote(s.name+of)))
 		}
 	}
 	for _, entry := range inherited {
-		add(r.optionalSteps(entry.Get("entrypoint")), " of "+origin(entry), true)
+		add(r.optionalSteps(entry.Get("entrypoint")), " of "+origin(entry), asDaemon)
 	}
 	for _, entry := range inherited {
-		add(r.optionalSteps(entry.Get("postStartCommand")), " of "+origin(entry), user.root)
+		add(r.optionalSteps(entry.Get("postStartCommand")), " of "+origin(entry), "")
 	}
-	if add(r.optionalSteps(r.root.Get("postStartCommand")), "", user.root); len(lines) > 0 {
+	if add(r.optionalSteps(r.root.Get("postStartCommand")), "", ""); len(lines) > 0 {
 		if lines = slices.Insert(lines, 0, r.link()+" || :"); r.subdir != "" {
 			lines = slices.Insert(lines, 1, "cd "+quote(r.folder()))
 		}
 		if user.root {
-			lines = append(lines, "{ "+handBack+"; } 2>/dev/null || :") // sudo may have ended
+			lines = slices.Insert(lines, 0, `paddock_sudo=$(command -v sudo)`, rootPrograms)
 		}
 	}
 	if report {

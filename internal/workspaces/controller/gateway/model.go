@@ -93,6 +93,7 @@ func (g *Gateway) serveModel(r *request) error {
 	if err != nil {
 		return err
 	}
+	c.body.json = dropElements(c.body.json, model.GetDrop()) // the rewrite adds and renames fields
 	if err := g.admit(c); err != nil {
 		if errors.Is(err, fault.ModelRequestForbidden) {
 			g.failed(r, c.received, err)

@@ -136,6 +136,10 @@ func contentRule(tool rule) rule {
 	return part.with(part.rule, "content output summary tool_calls function function_call custom tool").rule
 }
 
+// opaqueFields may hold anything in the types that the allow list knows, but not in a passed type.
+var opaqueFields = strings.Fields(`input arguments action operation outcome caller cache_control prompt_cache_breakpoint annotations citations
+	logprobs reasoning_details thinking_blocks provider_specific_fields input_examples classifier_context`)
+
 // rule reads one JSON value, and fails if it is not allowed.
 type rule func(*scan) error
 
@@ -171,6 +175,7 @@ func (f fields) read(dec *scan) (set []string, kind string, err error) {
 	var seen []string
 	var unlisted []unknown
 	var newType *unknown
+	var opaque []*scan
 	for dec.PeekKind() != '}' {
 		token, err := dec.ReadToken()
 		if err != nil {
@@ -188,6 +193,11 @@ func (f fields) read(dec *scan) (set []string, kind string, err error) {
 			unlisted, err = f.readUnlisted(dec, unlisted)
 		case name == "type":
 			kind, newType, err = readType(dec, check)
+		case f["type"] != nil && slices.Contains(opaqueFields, name):
+			var value jsontext.Value
+			if value, err = dec.ReadValue(); err == nil {
+				set, opaque, err = append(set, name), append(opaque, dec.of(value)), check(dec.of(value))
+			}
 		default:
 			set, err = append(set, name), check(dec)
 		}
@@ -198,6 +208,9 @@ func (f fields) read(dec *scan) (set []string, kind string, err error) {
 	if newType != nil { // its fields share its fate
 		for _, u := range unlisted {
 			newType.unsafe = cmp.Or(newType.unsafe, u.unsafe)
+		}
+		for _, value := range opaque {
+			newType.unsafe = cmp.Or(newType.unsafe, inertField(value))
 		}
 		unlisted = []unknown{*newType}
 	}

@@ -20,8 +20,10 @@ import (
 // This file applies a model's rules, with which its owner drops or passes the elements of a request that
 // the allow list lacks; see [workspace.ModelRules].
 
-// maxUnknown is how many elements one refusal names.
-const maxUnknown = 8
+const (
+	maxUnknown   = 8   // elements that one refusal names
+	maxFieldName = 200 // bytes, in a passed element
+)
 
 var (
 	// link matches a URL at the start of a string, as a lenient client reads it.
@@ -53,7 +55,7 @@ type unknown struct {
 }
 
 func (s *scan) of(value jsontext.Value) *scan {
-	return &scan{newDecoder(value), s.findings, slices.Clip(s.path)}
+	return &scan{newDecoder(value), s.findings, slices.Clone(s.path)}
 }
 
 // element returns the name of the current field. It is invalid if the name could stand for another field.
@@ -95,7 +97,7 @@ func inert(s *scan) error {
 	switch kind := token.Kind(); {
 	case err != nil:
 		return err
-	case kind == '"' && link.MatchString(fault.Clip(strings.TrimSpace(token.String()), 1000)) && !isDataURL(token.String()):
+	case kind == '"' && link.MatchString(strings.TrimSpace(token.String())) && !isDataURL(token.String()):
 		return errors.New("it contains a URL")
 	case kind == '"' && len(s.path) > 0 && workspace.FoldName(s.path[len(s.path)-1]) == "type" && workspace.UsesNetwork(token.String()):
 		return fmt.Errorf("it contains the type %.64q", token.String())
@@ -123,6 +125,9 @@ func inert(s *scan) error {
 // inertField is [inert] for the value of the current field.
 func inertField(s *scan) error {
 	name := s.path[len(s.path)-1]
+	if len(name) > maxFieldName { // each value below it costs as much as its name
+		return errors.New("a field's name is too long")
+	}
 	switch folded, kind := workspace.FoldName(name), s.PeekKind(); {
 	case workspace.UsesNetwork(name):
 		if unused(s) != nil {

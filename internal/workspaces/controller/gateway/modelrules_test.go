@@ -53,6 +53,8 @@ func TestPassingIsLimited(t *testing.T) {
 		`{"input":[{"type":"new","content":[{"image_url":` + link + `}]}]}`, `{"messages":[{"new":1}]}`, `{"messages":[{"type":"new"}]}`,
 		`{"Messages":[]  ,"mcp_servers":[{}]}`, `{"Messages":[{}]}`, `{"webSearchOptions":{}}`, withPart(`{"source":{"type":"url"}}`),
 		withTool(`{"type":"new","server_url":"x"}`), withTool(`{"type":"web_search_20270101"}`), withTool(`{"type":"Shell"}`),
+		`{"input":[{"action":{"a":` + link + `},"role":"user","type":"new"}]}`, `{"new":{"` + strings.Repeat("a", 201) + `":1}}`,
+		`{"new":"` + strings.Repeat(`\u0001`, 1000) + link[1:] + `}`,
 		withTool(`{"googleSearch":{}}`), withTool(`{"type":"shell","environment":{"type":"cloud"}}`),
 	} {
 		if _, err := checkSelfContained([]byte(body), pathChat, "m", pass); !errors.Is(err, fault.ModelRequestForbidden) {
@@ -78,6 +80,17 @@ func TestDropRemovesOnlyItsElement(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", body, got, want)
 		}
 	}
+}
+
+func TestDropAppliesToWhatTheGatewayAdds(t *testing.T) {
+	t.Parallel()
+	r := modelRig(t, pathChat, func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "stream_options") {
+			t.Errorf("the provider got %s", body)
+		}
+		_, _ = io.WriteString(w, "{}")
+	}, func(_ *Options, m *supportpb.GetModelResponse) { m.Drop = []string{"stream_options"} })
+	r.do("POST", modelRoot+pathChat, `{"stream":true}`).wantOK(t, "{}")
 }
 
 func TestPassingIsAuditedFirst(t *testing.T) {

@@ -55,6 +55,7 @@ func TryModel(ctx context.Context, o Options, model *supportpb.GetModelResponse)
 	if u.body, err = rewriteRequest(fmt.Appendf(nil, trials[u.path], limit), u.path, model); err != nil {
 		return none, err
 	}
+	u.body.json = dropElements(u.body.json, model.GetDrop())
 	timeout := cmp.Or(o.ModelTimeout, defaultModelTimeout)
 	body, whole, err := u.try(ctx, transports, timeout)
 	if err != nil {

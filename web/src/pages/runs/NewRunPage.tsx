@@ -91,7 +91,7 @@ function RunForm({ registry }: { registry: Registry }) {
         network: allowOut.length > 0 ? { allowOut } : undefined,
         keepOpen,
         check: form.check.trim(),
-        publish: source === 'url' && publish ? { allowCiChanges, branch: form.prBranch.trim() } : undefined,
+        publish: source === 'url' && publish ? { allowCiChanges, branch: form.prBranch.trim() || undefined } : undefined,
       }),
     { inline: true, onSuccess: (run) => navigate(`/runs/${run.id}`) },
   );

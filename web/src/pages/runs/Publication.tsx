@@ -49,7 +49,7 @@ function NextStep({ run, publish }: { run: Run; publish: ReturnType<typeof usePu
   const error = run.publication?.error;
   const [branch, setBranch] = useState('');
   const button = (label: string, choices: Choices, question?: Parameters<typeof confirmAction>[0]) => {
-    const ask = async () => (!question || (await confirmAction(question))) && publish.mutate({ ...choices, branch: branch.trim() });
+    const ask = async () => (!question || (await confirmAction(question))) && publish.mutate({ ...choices, branch: branch.trim() || undefined });
     return (
       <Button small variant={error ? undefined : 'primary'} icon="upload" busy={publish.isPending} onClick={() => void ask()}>
         {label}
