@@ -44,8 +44,9 @@ var tasks = []task{{
 	Project: rig.Postgres, agents: []string{"gemini"},
 	file: "pgspecial/dbcommands.py", right: "AS name, pg_catalog.pg_get_userbyid(n.nspowner)", wrong: "AS name, pg_catalog.pg_get_userbyid(n.oid)",
 	unitTests: "pytest -q -rf -k slash_dn", failure: `FAILED tests/test_specials.py::test_slash_dn`,
-	// Without a server, nearly all tests are skipped. Those of \ddp expect the privileges of PostgreSQL 16.
-	suite: "pytest -q -k 'not slash_ddp'", success: `[5-9]\d passed`,
+	// The suite needs a new database, and three of its tests expect the output of an older server.
+	suite:   "PGPASSWORD=postgres dropdb -h localhost -U postgres --if-exists _test_db && pytest -q -k 'not slash_ddp and not slash_d_view_verbose'",
+	success: `[5-9]\d passed`, // without a server, nearly all are skipped
 }}
 
 func TestAgentsFixRealProjects(t *testing.T) {
