@@ -20,7 +20,7 @@ func TestOlderNodeDoesNotDropMCPServers(t *testing.T) {
 	r := newRig(t)
 	r.master.nodeRevision = nodelink.RevisionMCP - 1
 	dir := must(objects.OpenDir(objects.DirOptions{Path: t.TempDir(), URL: "http://cloud.invalid", SigningKey: "k"}))(t)
-	r.store.Objects, r.store.Files.Store = dir, dir
+	r.store.Objects, r.store.Files.Store, r.store.Vault = dir, dir, must(cloud.NewVault("key"))(t)
 	digest := fmt.Sprintf("%x", sha256.Sum256([]byte("tar")))
 	must(r.store.PutUpload(t.Context(), cloud.Caller{Tenant: tenant.IDOf("acme"), User: "ann"}, digest, 3, strings.NewReader("tar")))(t)
 	ask(r, cloud.PutAgent{Name: "coder", Version: "1", SHA256: digest})

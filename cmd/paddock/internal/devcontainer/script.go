@@ -222,6 +222,7 @@ func (r *reader) start(user account, inherited []jsonc.Value, report bool) strin
 		}
 		if user.root {
 			lines = slices.Insert(lines, 0, `paddock_sudo=$(command -v sudo)`, rootPrograms)
+			lines = append(lines, `[ $paddock_status = 0 ] || echo "postStartCommand does not run as root; write sudo where it needs that"`)
 		}
 	}
 	if report {
@@ -254,13 +255,13 @@ func (r *reader) command(v jsonc.Value) string {
 // scripts returns the setup and start commands for an image. What the image adds must not break a
 // file that works without it, so it is left out if there is no room for it.
 func (r *reader) scripts(im image) (setup, start string) {
-	user, last := r.account(im), ""
+	user := r.account(im)
 	if problem := user.problem(im); problem != "" {
 		r.warnf("%s, so the commands and the agent run as uid %d, without that user's groups and home", problem, nodelink.AgentUID)
 	}
 	setup = r.script(user, im.entries, "")
 	if setup != "" && r.ownSetup == "" && r.repositorySetup != nil { // the image's settings must not replace it
-		if last = setupCommand(*r.repositorySetup); last == "" {
+		if last := setupCommand(*r.repositorySetup); last == "" {
 			r.warnf("the variables and creation commands of the image and its features are ignored, because %s has a byte order mark or carriage returns", setupScript)
 			setup = ""
 		} else {
