@@ -23,6 +23,7 @@ type task struct {
 	unitTests, failure string // a command, and a pattern of its output with the bug
 	suite, success     string // the same without the bug
 	commit             bool   // the agent commits its fix
+	readsHistory       bool   // the setup does, so its cache serves only one commit
 }
 
 var tasks = []task{{
@@ -41,7 +42,7 @@ var tasks = []task{{
 	unitTests: "go test .", failure: `FAIL: TestMaximumNArgs_WithMoreArgs`,
 	suite: "go test ./...", success: `ok\s+github.com/spf13/cobra/doc`,
 }, {
-	Project: rig.Postgres, agents: []string{"gemini"},
+	Project: rig.Postgres, agents: []string{"gemini"}, readsHistory: true,
 	file: "pgspecial/dbcommands.py", right: "AS name, pg_catalog.pg_get_userbyid(n.nspowner)", wrong: "AS name, pg_catalog.pg_get_userbyid(n.oid)",
 	unitTests: "pytest -q -rf -k slash_dn", failure: `FAILED tests/test_specials.py::test_slash_dn`,
 	// The suite needs a new database, and three of its tests expect the output of an older server.
@@ -83,7 +84,18 @@ func (k task) solve(t *testing.T, r *rig.Rig, agent string) {
 	if k.commit {
 		steps = append(steps, exits("git commit -am 'Fix the failing tests'", 0, "1 file changed"))
 	}
-	c.MustIn(dir, "run", "fetch", run("Fix the failing tests", "succeeded", steps...), "--branch", "fix")
+	cached := func(prompt string, s step) {
+		before := r.MirrorRequests.Load()
+		run(prompt, "cached", s)
+		if n := r.MirrorRequests.Load() - before; n > 0 {
+			t.Errorf("a run with a cached setup made %d requests to the mirror", n)
+		}
+	}
+	fixed := run("Fix the failing tests", "succeeded", steps...)
+	if k.readsHistory {
+		cached("Test the same commit", steps[0])
+	}
+	c.MustIn(dir, "run", "fetch", fixed, "--branch", "fix")
 	if diff := service.Git(t, dir, "diff", "--stat", "main~", "fix"); diff != "" {
 		t.Errorf("the branch differs from the project without the bug:\n%s", diff)
 	}
@@ -92,11 +104,9 @@ func (k task) solve(t *testing.T, r *rig.Rig, agent string) {
 	}
 
 	// The setup was cached at the commit with the bug, so this also fails if the cache brings back its files.
-	service.Git(t, dir, "switch", "fix")
-	before := r.MirrorRequests.Load()
-	run("Test the fetched branch", "cached", pass)
-	if n := r.MirrorRequests.Load() - before; n > 0 {
-		t.Errorf("a run with a cached setup made %d requests to the mirror", n)
+	if !k.readsHistory {
+		service.Git(t, dir, "switch", "fix")
+		cached("Test the fetched branch", pass)
 	}
 }
 

@@ -86,6 +86,7 @@ run cancel $RUN
 agent add other --dir image -- sh
 agent delete other
 model add other --protocol openai --url $MODEL --model small
+model rule other --drop priority
 model delete other
 credential add other --host git.invalid --password-stdin
 credential delete other

@@ -49,8 +49,7 @@ var (
 	// Postgres is pgspecial, which has the backslash commands of pgcli. Its tests need a server and an English locale.
 	Postgres = Project{"postgres", map[string]string{
 		".paddock/setup.sh": aptInstall + "locales postgresql\nsudo localedef -i en_US -f UTF-8 en_US.UTF-8\n" +
-			`echo LANG=en_US.UTF-8 >>"$PADDOCK_ENV"` + "\n" +
-			"GIT_DIR=/nonexistent SETUPTOOLS_SCM_PRETEND_VERSION=2.2.1 " + pipInstall, // otherwise the setup depends on the commit
+			`echo LANG=en_US.UTF-8 >>"$PADDOCK_ENV"` + "\n" + pipInstall,
 		".paddock/start.sh": "sudo service postgresql start\nsudo -u postgres psql -c \"ALTER USER postgres PASSWORD 'postgres'\"\n",
 		".gitignore":        "__pycache__\n",
 	}}
