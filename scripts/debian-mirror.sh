@@ -33,7 +33,7 @@ if ! [ -d "$mirror" ]; then
 	if [ $# = 0 ]; then
 		CGO_ENABLED=0 go -C "$ROOT" run -trimpath ./test/starters/listdebs "$work/mirror"
 	else
-		apt-get install --simulate --no-install-recommends "$@" | awk '/^Inst /{print $2}' | xargs apt-cache --no-all-versions show |
+		apt-get install --simulate --no-remove --no-install-recommends "$@" | awk '/^Inst /{print $2}' | xargs apt-cache --no-all-versions show |
 			awk '/^Package:/{name = $2} /^Version:/{version = $2} /^Filename:/{print name, version, $2}'
 	fi >"$work/packages"
 	cut -d' ' -f1,2 --output-delimiter== "$work/packages" | env -C "$work" xargs apt-get download -q >&2
