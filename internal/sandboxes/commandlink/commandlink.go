@@ -30,6 +30,7 @@ const (
 	KindEndInput  Kind = 3
 	KindOutputAck Kind = 4 // the offset that the client has reached
 	KindHangUp    Kind = 5 // the client will not return
+	KindNext      Kind = 6 // after KindExit: hang up, and reserve a new command, whose Attached follows
 )
 
 // The frames of the guest.
@@ -68,6 +69,7 @@ type Attached struct {
 	PID         uint32 `json:"pid"`    // 0 until the command has started
 	Offset      int64  `json:"offset"` // above the requested one if output was dropped
 	InputOffset int64  `json:"input_offset"`
+	Reusable    bool   `json:"reusable,omitempty"` // the guest knows KindNext
 }
 
 // Exit is how a command ended.

@@ -45,32 +45,41 @@ func (g *Guest) serveCommand(w http.ResponseWriter, r *http.Request) {
 	if _, err := io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+commandlink.Protocol+"\r\n\r\n"); err != nil {
 		return
 	}
+	// The cubelet sends nothing before the upgrade, so the server's buffer is empty and can be reused.
+	buffered.Reader.Reset(conn)
+	for id := q.Get("id"); g.serveLink(conn, buffered.Reader, id, presented, offset); {
+		id = ""
+	}
+}
+
+// serveLink serves one command, which is new if id is empty. It reports whether the cubelet asks for another.
+func (g *Guest) serveLink(conn net.Conn, frames *bufio.Reader, id string, presented ticket, offset int64) (next bool) {
 	var c *command
 	var attached commandlink.Attached
-	if q.Get("id") == "" {
+	var err error
+	if id == "" {
 		c, err = g.commands.reserve(g)
 		presented, offset = ticket{}, 0
 	} else {
-		c, err = g.commands.find(q.Get("id"))
+		c, err = g.commands.find(id)
 	}
 	if err == nil {
 		c.update(func() { attached, err = c.attach(conn, presented, offset) })
 	}
 	if err != nil {
 		sendCommandError(conn, err)
-		return
+		return false
 	}
 	defer c.update(func() {
 		if c.conn == conn {
 			c.setConn(nil)
 		}
 	})
-	if commandlink.WriteJSON(conn, commandlink.KindAttached, attached) == nil {
-		go c.send(conn, attached)
-		// The cubelet sends nothing before the upgrade, so the server's buffer is empty and can be reused.
-		buffered.Reader.Reset(conn)
-		c.receive(conn, buffered.Reader)
+	if commandlink.WriteJSON(conn, commandlink.KindAttached, attached) != nil {
+		return false
 	}
+	go c.send(conn, attached)
+	return c.receive(conn, frames)
 }
 
 func sendCommandError(conn net.Conn, err error) {
@@ -97,34 +106,35 @@ func (c *command) attach(conn net.Conn, presented ticket, offset int64) (command
 	c.setConn(conn)
 	c.unattended, c.acked = false, max(offset, c.output.begin)
 	c.acknowledge(c.acked)
-	a := commandlink.Attached{ID: c.id, Ticket: c.ticket.String(), Offset: c.acked, InputOffset: c.received}
+	a := commandlink.Attached{ID: c.id, Ticket: c.ticket.String(), Offset: c.acked, InputOffset: c.received, Reusable: true}
 	if c.process != nil {
 		a.PID = c.process.pid()
 	}
 	return a, nil
 }
 
-// receive handles the client's frames until the connection ends.
-func (c *command) receive(conn net.Conn, r *bufio.Reader) {
-	for {
+// receive handles the client's frames until the connection ends, or goes on to the next command.
+func (c *command) receive(conn net.Conn, r *bufio.Reader) (next bool) {
+	for !next {
 		kind, payload, err := commandlink.Read(r, commandlink.MaxFromCubelet)
 		if err != nil {
-			return
+			return false
 		}
 		c.update(func() {
 			for kind == commandlink.KindInput && c.conn == conn && c.exit == nil && len(c.input) >= commandWindow {
 				c.changed.Wait()
 			}
 			if c.conn == conn {
-				err = c.handle(kind, payload)
+				next, err = kind == commandlink.KindNext, c.handle(kind, payload)
 			}
 		})
 		if err != nil {
 			sendCommandError(conn, err)
 			c.update(c.hangUp)
-			return
+			return false
 		}
 	}
+	return true
 }
 
 func (c *command) handle(kind commandlink.Kind, payload []byte) error {
@@ -150,6 +160,12 @@ func (c *command) handle(kind commandlink.Kind, payload []byte) error {
 		}
 		c.acknowledge(offset)
 	case commandlink.KindHangUp:
+		c.hangUp()
+	case commandlink.KindNext:
+		if c.exit == nil {
+			return badInput("the command has not exited")
+		}
+		c.conn = nil // so that it stays open
 		c.hangUp()
 	}
 	return nil

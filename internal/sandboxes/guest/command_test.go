@@ -129,3 +129,25 @@ func TestAClientFromTheFutureIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestAConnectionServesSuccessiveCommands(t *testing.T) {
+	b := newTestbed(t)
+	l := b.attach("", "", 0)
+	for code := range 3 {
+		previous := l.ID
+		l.run("echo text; exit "+strconv.Itoa(code), false)
+		if end, exit := l.finish(); end != 5 || int(exit.Code) != code || !l.Reusable {
+			t.Fatalf("command %d: %d bytes, %+v, %+v", code, end, exit, l.Attached)
+		}
+		check(t, commandlink.Write(l, commandlink.KindNext, nil))
+		_, payload := l.next()
+		check(t, json.Unmarshal(payload, &l.Attached))
+		if late := b.attach(previous, "", 0); l.ID == previous || l.PID != 0 || late.failure.Code != "command_lost" {
+			t.Fatalf("after %s: %+v, and a late client got %+v", previous, l.Attached, late.failure)
+		}
+	}
+	check(t, commandlink.Write(l, commandlink.KindNext, nil))
+	if kind, _ := l.next(); kind != commandlink.KindError {
+		t.Errorf("going on before the exit gave a frame of kind %d", kind)
+	}
+}

@@ -30,6 +30,7 @@ const (
 	headerCode  = "X-Paddock-Code" // fault code of an error response
 	headerToken = "X-Access-Token"
 	dialTimeout = 2 * time.Second
+	idleTimeout = 30 * time.Second // of a connection; shorter than the grace period of the guest's commands
 
 	// A template may contain a user's own guest, so all responses are bounded.
 	maxMessageBytes = 4 << 20 // bytes per message; the next gRPC hop accepts no more
@@ -48,6 +49,7 @@ type Client struct {
 	http  *http.Client
 	rpc   envdpb.ProcessClient
 
+	spare     spareCommand
 	startExit atomic.Pointer[hostpb.StartExit] // cached once the guest has reported it
 }
 
@@ -62,7 +64,7 @@ func NewWithURL(base, token string) *Client {
 		Transport: &http.Transport{
 			DialContext:         (&net.Dialer{Timeout: dialTimeout}).DialContext,
 			MaxIdleConnsPerHost: 4,
-			IdleConnTimeout:     30 * time.Second,
+			IdleConnTimeout:     idleTimeout,
 			DisableCompression:  true,
 
 			MaxResponseHeaderBytes: MaxHeaderBytes,
@@ -121,7 +123,10 @@ func (t tokenAuth) WrapStreamingHandler(next connect.StreamingHandlerFunc) conne
 }
 
 // Close closes idle connections. The client stays usable.
-func (g *Client) Close() { g.http.CloseIdleConnections() }
+func (g *Client) Close() {
+	g.spare.close()
+	g.http.CloseIdleConnections()
+}
 
 // WaitReady polls the guest until it responds. It polls often because a boot takes a fraction of a
 // second and every delay adds to it. The timeout of each attempt starts short and backs off, since

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/commandlink"
@@ -23,11 +24,23 @@ const maxCommandID = 64
 type Command struct {
 	conn   io.ReadWriteCloser
 	frames *bufio.Reader
+	spare  *spareCommand
+	first  *hostpb.ExecResponse // if the connection's previous command has received it
+
+	reusable  bool        // the guest can go on to another command
+	finished  atomic.Bool // it can do so now
+	askedNext atomic.Bool
+	released  atomic.Bool // conn is closed, or belongs to the next command
 }
 
 // Attach connects to a new or an existing command. It returns fault.GuestOutdated if the guest has no
 // such commands.
 func (g *Client) Attach(ctx context.Context, a *hostpb.ExecAttach) (*Command, error) {
+	if a.GetCommandId() == "" {
+		if c := g.spare.take(); c != nil {
+			return c, nil
+		}
+	}
 	query := url.Values{"id": {a.GetCommandId()}, "ticket": {a.GetTicket()}, "offset": {strconv.FormatInt(a.GetOffset(), 10)}}
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, g.base+commandlink.Path+"?"+query.Encode(), nil)
 	if err != nil {
@@ -41,7 +54,7 @@ func (g *Client) Attach(ctx context.Context, a *hostpb.ExecAttach) (*Command, er
 		return nil, fault.Wrap(fault.GuestUnreachable, err, "guest")
 	}
 	if conn, ok := response.Body.(io.ReadWriteCloser); ok && response.StatusCode == http.StatusSwitchingProtocols {
-		return &Command{conn: conn, frames: bufio.NewReaderSize(conn, 512)}, nil
+		return &Command{conn: conn, frames: bufio.NewReaderSize(conn, 512), spare: &g.spare}, nil
 	}
 	defer response.Body.Close()
 	var e struct {
@@ -55,9 +68,13 @@ func (g *Client) Attach(ctx context.Context, a *hostpb.ExecAttach) (*Command, er
 }
 
 // Close interrupts Send and Receive.
-func (c *Command) Close() { _ = c.conn.Close() } // closing twice is harmless
+func (c *Command) Close() {
+	if !c.released.Swap(true) {
+		_ = c.conn.Close() // nothing is buffered
+	}
+}
 
-// Send passes on a message of the Attach call.
+// Send passes on a message of the Attach call. A hang-up must be the last.
 func (c *Command) Send(m *hostpb.ExecRequest) error {
 	switch m := m.GetMessage().(type) {
 	case *hostpb.ExecRequest_Start:
@@ -73,13 +90,22 @@ func (c *Command) Send(m *hostpb.ExecRequest) error {
 	case *hostpb.ExecRequest_Ack:
 		return commandlink.WriteJSON(c.conn, commandlink.KindOutputAck, m.Ack)
 	case *hostpb.ExecRequest_HangUp:
+		if c.finished.Load() {
+			c.askedNext.Store(true)
+			return commandlink.Write(c.conn, commandlink.KindNext, nil)
+		}
 		return commandlink.Write(c.conn, commandlink.KindHangUp, nil)
 	}
 	return nil
 }
 
-// Receive returns the next message for the Attach call. A lost connection is fault.GuestUnreachable.
+// Receive returns the next message for the Attach call. A lost connection, and the end after a hang-up, are
+// fault.GuestUnreachable.
 func (c *Command) Receive() (*hostpb.ExecResponse, error) {
+	if m := c.first; m != nil {
+		c.first = nil
+		return m, nil
+	}
 	for {
 		kind, payload, err := commandlink.Read(c.frames, commandlink.MaxFromGuest)
 		if errors.Is(err, commandlink.ErrTooLong) {
@@ -87,7 +113,13 @@ func (c *Command) Receive() (*hostpb.ExecResponse, error) {
 		} else if err != nil {
 			return nil, fault.Wrap(fault.GuestUnreachable, err, "guest")
 		}
-		if m, err := commandMessage(kind, payload); err != nil || m.GetMessage() != nil { // a newer guest may have more kinds
+		switch m, err := c.message(kind, payload); {
+		case m.GetAttached() != nil && c.askedNext.Load():
+			if !c.released.Swap(true) {
+				c.spare.put(&Command{conn: c.conn, frames: c.frames, spare: c.spare, first: m, reusable: true})
+			}
+			return nil, fault.Wrap(fault.GuestUnreachable, io.EOF, "guest")
+		case err != nil || m.GetMessage() != nil: // a newer guest may have more kinds
 			return m, err
 		}
 	}
@@ -95,13 +127,14 @@ func (c *Command) Receive() (*hostpb.ExecResponse, error) {
 
 var errMalformed = fault.New(fault.RuntimeFailed, "the guest sent a malformed message")
 
-func commandMessage(kind commandlink.Kind, payload []byte) (*hostpb.ExecResponse, error) {
+func (c *Command) message(kind commandlink.Kind, payload []byte) (*hostpb.ExecResponse, error) {
 	m, ok := &hostpb.ExecResponse{}, true
 	parse := func(into any) { ok = json.Unmarshal(payload, into) == nil }
 	switch kind {
 	case commandlink.KindAttached:
 		var a commandlink.Attached
 		parse(&a)
+		c.reusable = a.Reusable
 		ok = ok && a.ID != "" && len(a.ID) <= maxCommandID && len(a.Ticket) <= maxCommandID && a.Offset >= 0 && a.InputOffset >= 0
 		m.Message = &hostpb.ExecResponse_Attached{Attached: &hostpb.ExecAttached{CommandId: a.ID, Ticket: a.Ticket, Pid: a.PID, Offset: a.Offset, InputOffset: a.InputOffset}}
 	case commandlink.KindStarted:
@@ -119,6 +152,7 @@ func commandMessage(kind commandlink.Kind, payload []byte) (*hostpb.ExecResponse
 	case commandlink.KindExit:
 		var e commandlink.Exit
 		parse(&e)
+		c.finished.Store(c.reusable)
 		exited := Exited(e.Code, e.Status)
 		exited.TimedOutMs, m.Message = e.TimedOutMS, &hostpb.ExecResponse_Exited{Exited: exited}
 	case commandlink.KindError:

@@ -59,7 +59,7 @@ func (s *Server) attach(ctx context.Context, stream hostpb.HostService_AttachSer
 			select {
 			case <-hungUp:
 				if errors.Is(err, fault.GuestUnreachable) {
-					return nil // the guest confirms by closing the connection
+					return nil // the guest has confirmed it
 				}
 			default:
 			}
