@@ -19,6 +19,9 @@ type SandboxCreateRequest struct {
 	AutoResume   bool   `json:"auto_resume,omitempty"`   // resume the paused sandbox when traffic arrives
 	SnapshotID   string `json:"snapshot_id,omitempty"`   // create from this snapshot instead of a template
 	Driver       string `json:"driver,omitempty"`        // runtime; by default, the template's or else the host's
+	// Wait is how many seconds the create may wait for capacity or quota, up to
+	// MaxWait. It then fails with "wait_expired".
+	Wait int64 `json:"wait,omitempty"`
 	// WritableLayerSize is the sandbox's disk space, such as "10Gi"; a bare number means Gi. It
 	// overrides the template's. A sandbox that starts from a snapshot has the snapshot's.
 	WritableLayerSize string `json:"writable_layer_size,omitempty"`
@@ -53,6 +56,7 @@ type SandboxCreateRequest struct {
 //
 //   - Its timeout is a deadline, which activity does not postpone. Traffic resumes
 //     it for at least five minutes.
+//   - Without a Wait, its create waits as the master's master.e2b_wait says.
 //   - Commands and files default to the user "user" if the image has one, unless a
 //     security context names a user. The start command keeps the image's user.
 //   - The proxy reaches servers on its loopback interface, and answers 502 while it
@@ -109,7 +113,7 @@ type SpreadConstraint struct {
 // CreateSandbox creates a sandbox and waits until it is ready for use.
 func (c *Client) CreateSandbox(ctx context.Context, r SandboxCreateRequest) (SandboxResponse, error) {
 	r.RequestID = c.idempotencyKey(r.RequestID)
-	return callFor[SandboxResponse](ctx, c, http.MethodPost, "/cube/sandbox", r)
+	return callFor[SandboxResponse](ctx, c.waiting(r.Wait), http.MethodPost, "/cube/sandbox", r)
 }
 
 // Values of [SandboxBatchRequest.Mode].
@@ -164,7 +168,7 @@ func (r BatchResult) Err() error {
 // none. With [BatchBestEffort], check [BatchResult.Err] of each result.
 func (c *Client) CreateSandboxes(ctx context.Context, r SandboxBatchRequest) (SandboxBatchResponse, error) {
 	r.RequestID = c.idempotencyKey(r.RequestID)
-	return callFor[SandboxBatchResponse](ctx, c, http.MethodPost, "/cube/sandbox/batch", r)
+	return callFor[SandboxBatchResponse](ctx, c.waiting(r.Wait), http.MethodPost, "/cube/sandbox/batch", r)
 }
 
 // PreviewResponse shows how the master would process a create request.

@@ -34,24 +34,28 @@ type options struct {
 func main() {
 	var o options
 	role := flag.String("role", "", "what this process is; the one that measures starts the others")
+	slots := flag.Int64("slots", 1000, "with -role hosts: the sandboxes that each holds")
 	flag.BoolVar(&o.json, "json", false, "print one JSON object for each figure")
 	flag.IntVar(&o.n, "n", 3, "rounds")
 	flag.IntVar(&o.hosts, "hosts", 100, "hosts")
 	flag.IntVar(&o.each, "each", 300, "creates of each round")
 	flag.StringVar(&o.profile, "cpuprofile", "", "write profiles of the master to files whose names begin so")
 	flag.IntVar(&o.clients, "clients", 0, "measure only with 1, 16 or 64 clients (default: all three)")
-	flag.StringVar(&o.only, "only", "", "measure on sqlite or mariadb only")
+	flag.StringVar(&o.only, "only", "", "measure only creates on sqlite or mariadb, or waiting creates: backlog (needs root), fleet or growth")
 	flag.Parse()
 	bench.Main("bench/create", func(ctx context.Context) error {
 		switch {
 		case *role == "master":
 			return master(ctx, o.profile)
 		case *role == "hosts":
-			return hosts(ctx, o.hosts)
+			return hosts(ctx, o.hosts, *slots)
 		case o.clients != 0 && !slices.Contains(counts, o.clients):
 			return fmt.Errorf("-clients %d: use one of %v", o.clients, counts)
 		case o.n < 1 || o.hosts < 1 || o.each < slices.Max(counts) || o.each > 100*o.hosts:
 			return fmt.Errorf("-n %d -hosts %d -each %d: at least 1, 1 and %d, and at most 100 creates for each host", o.n, o.hosts, o.each, slices.Max(counts))
+		}
+		if os.Geteuid() == 0 {
+			bench.Check(bench.Isolate())
 		}
 		return bench.Print(os.Stdout, o.json, measure(ctx, o)...)
 	})
@@ -59,13 +63,20 @@ func main() {
 
 func measure(ctx context.Context, o options) (all []bench.Figure) {
 	per := 0.0
-	// MariaDB first: it counts what a create costs it, SQLite does not.
-	databases := []string{"mariadb", "sqlite"}
-	if slices.Contains(databases, o.only) {
-		databases = []string{o.only}
+	part := func(name string, do func() []bench.Figure) {
+		if o.only == "" || o.only == name {
+			bench.Check(bench.Try(name, func() { all = append(all, do()...) }))
+		}
 	}
-	for _, db := range databases {
-		bench.Check(bench.Try(db, func() { all = append(all, on(ctx, o, db, &per)...) }))
+	// MariaDB first: it counts what a create costs it, SQLite does not.
+	for _, db := range []string{"mariadb", "sqlite"} {
+		part(db, func() []bench.Figure { return on(ctx, o, db, &per) })
+	}
+	part("backlog", func() []bench.Figure { return realBacklog(ctx) })
+	part("fleet", func() []bench.Figure { return []bench.Figure{fleetBacklog(ctx, o)} })
+	part("growth", func() []bench.Figure { return waitingGrowth(ctx, o) })
+	if len(all) == 0 {
+		bench.Check(fmt.Errorf("-only %q: no such part", o.only))
 	}
 	return all
 }

@@ -29,6 +29,7 @@ import (
 // What the processes of a run know of each other.
 const (
 	envDSN     = "PADDOCK_BENCH_DSN"
+	envRules   = "PADDOCK_BENCH_RULES"
 	envMasters = "PADDOCK_BENCH_MASTERS"
 
 	hostToken = "host"
@@ -45,6 +46,7 @@ func master(ctx context.Context, profile string) error {
 	c := config.Default()
 	c.Auth = config.Auth{APIKey: config.Secret(apiKey), CallbackToken: "callback", HostToken: hostToken}
 	c.Master.Addr, c.Master.DownloadBaseURL = url, url
+	c.Master.SchedulerConfig = os.Getenv(envRules)
 	m := bench.Must(paddock.New(paddock.Deps{Config: c, Store: db, Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()}))
 	if profile != "" {
 		f := bench.Must(os.Create(profile))
@@ -65,9 +67,9 @@ func master(ctx context.Context, profile string) error {
 }
 
 // hosts runs a fleet until its standard input ends.
-func hosts(ctx context.Context, n int) error {
+func hosts(ctx context.Context, n int, slots int64) error {
 	f := bench.Must(cubelets.Start(ctx, cubelets.Options{
-		Hosts: n, Room: host.Resources{MilliCPU: 1_000_000, MemBytes: 1 << 40, DiskBytes: 1 << 42, Slots: 1000},
+		Hosts: n, Room: host.Resources{MilliCPU: 1_000_000, MemBytes: 1 << 40, DiskBytes: 1 << 42, Slots: slots},
 		Artifacts: []string{string(cubelets.Artifact)}, Token: hostToken, Masters: strings.Fields(os.Getenv(envMasters)),
 	}))
 	defer f.Close()

@@ -35,7 +35,7 @@ var layers = map[string][][]string{
 		{"background", "deletion", "httpapi", "masterdb", "spec", "sweep", "fleet"},
 		{"audit", "grants", "quota", "hostconn", "masterkey", "outbox", "retention"},
 		{"egress", "placement", "routing", "tenants", "transfer"},
-		{"durable", "rotation"},
+		{"backlog", "durable", "rotation"},
 		{"lifecycle", "templates", "volumes"},
 		{"access", "create", "hosts", "reconcile"},
 		{"builds", "overview", "recovery", "verify"},

@@ -25,6 +25,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/access"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/background"
+	"github.com/paddock-dev/paddock/internal/master/backlog"
 	"github.com/paddock-dev/paddock/internal/master/builds"
 	"github.com/paddock-dev/paddock/internal/master/create"
 	"github.com/paddock-dev/paddock/internal/master/deletion"
@@ -92,6 +93,7 @@ type Master struct {
 	fleet       *fleet.Cache
 	outbox      *outbox.Dispatcher
 	placer      *placement.Placer
+	backlog     *backlog.Backlog
 	egress      *egress.Service
 	routing     *routing.Publisher
 	durable     *durable.Service
@@ -152,6 +154,7 @@ func New(d Deps) (m *Master, err error) {
 	if err != nil {
 		return nil, err
 	}
+	m.backlog = backlog.New(backlog.Config{DB: m.db, Log: d.Log, Metrics: d.Metrics, Fleet: m.fleet, Placer: m.placer})
 	m.routing = routing.New(m.db, m.outbox, c.Redis)
 	m.egress = &egress.Service{DB: m.db, Log: d.Log, Keys: m.keys, Tasks: m.tasks, CheckNames: c.Master.DomainFilter == client.DomainFilterNames}
 
@@ -179,6 +182,7 @@ func New(d Deps) (m *Master, err error) {
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns,
 		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Egress: m.egress, Lifecycle: m.lifecycle, Durable: m.durable,
 		CreateTimeout: c.Master.CreateTimeout, GuestsOpen: c.Auth.GuestsOpen(), Fetcher: fetcher, FetchTimeout: c.Master.FetchTimeout,
+		Backlog: m.backlog, Authorize: m.tenants.Authorize, E2BWaitMode: c.Master.E2BWait,
 	})
 	m.durable.Constraints, m.durable.SendNetwork = m.create.Constraints, m.lifecycle.SendNetwork
 	m.access = access.New(access.Config{
@@ -270,6 +274,7 @@ func (m *Master) Run(ctx context.Context) error {
 	loops.Go(func() { m.uploader.Run(ctx) })
 	loops.Go(func() { m.stateGC.Run(ctx) })
 	loops.Go(func() { m.placer.Run(ctx) })
+	loops.Go(func() { m.backlog.Run(ctx) })
 	loops.Go(func() { m.audit.Run(ctx) })
 	loops.Wait()
 

@@ -28,6 +28,7 @@ var contract = []string{
 	"GET /cube/sandbox/files apiKey",
 	"GET /cube/sandbox/info apiKey",
 	"GET /cube/sandbox/list apiKey",
+	"GET /cube/sandbox/queue apiKey",
 	"GET /cube/schedule/fleet apiKey",
 	"GET /cube/schedule/trace apiKey",
 	"GET /cube/template apiKey",

@@ -51,6 +51,7 @@ const (
 	PathSandboxPreload   = "/internal/sandbox/preload"
 	PathSandboxFiles     = "/cube/sandbox/files"
 	PathSandboxForward   = "/cube/sandbox/forward"
+	PathSandboxQueue     = "/cube/sandbox/queue"
 	PathSandboxDecisions = "/cube/sandbox/decisions"
 	PathSandboxPause     = "/cube/sandbox/pause"
 	PathSandboxResume    = "/cube/sandbox/resume"

@@ -138,6 +138,9 @@ func (s *Store) applyMigrations(ctx context.Context) error {
 // which may have other defaults than an upgraded one.
 const Format2 = 2
 
+// Format3 is the format of version 0.3.0.
+const Format3 = 3
+
 // UpgradedFrom reports whether the database was once in the given released format.
 func (s *Store) UpgradedFrom(ctx context.Context, format int) (bool, error) {
 	return Read(ctx, s, func(tx *Tx) (bool, error) {

@@ -2,6 +2,7 @@ package harnesses_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -12,7 +13,7 @@ import (
 )
 
 func (s server) harbor(t *testing.T) {
-	s.oracle(t, tasks, 1)
+	s.oracle(t, tasks, 1, "2")
 
 	templates := func() int {
 		all, err := s.Master.ListTemplates(t.Context(), client.TemplateQuery{})
@@ -24,14 +25,30 @@ func (s server) harbor(t *testing.T) {
 		k.solution = "echo wrong >/tmp/answer"
 		wrong[name] = k
 	}
-	s.oracle(t, wrong, 0)
+	s.oracle(t, wrong, 0, "2")
 	if after := templates(); after != before {
 		t.Errorf("the second job built %d templates again", after-before)
 	}
 }
 
+// The host holds four of these tasks. They are long enough that some creates outlast their wait.
+func TestHarborBeyondCapacity(t *testing.T) {
+	s, many := start(t, "PADDOCK_CAPACITY_CPU_MILLI=2000"), map[string]task{}
+	for i := range 40 {
+		many[fmt.Sprint("task-", i)] = task{
+			instruction: "Write the task's number to /tmp/answer.",
+			config:      "[environment]\ndocker_image = \"IMAGE\"\ncpus = 1\nmemory_mb = 512",
+			solution:    fmt.Sprintf("sleep 12; echo %d >/tmp/answer", i),
+			check:       fmt.Sprintf("grep -x %d /tmp/answer", i),
+			files:       map[string]string{"README": "A task needs this directory."},
+		}
+	}
+	s.oracle(t, many, 1, "20")
+	t.Logf("%v creates outlasted their wait", s.Metric(s.Getenv("PADDOCK_MASTER_LISTEN"), `paddock_sandbox_create_seconds_count{outcome="wait_expired"}`))
+}
+
 // oracle runs one job, in which Harbor's oracle agent executes each task's solution.
-func (s server) oracle(t *testing.T, tasks map[string]task, want float64) {
+func (s server) oracle(t *testing.T, tasks map[string]task, want float64, concurrency string) {
 	c, dir := s.For(t), t.TempDir()
 	for name, k := range tasks {
 		for file, text := range k.layout() {
@@ -40,7 +57,7 @@ func (s server) oracle(t *testing.T, tasks map[string]task, want float64) {
 			c.Check(os.WriteFile(path, []byte(strings.ReplaceAll(text, "IMAGE", s.image)+"\n"), 0o644))
 		}
 	}
-	s.run(t, dir, "common", "harbor", "run", "--path", "tasks", "--agent", "oracle", "--env", "e2b", "--n-concurrent", "2")
+	s.run(t, dir, "common", "harbor", "run", "--path", "tasks", "--agent", "oracle", "--env", "e2b", "--n-concurrent", concurrency)
 
 	for name := range tasks {
 		trials, err := filepath.Glob(filepath.Join(dir, "jobs", "*", name+"__*"))

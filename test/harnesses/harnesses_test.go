@@ -25,16 +25,21 @@ type server struct {
 	image string // the base of the tasks
 }
 
-func TestHarnesses(t *testing.T) {
+func start(t *testing.T, env ...string) server {
 	if os.Getenv("TEST_REAL") == "" {
 		t.Skip("needs the harnesses: run make test-real")
 	}
 	service.ServeOutside(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "outside") }))
-	c := cluster.Start(t, cluster.Options{Defaults: true, Env: []string{"DEBIAN_MIRROR=" + service.DebianMirror(t), "DEBIAN_SECURITY_MIRROR=none"}})
+	c := cluster.Start(t, cluster.Options{Defaults: true, Env: append(env, "DEBIAN_MIRROR="+service.DebianMirror(t), "DEBIAN_SECURITY_MIRROR=none")})
 	s := server{c, c.Registry + "/tasks:latest"}
 	config := v1.Config{Env: []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}}
 	c.Check(ociimage.Push(t.Context(), s.image, ociimage.File(service.Downloaded(t, "harness-image.sh")), gzip.NoCompression, config))
+	return s
+}
 
+func TestHarnesses(t *testing.T) {
+	s := start(t)
+	c := s.Cluster
 	t.Run("harbor", s.harbor)
 	t.Run("inspect", func(t *testing.T) { s.script(t, "common", "with_inspect.py", s.image) })
 	t.Run("frameworks", func(t *testing.T) {

@@ -129,6 +129,7 @@ var masterRoutes = map[string]probe{
 	"GET /cube/uploads/{ref}":                 {write, ""},
 	"PUT /cube/uploads/{ref}":                 {writeOwn, "other content"}, // must not give the other tenant that upload
 
+	"GET /cube/sandbox/queue":          {list, ""},
 	"GET /cube/sandbox/list":           {list, "?all=true"},
 	"GET /cube/sandbox/metrics":        {list, ""},
 	"GET /cube/sandbox/info":           {read, sandboxQuery + "&tokens=true"},

@@ -345,3 +345,21 @@ spec('a read-only key is offered no changes', async ({ page, open, login }) => {
   await open(`/sandboxes/i${'0'.repeat(24)}`);
   await page.getByRole('alert').getByText('sandbox_not_found', { exact: true }).waitFor();
 });
+
+spec('waiting creates are shown with their reason', async ({ page, open, check }) => {
+  const tenant = unique('queue');
+  await cli('tenant', 'create', tenant, '--max-sandboxes', '1');
+  const key = (await cli('key', 'create', '--tenant', tenant)).trim();
+  await cli('tpl', 'share', template);
+  const start = async () => (await cli('sandbox', 'create', template, '--api-key', key, '--wait', '5m')).trim();
+  const first = await start();
+  const second = start();
+  await open('/sandboxes');
+  const table = page.getByRole('table', { name: 'Waiting creates' });
+  await table.getByText(`tenant ${tenant} would exceed its quota`).waitFor();
+  await check('sandboxes-waiting');
+  await cli('sandbox', 'delete', first);
+  await table.waitFor({ state: 'detached' });
+  await cli('sandbox', 'delete', await second);
+  await cli('tpl', 'unshare', template);
+});

@@ -75,6 +75,15 @@ func TestOnlyHarborsEmptyNetworkUpdateAllowsTheInternet(t *testing.T) {
 	}
 }
 
+func TestAnExpiredWaitIsWhatHarborWaitsOn(t *testing.T) {
+	w := create(t, config.Default(), func(w http.ResponseWriter, r *http.Request) {
+		serve.WriteError(w, r, fault.New(fault.WaitExpired, "no room"))
+	}, http.Header{})
+	if w.Code != http.StatusTooManyRequests || w.Header().Get("Retry-After") != "" || !strings.Contains(w.Body.String(), "maximum number of concurrent") {
+		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
+	}
+}
+
 func TestShouldRetry(t *testing.T) {
 	failWith := func(code *fault.Code) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) { serve.WriteError(w, r, fault.New(code, "failed")) }

@@ -37,6 +37,9 @@ func describe(err error) errorBody {
 	if body.Code >= http.StatusTooManyRequests && detail.Remedy != "" {
 		body.Message += " (" + detail.Remedy + ")"
 	}
+	if code == fault.WaitExpired || code == fault.QueueFull { // Harbor tries again for as long as it finds these words
+		body.Message = "the maximum number of concurrent sandboxes is reached: " + body.Message
+	}
 	if e, ok := errors.AsType[*apiError](err); ok {
 		body.Code = e.status
 		body.ErrorCode = cmp.Or(e.code, body.ErrorCode)
@@ -50,6 +53,9 @@ func writeError(w http.ResponseWriter, r *http.Request, err error) {
 	if errors.Is(err, fault.NoCapacity) || errors.Is(err, fault.TemplateCacheFull) {
 		// The SDKs retry three times within a minute. Spread out, the retries can outlast another sandbox.
 		w.Header().Set("Retry-After", "15")
+	}
+	if errors.Is(err, fault.WaitExpired) {
+		w.Header().Del("Retry-After") // the SDKs would retry, and reach their own timeout in the second wait
 	}
 	body := describe(err)
 	serve.WriteJSON(w, body.Code, body)

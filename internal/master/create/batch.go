@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/backlog"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/placement"
@@ -46,6 +47,7 @@ type batch struct {
 	sub          store.Submission // has no ID unless the request is idempotent
 	result       []byte           // stored result of an earlier batch with the same ID
 	rules        *placement.Rules
+	room         *backlog.Room // may be nil
 
 	stored int // bytes of the requests
 }
@@ -54,19 +56,23 @@ func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	var req client.SandboxBatchRequest
 	r, err := httpapi.Warn.UpTo(maxBatchBody).Read(r, &req)
-	var queue string
-	if err == nil {
-		queue, err = queueOf(r, &req.SandboxCreateRequest)
-	}
 	var members []*member
-	if err == nil {
-		err = svc.awaitingHosts(r.Context(), func() (err error) {
-			members, err = svc.createBatch(r.Context(), queue, &req)
-			return err
-		})
-		err = svc.explainRevoked(r.Context(), req.RequestID, err)
+	job := &waitable{requestID: req.RequestID}
+	job.plan = func(ctx context.Context) ([]*plan, error) {
+		members = nil // those of a failed attempt
+		return svc.dryBatch(ctx, req)
 	}
-	svc.observeCreate(start, err)
+	job.create = func(ctx context.Context, room *backlog.Room) (err error) {
+		members, err = svc.createBatch(ctx, job.queue, &req, room)
+		return err
+	}
+	if err == nil {
+		err = cmp.Or(checkBatchWait(&req), job.read(r, &req.SandboxCreateRequest))
+	}
+	if err == nil {
+		err = svc.createWhenRoom(r, job)
+	}
+	svc.observeCreate(start.Add(job.waited), err)
 	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), err)
 }
 
@@ -154,11 +160,12 @@ func (svc *Service) newBatch(ctx context.Context, req *client.SandboxBatchReques
 
 // createBatch creates sandboxes in a number of commits that does not depend on their count: one for
 // all rows and placements, one for each round of rescheduling, and one for the results.
-func (svc *Service) createBatch(parent context.Context, queue string, req *client.SandboxBatchRequest) ([]*member, error) {
+func (svc *Service) createBatch(parent context.Context, queue string, req *client.SandboxBatchRequest, room *backlog.Room) ([]*member, error) {
 	b, err := svc.newBatch(parent, req)
 	if err != nil {
 		return nil, err
 	}
+	b.room = room
 	return svc.admitBatch(parent, queue, req, b)
 }
 
@@ -190,6 +197,7 @@ func (svc *Service) admitBatch(parent context.Context, queue string, req *client
 		}
 		// The earlier attempt failed and left nothing, so this request starts over.
 	}
+	b.room.Stored()
 	var fetchTime time.Duration
 	for _, p := range b.members {
 		p.leaveQueue, fetchTime = leave, max(fetchTime, svc.fetchTime(p.plan))
@@ -352,7 +360,7 @@ func (svc *Service) storeBatch(ctx context.Context, tx *store.Tx, b *batch) (uns
 			}
 		}
 		row := p.row
-		row.HostID, row.ExpiresAt = "", p.firstExpiry(tx.Now)
+		row.HostID = ""
 		if row, err = sandboxdb.AddSandbox(ctx, tx, row); err != nil {
 			return nil, err
 		}

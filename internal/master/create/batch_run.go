@@ -1,7 +1,6 @@
 package create
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -19,7 +18,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -32,10 +30,11 @@ func (svc *Service) beginBatch(ctx context.Context, b *batch) (earlier []string,
 	if earlier, err = svc.mergeBatch(ctx, b); err != nil || earlier != nil {
 		return earlier, err
 	}
-	for _, p := range b.members {
+	for i, p := range b.members {
 		p.err, p.created = nil, nil
 		p.attempts = &attempts{rules: b.rules, request: p.request}
 		p.attempts.request.Seed, p.rejected = rand.Uint64(), nil
+		b.room.Apply(i, &p.attempts.request)
 		b.rules.Budget.Credit()
 	}
 	if err := svc.resolveBatchConstraints(ctx, b); err != nil {
@@ -273,10 +272,6 @@ func (svc *Service) runBatch(ctx context.Context, b *batch, limit time.Duration)
 		return svc.moveMembers(ctx, b, failed, delay)
 	}
 	err := svc.createMembers(ctx, b.members, rescheduling{allOrNothing: b.allOrNothing, maxRounds: batchRounds, move: move})
-	slowest := slices.MaxFunc(b.members, func(x, y *member) int { return cmp.Compare(x.fetched, y.fetched) })
-	for _, p := range b.members {
-		p.startTimer(slowest.fetched)
-	}
 	if err == nil {
 		if err := svc.Failpoint("master.batch.after_hosts"); err != nil {
 			return nil, err
@@ -351,7 +346,7 @@ func (svc *Service) finishBatch(ctx context.Context, b *batch, cause error) ([]*
 			if p.err != nil || cause != nil {
 				continue
 			}
-			row, err := sandboxdb.MoveSandbox(fresh, tx, p.row, sandbox.OnStarted)
+			row, err := markStarted(fresh, tx, p.row)
 			if errors.Is(err, fault.VersionConflict) {
 				results[i] = deletedError(err, p.row.ID)
 				if b.allOrNothing {

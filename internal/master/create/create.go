@@ -13,11 +13,13 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/backlog"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/placement"
+	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -36,19 +38,27 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	var s sandbox.Sandbox
 	var created *hostpb.Sandbox
 	var f host.Record
-	var queue string
-	if err == nil {
-		queue, err = queueOf(r, &req)
+	job := &waitable{requestID: req.RequestID}
+	job.plan = func(ctx context.Context) ([]*plan, error) {
+		svc.freeVolumes(ctx, req, s.ID)
+		p, err := svc.dryPlan(ctx, req)
+		return []*plan{p}, err
+	}
+	job.create = func(ctx context.Context, room *backlog.Room) (err error) {
+		svc.freeVolumes(ctx, req, s.ID)
+		s, f, created, err = svc.create(ctx, job.queue, req, 0, room)
+		return err
 	}
 	if err == nil {
-		err = svc.awaitingHosts(r.Context(), func() (err error) {
-			svc.freeVolumes(r.Context(), req, s.ID)
-			s, f, created, err = svc.create(r.Context(), queue, req, 0)
-			return err
-		})
-		err = svc.explainRevoked(r.Context(), req.RequestID, err)
+		err = job.read(r, &req)
 	}
-	svc.observeCreate(start, err)
+	if err == nil && job.wait == 0 {
+		job.wait, err = svc.defaultWait(r.Context(), req)
+	}
+	if err == nil {
+		err = svc.createWhenRoom(r, job)
+	}
+	svc.observeCreate(start.Add(job.waited), err)
 	if err != nil {
 		respondCreateError(w, r, err)
 		return
@@ -89,8 +99,8 @@ func respondCreateError(w http.ResponseWriter, r *http.Request, err error) {
 
 // create admits a request, stores its row, chooses a host, calls it and marks the row as running.
 // An outbox message undoes any failure after the host was called, even if the caller has
-// disconnected. writable, unless it is 0, replaces the size of the template's writable layer.
-func (svc *Service) create(parent context.Context, queue string, req client.SandboxCreateRequest, writable int64) (sandbox.Sandbox, host.Record, *hostpb.Sandbox, error) {
+// disconnected. writable, unless it is 0, replaces the size of the template's writable layer. room may be nil.
+func (svc *Service) create(parent context.Context, queue string, req client.SandboxCreateRequest, writable int64, room *backlog.Room) (sandbox.Sandbox, host.Record, *hostpb.Sandbox, error) {
 	ctx, cancel := context.WithTimeout(parent, svc.CreateTimeout)
 	defer cancel()
 	if err := checkCreate(&req); err != nil {
@@ -144,12 +154,13 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 		return p.row, host.Record{}, nil, err
 	}
 	p.queue, p.leaveQueue = queue, leave
+	room.Stored()
+	room.Apply(0, &p.request)
 	f, created, err := svc.place(ctx, p)
 	if err == nil {
 		if err := svc.Failpoint("master.create.after_host"); err != nil {
 			return p.row, f, nil, err
 		}
-		p.startTimer(p.fetched)
 		_, end = telemetry.Step(ctx, "create.confirm", p.attributes()...)
 		err = svc.markRunning(ctx, p)
 		end(err)
@@ -203,7 +214,7 @@ func (svc *Service) markRunning(ctx context.Context, p *plan) error {
 	s := &p.row
 	var next sandbox.Sandbox
 	err := svc.DB.UpdateShared(ctx, func(tx *store.Tx) (err error) {
-		if next, err = sandboxdb.MoveSandbox(ctx, tx, *s, sandbox.OnStarted); err != nil {
+		if next, err = markStarted(ctx, tx, *s); err != nil {
 			return err
 		}
 		if err := p.volumes().Confirm(ctx, tx, s.ID); err != nil {
@@ -217,6 +228,12 @@ func (svc *Service) markRunning(ctx context.Context, p *plan) error {
 	*s = next
 	svc.Outbox.Notify(outbox.TopicRoute)
 	return nil
+}
+
+// markStarted moves a row to running. Its timeout counts from now, so that a slow start does not use it up.
+func markStarted(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
+	s.ExpiresAt = spec.ExpiresAt(tx.Now, s.Lifecycle.Timeout)
+	return sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnStarted)
 }
 
 func deletedError(err error, id sandbox.ID) error {
@@ -272,7 +289,7 @@ func (svc *Service) CreateForBuild(ctx context.Context, req client.SandboxCreate
 	start := time.Now()
 	var s sandbox.Sandbox
 	err := svc.awaitingHosts(ctx, func() (err error) {
-		s, _, _, err = svc.create(ctx, cmp.Or(auth.PrincipalOf(ctx).TenantName, "default"), req, writable)
+		s, _, _, err = svc.create(ctx, cmp.Or(auth.PrincipalOf(ctx).TenantName, "default"), req, writable, nil)
 		return err
 	})
 	svc.observeCreate(start, err)

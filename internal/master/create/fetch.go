@@ -7,7 +7,6 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -64,19 +63,4 @@ func (svc *Service) fetchTime(p *plan) time.Duration {
 		return 0
 	}
 	return max(0, svc.FetchTimeout-p.fetched)
-}
-
-// firstExpiry returns the expiry of a new row. A sandbox that may wait for a fetch has none until startTimer.
-func (p *plan) firstExpiry(now time.Time) time.Time {
-	if p.mayFetch() {
-		return time.Time{}
-	}
-	return spec.ExpiresAt(now, p.row.Lifecycle.Timeout)
-}
-
-// startTimer sets the expiry that firstExpiry left open, so that the wait for a fetch is not idle time.
-func (p *plan) startTimer(waited time.Duration) {
-	if p.mayFetch() {
-		p.row.ExpiresAt = spec.ExpiresAt(p.row.CreatedAt.Add(waited.Truncate(time.Microsecond)), p.row.Lifecycle.Timeout)
-	}
 }

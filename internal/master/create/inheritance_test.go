@@ -27,6 +27,7 @@ var inheritanceOf = map[string]inheritance{
 	"RequestID":     notInherited,
 	"TemplateID":    notInherited, // the snapshot's row has it
 	"SnapshotID":    notInherited,
+	"Wait":          notInherited,
 	"Namespace":     notInherited,
 	"Labels":        notInherited,
 	"NamedVolumes":  notInherited, // a volume has one holder

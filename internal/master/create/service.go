@@ -4,12 +4,14 @@ package create
 
 import (
 	"log/slog"
+	"net/http"
 	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/master/backlog"
 	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
@@ -21,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/routing"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 )
@@ -40,10 +43,13 @@ type Config struct {
 	Lifecycle *lifecycle.Service
 	Fetcher   Fetcher
 	Durable   *durable.Service
+	Backlog   *backlog.Backlog
+	Authorize func(*http.Request, httpapi.Access) (auth.Principal, error)
 
 	CreateTimeout time.Duration
 	FetchTimeout  time.Duration
 	GuestsOpen    bool
+	E2BWaitMode   string // auto, on or off
 }
 
 // Service creates sandboxes.
@@ -53,6 +59,7 @@ type Service struct {
 	LostAfter        time.Duration // a create without a heartbeat for this long is lost
 	TakeOverAfter    time.Duration // the same, if its request has been repeated
 	HostWait         time.Duration // for a host that is about to report
+	E2BWait          time.Duration // for room; E2B's SDKs give a create 60 s in all
 	CloneSnapshotTTL time.Duration // of the snapshot of a clone whose master stopped
 
 	duration *prometheus.HistogramVec
@@ -67,6 +74,7 @@ func New(c Config) *Service {
 		TakeOverAfter:    5 * time.Second, // a master of 0.3.0 sends a heartbeat every 3 s
 		LostAfter:        15 * time.Second,
 		HostWait:         c.CreateTimeout / 3,
+		E2BWait:          40 * time.Second,
 		CloneSnapshotTTL: time.Hour,
 		duration:         prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "paddock_sandbox_create_seconds", Help: "Duration of creates by outcome.", Buckets: prometheus.ExponentialBuckets(0.005, 2, 14)}, []string{"outcome"}),
 		retries:          prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_create_retries_total", Help: "Create attempts that failed on a host, by failure class and retry verdict."}, []string{"class", "verdict"}),

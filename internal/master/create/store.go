@@ -142,7 +142,6 @@ func (p *plan) store(ctx context.Context, tx *store.Tx, guard deletion.Guard) (e
 		return err
 	}
 	p.require(needs)
-	p.row.ExpiresAt = p.firstExpiry(tx.Now)
 	if p.row, err = sandboxdb.AddSandbox(ctx, tx, p.row); err != nil {
 		return err
 	}

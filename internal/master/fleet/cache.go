@@ -33,6 +33,7 @@ type Cache struct {
 	staleAfter time.Duration
 	age        time.Duration // at most viewAge; a view must not outlive its heartbeats
 	OnRemove   func(host.ID) // called for hosts that were deregistered or have restarted; may be nil
+	OnUsage    func()        // called when capacity may have become free; it must not block, and may be nil
 
 	refreshing    chan struct{}             // held during a refresh
 	invalidations atomic.Uint64             // counts invalidations
@@ -313,6 +314,9 @@ func (f *Cache) ObserveUsage(h host.ID, t *hostpb.HostTruth) {
 // applyUsage puts a usage report into the view, and reports whether the view now has it or a later
 // one. Reports without revisions cannot be ordered.
 func (f *Cache) applyUsage(id host.ID, t *hostpb.HostTruth) bool {
+	if f.OnUsage != nil {
+		defer f.OnUsage()
+	}
 	if f.view == nil || t.GetRevision() == 0 {
 		return false
 	}

@@ -79,6 +79,12 @@ func (g *AdmissionQueue) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{g.metrics.waiting, g.metrics.inFlight, g.metrics.shed, g.metrics.wait}
 }
 
+// Shed counts a create that is rejected before it reaches the queue, and returns its error.
+func (g *AdmissionQueue) Shed(reason, format string, args ...any) error {
+	g.metrics.shed.WithLabelValues(reason).Inc()
+	return scheduler.Busy(0, reason, format, args...)
+}
+
 // Counts returns the number of waiting requests, the length of the scheduler's queue,
 // which must be the same, and the number of creates in flight.
 func (g *AdmissionQueue) Counts() (waiting, queued, inFlight int) {

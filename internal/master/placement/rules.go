@@ -27,6 +27,9 @@ type Rules struct {
 	warnings []string
 }
 
+// Queue returns the limits and weights of the admission queue.
+func (r *Rules) Queue() scheduler.QueueConfig { return r.document.Queue }
+
 // RetryBudget is a retry budget that all creates of a master share.
 type RetryBudget struct {
 	mu sync.Mutex

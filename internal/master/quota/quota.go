@@ -30,6 +30,11 @@ type Demand struct {
 	DiskBytes int64
 }
 
+// Add returns d plus n times o.
+func (d Demand) Add(o Demand, n int64) Demand {
+	return Demand{d.Sandboxes + n*o.Sandboxes, d.MilliCPU + n*o.MilliCPU, d.MemBytes + n*o.MemBytes, d.DiskBytes + n*o.DiskBytes}
+}
+
 // ForCreate returns the demand of new sandboxes of the given sizes.
 func ForCreate(sizes ...host.Resources) (d Demand) {
 	for _, r := range sizes {
@@ -80,30 +85,70 @@ func Open(ctx context.Context, tx *store.Tx, owner string) (a *Account, err erro
 	if err := sandboxdb.LockQuota(ctx, tx, owner); err != nil {
 		return nil, err
 	}
+	return a, a.read(ctx, tx, owner)
+}
+
+// Check returns the error that Take would now return for d after pending. It takes and locks nothing.
+func Check(ctx context.Context, tx *store.Tx, owner string, pending, d Demand) error {
+	t, err := tenantdb.OfOwner(ctx, tx, owner)
+	if err != nil {
+		return err
+	}
+	a := &Account{name: t.Slug, limit: t.Quota}
+	if err := a.read(ctx, tx, owner); err != nil {
+		return err
+	}
+	a.add(pending)
+	return a.Take(d)
+}
+
+// CheckLimits returns fault.QuotaExceeded if d alone exceeds the caller's quota.
+func CheckLimits(ctx context.Context, d Demand) error {
+	p := auth.PrincipalOf(ctx)
+	for _, q := range (&Account{limit: p.Quota}).items(d) {
+		if q.limit > 0 && q.more > q.limit {
+			return &fault.Error{
+				Code:    fault.QuotaExceeded,
+				Message: fmt.Sprintf("the request alone exceeds the quota %q of tenant %s: the limit is %s, and it needs %s", q.name, p.TenantName, q.format(q.limit), q.format(q.more)),
+				Remedy:  "request less, or ask the operator to raise the quota",
+			}
+		}
+	}
+	return nil
+}
+
+func (a *Account) read(ctx context.Context, tx *store.Tx, owner string) (err error) {
 	if a.held, err = sandboxdb.QuotaUsageOf(ctx, tx, owner); err != nil || a.limit.CreatesPerSecond == 0 {
-		return a, err
+		return err
 	}
 	// This includes the creates of transactions that began after tx and got the lock first.
 	a.creates, err = sandboxdb.CountCreatedAfter(ctx, tx, owner, tx.Now.Add(-time.Second))
-	return a, err
+	return err
 }
 
-// Take adds d to the account, or changes nothing and returns fault.QuotaExceeded ("quota exceeded"). The caller stores
-// the rows that d stands for in the same transaction.
-func (a *Account) Take(d Demand) error {
+// item is one limit of a quota, with its use and a demand.
+type item struct {
+	name              string
+	limit, used, more int64
+	format            func(int64) string
+	remedy            string
+}
+
+func (a *Account) items(d Demand) []item {
 	count := func(n int64) string { return strconv.FormatInt(n, 10) }
-	for _, q := range []struct {
-		name              string
-		limit, used, more int64
-		format            func(int64) string
-		remedy            string
-	}{
+	return []item{
 		{"sandboxes", a.limit.Sandboxes, a.held.Sandboxes, d.Sandboxes, count, "delete sandboxes (paused ones count too)"},
 		{"cpu", a.limit.CPUMillis, a.held.MilliCPU, d.MilliCPU, func(n int64) string { return count(n) + "m" }, "pause or delete sandboxes"},
 		{"memory", a.limit.MemoryBytes, a.held.MemBytes, d.MemBytes, formatBytes, "pause or delete sandboxes"},
 		{"disk", a.limit.DiskBytes, a.held.DiskBytes, d.DiskBytes, formatBytes, "delete sandboxes, snapshots or volumes"},
 		{"creates_per_second", a.limit.CreatesPerSecond, a.creates, d.Sandboxes, count, "retry in a second, with no more sandboxes in one request than the limit"},
-	} {
+	}
+}
+
+// Take adds d to the account, or changes nothing and returns fault.QuotaExceeded ("quota exceeded"). The caller stores
+// the rows that d stands for in the same transaction.
+func (a *Account) Take(d Demand) error {
+	for _, q := range a.items(d) {
 		if q.limit > 0 && q.more > 0 && q.more > q.limit-q.used {
 			return &fault.Error{
 				Code:    fault.QuotaExceeded,
@@ -112,12 +157,16 @@ func (a *Account) Take(d Demand) error {
 			}
 		}
 	}
+	a.add(d)
+	return nil
+}
+
+func (a *Account) add(d Demand) {
 	a.held.Sandboxes += d.Sandboxes
 	a.held.MilliCPU += d.MilliCPU
 	a.held.MemBytes += d.MemBytes
 	a.held.DiskBytes += d.DiskBytes
 	a.creates += d.Sandboxes
-	return nil
 }
 
 func formatBytes(n int64) string {

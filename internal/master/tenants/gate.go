@@ -23,14 +23,7 @@ import (
 func (svc *Service) Require(access httpapi.Access) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			key := auth.APIKeyOf(r.Header)
-			p, err := svc.authenticate(r, key)
-			if err == nil {
-				p, err = svc.actFor(r, p)
-			}
-			if err == nil {
-				err = authorize(r, p, access)
-			}
+			p, err := svc.Authorize(r, access)
 			if err != nil {
 				serve.WriteError(w, r, err)
 				return
@@ -40,11 +33,23 @@ func (svc *Service) Require(access httpapi.Access) func(http.Handler) http.Handl
 				var cancel context.CancelCauseFunc
 				ctx, cancel = context.WithCancelCause(ctx)
 				defer cancel(nil)
-				go svc.cancelWhenInvalid(ctx, key, cancel)
+				go svc.cancelWhenInvalid(ctx, p.KeyID, auth.APIKeyOf(r.Header), cancel)
 			}
 			next.ServeHTTP(w, r.WithContext(ctx))
 		})
 	}
+}
+
+// Authorize returns the current principal of a request whose API key has the given access.
+func (svc *Service) Authorize(r *http.Request, access httpapi.Access) (auth.Principal, error) {
+	p, err := svc.authenticate(r, auth.APIKeyOf(r.Header))
+	if err == nil {
+		p, err = svc.actFor(r, p)
+	}
+	if err == nil {
+		err = authorize(r, p, access)
+	}
+	return p, err
 }
 
 // authenticate returns the principal of a key. The configured key needs no database, and issued
@@ -142,7 +147,7 @@ func authorize(r *http.Request, p auth.Principal, access httpapi.Access) error {
 
 // cancelWhenInvalid ends a long request, such as an exec or a forward, once its key is no longer
 // valid. An outage of the database does not end it.
-func (svc *Service) cancelWhenInvalid(ctx context.Context, secret string, cancel context.CancelCauseFunc) {
+func (svc *Service) cancelWhenInvalid(ctx context.Context, keyID, secret string, cancel context.CancelCauseFunc) {
 	tick := time.NewTicker(svc.RecheckInterval)
 	defer tick.Stop()
 	for {
@@ -151,10 +156,17 @@ func (svc *Service) cancelWhenInvalid(ctx context.Context, secret string, cancel
 			return
 		case <-tick.C:
 		}
+		// Thousands of waiting creates may have one key.
+		now := time.Now()
+		if at, ok := svc.validAt.Load(keyID); ok && now.Sub(at.(time.Time)) < svc.RecheckInterval/10 {
+			continue
+		}
 		_, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (tenant.Key, error) { return svc.validKey(ctx, tx, secret) })
 		if errors.Is(err, fault.Unauthenticated) {
+			svc.validAt.Delete(keyID)
 			cancel(err)
 			return
 		}
+		svc.validAt.Store(keyID, now)
 	}
 }

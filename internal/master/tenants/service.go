@@ -5,6 +5,7 @@ package tenants
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -26,6 +27,8 @@ type Service struct {
 	OperatorUser string
 	// RecheckInterval is how often the key of a request in progress is checked again.
 	RecheckInterval time.Duration
+
+	validAt sync.Map // by key ID: the time of the last such check
 }
 
 // New returns a Service.

@@ -39,6 +39,8 @@ type Caller struct {
 	// RetryTime is how long Call, Send and Open retry after their first failure, as far as Repeat allows.
 	RetryTime time.Duration
 	Repeat    Repeat
+	// Wait is how long the server may hold the request. Once it was sent, retries go on for at least that long.
+	Wait time.Duration
 	// Ordered is for a write that must not take effect after a later one. Its body is sent only when the
 	// server asks for it, so a frozen server cannot find an abandoned attempt when it continues.
 	Ordered bool

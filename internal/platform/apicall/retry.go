@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -36,6 +37,15 @@ const (
 	// lastPatience is the silence after which a call that cannot be repeated fails.
 	lastPatience = 15 * KeepAliveInterval
 )
+
+// headerElapsed has the milliseconds since the first attempt of a repeated request.
+const headerElapsed = "X-Paddock-Elapsed-Ms"
+
+// Elapsed returns the time that a request's earlier attempts took.
+func Elapsed(h http.Header) time.Duration {
+	ms, _ := strconv.ParseUint(h.Get(headerElapsed), 10, 32) // 0 unless it is a number
+	return time.Duration(ms) * time.Millisecond
+}
 
 // Repeating returns a copy of c for calls that may be repeated.
 func (c Caller) Repeating(r Repeat) Caller {
@@ -76,6 +86,15 @@ func (c Caller) retry(ctx context.Context, method, path string, body io.Reader, 
 	var failedAt time.Time // of the first failure
 	silences := 0
 	repeated := false // an earlier attempt may have had its effect
+	start, prepare := time.Now(), c.Prepare
+	c.Prepare = func(r *http.Request) {
+		if repeated {
+			r.Header.Set(headerElapsed, strconv.FormatInt(time.Since(start).Milliseconds(), 10))
+		}
+		if prepare != nil {
+			prepare(r)
+		}
+	}
 	for delays := backoff.New(firstRetryDelay, maxRetryDelay); ; {
 		resp, err := c.attempt(ctx, method, path, content, contentType, patience) //nolint:bodyclose // receive closes it
 		if err == nil {
@@ -89,7 +108,9 @@ func (c Caller) retry(ctx context.Context, method, path string, body io.Reader, 
 		if failedAt.IsZero() {
 			failedAt = time.Now()
 		}
-		if ctx.Err() != nil || time.Since(failedAt) >= c.RetryTimeAfter(err) {
+		limit := c.RetryTimeAfter(err)
+		waiting := repeated && limit > 0 && time.Since(start) < c.Wait
+		if ctx.Err() != nil || time.Since(failedAt) >= limit && !waiting {
 			return err
 		}
 		if delays.Wait(ctx) != nil {
@@ -169,6 +190,8 @@ func (c Caller) RetryTimeAfter(err error) time.Duration {
 		if isGatewayStatus(s.Status) {
 			return c.RetryTime
 		}
+	case errors.Is(err, fault.ServerStopping):
+		return c.RetryTime
 	case errors.Is(err, fault.StoreUnavailable):
 		return c.RetryTime / 3 // enough to reach another replica; an outage of them all should be reported
 	case errors.Is(err, fault.HostUnreachable) && c.Repeat == OnHostOutage && s.retryAfter < c.RetryTime:

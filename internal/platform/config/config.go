@@ -119,6 +119,7 @@ type Master struct {
 	DistributeTimeout  time.Duration `yaml:"distribute_timeout" env:"PADDOCK_DISTRIBUTE_TIMEOUT" doc:"timeout for distributing one artifact to one host"`
 	DistributeWorkers  int           `yaml:"distribute_workers" env:"PADDOCK_DISTRIBUTE_WORKERS" doc:"number of hosts that receive an artifact concurrently"`
 	FetchTimeout       time.Duration `yaml:"fetch_timeout" env:"PADDOCK_FETCH_TIMEOUT" doc:"how long a create waits for its host to fetch an on-demand template, in addition to create_timeout"`
+	E2BWait            string        `yaml:"e2b_wait" env:"PADDOCK_E2B_WAIT" doc:"whether a create through the E2B API waits up to 40 s for capacity or quota: on, off, or auto, which is on unless the database is from 0.3.0 or earlier"`
 	DurableState       string        `yaml:"durable_state" env:"PADDOCK_DURABLE_STATE" doc:"whether paused sandboxes, snapshots, autosaves and free volumes are copied to the object store in the background: on, off, or auto, which is on with two or more hosts unless the database is from 0.2.0 or earlier"`
 	DurableTimeout     time.Duration `yaml:"durable_timeout" env:"PADDOCK_DURABLE_TIMEOUT" doc:"time limit of one upload of saved state, or of its move to another host"`
 	DurableRetention   time.Duration `yaml:"durable_retention" env:"PADDOCK_DURABLE_RETENTION" doc:"how long a durable copy is kept after a newer one has replaced it, so that a backup of the database can still use it"`

@@ -38,6 +38,7 @@ func Default() Config {
 			DistributeTimeout: 10 * time.Minute,
 			DistributeWorkers: 4,
 			FetchTimeout:      30 * time.Minute,
+			E2BWait:           "auto",
 			DurableState:      "auto",
 			DurableTimeout:    time.Hour,
 			DurableRetention:  24 * time.Hour,

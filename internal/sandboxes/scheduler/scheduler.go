@@ -43,6 +43,8 @@ type Request struct {
 	Pin          host.ID   // the host that has the volumes' data; unlike Direct, all filters apply
 	Exclude      []host.ID // hosts where this request already failed
 	Breakers     *Breakers // may be nil
+	// Replaces is a reservation that has kept room for this request. The decision releases it first.
+	Replaces sandbox.ID `json:"-"`
 	// Unfit returns why a host cannot restore the saved state that the sandbox starts from, or "". It may be nil.
 	Unfit func(*host.Record) string `json:"-"`
 	// External holds optional external scores, 0..100, for the hosts that Best returned.
@@ -174,7 +176,9 @@ func (s *Scheduler) decide(d *Decision, v *View, l *Ledger, r *Request, now time
 	if r.Resources.MilliCPU < 0 || r.Resources.MemBytes < 0 || r.Resources.DiskBytes < 0 || r.Resources.Slots < 0 {
 		return fault.New(fault.InvalidInput, "place sandbox %s: resources must not be negative", r.Sandbox)
 	}
-	l.bind(v)
+	if l.bind(v); r.Replaces != "" {
+		l.release(r.Replaces)
+	}
 	c := &l.cycle
 	if err := c.begin(s, v, l, r, now); err != nil {
 		return err

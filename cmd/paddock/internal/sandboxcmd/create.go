@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
@@ -20,6 +22,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	var privileges privilegeFlags
 	var batch batchFlags
 	var timeout cli.TimeoutFlag
+	var wait time.Duration
 	var secure bool
 	var volumes []string
 	c := &cobra.Command{
@@ -27,6 +30,7 @@ func createCommand(a *cli.App) *cobra.Command {
 		Long: "Create a sandbox from a template (by ID or alias) or a snapshot, and print its ID.",
 		Example: `  id=$(paddock sandbox create app)
   paddock sandbox create app --timeout 15m --on-timeout pause --auto-resume
+  paddock sandbox create app --wait 10m
   paddock sandbox create app --count 3 -e MODE=test -l team=ml`,
 		RunE: func(c *cobra.Command, args []string) error {
 			r.TemplateID, r.Envs, r.Labels, r.Network = args[0], envs, labels, network.Config(a, c)
@@ -40,6 +44,11 @@ func createCommand(a *cli.App) *cobra.Command {
 				r.Timeout = new(a.Seconds(timeout.Duration))
 			} else if timeout.Given && timeout.Duration == 0 {
 				a.Warnf("--timeout 0 means that the sandbox never times out")
+			}
+			if wait < 0 || wait > client.MaxWait*time.Second {
+				return fault.New(fault.InvalidInput, "--wait %s: must be 0 to 24h", wait)
+			} else if wait > 0 {
+				r.Wait = a.Seconds(wait)
 			}
 			a.WarnUnitlessShm(res.Shm)
 			if res != (client.ResourceSpec{}) {
@@ -56,8 +65,9 @@ func createCommand(a *cli.App) *cobra.Command {
 				return createBatch(a, c, r, res, batch)
 			}
 			return a.WithClient(func(api *client.Client) error {
+				stop := noteWaiting(c.Context(), a, r)
 				resp, err := api.CreateSandbox(c.Context(), r)
-				if err != nil {
+				if stop(); err != nil {
 					return err
 				}
 				if resp.Sandbox != nil {
@@ -85,6 +95,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	f.StringSliceVar(&r.Scope, "node", nil, "restrict placement to these hosts")
 	f.IntVar(&batch.count, "count", 1, "number of sandboxes to create in one batch")
 	f.BoolVar(&batch.all, "all-or-nothing", false, "with --count: if any sandbox fails, create none")
+	f.DurationVar(&wait, "wait", 0, "how long to wait for capacity or quota, such as 10m; with --count, it implies --all-or-nothing")
 	f.Var(&timeout, "timeout", "idle timeout, such as 15m or 1d; never, 0 or unset means no timeout")
 	f.StringVar(&r.OnTimeout, "on-timeout", "", "action when the idle timeout expires: kill (the default) or pause")
 	f.BoolVar(&r.AutoResume, "auto-resume", false, "resume the paused sandbox when it receives traffic")
@@ -105,12 +116,13 @@ type batchFlags struct {
 
 func createBatch(a *cli.App, c *cobra.Command, r client.SandboxCreateRequest, requested client.ResourceSpec, batch batchFlags) error {
 	q := client.SandboxBatchRequest{SandboxCreateRequest: r, Count: batch.count, Mode: client.BatchBestEffort}
-	if batch.all {
+	if batch.all || r.Wait > 0 {
 		q.Mode = client.BatchAll
 	}
 	return a.WithClient(func(api *client.Client) error {
+		stop := noteWaiting(c.Context(), a, r)
 		resp, err := api.CreateSandboxes(c.Context(), q)
-		if err != nil {
+		if stop(); err != nil {
 			return err
 		}
 		if (requested.CPU != "" || requested.Mem != "") && len(resp.Data) > 0 && resp.Data[0].Error == nil {

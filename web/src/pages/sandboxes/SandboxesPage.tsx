@@ -8,6 +8,7 @@ import { BulkDialog, type BulkOperation } from './list/BulkDialog';
 import { columns, RowActions } from './list/columns';
 import { listSandboxes, useFilter } from './list/filter';
 import { FilterBar } from './list/FilterBar';
+import { Waiting } from './list/Waiting';
 import type { Sandbox } from './sandbox';
 import './sandboxes.css';
 
@@ -64,6 +65,7 @@ export default function SandboxesPage() {
           </>
         }
       />
+      <Waiting />
       <FilterBar />
       {page?.partial && (
         <Notice tone="warn">

@@ -1,0 +1,149 @@
+package backlog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/quota"
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
+	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// storeTimeout bounds a use of the database, during which no create gets room.
+const storeTimeout = 10 * time.Second
+
+// Run gives room to waiting creates until ctx ends.
+func (b *Backlog) Run(ctx context.Context) {
+	defer periodic.Start(ctx, b.ShareInterval, b.share)()
+	for {
+		var poll <-chan time.Time
+		if b.dispatch(ctx) {
+			poll = time.After(b.PollInterval)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-b.wake:
+		case <-poll:
+		}
+	}
+}
+
+// dispatch serves the lines in turn until none fits, and reports whether any is left.
+func (b *Backlog) dispatch(ctx context.Context) bool {
+	blocked := map[*line]bool{}
+	serve := func(t *ticket) bool {
+		blocked[t.line] = !b.try(ctx, t)
+		return !blocked[t.line]
+	}
+	for slices.ContainsFunc(b.candidates(blocked), serve) {
+		if len(b.wake) > 0 {
+			break // start over, because new room is for those whose turn it is
+		}
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.waiting > 0
+}
+
+// candidates returns the first create of each other line: tenants by their turns, and then the oldest first.
+func (b *Backlog) candidates(blocked map[*line]bool) (list []*ticket) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for key, f := range b.flows {
+		// An empty flow stays until its next turn. Otherwise a caller with one create at a time would always be first.
+		if f.waiting == 0 && (f.turn <= b.clock || b.waiting == 0) {
+			delete(b.flows, key)
+		}
+		for _, l := range f.lines {
+			if !blocked[l] {
+				list = append(list, l.first())
+			}
+		}
+	}
+	slices.SortFunc(list, func(x, y *ticket) int {
+		return cmp.Or(cmp.Compare(x.line.flow.turn, y.line.flow.turn), cmp.Compare(x.number, y.number))
+	})
+	return list
+}
+
+// try reports whether t has left the backlog.
+func (b *Backlog) try(ctx context.Context, t *ticket) bool {
+	b.refreshForeign(ctx)
+	l, f, now := t.line, t.line.flow, time.Now()
+	b.mu.Lock()
+	overQuota, paused := f.quota.stops(t, now), now.Before(l.paused)
+	if overQuota {
+		l.cause = f.quota.cause
+	}
+	room := &Room{backlog: b, ticket: t, held: b.heldAgainst(t)}
+	b.mu.Unlock()
+	if overQuota || paused {
+		return false
+	}
+	err := b.reserve(ctx, room)
+	at, _ := b.Fleet.Now()
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if f.quota.first == t {
+		f.quota = quotaBlock{}
+	}
+	switch {
+	case err != nil && !errors.Is(err, errIneligible):
+		if l.cause = err; errors.Is(err, fault.QuotaExceeded) {
+			f.quota = quotaBlock{err, t, time.Now().Add(b.PollInterval)}
+		} else if errors.Is(err, fault.NoCapacity) {
+			offerHolder(t, at)
+		}
+		return false
+	case !b.remove(t):
+		t.release(b.Fleet.Ledger)
+	case err != nil:
+		t.room <- nil
+	default:
+		b.clock = max(b.clock, f.turn)
+		f.turn = b.clock + float64(len(t.Sandboxes))/cmp.Or(b.Placer.Rules.Load().Queue().Weights[f.queue], 1)
+		b.granted[t.Owner] = b.granted[t.Owner].Add(t.Quota, 1)
+		t.room <- room
+	}
+	return true
+}
+
+// reserve reserves the capacity of a room, if that is free and within the quota.
+func (b *Backlog) reserve(ctx context.Context, room *Room) error {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	view, _, err := b.Fleet.View(ctx)
+	if err != nil {
+		return err
+	}
+	r, rules := room.ticket.Request, b.Placer.Rules.Load()
+	b.Fleet.WithView(func(v *scheduler.View, now time.Time) {
+		_, err = packing{rules.Scheduler, v, b.Fleet.Ledger, rules.Breakers, now, room.held}.reserve(r)
+	})
+	switch {
+	case err == nil:
+		if err = b.checkQuota(ctx, r); err != nil {
+			r.release(b.Fleet.Ledger)
+		}
+	case !errors.Is(err, fault.NoCapacity) && b.fitVacant(view, r) != nil:
+		return errIneligible // its template or its host has gone
+	}
+	return err
+}
+
+func (b *Backlog) checkQuota(ctx context.Context, r Request) error {
+	if r.Quota == (quota.Demand{}) {
+		return nil
+	}
+	b.mu.Lock()
+	granted := b.granted[r.Owner] // before the read, so that a create cannot be missing from both
+	b.mu.Unlock()
+	return b.DB.View(ctx, func(tx *store.Tx) error { return quota.Check(ctx, tx, r.Owner, granted, r.Quota) })
+}

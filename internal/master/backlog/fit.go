@@ -1,0 +1,166 @@
+package backlog
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/quota"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
+)
+
+// Request is a create of one or more sandboxes, which must all fit at once.
+type Request struct {
+	Owner     string
+	Queue     string // the key under which creates take turns
+	Sandboxes []Sandbox
+	Quota     quota.Demand // zero if the tenant has no limits
+}
+
+// Sandbox is what one sandbox needs of its host.
+type Sandbox struct {
+	scheduler.Request
+	Elsewhere *scheduler.Request // if it may leave the host of its saved state
+}
+
+func (r Request) size() (sum host.Resources) {
+	for _, s := range r.Sandboxes {
+		sum = sum.Add(s.Resources)
+	}
+	return sum
+}
+
+// shape is equal for requests that fit in the same places.
+func (r Request) shape() string {
+	s := r.Sandboxes[0]
+	text, _ := json.Marshal([]any{ // these types cannot fail
+		len(r.Sandboxes), r.size(), s.Template, s.Artifact, s.InstanceType, s.Driver, s.Affinity, s.Scope, s.Pin, s.Direct, s.EgressProxy, s.Volumes, s.Pause,
+	})
+	return string(text)
+}
+
+func (r Request) release(l *scheduler.Ledger) {
+	for _, s := range r.Sandboxes {
+		l.Release(s.Sandbox)
+	}
+}
+
+var errHeld = fault.New(fault.NoCapacity, "the free capacity is held for a larger create that has waited longer")
+
+// packing places requests on a real or a hypothetical fleet.
+type packing struct {
+	scheduler *scheduler.Scheduler
+	view      *scheduler.View
+	ledger    *scheduler.Ledger
+	breakers  *scheduler.Breakers
+	now       time.Time
+	held      []host.ID
+}
+
+// reserve reserves capacity for all sandboxes of r and returns their hosts, or reserves nothing.
+func (p packing) reserve(r Request) (hosts []host.ID, _ error) {
+	for _, s := range r.Sandboxes {
+		id, err := p.reserveOne(s.Request)
+		if err != nil && s.Elsewhere != nil {
+			if other, failed := p.reserveOne(*s.Elsewhere); failed == nil || errors.Is(failed, fault.NoCapacity) {
+				id, err = other, failed
+			}
+		}
+		if err != nil {
+			r.release(p.ledger)
+			return nil, err
+		}
+		hosts = append(hosts, id)
+	}
+	return hosts, nil
+}
+
+// reserveOne does not use Scheduler.Choose, which would take the create's probe of a half-open circuit breaker.
+func (p packing) reserveOne(q scheduler.Request) (host.ID, error) {
+	q.Breakers, q.Breakdown = p.breakers, false
+	d, err := p.scheduler.Decide(p.view, p.ledger, q, p.now)
+	if err != nil {
+		return "", err
+	}
+	if slices.Contains(p.held, d.Host) {
+		q.Exclude = p.held // which a request for one host ignores
+		if d, err = p.scheduler.Decide(p.view, p.ledger, q, p.now); err != nil || slices.Contains(p.held, d.Host) {
+			return "", errHeld
+		}
+	}
+	p.ledger.Reserve(scheduler.Reservation{Sandbox: q.Sandbox, Host: d.Host, Template: q.Template, Resources: q.Resources, At: p.now})
+	return d.Host, nil
+}
+
+// vacantFleet is the fleet as it would be if all hosts were healthy and empty.
+type vacantFleet struct {
+	mu     sync.Mutex
+	view   *scheduler.View
+	ledger *scheduler.Ledger
+}
+
+// fitVacant returns why r would not fit the hosts of v even if they were healthy and empty. Without hosts, it
+// cannot tell, and returns nil.
+func (b *Backlog) fitVacant(v *scheduler.View, r Request) error {
+	if v.Len() == 0 {
+		return nil
+	}
+	f := &b.vacant
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if now := v.BuiltAt(); f.view == nil || !f.view.BuiltAt().Equal(now) {
+		hosts := v.Hosts()
+		for i := range hosts {
+			h := &hosts[i]
+			h.Cordoned, h.HeartbeatAt = false, now
+			h.Status = host.Status{Ready: true, Artifacts: h.Artifacts, Usage: host.Usage{CPUType: h.Usage.CPUType, CreateLimit: h.Usage.CreateLimit, MaxSandboxes: h.Usage.MaxSandboxes}}
+		}
+		f.view, f.ledger = scheduler.NewView(hosts, now), scheduler.NewLedger()
+	}
+	defer r.release(f.ledger)
+	_, err := packing{scheduler: b.Placer.Rules.Load().Scheduler, view: f.view, ledger: f.ledger, now: v.BuiltAt()}.reserve(r)
+	return err
+}
+
+var errIneligible = errors.New("no host is eligible")
+
+// checkPossible fails for a request that can never fit.
+func (b *Backlog) checkPossible(ctx context.Context, r Request) error {
+	if err := quota.CheckLimits(ctx, r.Quota); err != nil {
+		return err
+	}
+	for fresh := false; ; fresh = true {
+		v, _, err := b.Fleet.View(ctx)
+		if err != nil {
+			return err
+		}
+		switch err := b.fitVacant(v, r); {
+		case err == nil:
+			return nil
+		case !fresh:
+			b.Fleet.Invalidate() // a host or its template may be new
+		case errors.Is(err, fault.NoCapacity):
+			return &fault.Error{
+				Code: fault.NoCapacity, Message: "the create would not fit even if the hosts were empty: " + describe(err),
+				Remedy: "request fewer resources or sandboxes, or add a larger host",
+			}
+		default:
+			return errIneligible
+		}
+	}
+}
+
+// describe returns the text of a cause without the ID of its sandbox, which does not exist.
+func describe(cause error) string {
+	text := fault.Describe(cause).Message
+	if before, after, _ := strings.Cut(text, ": "); strings.HasPrefix(before, "place sandbox ") {
+		return after
+	}
+	return text
+}

@@ -1,0 +1,113 @@
+package backlog
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// maxHolders bounds the tenants whose holds a master computes.
+const maxHolders = 16
+
+// hold keeps smaller creates off the hosts on which a create would fit by now, had none overtaken it. It does not
+// begin sooner, because the sandboxes that were there first may never end, and the hosts would stay partly idle.
+type hold struct {
+	Since time.Time      `json:"since"` // when it became its tenant's oldest create without capacity, by the database's clock
+	Size  host.Resources `json:"size"`
+	Hosts []host.ID      `json:"hosts"`
+}
+
+// heldAgainst returns the hosts that t may not use. Only earlier holds count, so two creates never block each
+// other. The caller holds b.mu.
+func (b *Backlog) heldAgainst(t *ticket) (hosts []host.ID) {
+	size := t.size()
+	for _, h := range append(b.ownHolds(), b.foreign...) {
+		if !h.Size.Fits(size) && (t.hold.Since.IsZero() || h.Since.Before(t.hold.Since)) {
+			hosts = append(hosts, h.Hosts...)
+		}
+	}
+	return hosts
+}
+
+// ownHolds needs b.mu.
+func (b *Backlog) ownHolds() (holds []hold) {
+	for _, t := range b.holders {
+		if t.element != nil && len(t.hold.Hosts) > 0 {
+			holds = append(holds, t.hold)
+		}
+	}
+	return holds
+}
+
+// offerHolder makes t its tenant's holder, unless an older create lacks capacity too. The caller holds b.mu.
+func offerHolder(t *ticket, now time.Time) {
+	f := t.line.flow
+	if h := f.holder; h != nil && h.element != nil && h.number <= t.number {
+		return
+	}
+	if f.holder = t; t.hold.Since.IsZero() {
+		t.hold = hold{Since: now, Size: t.size()}
+	}
+}
+
+// chooseHolders returns the earliest of the tenants' holders.
+func (b *Backlog) chooseHolders() []*ticket {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var holders []*ticket
+	for _, f := range b.flows {
+		if t := f.holder; t != nil && t.element != nil {
+			holders = append(holders, t)
+		}
+	}
+	slices.SortFunc(holders, func(x, y *ticket) int { return x.hold.Since.Compare(y.hold.Since) })
+	b.holders = holders[:min(len(holders), maxHolders)]
+	return b.holders
+}
+
+func (b *Backlog) updateHolds(ctx context.Context) error {
+	for _, t := range b.chooseHolders() {
+		hosts, err := b.hostsToHold(ctx, t)
+		if err != nil && !errors.Is(err, fault.QuotaExceeded) {
+			return err
+		}
+		b.mu.Lock()
+		t.hold.Hosts = hosts
+		b.mu.Unlock()
+	}
+	return nil
+}
+
+// hostsToHold returns the hosts that t would get without the sandboxes that have overtaken it.
+func (b *Backlog) hostsToHold(ctx context.Context, t *ticket) ([]host.ID, error) {
+	if err := b.checkQuota(ctx, t.Request); err != nil {
+		return nil, err
+	}
+	later, err := store.Read(ctx, b.DB, func(tx *store.Tx) ([]sandboxdb.HostLoad, error) { return sandboxdb.LoadSince(ctx, tx, t.hold.Since) })
+	if err != nil {
+		return nil, err
+	}
+	v, now, err := b.Fleet.View(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var relieved []host.Record
+	for _, load := range later {
+		if h, ok := v.Host(load.Host); ok {
+			h.Allocated, h.Sandboxes = h.Allocated.Sub(load.Resources), h.Sandboxes-int(load.Slots)
+			h.Usage.MemUsedBytes, h.Usage.Creating = h.Usage.MemUsedBytes-load.MemBytes, 0
+			relieved = append(relieved, h)
+		}
+	}
+	rules := b.Placer.Rules.Load()
+	hosts, _ := packing{rules.Scheduler, v.With(now, relieved), scheduler.NewLedger(), rules.Breakers, now, nil}.reserve(t.Request) // none if it does not fit
+	slices.Sort(hosts)
+	return slices.Compact(hosts), nil
+}

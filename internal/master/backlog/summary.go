@@ -1,0 +1,150 @@
+package backlog
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+const (
+	// summaryLifetime is how long the summary of a master that has stopped remains in effect.
+	summaryLifetime = 5 * time.Second
+	maxGroups       = 1000 // in a summary, and in a response
+	maxReason       = 512  // bytes
+)
+
+// summary is what other masters know of a backlog.
+type summary struct {
+	Groups []group `json:"groups"`
+	Holds  []hold  `json:"holds"`
+}
+
+// group describes a line.
+type group struct {
+	client.WaitingCreates
+	Owner  string    `json:"owner"`
+	Oldest time.Time `json:"oldest"`
+}
+
+func oldestGroups(groups []group) []group {
+	slices.SortFunc(groups, func(x, y group) int { return x.Oldest.Compare(y.Oldest) })
+	return groups[:min(len(groups), maxGroups)]
+}
+
+// summarize leaves out the lines that have not been tried yet.
+func (b *Backlog) summarize() (s summary) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, f := range b.flows {
+		for _, l := range f.lines {
+			if t := l.first(); l.cause != nil {
+				s.Groups = append(s.Groups, group{Owner: f.owner, Oldest: t.since, WaitingCreates: client.WaitingCreates{
+					Caller: f.queue, TemplateID: string(t.Sandboxes[0].Template), Count: l.tickets.Len(), Resources: client.Resources(t.size()),
+					Code: fault.Of(l.cause).Name, Reason: fault.Clip(describe(l.cause), maxReason), HeldHosts: len(t.hold.Hosts),
+				}})
+			}
+		}
+	}
+	s.Holds = b.ownHolds()
+	return s
+}
+
+// share updates the holds, and stores the summary for the other masters.
+func (b *Backlog) share(ctx context.Context) {
+	bounded, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	err := b.updateHolds(bounded)
+	if err == nil {
+		err = b.publish(bounded)
+	}
+	if err != nil && ctx.Err() == nil {
+		b.Log.WarnContext(ctx, "failed to share the waiting creates with other masters", slog.String("error", err.Error()))
+	}
+}
+
+func (b *Backlog) refreshForeign(ctx context.Context) {
+	if time.Since(b.foreignAt) < b.ShareInterval/2 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	others, _ := b.readOthers(ctx) // holds only order creates, and each of those reports an outage itself
+	b.foreign, b.foreignAt = others.Holds, time.Now()
+}
+
+func (b *Backlog) publish(ctx context.Context) error {
+	s := b.summarize()
+	if s.Groups = oldestGroups(s.Groups); len(s.Groups) == 0 && !b.shared {
+		return nil
+	}
+	b.shared = len(s.Groups) > 0
+	text, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	return b.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return sandboxdb.PutBacklog(ctx, tx, b.id, text) })
+}
+
+func (b *Backlog) readOthers(ctx context.Context) (all summary, _ error) {
+	texts, err := store.Read(ctx, b.DB, func(tx *store.Tx) ([][]byte, error) {
+		return sandboxdb.OtherBacklogs(ctx, tx, b.id, tx.Now.Add(-summaryLifetime))
+	})
+	for _, text := range texts {
+		var s summary
+		if err := json.Unmarshal(text, &s); err != nil {
+			return all, fault.Wrap(fault.Internal, err, "another master's summary of waiting creates")
+		}
+		all.Groups, all.Holds = append(all.Groups, s.Groups...), append(all.Holds, s.Holds...)
+	}
+	return all, err
+}
+
+func (b *Backlog) Routes() []httpapi.Route {
+	return httpapi.Tagged("scheduling",
+		httpapi.Read.Route("GET", roleapi.PathSandboxQueue, "List the creates that wait for capacity or quota, oldest first.", httpapi.NoBody(b.serveList)),
+	)
+}
+
+func (b *Backlog) serveList(r *http.Request) (client.WaitingCreatesResponse, error) {
+	others, err := b.readOthers(r.Context())
+	caller, nameOf := auth.PrincipalOf(r.Context()), b.DB.TenantNamer(r.Context())
+	visible := slices.DeleteFunc(append(others.Groups, b.summarize().Groups...), func(g group) bool { return !caller.Sees(g.Owner) })
+	resp := client.WaitingCreatesResponse{Envelope: httpapi.OK(r, ""), Data: []client.WaitingCreates{}}
+	for _, g := range oldestGroups(visible) {
+		g.Tenant, g.Since = nameOf(g.Owner), httpapi.Timestamp(g.Oldest)
+		resp.Data = append(resp.Data, g.WaitingCreates)
+	}
+	return resp, err
+}
+
+func (b *Backlog) gauges() (list []prometheus.Collector) {
+	add := func(name, help string, amount func(client.Resources) float64) {
+		for _, reason := range []string{"capacity", "quota"} {
+			list = append(list, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: prometheus.Labels{"reason": reason}}, func() (sum float64) {
+				for _, g := range b.summarize().Groups {
+					if (g.Code == fault.QuotaExceeded.Name) == (reason == "quota") {
+						sum += float64(g.Count) * amount(g.Resources)
+					}
+				}
+				return sum
+			}))
+		}
+	}
+	add("paddock_create_backlog_sandboxes", "Sandboxes whose creates wait for capacity or quota in this master.", func(r client.Resources) float64 { return float64(r.Slots) })
+	add("paddock_create_backlog_cpu_cores", "CPU that the waiting creates of this master request.", func(r client.Resources) float64 { return float64(r.MilliCPU) / 1000 })
+	add("paddock_create_backlog_memory_bytes", "Memory that the waiting creates of this master request.", func(r client.Resources) float64 { return float64(r.MemBytes) })
+	return list
+}

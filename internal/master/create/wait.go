@@ -1,0 +1,175 @@
+package create
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/backlog"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/quota"
+	"github.com/paddock-dev/paddock/internal/platform/apicall"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/telemetry"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/tenant"
+)
+
+// waitable is a single create or a batch that may wait for room.
+type waitable struct {
+	queue, requestID string
+	wait, waited     time.Duration
+	plan             func(context.Context) ([]*plan, error) // stores nothing
+	create           func(context.Context, *backlog.Room) error
+}
+
+// read takes the wait out of a request, so that it is neither stored nor compared with a repeated request's.
+func (w *waitable) read(r *http.Request, req *client.SandboxCreateRequest) (err error) {
+	if req.Wait < 0 || req.Wait > client.MaxWait {
+		return fault.New(fault.InvalidInput, "wait %d: must be 0 to %d seconds", req.Wait, client.MaxWait)
+	}
+	w.wait, req.Wait = time.Duration(req.Wait)*time.Second, 0
+	w.queue, err = queueOf(r, req)
+	return err
+}
+
+// defaultWait returns the wait of a single create that asks for none.
+func (svc *Service) defaultWait(ctx context.Context, req client.SandboxCreateRequest) (time.Duration, error) {
+	if req.E2B == nil || svc.E2BWaitMode == "off" {
+		return 0, nil
+	}
+	if svc.E2BWaitMode == "auto" {
+		if upgraded, err := svc.DB.UpgradedFrom(ctx, store.Format3); err != nil || upgraded {
+			return 0, err
+		}
+	}
+	return svc.E2BWait, nil
+}
+
+// createWhenRoom runs a create as soon as it fits. Another master, or a create that does not wait, may take the
+// room first; it then waits again.
+func (svc *Service) createWhenRoom(r *http.Request, w *waitable) error {
+	ctx := r.Context()
+	attempt := func(room *backlog.Room) error {
+		return svc.explainRevoked(ctx, w.requestID, svc.awaitingHosts(ctx, func() error { return w.create(ctx, room) }))
+	}
+	if w.wait == 0 {
+		return attempt(nil)
+	}
+	deadline := time.Now().Add(w.wait - apicall.Elapsed(r.Header))
+	if repeated, err := svc.isRepeated(ctx, w.requestID); err != nil {
+		return err
+	} else if repeated { // its own sandbox may be what fills the host
+		if err := attempt(nil); !lacksRoom(err) {
+			return err
+		}
+	}
+	var room *backlog.Room
+	for delays := backoff.New(50*time.Millisecond, 5*time.Second); ; {
+		var err error
+		if room, err = svc.awaitRoom(ctx, w, deadline, room); err != nil {
+			return err
+		}
+		caller, err := svc.Authorize(r, httpapi.Write) // its quota and grants may have changed
+		if err == nil {
+			ctx = auth.WithPrincipal(r.Context(), caller)
+			err = attempt(room)
+		}
+		room.Release()
+		switch {
+		case !lacksRoom(err):
+			return err
+		case time.Now().After(deadline):
+			return backlog.Expired(err)
+		case room != nil:
+			room.Lose(err, delays.Next())
+		case delays.Wait(ctx) != nil:
+			return err
+		}
+	}
+}
+
+func lacksRoom(err error) bool {
+	return errors.Is(err, fault.NoCapacity) || errors.Is(err, fault.QuotaExceeded) || errors.Is(err, fault.QueueFull) || hostconn.IsNoCapacity(err)
+}
+
+// isRepeated reports whether a request ID has sandboxes, or was revoked.
+func (svc *Service) isRepeated(ctx context.Context, requestID string) (bool, error) {
+	if requestID == "" {
+		return false, nil
+	}
+	return store.Read(ctx, svc.DB, func(tx *store.Tx) (bool, error) {
+		if ids, err := sandboxdb.SandboxesOfRequest(ctx, tx, auth.PrincipalOf(ctx).Tenant, requestID); err != nil || len(ids) > 0 {
+			return true, err
+		}
+		return tx.Revoked(ctx, masterdb.Holder(ctx, creator), requestID)
+	})
+}
+
+// awaitRoom is Backlog.Wait for a create. One that is invalid gets no room, and reports its own error.
+func (svc *Service) awaitRoom(ctx context.Context, w *waitable, deadline time.Time, lost *backlog.Room) (*backlog.Room, error) {
+	plans, err := w.plan(ctx)
+	if err != nil {
+		return nil, nil //nolint:nilerr // see above
+	}
+	caller := auth.PrincipalOf(ctx)
+	request := backlog.Request{Owner: caller.Tenant, Queue: w.queue}
+	for _, p := range plans {
+		if !p.template.State.Usable() {
+			return nil, nil
+		}
+		s := backlog.Sandbox{Request: p.request}
+		if wide, ok := p.elsewhere(p.request, fault.NoCapacity); ok {
+			s.Elsewhere = &wide
+		}
+		if request.Sandboxes = append(request.Sandboxes, s); caller.Quota != (tenant.Quota{}) {
+			request.Quota = request.Quota.Add(quota.ForCreate(p.row.Resources), 1)
+		}
+	}
+	serving, cancel := serve.UntilShutdown(ctx)
+	defer cancel()
+	_, end := telemetry.Step(ctx, "create.wait")
+	start := time.Now()
+	room, err := svc.Backlog.Wait(serving, request, deadline, lost)
+	w.waited += time.Since(start)
+	if err != nil && serving.Err() != nil && ctx.Err() == nil {
+		err = fault.New(fault.ServerStopping, "the master stopped while the create waited for room")
+	}
+	end(err)
+	return room, err
+}
+
+// checkBatchWait rejects a wait that a batch cannot honor.
+func checkBatchWait(req *client.SandboxBatchRequest) error {
+	for i, one := range req.Requests {
+		if one.Wait != 0 {
+			return fault.New(fault.InvalidInput, "requests[%d].wait: set it on the batch, not on its members", i)
+		}
+	}
+	if req.Wait != 0 && req.Mode == client.BatchBestEffort {
+		return fault.New(fault.InvalidInput, "wait needs mode %s, because a batch waits until all of its sandboxes fit", client.BatchAll)
+	}
+	return nil
+}
+
+// dryBatch is dryPlan for a batch.
+func (svc *Service) dryBatch(ctx context.Context, req client.SandboxBatchRequest) (plans []*plan, _ error) {
+	req.RequestID = "" // a failed attempt must not stand in for it
+	b, err := svc.newBatch(ctx, &req)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range b.members {
+		plans = append(plans, p.plan)
+	}
+	_, err = svc.mergeBatch(ctx, b)
+	return plans, err
+}
