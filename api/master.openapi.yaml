@@ -1161,6 +1161,24 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/sandbox/queue:
+    get:
+      operationId: getCubeSandboxQueue
+      tags:
+        - scheduling
+      summary: List the creates that wait for capacity or quota, oldest first.
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WaitingCreatesResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/sandbox/refresh:
     post:
       operationId: postCubeSandboxRefresh
@@ -7228,6 +7246,9 @@ components:
           type: string
         driver:
           type: string
+        wait:
+          type: integer
+          format: int64
         writable_layer_size:
           type: string
         secure:
@@ -7302,6 +7323,9 @@ components:
           type: string
         driver:
           type: string
+        wait:
+          type: integer
+          format: int64
         writable_layer_size:
           type: string
         secure:
@@ -8888,6 +8912,57 @@ components:
       required:
         - requestID
         - ret
+    WaitingCreates:
+      type: object
+      properties:
+        tenant:
+          type: string
+        caller:
+          type: string
+        template_id:
+          type: string
+        count:
+          type: integer
+        resources:
+          $ref: "#/components/schemas/Resources"
+        since:
+          type: string
+        code:
+          type: string
+        reason:
+          type: string
+        held_hosts:
+          type: integer
+      required:
+        - tenant
+        - caller
+        - template_id
+        - count
+        - resources
+        - since
+        - code
+        - reason
+    WaitingCreatesResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        data:
+          type: array
+          items:
+            $ref: "#/components/schemas/WaitingCreates"
+      required:
+        - requestID
+        - ret
+        - data
     WakeRequest:
       type: object
       properties:
