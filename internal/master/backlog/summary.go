@@ -131,20 +131,28 @@ func (b *Backlog) serveList(r *http.Request) (client.WaitingCreatesResponse, err
 }
 
 func (b *Backlog) gauges() (list []prometheus.Collector) {
-	add := func(name, help string, amount func(client.Resources) float64) {
-		for _, reason := range []string{"capacity", "quota"} {
-			list = append(list, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: prometheus.Labels{"reason": reason}}, func() (sum float64) {
+	for _, reason := range []string{"capacity", "quota"} {
+		total := func(amount func(client.Resources) float64) func() float64 {
+			return func() (sum float64) {
 				for _, g := range b.summarize().Groups {
 					if (g.Code == fault.QuotaExceeded.Name) == (reason == "quota") {
 						sum += float64(g.Count) * amount(g.Resources)
 					}
 				}
 				return sum
-			}))
+			}
 		}
+		list = append(list,
+			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+				Name: "paddock_create_backlog_sandboxes", Help: "Sandboxes whose creates wait for capacity or quota in this master.", ConstLabels: prometheus.Labels{"reason": reason},
+			}, total(func(r client.Resources) float64 { return float64(r.Slots) })),
+			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+				Name: "paddock_create_backlog_cpu_cores", Help: "CPU that the waiting creates of this master request.", ConstLabels: prometheus.Labels{"reason": reason},
+			}, total(func(r client.Resources) float64 { return float64(r.MilliCPU) / 1000 })),
+			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+				Name: "paddock_create_backlog_memory_bytes", Help: "Memory that the waiting creates of this master request.", ConstLabels: prometheus.Labels{"reason": reason},
+			}, total(func(r client.Resources) float64 { return float64(r.MemBytes) })),
+		)
 	}
-	add("paddock_create_backlog_sandboxes", "Sandboxes whose creates wait for capacity or quota in this master.", func(r client.Resources) float64 { return float64(r.Slots) })
-	add("paddock_create_backlog_cpu_cores", "CPU that the waiting creates of this master request.", func(r client.Resources) float64 { return float64(r.MilliCPU) / 1000 })
-	add("paddock_create_backlog_memory_bytes", "Memory that the waiting creates of this master request.", func(r client.Resources) float64 { return float64(r.MemBytes) })
 	return list
 }
