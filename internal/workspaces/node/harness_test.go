@@ -213,7 +213,7 @@ func (r *rig) nodePID() int {
 func (r *rig) crash() {
 	r.Helper()
 	before := r.welcome.Incarnation
-	check(r.T, syscall.Kill(r.nodePID(), syscall.SIGKILL))
+	check(r.T, syscall.Kill(-r.nodePID(), syscall.SIGKILL)) // its group, as the guest may
 	r.eventually("the link closes", func() bool { _, err := r.client.Status(r.ctx); return err != nil })
 	r.connect()
 	if r.welcome.Incarnation == before {

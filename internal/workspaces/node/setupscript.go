@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -38,6 +39,8 @@ func (s *setup) sudoCommand(p script, exports []string) (*exec.Cmd, error) {
 	argv := sudo.Command(n.dirs.sudo(), n.user.credential(), p.argv)
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Dir = n.dirs.checkout()
+	// The guest kills the process group of a Node that has crashed, and the supervisor must then end the script's processes.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Env = slices.Concat([]string{"DEBIAN_FRONTEND=noninteractive"}, n.user.environ, variables, []string{"PADDOCK_ENV=" + filepath.Join(n.dirs.home(), exportsFile)})
 	return cmd, n.writeProfile(append(variables, "PATH="+n.dirs.sudo()+":"+getenv(variables, "PATH")))
 }
