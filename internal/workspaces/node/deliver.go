@@ -118,7 +118,8 @@ func (d *delivery) freeze(ctx context.Context) (reason string, err error) {
 	if err := os.Chmod(d.node.dirs.checkout(), 0o755); err != nil { // the agent may have locked itself out
 		return "checkout_unavailable", err
 	}
-	s, err := d.snapshot(ctx)
+	var s snapshot
+	d.node.services.whilePaused(func() { s, err = d.snapshot(ctx) }) // git crashes if a file shrinks while it reads
 	if err != nil {
 		return "snapshot_failed", err
 	}

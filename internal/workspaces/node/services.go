@@ -45,6 +45,17 @@ func (s *services) has(pid int) bool {
 
 func (s *services) running() bool { return s.any((*sudo.Services).Running) }
 
+// whilePaused calls f while no service can change a file.
+func (s *services) whilePaused(f func()) {
+	s.mu.Lock()
+	all := s.all
+	s.mu.Unlock()
+	for _, each := range all {
+		defer each.Pause()()
+	}
+	f()
+}
+
 func (s *services) stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -53,3 +53,20 @@ func TestStartThatNeverEndsFailsTheSession(t *testing.T) {
 	r.failed(result, "agent_failed", "start_failed")
 	r.contains("the error", result.Error.Message, "controller.setup_timeout", "background")
 }
+
+func TestServiceThatWritesInTheCheckoutLosesNoWork(t *testing.T) {
+	r := newRig(t, options{})
+	base := r.prepare()
+	in := session("write work.txt done")
+	in.Session.Start = &nodelink.StartCommands{
+		TimeoutSeconds: 600,
+		Command: `while :; do head -c 4M /dev/urandom >bundle.js; sleep 0.01; done &
+			while :; do i=$((i + 1)); echo $i >tmp$i; rm -f tmp$((i - 3)); done &`,
+	}
+	in.Session.Check = &nodelink.Check{Command: "rm bundle.js; until test -e bundle.js; do sleep 0.02; done", TimeoutSeconds: 600}
+	r.converse("session", in)
+	r.respondOnce("POST /check/deliver", `{"run": true}`)
+	if got := r.succeeded(r.run("deliver", delivery("session", base))).Check; got == nil || got.State != "passed" {
+		t.Fatalf("the check: %+v", got)
+	}
+}

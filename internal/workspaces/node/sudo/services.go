@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -22,6 +23,8 @@ const (
 	pendingGrace = 30 * time.Second
 	settlePoll   = 20 * time.Millisecond
 )
+
+const pauseTimeout = 10 * time.Second
 
 const reportFD = 3 // on which the supervisor of services writes the script's status
 
@@ -99,6 +102,34 @@ func (s *Services) Running() bool {
 
 // Has reports whether a process is one of the services.
 func (s *Services) Has(pid int) bool { return s.Running() && descends(pid, s.pid) }
+
+// Pause stops the services' processes until resume is called. Parents stop first and continue last,
+// because su stops itself when it sees a stopped child.
+func (s *Services) Pause() (resume func()) {
+	var paused []int
+	for found, deadline := true, time.Now().Add(pauseTimeout); found && s.Running() && time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+		found = false
+		entries, _ := os.ReadDir("/proc") // without it, there is nothing to stop
+		for _, entry := range entries {
+			pid, err := strconv.Atoi(entry.Name())
+			if err != nil {
+				continue
+			}
+			switch state, parent, _ := readStat(pid); { // it may have exited
+			case slices.Contains(paused, pid):
+				found = found || state == 'R' // it may still write or fork
+			case parent == s.pid || slices.Contains(paused, parent):
+				_ = syscall.Kill(pid, syscall.SIGSTOP)
+				paused, found = append(paused, pid), true
+			}
+		}
+	}
+	return func() {
+		for _, pid := range slices.Backward(paused) {
+			_ = syscall.Kill(pid, syscall.SIGCONT) // it may have exited
+		}
+	}
+}
 
 // keepServices is the supervisor of [Services]. A byte on its standard input revokes sudo, and the end
 // of that input kills all processes.
