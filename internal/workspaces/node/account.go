@@ -103,6 +103,14 @@ func (n *Node) adoptHome(line string) error {
 		return err
 	}
 	defer home.Close()
+	// A Dockerfile's steps often create these as root, and agents cannot start unless they can write there.
+	for _, name := range []string{".cache", ".config", ".local", ".local/bin", ".local/lib", ".local/share", ".local/state"} {
+		if info, err := home.Lstat(name); err == nil && info.IsDir() && !n.user.owns(info) {
+			if err := home.Lchown(name, int(n.user.uid), int(n.user.gid)); err != nil {
+				return err
+			}
+		}
+	}
 	for _, name := range []string{".profile", ".bash_profile", ".bash_login", ".zprofile"} {
 		if text, err := readUserFile(n.dirs.accountHome, name, maxExports); err == nil && !strings.Contains(text, line) {
 			if err := home.WriteFile(name, []byte(line+text), 0o644); err != nil {

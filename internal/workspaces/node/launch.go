@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -61,6 +62,9 @@ func (a *agentSession) prepare(params agentpkg.Params) error {
 	defer home.Close()
 	uid, gid := int(a.node.user.uid), int(a.node.user.gid)
 	for name, content := range a.launch.Files {
+		if err := a.removeUnusableLink(home, filepath.Dir(name)); err != nil {
+			return err
+		}
 		// What a setup script or an earlier session left under the name may be a link or a pipe.
 		if err := errors.Join(home.MkdirAll(filepath.Dir(name), 0o755), home.RemoveAll(name), home.WriteFile(name, []byte(content), 0o644)); err != nil {
 			return err
@@ -72,4 +76,18 @@ func (a *agentSession) prepare(params agentpkg.Params) error {
 		}
 	}
 	return home.Lchown(".", uid, gid)
+}
+
+// removeUnusableLink removes a link on the way to dir that is broken, absolute or leads out of the home
+// directory. The Node is root, so it must not follow one.
+func (a *agentSession) removeUnusableLink(home *os.Root, dir string) error {
+	for ; dir != "."; dir = filepath.Dir(dir) {
+		if info, err := home.Lstat(dir); err != nil || info.Mode()&fs.ModeSymlink == 0 {
+			continue
+		}
+		if _, err := home.Stat(dir); err != nil {
+			return errors.Join(home.Remove(dir), a.session.Note("A directory with the agent's settings replaces the link ~/"+dir+"."))
+		}
+	}
+	return nil
 }

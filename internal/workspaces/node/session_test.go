@@ -173,3 +173,13 @@ func TestLongThreadUsesConstantMemory(t *testing.T) {
 		t.Error("the Node's memory grows with the thread")
 	}
 }
+
+// A dev container may link such a directory to a mount, which a run does not have.
+func TestLinkInTheHomeDoesNotStopTheAgent(t *testing.T) {
+	r := newRig(t, options{})
+	r.prepare()
+	in := session("run test -s ~/.config/agent/url && echo configured$((1))")
+	in.Session.Start = &nodelink.StartCommands{Command: "ln -s " + r.shared("volume") + " ~/.config", TimeoutSeconds: 600}
+	r.converse("session", in)
+	r.contains("the thread", r.thread("session"), "configured1", "~/.config")
+}
