@@ -70,3 +70,13 @@ func TestServiceThatWritesInTheCheckoutLosesNoWork(t *testing.T) {
 		t.Fatalf("the check: %+v", got)
 	}
 }
+
+func TestExportsOfACommandsScriptAreReported(t *testing.T) {
+	r := newRig(t, options{})
+	r.prepare()
+	check(t, os.WriteFile(r.checkout()+"/db.sh", []byte("export DATABASE_URL=x\n"), 0o644))
+	in := session("say started")
+	in.Session.Start = &nodelink.StartCommands{Command: "sh ./db.sh; true", TimeoutSeconds: 600}
+	r.converse("session", in)
+	r.contains("the thread", r.thread("session"), "do not get: DATABASE_URL")
+}

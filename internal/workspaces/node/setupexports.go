@@ -7,12 +7,15 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 )
 
 var (
 	// exportCommand matches the arguments of export, or an assignment that extends PATH.
 	exportCommand = lazyregexp.New(`(?:^|[;&|({]|\b(?:then|do|else)\b)\s*(?:(?:export|declare -x|typeset -x)\s+([^;&|]+)|(PATH)\+?=["']?(?:[/~.:]|\$\{?(?:[A-Z]|\())[^\s;&|]*\s*(?:$|[;&|]))`)
-	exportedName  = lazyregexp.New(`(?:^|\s)([A-Za-z_]\w*)=|^(\w+)\s*$`)
+	exportedName  = lazyregexp.New(`(?:^|\s)["']?([A-Za-z_]\w*)=|^(\w[\w\s]*)(?:#|$)`)
+	// exportAll matches the usual ways to export the variables of a .env file.
+	exportAll = lazyregexp.New(`\bset\s+(-[a-z]*a|-o\s+allexport)|\bexport\s+"?(\$\(|\x60)`)
 	// sourceCommand matches the commands that take variables from a file or a program.
 	sourceCommand = lazyregexp.New(`(?:^|[;&|({]|\b(?:then|do|else)\b)\s*(?:\\?\.|source|eval)\s+\S`)
 	// harmlessSource matches files that export nothing, or a directory that is on the agent's PATH.
@@ -41,6 +44,11 @@ func lostExports(script string, before, after map[string]string, exports []strin
 	}
 	scan := func(text, old, where string) {
 		var names []string
+		// Which variables a file sets is unknown. One that activates a tool sets PATH, and a .env file sets others.
+		sourcePassed := passed("PATH")
+		if exportAll.MatchString(text) {
+			sourcePassed = slices.ContainsFunc(exports, func(pair string) bool { return !strings.HasPrefix(pair, "PATH=") })
+		}
 		for line := range strings.Lines(text) {
 			if line = strings.TrimSpace(line); strings.HasPrefix(line, "#") || strings.Contains(old, line) {
 				continue
@@ -50,10 +58,10 @@ func lostExports(script string, before, after map[string]string, exports []strin
 			}
 			for _, command := range exportCommand().FindAllStringSubmatch(line, -1) {
 				for _, name := range exportedName().FindAllStringSubmatch(command[1]+command[2], -1) {
-					names = append(names, name[1]+name[2])
+					names = append(names, strings.Fields(name[1]+name[2])...)
 				}
 			}
-			if len(exports) == 0 && sourceCommand.MatchString(line) && !harmlessSource.MatchString(line) {
+			if !sourcePassed && (sourceCommand.MatchString(line) || exportAll.MatchString(line)) && !harmlessSource.MatchString(line) {
 				names = append(names, "those from source or eval")
 			}
 		}
@@ -70,7 +78,15 @@ func lostExports(script string, before, after map[string]string, exports []strin
 
 // warnOfLostExports names the way to pass the variables that a script has set only for shells.
 func (s *setup) warnOfLostExports(what string, p script, before map[string]string) error {
-	lost := lostExports(p.text, before, s.node.startupFiles(), s.exports)
+	texts := []string{p.text}
+	for _, word := range distinct(strings.Fields(strings.ReplaceAll(p.text, ";", " "))) {
+		// A command, or a dev container's, may only call the real script.
+		if word == setupScript && p.title != nodelink.StartScript || strings.HasSuffix(word, ".sh") && p.title == p.text {
+			text, _ := readUserFile(s.node.dirs.checkout(), word, maxScript) // the word need not name a file
+			texts = append(texts, text)
+		}
+	}
+	lost := lostExports(strings.Join(texts, "\n"), before, s.node.startupFiles(), s.exports)
 	if len(lost) == 0 {
 		return nil
 	}

@@ -125,6 +125,10 @@ func TestLostExports(t *testing.T) {
 		"PATH=$HOME/go/bin:$PATH\ngo version":                  "PATH",
 		"python3 -m venv v && . v/bin/activate":                sourced,
 		`eval "$(fnm env)"`:                                    sourced,
+		"A=1 B=2\nexport A B # for make":                       "A, B",
+		`export "A=x y" 'B=2' C=$(go env GOPATH)`:              "A, B, C",
+		"export $(grep -v '^#' .env | xargs)":                  sourced,
+		"export -f helper":                                     "",
 		"PATH=/opt/bin:$PATH make":                             "",
 		"# export A=1\ndocker export box; pip install -e . -q": "",
 		"export DEBIAN_FRONTEND=noninteractive":                "",
@@ -132,6 +136,11 @@ func TestLostExports(t *testing.T) {
 	} {
 		if got := strings.Join(lostExports(script, nil, nil, nil), "; "); got != want {
 			t.Errorf("%q loses %q, want %q", script, got, want)
+		}
+	}
+	for script, passed := range map[string][2]string{". .venv/bin/activate": {"PATH=/x", "CI=1"}, "set -a; . ./.env": {"A=1", "PATH=/x"}} {
+		if lostExports(script, nil, nil, passed[:1]) != nil || lostExports(script, nil, nil, passed[1:]) == nil {
+			t.Errorf("%q must warn with %s, and not with %s", script, passed[1], passed[0])
 		}
 	}
 	before := map[string]string{"/h/.bashrc": "export OLD=1\n"}
