@@ -15,7 +15,8 @@ const maxFutileCompactions = 3
 
 // contextExceeded matches how servers refuse a prompt that is too long. They share no code for it.
 var contextExceeded = lazyregexp.New(`(?i)exceed_context_size|context_length_exceeded|context_?window_?exceeded|` +
-	`(prompt|input) is too long|maximum (context|prompt|model) length|exceeds? the maximum number of tokens|` +
+	`(prompt|input) (is )?too long|maximum (context|prompt|model) length|exceeds? the maximum number of tokens|` +
+	`context (size|length|window) ((has been |was |is )?exceeded|(is|of) only)|reached context length|tokens\) exceeds the maximum allowed length|` +
 	`(exceeds?|(longer|greater|larger) than) (the |this )?(model.s |available )?context (size|length|window|limit)`)
 
 // overflow tracks the latest requests of an agent that did not fit its model's context.

@@ -50,6 +50,13 @@ func TestFutileCompactionEndsTheRun(t *testing.T) {
 		`[{"error":{"message":"The input token count (9) exceeds the maximum number of tokens allowed (8)."}}]`:             400,
 		`{"error":"the input length exceeds the context length"}`:                                                           500,
 		`{"type":"response.failed","response":{"error":{"message":"Your input exceeds the context window of this model"}}}`: 200,
+
+		`{"error":{"code":500,"message":"Context size has been exceeded.","type":"server_error"}}`: 500,
+		`{"error":"However, the model is loaded with context length of only 4096 tokens"}`:         400,
+		`{"error":{"message":"However, the model's context length is only 4096 tokens"}}`:          400,
+		`{"error":{"message":"prompt too long; exceeded max context length by 9 tokens"}}`:         400,
+		`{"message":"Input length (9 tokens) exceeds the maximum allowed length (8 tokens)."}`:     400,
+		`{"error":"Reached context length of 4096 tokens"}`:                                        200,
 	} {
 		r := modelRig(t, pathChat, refusing(status, body))
 		for range maxFutileCompactions + 1 {

@@ -89,7 +89,7 @@ func (m *meter) observe(data []byte) observation {
 			continue
 		}
 		if m.ending.observe(part); part.Error != nil {
-			m.failure = cmp.Or(part.Error.Message, "the response has an error")
+			m.failure = cmp.Or(part.Error.Message, "the response has an error"+quoteError(data)) // it may be a string
 		}
 		if u := part.Usage; u != nil { // counts are cumulative
 			m.input = max(m.input, clamp(u.Prompt), clamp(u.Input)+clamp(u.CacheWrite)+clamp(u.CacheRead))
