@@ -310,10 +310,11 @@ func oneOf(list string) rule {
 func anything(dec *scan) error { return dec.SkipValue() }
 
 func scalar(dec *scan) error {
-	if kind := dec.PeekKind(); kind == '{' || kind == '[' {
-		return unused(dec)
+	value, err := dec.ReadValue()
+	if kind := value.Kind(); err != nil || kind != '{' && kind != '[' || isOff(value) {
+		return err
 	}
-	return dec.SkipValue()
+	return dec.settle(unknown{dec.element(), errors.New("as an object or a list, it may use the provider's tools or network")})
 }
 
 // unused allows the values that switch a feature off. An empty object often switches one on.

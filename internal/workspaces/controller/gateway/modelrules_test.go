@@ -41,6 +41,18 @@ func TestRefusalNamesItsRemedies(t *testing.T) {
 	}
 }
 
+func TestKnownFieldInANewFormCanBeDropped(t *testing.T) {
+	body := []byte(`{"service_tier":{"name":"fast"},"input":[{"phase":["a"]}]}`)
+	elements := []string{"service_tier", "input.phase"}
+	_, err := checkSelfContained(body, pathResponses, "m", elements)
+	if err == nil || !strings.Contains(err.Error(), "`paddock model rule m --drop service_tier --drop input.phase`") {
+		t.Errorf("got %v", err)
+	}
+	if _, err := checkSelfContained(dropElements(body, elements), pathResponses, "m", nil); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestPassingIsLimited(t *testing.T) {
 	pass := strings.Fields(`new input.type=new tools.type=new Messages mcp_servers webSearchOptions tools.type=web_search_20270101 tools.type=Shell
 		tools.googleSearch tools.environment.type=cloud messages.content.source.type=url`)
