@@ -271,8 +271,12 @@ provide_llama() {
 # provide_kubernetes puts the programs of a one-node cluster below .tools. They stay
 # out of PATH, and the machine's own containerd, if any, is not used.
 provide_kubernetes() {
-	from_conda kubernetes kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16 coredns=1.8.4
+	provide_kubernetes_programs
 	provide_containerd
+}
+
+provide_kubernetes_programs() {
+	from_conda kubernetes kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16 coredns=1.8.4
 }
 
 provide_containerd() {

@@ -13,11 +13,12 @@
 #   harnesses: run, with the Python packages and the image of test/harnesses
 #   everyday: run, with the image of test/everyday
 #   forge: run, with Gitea; llama: llama.cpp and a small model
+#   kubernetes: chart, with the programs of Kubernetes
 #   package: run, with nfpm; deploy: test, package and chart, with Kubernetes
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
-levels='run|demo|microvm|ui|real|harnesses|everyday|forge|llama|test|release|releases|mysql|builds|bench|check|chart|package|deploy'
+levels='run|demo|microvm|ui|real|harnesses|everyday|forge|llama|test|release|releases|mysql|builds|bench|check|chart|kubernetes|package|deploy'
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
 runsc=$ROOT/bin/runsc build_runsc=runsc.sh
@@ -33,6 +34,7 @@ builds) quiet "image with build tools" "$ROOT/scripts/tools-image.sh"; exit ;;
 run | microvm) programs=$level level=run ;;
 test | bench | check) programs=test ;;
 chart) provide_chart_tools; exit ;;
+kubernetes) provide_chart_tools; provide_kubernetes_programs; exit ;;
 package) programs=run ;;
 ui)
 	"$0" run

@@ -38,7 +38,7 @@ var layers = map[string][][]string{
 		{"backlog", "durable", "rotation"},
 		{"lifecycle", "templates", "volumes"},
 		{"access", "create", "hosts", "reconcile"},
-		{"builds", "overview", "recovery", "verify"},
+		{"builds", "kubenodes", "overview", "recovery", "verify"},
 		{"."},
 	},
 }

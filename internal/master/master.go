@@ -34,6 +34,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/hosts"
+	"github.com/paddock-dev/paddock/internal/master/kubenodes"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/masterkey"
@@ -107,6 +108,7 @@ type Master struct {
 	hosts       *hosts.Service
 	drainer     *hosts.Drainer
 	mover       *hosts.Mover
+	kubeNodes   *kubenodes.Reconciler
 	verifier    *templates.Verifier
 	distributor *templates.Distributor
 	cleaner     *templates.Cleaner
@@ -201,6 +203,10 @@ func New(d Deps) (m *Master, err error) {
 		HostStaleAfter: c.Master.HostStaleAfter,
 	}
 	m.drainer = &hosts.Drainer{DB: m.db, Log: d.Log, Outbox: m.outbox, Lifecycle: m.lifecycle, Deletion: onHosts}
+	m.kubeNodes = &kubenodes.Reconciler{
+		DB: m.db, Log: d.Log, Hosts: m.hosts, Backlog: m.backlog, Deletion: onHosts,
+		Namespace: c.Master.KubernetesNamespace, Credentials: c.Master.KubernetesCredentials, Interval: c.Master.SweepInterval,
+	}
 
 	m.verifier = &templates.Verifier{
 		DB: m.db, Log: d.Log, Center: center, Tasks: m.tasks, Heal: c.Master.HealRebuild,
@@ -269,6 +275,7 @@ func (m *Master) Run(ctx context.Context) error {
 	loops.Go(func() { m.rotation.Run(ctx) })
 	loops.Go(func() { m.expirer.Run(ctx) })
 	loops.Go(func() { m.mover.Run(ctx) })
+	loops.Go(func() { m.kubeNodes.Run(ctx) })
 	loops.Go(func() { m.repairer.Run(ctx) })
 	loops.Go(func() { (&durable.Checker{Service: m.durable}).Run(ctx) })
 	loops.Go(func() { m.uploader.Run(ctx) })

@@ -91,7 +91,7 @@ s3:
   secretKey: ""
   existingSecret: "" # with the keys access-key and secret-key
 
-serviceAccount: # of the control plane; Paddock does not call the Kubernetes API
+serviceAccount: # of the control plane; only the master gets a token, for autoscaling
   create: true
   name: ""
   annotations: {}
@@ -193,6 +193,15 @@ cubelet:
   extraEnv: []
   extraVolumes: []
   extraVolumeMounts: []
+
+# For Cluster Autoscaler and Karpenter; see docs/guides/autoscaling.md.
+autoscaling:
+  # Keep a node until its host is drained. This adds a namespace and a ClusterRole. true, false, or auto, which
+  # is true unless cluster.detectNetworks is false or the service account is "default".
+  protectNodes: auto
+  enabled: false # also request nodes for waiting creates, and give idle ones back
+  minHosts: 1 # at least 1
+  idleAfter: 10m # drain a host that has run no sandbox for this long; 0s: never
 
 ingress:
   enabled: false

@@ -13,8 +13,10 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
@@ -37,6 +39,9 @@ type group struct {
 	client.WaitingCreates
 	Owner  string    `json:"owner"`
 	Oldest time.Time `json:"oldest"`
+
+	Quota quota.Demand `json:"quota,omitzero"`  // of each create
+	Hosts []host.ID    `json:"hosts,omitempty"` // see namedHosts
 }
 
 func oldestGroups(groups []group) []group {
@@ -51,7 +56,7 @@ func (b *Backlog) summarize() (s summary) {
 	for _, f := range b.flows {
 		for _, l := range f.lines {
 			if t := l.first(); l.cause != nil {
-				s.Groups = append(s.Groups, group{Owner: f.owner, Oldest: t.since, WaitingCreates: client.WaitingCreates{
+				s.Groups = append(s.Groups, group{Owner: f.owner, Oldest: t.since, Quota: t.Quota, Hosts: t.namedHosts(), WaitingCreates: client.WaitingCreates{
 					Caller: f.queue, TemplateID: string(t.Sandboxes[0].Template), Count: l.tickets.Len(), Resources: client.Resources(t.size()),
 					Code: fault.Of(l.cause).Name, Reason: fault.Clip(describe(l.cause), maxReason), HeldHosts: len(t.hold.Hosts),
 				}})

@@ -28,7 +28,7 @@ func (svc *Service) serveHostRemove(r *http.Request) (resp client.HostItemsRespo
 	if err != nil {
 		return resp, err
 	}
-	kept, lost, err := svc.removeHost(r.Context(), host.ID(r.PathValue("node_id")), force)
+	kept, lost, err := svc.removeHost(r.Context(), host.ID(r.PathValue("node_id")), force, svc.revokeRemoved)
 	return client.HostItemsResponse{Envelope: httpapi.OK(r, ""), Data: svc.DB.NameTenants(r.Context(), lost), Kept: svc.DB.NameTenants(r.Context(), kept)}, err
 }
 
@@ -87,7 +87,7 @@ func (svc *Service) checkBeforeRemoval(ctx context.Context, id host.ID, force bo
 
 // removeHost deregisters and revokes a host, and gives up what is not durable. If the host registers
 // again, its lost volumes are usable and its lost sandboxes and snapshots are quarantined.
-func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) (kept, lost []client.HostItem, err error) {
+func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool, endIdentity func(context.Context, *store.Tx, host.ID) error) (kept, lost []client.HostItem, err error) {
 	unchecked, err := svc.checkBeforeRemoval(ctx, id, force)
 	if err != nil {
 		return nil, nil, err
@@ -101,7 +101,7 @@ func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) (kep
 		if err := svc.checkRemovable(ctx, tx, f, force); err != nil {
 			return err
 		}
-		if err := svc.revokeRemoved(ctx, tx, id); err != nil {
+		if err := endIdentity(ctx, tx, id); err != nil {
 			return err
 		}
 		if lost, err = contents(ctx, tx, id); err != nil {

@@ -67,7 +67,7 @@ func (svc *Service) serveCordon(cordoned bool) func(*http.Request) (client.HostR
 	}
 	return func(r *http.Request) (client.HostResponse, error) {
 		return svc.updateSettings(r, action, func(f *host.Record, _ *store.Tx) ([]string, error) {
-			f.Cordoned = cordoned
+			f.Cordoned, f.Settings.Drain.Cause = cordoned, "" // the master must not undo an operator's cordon
 			if !cordoned {
 				f.Settings.Drain, f.Settings.Moves = host.Drain{}, host.MoveReport{}
 			}

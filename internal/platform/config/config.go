@@ -132,6 +132,9 @@ type Master struct {
 	AuditRetention     time.Duration `yaml:"audit_kept" env:"PADDOCK_AUDIT_KEPT" preferred:"audit_retention,PADDOCK_AUDIT_RETENTION" doc:"retention period of audit log entries"`
 
 	SupersededRetention time.Duration `yaml:"superseded_retention" env:"PADDOCK_SUPERSEDED_RETENTION" doc:"time after which a template that lost its last alias or tag to another template is deleted, unless it is shared or in use; 0: never"`
+
+	KubernetesNamespace   string `yaml:"kubernetes_namespace" env:"PADDOCK_KUBERNETES_NAMESPACE" doc:"namespace of the pods that protect and request nodes (see guides/autoscaling.md); the chart sets it; empty: the master does not call Kubernetes"`
+	KubernetesCredentials string `yaml:"kubernetes_credentials" env:"PADDOCK_KUBERNETES_CREDENTIALS" doc:"directory with the token and ca.crt of the master's service account; the chart sets it"`
 }
 
 // TemplateCenter configures the build service.

@@ -49,7 +49,18 @@ type Drain struct {
 	Force bool `json:"force,omitempty"`
 	// Move moves the host's sandboxes, snapshots and volumes to other hosts.
 	Move bool `json:"move,omitempty"`
+	// Cause is empty for an operator's drain.
+	Cause DrainCause `json:"cause,omitempty"`
 }
+
+// DrainCause is why the master started a drain by itself.
+type DrainCause string
+
+// The causes of a drain.
+const (
+	DrainIdle        DrainCause = "idle"         // the master cancels it if the host is needed again
+	DrainNodeDeleted DrainCause = "node_deleted" // Kubernetes waits to delete the host's node
+)
 
 // MoveReport holds the outcome so far of a drain that moves. Its maps give reasons by ID.
 type MoveReport struct {

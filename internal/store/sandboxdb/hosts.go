@@ -181,3 +181,14 @@ func KnowsHost(ctx context.Context, tx *store.Tx, id host.ID) (bool, error) {
 	}
 	return false, nil
 }
+
+// BusyHosts returns the hosts with a sandbox that runs, or is about to.
+func BusyHosts(ctx context.Context, tx *store.Tx) (map[host.ID]bool, error) {
+	in, args := store.In([]any{string(sandbox.Allocating), string(sandbox.Starting), string(sandbox.Running), string(sandbox.Pausing), string(sandbox.Resuming), string(sandbox.RollingBack)})
+	ids, err := store.Collect(ctx, tx, store.ScanValue[[]byte], `SELECT DISTINCT host_id FROM sandbox WHERE state`+in, args...)
+	busy := make(map[host.ID]bool, len(ids))
+	for _, id := range ids {
+		busy[host.ID(id)] = true
+	}
+	return busy, err
+}

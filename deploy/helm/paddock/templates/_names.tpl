@@ -73,3 +73,15 @@ master templatecenter
 {{- define "paddock.volumeIsShared" -}}
 {{ if and (include "paddock.hasMySQL" .) (eq .Values.persistence.accessMode "ReadWriteMany") (not .Values.persistence.hostPath) }}true{{ end }}
 {{- end -}}
+
+{{/* The namespace of the guard and placeholder pods, if nodes are protected. Values reused from 0.3.0 lack autoscaling. */}}
+{{- define "paddock.nodesNamespace" -}}
+{{- $scaling := .Values.autoscaling | default dict -}}
+{{- $mode := dig "protectNodes" "auto" $scaling | toString -}}
+{{- $auto := or $scaling.enabled (and .Values.cluster.detectNetworks (ne (include "paddock.serviceAccount" .) "default")) -}}
+{{- if and .Values.control.enabled (or (eq $mode "true") (and (eq $mode "auto") $auto)) -}}
+  {{- $name := list .Release.Namespace (include "paddock.fullname" .) | uniq | join "-" -}}
+  {{- if gt (len $name) 57 }}{{ $name = printf "%s-%s" (trunc 48 $name) (sha256sum $name | trunc 8) }}{{ end -}}
+  {{- $name }}-nodes
+{{- end -}}
+{{- end -}}

@@ -18,6 +18,7 @@
 {{- $own := get $.Values $role }}
 {{- $v := mergeOverwrite (deepCopy $.Values.control) (deepCopy $own) }}
 {{- $stores := has $role (list "master" "templatecenter" "cloud") }}
+{{- $nodes := and (eq $role "master") (include "paddock.nodesNamespace" $) }}
 {{- $onVolume := and $stores (not (and $mysql $.Values.s3.bucket)) }}
 {{- $shared := include "paddock.volumeIsShared" $ }}
 {{- /* A role locks its data directory, so only one of its pods can have it on the volume. */}}
@@ -86,6 +87,10 @@ spec:
             - {name: TMPDIR, value: /scratch}
             {{- if eq $role "master" }}
             - {name: CUBE_TEMPLATE_CENTER_ADDR, value: {{ include "paddock.url" (list $ "templatecenter") | quote }}}
+            {{- if $nodes }}
+            - {name: PADDOCK_KUBERNETES_NAMESPACE, value: {{ quote $nodes }}}
+            - {name: PADDOCK_KUBERNETES_CREDENTIALS, value: /var/run/secrets/paddock}
+            {{- end }}
             {{- else }}
             - {name: CUBE_MASTER_ADDR, value: {{ include "paddock.url" (list $ "master") | quote }}}
             {{- end }}
@@ -105,6 +110,9 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/paddock, readOnly: true}
             - {name: scratch, mountPath: /scratch}
+            {{- if $nodes }}
+            - {name: kubernetes, mountPath: /var/run/secrets/paddock, readOnly: true}
+            {{- end }}
             {{- if $onVolume }}
             - {name: data, mountPath: /srv/paddock}
             {{- end }}
@@ -129,6 +137,13 @@ spec:
               {{- end }}
               {{- end }}
         - {name: scratch, emptyDir: {}}
+        {{- if $nodes }}
+        - name: kubernetes
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt}
+        {{- end }}
         {{- if and $onVolume $.Values.persistence.hostPath }}
         - {name: data, hostPath: {path: {{ quote $.Values.persistence.hostPath }}, type: DirectoryOrCreate}}
         {{- else if $onVolume }}

@@ -4,6 +4,8 @@
 {{- if not (or $v.nodeSelector (dig "affinity" "nodeAffinity" "requiredDuringSchedulingIgnoredDuringExecution" "" $v)) }}
   {{- $_ := set $v "nodeSelector" (dict "paddock.dev/compute" "true") }}
 {{- end }}
+{{- /* Otherwise Karpenter would evict the cubelet before it has moved its sandboxes. */}}
+{{- $_ := set $v "tolerations" (append $v.tolerations (dict "key" "karpenter.sh/disrupted" "operator" "Exists" "effect" "NoSchedule")) }}
 {{- $token := ternary .Values.auth.joinToken (print .Values.auth.hostToken (.Values.auth.alternateHostToken | default "")) .Values.tls.enabled }}
 apiVersion: apps/v1
 kind: DaemonSet

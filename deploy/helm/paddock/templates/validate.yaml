@@ -2,6 +2,8 @@
 {{- $v := .Values }}
 {{- $mysql := include "paddock.hasMySQL" . }}
 {{- $problems := list }}
+{{- $scaling := $v.autoscaling | default dict }}
+{{- $protected := include "paddock.nodesNamespace" . }}
 
 {{- $rules := list
   (list (not (regexMatch "^[a-z][a-z0-9-]*$" (include "paddock.fullname" .))) "fullnameOverride: must be set, because the release's name is not a valid name for a Service")
@@ -48,6 +50,11 @@
   (list (eq (int $v.cubelet.port) (int $v.cubelet.metricsPort)) "cubelet.metricsPort: must differ from cubelet.port")
   (list (regexMatch "^/(var|var/lib|(bin|dev|etc|lib|proc|run|sbin|sys|usr|var/run)(/.*)?)$" $v.cubelet.dataDir) "cubelet.dataDir: must be a dedicated directory on a disk, such as /var/lib/paddock")
   (list (and $v.control.enabled $v.cubelet.masterUrl) "cubelet.masterUrl: needs control.enabled: false")
+
+  (list (and $scaling.enabled (not $protected)) "autoscaling.enabled: needs control.enabled and autoscaling.protectNodes")
+  (list (and (eq (toString $scaling.protectNodes) "true") (not $protected)) "autoscaling.protectNodes: needs control.enabled; a master protects only the nodes of its own cluster")
+  (list (and $protected (eq (include "paddock.serviceAccount" .) "default")) "serviceAccount.name: autoscaling cannot use the account default, whose token every compute node can get")
+  (list (and $scaling.enabled (dig "nodeAffinity" "requiredDuringSchedulingIgnoredDuringExecution" "" $v.cubelet.affinity)) "cubelet.affinity: with autoscaling.enabled, select the nodes with cubelet.nodeSelector")
 }}
 {{- if not $v.control.enabled }}
 {{- $rules = concat $rules (list
@@ -84,7 +91,7 @@
 {{- end }}
 
 {{- /* These settings would put a secret into a ConfigMap, or come from the pod's environment. */}}
-{{- range $name := splitList " " "data_dir auth.api_key auth.host_token auth.callback_token auth.alternate_host_token auth.alternate_callback_token tls.join_token database.dsn database.password redis.addr redis.url redis.password redis.sentinel_password artifact_store.s3.access_key artifact_store.s3.secret_key artifact_store.s3.session_token workspace_api.encryption_key workspace_api.previous_encryption_key cubemaster.api_key cubelet.node_id cubelet.host_ip controller.name" }}
+{{- range $name := splitList " " "data_dir auth.api_key auth.host_token auth.callback_token auth.alternate_host_token auth.alternate_callback_token tls.join_token database.dsn database.password redis.addr redis.url redis.password redis.sentinel_password artifact_store.s3.access_key artifact_store.s3.secret_key artifact_store.s3.session_token workspace_api.encryption_key workspace_api.previous_encryption_key cubemaster.api_key master.kubernetes_namespace master.kubernetes_credentials cubelet.node_id cubelet.host_ip controller.name" }}
   {{- $at := $v.config }}
   {{- range splitList "." $name }}{{ if kindIs "map" $at }}{{ $at = get $at . }}{{ else }}{{ $at = "" }}{{ end }}{{ end }}
   {{- if $at }}{{ $problems = append $problems (printf "config.%s: cannot be set here; use the corresponding value of values.yaml, or extraEnv with a secretKeyRef" $name) }}{{ end }}

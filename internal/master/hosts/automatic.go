@@ -1,0 +1,94 @@
+package hosts
+
+import (
+	"context"
+	"errors"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// DrainProgress is what other components need to know of a drain.
+type DrainProgress struct {
+	Empty   bool // the host could be removed without force
+	Blocked bool // something on it cannot move now
+}
+
+// DrainProgress reads the progress of a host's drain.
+func (svc *Service) DrainProgress(ctx context.Context, tx *store.Tx, f host.Record) (DrainProgress, error) {
+	view, err := drainView(ctx, tx, f)
+	if err != nil {
+		return DrainProgress{}, err
+	}
+	if view.State != string(host.Drained) {
+		return DrainProgress{Blocked: view.Move != nil && len(view.Move.Blocked) > 0}, nil
+	}
+	err = svc.checkRemovable(ctx, tx, f, false)
+	return DrainProgress{Empty: err == nil}, ignore.Error(err, fault.StateConflict)
+}
+
+// StartDrain starts a drain that moves, unless the host's settings have changed since seen was read.
+func (svc *Service) StartDrain(ctx context.Context, seen host.Record, cause host.DrainCause) error {
+	defer svc.StartMoves()
+	return svc.updateUnchanged(ctx, seen, func(tx *store.Tx, f *host.Record) error {
+		if cause == host.DrainIdle {
+			if busy, err := sandboxdb.BusyHosts(ctx, tx); err != nil {
+				return err
+			} else if busy[f.ID] {
+				return errChanged
+			}
+		}
+		items, err := contents(ctx, tx, f.ID)
+		if err != nil {
+			return err
+		}
+		f.Cordoned, f.Settings.Drain, f.Settings.Moves = true, host.Drain{RequestedAt: tx.Now, Move: true, Cause: cause}, host.MoveReport{Total: len(items)}
+		return audit.Record(ctx, tx, audit.ActionHostDrain, string(f.ID), "move", "true", "cause", string(cause))
+	})
+}
+
+// CancelDrain uncordons a host, unless its settings have changed since seen was read.
+func (svc *Service) CancelDrain(ctx context.Context, seen host.Record) error {
+	return svc.updateUnchanged(ctx, seen, func(tx *store.Tx, f *host.Record) error {
+		f.Cordoned, f.Settings.Drain, f.Settings.Moves = false, host.Drain{}, host.MoveReport{}
+		return audit.Record(ctx, tx, audit.ActionHostUncordon, string(f.ID))
+	})
+}
+
+var errChanged = errors.New("the host has changed")
+
+func (svc *Service) updateUnchanged(ctx context.Context, seen host.Record, change func(*store.Tx, *host.Record) error) error {
+	defer svc.Fleet.Invalidate()
+	return ignore.Error(svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		f, err := sandboxdb.GetHost(ctx, tx, seen.ID)
+		if err != nil {
+			return err
+		}
+		if f.Settings.Version != seen.Settings.Version {
+			return errChanged
+		}
+		if err := change(tx, &f); err != nil {
+			return err
+		}
+		return sandboxdb.PutHostSettings(ctx, tx, f)
+	}), errChanged)
+}
+
+// Retire deregisters an empty host whose machine is gone. Clouds reuse names, so another machine may join
+// with its ID, unless an operator has revoked that. The key with which it joined is no longer accepted.
+func (svc *Service) Retire(ctx context.Context, id host.ID) error {
+	_, _, err := svc.removeHost(ctx, id, false, func(ctx context.Context, tx *store.Tx, id host.ID) error {
+		switch i, err := sandboxdb.LockIdentity(ctx, tx, id); {
+		case err != nil:
+			return err
+		case i.Revoked || i.JoinedKey == "":
+			return svc.revokeRemoved(ctx, tx, id)
+		}
+		return sandboxdb.DeleteIdentity(ctx, tx, id)
+	})
+	return err
+}
