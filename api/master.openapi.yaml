@@ -1203,6 +1203,30 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/sandbox/resize:
+    post:
+      operationId: postCubeSandboxResize
+      tags:
+        - lifecycle
+      summary: Give a running sandbox more CPU or memory.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SandboxResizeRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SandboxAnswer"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/sandbox/resume:
     post:
       operationId: postCubeSandboxResume
@@ -4379,6 +4403,8 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/VolumeMount"
+        max_resources:
+          $ref: "#/components/schemas/Limit"
     CreateFailure:
       type: object
       properties:
@@ -7409,6 +7435,17 @@ components:
         - requestID
         - ret
         - data
+    SandboxResizeRequest:
+      type: object
+      properties:
+        requestID:
+          type: string
+        sandbox_id:
+          type: string
+        cpu:
+          type: string
+        mem:
+          type: string
     SandboxRevokeRequest:
       type: object
       properties:
@@ -8167,6 +8204,8 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/VolumeMount"
+        max_resources:
+          $ref: "#/components/schemas/Limit"
       required:
         - image
     TemplateCreateRequest:
@@ -8332,6 +8371,12 @@ components:
           type: integer
           format: int64
         shm_bytes:
+          type: integer
+          format: int64
+        max_milli_cpu:
+          type: integer
+          format: int64
+        max_mem_bytes:
           type: integer
           format: int64
       required:

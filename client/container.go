@@ -16,6 +16,9 @@ type ContainerOverride struct {
 	RLimit       *RLimit           `json:"r_limit,omitempty"`
 	Annotations  map[string]string `json:"annotations,omitempty"` // stored and returned, not interpreted
 	VolumeMounts []VolumeMount     `json:"volume_mounts,omitempty" strict:"true" except:"propagation,uid,gid,exec,sub_path,recursive_read_only"`
+	// MaxResources lets a create choose the CPU or memory up to this maximum, which
+	// also limits a resize. The value in Resources is then only the default.
+	MaxResources *ResourceLimit `json:"max_resources,omitempty"`
 }
 
 // Container overrides a template's container settings for one sandbox. Command

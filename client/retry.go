@@ -39,6 +39,7 @@ var repeatable = map[string]apicall.Repeat{
 	"POST /cube/sandbox/pause":       apicall.OnFailover,
 	"POST /cube/sandbox/resume":      apicall.OnFailover,
 	"POST /cube/sandbox/update":      apicall.OnFailover,
+	"POST /cube/sandbox/resize":      apicall.OnFailover,
 	"POST /cube/sandbox/timeout":     apicall.OnFailover,
 	"POST /cube/sandbox/refresh":     apicall.OnFailover,
 	"POST /cube/sandbox/revoke":      apicall.OnFailover,

@@ -42,12 +42,16 @@ type TemplateImage struct {
 }
 
 // TemplateResources are the resources of each sandbox of a template, with units
-// and defaults resolved. A create can override those that the template does not set.
+// and defaults resolved. A create can override those that the template does not set,
+// or for which it has a maximum.
 type TemplateResources struct {
 	MilliCPU  int64 `json:"milli_cpu"`
 	MemBytes  int64 `json:"mem_bytes"`
 	DiskBytes int64 `json:"disk_bytes"` // size of the writable layer
 	ShmBytes  int64 `json:"shm_bytes"`
+	// MaxMilliCPU and MaxMemBytes are 0 unless the template declares a maximum.
+	MaxMilliCPU int64 `json:"max_milli_cpu,omitempty"`
+	MaxMemBytes int64 `json:"max_mem_bytes,omitempty"`
 }
 
 // Replica is the copy of a template on one host.

@@ -241,7 +241,7 @@ func (h *fakeHost) snap(q *hostpb.CreateSnapshotRequest) (*hostpb.Snapshot, *hos
 	if q.GetWithMemory() && h.life.noMemory {
 		return nil, nil, fault.New(fault.Unsupported, "no memory is kept")
 	}
-	k := &hostpb.Snapshot{SnapshotId: q.GetSnapshotId(), SandboxId: q.GetSandboxId(), TemplateId: b.GetTemplateId(), ArtifactId: b.GetArtifactId(), WithMemory: q.GetWithMemory(), SizeBytes: 1 << 20}
+	k := &hostpb.Snapshot{SnapshotId: q.GetSnapshotId(), SandboxId: q.GetSandboxId(), TemplateId: b.GetTemplateId(), ArtifactId: b.GetArtifactId(), WithMemory: q.GetWithMemory(), SizeBytes: 1 << 20, Resources: b.GetResources()}
 	h.life.snaps[k.GetSnapshotId()], h.life.noted[k.GetSnapshotId()] = k, h.life.notes[q.GetSandboxId()]
 	h.revision++
 	return proto.CloneOf(k), h.truth(), nil

@@ -98,6 +98,7 @@ var contract = []string{
 	"POST /cube/sandbox/clone apiKey",
 	"POST /cube/sandbox/pause apiKey",
 	"POST /cube/sandbox/refresh apiKey",
+	"POST /cube/sandbox/resize apiKey",
 	"POST /cube/sandbox/resume apiKey",
 	"POST /cube/sandbox/rollback apiKey",
 	"POST /cube/sandbox/rotate-tokens apiKey",

@@ -56,6 +56,7 @@ const (
 	PathSandboxPause     = "/cube/sandbox/pause"
 	PathSandboxResume    = "/cube/sandbox/resume"
 	PathSandboxRotate    = "/cube/sandbox/rotate-tokens"
+	PathSandboxGrow      = "/cube/sandbox/resize"
 	PathSandboxUpdate    = "/cube/sandbox/update"
 	PathSandboxTimeout   = "/cube/sandbox/timeout"
 	PathSandboxRefresh   = "/cube/sandbox/refresh"

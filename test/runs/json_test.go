@@ -48,6 +48,7 @@ sandbox cp Dockerfile $ID:/tmp/
 sandbox timeout $ID 1h
 sandbox refresh $ID
 sandbox update $ID -l a=b
+sandbox resize $ID --memory 640Mi
 sandbox rotate-tokens $ID
 SNAPSHOT=snapshot_id sandbox snapshot $ID
 snapshot persist $SNAPSHOT

@@ -155,6 +155,7 @@ var masterRoutes = map[string]probe{
 	"POST /cube/sandbox/timeout":       {write, `{"sandbox_id":"SANDBOX","timeout":1}`},
 	"POST /cube/sandbox/rotate-tokens": {write, `{"sandbox_id":"SANDBOX"}`},
 	"POST /cube/sandbox/update":        {write, `{"sandbox_id":"SANDBOX","labels":{"a":"b"}}`},
+	"POST /cube/sandbox/resize":        {write, `{"sandbox_id":"SANDBOX","mem":"192Mi"}`},
 	"POST /cube/sandbox/clone":         {write, sandboxBody},
 	"POST /cube/sandbox/commit":        {write, sandboxBody},
 	"POST /cube/sandbox/snapshot":      {write, sandboxBody},

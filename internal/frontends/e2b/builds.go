@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/google/uuid"
@@ -33,6 +32,9 @@ type buildOptions struct {
 	CPUCount int64    `json:"cpuCount,omitempty"`
 	MemoryMB int64    `json:"memoryMB,omitempty"`
 	DiskMB   int64    `json:"minFreeDiskMb,omitempty"`
+
+	MaxCPUCount int64 `json:"maxCpuCount,omitempty"`
+	MaxMemoryMB int64 `json:"maxMemoryMB,omitempty"`
 }
 
 func (o buildOptions) newID() (string, error) {
@@ -49,6 +51,8 @@ func (o buildOptions) check(alias string) error {
 		return fault.New(fault.InvalidInput, "a build has at most %d tags", maxBuildTags)
 	case o.CPUCount < 0 || o.MemoryMB < 0 || o.DiskMB < 0:
 		return fault.New(fault.InvalidInput, "cpuCount, memoryMB and minFreeDiskMb must not be negative")
+	case o.MaxCPUCount != 0 && o.MaxCPUCount < o.CPUCount, o.MaxMemoryMB != 0 && o.MaxMemoryMB < o.MemoryMB:
+		return fault.New(fault.InvalidInput, "maxCpuCount must be at least cpuCount, and maxMemoryMB at least memoryMB")
 	}
 	return template.CheckTags(alias, o.Tags)
 }
@@ -195,6 +199,9 @@ func (c *call) startBuild() error {
 		r.Build.Network = &client.NetworkConfig{AllowInternetAccess: new(false)}
 	}
 	j, err := c.api.BuildTemplate(c.ctx, r)
+	if err == nil && max(o.MaxCPUCount, o.MaxMemoryMB) > 0 && j.Resources != nil && j.Resources.MaxMilliCPU+j.Resources.MaxMemBytes == 0 {
+		err = fault.New(fault.Unsupported, "the master is too old for maxCpuCount and maxMemoryMB, and builds the template with a fixed size")
+	}
 	if err == nil && len(tags) > 0 {
 		err = c.api.TagTemplate(c.ctx, client.TagRequest{Name: n.alias(), Tags: tags, TemplateID: j.TemplateID})
 	}
@@ -209,17 +216,16 @@ func (c *call) startBuild() error {
 
 func (o buildOptions) setSizes(r *client.BuildRequest) {
 	var size client.ResourceSpec
-	if o.CPUCount > 0 {
-		size.CPU = strconv.FormatInt(o.CPUCount, 10)
-	}
-	if o.MemoryMB > 0 {
-		size.Mem = fmt.Sprintf("%dMi", o.MemoryMB)
-	}
+	size.CPU, size.Mem = quantities(o.CPUCount, o.MemoryMB)
 	if o.MemoryMB > 2048 { // on E2B, asking for more memory is how a build gets more
 		r.Build.Memory = size.Mem
 	}
 	if size != (client.ResourceSpec{}) {
 		r.Overrides = &client.ContainerOverride{Resources: &size}
+	}
+	if cpu, mem := quantities(o.MaxCPUCount, o.MaxMemoryMB); cpu != "" || mem != "" {
+		r.Overrides = cmp.Or(r.Overrides, &client.ContainerOverride{})
+		r.Overrides.MaxResources = &client.ResourceLimit{CPU: cpu, Mem: mem}
 	}
 	if o.DiskMB > 0 {
 		r.WritableLayerSize = fmt.Sprintf("%dMi", max(o.DiskMB, 1024))

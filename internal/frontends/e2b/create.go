@@ -38,26 +38,6 @@ type createRequest struct {
 	IAM             any    `json:"iam"`
 }
 
-// sandboxSize may only repeat the template's size, as for E2B's templates that are not resizable.
-type sandboxSize struct {
-	CPUCount *int64 `json:"cpuCount"`
-	MemoryMB *int64 `json:"memoryMB"`
-}
-
-func (c *call) checkSize(size sandboxSize, templateID string) error {
-	if size == (sandboxSize{}) {
-		return nil
-	}
-	t, err := c.api.GetTemplate(c.ctx, templateID)
-	if err != nil {
-		return err
-	}
-	if own := templateOf(t); size.CPUCount != nil && *size.CPUCount != own.CPUCount || size.MemoryMB != nil && *size.MemoryMB != own.MemoryMB {
-		return fault.New(fault.InvalidInput, "template %s has the fixed size cpuCount %d, memoryMB %d: build a template with the size that you need", templateID, own.CPUCount, own.MemoryMB)
-	}
-	return nil
-}
-
 func (r createRequest) check() error {
 	switch {
 	case r.TemplateID == "":
@@ -155,20 +135,14 @@ func (c *call) createFrom(given string, size sandboxSize, req client.SandboxCrea
 		if req.TemplateID, err = c.resolve(name); err != nil {
 			return err
 		}
-		if err := c.checkSize(size, req.TemplateID); err != nil {
-			return err
-		}
-		created, err = c.api.CreateSandbox(c.ctx, req)
+		created, err = c.createSized(req, size)
 		return err
 	})
 	if len(found) == 0 {
 		return created, err
 	}
-	if size != (sandboxSize{}) {
-		return created, unsupported("cpuCount or memoryMB with a snapshot")
-	}
 	req.TemplateID, req.SnapshotID = "", found[len(found)-1].SnapshotID
-	return c.api.CreateSandbox(c.ctx, req)
+	return c.createSized(req, size)
 }
 
 func templateNotFound(name string, err error) error {

@@ -78,11 +78,12 @@ func (c *call) alreadyDone(already *bool) *client.Client {
 	}))
 }
 
-// connect resumes a paused sandbox, or extends the timeout of a running one.
+// connect resumes a paused sandbox, or extends the timeout of a running one. It then applies a larger size.
 func (c *call) connect() error {
 	var in struct {
 		Timeout *int64 `json:"timeout"`
 		Memory  *bool  `json:"memory"`
+		sandboxSize
 	}
 	if err := c.read(&in); err != nil {
 		return err
@@ -99,9 +100,18 @@ func (c *call) connect() error {
 	if s.Timeout < 0 { // connecting never shortens a timeout, and this sandbox has none
 		req.Timeout = nil
 	}
+	growth, err := in.growth(s)
+	if err != nil {
+		return err
+	}
 	var running bool
 	if _, err := c.alreadyDone(&running).ResumeSandbox(c.ctx, req); err != nil {
 		return err
+	}
+	if growth.CPU != "" || growth.Mem != "" {
+		if _, err := c.api.ResizeSandbox(c.ctx, growth); err != nil {
+			return err
+		}
 	}
 	if running {
 		return c.reply(http.StatusOK, connectionOf(s))

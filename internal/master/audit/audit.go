@@ -72,6 +72,7 @@ const (
 	ActionSandboxRollback = "sandbox.rollback"
 	ActionSandboxTimeout  = "sandbox.timeout"
 	ActionSandboxRotate   = "sandbox.rotate_tokens"
+	ActionSandboxResize   = "sandbox.resize"
 	ActionSandboxUpdate   = "sandbox.update"
 	ActionSandboxClone    = "sandbox.clone"
 	ActionSandboxCommit   = "sandbox.commit"

@@ -73,19 +73,34 @@ func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 		err = svc.createWhenRoom(r, job)
 	}
 	svc.observeCreate(start.Add(job.waited), err)
-	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), err)
+	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), err, sizeWarnings(req, members)...)
 }
 
-func respondBatch(w http.ResponseWriter, r *http.Request, requestID string, resp client.SandboxBatchResponse, err error) {
+func respondBatch(w http.ResponseWriter, r *http.Request, requestID string, resp client.SandboxBatchResponse, err error, warnings ...string) {
 	switch {
 	case err != nil && len(resp.Data) > 0:
 		serve.WriteErrorWith(w, r, err, resp)
 	case err != nil:
 		respondCreateError(w, r, err)
 	default:
-		resp.Envelope = httpapi.OK(r, requestID)
+		resp.Envelope = httpapi.OK(r, requestID, warnings...)
 		serve.WriteJSON(w, http.StatusOK, resp)
 	}
+}
+
+// sizeWarnings returns the distinct warnings of the sandboxes that a batch has created.
+func sizeWarnings(req client.SandboxBatchRequest, members []*member) (warnings []string) {
+	for i, p := range members {
+		one := req.SandboxCreateRequest
+		if i < len(req.Requests) {
+			one = req.Requests[i]
+		}
+		if p.err == nil {
+			warnings = append(warnings, spec.SizeWarnings(one, p.row.Resources)...)
+		}
+	}
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
 }
 
 func batchResponse(mode string, members []*member) client.SandboxBatchResponse {

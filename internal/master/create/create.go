@@ -68,7 +68,7 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 		ext["step-"+step] = fmt.Sprintf("%.1f", float64(us)/1000)
 	}
 	view := lifecycle.ViewWithTokens(s, svc.DB.TenantNamer(r.Context())(s.Tenant))
-	resp := client.SandboxResponse{Envelope: httpapi.OK(r, req.RequestID), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, ExtInfo: ext, Sandbox: &view}
+	resp := client.SandboxResponse{Envelope: httpapi.OK(r, req.RequestID, spec.SizeWarnings(req, s.Resources)...), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, ExtInfo: ext, Sandbox: &view}
 	serve.WriteJSON(w, http.StatusOK, resp)
 }
 

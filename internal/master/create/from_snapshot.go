@@ -47,6 +47,7 @@ func (p *plan) inherit() error {
 	if p.from.Tenant != p.owner {
 		was.DropInjections()
 	}
+	p.sizeFrom = was.Size
 	r := &p.req
 	if len(r.Containers) == 0 {
 		r.Containers = was.Containers

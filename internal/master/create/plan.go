@@ -59,6 +59,7 @@ type plan struct {
 	// The hosts that the snapshot's sandbox was confined to, if the request names none. They need no grant.
 	scopeFrom    []string
 	affinityFrom *client.Affinity
+	sizeFrom     spec.Size // the snapshot's, which replaces the template's
 
 	checkNames bool
 	secrets    *egress.Service
@@ -191,6 +192,7 @@ func (p *plan) merge() error {
 		p.onDemand = new(t.FromImageRequest)
 	}
 	p.applyE2B(t)
+	t.ReplaceSize(p.sizeFrom)
 	if p.spec, err = spec.Resolve(image, t, p.req); err != nil {
 		return err
 	}

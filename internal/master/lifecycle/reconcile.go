@@ -54,6 +54,8 @@ func (svc *Service) ReconcileSandbox(ctx context.Context, row sandbox.Sandbox, r
 		return svc.resendNetwork(ctx, row)
 	case reported.GetNetworkRevision() > row.Lifecycle.Revision:
 		return svc.adoptRevision(ctx, row, reported.GetNetworkRevision())
+	case row.State == sandbox.Running && sizeOnHost(row, reported) != row.Resources:
+		return svc.resendSize(ctx, row)
 	default:
 		return nil
 	}

@@ -1,5 +1,5 @@
 // Package lifecycle changes sandboxes that exist: pause, resume, rollback, snapshot,
-// update, timeout and delete.
+// update, resize, timeout and delete.
 package lifecycle
 
 import (
@@ -84,6 +84,7 @@ func New(c Config) *Service {
 	c.Outbox.Handle(outbox.TopicTransition, 16, svc.handleTransition)
 	c.Outbox.Handle(outbox.TopicSnapshot, 8, svc.handleSnapshot)
 	c.Outbox.Handle(outbox.TopicNetwork, 8, svc.handleNetwork)
+	c.Outbox.Handle(outbox.TopicResize, 4, svc.handleResize)
 	return svc
 }
 
@@ -120,6 +121,7 @@ func (svc *Service) Routes() []httpapi.Route {
 				httpapi.JSON(httpapi.Warn, svc.serveResume)),
 			httpapi.Write.Route("POST", roleapi.PathSandboxUpdate, "Update a sandbox's network policy, ports or labels.",
 				httpapi.JSON(httpapi.Warn, svc.serveUpdate)),
+			httpapi.Write.Route("POST", roleapi.PathSandboxGrow, "Give a running sandbox more CPU or memory.", httpapi.JSON(httpapi.Strict, svc.serveResize)),
 			httpapi.Write.Route("POST", roleapi.PathSandboxRotate, "Replace a sandbox's guest and traffic tokens, and return the new ones.",
 				httpapi.JSON(httpapi.Warn, svc.serveRotate)),
 			httpapi.Write.Route("POST", roleapi.PathSandboxTimeout, "Set a sandbox's idle timeout and the action on expiry.",

@@ -86,6 +86,12 @@ func (svc *Service) finishSnapshot(ctx context.Context, n sandbox.Snapshot, made
 		}
 		next.Bytes, next.WithMemory = made.GetSizeBytes(), made.GetWithMemory()
 		next.Driver = cmp.Or(made.GetDriver(), next.Driver)
+		if next.Request, err = spec.WithSize(next.Request, made.GetResources()); err != nil {
+			return err
+		}
+		if err := sandboxdb.SetSnapshotRequest(ctx, tx, next); err != nil {
+			return err
+		}
 		next, err = sandboxdb.MoveSnapshot(ctx, tx, next, sandbox.OnSnapSaved)
 		return err
 	})

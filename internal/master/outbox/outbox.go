@@ -23,6 +23,7 @@ const (
 	TopicRoute          = "route"
 	TopicTransition     = "life"
 	TopicNetwork        = "network"
+	TopicResize         = "resize"
 	TopicSnapshot       = "snapshot"
 	TopicVolumeDelete   = "volume_delete"
 )

@@ -126,6 +126,9 @@ func (from origin) request(templateID string, size *hostpb.Resources) ([]byte, e
 
 func recoverSnapshot(ctx context.Context, tx *store.Tx, at host.ID, k *hostpb.Snapshot, from origin) error {
 	request, err := from.request(k.GetTemplateId(), k.GetResources())
+	if err == nil {
+		request, err = spec.WithSize(request, k.GetResources())
+	}
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ type Resolved struct {
 }
 
 // Resolve merges an image, a template and a validated request. For the program, the environment and the
-// disk the request wins; for CPU, memory, security and labels the template wins. The result may share
+// disk the request wins; for security and labels the template wins; for the size, see Resources. The result may share
 // maps and slices with the arguments.
 func Resolve(image template.ImageConfig, t StoredTemplate, req client.SandboxCreateRequest) (Resolved, error) {
 	r := Resolved{

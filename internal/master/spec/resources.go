@@ -68,12 +68,13 @@ func ShmSize(t *client.ContainerOverride, requested []client.Container) (int64, 
 	return n, nil
 }
 
-// Resources returns a sandbox's size: the template's, else the request's, else the default.
+// Resources returns a sandbox's size: the template's, else the request's, else the default. Where the
+// template declares a maximum, the request comes first.
 func Resources(o *client.ContainerOverride, requested *client.ResourceSpec, disk int64) (host.Resources, error) {
 	res := host.Resources{MilliCPU: defaultMilliCPU, MemBytes: defaultMem, DiskBytes: disk, Slots: 1}
 	list := []*client.ResourceSpec{requested}
 	if o != nil {
-		list = append(list, o.Resources)
+		list = append(list, o.Resources, choices(o, requested))
 	}
 	for _, q := range list {
 		if q == nil {
@@ -94,5 +95,5 @@ func Resources(o *client.ContainerOverride, requested *client.ResourceSpec, disk
 	if res.MilliCPU < minMilliCPU || res.MilliCPU > maxMilliCPU || res.MemBytes < minMem || res.MemBytes > maxMem {
 		return res, fault.New(fault.InvalidInput, "%dm CPU and %d bytes of memory: a sandbox needs %dm to %dm CPU and 64Mi to 1Pi memory", res.MilliCPU, res.MemBytes, minMilliCPU, maxMilliCPU)
 	}
-	return res, nil
+	return res, CheckMaximum(o, res)
 }

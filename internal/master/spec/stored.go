@@ -61,6 +61,7 @@ func (n StoredNetwork) DecodeEgress() (*hostpb.Egress, error) {
 type StoredSnapshot struct {
 	client.SandboxCreateRequest
 	Current *StoredNetwork `json:"current_network,omitempty"`
+	Size    Size           `json:"current_size,omitzero"` // see WithSize
 }
 
 // DropInjections removes the injection rules. For a new owner, they would send its secrets to

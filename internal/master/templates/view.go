@@ -158,10 +158,11 @@ func templateSizes(r client.FromImageRequest) *client.TemplateResources {
 	disk, err := sandbox.Bytes(r.WritableLayerSize, "Gi")
 	res, resErr := spec.Resources(r.Overrides, nil, disk)
 	shm, shmErr := spec.ShmSize(r.Overrides, nil)
-	if cmp.Or(err, resErr, shmErr) != nil {
+	most, maxErr := spec.Maximum(r.Overrides)
+	if cmp.Or(err, resErr, shmErr, maxErr) != nil {
 		return nil
 	}
-	return &client.TemplateResources{MilliCPU: res.MilliCPU, MemBytes: res.MemBytes, DiskBytes: disk, ShmBytes: cmp.Or(shm, spec.DefaultShmBytes)}
+	return &client.TemplateResources{MilliCPU: res.MilliCPU, MemBytes: res.MemBytes, DiskBytes: disk, ShmBytes: cmp.Or(shm, spec.DefaultShmBytes), MaxMilliCPU: most.MilliCPU, MaxMemBytes: most.MemBytes}
 }
 
 // sizeWarnings describes what is probably unintended in the sizes of a stored

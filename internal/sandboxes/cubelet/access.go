@@ -56,7 +56,7 @@ func (s *Runner) Explain(err error) error {
 	case s.state == running && s.status.Kernel.Alive():
 		return err
 	case s.state == running:
-		_, reason := exitCause(s, s.spec.Resources.MemBytes)
+		_, reason := exitCause(s, s.size().MemBytes)
 		return fault.Wrap(fault.SandboxNotReady, err, "sandbox %s exited: %s", s.id, reason)
 	}
 	return fault.Wrap(fault.SandboxNotReady, err, "sandbox %s is %s: %s", s.id, s.state, s.reason)

@@ -148,9 +148,9 @@ func (s *Runner) reservation() host.Resources {
 	switch {
 	case s.reserved:
 		// The scheduler cannot know the overhead in advance, so it counts only once the sandbox is admitted.
-		return s.spec.Resources.Add(host.Resources{MemBytes: s.driver.Overhead(s.spec.Resources.MemBytes)})
+		return s.size().Add(host.Resources{MemBytes: s.driver.Overhead(s.size().MemBytes)})
 	case s.status.Saved != nil:
-		return host.Resources{DiskBytes: max(s.spec.Resources.DiskBytes, s.status.Saved.Bytes)}
+		return host.Resources{DiskBytes: max(s.size().DiskBytes, s.status.Saved.Bytes)}
 	}
 	return host.Resources{}
 }

@@ -106,7 +106,7 @@ func (s *Runner) release(ctx context.Context) error {
 	s.guest.Close()
 	s.env.cores.Forget(s.box.ID)
 	if s.can.Machine && len(s.spec.Volumes) > 0 { // a small limit would slow down their flush
-		_ = s.group.LimitCPU(max(1000, s.spec.Resources.MilliCPU)) // the group may be gone
+		_ = s.group.LimitCPU(max(1000, s.size().MilliCPU)) // the group may be gone
 	}
 	// Kill the processes first: they use the other resources.
 	if err := s.driver.Kill(ctx, s.box.ID); err != nil {

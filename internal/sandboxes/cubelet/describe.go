@@ -36,7 +36,7 @@ func (s *Runner) Describe() *hostpb.Sandbox {
 	}
 	m := &hostpb.Sandbox{
 		SandboxId: s.spec.ID, TemplateId: s.spec.TemplateID, ArtifactId: s.spec.ArtifactID, State: protoStates[s.state], Ip: s.status.Network.IP, Reason: s.reason, StepUs: steps,
-		Resources: protoResources(s.spec.Resources), CreatedAt: timestamppb.New(s.spec.CreatedAt), Generation: s.status.Generation, Warm: s.status.Box != "",
+		Resources: protoResources(s.size()), CreatedAt: timestamppb.New(s.spec.CreatedAt), Generation: s.status.Generation, Warm: s.status.Box != "",
 		NetworkRevision: s.status.NetworkRevision, Driver: s.spec.Driver,
 	}
 	for _, v := range s.spec.Volumes {
@@ -79,7 +79,7 @@ func (s *Runner) Inspect(ctx context.Context) *hostpb.Sandbox {
 		m.State, m.Reason = protoStates[s.state], s.reason
 	} else if !s.status.Kernel.Alive() {
 		m.State = protoStates[exited]
-		_, m.Reason = exitCause(s, s.spec.Resources.MemBytes)
+		_, m.Reason = exitCause(s, s.size().MemBytes)
 	}
 	return m
 }

@@ -28,7 +28,7 @@ func (l *ledger) diskLocked(without *Runner) (a diskbudget.Account) {
 			// A pause frees the writable layer only when the saved state is complete.
 			a.Pauses += max(0, s.disk.saved-held)
 			transient = max(transient, s.disk.files+s.disk.saved-max(held, s.disk.saved))
-			a.Largest, a.WorstPause = max(a.Largest, held), max(a.WorstPause, 2*held+s.spec.Resources.MemBytes)
+			a.Largest, a.WorstPause = max(a.Largest, held), max(a.WorstPause, 2*held+s.size().MemBytes)
 		}
 	}
 	a.Pauses += transient

@@ -68,7 +68,7 @@ func (s *Runner) footprintIfRunning() footprint {
 		return footprint{}
 	}
 	view := &Runner{immutable: s.immutable, guarded: s.guarded}
-	view.box, view.group = s.box, s.group
+	view.spec, view.box, view.group = s.currentSpec(), s.box, s.group
 	s.ledger.Unlock()
 	return view.footprint(0)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
 const (
@@ -45,6 +46,9 @@ type Runner struct {
 
 	forwards atomic.Int64 // open forwarded connections
 	lowering atomic.Bool  // lowerMemory is being retried
+
+	// resized replaces the size in spec and box: see size. A writer holds opMu and the ledger's lock.
+	resized atomic.Pointer[host.Resources]
 }
 
 // immutable holds the fields of a Runner that newRunner sets once. They need no lock.
@@ -73,7 +77,7 @@ type guarded struct {
 	disk       diskUse
 	steps      map[string]time.Duration
 	waiters    int     // callers waiting for the create
-	reserved   bool    // spec.Resources counts against the host's capacity
+	reserved   bool    // its size counts against the host's capacity
 	guestReady bool    // the boot has finished
 	trusting   bool    // trustSoon is at work
 	next       *Runner // the generation that replaced this one
@@ -93,7 +97,7 @@ type startup struct {
 }
 
 // entry returns a copy of the journal entry of s. It reads s.status.
-func (s *Runner) entry() journal.Entry { return journal.Entry{Spec: s.spec, Status: s.status} }
+func (s *Runner) entry() journal.Entry { return journal.Entry{Spec: s.currentSpec(), Status: s.status} }
 
 // Causes for aborting a create or a transition.
 var (

@@ -27,7 +27,7 @@ func (s *Runner) watch() {
 // listed until it is deleted or jobs.Housekeeper removes it.
 func (s *Runner) handleExit() {
 	s.ledger.Lock()
-	memBytes, rebooted := s.spec.Resources.MemBytes, s.status.Kernel.FromEarlierBoot()
+	memBytes, rebooted := s.size().MemBytes, s.status.Kernel.FromEarlierBoot()
 	s.ledger.Unlock()
 	cause, reason := exitCause(s, memBytes)
 	if rebooted {

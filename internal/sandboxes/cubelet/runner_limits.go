@@ -34,7 +34,9 @@ func checkShm(e journal.Entry) error {
 }
 
 // cgroupMemory is the hard limit of the sandbox's cgroup, in bytes.
-func (s *Runner) cgroupMemory() int64 { return s.box.MemBytes + s.driver.Headroom(s.box.MemBytes) }
+func (s *Runner) cgroupMemory() int64 {
+	return s.size().MemBytes + s.driver.Headroom(s.size().MemBytes)
+}
 
 // resize applies the limits of the claiming create to a warm sandbox.
 func (s *Runner) resize(ctx context.Context) error { return s.driver.Resize(ctx, s.box) }
@@ -72,7 +74,7 @@ func (s *Runner) awaitReadyOrOOM(ctx context.Context) error {
 		events = s.limitEvents(ctx, enforcerTimeout)
 	}
 	if events.OOMKills > 0 {
-		return fault.New(fault.ProbeFailed, "sandbox %s: probe %s: %s of %d MiB%s", s.id, s.spec.Probe, oomReason, s.box.MemBytes>>20, filesHint(events, s.box.MemBytes))
+		return fault.New(fault.ProbeFailed, "sandbox %s: probe %s: %s of %d MiB%s", s.id, s.spec.Probe, oomReason, s.size().MemBytes>>20, filesHint(events, s.size().MemBytes))
 	}
 	return err
 }
@@ -108,7 +110,7 @@ func (s *Runner) WatchLimits(ctx context.Context) func() string {
 	return func() string {
 		switch events := s.limitEvents(ctx, enforcerTimeout); {
 		case events.LastOOM > start:
-			return oomReason + filesHint(events, s.box.MemBytes)
+			return oomReason + filesHint(events, s.size().MemBytes)
 		case s.group.OOMKills() > before:
 			return oomReason
 		case events.LastForkRefusal > start:

@@ -20,14 +20,14 @@ const saveTimeout = 2 * time.Minute
 // transferTime is the additional time that a slow disk may take for the largest saved state of s.
 func (s *Runner) transferTime() time.Duration {
 	const bytesPerSecond = 20 << 20
-	return time.Duration((2*s.spec.Writable+s.spec.Resources.MemBytes)/bytesPerSecond) * time.Second
+	return time.Duration((2*s.spec.Writable+s.size().MemBytes)/bytesPerSecond) * time.Second
 }
 
 // stateWriter returns the writer of the saved state of s. The caller holds s.opMu.
 func (s *Runner) stateWriter() statestore.Writer {
 	size := sync.OnceValue(func() footprint { return s.footprint(supervisorTimeout) })
 	return statestore.Writer{
-		Spec: s.spec, Box: s.box.ID, Token: s.status.AccessToken, Driver: s.driver, Guest: s.status.Guest, GuestPath: filepath.Join(s.guestDir(), guestfile.Path),
+		Spec: s.currentSpec(), Box: s.box.ID, Token: s.status.AccessToken, Driver: s.driver, Guest: s.status.Guest, GuestPath: filepath.Join(s.guestDir(), guestfile.Path),
 		FileBytes: func() int64 { return size().files }, MemoryBytes: func() int64 { return size().memory }, RaiseMemory: s.raiseMemory,
 	}
 }
@@ -79,19 +79,20 @@ func (s *Runner) raiseMemory() error {
 
 // raisedMemoryLimit is the raised limit in bytes, a whole number of MiB; 0 if s needs none.
 func (s *Runner) raisedMemoryLimit() int64 {
-	headroom := s.driver.SaveHeadroom(s.box.MemBytes)
-	if headroom == 0 || s.box.MemBytes == 0 {
+	headroom := s.driver.SaveHeadroom(s.size().MemBytes)
+	if headroom == 0 || s.size().MemBytes == 0 {
 		return 0
 	}
-	return (s.box.MemBytes + headroom) >> 20 << 20
+	return (s.size().MemBytes + headroom) >> 20 << 20
 }
 
 // lowerMemory restores the memory limit if this or an earlier process raised it. The host rejects
 // that until the sandbox's kernel has freed its temporary memory, which takes minutes with an
 // unpatched gVisor; lowerMemory then retries in the background.
 func (s *Runner) lowerMemory() {
-	group, kernel, raised, usual := s.group, s.status.Kernel, s.raisedMemoryLimit(), s.cgroupMemory()
+	group, kernel := s.group, s.status.Kernel
 	lower := func() error {
+		raised, usual := s.raisedMemoryLimit(), s.cgroupMemory() // a resize may precede a retry
 		if raised == 0 || group.MemoryLimit() < raised || !kernel.Alive() {
 			return nil
 		}

@@ -84,6 +84,7 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Runner, snap *statestore
 	s.opMu.Lock()
 	defer s.opMu.Unlock()
 	e, current, replaced := s.observe()
+	s.update(func() { snap.Resources = e.Resources }) // only opMu excludes a resize
 	switch {
 	case replaced:
 		return saved, fault.New(fault.SandboxGone, "sandbox %s has moved to a newer generation or is being deleted", s.id)

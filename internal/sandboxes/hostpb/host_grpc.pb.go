@@ -32,6 +32,7 @@ const (
 	HostService_PauseSandbox_FullMethodName    = "/paddock.host.v1.HostService/PauseSandbox"
 	HostService_ResumeSandbox_FullMethodName   = "/paddock.host.v1.HostService/ResumeSandbox"
 	HostService_UpdateSandbox_FullMethodName   = "/paddock.host.v1.HostService/UpdateSandbox"
+	HostService_ResizeSandbox_FullMethodName   = "/paddock.host.v1.HostService/ResizeSandbox"
 	HostService_GetEgressLog_FullMethodName    = "/paddock.host.v1.HostService/GetEgressLog"
 	HostService_CreateSnapshot_FullMethodName  = "/paddock.host.v1.HostService/CreateSnapshot"
 	HostService_DeleteSnapshot_FullMethodName  = "/paddock.host.v1.HostService/DeleteSnapshot"
@@ -99,6 +100,9 @@ type HostServiceClient interface {
 	// UpdateSandbox changes the egress policy and exposed ports of a running or paused
 	// sandbox. The higher revision wins.
 	UpdateSandbox(ctx context.Context, in *UpdateSandboxRequest, opts ...grpc.CallOption) (*UpdateSandboxResponse, error)
+	// ResizeSandbox raises the CPU and memory of a running sandbox. If it fails although
+	// GetSandbox shows the new size, the caller must repeat it.
+	ResizeSandbox(ctx context.Context, in *ResizeSandboxRequest, opts ...grpc.CallOption) (*ResizeSandboxResponse, error)
 	// GetEgressLog returns the record of a sandbox's outbound traffic.
 	GetEgressLog(ctx context.Context, in *GetEgressLogRequest, opts ...grpc.CallOption) (*GetEgressLogResponse, error)
 	// CreateSnapshot saves a copy of a running or paused sandbox's state; a running
@@ -292,6 +296,16 @@ func (c *hostServiceClient) UpdateSandbox(ctx context.Context, in *UpdateSandbox
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(UpdateSandboxResponse)
 	err := c.cc.Invoke(ctx, HostService_UpdateSandbox_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *hostServiceClient) ResizeSandbox(ctx context.Context, in *ResizeSandboxRequest, opts ...grpc.CallOption) (*ResizeSandboxResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResizeSandboxResponse)
+	err := c.cc.Invoke(ctx, HostService_ResizeSandbox_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -588,6 +602,9 @@ type HostServiceServer interface {
 	// UpdateSandbox changes the egress policy and exposed ports of a running or paused
 	// sandbox. The higher revision wins.
 	UpdateSandbox(context.Context, *UpdateSandboxRequest) (*UpdateSandboxResponse, error)
+	// ResizeSandbox raises the CPU and memory of a running sandbox. If it fails although
+	// GetSandbox shows the new size, the caller must repeat it.
+	ResizeSandbox(context.Context, *ResizeSandboxRequest) (*ResizeSandboxResponse, error)
 	// GetEgressLog returns the record of a sandbox's outbound traffic.
 	GetEgressLog(context.Context, *GetEgressLogRequest) (*GetEgressLogResponse, error)
 	// CreateSnapshot saves a copy of a running or paused sandbox's state; a running
@@ -700,6 +717,9 @@ func (UnimplementedHostServiceServer) ResumeSandbox(context.Context, *ResumeSand
 }
 func (UnimplementedHostServiceServer) UpdateSandbox(context.Context, *UpdateSandboxRequest) (*UpdateSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpdateSandbox not implemented")
+}
+func (UnimplementedHostServiceServer) ResizeSandbox(context.Context, *ResizeSandboxRequest) (*ResizeSandboxResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResizeSandbox not implemented")
 }
 func (UnimplementedHostServiceServer) GetEgressLog(context.Context, *GetEgressLogRequest) (*GetEgressLogResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetEgressLog not implemented")
@@ -969,6 +989,24 @@ func _HostService_UpdateSandbox_Handler(srv interface{}, ctx context.Context, de
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(HostServiceServer).UpdateSandbox(ctx, req.(*UpdateSandboxRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _HostService_ResizeSandbox_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResizeSandboxRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).ResizeSandbox(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_ResizeSandbox_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).ResizeSandbox(ctx, req.(*ResizeSandboxRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1292,6 +1330,10 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "UpdateSandbox",
 			Handler:    _HostService_UpdateSandbox_Handler,
+		},
+		{
+			MethodName: "ResizeSandbox",
+			Handler:    _HostService_ResizeSandbox_Handler,
 		},
 		{
 			MethodName: "GetEgressLog",

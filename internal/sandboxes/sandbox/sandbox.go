@@ -117,6 +117,6 @@ type Sandbox struct {
 	ExpiresAt  time.Time // when the timeout expires; zero: never
 	CreatedAt  time.Time
 	ChangedAt  time.Time
-	// RunningSince is when it last started or resumed. It is zero unless State.Runs.
+	// RunningSince is when it last started, resumed or grew. It is zero unless State.Runs.
 	RunningSince time.Time
 }

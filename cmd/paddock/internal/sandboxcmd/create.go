@@ -71,7 +71,9 @@ func createCommand(a *cli.App) *cobra.Command {
 					return err
 				}
 				if resp.Sandbox != nil {
-					warnOverridden(a, res, resp.Sandbox)
+					if len(resp.Warnings) == 0 {
+						warnOverridden(a, res, resp.Sandbox)
+					}
 					warnUnreachable(a, resp.Sandbox)
 				}
 				return a.Show(resp, func(w io.Writer) {
@@ -89,8 +91,8 @@ func createCommand(a *cli.App) *cobra.Command {
 	a.PairFlags(f, &labels, "label", "l", "label")
 	f.Int32SliceVar(&r.Ports, "port", nil, "port to expose, in addition to the template's; the proxy then also reaches a server on 127.0.0.1")
 	f.StringVar(&res.Shm, "shm-size", "", "size of /dev/shm, such as 256Mi or 1g; its files count toward the memory limit (default: the template's, else 64Mi)")
-	f.StringVar(&res.CPU, "cpu", "", "CPU, such as 500m, unless the template sets it")
-	f.StringVar(&res.Mem, "memory", "", "memory, such as 1Gi or 512m, unless the template sets it; the default unit is Mi")
+	f.StringVar(&res.CPU, "cpu", "", "CPU, such as 500m, unless the template sets it without a maximum")
+	f.StringVar(&res.Mem, "memory", "", "memory, such as 1Gi or 512m, unless the template sets it without a maximum; the default unit is Mi")
 	f.StringVar(&r.WritableLayerSize, "disk", "", "writable disk space, such as 10Gi or 512m; the default unit is Gi (default: the template's)")
 	f.StringSliceVar(&r.Scope, "node", nil, "restrict placement to these hosts")
 	f.IntVar(&batch.count, "count", 1, "number of sandboxes to create in one batch")
@@ -125,7 +127,7 @@ func createBatch(a *cli.App, c *cobra.Command, r client.SandboxCreateRequest, re
 		if stop(); err != nil {
 			return err
 		}
-		if (requested.CPU != "" || requested.Mem != "") && len(resp.Data) > 0 && resp.Data[0].Error == nil {
+		if (requested.CPU != "" || requested.Mem != "") && len(resp.Warnings) == 0 && len(resp.Data) > 0 && resp.Data[0].Error == nil {
 			if s, err := api.GetSandbox(c.Context(), resp.Data[0].SandboxID); err == nil && s != nil { // the ids matter more than the warning
 				warnOverridden(a, requested, s)
 			}

@@ -71,7 +71,7 @@ func formatSizes(s *client.Sandbox) string {
 }
 
 // warnOverridden reports --cpu and --memory values that the template's or the
-// snapshot's own sizes replaced.
+// snapshot's own sizes replaced. Masters up to 0.3.0 send no such warning.
 func warnOverridden(a *cli.App, requested client.ResourceSpec, s *client.Sandbox) {
 	if n, err := sandbox.MilliCPU(requested.CPU); err == nil && n != s.MilliCPU {
 		a.Warnf("--cpu %s has no effect: the template or snapshot sets %s", requested.CPU, sandbox.FormatCPU(s.MilliCPU))

@@ -17,6 +17,7 @@ type templateFlags struct {
 	r                               *client.FromImageRequest // receives the values
 	envs, command, commandArgs, dns []string
 	res                             client.ResourceSpec
+	maximum                         client.ResourceLimit
 	passwordIn, withCA              bool
 	network                         cli.NetworkFlags
 	probe                           func() (*client.Probe, error)
@@ -38,6 +39,8 @@ func (t *templateFlags) addTo(c *cobra.Command) {
 	f.StringArrayVar(&t.commandArgs, "arg", nil, "argument of the start command")
 	f.StringVar(&t.res.CPU, "cpu", "", "CPU of each sandbox, such as 2000m or 2 (default 1)")
 	f.StringVar(&t.res.Mem, "memory", "", "memory of each sandbox, such as 1Gi; the default unit is Mi (default 512Mi)")
+	f.StringVar(&t.maximum.CPU, "max-cpu", "", "most CPU that a create or resize may choose; --cpu is then only the default")
+	f.StringVar(&t.maximum.Mem, "max-memory", "", "most memory that a create or resize may choose; --memory is then only the default")
 	f.StringVar(&t.res.Shm, "shm-size", "", "size of /dev/shm in each sandbox, such as 256Mi or 1g; its files count toward the memory limit (default 64Mi)")
 	f.StringVar(&r.RegistryUsername, "registry-username", "", "registry user name")
 	f.StringVar(&r.RegistryPassword, "registry-password", "", "registry password; other users of this machine can see it, so prefer --registry-password-stdin")
@@ -71,6 +74,9 @@ func (t *templateFlags) apply(a *cli.App, c *cobra.Command) error {
 	if t.res != (client.ResourceSpec{}) {
 		o.Resources = &t.res
 	}
+	if t.maximum != (client.ResourceLimit{}) {
+		o.MaxResources = &t.maximum
+	}
 	if o.Probe, err = t.probe(); err != nil {
 		return err
 	}
@@ -78,7 +84,7 @@ func (t *templateFlags) apply(a *cli.App, c *cobra.Command) error {
 		o.DNS = &client.DNSConfig{Servers: t.dns}
 	}
 	r.Network = t.network.Config(a, c)
-	if o.Resources != nil || o.DNS != nil || o.Probe != nil || len(o.Envs)+len(t.command)+len(t.commandArgs) > 0 {
+	if o.Resources != nil || o.MaxResources != nil || o.DNS != nil || o.Probe != nil || len(o.Envs)+len(t.command)+len(t.commandArgs) > 0 {
 		r.Overrides = &o
 	}
 	if c.Flags().Changed("with-cube-ca") {

@@ -158,6 +158,12 @@ func (s *Server) UpdateSandbox(ctx context.Context, r *hostpb.UpdateSandboxReque
 	return &hostpb.UpdateSandboxResponse{Sandbox: box, RotatesTokens: true}, err
 }
 
+// ResizeSandbox raises the CPU and memory of a running sandbox.
+func (s *Server) ResizeSandbox(ctx context.Context, r *hostpb.ResizeSandboxRequest) (*hostpb.ResizeSandboxResponse, error) {
+	box, err := s.describeAfter(r.GetSandboxId(), s.c.Resize(ctx, r.GetSandboxId(), r.GetMilliCpu(), r.GetMemBytes()))
+	return &hostpb.ResizeSandboxResponse{Sandbox: box, Truth: s.c.Usage()}, err
+}
+
 // GetEgressLog returns the record of a sandbox's outbound traffic.
 func (s *Server) GetEgressLog(ctx context.Context, r *hostpb.GetEgressLogRequest) (*hostpb.GetEgressLogResponse, error) {
 	log, err := s.c.EgressLog(ctx, r.GetSandboxId())

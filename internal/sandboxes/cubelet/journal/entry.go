@@ -22,7 +22,7 @@ type Entry struct {
 	Status
 }
 
-// Spec is the part of an Entry that the create request fixes for the sandbox's lifetime.
+// Spec is the part of an Entry that the create request fixes for the sandbox's lifetime. Only Resources can grow.
 type Spec struct {
 	ID         string            `json:"id"`
 	TemplateID string            `json:"template_id"`

@@ -11,6 +11,7 @@ type Capabilities struct {
 
 	HostMounts bool
 	WarmPools  bool // Resize works
+	Grows      bool // Resize also works while programs run
 	// Machine is set for virtual machines. They get Image, Disks and Guest in place of the host's mounts, their
 	// memory and CPUs are fixed at the start, and their own kernel counts their Usage.
 	Machine bool

@@ -86,7 +86,7 @@ type memorySaver interface {
 // limiter is the part of a Driver that concerns a sandbox's size, and what happens at its limits.
 type limiter interface {
 	// Resize makes the limits of s visible in a sandbox that has run only its first program, and resizes
-	// /dev/shm. The caller updates the cgroup.
+	// /dev/shm. With Capabilities.Grows, it can raise them at any time. The caller updates the cgroup.
 	Resize(ctx context.Context, s Sandbox) error
 	// Overhead returns the memory that admission counts for a sandbox beyond its limit.
 	Overhead(memBytes int64) int64
