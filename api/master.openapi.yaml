@@ -2709,7 +2709,7 @@ paths:
       operationId: deleteCubeVolume
       tags:
         - volumes
-      summary: Delete a volume that no sandbox holds, and wait until its data is removed.
+      summary: Delete a volume that no sandbox or snapshot uses, and wait until its data is removed.
       requestBody:
         required: true
         content:
@@ -4653,6 +4653,8 @@ components:
           type: boolean
         volumes:
           type: boolean
+        read_only_volumes:
+          type: boolean
     DropCount:
       type: object
       properties:
@@ -6435,6 +6437,8 @@ components:
           type: string
         durable:
           $ref: "#/components/schemas/Durability"
+        version:
+          type: string
       required:
         - name
         - status
@@ -6446,6 +6450,10 @@ components:
         name:
           type: string
         path:
+          type: string
+        read_only:
+          type: boolean
+        version:
           type: string
       required:
         - name

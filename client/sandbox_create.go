@@ -38,6 +38,7 @@ type SandboxCreateRequest struct {
 	Affinity    *Affinity         `json:"affinity,omitempty"`
 	// NamedVolumes are held by the sandbox until its host confirms that it has
 	// terminated. A volume that another sandbox holds fails with "volume_in_use".
+	// Read-only mounts hold nothing, and are also allowed in batches.
 	NamedVolumes []NamedVolumeMount `json:"named_volumes,omitempty" max:"8" strict:"true"`
 	// InsID and InsIP select one host by ID or address, for debugging. They require
 	// AnnotationDebug. The host must be healthy and have capacity, unless
@@ -112,6 +113,7 @@ type SpreadConstraint struct {
 
 // CreateSandbox creates a sandbox and waits until it is ready for use.
 func (c *Client) CreateSandbox(ctx context.Context, r SandboxCreateRequest) (SandboxResponse, error) {
+	r.NamedVolumes = markReadOnly(r.NamedVolumes)
 	r.RequestID = c.idempotencyKey(r.RequestID)
 	return callFor[SandboxResponse](ctx, c.waiting(r.Wait), http.MethodPost, "/cube/sandbox", r)
 }

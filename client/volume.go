@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"slices"
 )
 
 // Values of [NamedVolume.Status].
@@ -27,6 +28,8 @@ type NamedVolume struct {
 	CreatedAt string `json:"created_at"`
 	// Durable describes its copy in the object store. It is nil if there is none.
 	Durable *Durability `json:"durable,omitempty"`
+	// Version names that copy; see [NamedVolumeMount].
+	Version string `json:"version,omitempty"`
 }
 
 // NamedVolumeMount mounts a [NamedVolume] in a sandbox. Its top directory starts
@@ -34,6 +37,24 @@ type NamedVolume struct {
 type NamedVolumeMount struct {
 	Name string `json:"name" api:"required"`
 	Path string `json:"path" api:"required"` // absolute
+	// ReadOnly mounts a stored version, which never changes. Any number of sandboxes
+	// can do so, on any host, and none of them holds the volume.
+	ReadOnly bool `json:"read_only,omitempty"`
+	// Version selects the version of a read-only mount; empty means the latest state.
+	// In a response it is the version that the sandbox sees.
+	Version string `json:"version,omitempty"`
+}
+
+// markReadOnly appends ":ro" to the names of read-only mounts. A master of 0.3.0
+// rejects such a name, whereas it would ignore ReadOnly and allow writes.
+func markReadOnly(list []NamedVolumeMount) []NamedVolumeMount {
+	list = slices.Clone(list)
+	for i, m := range list {
+		if m.ReadOnly {
+			list[i].Name += ":ro"
+		}
+	}
+	return list
 }
 
 // VolumeCreateRequest creates a volume.
@@ -97,7 +118,7 @@ type VolumeDeleteRequest struct {
 }
 
 // DeleteVolume deletes a volume and waits until its host has removed the data. It
-// fails with "volume_in_use" while a sandbox holds the volume, and with
+// fails with "volume_in_use" while a sandbox or snapshot uses the volume, and with
 // "volume_not_found" if there is none. After "host_unreachable" the delete
 // continues in the background, and the call may be repeated.
 func (c *Client) DeleteVolume(ctx context.Context, name string) error {

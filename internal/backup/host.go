@@ -172,6 +172,9 @@ func (c *creator) snapshots() error {
 // volumes holds the lock that a mount takes, so no sandbox attaches a volume during its copy.
 func (c *creator) volumes() error {
 	return c.each(volumesDir, func(name string) error {
+		if strings.HasSuffix(name, volume.CachedSuffix) { // a paused sandbox may need it
+			return c.path(name, c.local(name))
+		}
 		id, ok := strings.CutSuffix(path.Base(name), ".ext4")
 		if !ok {
 			return nil

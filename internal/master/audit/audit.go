@@ -168,6 +168,9 @@ func auditEntry(ctx context.Context, action, subject string, detail ...string) (
 func RecordCreate(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
 	var volumes []string
 	for _, m := range spec.NamedVolumes(s) {
+		if m.ReadOnly {
+			m.Name += "@" + m.Version
+		}
 		volumes = append(volumes, m.Name)
 	}
 	return Record(ctx, tx, ActionSandboxCreate, string(s.ID), "template", string(s.TemplateID), "snapshot", string(s.Lifecycle.Snapshot), "secure", strconv.FormatBool(s.Lifecycle.AccessToken != ""),

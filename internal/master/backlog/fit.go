@@ -40,7 +40,7 @@ func (r Request) size() (sum host.Resources) {
 func (r Request) shape() string {
 	s := r.Sandboxes[0]
 	text, _ := json.Marshal([]any{ // these types cannot fail
-		len(r.Sandboxes), r.size(), s.Template, s.Artifact, s.InstanceType, s.Driver, s.Affinity, s.Scope, s.Pin, s.Direct, s.EgressProxy, s.Volumes, s.Pause,
+		len(r.Sandboxes), r.size(), s.Template, s.Artifact, s.InstanceType, s.Driver, s.Affinity, s.Scope, s.Pin, s.Direct, s.EgressProxy, s.Volumes, s.ReadOnly, s.Pause,
 	})
 	return string(text)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -49,7 +50,8 @@ type batch struct {
 	rules        *placement.Rules
 	room         *backlog.Room // may be nil
 
-	stored int // bytes of the requests
+	stored   int                                         // bytes of the requests
+	versions map[client.NamedVolumeMount]volumes.Version // see resolveVersions
 }
 
 func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
@@ -67,6 +69,7 @@ func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 		return err
 	}
 	if err == nil {
+		job.readVolumes(req.Requests...)
 		err = cmp.Or(checkBatchWait(&req), job.read(r, &req.SandboxCreateRequest))
 	}
 	if err == nil {
@@ -132,7 +135,9 @@ func (svc *Service) newBatch(ctx context.Context, req *client.SandboxBatchReques
 	case req.Count != 0 && len(req.Requests) > 0:
 		return nil, fault.New(fault.InvalidInput, "count and requests cannot both be set")
 	case hasVolumes(req.SandboxCreateRequest) || slices.ContainsFunc(req.Requests, hasVolumes):
-		return nil, fault.New(fault.Unsupported, "a batch cannot mount volumes: create each sandbox with a request of its own")
+		return nil, fault.New(fault.Unsupported, "a batch cannot mount volumes for writing: mount them read-only, or create each sandbox with a request of its own")
+	case len(req.Requests) > 0 && len(req.NamedVolumes) > 0:
+		return nil, fault.New(fault.InvalidInput, "named_volumes: set it on each of the requests, not on the batch")
 	case n < 1 || n > client.MaxBatch || req.Count < 0:
 		return nil, fault.New(fault.InvalidInput, "batch of %d sandboxes: the size must be 1 to %d", n, client.MaxBatch)
 	}
@@ -238,6 +243,7 @@ func (svc *Service) mergeBatch(ctx context.Context, b *batch) (earlier []string,
 		if earlier, err = b.earlier(ctx, tx); err != nil || earlier != nil {
 			return err
 		}
+		b.versions = map[client.NamedVolumeMount]volumes.Version{}
 		known := map[string]*plan{}
 		for i, p := range b.members {
 			if err := b.mergeOne(ctx, tx, p, known); err != nil {
@@ -272,6 +278,9 @@ func (b *batch) mergeOne(ctx context.Context, tx *store.Tx, p *member, known map
 			return err
 		}
 		known[name] = p.plan
+	}
+	if err := p.resolveVersions(ctx, tx, b.versions); err != nil {
+		return err
 	}
 	if err := p.merge(); err != nil {
 		return err
@@ -373,6 +382,9 @@ func (svc *Service) storeBatch(ctx context.Context, tx *store.Tx, b *batch) (uns
 			if err := templatedb.Pin(ctx, tx, p.template); err != nil {
 				return nil, err
 			}
+		}
+		if err := p.pinVersions(ctx, tx, pinned); err != nil {
+			return nil, err
 		}
 		row := p.row
 		row.HostID = ""

@@ -74,7 +74,7 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 
 // freeVolumes finishes the removal of a request's failed attempt, if there is one, because it holds the volumes.
 func (svc *Service) freeVolumes(ctx context.Context, req client.SandboxCreateRequest, failed sandbox.ID) {
-	if failed != "" && len(req.NamedVolumes) > 0 {
+	if failed != "" && hasVolumes(req) {
 		_ = svc.Lifecycle.ConfirmRemoval(ctx, failed) // otherwise the next attempt reports that a volume is in use
 	}
 }

@@ -36,6 +36,9 @@ func (svc *Service) dryPlan(ctx context.Context, req client.SandboxCreateRequest
 		if p.artifact, err = templatedb.GetArtifact(ctx, tx, p.template.ArtifactID); err != nil {
 			return err
 		}
+		if err := p.resolveVersions(ctx, tx, nil); err != nil {
+			return err
+		}
 		if err := p.merge(); err != nil {
 			return err
 		}

@@ -55,7 +55,7 @@ func (svc *Service) heldElsewhere(id template.ArtifactID, h host.ID) (held bool)
 }
 
 // mayFetch reports whether the create may have to wait for its template or its saved state.
-func (p *plan) mayFetch() bool { return p.onDemand != nil || p.portable != nil }
+func (p *plan) mayFetch() bool { return p.onDemand != nil || p.portable != nil || len(p.readOnly) > 0 }
 
 // fetchTime returns how long a create may still wait for fetches.
 func (svc *Service) fetchTime(p *plan) time.Duration {

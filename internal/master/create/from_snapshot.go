@@ -68,6 +68,9 @@ func (p *plan) inherit() error {
 	if p.scopeFrom = was.Scope; was.Affinity != nil && len(was.Affinity.Required) > 0 {
 		p.affinityFrom = &client.Affinity{Required: was.Affinity.Required}
 	}
+	if len(r.NamedVolumes) == 0 {
+		r.NamedVolumes = was.NamedVolumes // all are read-only
+	}
 	r.Timeout = cmp.Or(r.Timeout, was.Timeout)
 	r.OnTimeout, r.Driver, r.InstanceType = cmp.Or(r.OnTimeout, was.OnTimeout), cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType)
 	r.AutoResume, r.Secure = r.AutoResume || was.AutoResume, cmp.Or(r.Secure, was.Secure)

@@ -30,7 +30,6 @@ var inheritanceOf = map[string]inheritance{
 	"Wait":          notInherited,
 	"Namespace":     notInherited,
 	"Labels":        notInherited,
-	"NamedVolumes":  notInherited, // a volume has one holder
 	"LegacyNetwork": notInherited, // stored as Network
 
 	"Driver":            inherited,
@@ -39,6 +38,7 @@ var inheritanceOf = map[string]inheritance{
 	"OnTimeout":         inherited,
 	"AutoResume":        inherited,
 	"Secure":            inherited,
+	"NamedVolumes":      inherited,
 	"Ports":             inherited,
 	"Annotations":       inherited,
 	"Envs":              inherited,

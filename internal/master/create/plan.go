@@ -66,6 +66,7 @@ type plan struct {
 	openGuest  bool // no guest token unless the request asks for one
 
 	volumeMounts []*hostpb.VolumeMount // set when a host is chosen
+	readOnly     []readOnlyMount       // set by resolveVersions
 }
 
 // newPlan starts the plan of a sandbox that belongs to the caller's tenant. auth.open_guests is for
@@ -81,6 +82,7 @@ func (p *plan) hostRequest() *hostpb.CreateSandboxRequest {
 	r.SandboxId, r.Tenant, r.Record = string(p.row.ID), cmp.Or(p.owner, "operator"), spec.SandboxRecord(p.row).Encode()
 	r.TemplateId, r.ArtifactId, r.SnapshotId, r.Volumes = string(p.template.ID), string(p.artifact.ID), string(p.from.ID), p.volumeMounts
 	r.AccessToken, r.Generation, r.NetworkRevision = l.AccessToken, int64(l.Generation), l.Revision
+	r.ReadOnlyVolumes = p.readOnlyVolumes()
 	return r
 }
 
@@ -153,8 +155,8 @@ func checkCreate(r *client.SandboxCreateRequest) (err error) {
 		return fault.New(fault.InvalidInput, "%d containers: a sandbox has exactly one", len(r.Containers))
 	case r.SnapshotID != "" && (r.TemplateID != "" || r.Annotations[client.AnnotationTemplate] != ""):
 		return fault.New(fault.InvalidInput, "snapshot_id and template_id cannot both be set")
-	case r.SnapshotID != "" && hasVolumes(*r):
-		return fault.New(fault.Unsupported, "a sandbox that starts from a snapshot cannot mount volumes: commit the snapshot to a template first")
+	case r.SnapshotID != "" && len(r.NamedVolumes) > 0:
+		return fault.New(fault.Unsupported, "a sandbox that starts from a snapshot cannot mount volumes besides the snapshot's own: commit the snapshot to a template first")
 	case r.SnapshotID != "" && (r.InsID != "" || r.InsIP != ""):
 		return fault.New(fault.InvalidInput, "snapshot_id cannot be combined with ins_id or ins_ip: the sandbox runs on the snapshot's host")
 	}
@@ -239,8 +241,9 @@ func newToken() string {
 	return hex.EncodeToString(b[:])
 }
 
-func hasVolumes(r client.SandboxCreateRequest) bool { return len(r.NamedVolumes) > 0 }
+// hasVolumes reports whether a request mounts a volume for writing.
+func hasVolumes(r client.SandboxCreateRequest) bool { return len(spec.Writable(r.NamedVolumes)) > 0 }
 
 func (p *plan) volumes() volumes.Mounts {
-	return volumes.Mounts{Tenant: p.owner, List: p.req.NamedVolumes}
+	return volumes.Mounts{Tenant: p.owner, List: spec.Writable(p.req.NamedVolumes)}
 }

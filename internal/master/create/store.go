@@ -125,6 +125,9 @@ func (p *plan) store(ctx context.Context, tx *store.Tx, guard deletion.Guard) (e
 	if err != nil {
 		return err
 	}
+	if err := p.resolveVersions(ctx, tx, nil); err != nil {
+		return err
+	}
 	if err := p.merge(); err != nil {
 		return err
 	}
@@ -142,6 +145,9 @@ func (p *plan) store(ctx context.Context, tx *store.Tx, guard deletion.Guard) (e
 		return err
 	}
 	p.require(needs)
+	if err := p.pinVersions(ctx, tx, map[string]bool{}); err != nil {
+		return err
+	}
 	if p.row, err = sandboxdb.AddSandbox(ctx, tx, p.row); err != nil {
 		return err
 	}

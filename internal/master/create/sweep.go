@@ -49,7 +49,7 @@ func (svc *Service) terminateAbandoned(ctx context.Context, id sandbox.ID, lostA
 		reason := ReasonLost
 		if !verdict.Trusts(s.CreatedAt) { // the create may have succeeded, so its sandbox is left to the quarantine
 			reason = lifecycle.ReasonRestored
-			if err := (volumes.Mounts{Tenant: s.Tenant, List: spec.NamedVolumes(s)}).Confirm(ctx, tx, id); err != nil {
+			if err := (volumes.Mounts{Tenant: s.Tenant, List: spec.Writable(spec.NamedVolumes(s))}).Confirm(ctx, tx, id); err != nil {
 				return err
 			}
 		}

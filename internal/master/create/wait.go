@@ -26,6 +26,7 @@ import (
 // waitable is a single create or a batch that may wait for room.
 type waitable struct {
 	queue, requestID string
+	readOnly         []string // see readVolumes
 	wait, waited     time.Duration
 	plan             func(context.Context) ([]*plan, error) // stores nothing
 	create           func(context.Context, *backlog.Room) error
@@ -37,6 +38,7 @@ func (w *waitable) read(r *http.Request, req *client.SandboxCreateRequest) (err 
 		return fault.New(fault.InvalidInput, "wait %d: must be 0 to %d seconds", req.Wait, client.MaxWait)
 	}
 	w.wait, req.Wait = time.Duration(req.Wait)*time.Second, 0
+	w.readVolumes(*req)
 	w.queue, err = queueOf(r, req)
 	return err
 }
@@ -59,6 +61,9 @@ func (svc *Service) defaultWait(ctx context.Context, req client.SandboxCreateReq
 func (svc *Service) createWhenRoom(r *http.Request, w *waitable) error {
 	ctx := r.Context()
 	attempt := func(room *backlog.Room) error {
+		if err := svc.storeVersions(ctx, w.readOnly); err != nil {
+			return err
+		}
 		return svc.explainRevoked(ctx, w.requestID, svc.awaitingHosts(ctx, func() error { return w.create(ctx, room) }))
 	}
 	if w.wait == 0 {
@@ -71,6 +76,9 @@ func (svc *Service) createWhenRoom(r *http.Request, w *waitable) error {
 		if err := attempt(nil); !lacksRoom(err) {
 			return err
 		}
+	}
+	if err := svc.storeVersions(ctx, w.readOnly); err != nil { // before any room is held for the create
+		return err
 	}
 	var room *backlog.Room
 	for delays := backoff.New(50*time.Millisecond, 5*time.Second); ; {

@@ -48,6 +48,8 @@ type Inspection struct {
 	svc    *Service
 	read   bool
 	images sync.Map // template.ArtifactID to func() error
+
+	checkedVersions sync.Map // likewise, by the version of a volume
 }
 
 // Inspect returns an Inspection. With read, it decrypts all data of each copy.
@@ -104,8 +106,8 @@ func (in *Inspection) dependencies(ctx context.Context, o sandbox.Object, state 
 	if _, err = svc.constraints(ctx, sub); errors.Is(err, fault.TemplateNotFound) {
 		return dependencyError(err, "restore a database that has the template")
 	}
-	if o.Kind != sandbox.KindSandbox {
-		return nil
+	if err := in.versions(ctx, sub); err != nil || o.Kind != sandbox.KindSandbox {
+		return err
 	}
 	if _, err = svc.Secrets(ctx, sub.sandbox); errors.Is(err, fault.RecordDamaged) {
 		return dependencyError(err, "give the masters the encryption key that sealed it, or remove the sandbox's injection rules")

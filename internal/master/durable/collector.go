@@ -240,6 +240,16 @@ func (gc *Collector) advance(ctx context.Context, m durabledb.Manifest, allowed 
 	if err != nil {
 		return err
 	}
+	if m.Status == durabledb.Replaced {
+		var expired bool
+		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+			expired, err = expire(ctx, tx, m.Name)
+			return err
+		})
+		if err != nil || !expired {
+			return err
+		}
+	}
 	if err := svc.Transfer.Delete(ctx, m.Name); err != nil {
 		return err
 	}
@@ -247,13 +257,7 @@ func (gc *Collector) advance(ctx context.Context, m durabledb.Manifest, allowed 
 		return err
 	}
 	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		if moved, err := durabledb.MoveManifest(ctx, tx, m.Name, m.Status, durabledb.Deleted); !moved || m.Status != durabledb.Replaced {
-			return err
-		}
-		c, err := durabledb.Get(ctx, tx, m.Object)
-		if err != nil {
-			return err
-		}
-		return audit.Record(audit.For(audit.AsComponent(ctx, "collector"), c.Tenant), tx, audit.ActionStateExpire, m.Object, "copy", m.Name)
+		_, err := durabledb.MoveManifest(ctx, tx, m.Name, durabledb.Retired, durabledb.Deleted)
+		return err
 	})
 }

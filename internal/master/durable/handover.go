@@ -40,6 +40,9 @@ func (svc *Service) handOver(ctx context.Context, sub subject, c placement.Choic
 	if err := svc.checkLaterState(ctx, sub, h.to); err != nil {
 		return err
 	}
+	if err := svc.ProvideVersions(ctx, sub.sandbox, h.to); err != nil {
+		return err
+	}
 	if len(sub.volumes) > 0 {
 		_ = svc.dropSpares(ctx, h.to) // an earlier sandbox may hold a volume there; the install reports that
 	}

@@ -46,9 +46,12 @@ func (svc *Service) probeStore(ctx context.Context) error {
 	return s.Advance(ctx)
 }
 
-// prepareTarget checks that the chosen host responds, and has it fetch the sandbox's template.
+// prepareTarget checks that the chosen host responds, and has it fetch the sandbox's template and read-only volumes.
 func (svc *Service) prepareTarget(ctx context.Context, sub subject, c placement.Choice) error {
 	if _, err := svc.inspect(ctx, c.Decision.Host, sub.sandbox.ID); errors.Is(err, fault.HostUnreachable) {
+		return err
+	}
+	if err := svc.ProvideVersions(ctx, sub.sandbox, c.Decision.Host); err != nil {
 		return err
 	}
 	f, err := svc.DB.Host(ctx, c.Decision.Host)

@@ -44,26 +44,18 @@ func cacheLock(id string, on host.ID) string {
 // ProvideSnapshot returns when a host has a snapshot, which it makes durable if necessary. Concurrent
 // calls share one transfer, which outlives them.
 func (svc *Service) ProvideSnapshot(ctx context.Context, o sandbox.Object, to host.ID) error {
-	result := svc.caching.DoChan(o.ID+"@"+string(to), func() (any, error) {
-		ctx, cancel := svc.Tasks.Detach(ctx, svc.Timeout)
-		defer cancel()
+	return svc.shared(ctx, o.ID+"@"+string(to), func(ctx context.Context) error {
 		sub, err := svc.read(ctx, o)
 		if err != nil || sub.holder == to {
-			return nil, err
+			return err
 		}
 		if sub.holder != "" {
 			if _, err := svc.persist(ctx, o, upload{}); err != nil {
-				return nil, err
+				return err
 			}
 		}
-		return nil, svc.withLock(ctx, svc.installs, cacheLock(o.ID, to), func(ctx context.Context) error { return svc.cacheSnapshot(ctx, o, to) })
+		return svc.withLock(ctx, svc.installs, cacheLock(o.ID, to), func(ctx context.Context) error { return svc.cacheSnapshot(ctx, o, to) })
 	})
-	select {
-	case r := <-result:
-		return r.Err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // cacheSnapshot installs a snapshot as a spare. If it has no holder, the host becomes its holder.

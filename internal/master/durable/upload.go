@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 )
 
@@ -250,6 +251,11 @@ func publishPart(ctx context.Context, tx *store.Tx, c sandbox.Copy, part transfe
 	}
 	if c, err = Describing(c, part); err != nil {
 		return 0, err
+	}
+	if read, err := sandboxdb.IsRead(ctx, tx, earlier.Manifest); err != nil {
+		return 0, err
+	} else if read {
+		earlier.Bytes = 0 // it still counts
 	}
 	return c.Bytes - earlier.Bytes, durabledb.Put(ctx, tx, c)
 }

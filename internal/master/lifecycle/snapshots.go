@@ -120,11 +120,11 @@ func (svc *Service) CreateSnapshotForClones(parent context.Context, req client.S
 	if err := CheckNotBuilding(ctx, s); err != nil {
 		return n, err
 	}
-	if mounts := spec.NamedVolumes(s); len(mounts) > 0 {
+	if mounts := spec.Writable(spec.NamedVolumes(s)); len(mounts) > 0 {
 		return n, &fault.Error{
 			Code:    fault.Unsupported,
 			Message: fmt.Sprintf("sandbox %s mounts volume %s, whose data a snapshot, clone or commit cannot include", s.ID, mounts[0].Name),
-			Remedy:  "use a sandbox without volumes, or copy the files out with `paddock sandbox cp`",
+			Remedy:  "mount the volume read-only, or copy the files out with `paddock sandbox cp`",
 		}
 	}
 	// Ask the host for the artifact: the template may have been rebuilt since the create.

@@ -189,7 +189,7 @@ func holdVolumes(ctx context.Context, tx *store.Tx, q quarantine, s sandbox.Sand
 	if err != nil {
 		return nil, err
 	}
-	mounts := spec.NamedVolumes(s) // in the order of ids
+	mounts := spec.Writable(spec.NamedVolumes(s)) // in the order of ids
 	for i, volumeID := range ids {
 		o, missing := q.find(volumeID)
 		if missing != nil || slices.ContainsFunc(rows, func(v sandbox.Volume) bool { return string(v.ID) == volumeID }) {

@@ -23,6 +23,9 @@ func checkNamedVolumes(list []client.NamedVolumeMount, hostMounts []*hostpb.Host
 		if err := sandbox.CheckVolumeName(m.Name); err != nil {
 			return err
 		}
+		if m.Version != "" && !m.ReadOnly {
+			return fault.New(fault.InvalidInput, "volume %s: a version can only be mounted with read_only", m.Name)
+		}
 		if slices.ContainsFunc(list[:i], func(o client.NamedVolumeMount) bool { return o.Name == m.Name }) {
 			return fault.New(fault.InvalidInput, "named_volumes lists volume %s twice", m.Name)
 		}
@@ -45,4 +48,9 @@ func NamedVolumes(s sandbox.Sandbox) []client.NamedVolumeMount {
 		return nil
 	}
 	return r.List
+}
+
+// Writable returns the mounts that make a sandbox the holder of their volumes.
+func Writable(list []client.NamedVolumeMount) []client.NamedVolumeMount {
+	return slices.DeleteFunc(slices.Clone(list), func(m client.NamedVolumeMount) bool { return m.ReadOnly })
 }

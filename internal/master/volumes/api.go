@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
@@ -33,7 +34,7 @@ func (svc *Service) Routes() []httpapi.Route {
 			httpapi.JSON(httpapi.Warn, svc.servePersist)),
 		httpapi.Write.Route("POST", roleapi.PathVolumeRestore, "Make a lost volume available with the contents of its outdated durable copy.",
 			httpapi.JSON(httpapi.Warn, svc.serveRestore)),
-		httpapi.Write.Route("DELETE", roleapi.PathVolume, "Delete a volume that no sandbox holds, and wait until its data is removed.",
+		httpapi.Write.Route("DELETE", roleapi.PathVolume, "Delete a volume that no sandbox or snapshot uses, and wait until its data is removed.",
 			httpapi.JSON(httpapi.Lenient, svc.serveDelete)),
 	)
 }
@@ -58,7 +59,9 @@ func view(v sandbox.Volume, tenant string) client.NamedVolume {
 func (svc *Service) response(r *http.Request, requestID string, v sandbox.Volume, err error) (client.VolumeResponse, error) {
 	out := view(v, auth.PrincipalOf(r.Context()).TenantName)
 	if err == nil && v.Placed() {
-		out.Durable, err = svc.Durable.Describe(r.Context(), string(v.ID))
+		var c sandbox.Copy
+		c, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(r.Context(), tx, v.ID) })
+		out.Durable, out.Version = durable.View(c), c.Manifest
 	}
 	return client.VolumeResponse{Envelope: httpapi.OK(r, requestID), Volume: &out}, err
 }
@@ -138,7 +141,8 @@ func (svc *Service) serveList(r *http.Request) (client.VolumeListResponse, error
 	nameOf := svc.DB.TenantNamer(r.Context())
 	for _, v := range list {
 		out := view(v, nameOf(v.Tenant))
-		out.Durable = durable.View(copies[string(v.ID)])
+		c := copies[string(v.ID)]
+		out.Durable, out.Version = durable.View(c), c.Manifest
 		resp.Data = append(resp.Data, out)
 	}
 	return resp, err

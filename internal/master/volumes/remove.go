@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -26,11 +27,15 @@ const outboxDelay = 2 * time.Second
 // error and the outbox continues the removal.
 func (svc *Service) delete(ctx context.Context, name string) error {
 	var v sandbox.Volume
+	var cachedOn []host.ID
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if v, err = sandboxdb.GetVolume(ctx, tx, auth.PrincipalOf(ctx).Tenant, name); err != nil || v.State == sandbox.VolumeDeleting {
 			return err
 		}
 		if err := v.CheckFree(); err != nil {
+			return err
+		}
+		if cachedOn, err = checkUnread(ctx, tx, v); err != nil {
 			return err
 		}
 		if v, err = beginRemoval(ctx, tx, v, outboxDelay); err != nil {
@@ -45,6 +50,7 @@ func (svc *Service) delete(ctx context.Context, name string) error {
 	if err := svc.Failpoint("master.volume_delete.after_commit"); err != nil {
 		return err
 	}
+	svc.evict(ctx, v, cachedOn)
 	return svc.finishRemoval(ctx, v)
 }
 

@@ -94,7 +94,7 @@ func sameRequest(a, b journal.Entry) bool {
 		maps.Equal(a.Envs, b.Envs) && maps.Equal(a.Metadata, b.Metadata) &&
 		reflect.DeepEqual(a.Egress, b.Egress) && reflect.DeepEqual(a.Resolver, b.Resolver) && a.OpenFiles == b.OpenFiles && a.AccessToken == b.AccessToken && a.Snapshot == b.Snapshot &&
 		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts) && a.Driver == b.Driver && a.Shm == b.Shm &&
-		slices.Equal(a.Volumes, b.Volumes)
+		slices.Equal(a.Volumes, b.Volumes) && slices.Equal(a.ReadOnlyVolumes, b.ReadOnlyVolumes)
 }
 
 // admitNextLocked admits the next generation of s, which has saved state, and returns its new

@@ -157,6 +157,9 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	if c.ledger.volumeSizes, err = c.volumes.Open(); err != nil {
 		return nil, fault.Wrap(fault.DataDirUnusable, err, "volumes")
 	}
+	if c.ledger.versions, err = c.volumes.OpenCache(time.Now()); err != nil {
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "read-only volumes")
+	}
 	if err := c.openGuest(); err != nil {
 		c.log.WarnContext(ctx, "cannot supply templatecenter.guest_binary, so sandboxes get the guest of their template", slog.String("error", err.Error()))
 	}

@@ -133,7 +133,7 @@ func (s *Runner) release(ctx context.Context) error {
 			s.mounted = false
 		}
 	}
-	if err := errors.Join(err, parts.Wait()); err != nil {
+	if err := errors.Join(err, s.releaseVersions(), parts.Wait()); err != nil {
 		return err
 	}
 	s.ledger.Lock()

@@ -1,10 +1,12 @@
 package cubelet
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -12,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/images"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 )
 
 // maxCachedArtifacts keeps heartbeats small when a large cache fills with small images.
@@ -27,6 +30,7 @@ type diskCache struct {
 
 // measureAndTrim keeps prepared images from crowding out sandboxes and snapshots.
 func (d *diskCache) measureAndTrim() {
+	d.expireVersions()
 	d.env.measureDisk()
 	d.ledger.Lock()
 	defer d.ledger.Unlock()
@@ -34,21 +38,24 @@ func (d *diskCache) measureAndTrim() {
 	d.checkpoints.ForgetEvictedLocked()
 }
 
-// evictToward evicts an unused template or else a prepared image, unless all of them are smaller than bytes.
+// evictToward evicts an unused template, volume version or else a prepared image, unless all of them are smaller than bytes.
 func (d *diskCache) evictToward(ctx context.Context, bytes int64) (again bool) {
 	d.ledger.Lock()
 	_, templates := d.env.images.Evictable(d.ledger.neededArtifactsLocked())
+	_, versions := d.ledger.idleVersionsLocked()
 	d.ledger.Unlock()
-	return templates+d.env.prepared.EvictableBytes() >= bytes && (d.reclaim(ctx, 0) || d.env.prepared.EvictOne())
+	return templates+versions+d.env.prepared.EvictableBytes() >= bytes && (d.reclaim(ctx, 0) || d.evictIdleVersion() || d.env.prepared.EvictOne())
 }
 
 func (d *diskCache) idleLocked(keep string) (next string, bytes int64) {
+	version, versions := d.ledger.idleVersionsLocked()
 	if d.env.images.CacheUsage().Artifacts == 0 {
-		return "", 0
+		return version, versions
 	}
 	busy := d.ledger.busyArtifactsLocked()
 	busy[keep] = true
-	return d.env.images.Evictable(busy)
+	next, bytes = d.env.images.Evictable(busy)
+	return cmp.Or(next, version), bytes + versions
 }
 
 // settings configures the cache of on-demand templates.
@@ -90,8 +97,11 @@ func (d *diskCache) reclaim(ctx context.Context, bytes int64) (again bool) {
 	return d.ledger.busyArtifactsLocked()[id] || d.evictArtifactLocked(id) // a create may have come first
 }
 
-// evictArtifactLocked evicts an artifact that is not busy. It returns false after an error.
+// evictArtifactLocked evicts an artifact or volume version that is not busy. It returns false after an error.
 func (d *diskCache) evictArtifactLocked(id string) bool {
+	if strings.HasSuffix(id, volume.CachedSuffix) {
+		return d.evictVersionLocked(id)
+	}
 	evicted, err := d.env.images.Evict(id)
 	if err != nil {
 		d.env.log.ErrorContext(d.env.baseCtx, "failed to evict an artifact", slog.String("artifact_id", id), slog.String("error", err.Error()))

@@ -120,6 +120,8 @@ func (env *environment) checkDriver(e journal.Entry) error {
 		return fault.New(fault.Unsupported, "sandbox %s: driver %s cannot mount host directories: copy the files into the sandbox, or use another driver", e.ID, e.Driver)
 	case len(e.Volumes) > 0 && !can.Volumes:
 		return can.Refuse("volumes")
+	case len(e.ReadOnlyVolumes) > 0 && !can.ReadOnlyVolumes:
+		return can.Refuse("read-only volumes")
 	case (e.Snapshot != "" || e.Saved != nil) && !can.SavesFiles:
 		return can.Refuse("starts from saved state")
 	}

@@ -88,6 +88,9 @@ func (s *Runner) installCA(ctx context.Context) error {
 	for _, m := range s.spec.Volumes {
 		box.Mounts = append(box.Mounts, m.Target)
 	}
+	for _, m := range s.spec.ReadOnlyVolumes {
+		box.Mounts = append(box.Mounts, m.Target)
+	}
 	envs, err := box.Install(ctx, ca)
 	if err == nil {
 		err = s.guest.Init(ctx, guestclient.Settings{EnvVars: envs})

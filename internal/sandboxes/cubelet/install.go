@@ -1,6 +1,7 @@
 package cubelet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -38,6 +39,9 @@ func (c *Cubelet) Install(ctx context.Context, link *statelink.Link, r *hostpb.S
 	state, err := link.Accept()
 	if err != nil {
 		return err
+	}
+	if r.GetReadOnly() {
+		return c.installVersion(ctx, link, state, r.GetName())
 	}
 	in := &install{c: c, request: r, state: state, draft: c.ledger.snapshots.ExportPath(), paths: map[*hostpb.StateFile]string{}}
 	in.transfer = transfer{ids: []string{state.GetId()}, writes: true, abort: link.Abort, artifact: state.GetArtifactId()}
@@ -80,15 +84,20 @@ func (in *install) admitLocked() (work bool, _ error) {
 	if err := in.planLocked(); err != nil || len(in.paths) == 0 {
 		return false, err
 	}
-	if err := in.checkArtifact(); err != nil {
+	if err := cmp.Or(in.checkArtifact(), c.ledger.useVersionsLocked(in.versions)); err != nil {
 		return false, err
 	}
-	used := c.ledger.usedLocked().DiskBytes
-	c.ledger.reclaimDiskLocked(used+in.bytes, in.artifact)
-	if free := c.ledger.allocatable.DiskBytes - used; in.bytes > free {
-		return false, c.ledger.withUsageLocked(fault.New(fault.InsufficientCapacity, "%s needs %d MiB of disk; host %s has %d MiB free", id, in.bytes>>20, node, max(free, 0)>>20))
+	return true, c.ledger.admitTransferLocked(&in.transfer)
+}
+
+// admitTransferLocked makes room on the disk for what t installs.
+func (l *ledger) admitTransferLocked(t *transfer) error {
+	used := l.usedLocked().DiskBytes
+	l.reclaimDiskLocked(used+t.bytes, t.artifact)
+	if free := l.allocatable.DiskBytes - used; t.bytes > free {
+		return l.withUsageLocked(fault.New(fault.InsufficientCapacity, "%s needs %d MiB of disk; host %s has %d MiB free", t.ids[0], t.bytes>>20, l.nodeID, max(free, 0)>>20))
 	}
-	return true, nil
+	return nil
 }
 
 // repeatsLocked reports whether an earlier call has installed the same sandbox.

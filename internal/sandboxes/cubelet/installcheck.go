@@ -71,7 +71,10 @@ func (in *install) parseSandbox() error {
 	for _, m := range e.Volumes {
 		in.ids = append(in.ids, m.ID)
 	}
-	in.sandbox = &e
+	in.sandbox, in.versions = &e, e.ReadOnlyVolumes
+	if err := hostpolicy.CheckReadOnlyVolumes(e.ReadOnlyVolumes, e.HostMounts, e.Volumes); err != nil {
+		return err
+	}
 	return cmp.Or(in.checkSpec(e.Spec), in.c.checkDriver(e), hostpolicy.Recheck(in.c.cfg.Cubelet, e.Driver, e.Privileges, e.HostMounts, e.Volumes))
 }
 

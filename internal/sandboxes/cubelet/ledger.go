@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
@@ -34,6 +35,7 @@ type ledger struct {
 	snapshots      statestore.Snapshots
 	volumeSizes    map[string]int64 // by ID, including those that a create has reserved
 	volumesWritten int64            // as last measured
+	versions       volume.Cache     // of read-only volumes
 	warmArtifacts  map[string]bool  // of the templates that cubelet.warm names
 	tombstones     tombstones
 
@@ -47,7 +49,7 @@ type ledger struct {
 
 // evictor has disk space that admission may take.
 type evictor interface {
-	// idleLocked returns the next artifact to evict, other than keep, and the size of all that could be.
+	// idleLocked returns the next artifact or volume version to evict, other than keep, and the size of all that could be.
 	idleLocked(keep string) (next string, bytes int64)
 	evictArtifactLocked(id string) bool
 }

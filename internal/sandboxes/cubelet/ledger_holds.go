@@ -32,7 +32,7 @@ func (l *ledger) checkVolumesLocked(e journal.Entry) (newBytes int64, err error)
 			}
 		}
 	}
-	return newBytes, nil
+	return newBytes, l.useVersionsLocked(e.ReadOnlyVolumes)
 }
 
 // checkVolumeFreeLocked returns fault.VolumeInUse if a sandbox in any state has the volume. The

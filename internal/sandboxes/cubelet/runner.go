@@ -94,6 +94,7 @@ type startup struct {
 	source    *statestore.Source // nil: start from the template
 	filesOnly bool               // resume without the memory image
 	mounted   bool               // holds a reference to the template's mount, until release
+	versions  []string           // likewise, the mounts of read-only volumes
 }
 
 // entry returns a copy of the journal entry of s. It reads s.status.

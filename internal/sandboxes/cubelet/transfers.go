@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
@@ -16,8 +17,9 @@ type transfer struct {
 	ids      []string // of its sandbox, snapshot and volumes
 	writes   bool     // it excludes other transfers of these, and mounts of the volumes
 	abort    func(cause error)
-	bytes    int64  // reserved disk space
-	artifact string // that must stay
+	bytes    int64             // reserved disk space
+	artifact string            // that must stay
+	versions []volume.ReadOnly // likewise
 	done     chan struct{}
 }
 

@@ -2,6 +2,7 @@ package cubelet
 
 import (
 	"context"
+	"errors"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
@@ -26,6 +27,13 @@ func (s *Runner) attachVolumes(ctx context.Context) error {
 		}
 		if err := point(ctx, "cubelet.volume.attached"); err != nil {
 			return err
+		}
+	}
+	for _, m := range s.spec.ReadOnlyVolumes {
+		if err := s.attachVersion(m); errors.Is(err, fault.VolumeRejected) {
+			return err
+		} else if err != nil {
+			return fault.Wrap(fault.RuntimeFailed, err, "read-only volume %s", m.ID)
 		}
 	}
 	return nil
@@ -65,6 +73,7 @@ func (c *Cubelet) DeleteVolume(id string) error {
 	if err != nil {
 		return err
 	}
+	c.cache.expireVersions()
 	return c.removeVolume(id)
 }
 

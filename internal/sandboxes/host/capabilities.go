@@ -11,6 +11,8 @@ type DriverCapabilities struct {
 	SavesFiles  bool `json:"saves_files,omitempty"` // for pauses, snapshots and commits
 	SavesMemory bool `json:"saves_memory,omitempty"`
 	Volumes     bool `json:"volumes,omitempty"`
+
+	ReadOnlyVolumes bool `json:"read_only_volumes,omitempty"`
 }
 
 // CapabilitiesOf returns the capabilities of a driver; empty: of the host's default.

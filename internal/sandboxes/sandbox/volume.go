@@ -117,8 +117,9 @@ func (v Volume) CheckMountable() error {
 }
 
 var (
-	volumeNamePattern = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
-	volumeIDPattern   = lazyregexp.New(`^` + VolumePrefix + `[0-9a-f]{24}$`)
+	volumeNamePattern    = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
+	volumeIDPattern      = lazyregexp.New(`^` + VolumePrefix + `[0-9a-f]{24}$`)
+	volumeVersionPattern = lazyregexp.New(`^copy-[a-z0-9-]{1,100}$`)
 )
 
 // CheckVolumeName validates a name that a user gives.
@@ -133,6 +134,14 @@ func CheckVolumeName(name string) error {
 func CheckVolumeID(id string) error {
 	if !volumeIDPattern.MatchString(id) {
 		return fault.New(fault.InvalidInput, "volume id %.128q: must be %s followed by 24 hexadecimal digits", id, VolumePrefix)
+	}
+	return nil
+}
+
+// CheckVolumeVersion validates the name of a volume's stored copy, which becomes a file name on a host.
+func CheckVolumeVersion(version string) error {
+	if !volumeVersionPattern.MatchString(version) {
+		return fault.New(fault.InvalidInput, "volume version %.128q: must be one that `paddock volume info` or `paddock sandbox info` shows", version)
 	}
 	return nil
 }

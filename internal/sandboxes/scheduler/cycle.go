@@ -86,6 +86,8 @@ func (c *cycle) begin(s *Scheduler, v *View, l *Ledger, r *Request, now time.Tim
 	c.holders, _ = v.tags.get(tag{kind: tagArtifact, value: string(r.Artifact)})
 	c.instanceType, _ = v.tags.get(tag{kind: tagType, value: r.InstanceType})
 	switch c.driver = nil; {
+	case r.ReadOnly:
+		c.driver, _ = v.tags.get(tag{kind: tagReaders, value: r.Driver})
 	case r.Volumes:
 		c.driver, _ = v.tags.get(tag{kind: tagVolumes, value: r.Driver})
 	case r.Pause:

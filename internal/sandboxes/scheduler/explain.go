@@ -96,9 +96,9 @@ func (c *cycle) parts(n int32) []Part {
 // placementError explains why no host is feasible. It distinguishes an ineligible fleet, which needs an
 // operator, from a full one, which needs time or more hosts.
 func (c *cycle) placementError(d *Decision) error {
-	if c.req.Volumes && c.driver == nil && c.view.Len() > 0 {
-		return fault.New(fault.Unsupported, "place sandbox %s: no host can mount volumes with %s: %s",
-			c.req.Sandbox, driverName(c.req.Driver), host.UpgradeAdvice)
+	if kind := c.req.volumeKind(); kind != "" && c.driver == nil && c.view.Len() > 0 {
+		return fault.New(fault.Unsupported, "place sandbox %s: no host can mount %s with %s: %s",
+			c.req.Sandbox, kind, driverName(c.req.Driver), host.UpgradeAdvice)
 	}
 	if c.req.Pause && c.driver == nil && c.view.Len() > 0 {
 		if offering, _ := c.view.tags.get(tag{kind: tagDriver, value: c.req.Driver}); offering != nil || c.req.Driver == "" {
@@ -206,4 +206,15 @@ func (c *cycle) unfitReasons() string {
 		}
 	}
 	return strings.Join(reasons, "")
+}
+
+// volumeKind names the volumes that a driver must be able to mount, if any.
+func (r *Request) volumeKind() string {
+	switch {
+	case r.ReadOnly:
+		return "read-only volumes"
+	case r.Volumes:
+		return "volumes"
+	}
+	return ""
 }

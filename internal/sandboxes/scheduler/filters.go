@@ -90,7 +90,7 @@ var filters = map[string]filter{
 			if c.req.EgressProxy {
 				m = filterLanes(m, func(i int) bool { return c.p.hosts[i].EgressProxy })
 			}
-			if c.req.Driver == "" && !c.req.Volumes && !c.req.Pause {
+			if c.req.Driver == "" && c.req.volumeKind() == "" && !c.req.Pause {
 				return m
 			}
 			return m & c.driver.word(c.k)
@@ -99,8 +99,8 @@ var filters = map[string]filter{
 			if c.req.EgressProxy && !c.p.hosts[i].EgressProxy {
 				return "has no egress proxy, which the network policy needs"
 			}
-			if c.req.Volumes {
-				return "cannot mount volumes with " + driverName(c.req.Driver)
+			if kind := c.req.volumeKind(); kind != "" {
+				return "cannot mount " + kind + " with " + driverName(c.req.Driver)
 			}
 			if c.p.hosts[i].Offers(c.req.Driver) {
 				return "cannot pause with " + driverName(c.req.Driver)

@@ -39,6 +39,7 @@ type Request struct {
 	Scope        []host.ID // hosts, or zones by name; empty: the whole fleet
 	EgressProxy  bool      // the host must have the egress proxy
 	Volumes      bool      // the driver must be able to mount volumes on the host
+	ReadOnly     bool      // likewise for read-only volumes; it implies Volumes
 	Pause        bool      // the driver must be able to save and restore sandboxes on the host; Volumes implies it
 	Pin          host.ID   // the host that has the volumes' data; unlike Direct, all filters apply
 	Exclude      []host.ID // hosts where this request already failed

@@ -44,6 +44,7 @@ const (
 	tagKey     // has the label, whatever its value
 	tagVolumes // can mount volumes with this driver; empty: with its default driver
 	tagPause   // likewise, can pause
+	tagReaders // likewise, can mount read-only volumes
 )
 
 // tag is an indexed attribute of hosts.
@@ -313,6 +314,9 @@ func tagsOf(h *host.Record) []tag {
 		can := h.CapabilitiesOf(d)
 		if can.SavesFiles {
 			tags = append(tags, tag{kind: tagPause, value: d})
+		}
+		if can.ReadOnlyVolumes {
+			tags = append(tags, tag{kind: tagReaders, value: d})
 		}
 		if can.Volumes {
 			tags = append(tags, tag{kind: tagVolumes, value: d})

@@ -97,11 +97,12 @@ func Put(ctx context.Context, tx *store.Tx, c sandbox.Copy) error {
 // Delete removes the copy of an object, if it has one, and marks its manifest as replaced.
 func Delete(ctx context.Context, tx *store.Tx, id string) error {
 	var manifest, artifact string
-	if found, err := tx.Row(ctx, `SELECT manifest, artifact_id FROM durable_copy WHERE id = ?`+tx.ForUpdate(), []any{id}, &manifest, &artifact); !found {
+	var size int64
+	if found, err := tx.Row(ctx, `SELECT manifest, artifact_id, size_bytes FROM durable_copy WHERE id = ?`+tx.ForUpdate(), []any{id}, &manifest, &artifact, &size); !found {
 		return err
 	}
-	if _, err := tx.Exec(ctx, `UPDATE durable_manifest`+tx.ByKey()+` SET status = ?, changed_us = ?, object_id = ?, artifact_id = ? WHERE name = ? AND status = ?`,
-		string(Replaced), tx.Now.UnixMicro(), id, artifact, manifest, string(Published)); err != nil {
+	if _, err := tx.Exec(ctx, `UPDATE durable_manifest`+tx.ByKey()+` SET status = ?, changed_us = ?, object_id = ?, artifact_id = ?, size_bytes = ? WHERE name = ? AND status = ?`,
+		string(Replaced), tx.Now.UnixMicro(), id, artifact, size, manifest, string(Published)); err != nil {
 		return err
 	}
 	_, err := tx.Exec(ctx, `DELETE FROM durable_copy WHERE id = ?`, id)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
 // Status is the status of a manifest. Its values are stored.
@@ -16,7 +17,7 @@ const (
 	Uploading Status = "uploading" // recorded before the upload, so that a crash leaks nothing
 	Published Status = "published" // a copy names it
 	Unknown   Status = "unknown"   // found in the object store without a row; kept for an operator
-	Replaced  Status = "replaced"  // kept for a time, because a backup may name it
+	Replaced  Status = "replaced"  // kept for a time, because a backup may name it, and while it has readers
 	Erased    Status = "erased"    // its object was deleted, and needs a tombstone
 	Retired   Status = "retired"   // due for deletion
 	Deleted   Status = "deleted"   // its chunks are due for collection
@@ -53,6 +54,12 @@ func GetManifest(ctx context.Context, tx *store.Tx, name string) (Manifest, erro
 	return m, err
 }
 
+// LockManifest is GetManifest, and makes changes of the row wait until tx ends.
+func LockManifest(ctx context.Context, tx *store.Tx, name string) (Manifest, error) {
+	m, _, err := store.First(ctx, tx, scanManifest, selectManifests+` WHERE name = ?`+tx.ForUpdate(), name)
+	return m, err
+}
+
 // Manifests returns all rows, by name.
 func Manifests(ctx context.Context, tx *store.Tx) (map[string]Manifest, error) {
 	list, err := store.Collect(ctx, tx, scanManifest, selectManifests)
@@ -81,10 +88,11 @@ func MoveManifest(ctx context.Context, tx *store.Tx, name string, from, to Statu
 	return n > 0, err
 }
 
-// Unpublished returns the manifests that no copy names, except for the unknown ones and those that were
-// replaced after the given time.
+// Unpublished returns the manifests that no copy names, except for the unknown ones, and the replaced ones
+// that have readers or were replaced after the given time.
 func Unpublished(ctx context.Context, tx *store.Tx, replacedBefore time.Time) ([]Manifest, error) {
-	return store.Collect(ctx, tx, scanManifest, selectManifests+` WHERE status IN (?, ?, ?, ?) OR status = ? AND changed_us < ?`,
+	return store.Collect(ctx, tx, scanManifest, selectManifests+` WHERE status IN (?, ?, ?, ?) OR status = ? AND changed_us < ?
+		AND NOT EXISTS (`+sandboxdb.LiveReaders+` AND r.manifest = durable_manifest.name)`,
 		string(Uploading), string(Erased), string(Retired), string(Deleted), string(Replaced), replacedBefore.UnixMicro())
 }
 

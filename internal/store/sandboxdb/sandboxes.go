@@ -40,6 +40,9 @@ func AddSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.S
 	if err != nil {
 		return s, err
 	}
+	if err := addReader(ctx, tx, string(s.ID), s.Request); err != nil {
+		return s, err
+	}
 	return s, tx.InsertRow(ctx, fault.New(fault.AlreadyExists, "sandbox %s", s.ID),
 		`INSERT INTO sandbox (`+sandboxColumns+`) VALUES (`+store.Placeholders(30)+`)`,
 		string(s.ID), string(s.TemplateID), []byte(s.HostID), string(s.State), s.Version, s.Resources.MilliCPU, s.Resources.MemBytes, s.Resources.DiskBytes, []byte(s.IP), metadata, s.Request, []byte(s.Reason),
@@ -377,6 +380,9 @@ func PruneSandboxes(ctx context.Context, tx *store.Tx, before time.Time, limit i
 		}
 		// The copies of its volumes stay current without its row.
 		if _, err := tx.Exec(ctx, `UPDATE durable_copy SET generation = ? WHERE writer = ? AND generation = ?`, int64(sandbox.AnyGeneration), string(s.ID), int64(s.Lifecycle.Generation)); err != nil {
+			return 0, err
+		}
+		if err := forgetReader(ctx, tx, string(s.ID), s.Request); err != nil {
 			return 0, err
 		}
 		if _, err := tx.Exec(ctx, `DELETE FROM sandbox_request WHERE sandbox_id = ?`, string(s.ID)); err != nil {

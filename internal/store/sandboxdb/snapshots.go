@@ -19,6 +19,9 @@ const snapshotColumns = `id, name, sandbox_id, template_id, artifact_id, host_id
 func AddSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot) (sandbox.Snapshot, error) {
 	s.State, s.Version, s.CreatedAt, s.ChangedAt = sandbox.SnapshotMachine.Initial(), 1, tx.Now, tx.Now
 	s.Request = store.NotNull(s.Request)
+	if err := addReader(ctx, tx, string(s.ID), s.Request); err != nil {
+		return s, err
+	}
 	return s, tx.Insert(ctx, fault.New(fault.AlreadyExists, "snapshot %s", s.ID),
 		`INSERT INTO snapshot (`+snapshotColumns+`) VALUES (`+store.Placeholders(17)+`)`,
 		string(s.ID), []byte(s.Name), string(s.SandboxID), string(s.TemplateID), string(s.ArtifactID), []byte(s.HostID), string(s.State), s.Version, s.Driver, s.WithMemory, s.Bytes, s.Request, []byte(s.Error), micros(s.ExpiresAt),
@@ -114,6 +117,9 @@ func PruneSnapshots(ctx context.Context, tx *store.Tx, before time.Time, limit i
 		return 0, err
 	}
 	for _, s := range old {
+		if err := forgetReader(ctx, tx, string(s.ID), s.Request); err != nil {
+			return 0, err
+		}
 		if _, err := tx.Exec(ctx, `DELETE FROM snapshot WHERE id = ? AND state = ?`, string(s.ID), string(sandbox.SnapGone)); err != nil {
 			return 0, err
 		}

@@ -18,7 +18,7 @@ type Storage struct {
 	Templates    int64 // each artifact once
 	BuildUploads int64 // without cached steps
 	Objects      int64 // uploads and Revisions of the Workspace API
-	SavedState   int64 // durable copies, before compression
+	SavedState   int64 // durable copies and the earlier versions that have readers, before compression
 
 	Limit int64 // 0: none
 	name  string
@@ -37,8 +37,10 @@ func StorageOf(ctx context.Context, tx *store.Tx, owner string, id tenant.ID) (s
 			UNION SELECT artifact_id FROM job WHERE tenant = ? AND image_ref <> ? AND state IN ('built', 'distributing')) u ON u.artifact_id = a.id),
 		(SELECT COALESCE(SUM(size_bytes), 0) FROM template_upload WHERE tenant = ? AND used_us > 0 AND COALESCE(ref, '') NOT LIKE '`+template.StepPrefix+`%'),
 		(SELECT COALESCE(SUM(size_bytes), 0) FROM stored_object WHERE tenant_id = ?),
-		(SELECT COALESCE(SUM(size_bytes), 0) FROM durable_copy WHERE tenant = ?)`,
-		[]any{stored, temporary, stored, temporary, stored, id, stored}, &s.Templates, &s.BuildUploads, &s.Objects, &s.SavedState)
+		(SELECT COALESCE(SUM(size_bytes), 0) FROM durable_copy WHERE tenant = ?) +
+		(SELECT COALESCE(SUM(m.size_bytes), 0) FROM volume v JOIN durable_manifest m ON m.object_id = v.id
+			WHERE v.tenant = ? AND m.status = 'replaced' AND EXISTS (`+sandboxdb.LiveReaders+` AND r.manifest = m.name))`,
+		[]any{stored, temporary, stored, temporary, stored, id, stored, stored}, &s.Templates, &s.BuildUploads, &s.Objects, &s.SavedState)
 	return s, err
 }
 

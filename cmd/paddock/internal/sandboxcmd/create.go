@@ -104,7 +104,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	f.StringVar(&r.Driver, "driver", "", "runtime: runsc, oci or microvm (default: the template's, else the host's)")
 	f.BoolVar(&secure, "secure", true, "require the sandbox's token (shown by -o json) for its guest API; --secure=false lets anyone who knows the id use it")
 	f.StringVar(&r.RequestID, "request-id", "", "idempotency key: repeating a request with the same ID returns the same sandboxes")
-	f.StringArrayVar(&volumes, "volume", nil, "mount a volume, as NAME:/path; may be repeated")
+	f.StringArrayVar(&volumes, "volume", nil, "mount a volume, as NAME:/path, or read-only and shared as NAME[@VERSION]:/path:ro; may be repeated")
 	network.AddTo(c)
 	network.AddInjectTo(c)
 	privileges.addTo(c)

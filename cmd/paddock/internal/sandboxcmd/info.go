@@ -38,7 +38,7 @@ func printSandbox(w io.Writer, s client.Sandbox) {
 	}
 	cli.Field(w, "labels", cli.FormatLabels(s.Labels))
 	for _, v := range s.NamedVolumes {
-		cli.Printf(w, "volume:\t%s:%s\n", v.Name, v.Path)
+		cli.Printf(w, "volume:\t%s\n", formatVolume(v))
 	}
 	printNetwork(w, s.Network)
 	cli.Field(w, "exposed_ports", strings.ReplaceAll(strings.Trim(fmt.Sprint(s.Ports), "[]"), " ", ","))

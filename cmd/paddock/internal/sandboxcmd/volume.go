@@ -66,6 +66,7 @@ func volumeInfoCommand(a *cli.App) *cobra.Command {
 				cli.Printf(w, "name:\t%s\nstatus:\t%s\nsize:\t%d MiB\nhost:\t%s\nvolume_id:\t%s\nsandbox_id:\t%s\ncreated_at:\t%s\n",
 					v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.VolumeID), cli.OrDash(v.SandboxID), v.CreatedAt)
 				printDurable(w, v.Durable)
+				cli.Field(w, "version", v.Version)
 			})
 		}),
 	}
@@ -74,7 +75,7 @@ func volumeInfoCommand(a *cli.App) *cobra.Command {
 func volumeDeleteCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAME...", Aliases: []string{"rm"}, Short: "Delete volumes and their data", Args: cli.Args(1, -1),
-		Long:    "Delete volumes and their data. A volume that a sandbox holds cannot be deleted.",
+		Long:    "Delete volumes and their data. A volume that a sandbox or snapshot uses cannot be deleted.",
 		Example: "  paddock volume delete data",
 		RunE:    a.RunForEach("volume deleted", (*client.Client).DeleteVolume),
 	}
@@ -87,13 +88,23 @@ func parseVolumeFlags(values []string) (list []client.NamedVolumeMount, err erro
 	}
 	for _, v := range values {
 		name, path, ok := strings.Cut(v, ":")
+		name, version, versioned := strings.Cut(name, "@")
+		path, readOnly := strings.CutSuffix(path, ":ro")
 		switch {
 		case strings.Contains(name, "/") || strings.HasPrefix(name, "."):
 			return nil, fault.New(fault.InvalidInput, "--volume %.200q: give a volume's name; to mount a host directory, use --mount", v)
-		case !ok || strings.Contains(path, ":"):
-			return nil, fault.New(fault.InvalidInput, "--volume %.200q: write it as NAME:/path, without options", v)
+		case !ok || strings.Contains(path, ":") || versioned && (version == "" || !readOnly):
+			return nil, fault.New(fault.InvalidInput, "--volume %.200q: write it as NAME:/path or NAME[@VERSION]:/path:ro", v)
 		}
-		list = append(list, client.NamedVolumeMount{Name: name, Path: path})
+		list = append(list, client.NamedVolumeMount{Name: name, Path: path, ReadOnly: readOnly, Version: version})
 	}
 	return list, nil
+}
+
+// formatVolume returns a mount as a value of --volume.
+func formatVolume(m client.NamedVolumeMount) string {
+	if m.ReadOnly {
+		return m.Name + "@" + m.Version + ":" + m.Path + ":ro"
+	}
+	return m.Name + ":" + m.Path
 }

@@ -10,11 +10,11 @@ import (
 )
 
 func TestVolumeFlag(t *testing.T) {
-	got, err := parseVolumeFlags([]string{"data:/data", "b.1:/a,b"})
-	if want := []client.NamedVolumeMount{{Name: "data", Path: "/data"}, {Name: "b.1", Path: "/a,b"}}; err != nil || !slices.Equal(got, want) {
+	got, err := parseVolumeFlags([]string{"data:/data", "b.1:/a,b", "c@copy-1:/c:ro"})
+	if want := []client.NamedVolumeMount{{Name: "data", Path: "/data"}, {Name: "b.1", Path: "/a,b"}, {Name: "c", Path: "/c", ReadOnly: true, Version: "copy-1"}}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
-	for _, value := range []string{"", "data", "data:/data:ro", "/srv:/data", ".:/data", "data:/\xff"} {
+	for _, value := range []string{"", "data", "data:/data:z", "data@copy-1:/data", "data@:/data:ro", "/srv:/data", ".:/data", "data:/\xff"} {
 		if _, err := parseVolumeFlags([]string{value}); !errors.Is(err, fault.InvalidInput) {
 			t.Errorf("%q: %v", value, err)
 		}

@@ -11,7 +11,7 @@ import (
 // SecurityMessages are the messages that confine a sandbox. A host refuses a request with an unknown field
 // in one of them, so a new restriction belongs there.
 var SecurityMessages = map[protoreflect.Name]bool{
-	"Egress": true, "InjectRule": true, "EgressSecrets": true, "Resolver": true, "Privileges": true, "HostMount": true, "VolumeMount": true,
+	"Egress": true, "InjectRule": true, "EgressSecrets": true, "Resolver": true, "Privileges": true, "HostMount": true, "VolumeMount": true, "ReadOnlyVolume": true,
 }
 
 // unknownSecurityField names a field in the SecurityMessages of a request that this version does not know,

@@ -32,3 +32,27 @@ func ParseVolumes(list []*hostpb.VolumeMount, hostMounts []HostMount) (parsed []
 	}
 	return parsed, nil
 }
+
+// ParseReadOnlyVolumes converts and validates the read-only volumes of a sandbox.
+func ParseReadOnlyVolumes(list []*hostpb.ReadOnlyVolume, hostMounts []HostMount, writable []volume.Mount) (parsed []volume.ReadOnly, _ error) {
+	for _, v := range list {
+		parsed = append(parsed, volume.ReadOnly{ID: v.GetVolumeId(), Version: v.GetVersion(), Target: path.Clean(v.GetTarget())})
+	}
+	return parsed, CheckReadOnlyVolumes(parsed, hostMounts, writable)
+}
+
+// CheckReadOnlyVolumes applies the rules of ParseVolumes to all volumes of a sandbox.
+func CheckReadOnlyVolumes(list []volume.ReadOnly, hostMounts []HostMount, writable []volume.Mount) error {
+	var all []*hostpb.VolumeMount
+	for _, m := range writable {
+		all = append(all, &hostpb.VolumeMount{VolumeId: m.ID, Target: m.Target, SizeBytes: m.Bytes})
+	}
+	for _, m := range list {
+		if err := sandbox.CheckVolumeVersion(m.Version); err != nil {
+			return err
+		}
+		all = append(all, &hostpb.VolumeMount{VolumeId: m.ID, Target: m.Target, SizeBytes: sandbox.MinVolumeBytes})
+	}
+	_, err := ParseVolumes(all, hostMounts)
+	return err
+}

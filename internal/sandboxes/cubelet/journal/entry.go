@@ -49,6 +49,8 @@ type Spec struct {
 	HostMounts []hostpolicy.HostMount `json:"host_mounts,omitempty"`
 	Volumes    []volume.Mount         `json:"volumes,omitempty"`
 
+	ReadOnlyVolumes []volume.ReadOnly `json:"read_only_volumes,omitempty"`
+
 	// HostGuest gives a start from files the host's guest in place of the template's. The master
 	// sets it again for each generation.
 	HostGuest bool `json:"host_guest,omitempty"`

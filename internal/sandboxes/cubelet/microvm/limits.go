@@ -19,6 +19,7 @@ type shape struct {
 	WritableBytes int64 `json:"writable_bytes"`
 	CPULimit      int64 `json:"cpu_limit"`
 	Volumes       int   `json:"volumes"`
+	ReadOnly      int   `json:"read_only,omitempty"` // how many of them
 
 	RAMBytes int64 `json:"ram_bytes"`
 	CPUs     int64 `json:"cpus"`
@@ -31,8 +32,14 @@ func shapeOf(s runtime.Sandbox) shape {
 	if guest, err := os.Stat(s.Guest); err == nil { // it stays in the machine's memory
 		ram += guest.Size()
 	}
+	readOnly := 0
+	for _, disk := range s.Disks {
+		if disk.ReadOnly {
+			readOnly++
+		}
+	}
 	return shape{
-		MemBytes: s.MemBytes, WritableBytes: s.WritableBytes, CPULimit: max(1, s.CPUs()), Volumes: len(s.Disks),
+		MemBytes: s.MemBytes, WritableBytes: s.WritableBytes, CPULimit: max(1, s.CPUs()), Volumes: len(s.Disks), ReadOnly: readOnly,
 		RAMBytes: ram/unit*unit + cpus*unit, CPUs: cpus,
 	}
 }

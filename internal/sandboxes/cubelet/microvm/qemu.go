@@ -96,10 +96,14 @@ func (c *commandLine) addDisks(r record, volumes []runtime.Disk) {
 	}
 	c.add("-device", "virtio-blk-pci,drive=%s,addr=2,num-queues=1,werror=enospc", writable)
 	for n := range r.Shape.Volumes {
+		access := ""
+		if n >= r.Shape.Volumes-r.Shape.ReadOnly {
+			access = ",read-only=on"
+		}
 		if n < len(volumes) {
-			c.add("-blockdev", "file,node-name=volume%d,filename=%s,locking=off", n, c.set(volumes[n].File))
+			c.add("-blockdev", "file,node-name=volume%d,filename=%s,locking=off%s", n, c.set(volumes[n].File), access)
 		} else {
-			c.add("-blockdev", "null-co,node-name=volume%d,size=1048576,read-zeroes=on", n)
+			c.add("-blockdev", "null-co,node-name=volume%d,size=1048576,read-zeroes=on%s", n, access)
 		}
 		c.add("-device", "virtio-blk-pci,drive=volume%d,addr=%x,num-queues=1,werror=enospc,discard=off", n, vminit.FirstVolumeSlot+n)
 	}

@@ -51,7 +51,7 @@ func (d *Driver) Start(ctx context.Context, s runtime.Sandbox) (runtime.Process,
 		}
 		id := vminit.Identity{Network: &st.network}
 		for _, disk := range s.Disks {
-			id.Volumes = append(id.Volumes, vminit.Volume{Dir: disk.Dir, Target: disk.Target})
+			id.Volumes = append(id.Volumes, vminit.Volume{Dir: disk.Dir, Target: disk.Target, ReadOnly: disk.ReadOnly})
 		}
 		if restored && startsEarly(s) {
 			id.Files = s.Files
@@ -106,7 +106,9 @@ func (d *Driver) start(ctx context.Context, s runtime.Sandbox, run func(*start) 
 	}
 	st := &start{sandbox: s, record: record{Shape: shapeOf(s), Runtime: d.Host.runtime(), processor: d.Host.cpu, Template: s.Image, Disk: filepath.Join(s.Dir, diskFile)}}
 	for _, disk := range s.Disks {
-		st.record.Volumes = append(st.record.Volumes, disk.File.Name())
+		if !disk.ReadOnly { // which needs no flush, and whose superblock may have other times on each host
+			st.record.Volumes = append(st.record.Volumes, disk.File.Name())
+		}
 	}
 	err := d.use(ctx, s.ID, func(m *machine) (err error) {
 		st.machine = m

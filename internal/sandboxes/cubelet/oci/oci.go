@@ -52,7 +52,7 @@ func Open(binary, root string) (*Driver, error) {
 
 // Capabilities implements runtime.Driver.
 func (d *Driver) Capabilities() runtime.Capabilities {
-	return runtime.Capabilities{DriverCapabilities: host.DriverCapabilities{SavesFiles: true, Volumes: true}, HostMounts: true, WarmPools: true, OwnCgroup: true}
+	return runtime.Capabilities{DriverCapabilities: host.DriverCapabilities{SavesFiles: true, Volumes: true, ReadOnlyVolumes: true}, HostMounts: true, WarmPools: true, OwnCgroup: true}
 }
 
 // layout provides the paths within a sandbox's directory.

@@ -61,6 +61,23 @@ func (r Mounts) AttachVolume(ctx context.Context, box *runtime.Sandbox, from vol
 	return err
 }
 
+// BindVersion adds a read-only volume, whose file system is mounted at from, to box.Mounts. Call it after Bind.
+func (r Mounts) BindVersion(box *runtime.Sandbox, m volume.ReadOnly, from string) error {
+	data, err := volume.DataPath(m.ID, from)
+	if err != nil {
+		return err
+	}
+	at := r.VolumePath(box.ID, m.ID)
+	if err := errors.Join(os.MkdirAll(at, 0o700), unix.Mount(data, at, "", unix.MS_BIND, "")); err != nil {
+		return err
+	}
+	bound, err := restrict(hostpolicy.HostMount{Target: m.Target, ReadOnly: true}, at)
+	if err == nil {
+		box.Mounts = append(box.Mounts, bound)
+	}
+	return err
+}
+
 // AllowExec sets box.ExecDir if box.Dir is on a noexec mount. The host's own mount keeps its flags.
 func (r Mounts) AllowExec(box *runtime.Sandbox) error {
 	box.ExecDir = ""
@@ -131,7 +148,7 @@ func restrict(m hostpolicy.HostMount, at string) (runtime.Mount, error) {
 	return bound, errors.Join(unix.Mount("", at, "", unix.MS_PRIVATE, ""), unix.Mount("", at, "", flags, ""))
 }
 
-// Unmount undoes Bind, AttachVolume, AllowExec and Compose for a box. It removes only empty directories,
+// Unmount undoes Bind, AttachVolume, BindVersion, AllowExec and Compose for a box. It removes only empty directories,
 // so that a mount that is still attached cannot lose files.
 func (r Mounts) Unmount(box string) error {
 	dir := r.path(box)

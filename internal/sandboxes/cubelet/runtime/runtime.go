@@ -70,6 +70,7 @@ type Sandbox struct {
 type Disk struct {
 	File        *os.File
 	Dir, Target string
+	ReadOnly    bool // such disks come last, and never change
 }
 
 // Privileges restricts a sandbox's programs.

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
@@ -32,6 +33,8 @@ type Snapshot struct {
 	Privileges *hostpolicy.Privileges `json:"privileges,omitempty"`
 	HostMounts []hostpolicy.HostMount `json:"host_mounts,omitempty"`
 	Record     []byte                 `json:"record,omitempty"` // see journal.Spec
+
+	ReadOnlyVolumes []volume.ReadOnly `json:"read_only_volumes,omitempty"`
 
 	NoLayer bool `json:"no_layer,omitempty"` // its files are only in the memory image
 
@@ -134,6 +137,8 @@ func (s *Snapshot) checkCompatible(e journal.Entry) error {
 			s.ID, s.Driver, e.ID, e.Driver)
 	case !reflect.DeepEqual(s.Privileges, e.Privileges) || !slices.Equal(s.HostMounts, e.HostMounts):
 		return fault.New(fault.InvalidInput, "snapshot %s was taken with different privileges or host mounts than sandbox %s has", s.ID, e.ID)
+	case !slices.Equal(s.ReadOnlyVolumes, e.ReadOnlyVolumes):
+		return fault.New(fault.InvalidInput, "snapshot %s was taken with different read-only volumes than sandbox %s has", s.ID, e.ID)
 	case e.Writable < s.Writable || s.WithMemory && e.Resources.MemBytes < s.Resources.MemBytes:
 		return fault.New(fault.InvalidInput, "snapshot %s requires a writable layer of %d MiB and, if it includes memory, %d MiB of memory; sandbox %s has %d MiB and %d MiB",
 			s.ID, s.Writable>>20, s.Resources.MemBytes>>20, e.ID, e.Writable>>20, e.Resources.MemBytes>>20)

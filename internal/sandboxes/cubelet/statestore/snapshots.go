@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 )
 
 // Snapshots holds the snapshots of a host. Set the exported fields, then call Open.
@@ -74,7 +75,7 @@ func (s *Snapshots) BeginLocked(id string, of journal.Spec, withMemory bool, rec
 	snap.ID, snap.SandboxID, snap.TemplateID, snap.ArtifactID, snap.WithMemory = id, of.ID, of.TemplateID, of.ArtifactID, withMemory
 	snap.Resources, snap.Writable, snap.CreatedAt = of.Resources, of.Writable, time.Now().UTC()
 	snap.Privileges, snap.HostMounts, snap.Driver = of.Privileges, of.HostMounts, of.Driver
-	snap.Record = record
+	snap.Record, snap.ReadOnlyVolumes = record, of.ReadOnlyVolumes
 	s.all[id] = snap
 	return snap
 }
@@ -150,6 +151,14 @@ func (s *Snapshots) MarkArtifactsLocked(set map[string]bool) {
 	for _, snap := range s.all {
 		set[snap.ArtifactID] = true
 	}
+}
+
+// ReadOnlyVolumesLocked returns the read-only mounts of all snapshots.
+func (s *Snapshots) ReadOnlyVolumesLocked() (mounts []volume.ReadOnly) {
+	for _, snap := range s.all {
+		mounts = append(mounts, snap.ReadOnlyVolumes...)
+	}
+	return mounts
 }
 
 // SourceLocked returns the snapshot that e names, if e can start from it.

@@ -161,10 +161,19 @@ func (s Store) Attach(ctx context.Context, id, at string) (string, error) {
 	if err != nil {
 		return "", s.attachError(id, err)
 	}
+	data, err := DataPath(id, at)
+	if err != nil {
+		err = errors.Join(err, mount.Detach(at))
+	}
+	return data, err
+}
+
+// DataPath returns the directory to show to a sandbox, of a volume that is mounted at the directory at.
+func DataPath(id, at string) (string, error) {
 	// The host would resolve a symbolic link in its own root.
 	data := filepath.Join(at, DataDir)
 	if info, err := os.Lstat(data); err != nil || !info.IsDir() {
-		return "", errors.Join(errRejected(id, "its file system has no directory /"+DataDir), mount.Detach(at))
+		return "", errRejected(id, "its file system has no directory /"+DataDir)
 	}
 	return data, nil
 }

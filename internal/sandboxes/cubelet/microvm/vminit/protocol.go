@@ -79,7 +79,10 @@ type Identity struct {
 }
 
 // Volume shows the directory Dir of a volume's file system at Target.
-type Volume struct{ Dir, Target string }
+type Volume struct {
+	Dir, Target string
+	ReadOnly    bool
+}
 
 // Network is the configuration that the machine takes over from the sandbox's
 // network namespace.

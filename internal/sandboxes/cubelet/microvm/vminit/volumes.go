@@ -23,7 +23,11 @@ func (m *machine) mountVolume(v Volume) error {
 		return err
 	}
 	at := "/volumes/" + device
-	if err := mountAll([]mountPoint{{"/dev/" + device, at, "ext4", unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOATIME, "noinit_itable,errors=remount-ro"}}); err != nil {
+	flags := uintptr(unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOATIME)
+	if v.ReadOnly {
+		flags |= unix.MS_RDONLY
+	}
+	if err := mountAll([]mountPoint{{"/dev/" + device, at, "ext4", flags, "noinit_itable,errors=remount-ro"}}); err != nil {
 		return err
 	}
 	data, err := os.OpenFile(at+"/"+v.Dir, unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)

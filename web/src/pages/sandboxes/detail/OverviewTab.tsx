@@ -43,7 +43,10 @@ export function OverviewTab({ sandbox, usage }: { sandbox: Sandbox; usage: Usage
               ['Durability', !hasEnded(sandbox) && <Durability copy={sandbox.durable} />],
               ['Drain', sandbox.moving && 'Moving to another host, where it will continue'],
               ['Start command', sandbox.start_exit && <StartExit exit={sandbox.start_exit} />],
-              ['Volumes', sandbox.named_volumes?.map(({ name, path }) => `${name} at ${path}`).join(', ')],
+              [
+                'Volumes',
+                sandbox.named_volumes?.map(({ name, path, version }) => `${name} at ${path}${version ? ` (read-only, ${version})` : ''}`).join(', '),
+              ],
               ['Used by', runOf(sandbox) && <RunLink sandbox={sandbox} />],
               ['Labels', Object.keys(labels).length > 0 && <Labels labels={labels} />],
             ]}

@@ -1,0 +1,135 @@
+package create
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/volumes"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// readOnlyMount is a read-only mount with its version.
+type readOnlyMount struct {
+	volumes.Version
+	target string
+}
+
+func hasReadOnly(r client.SandboxCreateRequest) bool {
+	return slices.ContainsFunc(r.NamedVolumes, func(m client.NamedVolumeMount) bool { return m.ReadOnly })
+}
+
+// readVolumes notes the volumes whose latest state the requests mount read-only. It removes the suffix ":ro", with
+// which clients make a master of 0.3.0 refuse such a mount.
+func (w *waitable) readVolumes(requests ...client.SandboxCreateRequest) {
+	for _, r := range requests {
+		for i := range r.NamedVolumes {
+			if m := &r.NamedVolumes[i]; m.ReadOnly {
+				if m.Name = strings.TrimSuffix(m.Name, ":ro"); m.Version == "" && !slices.Contains(w.readOnly, m.Name) {
+					w.readOnly = append(w.readOnly, m.Name)
+				}
+			}
+		}
+	}
+}
+
+// storeVersions uploads the volumes whose latest state is not a version yet. It leaves refusals to the create,
+// which may be the repetition of one that succeeded.
+func (svc *Service) storeVersions(ctx context.Context, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	owner := auth.PrincipalOf(ctx).Tenant
+	if err := svc.Durable.ReviewVolumes(ctx, owner, names); err != nil {
+		return err
+	}
+	for _, name := range names {
+		v, refusal := store.Read(ctx, svc.DB, func(tx *store.Tx) (volumes.Version, error) {
+			return volumes.Resolve(ctx, tx, owner, client.NamedVolumeMount{Name: name})
+		})
+		if refusal != nil || v.Name != "" {
+			continue
+		}
+		if err := svc.Durable.StoreVersion(ctx, v.Volume); err != nil {
+			return fmt.Errorf("store volume %s for read-only mounts: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// resolveVersions puts the versions of the read-only mounts into the request, which merge then stores. known has
+// the earlier results in tx, and may be nil.
+func (p *plan) resolveVersions(ctx context.Context, tx *store.Tx, known map[client.NamedVolumeMount]volumes.Version) (err error) {
+	p.readOnly, p.req.NamedVolumes = nil, slices.Clone(p.req.NamedVolumes)
+	for i, m := range p.req.NamedVolumes {
+		if !m.ReadOnly {
+			continue
+		}
+		if p.from.ID != "" && p.from.Tenant != p.owner {
+			return fault.New(fault.Unsupported, "snapshot %s mounts volume %s, which only its own tenant can mount", p.from.ID, m.Name)
+		}
+		v, ok := known[m]
+		if !ok {
+			if v, err = volumes.Resolve(ctx, tx, p.owner, m); err != nil {
+				return err
+			}
+		}
+		if known != nil {
+			known[m] = v
+		}
+		p.req.NamedVolumes[i].Version, p.readOnly = v.Name, append(p.readOnly, readOnlyMount{v, path.Clean(m.Path)})
+	}
+	return nil
+}
+
+// pinVersions precedes the write of the sandbox's row. It skips the versions in pinned, and adds the others.
+func (p *plan) pinVersions(ctx context.Context, tx *store.Tx, pinned map[string]bool) error {
+	for _, m := range p.readOnly {
+		if !pinned[m.Name] {
+			if err := m.Pin(ctx, tx); err != nil {
+				return err
+			}
+			pinned[m.Name] = true
+		}
+	}
+	return nil
+}
+
+func (p *plan) readOnlyVolumes() (list []*hostpb.ReadOnlyVolume) {
+	for _, m := range p.readOnly {
+		list = append(list, &hostpb.ReadOnlyVolume{VolumeId: string(m.Volume.ID), Version: m.Name, Target: m.target})
+	}
+	return list
+}
+
+// createWithVersions is fetchAndCreate for a host that may also lack the versions of the read-only mounts.
+func (svc *Service) createWithVersions(ctx context.Context, p *plan, f host.Record) (*hostpb.CreateSandboxResponse, error) {
+	if len(p.readOnly) > 0 && !f.CapabilitiesOf(p.spec.Driver).ReadOnlyVolumes { // the scheduler's view may be older
+		return nil, fault.New(fault.Unsupported, "host %s cannot mount read-only volumes: %s", f.ID, host.UpgradeAdvice)
+	}
+	for fetches := 0; ; fetches++ {
+		created, err := svc.fetchAndCreate(ctx, p, f)
+		switch {
+		case len(p.readOnly) == 0 || fault.Of(err) != fault.VolumeNotFound:
+			return created, err
+		case fetches == maxFetches:
+			return nil, fault.New(fault.InsufficientCapacity, "host %s evicted the read-only volumes of sandbox %s %d times before it could start", f.ID, p.row.ID, fetches)
+		}
+		if p.leaveQueue != nil {
+			p.leaveQueue() // a slow transfer must not block other creates
+		}
+		start := time.Now()
+		err = svc.Durable.ProvideVersions(ctx, p.row, f.ID)
+		if p.fetched += time.Since(start); err != nil {
+			return nil, err
+		}
+	}
+}
