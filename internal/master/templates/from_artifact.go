@@ -80,6 +80,9 @@ func (svc *Service) createTemplate(ctx context.Context, req client.TemplateCreat
 		err = normalizeSpec(&k.FromImageRequest)
 	}
 	if err == nil {
+		err = svc.checkMaximum(ctx, k.Overrides)
+	}
+	if err == nil {
 		err = svc.resolveDistribution(ctx, &k.FromImageRequest)
 	}
 	if err != nil {
