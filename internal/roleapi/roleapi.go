@@ -128,3 +128,7 @@ const (
 func OK(requestID string) client.Envelope {
 	return client.Envelope{RequestID: requestID, Ret: client.Ret{Code: 200, Message: "success"}}
 }
+
+// CubeSandboxPrefix is the path below which the E2B API serves CubeSandbox's SDK. Nothing else tells
+// that SDK's requests from those of any Python script.
+const CubeSandboxPrefix = "/cubesandbox"

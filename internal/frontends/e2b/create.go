@@ -1,6 +1,7 @@
 package e2b
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -88,6 +89,9 @@ func (c *call) create(defaultTimeout int64) error {
 	if err != nil {
 		return err
 	}
+	if err := cmp.Or(c.applyNetworkMetadata(&req), c.applyMountMetadata(&req)); err != nil {
+		return err
+	}
 	if req.RequestID, err = c.requestID(); err != nil {
 		return err
 	}
@@ -135,6 +139,9 @@ func (c *call) createFrom(given string, size sandboxSize, req client.SandboxCrea
 		if req.TemplateID, err = c.resolve(name); err != nil {
 			return err
 		}
+		if err := c.checkRestriction(req); err != nil {
+			return err
+		}
 		created, err = c.createSized(req, size)
 		return err
 	})
@@ -142,6 +149,9 @@ func (c *call) createFrom(given string, size sandboxSize, req client.SandboxCrea
 		return created, err
 	}
 	req.TemplateID, req.SnapshotID = "", found[len(found)-1].SnapshotID
+	if err := c.checkRestriction(req); err != nil {
+		return created, err
+	}
 	return c.createSized(req, size)
 }
 

@@ -1,4 +1,4 @@
-// Package e2b serves E2B's REST API by translating it to the master's.
+// Package e2b serves E2B's REST API, and CubeSandbox's variant of it, by translating to the master's.
 //
 // It calls the master with the caller's own key, so the master alone decides what a caller may
 // do. It stores nothing, and any number of processes can serve it.
@@ -63,7 +63,12 @@ type call struct {
 	r   *http.Request
 	key string
 	api *client.Client
+	// cube selects CubeSandbox's defaults and meanings where they differ from E2B's.
+	cube bool
 }
+
+// cubeKey marks the context of a request below roleapi.CubeSandboxPrefix.
+type cubeKey struct{}
 
 // New returns the handler of the API.
 func New(d Deps) (http.Handler, error) {
@@ -91,9 +96,14 @@ func New(d Deps) (http.Handler, error) {
 	mux.Handle("/", paths)
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) })
 	inner := serve.NewMiddleware("e2b", d.Log, d.Metrics).Wrap(mux)
+	cube := http.StripPrefix(roleapi.CubeSandboxPrefix, inner)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if len(r.URL.RawQuery) > maxQueryBytes {
 			writeError(w, r, fault.New(fault.InvalidInput, "the query is longer than %d bytes", maxQueryBytes))
+			return
+		}
+		if strings.HasPrefix(r.URL.Path, roleapi.CubeSandboxPrefix+"/") {
+			cube.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), cubeKey{}, true)))
 			return
 		}
 		inner.ServeHTTP(w, r)
@@ -105,7 +115,7 @@ func (s *server) handler(do func(*call) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 		defer cancel()
-		c := &call{server: s, ctx: ctx, w: w, r: r}
+		c := &call{server: s, ctx: ctx, w: w, r: r, cube: ctx.Value(cubeKey{}) != nil}
 		c.useKey(auth.APIKeyOf(r.Header))
 		if err := do(c); err != nil {
 			writeError(w, r, c.preferAuthError(err))
