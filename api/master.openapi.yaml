@@ -4697,6 +4697,8 @@ components:
     E2BOptions:
       type: object
       properties:
+        cube_sandbox:
+          type: boolean
         internet_by_default:
           type: boolean
         pause_files_only:

@@ -63,6 +63,9 @@ type SandboxCreateRequest struct {
 //   - The proxy reaches servers on its loopback interface, and answers 502 while it
 //     is paused or after it has terminated.
 type E2BOptions struct {
+	// CubeSandbox makes the timeout an idle timeout and the default user root, as
+	// CubeSandbox's SDK expects.
+	CubeSandbox bool `json:"cube_sandbox,omitempty"`
 	// InternetByDefault allows internet access unless the request or the template
 	// sets AllowInternetAccess.
 	InternetByDefault bool `json:"internet_by_default,omitempty"`

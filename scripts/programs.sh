@@ -192,6 +192,16 @@ provide_python_sdk() {
 	cat "${wanted[@]}" "$pins" >"$dir/installed"
 }
 
+# provide_cube_sdk puts CubeSandbox's Python SDK into .tools/cubesandbox.
+provide_cube_sdk() {
+	local dir=$TOOLS/cubesandbox pins=$ROOT/test/e2b/cube/requirements.txt
+	! cmp -s "$pins" "$dir/installed" || return 0
+	provide_pip
+	rm -rf "$dir"
+	quiet "CubeSandbox's Python SDK" "$PYTHON" -m pip install --no-deps --only-binary :all: --target "$dir" -r "$pins"
+	cp "$pins" "$dir/installed"
+}
+
 # provide_rattler puts the library of conda.py into .tools/rattler.
 provide_rattler() {
 	local dir=$TOOLS/rattler pin=py-rattler==0.28.0

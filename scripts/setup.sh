@@ -172,6 +172,7 @@ fi
 [ "$level" != bench ] || provide_mitmproxy # for bench/egress
 [ "$level" = run ] || modules test/e2b e2b
 [ "$level" = run ] || provide_python_sdk
+[ "$level" = run ] || provide_cube_sdk
 [ "$level" = run ] || provide_node22
 [ "$level" != test ] || provide_chart_tools
 [[ $level != test && $level != bench ]] || provide_traefik

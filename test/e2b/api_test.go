@@ -69,6 +69,21 @@ func TestAPI(t *testing.T) {
 			t.Errorf("%v: %q", err, out)
 		}
 	})
+	t.Run("paddock env refuses a TLS proxy for CubeSandbox's SDK", func(t *testing.T) {
+		if out, err := c.Command("env", "--cubesandbox").CombinedOutput(); err == nil || !strings.Contains(string(out), "plain HTTP") {
+			t.Errorf("%v: %s", err, out)
+		}
+	})
+	t.Run("a template's builds and tags", func(t *testing.T) {
+		for path, want := range map[string]string{
+			"": `"status":"ready","tags":["default"]`, "/tags/count": `{"total":1}`,
+			"/tags/exists?tag=Default": `{"exists":true,"normalizedTag":"default"}`, "/tags/exists?tag=v9": `"exists":false`,
+		} {
+			if got := (caller{t, byURL["E2B_API_URL"], c.APIKey}).want(200, "GET /templates/base"+path, ""); !strings.Contains(got, want) {
+				t.Errorf("%s: %s, want %s", path, got, want)
+			}
+		}
+	})
 	t.Run("bad requests", func(t *testing.T) { badRequests(t, c.For(t), byURL["E2B_API_URL"]) })
 	t.Run("sizes", func(t *testing.T) { sizes(t, c.For(t), byURL["E2B_API_URL"]) })
 	t.Run("use does not postpone a deadline", func(t *testing.T) {

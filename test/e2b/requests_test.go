@@ -104,7 +104,7 @@ func badRequests(t *testing.T, c *cluster.Cluster, base string) {
 		}
 	}
 	wildcard := regexp.MustCompile(`\{\w+\}`)
-	for _, pattern := range e2bapi.Routes() {
+	for _, pattern := range append(e2bapi.Routes(), "GET /teams", "GET /cubesandbox/sandboxes") {
 		for _, key := range []string{"", "e2b_" + strings.Repeat("0", 40)} {
 			if got := send(t, base, key, wildcard.ReplaceAllString(pattern, "x"), "{}"); got.status != 401 || got.Code != 401 {
 				t.Errorf("%s with the key %q: %+v", pattern, key, got)

@@ -24,9 +24,13 @@ func TestCodeInterpreterFromPython(t *testing.T) {
 
 func checkFromPython(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
-	cmd := rig.Python(t, rig.Env(t, c), "interpreter_test.py", "--verbose")
-	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
-	if err := cmd.Run(); err != nil {
-		t.Fatal(err)
+	for _, cmd := range []*exec.Cmd{
+		rig.Python(t, rig.Env(t, c), "interpreter_test.py", "--verbose"),
+		rig.CubePython(t, rig.Env(t, c, "--cubesandbox"), "cubesandbox_test.py", "--verbose"),
+	} {
+		cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+		if err := cmd.Run(); err != nil {
+			t.Error(err)
+		}
 	}
 }

@@ -4,17 +4,16 @@ package tenants
 type access int
 
 const (
-	public      access = iota + 1 // needs no key
-	tokenOnly                     // takes a token of another kind, and no API key
-	bodyOnly                      // takes its credentials from the body, and rejects an empty one whatever the key
-	operator                      // operator keys only
-	anyKey                        // every valid key, about its own tenant
-	ownKey                        // every valid key, about itself
-	list                          // reads the objects of the caller's tenant
-	read                          // reads the object that the request names
-	write                         // changes or enters the object that the request names
-	writeOwn                      // writes in the caller's tenant, whatever the request names
-	unsupported                   // answers 501 to every valid key
+	public    access = iota + 1 // needs no key
+	tokenOnly                   // takes a token of another kind, and no API key
+	bodyOnly                    // takes its credentials from the body, and rejects an empty one whatever the key
+	operator                    // operator keys only
+	anyKey                      // every valid key, about its own tenant
+	ownKey                      // every valid key, about itself
+	list                        // reads the objects of the caller's tenant
+	read                        // reads the object that the request names
+	write                       // changes or enters the object that the request names
+	writeOwn                    // writes in the caller's tenant, whatever the request names
 )
 
 // probe is a valid call of a route. Words in capitals stand for the objects of the first tenant.
@@ -232,6 +231,7 @@ var e2bRoutes = map[string]probe{
 
 	"GET /templates":                {list, ""},
 	"GET /v2/templates":             {list, ""},
+	"GET /templates/{name}":         {read, ""},
 	"GET /v2/templates/{name}":      {read, ""},
 	"GET /templates/aliases/{name}": {read, ""},
 	"DELETE /templates/{name}":      {write, ""},
@@ -243,6 +243,8 @@ var e2bRoutes = map[string]probe{
 	"GET /templates/{name}/builds/{build}/status": {read, ""},
 	"GET /templates/{name}/builds/{build}/logs":   {read, ""},
 	"GET /templates/{name}/{part}":                {read, ""},
+	"GET /templates/{name}/tags/count":            {read, ""},
+	"GET /templates/{name}/tags/exists":           {read, "?tag=v1"},
 	"POST /templates/tags":                        {writeOwn, `{"target":"ALIAS","tags":["v1"]}`},
 	"DELETE /templates/tags":                      {writeOwn, `{"name":"ALIAS","tags":["v1"]}`},
 
@@ -264,10 +266,10 @@ var e2bRoutes = map[string]probe{
 	"GET /volumecontent/{id}/file":    {tokenOnly, "?path=/a"},
 	"PUT /volumecontent/{id}/file":    {tokenOnly, "?path=/a"},
 
-	"POST /templates":            {unsupported, ""},
-	"POST /v2/templates":         {unsupported, ""},
-	"PATCH /v2/templates/{name}": {unsupported, ""},
-	"GET /teams":                 {unsupported, ""},
+	"POST /sandboxes/{id}/rollback": {write, `{"snapshotID":"SNAPSHOT"}`},
+	"POST /templates":               {writeOwn, `{"image":"not an image"}`},
+	"POST /templates/{name}":        {write, "{}"},
+	"PUT /templates/{name}/alias":   {write, `{"alias":"taken"}`},
 }
 
 // In workspaceRoutes, ~ stands for workspacePrefix.

@@ -145,7 +145,7 @@ func (w *world) expect(t *testing.T, a api, route string, p probe) {
 	try("a revoked key", "first", w.revoked, unauthenticated)
 
 	want := map[access]struct{ readOnly, other int }{
-		tokenOnly: {unauthenticated, unauthenticated}, operator: {forbidden, forbidden}, unsupported: {http.StatusNotImplemented, http.StatusNotImplemented},
+		tokenOnly: {unauthenticated, unauthenticated}, operator: {forbidden, forbidden},
 		anyKey: {ok, notFound}, ownKey: {ok, ok}, list: {ok, ok}, read: {ok, notFound}, write: {forbidden, notFound}, writeOwn: {forbidden, 0},
 	}[p.access]
 	got := try("a read-only key", "first", w.readOnly, want.readOnly)
@@ -164,7 +164,7 @@ func (w *world) expect(t *testing.T, a api, route string, p probe) {
 	} else if slices.Contains([]access{list, read, write, writeOwn}, p.access) {
 		try("a key without the grant for sandboxes", "first", w.ungranted, forbidden)
 	}
-	if got = try("another tenant's key", "second", w.other, want.other); got.status >= http.StatusInternalServerError && p.access != unsupported {
+	if got = try("another tenant's key", "second", w.other, want.other); got.status >= http.StatusInternalServerError {
 		t.Errorf("%s with another tenant's key: %+v", route, got)
 	}
 	if p.access == list || p.access == ownKey {

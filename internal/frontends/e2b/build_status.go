@@ -36,6 +36,7 @@ type buildStatus struct {
 	LogEntries []buildLogEntry `json:"logEntries"`
 	Logs       []string        `json:"logs"`
 	Reason     *buildReason    `json:"reason,omitempty"`
+	jobProgress
 }
 
 var (
@@ -80,7 +81,7 @@ func (c *call) buildStatus() error {
 	}
 	out := buildStatus{
 		TemplateID: c.r.PathValue("name"), BuildID: c.r.PathValue("build"), Status: cmp.Or(jobStatuses[j.Status], "building"),
-		LogEntries: c.atLevel(entries[:min(int64(len(entries)), limit)]), Logs: []string{},
+		LogEntries: c.atLevel(entries[:min(int64(len(entries)), limit)]), Logs: []string{}, jobProgress: progressOf(j),
 	}
 	for _, e := range out.LogEntries {
 		out.Logs = append(out.Logs, e.Message)

@@ -1,7 +1,6 @@
 package e2b
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -31,8 +30,13 @@ type createRequest struct {
 	AutoResume      struct {
 		Enabled bool `json:"enabled"`
 	} `json:"autoResume"`
-	VolumeMounts []client.NamedVolumeMount `json:"volumeMounts" max:"8"`
+	VolumeMounts []struct {
+		Name     string `json:"name"`
+		Path     string `json:"path"`
+		ReadOnly bool   `json:"readOnly"`
+	} `json:"volumeMounts" max:"8"`
 	sandboxSize
+	cubeCreateFields
 
 	PausedRetention *int64 `json:"pausedRetentionSeconds"`
 	MCP             any    `json:"mcp"`
@@ -63,17 +67,17 @@ func (r createRequest) check() error {
 	return r.Network.check()
 }
 
-// native returns the master's form of the request, without its template.
-func (r createRequest) native(defaultTimeout int64, internetByDefault bool) (client.SandboxCreateRequest, error) {
-	timeout, err := timeoutOr(r.Timeout, defaultTimeout)
-	if err == nil {
-		err = r.check()
-	}
+// native returns the master's form of the request, without its template and timeout.
+func (r createRequest) native(internetByDefault bool) (client.SandboxCreateRequest, error) {
 	out := client.SandboxCreateRequest{
-		Timeout: timeout, OnTimeout: onTimeout(r.AutoPause), AutoResume: r.AutoResume.Enabled, Secure: new(!isFalse(r.Secure)),
-		Labels: r.Metadata, Envs: r.EnvVars, NamedVolumes: r.VolumeMounts,
+		OnTimeout: onTimeout(r.AutoPause), AutoResume: r.AutoResume.Enabled, Secure: new(!isFalse(r.Secure)),
+		Labels: r.Metadata, Envs: r.EnvVars,
 		E2B: &client.E2BOptions{InternetByDefault: internetByDefault, PauseFilesOnly: isFalse(r.AutoPauseMemory), HTTPSPorts: r.Network.HTTPSPorts},
 	}
+	for _, m := range r.VolumeMounts {
+		out.NamedVolumes = append(out.NamedVolumes, client.NamedVolumeMount{Name: m.Name, Path: m.Path, ReadOnly: m.ReadOnly})
+	}
+	err := r.check()
 	if err == nil {
 		out.Network, err = r.Network.native(r.Internet)
 	}
@@ -85,11 +89,17 @@ func (c *call) create(defaultTimeout int64) error {
 	if err := c.read(&in); err != nil {
 		return err
 	}
-	req, err := in.native(defaultTimeout, c.cfg.InternetAccess)
+	req, err := in.native(c.cfg.InternetAccess)
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(c.applyNetworkMetadata(&req), c.applyMountMetadata(&req)); err != nil {
+	if c.cube = c.cube || in.hasCubeFields(); c.cube {
+		defaultTimeout = longTimeout
+	}
+	if req.Timeout, err = c.timeoutOr(in.Timeout, defaultTimeout); err != nil {
+		return err
+	}
+	if err := c.applyCubeFields(in.cubeCreateFields, &req); err != nil {
 		return err
 	}
 	if req.RequestID, err = c.requestID(); err != nil {
@@ -180,7 +190,7 @@ func (c *call) fork() error {
 		return fault.New(fault.InvalidInput, "count %d: must be 1 to %d", in.Count, maxForks)
 	}
 	// Newer SDKs omit the timeout and document the default of a create.
-	timeout, err := timeoutOr(in.Timeout, longTimeout)
+	timeout, err := c.timeoutOr(in.Timeout, longTimeout)
 	if err != nil {
 		return err
 	}

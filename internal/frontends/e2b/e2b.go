@@ -77,25 +77,7 @@ func New(d Deps) (http.Handler, error) {
 		return nil, err
 	}
 	s := &server{cfg: d.Config.E2B, log: d.Log, master: d.Config.Master.Addr, http: apicall.NewHTTPClient(d.TLS.ClientTLS()), retry: client.WithRetryTime(d.RetryTime), tokens: tokens}
-	mux, paths := http.NewServeMux(), http.NewServeMux()
-	allowed := map[string][]string{}
-	for _, route := range routes {
-		mux.Handle(route.pattern, s.handler(route.serve))
-		method, path, _ := strings.Cut(route.pattern, " ")
-		allowed[path] = append(allowed[path], method)
-	}
-	for path, methods := range allowed {
-		paths.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Allow", strings.Join(methods, ", "))
-			writeError(w, r, withStatus(http.StatusMethodNotAllowed, fault.New(fault.InvalidInput, "%s does not allow the method %.16q", path, r.Method)))
-		})
-	}
-	paths.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		writeError(w, r, fault.New(fault.NotFound, "no such path: %.256q", r.URL.Path))
-	})
-	mux.Handle("/", paths)
-	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) })
-	inner := serve.NewMiddleware("e2b", d.Log, d.Metrics).Wrap(mux)
+	inner := serve.NewMiddleware("e2b", d.Log, d.Metrics).Wrap(s.newMux())
 	cube := http.StripPrefix(roleapi.CubeSandboxPrefix, inner)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if len(r.URL.RawQuery) > maxQueryBytes {

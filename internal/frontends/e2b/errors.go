@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
@@ -33,6 +34,9 @@ func describe(err error) errorBody {
 	body := errorBody{Code: code.HTTPStatus(), Message: detail.Message, ErrorCode: detail.Code}
 	if code == fault.DeadlineExceeded {
 		body.Code = http.StatusGatewayTimeout
+	}
+	if _, fromMaster := errors.AsType[*client.Error](err); fromMaster && code == fault.Unauthenticated {
+		body.Message = "the API key is missing or invalid" // the master's message names its own route
 	}
 	if body.Code >= http.StatusTooManyRequests && detail.Remedy != "" {
 		body.Message += " (" + detail.Remedy + ")"

@@ -1,6 +1,7 @@
 package e2b
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strings"
@@ -88,13 +89,19 @@ func (c *call) connect() error {
 	if err := c.read(&in); err != nil {
 		return err
 	}
-	timeout, err := timeoutOr(in.Timeout, longTimeout)
+	if c.cube && in.Timeout != nil && *in.Timeout == 0 {
+		return fault.New(fault.InvalidInput, "timeout 0: must be positive, or %d for none", noTimeout)
+	}
+	timeout, err := c.timeoutOr(in.Timeout, longTimeout)
 	if err != nil {
 		return err
 	}
 	s, err := c.sandbox(c.api.GetSandboxWithTokens)
 	if err != nil {
 		return err
+	}
+	if c.cube && s.Timeout > 0 && (in.Timeout == nil || *timeout != noTimeout && *timeout < s.Timeout) {
+		timeout = &s.Timeout
 	}
 	req := client.ResumeRequest{SandboxID: s.SandboxID, Timeout: timeout, FilesOnly: isFalse(in.Memory)}
 	if s.Timeout < 0 { // connecting never shortens a timeout, and this sandbox has none
@@ -129,7 +136,7 @@ func (c *call) resume() error {
 	if err := c.read(&in); err != nil {
 		return err
 	}
-	timeout, err := timeoutOr(in.Timeout, shortTimeout)
+	timeout, err := c.timeoutOr(in.Timeout, shortTimeout)
 	if err != nil {
 		return err
 	}
@@ -139,6 +146,9 @@ func (c *call) resume() error {
 	}
 	if stateOf(s) == stateRunning {
 		return fault.New(fault.StateConflict, "sandbox %s is already running", s.SandboxID)
+	}
+	if c.cube && in.Timeout == nil {
+		timeout = new(cmp.Or(s.Timeout, longTimeout))
 	}
 	if in.AutoPause != nil {
 		change := client.TimeoutRequest{SandboxID: s.SandboxID, Timeout: *timeout, OnTimeout: onTimeout(*in.AutoPause)}
@@ -187,9 +197,14 @@ func (c *call) setTimeout() error {
 	if in.Timeout == nil {
 		return fault.New(fault.InvalidInput, "timeout is missing")
 	}
+	if !c.cube { // for E2B, a negative timeout has passed
+		in.Timeout = new(max(*in.Timeout, 0))
+	} else if *in.Timeout < noTimeout {
+		return fault.New(fault.InvalidInput, "timeout %d: must not be negative, except %d for none", *in.Timeout, noTimeout)
+	}
 	s, err := c.runningSandbox()
 	if err == nil {
-		_, err = c.api.SetSandboxTimeout(c.ctx, client.TimeoutRequest{SandboxID: s.SandboxID, Timeout: max(*in.Timeout, 0)})
+		_, err = c.api.SetSandboxTimeout(c.ctx, client.TimeoutRequest{SandboxID: s.SandboxID, Timeout: *in.Timeout})
 	}
 	return c.done(err)
 }

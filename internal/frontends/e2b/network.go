@@ -81,6 +81,10 @@ func (c *call) updateNetwork() error {
 	var in struct {
 		Egress
 		Internet *bool `json:"allow_internet_access"`
+		// Only CubeSandbox has these.
+		CubeInternet       *bool  `json:"allowInternetAccess"`
+		AllowPublicTraffic *bool  `json:"allowPublicTraffic"`
+		MaskRequestHost    string `json:"maskRequestHost"`
 	}
 	if err := c.read(&in); err != nil {
 		return err
@@ -92,16 +96,25 @@ func (c *call) updateNetwork() error {
 	if err != nil {
 		return err
 	}
+	was := policyOf(s)
+	if in.AllowPublicTraffic != nil && isFalse(in.AllowPublicTraffic) != isFalse(was.AllowPublicTraffic) {
+		return unsupported("changing allowPublicTraffic")
+	}
+	in.Internet = cmp.Or(in.Internet, in.CubeInternet)
 	// An omitted value is kept, so that a program can revoke an allow-list with an empty update.
-	// Harbor sends an empty update to ask for the internet.
-	if s.Labels[harborLabel] != "" && in.Internet == nil && in.AllowOut == nil && in.DenyOut == nil && c.cfg.InternetAccess {
+	// Harbor and CubeSandbox's SDK send an empty update to ask for the internet.
+	resets := s.Labels[harborLabel] != "" || c.cube && in.Rules == nil && in.AllowPublicTraffic == nil && in.MaskRequestHost == ""
+	if resets && in.Internet == nil && in.AllowOut == nil && in.DenyOut == nil && c.cfg.InternetAccess {
 		in.Internet = new(true)
 	}
-	was := policyOf(s)
 	policy := &client.NetworkConfig{AllowInternetAccess: cmp.Or(in.Internet, was.AllowInternetAccess), AllowOut: in.AllowOut, DenyOut: in.DenyOut, MaskRequestHost: was.MaskRequestHost}
+	if c.cube || in.MaskRequestHost != "" {
+		policy.MaskRequestHost = in.MaskRequestHost
+	}
 	if err := addRules(policy, in.Rules); err != nil {
 		return err
 	}
+	c.allowRuleHosts(policy)
 	var warnings []string
 	api := c.api.With(client.WithWarningHandler(func(w []string) { warnings = w }))
 	if _, err := api.UpdateSandbox(c.ctx, client.SandboxUpdateRequest{SandboxID: s.SandboxID, Network: policy}); err != nil {

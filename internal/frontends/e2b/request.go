@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/decode"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/roleapi"
 )
 
 const (
@@ -50,12 +51,15 @@ func (c *call) number(name string, fallback, low, high int64) (int64, error) {
 
 // timeoutOr returns the seconds of a timeout field for the master. E2B's 0 expires at once, so it
 // becomes the master's shortest timeout.
-func timeoutOr(given *int64, fallback int64) (*int64, error) {
+func (c *call) timeoutOr(given *int64, fallback int64) (*int64, error) {
 	if given == nil {
 		return &fallback, nil
 	}
+	if *given == noTimeout && c.cube {
+		return given, nil
+	}
 	if *given < 0 {
-		return nil, fault.New(fault.InvalidInput, "timeout %d: must not be negative", *given)
+		return nil, fault.New(fault.InvalidInput, "timeout %d: must not be negative; -1 means none only if the API's URL ends in %s", *given, roleapi.CubeSandboxPrefix)
 	}
 	return new(max(*given, 1)), nil
 }

@@ -62,6 +62,66 @@ func (c *call) templateDetail() error {
 	return c.reply(http.StatusOK, out)
 }
 
+// templateWithBuilds describes a template, with a page of its builds.
+func (c *call) templateWithBuilds() error {
+	n, err := parseName(c.r.PathValue("name"))
+	if err != nil {
+		return err
+	}
+	t, err := c.anyBuild(n)
+	if err != nil {
+		return orTemplateNotFound(n.base, err)
+	}
+	tags := []tagInfo{{BuildID: t.JobID, build: t}} // for CubeSandbox, a build is a job
+	if !c.cube {
+		if tags, err = c.taggedBuilds(n); err == nil && len(tags) == 0 { // a template without a name
+			tags = []tagInfo{{build: t}}
+			tags[0].BuildID, err = c.buildUUID(t)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	builds, next, err := c.pageOfBuilds(tags)
+	if err != nil {
+		return err
+	}
+	return c.replyPage(struct {
+		templateInfo
+		Builds []buildInfo `json:"builds"`
+	}{templateOf(t), builds}, next)
+}
+
+// readyTags returns the tags of the template in the path whose builds are ready.
+func (c *call) readyTags() ([]tagInfo, error) {
+	n, err := parseName(c.r.PathValue("name"))
+	if err != nil {
+		return nil, err
+	}
+	tags, err := c.taggedBuilds(n)
+	return slices.DeleteFunc(tags, func(t tagInfo) bool { return buildStatuses[t.build.Status] != "ready" }), err
+}
+
+func (c *call) countTags() error {
+	tags, err := c.readyTags()
+	if err != nil {
+		return err
+	}
+	return c.reply(http.StatusOK, map[string]int{"total": len(tags)})
+}
+
+func (c *call) tagExists() error {
+	tag := strings.ToLower(c.query("tag"))
+	if tag == "" {
+		return fault.New(fault.InvalidInput, "tag is missing")
+	}
+	tags, err := c.readyTags()
+	if err != nil {
+		return err
+	}
+	return c.reply(http.StatusOK, map[string]any{"exists": slices.ContainsFunc(tags, func(t tagInfo) bool { return t.Tag == tag }), "normalizedTag": tag})
+}
+
 // listOfTemplate lists a template's tags or builds.
 func (c *call) listOfTemplate() error {
 	part := c.r.PathValue("part")
@@ -76,18 +136,22 @@ func (c *call) listOfTemplate() error {
 	if err != nil {
 		return err
 	}
-	if part == "builds" {
-		return c.replyBuilds(tags)
+	if part == "tags" {
+		return c.reply(http.StatusOK, tags)
 	}
-	return c.reply(http.StatusOK, tags)
+	builds, next, err := c.pageOfBuilds(tags)
+	if err != nil {
+		return err
+	}
+	return c.replyPage(builds, next)
 }
 
-// replyBuilds responds with a page of the builds that have the tags, newest first.
-func (c *call) replyBuilds(tags []tagInfo) error {
+// pageOfBuilds returns a page of the builds that have the tags, newest first.
+func (c *call) pageOfBuilds(tags []tagInfo) (_ []buildInfo, next string, _ error) {
 	limit, limitErr := c.number("limit", maxPage, 1, maxPage)
 	offset, offsetErr := c.number("nextToken", 0, 0, math.MaxInt32)
 	if err := cmp.Or(limitErr, offsetErr); err != nil {
-		return err
+		return nil, "", err
 	}
 	builds := []buildInfo{}
 	for _, tag := range tags {
@@ -95,14 +159,16 @@ func (c *call) replyBuilds(tags []tagInfo) error {
 		if i < 0 {
 			i, builds = len(builds), append(builds, buildOf(tag.BuildID, tag.build))
 		}
-		builds[i].Tags = append(builds[i].Tags, tag.Tag)
+		if tag.Tag != "" {
+			builds[i].Tags = append(builds[i].Tags, tag.Tag)
+		}
 	}
 	builds = slices.DeleteFunc(builds, func(b buildInfo) bool { return !c.selects("statuses", b.Status) || !c.selects("tags", b.Tags...) })
 	slices.SortStableFunc(builds, func(a, b buildInfo) int { return timeOf(b.CreatedAt).Compare(timeOf(a.CreatedAt)) })
 	if builds = builds[min(int(offset), len(builds)):]; len(builds) > int(limit) {
-		return c.replyPage(builds[:limit], strconv.FormatInt(offset+limit, 10))
+		return builds[:limit], strconv.FormatInt(offset+limit, 10), nil
 	}
-	return c.replyPage(builds, "")
+	return builds, "", nil
 }
 
 // selects reports whether a list in the query is absent, or has one of the values.

@@ -28,6 +28,14 @@ type templateInfo struct {
 	LastSpawnedAt *string   `json:"lastSpawnedAt"`
 	SpawnCount    int       `json:"spawnCount"`
 	BuildCount    int       `json:"buildCount"`
+
+	// Only CubeSandbox has these.
+	Status       string           `json:"status"`
+	LastError    string           `json:"lastError,omitempty"`
+	ImageInfo    string           `json:"imageInfo,omitempty"`
+	InstanceType string           `json:"instanceType,omitempty"`
+	JobID        string           `json:"jobID,omitempty"`
+	Replicas     []client.Replica `json:"replicas,omitempty"`
 }
 
 var buildStatuses = map[string]string{"READY": "ready", "PARTIALLY_READY": "ready", "FAILED": "error"}
@@ -41,6 +49,7 @@ func templateOf(t client.Template) templateInfo {
 	return templateInfo{
 		TemplateID: t.TemplateID, BuildID: t.JobID, BuildStatus: cmp.Or(buildStatuses[t.Status], "building"), Aliases: names, Names: names, Public: t.Shared,
 		CPUCount: cores(size.MilliCPU), MemoryMB: size.MemBytes >> 20, DiskSizeMB: size.DiskBytes >> 20, EnvdVersion: EnvdVersion, CreatedAt: t.CreatedAt, UpdatedAt: t.CreatedAt,
+		Status: t.Status, LastError: printable(t.LastError), ImageInfo: t.ImageInfo, InstanceType: t.InstanceType, JobID: t.JobID, Replicas: t.Replicas,
 	}
 }
 

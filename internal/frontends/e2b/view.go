@@ -53,6 +53,7 @@ type listedSandbox struct {
 	connection
 	StartedAt    string                    `json:"startedAt"`
 	EndAt        string                    `json:"endAt"`
+	MilliCPU     int64                     `json:"cpuMilli"` // only CubeSandbox has it
 	DiskSizeMB   int64                     `json:"diskSizeMB"`
 	Metadata     map[string]string         `json:"metadata,omitempty"`
 	State        string                    `json:"state"`
@@ -64,7 +65,7 @@ type listedSandbox struct {
 
 func listedOf(s *client.Sandbox, alias string) listedSandbox {
 	out := listedSandbox{
-		connection: connectionOf(s), StartedAt: s.CreatedAt, EndAt: s.EndAt, DiskSizeMB: s.DiskBytes >> 20,
+		connection: connectionOf(s), StartedAt: s.CreatedAt, EndAt: s.EndAt, MilliCPU: s.MilliCPU, DiskSizeMB: s.DiskBytes >> 20,
 		Metadata: s.Labels, State: stateOf(s), VolumeMounts: s.NamedVolumes,
 	}
 	if out.Alias = alias; out.EndAt == "" {

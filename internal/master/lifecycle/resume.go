@@ -87,7 +87,7 @@ func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s 
 				return StateError(*s)
 			}
 			timeout := timeout
-			if traffic && timeout == nil && s.Lifecycle.Timeout > 0 && s.Lifecycle.Timeout < minWakeSeconds*time.Second && spec.E2B(*s) != nil {
+			if traffic && timeout == nil && s.Lifecycle.Timeout > 0 && s.Lifecycle.Timeout < minWakeSeconds*time.Second && spec.HasDeadline(*s) {
 				timeout = new(int64(minWakeSeconds))
 			}
 			if timeout != nil {

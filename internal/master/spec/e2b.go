@@ -31,3 +31,9 @@ func E2B(s sandbox.Sandbox) *client.E2BOptions {
 	}
 	return r.E2B
 }
+
+// HasDeadline reports whether a sandbox's timeout is a deadline, which use does not postpone.
+func HasDeadline(s sandbox.Sandbox) bool {
+	o := E2B(s)
+	return o != nil && !o.CubeSandbox
+}

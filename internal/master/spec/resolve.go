@@ -170,6 +170,9 @@ func (r *Resolved) setSecurity(image template.ImageConfig, t StoredTemplate, req
 	}
 	if r.User = cmp.Or(user, image.User); user == "" && req.E2B != nil {
 		r.PreferredUser = e2bUser
+		if req.E2B.CubeSandbox {
+			r.PreferredUser = "root"
+		}
 	}
 	r.Privileges, err = Privileges(security)
 	return err

@@ -44,6 +44,7 @@ func TestKnownVariablesAreAppliedOrReported(t *testing.T) {
 		{"CUBE_TEMPLATE_CENTER_RECONCILE_PULLING_STALE_AFTER", "7m", func(c config.Config) string { return c.TemplateCenter.PullingStaleAfter.String() }, "7m0s", ""},
 		{"CUBE_TEMPLATE_CENTER_NODE_IP", "10.0.0.1", nil, "", "has no effect"},
 		{"CUBE_SANDBOX_NODE_IP", "10.0.0.1", nil, "", "has no effect"},
+		{"CUBE_TEMPLATE_ID", "base", nil, "", ""},
 		{"CUBE_TEMPLATECENTER_LAYER_CACHE_DIR", "/l", func(c config.Config) string { return c.TemplateCenter.CacheDir }, "/l", "old name of PADDOCK_LAYER_CACHE_DIR"},
 		{"CUBE_TEMPLATECENTER_LAYER_CACHE_QUOTA_BYTES", "21474836480", func(c config.Config) string { return fmt.Sprint(c.TemplateCenter.CacheQuotaMiB) }, "20480", "old name of PADDOCK_LAYER_CACHE_QUOTA_MIB"},
 		{"CUBE_TEMPLATECENTER_LAYER_CACHE_QUOTA_BYTES", "20GiB", nil, "", "has no effect"},

@@ -45,7 +45,7 @@ func fromCubeRules(c *client.NetworkConfig) (rules []client.InjectRule, _ error)
 			problem = "a rule cannot deny requests; use denyOut"
 		case !named || m.Host != "" && m.SNI != "" && !strings.EqualFold(m.Host, m.SNI):
 			problem = "host and sni must name one domain"
-		case !strings.EqualFold(m.Scheme, "https") || m.Port != 0 && m.Port != 443:
+		case !strings.EqualFold(cmp.Or(m.Scheme, "https"), "https") || m.Port != 0 && m.Port != 443:
 			problem = "scheme must be https, on port 443"
 		case m.Path != "" || len(m.Method) > 0:
 			problem = "requests with another method or path would not be denied; to limit only the header, use cube_network_config.inject"
@@ -67,6 +67,18 @@ func fromCubeRules(c *client.NetworkConfig) (rules []client.InjectRule, _ error)
 		}
 	}
 	return rules, nil
+}
+
+// AllowedByCubeRules returns the domains that c.Rules allow over both HTTP and HTTPS, as entries of
+// AllowOut do. Normalize still has to validate the rules.
+func AllowedByCubeRules(c *client.NetworkConfig) (domains []string) {
+	for _, raw := range c.Rules {
+		r, known := decodeCubeRule(raw)
+		if domain, named := ParseDomain(r.Match.Host); known && named && r.Action.Allow && r.Match.Scheme == "" && r.Match.SNI == "" && r.Match.Port == 0 {
+			domains = append(domains, string(domain))
+		}
+	}
+	return domains
 }
 
 func decodeCubeRule(raw any) (r cubeRule, ok bool) {

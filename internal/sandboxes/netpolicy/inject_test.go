@@ -99,12 +99,14 @@ func TestCubeRulesAreTranslatedOrRejected(t *testing.T) {
 		return Normalize(c)
 	}
 	want := &client.NetworkConfig{AllowOut: []string{"*.example"}, Inject: []client.InjectRule{{Domain: "a.example", Header: "K", Value: "Bearer s"}}}
-	if got, err := translate(rule); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("got %+v, %v", got, err)
+	for _, rule := range []string{rule, strings.Replace(rule, `"scheme":"https",`, "", 1)} {
+		if got, err := translate(rule); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %+v, %v", rule, got, err)
+		}
 	}
 	for _, change := range [][2]string{
 		{"true", "false"},
-		{"https", ""},
+		{"https", "http"},
 		{"a.example", "a.test"},
 		{"a.example", "*"},
 		{`"name"`, `"other"`},

@@ -36,6 +36,15 @@ func (p *Proxy) exchangeAPIKey(r *http.Request, route roleapi.Route) error {
 	return err
 }
 
+// interpreterPort is the port of the code interpreter, which checks the guest's token.
+const interpreterPort = 49999
+
+// runsCodeWithAPIKey reports whether r calls the code interpreter as CubeSandbox's SDK does: with an API
+// key, which always has this prefix, in place of the token.
+func runsCodeWithAPIKey(r *http.Request, port int) bool {
+	return port == interpreterPort && r.URL.Path == "/execute" && strings.HasPrefix(r.Header.Get(roleapi.HeaderAPIKey), "e2b_")
+}
+
 // takeAPIKey removes both forms of an API key from h and returns the key. Basic
 // authorization stays: it names the user inside the sandbox.
 func takeAPIKey(h http.Header) string {

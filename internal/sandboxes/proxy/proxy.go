@@ -192,6 +192,9 @@ func (p *Proxy) reject(w http.ResponseWriter, r *http.Request, t target, rej rej
 func (p *Proxy) resolve(r *http.Request, t target) (roleapi.Route, *rejection) {
 	ctx := r.Context()
 	route, err := p.routes.getOrStale(ctx, t.id)
+	if err == nil && route.E2B && runsCodeWithAPIKey(r, t.port) {
+		err = p.exchangeAPIKey(r, route)
+	}
 	if err == nil && route.E2B && route.Status != "RUNNING" && route.Status != "TERMINATED" {
 		// E2B's clients call right after a resume and do not retry, but the cache may still be stale. Only
 		// requests with a token bypass it, so anonymous callers cannot flood the master.

@@ -362,8 +362,8 @@ func TakeExpired(ctx context.Context, tx *store.Tx, id sandbox.ID, state sandbox
 // the expiry or moves an E2B sandbox's deadline. It leaves the version unchanged, so it does not conflict
 // with a transition.
 func ExtendExpiry(ctx context.Context, tx *store.Tx, id sandbox.ID, used time.Time) error {
-	_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET expires_us = ? + timeout_us WHERE id = ? AND state = ? AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us AND INSTR(request, ?) = 0`,
-		used.UnixMicro(), string(id), string(sandbox.Running), used.UnixMicro(), []byte(e2bOptions))
+	_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET expires_us = ? + timeout_us WHERE id = ? AND state = ? AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us AND NOT `+hasDeadline,
+		used.UnixMicro(), string(id), string(sandbox.Running), used.UnixMicro(), e2bOptions, cubeOption)
 	return err
 }
 
@@ -395,9 +395,12 @@ func PruneSandboxes(ctx context.Context, tx *store.Tx, before time.Time, limit i
 	return len(old), nil
 }
 
-// e2bOptions occurs in the stored request of a sandbox whose timeout is a fixed deadline. No text
+// hasDeadline matches the stored request of a sandbox whose timeout is a fixed deadline. No text
 // of a user can match it: quotes in strings are escaped, and the values of maps are strings.
-const e2bOptions = `"e2b":{`
+const hasDeadline = `(INSTR(request, ?) > 0 AND INSTR(request, ?) = 0)`
+
+// The arguments of hasDeadline.
+var e2bOptions, cubeOption = []byte(`"e2b":{`), []byte(`"cube_sandbox":true`)
 
 // ListExpired returns up to limit sandboxes whose timeout has passed, or with deadlinesOnly the running
 // E2B sandboxes among them. It skips those that run on a host with no heartbeat since staleBefore.
@@ -409,7 +412,7 @@ func ListExpired(ctx context.Context, tx *store.Tx, staleBefore time.Time, deadl
 	var w store.Where
 	w.AndIn("state", store.Strings(states))
 	w.And("expires_us > 0 AND expires_us <= ?", tx.Now.UnixMicro())
-	w.AndIf(deadlinesOnly, "INSTR(request, ?) > 0", []byte(e2bOptions))
+	w.AndIf(deadlinesOnly, hasDeadline, e2bOptions, cubeOption)
 	w.And("(state <> ? OR host_id NOT IN (SELECT id FROM host WHERE heard_us < ?))", string(sandbox.Running), staleBefore.UnixMicro())
 	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox`+w.SQL()+` ORDER BY changed_us, id LIMIT ?`, append(w.Args, limit)...)
 }

@@ -119,9 +119,19 @@ func Node(tb testing.TB, vars map[string]string, args ...string) *exec.Cmd {
 // variables.
 func Python(tb testing.TB, vars map[string]string, args ...string) *exec.Cmd {
 	tb.Helper()
-	packages := service.Tool("e2b-python")
+	return python(tb, service.Tool("e2b-python"), vars, args)
+}
+
+// CubePython is like [Python], with CubeSandbox's SDK.
+func CubePython(tb testing.TB, vars map[string]string, args ...string) *exec.Cmd {
+	tb.Helper()
+	return python(tb, service.Tool("cubesandbox"), vars, args)
+}
+
+func python(tb testing.TB, packages string, vars map[string]string, args []string) *exec.Cmd {
+	tb.Helper()
 	if _, err := os.Stat(packages); err != nil {
-		tb.Fatalf("E2B's Python SDK is missing: run make setup: %v", err)
+		tb.Fatalf("the Python SDK is missing: run make setup: %v", err)
 	}
 	cmd := exec.CommandContext(tb.Context(), "/usr/bin/python3", args...)
 	cmd.Env = []string{"HOME=" + tb.TempDir(), "PYTHONPATH=" + packages, "PYTHONDONTWRITEBYTECODE=1"}

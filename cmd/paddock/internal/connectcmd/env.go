@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,11 +17,13 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/login"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/clientfile"
+	"github.com/paddock-dev/paddock/internal/roleapi"
 )
 
 // EnvCommand returns `paddock env`.
 func EnvCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	var cube bool
+	cmd := &cobra.Command{
 		Use: "env", Short: "Print the variables that point E2B's SDKs and CLI at Paddock", Args: cli.Args(0, 0),
 		Long: `Print shell commands that point E2B's SDKs and CLI at the server of your login, or else the one
 on this machine. They need access to its proxy. If the proxy has
@@ -27,6 +31,7 @@ a TLS certificate, they set E2B_DOMAIN; otherwise they also set the URLs of the 
 proxy. The output includes the API key: the one given with --api-key or PADDOCK_API_KEY, or else
 the saved one. With TLS, they also make Node.js trust the cluster's CA.`,
 		Example: `  eval "$(paddock env)"
+  eval "$(paddock env --cubesandbox)"
   paddock env -o json`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			// E2B's clients cannot name a tenant, so the output would give away the operator's key.
@@ -34,8 +39,13 @@ the saved one. With TLS, they also make Node.js trust the cluster's CA.`,
 				return &fault.Error{Code: fault.InvalidInput, Message: "--as-tenant: E2B's clients need a key of the tenant", Remedy: "create one with `paddock key create`, and pass it in PADDOCK_API_KEY"}
 			}
 			vars, err := e2bVariables(c.Context(), a)
+			names := []string{"E2B_API_KEY", "E2B_DOMAIN", "E2B_API_URL", "E2B_SANDBOX_URL", "E2B_VOLUME_API_URL", "NODE_EXTRA_CA_CERTS"}
+			if cube && err == nil {
+				vars, err = cubeVariables(vars)
+				names = slices.Sorted(maps.Keys(vars))
+			}
 			return a.ShowResult(vars, err, func(w io.Writer) {
-				for _, name := range []string{"E2B_API_KEY", "E2B_DOMAIN", "E2B_API_URL", "E2B_SANDBOX_URL", "E2B_VOLUME_API_URL", "NODE_EXTRA_CA_CERTS"} {
+				for _, name := range names {
 					if value, set := vars[name]; set {
 						cli.Printf(w, "export %s='%s'\n", name, strings.ReplaceAll(value, "'", `'\''`))
 					} else if strings.HasPrefix(name, "E2B_") {
@@ -45,6 +55,23 @@ the saved one. With TLS, they also make Node.js trust the cluster's CA.`,
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&cube, "cubesandbox", false, "print the variables of CubeSandbox's SDK instead")
+	return cmd
+}
+
+// cubeVariables derives the variables of CubeSandbox's SDK from those of E2B's.
+func cubeVariables(e2b map[string]string) (map[string]string, error) {
+	proxy, err := url.Parse(e2b["E2B_SANDBOX_URL"])
+	if err != nil || proxy.Scheme != "http" {
+		return nil, &fault.Error{
+			Code: fault.Unsupported, Message: "the proxy uses TLS, and CubeSandbox's SDK reaches sandboxes only over plain HTTP",
+			Remedy: "use E2B's SDK, or run a TLS tunnel to the proxy and set the variables as in docs/guides/cubesandbox.md",
+		}
+	}
+	return map[string]string{
+		"CUBE_API_KEY": e2b["E2B_API_KEY"], "CUBE_API_URL": e2b["E2B_API_URL"] + roleapi.CubeSandboxPrefix, "CUBE_SANDBOX_DOMAIN": e2b["E2B_DOMAIN"],
+		"CUBE_PROXY_NODE_IP": proxy.Hostname(), "CUBE_PROXY_PORT_HTTP": cmp.Or(proxy.Port(), "80"),
+	}, nil
 }
 
 func e2bVariables(ctx context.Context, a *cli.App) (vars map[string]string, _ error) {

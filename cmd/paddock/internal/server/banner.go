@@ -52,7 +52,7 @@ func printBanner(a *cli.App, dir *datadir.Dir, p *process, name string) error {
 			return err
 		}
 	}
-	if err := p.saveE2BAddresses(dir); err != nil {
+	if err := p.saveE2BAddresses(dir.Path); err != nil {
 		return err
 	}
 	cli.Printf(a.Stderr, "paddock %s %s, data in %s\n", name, a.Version, dir.Path)

@@ -14,7 +14,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/frontends/e2b"
 	"github.com/paddock-dev/paddock/internal/platform/clientfile"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/platform/datadir"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
@@ -54,9 +53,9 @@ func (p *process) openE2B(l net.Listener) error {
 }
 
 // saveE2BAddresses records for `paddock env` where this process serves E2B's clients.
-func (p *process) saveE2BAddresses(dir *datadir.Dir) error {
+func (p *process) saveE2BAddresses(dir string) error {
 	if p.e2bAddr != "" {
-		if err := clientfile.E2B.Write(dir.Path, clientfile.Settings{Address: p.cfg.TLS.URL(p.e2bAddr), CAFile: p.controlKeys.CAFile()}); err != nil {
+		if err := clientfile.E2B.Write(dir, clientfile.Settings{Address: p.cfg.TLS.URL(p.e2bAddr), CAFile: p.controlKeys.CAFile()}); err != nil {
 			return err
 		}
 	}
@@ -71,5 +70,5 @@ func (p *process) saveE2BAddresses(dir *datadir.Dir) error {
 		}
 		saved.Address = "https://sandbox." + saved.Domain
 	}
-	return clientfile.Proxy.Write(dir.Path, saved)
+	return clientfile.Proxy.Write(dir, saved)
 }

@@ -238,6 +238,12 @@ func (p *process) open(ctx context.Context, roles []string) error {
 	if err := p.openTLS(roles); err != nil {
 		return err
 	}
+	if l := listeners["proxy"]; l != nil {
+		p.proxyAddr = l.Addr().String()
+	}
+	// Replace the previous run's addresses before the roles start, which can take long. printBanner
+	// tries again, when a full disk may have room, and reports a failure.
+	_ = p.saveE2BAddresses(p.cfg.DataDir)
 	for _, name := range []string{"master", "templatecenter", "e2b", "cloud"} {
 		if l := listeners[name]; l != nil {
 			listeners[name] = p.controlKeys.Listener(l)
@@ -414,7 +420,6 @@ func (p *process) openProxy(l net.Listener) (err error) {
 			return err
 		}
 	}
-	p.proxyAddr = l.Addr().String()
 	master := roleapi.NewHostClient(p.cfg.Master.Addr, p.cfg.Auth.HostToken.Reveal()).WithTLS(p.controlKeys.ClientTLS())
 	x := proxy.New(proxy.Deps{Config: p.cfg, TLS: p.controlKeys, Log: log, API: api, Metrics: p.metrics, Source: master})
 	if p.cfg.Proxy.TLSCert == "" {

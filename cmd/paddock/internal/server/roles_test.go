@@ -16,6 +16,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/clitest"
+	"github.com/paddock-dev/paddock/internal/platform/clientfile"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
@@ -97,4 +98,14 @@ func TestRolesOfOneProcessShareProgress(t *testing.T) {
 		clitest.Must(t, err)
 		return j.PullDoneBytes > 0 && j.PullDoneBytes < j.PullTotalBytes
 	})
+}
+
+func TestProxyAddressIsSavedBeforeAnyRoleServes(t *testing.T) {
+	p := &process{cfg: config.Default(), log: slog.New(slog.DiscardHandler), metrics: telemetry.NewRegistry()}
+	p.cfg.DataDir, p.cfg.Proxy.Listen, p.cfg.Proxy.Domain = t.TempDir(), "127.0.0.1:0", "new.test"
+	clitest.Must(t, clientfile.Proxy.Write(p.cfg.DataDir, clientfile.Settings{Domain: "old.test"}))
+	clitest.Must(t, p.open(t.Context(), []string{"proxy"}))
+	if saved, err := clientfile.Proxy.Read(p.cfg.DataDir); err != nil || !strings.HasPrefix(saved.Domain, "new.test:") {
+		t.Errorf("saved %+v (%v)", saved, err)
+	}
 }
