@@ -6,6 +6,7 @@ import { Sandbox, create, e2b, patient, run, unique } from './support.mjs'
 test('create, use, pause, resume and kill', async (t) => {
   const metadata = { test: unique() }
   const sbx = await create(t, { metadata, envs: { GREETING: 'hello' } })
+  const returnedAt = Date.now()
   const id = sbx.sandboxId
   assert.equal(await run(sbx, 'echo $GREETING $(whoami) $PWD $(sudo whoami)'), 'hello user /home/user root')
   assert.equal((await sbx.files.write('note', 'kept')).path, '/home/user/note')
@@ -14,7 +15,8 @@ test('create, use, pause, resume and kill', async (t) => {
   assert.deepEqual(
     [info.name, info.state, info.metadata, info.memoryMB, info.cpuCount, info.allowInternetAccess, info.lifecycle],
     ['base', 'running', metadata, 128, 1, true, { onTimeout: 'kill', autoResume: false }])
-  assert.equal(info.endAt - info.startedAt, patient.timeoutMs)
+  const readyAt = info.endAt - patient.timeoutMs
+  assert.ok(info.startedAt < readyAt && readyAt <= returnedAt, `started at ${+info.startedAt}, ready at ${readyAt}, returned at ${returnedAt}`)
   const listed = async (state) => (await Sandbox.list({ query: { metadata, state } }).nextItems()).map((s) => s.sandboxId)
   assert.deepEqual(await listed(), [id])
 
