@@ -30,11 +30,7 @@ type createRequest struct {
 	AutoResume      struct {
 		Enabled bool `json:"enabled"`
 	} `json:"autoResume"`
-	VolumeMounts []struct {
-		Name     string `json:"name"`
-		Path     string `json:"path"`
-		ReadOnly bool   `json:"readOnly"`
-	} `json:"volumeMounts" max:"8"`
+	VolumeMounts []volumeMount `json:"volumeMounts" max:"8"`
 	sandboxSize
 	cubeCreateFields
 

@@ -49,15 +49,21 @@ func connectionOf(s *client.Sandbox) connection {
 	}
 }
 
+type volumeMount struct {
+	Name     string `json:"name"`
+	Path     string `json:"path"`
+	ReadOnly bool   `json:"readOnly,omitempty"` // only CubeSandbox has it
+}
+
 type listedSandbox struct {
 	connection
-	StartedAt    string                    `json:"startedAt"`
-	EndAt        string                    `json:"endAt"`
-	MilliCPU     int64                     `json:"cpuMilli"` // only CubeSandbox has it
-	DiskSizeMB   int64                     `json:"diskSizeMB"`
-	Metadata     map[string]string         `json:"metadata,omitempty"`
-	State        string                    `json:"state"`
-	VolumeMounts []client.NamedVolumeMount `json:"volumeMounts,omitempty"`
+	StartedAt    string            `json:"startedAt"`
+	EndAt        string            `json:"endAt"`
+	MilliCPU     int64             `json:"cpuMilli"` // only CubeSandbox has it
+	DiskSizeMB   int64             `json:"diskSizeMB"`
+	Metadata     map[string]string `json:"metadata,omitempty"`
+	State        string            `json:"state"`
+	VolumeMounts []volumeMount     `json:"volumeMounts,omitempty"`
 	// The Python SDK requires these two. They are null, because a paused sandbox never expires.
 	PausedRetention *int64  `json:"pausedRetentionSeconds"`
 	ExpiresAt       *string `json:"expiresAt"`
@@ -66,7 +72,10 @@ type listedSandbox struct {
 func listedOf(s *client.Sandbox, alias string) listedSandbox {
 	out := listedSandbox{
 		connection: connectionOf(s), StartedAt: s.CreatedAt, EndAt: s.EndAt, MilliCPU: s.MilliCPU, DiskSizeMB: s.DiskBytes >> 20,
-		Metadata: s.Labels, State: stateOf(s), VolumeMounts: s.NamedVolumes,
+		Metadata: s.Labels, State: stateOf(s),
+	}
+	for _, m := range s.NamedVolumes {
+		out.VolumeMounts = append(out.VolumeMounts, volumeMount{Name: m.Name, Path: m.Path, ReadOnly: m.ReadOnly})
 	}
 	if out.Alias = alias; out.EndAt == "" {
 		out.EndAt = never
