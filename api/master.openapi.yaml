@@ -7285,6 +7285,12 @@ components:
         wait:
           type: integer
           format: int64
+        image:
+          type: string
+        registry_username:
+          type: string
+        registry_password:
+          type: string
         writable_layer_size:
           type: string
         secure:
@@ -7362,6 +7368,12 @@ components:
         wait:
           type: integer
           format: int64
+        image:
+          type: string
+        registry_username:
+          type: string
+        registry_password:
+          type: string
         writable_layer_size:
           type: string
         secure:

@@ -339,6 +339,29 @@ paths:
           $ref: "#/components/responses/Refusal"
       security:
         - roleToken: []
+  /tc/api/v1/image/resolve:
+    post:
+      operationId: postTcApiV1ImageResolve
+      tags:
+        - artifacts
+      summary: Look up an image in its registry for a tenant.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/TCImageRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TCImageResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - roleToken: []
   /tc/api/v1/upload:
     get:
       operationId: getTcApiV1Upload
@@ -1032,6 +1055,29 @@ components:
           type: string
       required:
         - artifact_id
+    TCImageRequest:
+      type: object
+      properties:
+        image:
+          type: string
+        tenant:
+          type: string
+        username:
+          type: string
+        password:
+          type: string
+      required:
+        - image
+    TCImageResponse:
+      type: object
+      properties:
+        digest:
+          type: string
+        content_key:
+          type: string
+      required:
+        - digest
+        - content_key
     TCPSocketProbe:
       type: object
       properties:

@@ -6,7 +6,7 @@ import (
 	"net/http"
 )
 
-// SandboxCreateRequest creates a sandbox from a template or a snapshot.
+// SandboxCreateRequest creates a sandbox from a template, a snapshot or an image.
 type SandboxCreateRequest struct {
 	// RequestID is an idempotency key. Repeating it returns the same sandbox until
 	// that sandbox terminates. If it is empty, a client that retries generates one.
@@ -22,6 +22,11 @@ type SandboxCreateRequest struct {
 	// Wait is how many seconds the create may wait for capacity or quota, up to
 	// MaxWait. It then fails with "wait_expired".
 	Wait int64 `json:"wait,omitempty"`
+	// Image is an image in a registry to start from, instead of a template. Its first
+	// use builds it, which counts toward Wait.
+	Image            string `json:"image,omitempty"`
+	RegistryUsername string `json:"registry_username,omitempty"`
+	RegistryPassword string `json:"registry_password,omitempty"` // never stored or logged
 	// WritableLayerSize is the sandbox's disk space, such as "10Gi"; a bare number means Gi. It
 	// overrides the template's. A sandbox that starts from a snapshot has the snapshot's.
 	WritableLayerSize string `json:"writable_layer_size,omitempty"`
@@ -118,7 +123,7 @@ type SpreadConstraint struct {
 func (c *Client) CreateSandbox(ctx context.Context, r SandboxCreateRequest) (SandboxResponse, error) {
 	r.NamedVolumes = markReadOnly(r.NamedVolumes)
 	r.RequestID = c.idempotencyKey(r.RequestID)
-	return callFor[SandboxResponse](ctx, c.waiting(r.Wait), http.MethodPost, "/cube/sandbox", r)
+	return create[SandboxResponse](ctx, c.waiting(r.Wait), "/cube/sandbox", r, r)
 }
 
 // Values of [SandboxBatchRequest.Mode].
@@ -173,7 +178,7 @@ func (r BatchResult) Err() error {
 // none. With [BatchBestEffort], check [BatchResult.Err] of each result.
 func (c *Client) CreateSandboxes(ctx context.Context, r SandboxBatchRequest) (SandboxBatchResponse, error) {
 	r.RequestID = c.idempotencyKey(r.RequestID)
-	return callFor[SandboxBatchResponse](ctx, c.waiting(r.Wait), http.MethodPost, "/cube/sandbox/batch", r)
+	return create[SandboxBatchResponse](ctx, c.waiting(r.Wait), "/cube/sandbox/batch", r, r.members()...)
 }
 
 // PreviewResponse shows how the master would process a create request.

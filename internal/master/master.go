@@ -235,6 +235,7 @@ func New(d Deps) (m *Master, err error) {
 		PendingStaleAfter:       c.TemplateCenter.PendingStaleAfter, MaxEnvdMiB: c.TemplateCenter.MaxEnvdMiB,
 		LocalArtifactDir: c.ArtifactStore.Dir, CallbackToken: c.Auth.CallbackToken, AlternateCallbackToken: c.Auth.AlternateCallbackToken, InsecureOpen: c.Auth.InsecureOpen,
 	})
+	m.create.ImageTemplate = m.templates.ImageTemplate
 	m.builds = &builds.Service{DB: m.db, Failpoint: failpoint, Templates: m.templates, Create: m.create, Lifecycle: m.lifecycle, Access: m.access}
 	m.overview = overview.Service{DB: m.db, HostStaleAfter: c.Master.HostStaleAfter}
 	m.gc = templates.NewCollector(templates.CollectorConfig{

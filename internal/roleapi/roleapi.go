@@ -118,6 +118,7 @@ const (
 	PathTCArtifactStat   = "/tc/api/v1/artifact/stat"
 	PathTCArtifactMove   = "/tc/api/v1/artifact/migrate"
 	PathTCArtifactUpload = "/tc/api/v1/artifact/upload"
+	PathTCImageResolve   = "/tc/api/v1/image/resolve"
 	PathTCHealth         = "/health"
 
 	// PathProcessesWithToken is PathProcesses for a role that has the host token and no API key.

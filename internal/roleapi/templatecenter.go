@@ -82,6 +82,9 @@ type JobReport struct {
 	Probe        *client.Probe `json:"probe,omitempty"`
 }
 
+// CenterStopped begins the error message of a build that a shutdown canceled.
+const CenterStopped = "the template center stopped"
+
 // LogEntry is a line of a build log.
 type LogEntry struct {
 	AtMS int64  `json:"at_ms"` // unix milliseconds

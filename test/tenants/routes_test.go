@@ -198,6 +198,7 @@ var centerRoutes = map[string]probe{
 	"GET /tc/api/v1/upload":                {tokenOnly, "?ref=UPLOAD"},
 	"PUT /tc/api/v1/upload":                {tokenOnly, "?ref=UPLOAD"},
 	"GET /tc/api/v1/artifact/stat":         {tokenOnly, "?artifact_id=ARTIFACT"},
+	"POST /tc/api/v1/image/resolve":        {tokenOnly, ""},
 	"GET /tc/api/v1/artifact/receipt":      {tokenOnly, "?artifact_id=ARTIFACT"},
 	"GET /cube/template/artifact/download": {tokenOnly, "?artifact_id=ARTIFACT"},
 	"GET /cube/template/artifact/manifest": {tokenOnly, "?artifact_id=ARTIFACT"},

@@ -70,10 +70,10 @@ func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 	}
 	if err == nil {
 		job.readVolumes(req.Requests...)
-		err = cmp.Or(checkBatchWait(&req), job.read(r, &req.SandboxCreateRequest))
+		err = cmp.Or(checkBatchWait(&req), job.read(r, &req.SandboxCreateRequest), job.takeMemberImages(&req))
 	}
 	if err == nil {
-		err = svc.createWhenRoom(r, job)
+		err = svc.createWhenBuilt(r, job)
 	}
 	svc.observeCreate(start.Add(job.waited), err)
 	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), err, sizeWarnings(req, members)...)

@@ -56,7 +56,7 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 		job.wait, err = svc.defaultWait(r.Context(), req)
 	}
 	if err == nil {
-		err = svc.createWhenRoom(r, job)
+		err = svc.createWhenBuilt(r, job)
 	}
 	svc.observeCreate(start.Add(job.waited), err)
 	if err != nil {

@@ -32,6 +32,10 @@ var inheritanceOf = map[string]inheritance{
 	"Labels":        notInherited,
 	"LegacyNetwork": notInherited, // stored as Network
 
+	"Image":            notInherited, // stored as TemplateID
+	"RegistryUsername": notInherited,
+	"RegistryPassword": notInherited,
+
 	"Driver":            inherited,
 	"WritableLayerSize": unchangeable,
 	"Timeout":           inherited,

@@ -73,7 +73,7 @@ type plan struct {
 // clients that are older than tenants, so it applies only to the operator's.
 func (svc *Service) newPlan(ctx context.Context, req client.SandboxCreateRequest, rules *placement.Rules) *plan {
 	owner := auth.PrincipalOf(ctx).Tenant
-	return &plan{owner: owner, req: req, rules: rules, secrets: svc.Egress, checkNames: svc.Egress.CheckNames, openGuest: svc.GuestsOpen && owner == tenant.OperatorOwner}
+	return &plan{owner: owner, req: withImageTemplate(ctx, req), rules: rules, secrets: svc.Egress, checkNames: svc.Egress.CheckNames, openGuest: svc.GuestsOpen && owner == tenant.OperatorOwner}
 }
 
 // hostRequest returns the call that creates the sandbox on a host.
@@ -102,6 +102,9 @@ func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 	if p.req.SnapshotID != "" {
 		return p.readSnapshot(ctx, tx)
 	}
+	if p.req.Image != "" {
+		return p.pendingImage()
+	}
 	name := p.templateName()
 	if name == "" {
 		return fault.New(fault.InvalidInput, "template_id is missing")
@@ -129,7 +132,7 @@ func (p *plan) instanceType() string { return cmp.Or(p.req.InstanceType, p.templ
 
 // checkCreate validates the parts of a request that do not depend on its template.
 func checkCreate(r *client.SandboxCreateRequest) (err error) {
-	if err := spec.CheckRequestID(r.RequestID); err != nil {
+	if err := cmp.Or(spec.CheckRequestID(r.RequestID), checkImageFields(r)); err != nil {
 		return err
 	}
 	if r.Network, r.LegacyNetwork, err = spec.NormalizeNetwork(r.Network, r.LegacyNetwork); err != nil {

@@ -3,6 +3,7 @@
 package create
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -22,10 +23,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/routing"
+	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
 // Config holds the dependencies and settings of a Service.
@@ -45,6 +48,8 @@ type Config struct {
 	Durable   *durable.Service
 	Backlog   *backlog.Backlog
 	Authorize func(*http.Request, httpapi.Access) (auth.Principal, error)
+	// ImageTemplate returns the caller's template of an image, which it may have to build.
+	ImageTemplate func(context.Context, spec.Image) (template.ID, error)
 
 	CreateTimeout time.Duration
 	FetchTimeout  time.Duration
@@ -64,6 +69,8 @@ type Service struct {
 
 	duration *prometheus.HistogramVec
 	retries  *prometheus.CounterVec
+
+	imageWaits imageWaits
 }
 
 // New returns a Service and registers its metrics.

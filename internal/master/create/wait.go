@@ -1,6 +1,7 @@
 package create
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/quota"
+	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/apicall"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
@@ -28,6 +30,7 @@ type waitable struct {
 	queue, requestID string
 	readOnly         []string // see readVolumes
 	wait, waited     time.Duration
+	images           []spec.Image
 	plan             func(context.Context) ([]*plan, error) // stores nothing
 	create           func(context.Context, *backlog.Room) error
 }
@@ -40,7 +43,7 @@ func (w *waitable) read(r *http.Request, req *client.SandboxCreateRequest) (err 
 	w.wait, req.Wait = time.Duration(req.Wait)*time.Second, 0
 	w.readVolumes(*req)
 	w.queue, err = queueOf(r, req)
-	return err
+	return cmp.Or(err, w.takeImage(req))
 }
 
 // defaultWait returns the wait of a single create that asks for none.

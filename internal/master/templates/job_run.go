@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
@@ -101,6 +102,9 @@ func (svc *Service) runDistribution(ctx context.Context, id template.JobID) erro
 	if err := svc.Failpoint("master.resume.after_targets"); err != nil {
 		return err
 	}
+	if r.expected == 0 {
+		return svc.publish(ctx, r)
+	}
 	jobCtx, stop := svc.heartbeat(ctx, id)
 	svc.Distributor.distributeWithFallback(jobCtx, r)
 	aborted := jobCtx.Err() != nil
@@ -151,21 +155,8 @@ func (svc *Service) beginDistribution(ctx context.Context, j template.Job) (r *d
 		if err := checkServable(r.artifact); err != nil {
 			return err
 		}
-		all, err := sandboxdb.ListHosts(ctx, tx)
-		if err != nil {
+		if err := svc.selectTargets(ctx, tx, r, current, req.FromImageRequest); err != nil {
 			return err
-		}
-		if current.Operation == template.OpRedo {
-			err = svc.Distributor.selectRedoTargets(r, all, current.Plan.Targets, tx.Now)
-		} else {
-			r.hosts, err = svc.Distributor.targetHosts(all, req.FromImageRequest, tx.Now)
-		}
-		if err != nil {
-			return err
-		}
-		if spec.OnDemand(req.FromImageRequest) && current.Operation != template.OpRedo {
-			best := trialHosts(r.hosts, req.FromImageRequest, r.artifact.ID, maxTrialHosts)
-			r.hosts, r.fallbacks = best[:1], best[1:]
 		}
 		r.expected = len(r.hosts) + len(r.failed)
 		if current.Phase != template.PhaseSnapshotting { // a job resumed during its trials stays in that phase
@@ -178,6 +169,28 @@ func (svc *Service) beginDistribution(ctx context.Context, j template.Job) (r *d
 		return logJob(ctx, tx, j.ID, "distributing artifact %s, %d bytes; target hosts: %d", r.artifact.ID, r.artifact.SizeBytes, len(r.hosts))
 	})
 	return r, err
+}
+
+// selectTargets adds a job's hosts to r. A build for a create from an image has none: the host of the sandbox
+// fetches it once there is room.
+func (svc *Service) selectTargets(ctx context.Context, tx *store.Tx, r *distribution, j template.Job, req client.FromImageRequest) error {
+	if j.Operation == template.OpCreate && spec.OnDemand(req) {
+		if forImage, err := templatedb.IsImageTemplate(ctx, tx, j.TemplateID); err != nil || forImage {
+			return err
+		}
+	}
+	all, err := sandboxdb.ListHosts(ctx, tx)
+	if err != nil {
+		return err
+	}
+	if j.Operation == template.OpRedo {
+		return svc.Distributor.selectRedoTargets(r, all, j.Plan.Targets, tx.Now)
+	}
+	if r.hosts, err = svc.Distributor.targetHosts(all, req, tx.Now); err == nil && spec.OnDemand(req) {
+		best := trialHosts(r.hosts, req, r.artifact.ID, maxTrialHosts)
+		r.hosts, r.fallbacks = best[:1], best[1:]
+	}
+	return err
 }
 
 // checkServable rejects an artifact that must not be distributed because it is not ready or its

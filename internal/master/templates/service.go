@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
@@ -89,6 +91,9 @@ type Service struct {
 	nextSandboxSweep atomic.Int64                // in Unix time; see sweepSandboxTemplates
 	watchers         wake.Topics[template.JobID] // wakes the long polls of a job's log; they poll for other processes' writes
 
+	lookups   imageLookups
+	imageJobs singleflight.Group // the polls of jobs that creates wait for
+
 	mu          sync.Mutex
 	credentials map[template.JobID]credentials // of builds that no builder has started
 	running     map[template.JobID]bool        // jobs that this process is running
@@ -131,6 +136,7 @@ func (svc *Service) SweepSteps() []sweep.Step {
 		{Lock: "cubemaster_templatecenter_image_job_reconcile_v1", Run: svc.sweepStalled},
 		{Lock: "paddock_master_moves", Run: svc.sweepMigrations},
 		{Run: svc.sweepSandboxTemplates},
+		{Lock: "paddock_master_image_templates", Run: svc.sweepImageTemplates},
 	}
 }
 

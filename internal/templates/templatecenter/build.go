@@ -187,9 +187,9 @@ func (c *Center) build(ctx context.Context, j claim) {
 func (c *Center) failureReport(ctx context.Context, j template.Job, err error) roleapi.JobReport {
 	switch {
 	case errors.Is(err, context.Canceled) && isPrivate(j):
-		err = fault.New(fault.BuildCancelled, "the template center stopped and lost the registry credentials or secrets, which it holds only in memory: submit the template again")
+		err = fault.New(fault.BuildCancelled, roleapi.CenterStopped+" and lost the registry credentials or secrets, which it holds only in memory: submit the template again")
 	case errors.Is(err, context.Canceled):
-		err = fault.New(fault.BuildCancelled, "the template center stopped")
+		err = fault.New(fault.BuildCancelled, roleapi.CenterStopped)
 	case errors.Is(err, context.DeadlineExceeded): // a step's own timeout
 		err = fault.Wrap(fault.BuildFailed, err, "a build step timed out")
 	}

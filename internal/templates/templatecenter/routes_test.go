@@ -29,6 +29,7 @@ var contract = map[string]string{
 	"GET /metrics":                         "",
 	"GET /openapi.yaml":                    "",
 	"GET /tc/api/v1/artifact/stat":         "roleToken",
+	"POST /tc/api/v1/image/resolve":        "roleToken",
 	"POST /tc/api/v1/artifact/migrate":     "roleToken",
 	"POST /tc/api/v1/artifact/upload":      "roleToken",
 	"GET /tc/api/v1/artifact/receipt":      "roleToken",

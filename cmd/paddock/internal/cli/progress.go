@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"golang.org/x/term"
+
+	"github.com/paddock-dev/paddock/client"
 )
 
 // IsTerminal reports whether stream, a reader or a writer, is a terminal.
@@ -51,4 +53,21 @@ func (p *ProgressLine) End() {
 		fmt.Fprintln(p.w)
 		p.last = ""
 	}
+}
+
+// DrawJob draws the progress of a template's job.
+func DrawJob(p *ProgressLine, j *client.Job) {
+	text := fmt.Sprintf("%3d%% %-14s", j.Progress, strings.ToLower(j.Phase))
+	pull := ""
+	if j.PullTotalBytes > 0 {
+		pull = fmt.Sprintf(" pulled %d/%d MiB, %d/%d layers", j.PullDoneBytes>>20, j.PullTotalBytes>>20, j.PullDoneLayers, j.PullTotalLayers)
+	}
+	if j.ExpectedNodeCount > 0 {
+		pull = fmt.Sprintf(" hosts %d/%d ready, %d failed", j.ReadyNodeCount, j.ExpectedNodeCount, j.FailedNodeCount)
+	}
+	if j.QueuePosition > 0 {
+		text = fmt.Sprintf("%3d%% waiting for a builder", j.Progress)
+		pull = fmt.Sprintf(", %d of %d in the queue", j.QueuePosition, j.QueueLength)
+	}
+	p.Draw(j.Progress, text, text+pull)
 }

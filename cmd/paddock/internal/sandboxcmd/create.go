@@ -3,7 +3,6 @@ package sandboxcmd
 import (
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,7 +10,6 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 func createCommand(a *cli.App) *cobra.Command {
@@ -21,21 +19,23 @@ func createCommand(a *cli.App) *cobra.Command {
 	var network cli.NetworkFlags
 	var privileges privilegeFlags
 	var batch batchFlags
+	var source sourceFlags
 	var timeout cli.TimeoutFlag
 	var wait time.Duration
 	var secure bool
 	var volumes []string
 	c := &cobra.Command{
-		Use: "create TEMPLATE|SNAPSHOT", Short: "Create a sandbox from a template or snapshot", Args: cli.Args(1, 1),
-		Long: "Create a sandbox from a template (by ID or alias) or a snapshot, and print its ID.",
+		Use: "create [TEMPLATE|SNAPSHOT]", Short: "Create a sandbox from a template, snapshot or image", Args: source.args,
+		Long: "Create a sandbox from a template (by ID or alias), a snapshot or an image, and print its ID.",
 		Example: `  id=$(paddock sandbox create app)
   paddock sandbox create app --timeout 15m --on-timeout pause --auto-resume
   paddock sandbox create app --wait 10m
+  paddock sandbox create --image python:3.13 --cpu 2 --memory 4Gi
   paddock sandbox create app --count 3 -e MODE=test -l team=ml`,
 		RunE: func(c *cobra.Command, args []string) error {
-			r.TemplateID, r.Envs, r.Labels, r.Network = args[0], envs, labels, network.Config(a, c)
-			if strings.HasPrefix(args[0], sandbox.SnapshotPrefix) {
-				r.TemplateID, r.SnapshotID = "", args[0]
+			r.Envs, r.Labels, r.Network = envs, labels, network.Config(a, c)
+			if err := source.apply(a, &r, args); err != nil {
+				return err
 			}
 			if c.Flags().Changed("secure") {
 				r.Secure = &secure
@@ -65,7 +65,7 @@ func createCommand(a *cli.App) *cobra.Command {
 				return createBatch(a, c, r, res, batch)
 			}
 			return a.WithClient(func(api *client.Client) error {
-				stop := noteWaiting(c.Context(), a, r)
+				stop := showProgress(c.Context(), a, api, r)
 				resp, err := api.CreateSandbox(c.Context(), r)
 				if stop(); err != nil {
 					return err
@@ -97,7 +97,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	f.StringSliceVar(&r.Scope, "node", nil, "restrict placement to these hosts")
 	f.IntVar(&batch.count, "count", 1, "number of sandboxes to create in one batch")
 	f.BoolVar(&batch.all, "all-or-nothing", false, "with --count: if any sandbox fails, create none")
-	f.DurationVar(&wait, "wait", 0, "how long to wait for capacity or quota, such as 10m; with --count, it implies --all-or-nothing")
+	f.DurationVar(&wait, "wait", 0, "how long to wait for capacity, quota or the build of --image, such as 10m; with --count, it implies --all-or-nothing")
 	f.Var(&timeout, "timeout", "idle timeout, such as 15m or 1d; never, 0 or unset means no timeout")
 	f.StringVar(&r.OnTimeout, "on-timeout", "", "action when the idle timeout expires: kill (the default) or pause")
 	f.BoolVar(&r.AutoResume, "auto-resume", false, "resume the paused sandbox when it receives traffic")
@@ -108,6 +108,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	network.AddTo(c)
 	network.AddInjectTo(c)
 	privileges.addTo(c)
+	source.addTo(c, &r)
 	return c
 }
 
@@ -122,7 +123,7 @@ func createBatch(a *cli.App, c *cobra.Command, r client.SandboxCreateRequest, re
 		q.Mode = client.BatchAll
 	}
 	return a.WithClient(func(api *client.Client) error {
-		stop := noteWaiting(c.Context(), a, r)
+		stop := showProgress(c.Context(), a, api, r)
 		resp, err := api.CreateSandboxes(c.Context(), q)
 		if stop(); err != nil {
 			return err

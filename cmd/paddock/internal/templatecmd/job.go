@@ -53,7 +53,7 @@ func jobError(j *client.Job) error {
 
 // watchJob follows a job until it finishes. Ctrl-C stops watching, but not the job.
 func watchJob(ctx context.Context, a *cli.App, api *client.Client, jobID string) error {
-	j, err := awaitJob(ctx, a, api, jobID, drawJob)
+	j, err := awaitJob(ctx, a, api, jobID, cli.DrawJob)
 	if err != nil {
 		return err
 	}
@@ -107,22 +107,6 @@ func awaitJob(ctx context.Context, a *cli.App, api *client.Client, jobID string,
 		}
 		_ = backoff.Sleep(ctx, pollInterval) // the next poll sees the cancellation
 	}
-}
-
-func drawJob(p *cli.ProgressLine, j *client.Job) {
-	text := fmt.Sprintf("%3d%% %-14s", j.Progress, strings.ToLower(j.Phase))
-	pull := ""
-	if j.PullTotalBytes > 0 {
-		pull = fmt.Sprintf(" pulled %d/%d MiB, %d/%d layers", j.PullDoneBytes>>20, j.PullTotalBytes>>20, j.PullDoneLayers, j.PullTotalLayers)
-	}
-	if j.ExpectedNodeCount > 0 {
-		pull = fmt.Sprintf(" hosts %d/%d ready, %d failed", j.ReadyNodeCount, j.ExpectedNodeCount, j.FailedNodeCount)
-	}
-	if j.QueuePosition > 0 {
-		text = fmt.Sprintf("%3d%% waiting for a builder", j.Progress)
-		pull = fmt.Sprintf(", %d of %d in the queue", j.QueuePosition, j.QueueLength)
-	}
-	p.Draw(j.Progress, text, text+pull)
 }
 
 func showJob(a *cli.App, j *client.Job) error {

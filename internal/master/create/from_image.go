@@ -1,0 +1,194 @@
+package create
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/apicall"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/telemetry"
+	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
+	"github.com/paddock-dev/paddock/internal/templates/template"
+)
+
+// errImagePending is the cause of the error of a plan whose image has no template yet. Only a dry run reports it.
+var errImagePending = errors.New("a dry run builds nothing, so it needs a template_id")
+
+// imageTemplates has the templates of a create's images. It is in the context, under templatesKey: the request itself
+// keeps naming the image, so that it equals its repetition after the tag has moved.
+type imageTemplates map[imageKey]template.ID
+
+type (
+	imageKey     struct{ reference, instanceType string }
+	templatesKey struct{}
+)
+
+// withImageTemplate replaces the image of a request with its template, if it has one. Rows thus have the same
+// content as those of any other create.
+func withImageTemplate(ctx context.Context, r client.SandboxCreateRequest) client.SandboxCreateRequest {
+	if ids, ok := ctx.Value(templatesKey{}).(imageTemplates); ok && r.Image != "" {
+		r.TemplateID, r.Image = string(ids[imageKey{r.Image, r.InstanceType}]), ""
+	}
+	return r
+}
+
+func checkImageFields(r *client.SandboxCreateRequest) error {
+	switch {
+	case r.Image == "" && r.RegistryUsername+r.RegistryPassword != "":
+		return fault.New(fault.InvalidInput, "registry_username and registry_password require image")
+	case r.Image != "" && r.TemplateID+r.SnapshotID+r.Annotations[client.AnnotationTemplate] != "":
+		return fault.New(fault.InvalidInput, "image cannot be combined with template_id or snapshot_id")
+	}
+	return nil
+}
+
+// takeImage notes the image of a request, if any. It removes the credentials, so that they are neither stored nor hashed.
+func (w *waitable) takeImage(r *client.SandboxCreateRequest) error {
+	if err := checkImageFields(r); err != nil || r.Image == "" {
+		return err
+	}
+	image := spec.Image{Reference: r.Image, InstanceType: r.InstanceType, Username: r.RegistryUsername, Password: r.RegistryPassword}
+	if r.RegistryUsername, r.RegistryPassword = "", ""; !slices.Contains(w.images, image) {
+		w.images = append(w.images, image)
+	}
+	return nil
+}
+
+// takeMemberImages is takeImage for the members of a batch.
+func (w *waitable) takeMemberImages(req *client.SandboxBatchRequest) error {
+	if req.Image != "" && len(req.Requests) > 0 {
+		return fault.New(fault.InvalidInput, "image: set it on each of requests, not on the batch")
+	}
+	for i := range req.Requests {
+		if err := w.takeImage(&req.Requests[i]); err != nil {
+			return fmt.Errorf("requests[%d]: %w", i, err)
+		}
+	}
+	return nil
+}
+
+// pendingImage returns the error of a plan that still names an image: errImagePending, unless no template would make
+// its request valid.
+func (p *plan) pendingImage() error {
+	_, err := spec.Resolve(template.ImageConfig{}, spec.StoredTemplate{FromImageRequest: client.FromImageRequest{WritableLayerSize: "1Gi"}}, p.req)
+	return cmp.Or(err, fault.Wrap(fault.Unsupported, errImagePending, "image"))
+}
+
+// createWhenBuilt is createWhenRoom for a create that may name images. Their builds count toward its wait.
+func (svc *Service) createWhenBuilt(r *http.Request, w *waitable) error {
+	if len(w.images) == 0 {
+		return svc.createWhenRoom(r, w)
+	}
+	ctx, start := r.Context(), time.Now()
+	// Neither a repeated request nor an invalid one needs the registry.
+	repeated, err := svc.isRepeated(ctx, w.requestID)
+	if err == nil && repeated {
+		err = svc.explainRevoked(ctx, w.requestID, w.create(ctx, nil))
+	} else if err == nil {
+		if err = svc.storeVersions(ctx, w.readOnly); err == nil { // plans need them
+			_, err = w.plan(ctx)
+		}
+	}
+	if !errors.Is(err, errImagePending) && !lacksRoom(err) {
+		return err
+	}
+	ids, err := svc.awaitImages(ctx, w, cmp.Or(w.wait, svc.FetchTimeout)-apicall.Elapsed(r.Header))
+	if w.waited = time.Since(start); err != nil {
+		return err
+	}
+	if w.wait > 0 {
+		w.wait = max(w.wait-w.waited, 1)
+	} else if w.waited > time.Second { // createWhenRoom does this after a wait
+		caller, err := svc.Authorize(r, httpapi.Write)
+		if err != nil {
+			return err
+		}
+		ctx = auth.WithPrincipal(ctx, caller)
+	}
+	return svc.createWhenRoom(r.WithContext(context.WithValue(ctx, templatesKey{}, ids)), w)
+}
+
+// awaitImages returns the templates of a create's images, or the first failure.
+func (svc *Service) awaitImages(ctx context.Context, w *waitable, limit time.Duration) (ids imageTemplates, err error) {
+	leave, err := svc.admitImages(w.queue, len(w.images))
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	step, end := telemetry.Step(ctx, "create.image")
+	defer func() { end(err) }()
+	serving, stop := serve.UntilShutdown(step)
+	defer stop()
+	bounded, cancel := context.WithTimeout(serving, limit)
+	defer cancel()
+	group, building := errgroup.WithContext(bounded)
+	var mu sync.Mutex
+	ids = imageTemplates{}
+	for _, image := range w.images {
+		group.Go(func() error {
+			id, err := svc.ImageTemplate(building, image)
+			if errors.Is(err, context.DeadlineExceeded) && bounded.Err() != nil {
+				return imageExpired(image, err)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			ids[imageKey{image.Reference, image.InstanceType}] = id
+			return err
+		})
+	}
+	if err = group.Wait(); err != nil && serving.Err() != nil && ctx.Err() == nil {
+		err = fault.New(fault.ServerStopping, "the master stopped while the create waited for its image")
+	}
+	return ids, err
+}
+
+func imageExpired(image spec.Image, cause error) error {
+	why := strings.TrimSuffix(cause.Error(), ": "+context.DeadlineExceeded.Error())
+	return &fault.Error{Code: fault.WaitExpired, Message: fmt.Sprintf("image %.200q was not ready in time: %s", image.Reference, why), Remedy: "repeat the create, or wait longer"}
+}
+
+// imageWaits counts the images that creates wait for.
+type imageWaits struct {
+	mu      sync.Mutex
+	byQueue map[string]int
+	total   int
+}
+
+// admitImages applies the limits of the admission queue to a wait for n images.
+func (svc *Service) admitImages(queue string, n int) (leave func(), _ error) {
+	c, limits := &svc.imageWaits, svc.Placer.Rules.Load().Queue()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch own := c.byQueue[queue]; {
+	case own > 0 && own+n > limits.PerTenant:
+		return nil, svc.Placer.Admission.Shed(scheduler.ShedTenant, "%d creates of tenant %q already wait for their images", own, queue)
+	case c.total > 0 && c.total+n > limits.Total:
+		return nil, svc.Placer.Admission.Shed(scheduler.ShedTotal, "%d creates already wait for their images", c.total)
+	case c.byQueue == nil:
+		c.byQueue = map[string]int{}
+	}
+	c.byQueue[queue] += n
+	c.total += n
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.total -= n
+		if c.byQueue[queue] -= n; c.byQueue[queue] == 0 {
+			delete(c.byQueue, queue)
+		}
+	}, nil
+}

@@ -1,0 +1,34 @@
+package roleapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/apicall"
+)
+
+// TCImageRequest names an image in a registry, and who wants to read it.
+type TCImageRequest struct {
+	Image    string `json:"image" api:"required"`
+	Tenant   string `json:"tenant,omitempty"` // the owner's ID; empty: the operator's tenant
+	Username string `json:"username,omitempty"`
+	Password string `json:"password,omitempty"`
+}
+
+// TCImageResponse identifies the image that a reference names at present.
+type TCImageResponse struct {
+	Digest string `json:"digest"` // of the platform's manifest
+	// ContentKey also changes with the settings that affect a build, such as the image policy.
+	ContentKey string `json:"content_key"`
+}
+
+// ResolveImage looks an image up in its registry.
+func (c *CenterClient) ResolveImage(ctx context.Context, r TCImageRequest) (resp TCImageResponse, err error) {
+	err = c.Call(ctx, http.MethodPost, PathTCImageResolve, r, &resp)
+	if s, ok := errors.AsType[*apicall.StatusError](err); ok && s.Status == http.StatusNotFound && !errors.Is(err, fault.ImageNotFound) {
+		err = &fault.Error{Code: fault.Unsupported, Message: "the template center is too old for a create from an image", Remedy: "upgrade it, or build a template with `paddock tpl create-from-image`"}
+	}
+	return resp, err
+}
