@@ -189,6 +189,7 @@ func (b *Backlog) enqueue(r Request, lost *Room) (*ticket, error) {
 	// Those behind it would probably fail in the same way.
 	t.line.cause, t.line.paused = lost.cause, lost.retryAt
 	t.number, t.since, t.element = lost.ticket.number, lost.ticket.since, t.line.tickets.PushFront(t)
+	t.hold = hold{Since: lost.ticket.hold.Since, Size: t.size()} // whoever took its room has overtaken it
 	for e := t.element.Next(); e != nil && e.Value.(*ticket).number < t.number; e = t.element.Next() {
 		t.line.tickets.MoveAfter(t.element, e)
 	}

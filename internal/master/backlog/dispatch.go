@@ -77,7 +77,7 @@ func (b *Backlog) try(ctx context.Context, t *ticket) bool {
 	b.refreshForeign(ctx)
 	l, f, now := t.line, t.line.flow, time.Now()
 	b.mu.Lock()
-	overQuota, paused := f.quota.stops(t, now), now.Before(l.paused)
+	overQuota, lackedQuota, paused := f.quota.stops(t, now), f.quota.first == t, now.Before(l.paused)
 	if overQuota {
 		l.cause = f.quota.cause
 	}
@@ -86,7 +86,10 @@ func (b *Backlog) try(ctx context.Context, t *ticket) bool {
 	if overQuota || paused {
 		return false
 	}
-	err := b.reserve(ctx, room)
+	err := b.reserve(ctx, room, lackedQuota)
+	if errors.As(err, new(quota.TooLargeError)) {
+		err = errIneligible // its quota was lowered
+	}
 	at, _ := b.Fleet.Now()
 
 	b.mu.Lock()
@@ -116,7 +119,7 @@ func (b *Backlog) try(ctx context.Context, t *ticket) bool {
 }
 
 // reserve reserves the capacity of a room, if that is free and within the quota.
-func (b *Backlog) reserve(ctx context.Context, room *Room) error {
+func (b *Backlog) reserve(ctx context.Context, room *Room, lackedQuota bool) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	view, _, err := b.Fleet.View(ctx)
@@ -124,7 +127,17 @@ func (b *Backlog) reserve(ctx context.Context, room *Room) error {
 		return err
 	}
 	r, rules := room.ticket.Request, b.Placer.Rules.Load()
-	b.Fleet.WithView(func(v *scheduler.View, now time.Time) {
+	// A trial that fails must not make a host look full to other creates.
+	if lackedQuota {
+		if err := b.checkQuota(ctx, r); err != nil {
+			return err
+		}
+	}
+	withView := b.Fleet.WithView
+	if len(r.Sandboxes) > 1 {
+		withView = b.Fleet.WithViewAlone
+	}
+	withView(func(v *scheduler.View, now time.Time) {
 		_, err = packing{rules.Scheduler, v, b.Fleet.Ledger, rules.Breakers, now, room.held}.reserve(r)
 	})
 	switch {

@@ -103,6 +103,24 @@ type vacantFleet struct {
 	mu     sync.Mutex
 	view   *scheduler.View
 	ledger *scheduler.Ledger
+
+	unreported bool // a host has just registered, so its artifacts are unknown
+}
+
+// vacantDisk estimates the most disk that h would offer if it were empty. A host offers less while sandboxes run,
+// because it keeps room to save their files and memory.
+func vacantDisk(h *host.Record) int64 {
+	limit, _ := h.Settings.Quota.Apply(h.Capacity, 0)
+	return max(h.Allocatable.DiskBytes, min(limit.DiskBytes, h.Allocatable.DiskBytes+2*h.Allocated.DiskBytes+h.Allocated.MemBytes))
+}
+
+// withoutArtifacts returns r as if every host had its artifacts.
+func (r Request) withoutArtifacts() Request {
+	r.Sandboxes = slices.Clone(r.Sandboxes)
+	for i := range r.Sandboxes {
+		r.Sandboxes[i].Artifact = ""
+	}
+	return r
 }
 
 // fitVacant returns why r would not fit the hosts of v even if they were healthy and empty. Without hosts, it
@@ -116,12 +134,16 @@ func (b *Backlog) fitVacant(v *scheduler.View, r Request) error {
 	defer f.mu.Unlock()
 	if now := v.BuiltAt(); f.view == nil || !f.view.BuiltAt().Equal(now) {
 		hosts := v.Hosts()
+		f.unreported = slices.ContainsFunc(hosts, func(h host.Record) bool { return h.Reason == host.ReasonUnreported })
 		for i := range hosts {
 			h := &hosts[i]
-			h.Cordoned, h.HeartbeatAt = false, now
+			h.Cordoned, h.HeartbeatAt, h.Allocatable.DiskBytes = false, now, vacantDisk(h)
 			h.Status = host.Status{Ready: true, Artifacts: h.Artifacts, Usage: host.Usage{CPUType: h.Usage.CPUType, CreateLimit: h.Usage.CreateLimit, MaxSandboxes: h.Usage.MaxSandboxes}}
 		}
 		f.view, f.ledger = scheduler.NewView(hosts, now), scheduler.NewLedger()
+	}
+	if f.unreported {
+		r = r.withoutArtifacts()
 	}
 	defer r.release(f.ledger)
 	_, err := packing{scheduler: b.Placer.Rules.Load().Scheduler, view: f.view, ledger: f.ledger, now: v.BuiltAt()}.reserve(r)

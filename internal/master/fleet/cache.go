@@ -282,6 +282,13 @@ func (f *Cache) WithView(do func(v *scheduler.View, now time.Time)) {
 	do(f.view, f.clock())
 }
 
+// WithViewAlone is WithView, and also keeps out other decisions.
+func (f *Cache) WithViewAlone(do func(v *scheduler.View, now time.Time)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	do(f.view, f.clock())
+}
+
 // HasInstanceType reports whether a known host is of an instance type.
 func (f *Cache) HasInstanceType(kind string) bool {
 	f.mu.RLock()

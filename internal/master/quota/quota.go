@@ -88,6 +88,11 @@ func Open(ctx context.Context, tx *store.Tx, owner string) (a *Account, err erro
 	return a, a.read(ctx, tx, owner)
 }
 
+// TooLargeError is Check's error for a demand that exceeds even an unused quota.
+type TooLargeError struct{ error }
+
+func (e TooLargeError) Unwrap() error { return e.error }
+
 // Check returns the error that Take would now return for d after pending. It takes and locks nothing.
 func Check(ctx context.Context, tx *store.Tx, owner string, pending, d Demand) error {
 	t, err := tenantdb.OfOwner(ctx, tx, owner)
@@ -95,6 +100,9 @@ func Check(ctx context.Context, tx *store.Tx, owner string, pending, d Demand) e
 		return err
 	}
 	a := &Account{name: t.Slug, limit: t.Quota}
+	if err := new(*a).Take(d); err != nil {
+		return TooLargeError{err}
+	}
 	if err := a.read(ctx, tx, owner); err != nil {
 		return err
 	}
