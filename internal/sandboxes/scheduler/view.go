@@ -193,6 +193,7 @@ func (b *builder) put(h *host.Record) {
 		// The newer usage report covers neither artifacts nor readiness, so take those from the row.
 		row := h.Status
 		h.Status, h.HeartbeatAt = old.Status, old.HeartbeatAt
+		h.Allocatable.DiskBytes = old.Allocatable.DiskBytes // it varies with the usage
 		h.Artifacts, h.Ready, h.Reason = row.Artifacts, row.Ready, row.Reason
 	}
 	b.retag(n, old, h)
