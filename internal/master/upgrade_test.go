@@ -88,7 +88,7 @@ func TestUnknownSecurityFieldsAreRefused(t *testing.T) {
 		{roleapi.PathSandbox, create + padding + `"cube_network_config": {"allowIPv6": false}}`, "cube_network_config.allowIPv6"},
 		{roleapi.PathSandbox, create + `"cubevs_context": {"denyPorts": [25]}}`, "cubevs_context.denyPorts"},
 		{roleapi.PathSandbox, create + `"containers": [{"security_context": {"seccomp": "strict"}}]}`, "security_context.seccomp"},
-		{roleapi.PathSandbox, create + `"named_volumes": [{"name": "v", "path": "/v", "read_only": true}]}`, "read_only"},
+		{roleapi.PathSandbox, create + `"named_volumes": [{"name": "v", "path": "/v", "no_exec": true}]}`, "no_exec"},
 		{roleapi.PathSandbox, create + `"containers": [{"volume_mounts": [{"propagation": 0, "read_only": true}]}]}`, "volume_mounts[0].read_only"},
 		{roleapi.PathSandboxBatch, create + `"count": 2, "cube_network_config": {"later": 1}}`, "later"},
 		{roleapi.PathSandboxPreview, create + `"containers": [{"security_context": {"capabilities": {"bounding": []}}}]}`, "capabilities.bounding"},

@@ -44,7 +44,9 @@ func TestHarborBeyondCapacity(t *testing.T) {
 		}
 	}
 	s.oracle(t, many, 1, "20")
-	t.Logf("%v creates outlasted their wait", s.Metric(s.Getenv("PADDOCK_MASTER_LISTEN"), `paddock_sandbox_create_seconds_count{outcome="wait_expired"}`))
+	if s.Metric(s.Getenv("PADDOCK_MASTER_LISTEN"), `paddock_sandbox_create_seconds_count{outcome="wait_expired"}`) == 0 {
+		t.Error("no create outlasted its wait, so Harbor never had to try again")
+	}
 }
 
 // oracle runs one job, in which Harbor's oracle agent executes each task's solution.

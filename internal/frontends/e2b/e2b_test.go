@@ -102,6 +102,7 @@ func TestShouldRetry(t *testing.T) {
 		"a lost response with a key": {disconnect, http.Header{"Idempotency-Key": {"k"}}, 503, ""},
 		"a timeout":                  {failWith(fault.DeadlineExceeded), http.Header{}, 504, "false"},
 		"no capacity":                {failWith(fault.NoCapacity), http.Header{}, 503, "true"},
+		"an expired wait":            {failWith(fault.WaitExpired), http.Header{"Idempotency-Key": {"k"}}, 429, "false"},
 		"a full queue":               {failWith(fault.QueueFull), http.Header{}, 429, ""},
 		"an exceeded quota":          {failWith(fault.QuotaExceeded), http.Header{}, 429, ""},
 		"a malformed key":            {failWith(fault.Internal), http.Header{"Idempotency-Key": {"K"}}, 400, ""},

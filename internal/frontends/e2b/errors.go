@@ -59,7 +59,9 @@ func writeError(w http.ResponseWriter, r *http.Request, err error) {
 		w.Header().Set("Retry-After", "15")
 	}
 	if errors.Is(err, fault.WaitExpired) {
-		w.Header().Del("Retry-After") // the SDKs would retry, and reach their own timeout in the second wait
+		// The SDKs would retry, and reach their own timeout in the second wait.
+		w.Header().Set("Should-Retry", "false")
+		w.Header().Del("Retry-After")
 	}
 	body := describe(err)
 	serve.WriteJSON(w, body.Code, body)

@@ -22,6 +22,24 @@ type hold struct {
 	Since time.Time      `json:"since"` // when it became its tenant's oldest create without capacity, by the database's clock
 	Size  host.Resources `json:"size"`
 	Hosts []host.ID      `json:"hosts"`
+
+	began  time.Time // when it first had hosts
+	lapses int
+}
+
+// firstHoldTime limits a hold, because a sandbox that overtook may never end either.
+const firstHoldTime = 5 * time.Minute
+
+// update sets the hosts. When a hold lapses, the sandboxes that overtook count as having been there first. The next
+// hold lasts twice as long, so that jobs of any length end within one.
+func (h *hold) update(hosts []host.ID, now time.Time) {
+	switch h.Hosts = hosts; {
+	case len(hosts) == 0:
+	case h.began.IsZero():
+		h.began = now
+	case now.Sub(h.began) > firstHoldTime<<h.lapses:
+		*h = hold{Since: now, Size: h.Size, lapses: h.lapses + 1}
+	}
 }
 
 // heldAgainst returns the hosts that t may not use. Only earlier holds count, so two creates never block each
@@ -78,8 +96,9 @@ func (b *Backlog) updateHolds(ctx context.Context) error {
 		if err != nil && !errors.Is(err, fault.QuotaExceeded) {
 			return err
 		}
+		now, _ := b.Fleet.Now()
 		b.mu.Lock()
-		t.hold.Hosts = hosts
+		t.hold.update(hosts, now)
 		b.mu.Unlock()
 	}
 	return nil
