@@ -88,7 +88,7 @@ var (
 	AttemptInProgress   = code("attempt_in_progress", ClassConflict, 0, "another job is active for this template or for one with the same spec", "wait for it with `paddock tpl watch`, or cancel it with `paddock tpl cancel`")
 	AliasInvalid        = code("alias_invalid", ClassInvalid, 0, "an alias must be 1-64 characters of a-z, 0-9 and -, start with a letter or digit, and not start with tpl- or snap-", "choose another alias")
 	AliasTaken          = code("alias_taken", ClassConflict, 0, "a later request assigned that alias to another template", "reassign it with `paddock tpl alias`, or choose another alias")
-	TemplateNotFound    = code("template_not_found", ClassNotFound, 0, "no template has that id or alias", "check `paddock tpl list`; an entry that is CREATING or FAILED is a job, not yet a template")
+	TemplateNotFound    = code("template_not_found", ClassNotFound, 0, "no template has that id or alias", "check `paddock tpl list`; an entry that is CREATING or FAILED is a job, not yet a template; for an image, use `paddock sandbox create --image`")
 	TemplateNotReady    = code("template_not_ready", ClassConflict, 0, "the template is not ready", "wait for its job to finish, or read the job's error")
 	TemplateInUse       = code("template_in_use", ClassConflict, 0, "sandboxes or snapshots still use this template", "delete the sandboxes or snapshots that the message names first")
 	NoTemplateHosts     = code("no_template_hosts", ClassInvalid, 0, "no healthy host can receive the template", "`paddock host list` shows each host's state; start a cubelet of that instance_type, or correct instance_type and distribution_scope")
@@ -100,7 +100,7 @@ var (
 
 	// Sandboxes and hosts.
 	NoHost               = code("no_host", ClassUnavailable, 130598, "no host is eligible for the sandbox", "`paddock host list` shows each host's state; uncordon a host, or start a cubelet")
-	NoCapacity           = code("no_capacity", ClassUnavailable, 130597, "no eligible host has enough free capacity", "delete sandboxes, request fewer resources, or add a host")
+	NoCapacity           = code("no_capacity", ClassUnavailable, 130597, "no eligible host has enough free capacity", "delete sandboxes, request fewer resources, or add a host; `paddock sandbox create --wait 10m` waits for room")
 	InsufficientCapacity = code("insufficient_capacity", ClassExhausted, 130480, "the host rejected the request because it lacks capacity", "retry; a new sandbox is scheduled on another host, but a paused one can resume only when its own host has capacity")
 	HostBusy             = code("host_busy", ClassExhausted, 130513, "the host has reached its limit of concurrent creates", "retry; if it persists, raise cubelet.create_concurrency or the host's quota")
 	QueueFull            = code("queue_full", ClassExhausted, 130429, "the admission queue is full, or the create would time out while queued", "retry after the delay in the message, or use a longer timeout")

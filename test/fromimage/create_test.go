@@ -90,7 +90,7 @@ func TestBatchesAndExpiry(t *testing.T) {
 
 	image := batch.Requests[0].Image
 	r.refused(r.Master, request(r.Registry+"/missing"), fault.ImageNotFound)
-	for _, bad := range []string{" ", "oci:layout", r.Registry + "/UPPER", client.UploadRefPrefix + "app", "ann:" + password + "@" + image} {
+	for _, bad := range []string{" ", "oci:layout", "./app.tar", r.Registry + "/UPPER", client.UploadRefPrefix + "app", "ann:" + password + "@" + image} {
 		r.refused(r.Master, request(bad), fault.ImageRefInvalid)
 	}
 	for _, bad := range []client.SandboxCreateRequest{
@@ -100,6 +100,11 @@ func TestBatchesAndExpiry(t *testing.T) {
 		{Image: image, Containers: []client.Container{{Resources: &client.ResourceSpec{Mem: "1Mi"}}}},
 	} {
 		r.refused(r.Master, bad, fault.InvalidInput)
+	}
+	for _, readOnly := range []bool{false, true} {
+		req := request(image)
+		req.NamedVolumes = []client.NamedVolumeMount{{Name: "missing", Path: "/data", ReadOnly: readOnly}}
+		r.refused(r.Master, req, fault.VolumeNotFound)
 	}
 	if _, err := r.Master.PreviewSandbox(t.Context(), request(image)); !errors.Is(err, fault.Unsupported) {
 		t.Errorf("a preview: %v", err)
@@ -179,6 +184,33 @@ func TestManyImagesOnAFullHost(t *testing.T) {
 	}
 	r.Check(r.finish(blocker.SandboxID, "large"))
 	tasks.Wait()
+}
+
+func TestTemplateDeletedDuringTheWait(t *testing.T) {
+	t.Parallel()
+	r := start(t, cluster.Options{Env: []string{"PADDOCK_CAPACITY_CPU_MILLI=1000", "PADDOCK_CPU_OVERCOMMIT=1"}})
+	blocker := r.create(r.Master, request(r.push("blocker", "blocker")))
+	req := request(r.push("app", "one"))
+	var task sync.WaitGroup
+	t.Cleanup(task.Wait)
+	task.Go(func() { r.run(r.Master, req, "one") })
+	var waiting []client.WaitingCreates
+	r.Eventually("the wait for room", func() bool {
+		waiting, _ = r.Master.ListWaitingCreates(t.Context())
+		return len(waiting) == 1
+	})
+	r.Check(r.Master.DeleteTemplate(t.Context(), waiting[0].TemplateID))
+	r.Check(r.finish(blocker.SandboxID, "blocker"))
+	task.Wait()
+
+	_, err := r.Master.CreateSandboxes(t.Context(), client.SandboxBatchRequest{Requests: []client.SandboxCreateRequest{{Image: req.Image}, {TemplateID: "missing"}}})
+	if !errors.Is(err, fault.TemplateNotFound) {
+		t.Errorf("a batch with an image and a missing template: %v", err)
+	}
+	_, err = r.Master.CreateSandboxes(t.Context(), client.SandboxBatchRequest{SandboxCreateRequest: req, Count: 3})
+	if !errors.Is(err, fault.NoCapacity) || !strings.Contains(err.Error(), "all of its sandboxes") || strings.Contains(err.Error(), "no_capacity: no_capacity") {
+		t.Errorf("a batch that is larger than the host: %v", err)
+	}
 }
 
 func TestMastersShareABuildAcrossRestarts(t *testing.T) {

@@ -168,8 +168,12 @@ func (b *Backlog) checkPossible(ctx context.Context, r Request) error {
 		case !fresh:
 			b.Fleet.Invalidate() // a host or its template may be new
 		case errors.Is(err, fault.NoCapacity):
+			why := strings.TrimSuffix(describe(err), ": "+fault.NoCapacity.Name)
+			if len(r.Sandboxes) > 1 {
+				why = "a batch needs room for all of its sandboxes at once; for the first without room: " + why
+			}
 			return &fault.Error{
-				Code: fault.NoCapacity, Message: "the create would not fit even if the hosts were empty: " + describe(err),
+				Code: fault.NoCapacity, Message: "the create would not fit even if the hosts were empty: " + why,
 				Remedy: "request fewer resources or sandboxes, or add a larger host",
 			}
 		default:

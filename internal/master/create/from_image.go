@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -22,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
+	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -83,7 +85,13 @@ func (w *waitable) takeMemberImages(req *client.SandboxBatchRequest) error {
 
 // pendingImage returns the error of a plan that still names an image: errImagePending, unless no template would make
 // its request valid.
-func (p *plan) pendingImage() error {
+func (p *plan) pendingImage(ctx context.Context, tx *store.Tx) error {
+	_, writable := p.volumes().Check(ctx, tx)
+	for _, err := range []error{writable, p.resolveVersions(ctx, tx, nil)} {
+		if errors.Is(err, fault.VolumeNotFound) { // other obstacles may be gone after the build
+			return err
+		}
+	}
 	_, err := spec.Resolve(template.ImageConfig{}, spec.StoredTemplate{FromImageRequest: client.FromImageRequest{WritableLayerSize: "1Gi"}}, p.req)
 	return cmp.Or(err, fault.Wrap(fault.Unsupported, errImagePending, "image"))
 }
@@ -106,20 +114,36 @@ func (svc *Service) createWhenBuilt(r *http.Request, w *waitable) error {
 	if !errors.Is(err, errImagePending) && !lacksRoom(err) {
 		return err
 	}
-	ids, err := svc.awaitImages(ctx, w, cmp.Or(w.wait, svc.FetchTimeout)-apicall.Elapsed(r.Header))
-	if w.waited = time.Since(start); err != nil {
-		return err
-	}
-	if w.wait > 0 {
-		w.wait = max(w.wait-w.waited, 1)
-	} else if w.waited > time.Second { // createWhenRoom does this after a wait
-		caller, err := svc.Authorize(r, httpapi.Write)
-		if err != nil {
+	return svc.buildAndCreate(r, w, start)
+}
+
+// buildAndCreate waits for a create's images, and then for room. Nothing holds their templates meanwhile, so it
+// starts over if a user deletes one.
+func (svc *Service) buildAndCreate(r *http.Request, w *waitable, start time.Time) (failure error) {
+	ctx, wait := r.Context(), w.wait
+	var tried imageTemplates
+	for {
+		ids, err := svc.awaitImages(ctx, w, cmp.Or(wait, svc.FetchTimeout)-apicall.Elapsed(r.Header)-time.Since(start))
+		if w.waited = time.Since(start); err != nil {
 			return err
 		}
-		ctx = auth.WithPrincipal(ctx, caller)
+		if maps.Equal(ids, tried) { // the failure is about another template of the batch
+			return failure
+		}
+		if wait > 0 {
+			w.wait = max(wait-w.waited, 1)
+		} else if w.waited > time.Second { // createWhenRoom does this after a wait
+			caller, err := svc.Authorize(r, httpapi.Write)
+			if err != nil {
+				return err
+			}
+			ctx = auth.WithPrincipal(r.Context(), caller)
+		}
+		tried, failure = ids, svc.createWhenRoom(r.WithContext(context.WithValue(ctx, templatesKey{}, ids)), w)
+		if !errors.Is(failure, fault.TemplateNotFound) && !errors.Is(failure, fault.TemplateNotReady) {
+			return failure
+		}
 	}
-	return svc.createWhenRoom(r.WithContext(context.WithValue(ctx, templatesKey{}, ids)), w)
 }
 
 // awaitImages returns the templates of a create's images, or the first failure.

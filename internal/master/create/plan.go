@@ -103,7 +103,7 @@ func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 		return p.readSnapshot(ctx, tx)
 	}
 	if p.req.Image != "" {
-		return p.pendingImage()
+		return p.pendingImage(ctx, tx)
 	}
 	name := p.templateName()
 	if name == "" {

@@ -81,6 +81,9 @@ func imageRequest(image spec.Image) (client.FromImageRequest, error) {
 	if strings.HasPrefix(req.SourceImageRef, client.UploadRefPrefix) {
 		return req, fault.New(fault.ImageRefInvalid, "image must be in a registry: build a template from an uploaded one")
 	}
+	if strings.HasPrefix(req.SourceImageRef, ".") || strings.HasPrefix(req.SourceImageRef, "/") {
+		return req, &fault.Error{Code: fault.ImageRefInvalid, Message: "image must be in a registry, not at a path", Remedy: "upload it with `paddock tpl create-from-image`, or push it to a registry"}
+	}
 	err := cmp.Or(checkImage(&req), normalizeSpec(&req))
 	if e, ok := errors.AsType[*fault.Error](err); ok {
 		e.Message = strings.Replace(e.Message, "source_image_ref", "image", 1) // the field's name in a create
