@@ -63,12 +63,16 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 		respondCreateError(w, r, err)
 		return
 	}
+	svc.respondCreated(w, r, start, &req, &s, f.IP, created)
+}
+
+func (svc *Service) respondCreated(w http.ResponseWriter, r *http.Request, start time.Time, req *client.SandboxCreateRequest, s *sandbox.Sandbox, hostIP string, created *hostpb.Sandbox) {
 	ext := map[string]string{"cube-e2e": fmt.Sprintf("%.1f", time.Since(start).Seconds()*1000)}
 	for step, us := range created.GetStepUs() {
 		ext["step-"+step] = fmt.Sprintf("%.1f", float64(us)/1000)
 	}
-	view := lifecycle.ViewWithTokens(s, svc.DB.TenantNamer(r.Context())(s.Tenant))
-	resp := client.SandboxResponse{Envelope: httpapi.OK(r, req.RequestID, spec.SizeWarnings(req, s.Resources)...), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, ExtInfo: ext, Sandbox: &view}
+	view := lifecycle.ViewWithTokens(*s, svc.DB.TenantNamer(r.Context())(s.Tenant))
+	resp := client.SandboxResponse{Envelope: httpapi.OK(r, req.RequestID, spec.SizeWarnings(*req, s.Resources)...), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), HostIP: hostIP, ExtInfo: ext, Sandbox: &view}
 	serve.WriteJSON(w, http.StatusOK, resp)
 }
 

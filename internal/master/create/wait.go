@@ -125,17 +125,17 @@ func (svc *Service) isRepeated(ctx context.Context, requestID string) (bool, err
 	})
 }
 
-// awaitRoom is Backlog.Wait for a create. One that is invalid gets no room, and reports its own error.
-func (svc *Service) awaitRoom(ctx context.Context, w *waitable, deadline time.Time, lost *backlog.Room) (*backlog.Room, error) {
+// needs returns what a valid create waits for. Its large variables stay off the stack of the waiting goroutine.
+func (w *waitable) needs(ctx context.Context) (request backlog.Request, valid bool) {
 	plans, err := w.plan(ctx)
 	if err != nil {
-		return nil, nil //nolint:nilerr // see above
+		return request, false
 	}
 	caller := auth.PrincipalOf(ctx)
-	request := backlog.Request{Owner: caller.Tenant, Queue: w.queue}
+	request = backlog.Request{Owner: caller.Tenant, Queue: w.queue}
 	for _, p := range plans {
 		if !p.template.State.Usable() {
-			return nil, nil
+			return request, false
 		}
 		s := backlog.Sandbox{Request: p.request}
 		if wide, ok := p.elsewhere(p.request, fault.NoCapacity); ok {
@@ -144,6 +144,15 @@ func (svc *Service) awaitRoom(ctx context.Context, w *waitable, deadline time.Ti
 		if request.Sandboxes = append(request.Sandboxes, s); caller.Quota != (tenant.Quota{}) {
 			request.Quota = request.Quota.Add(quota.ForCreate(p.row.Resources), 1)
 		}
+	}
+	return request, true
+}
+
+// awaitRoom is Backlog.Wait for a create. One that is invalid gets no room, and reports its own error.
+func (svc *Service) awaitRoom(ctx context.Context, w *waitable, deadline time.Time, lost *backlog.Room) (*backlog.Room, error) {
+	request, valid := w.needs(ctx)
+	if !valid {
+		return nil, nil
 	}
 	serving, cancel := serve.UntilShutdown(ctx)
 	defer cancel()
