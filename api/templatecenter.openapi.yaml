@@ -684,6 +684,8 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/VolumeMount"
+        max_resources:
+          $ref: "#/components/schemas/Limit"
     DNSConfig:
       type: object
       properties:

@@ -62,6 +62,7 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{30, `ALTER TABLE durable_manifest DROP COLUMN artifact_id`},
 		{33, `ALTER TABLE installation DROP COLUMN finalized_step`},
 		{33, `ALTER TABLE sandbox DROP COLUMN unconfirmed`},
+		{35, `ALTER TABLE durable_manifest DROP COLUMN size_bytes`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {
