@@ -68,7 +68,7 @@ func realBacklog(ctx context.Context) []bench.Figure {
 	bench.Check(ociimage.Push(ctx, image, workload.Busybox, gzip.NoCompression, v1.Config{Env: []string{"PATH=/bin"}}))
 	c.AddTemplate("bench", image)
 	equal := backlog{masters: []*client.Client{c.Master}, template: "bench", capacity: 4, sizes: []int{1}, work: func(ctx context.Context, id string) error {
-		exit, err := c.Master.Exec(ctx, client.ExecRequest{SandboxID: id, Command: []string{"sleep", fmt.Sprint(jobTime.Seconds())}}, os.Stderr, os.Stderr)
+		exit, err := c.Master.Exec(ctx, client.ExecRequest{SandboxID: id, Command: []string{"busybox", "sleep", fmt.Sprint(jobTime.Seconds())}}, os.Stderr, os.Stderr)
 		if err == nil && exit.Code != 0 {
 			err = fmt.Errorf("a job exited with status %d", exit.Code)
 		}
