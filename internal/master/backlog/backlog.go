@@ -161,7 +161,7 @@ func Expired(cause error) error {
 func (b *Backlog) enqueue(r Request, lost *Room) (*ticket, error) {
 	key, shape, limits := flowKey{r.Owner, r.Queue}, r.shape(), b.Placer.Rules.Load().Queue()
 	t := &ticket{Request: r, room: make(chan *Room, 1)}
-	t.since, _ = b.Fleet.Now()
+	t.since, _ = b.Fleet.Now() // checkPossible has loaded a view
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f := b.flows[key]
@@ -189,7 +189,7 @@ func (b *Backlog) enqueue(r Request, lost *Room) (*ticket, error) {
 	// Those behind it would probably fail in the same way.
 	t.line.cause, t.line.paused = lost.cause, lost.retryAt
 	t.number, t.since, t.element = lost.ticket.number, lost.ticket.since, t.line.tickets.PushFront(t)
-	t.hold = hold{Since: lost.ticket.hold.Since, Size: t.size()} // whoever took its room has overtaken it
+	t.hold = hold{Since: lost.ticket.hold.Since, Size: t.size()} // the create that took its room has overtaken it
 	for e := t.element.Next(); e != nil && e.Value.(*ticket).number < t.number; e = t.element.Next() {
 		t.line.tickets.MoveAfter(t.element, e)
 	}

@@ -90,7 +90,7 @@ func (b *Backlog) try(ctx context.Context, t *ticket) bool {
 	if errors.As(err, new(quota.TooLargeError)) {
 		err = errIneligible // its quota was lowered
 	}
-	at, _ := b.Fleet.Now()
+	at, _ := b.Fleet.Now() // a view was loaded before t was enqueued
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -141,6 +141,7 @@ func (b *Backlog) reserve(ctx context.Context, room *Room, lackedQuota bool) err
 		_, err = packing{rules.Scheduler, v, b.Fleet.Ledger, rules.Breakers, now, room.held}.reserve(r)
 	})
 	switch {
+	case err == nil && lackedQuota: // checked above
 	case err == nil:
 		if err = b.checkQuota(ctx, r); err != nil {
 			r.release(b.Fleet.Ledger)

@@ -82,7 +82,7 @@ func awaitBuild(ctx context.Context, api *client.Client, image string) string {
 		return ""
 	}
 	for delays := backoff.New(buildPollInterval, 10*time.Second); delays.Wait(ctx) == nil; {
-		list, _, _ := api.ListTemplatesPage(ctx, client.TemplateQuery{Status: "CREATING", Image: name + "@"})
+		list, _, _ := api.ListTemplatesPage(ctx, client.TemplateQuery{Status: "CREATING", Image: name + "@"}) // the create reports its own errors
 		for _, t := range list {
 			if strings.HasPrefix(t.ImageInfo, name+"@") {
 				return t.JobID

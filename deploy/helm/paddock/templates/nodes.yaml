@@ -1,4 +1,4 @@
-{{- /* The master creates pods from these templates. They have their own namespace, because whoever creates pods beside the cubelets is root on every node. */ -}}
+{{- /* The master creates pods from these templates. They have their own namespace, because an account that can create pods beside the cubelets is root on every node. */ -}}
 {{- with $namespace := include "paddock.nodesNamespace" . }}
 {{- $scaling := $.Values.autoscaling | default dict }}
 {{- $labels := include "paddock.labels" (list $ "nodes") | fromYaml }}
