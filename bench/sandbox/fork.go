@@ -86,13 +86,7 @@ until [ -s /tmp/full ]; do sleep 0.1; done`
 func measureResume(ctx context.Context, r *rig) {
 	ids := [2]string{r.add(ctx, sized("1", "2Gi")), r.add(ctx, sized("1", "2Gi"))} // large, small
 	bench.Check(r.exec(ctx, ids[0], "/bin/sh", "-c", holdGiB))
-	var last int64
-	loaded := func() bool { // its memory has stopped growing
-		used, err := r.memory(ctx, ids[0])
-		grown := used - last
-		last = used
-		return err == nil && used >= 1<<30 && max(grown, -grown) < 1<<20
-	}
+	r.await(ctx, "1 GiB in use", func() bool { return bench.Must(r.memory(ctx, ids[0])) >= 1<<30 })
 	var resume, pause [2]samples
 	for range r.fewRounds() {
 		for i, id := range ids {
@@ -101,14 +95,12 @@ func measureResume(ctx context.Context, r *rig) {
 				bench.Must(r.Master.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: id}))
 				bench.Check(r.answers(ctx, id))
 			})
-			// A restore may go on in the background. The next sample must not pay for it.
-			last = 0
-			if err := poll(ctx, 500*time.Millisecond, loaded); err != nil {
-				bench.Check(fmt.Errorf("waiting for 1 GiB in use: %w", err))
-			}
+			// Loading or verification may continue in the background. The next sample must not pay for it.
+			r.awaitIdle(ctx, "up", id)
 		}
 	}
-	r.ratio("sandbox.resume_large_vs_small", resume[0], resume[1], "resume and /bin/true with 1 GiB in use, over an idle sandbox; bound 1.5")
+	bench.Check(r.exec(ctx, ids[0], "/bin/sh", "-c", `grep -Eq '^VmRSS:\s+[0-9]{7} kB' /proc/[0-9]*/status`)) // it still holds the memory
+	r.ratio("sandbox.resume_large_vs_small", resume[0], resume[1], "resume and /bin/true with 1 GiB in use, over an idle sandbox; bound 1.2")
 	r.median("sandbox.pause_large_ms", pause[0], "with 1 GiB in use")
 }
 

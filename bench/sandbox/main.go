@@ -36,6 +36,9 @@ type options struct {
 	forkSize    int
 	filesMiB    int
 	smallFiles  int
+	saves       int
+	saveMiB     int
+	saveFiles   int
 	densityMiB  int
 	cycles      int
 	killEvery   int
@@ -75,6 +78,10 @@ var families = []family{
 	{"fork", gVisor, measureFork},
 	{"share", withMemory, onUp(measureShare)},
 	{"files", withMemory, onUp(measureRestoreFiles)},
+	{"saves", gVisor, measureSaves(64<<10, "")},
+	{"scattered", gVisor, measureSaves(4<<10, ".scattered")},
+	{"largesaves", gVisor, measureLargeSaves},
+	{"smallfiles", gVisor, measureSmallFiles},
 	{"project", gVisor, onUp(measureProject, "PADDOCK_WARM_MAX_PER_TEMPLATE=4")},
 	{"clonework", gVisor, onUp(measureCloneWork)},
 	{"interpreter", gVisor, onUp(measureInterpreter)},
@@ -97,10 +104,10 @@ func run(ctx context.Context) error {
 	only := flag.String("only", "", "families, with commas: "+familyNames()+" (default: those that suit the driver, except drivers)")
 	levels := flag.String("concurrent", "1,10,50", "warm: creates at once")
 	flag.StringVar(&o.bin, "bin", cmp.Or(os.Getenv("PADDOCK_BIN"), "bin"), "directory of the paddock, paddock-guest and runsc to measure; also PADDOCK_BIN")
-	flag.StringVar(&o.peers, "peers", ".tools/peers", "first, containerd, work, project: directory of stock runsc and containerd, which `scripts/setup.sh bench` fills")
+	flag.StringVar(&o.peers, "peers", ".tools/peers", "first, containerd, work, project, saves, scattered: directory of stock runsc and containerd, which `scripts/setup.sh bench` fills")
 	flag.StringVar(&o.work, "work", "", "work, drivers, clonework: kinds of work, with commas (default all)")
 	flag.IntVar(&o.growthFrom, "growth-from", 10, "growth: the smaller count of sandboxes; the larger is ten times that")
-	flag.StringVar(&o.released, "released", ".tools/released-a708f9d6", "released: directory of the last release's programs, which scripts/released.sh builds")
+	flag.StringVar(&o.released, "released", ".tools/released-a708f9d6", "released, smallfiles: directory of the last release's programs, which scripts/released.sh builds")
 	flag.StringVar(&o.driver, "driver", "runsc", "runtime driver; many families need runsc")
 	flag.StringVar(&o.accel, "accel", "tcg", "accelerator of microVMs: kvm, or tcg for emulation")
 	flag.StringVar(&o.drivers, "drivers", strings.Join(allDrivers, ","), "drivers: those to compare with native work, with commas")
@@ -112,6 +119,9 @@ func run(ctx context.Context) error {
 	flag.IntVar(&o.forkSize, "fork-size", 20, "fork: clones in one call")
 	flag.IntVar(&o.filesMiB, "files-mib", 1024, "files: size of the files in the snapshot, under runsc")
 	flag.IntVar(&o.smallFiles, "files", 50000, "files: number of small files in the snapshot, under microvm")
+	flag.IntVar(&o.saves, "saves", 100, "saves, scattered: snapshots after the first; largesaves takes at most 3")
+	flag.IntVar(&o.saveMiB, "save-mib", 256, "saves, scattered: size of the memory, and of the files; largesaves has ten times that")
+	flag.IntVar(&o.saveFiles, "save-files", 30000, "smallfiles: number of files")
 	flag.IntVar(&o.densityMiB, "density-mib", 8192, "density: memory to fill")
 	flag.IntVar(&o.cycles, "cycles", 5000, "leaks: create/kill cycles")
 	flag.IntVar(&o.killEvery, "kill-every", 50, "leaks: mean number of cycles between two kill -9 of the cubelet")
@@ -124,7 +134,7 @@ func run(ctx context.Context) error {
 		}
 		o.levels = append(o.levels, n)
 	}
-	if min(o.rounds, o.growthFrom, o.warmCreates, o.clones, o.forkSize, o.filesMiB, o.smallFiles, o.densityMiB, o.cycles, o.killEvery, slices.Min(o.levels)) < 1 {
+	if min(o.rounds, o.growthFrom, o.warmCreates, o.clones, o.forkSize, o.filesMiB, o.smallFiles, o.saves, o.saveMiB, o.saveFiles, o.densityMiB, o.cycles, o.killEvery, slices.Min(o.levels)) < 1 {
 		return errors.New("every count and size must be at least 1")
 	}
 	if o.accel != "kvm" && o.accel != "tcg" {
