@@ -54,6 +54,7 @@ var names = []string{
 	"cubelet.rollback.given",
 	"cubelet.rollback.journal",
 	"cubelet.rollback.kept",
+	"cubelet.save.captured",
 	"cubelet.snapshot.confirm",
 	"cubelet.snapshot.kept",
 	"cubelet.volume.attached",

@@ -19,7 +19,7 @@ func (c *Cubelet) autosave(ctx context.Context, s *Runner) error {
 	return ignore.Error(c.writeAutosave(ctx, s, func() error { return nil }), fault.Unsupported)
 }
 
-// writeAutosave also calls whileFrozen, after the save. The caller holds s.opMu.
+// writeAutosave also calls whileFrozen, after the files are read. The caller holds s.opMu.
 func (c *Cubelet) writeAutosave(ctx context.Context, s *Runner, whileFrozen func() error) error {
 	if growth := s.measure() - c.saved.AutosaveBytes(s.box.ID); growth > 0 {
 		if err := c.cache.makeSpare(ctx, s, growth); err != nil {
@@ -30,11 +30,16 @@ func (c *Cubelet) writeAutosave(ctx context.Context, s *Runner, whileFrozen func
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout+s.transferTime())
 	defer cancel()
-	save := func(dir string) error {
-		if _, err := s.stateWriter().Save(ctx, c.dir, dir, false); err != nil {
+	writer := s.stateWriter()
+	writer.Captured = func() error {
+		if err := whileFrozen(); err != nil {
 			return err
 		}
-		return whileFrozen()
+		return s.unfreeze(ctx)
+	}
+	save := func(dir string) error {
+		_, err := writer.Save(ctx, c.dir, dir, false)
+		return err
 	}
 	return c.saved.ReplaceAutosave(s.box.ID, save, func() error { return s.thaw(ctx) })
 }

@@ -95,3 +95,14 @@ type hookedVM struct{ *microvm.Driver }
 func (d hookedVM) Diff(ctx context.Context, id, path string, limit int64) error {
 	return observeDiff(id, func() error { return d.Driver.Diff(ctx, id, path, limit) })
 }
+
+// Autosave saves the files of a sandbox now.
+func (c *Cubelet) Autosave(ctx context.Context, id string) error {
+	s, err := c.Find(id)
+	if err != nil {
+		return err
+	}
+	s.opMu.Lock()
+	defer s.opMu.Unlock()
+	return c.writeAutosave(ctx, s, func() error { return nil })
+}

@@ -88,6 +88,9 @@ func (c *Cubelet) exportLayer(ctx context.Context, sandboxID, snapshotID, path s
 			return "", err
 		}
 		err = s.whileFrozen(ctx, func(ctx context.Context) error { return s.stateWriter().WriteLayer(ctx, path, limit) })
+		if err == nil {
+			err = s.stateWriter().CheckLayer(ctx, path, limit)
+		}
 	}
 	if errors.Is(err, fault.Unsupported) {
 		return "", err

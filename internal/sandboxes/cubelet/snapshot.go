@@ -14,7 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
-// Snapshot saves a copy of a sandbox's state. A running sandbox is frozen while it is saved. A
+// Snapshot saves a copy of a sandbox's state. A running sandbox is frozen while it is read. A
 // retry joins the first call or returns the existing snapshot. If clones is positive, the snapshot
 // is only for that many creates.
 func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory bool, clones int, record []byte) (*hostpb.Snapshot, error) {
@@ -101,9 +101,7 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Runner, snap *statestore
 		}
 		writer := s.stateWriter()
 		writer.SkipLayer = snap.NoLayer
-		if snap.NoLayer { // the parent of a fork need not wait for the disk
-			writer.Written = func() error { return s.unfreeze(ctx) }
-		}
+		writer.Captured = func() error { return s.unfreeze(ctx) }
 		written, err := writer.Save(ctx, c.dir, draft, snap.WithMemory)
 		if err == nil {
 			err = c.cache.makeSpare(ctx, s, 0) // only now is its size known

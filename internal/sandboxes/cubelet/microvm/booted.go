@@ -109,5 +109,8 @@ func (st *start) bootTemplate(ctx context.Context, dir string) (err error) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	return st.writeImage(ctx, st.record, dir)
+	if err := st.writeImage(ctx, st.record, dir); err != nil {
+		return err
+	}
+	return st.driver.Seal(ctx, dir)
 }

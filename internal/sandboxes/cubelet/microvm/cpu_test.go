@@ -76,6 +76,7 @@ func TestSavedMachineKeepsItsCPU(t *testing.T) {
 		}
 		image = t.TempDir()
 		check(t, d.Checkpoint(testContext(t), s.ID, image, false))
+		check(t, d.Seal(testContext(t), image))
 		check(t, d.Delete(testContext(t), s.ID))
 	}
 	for properties, fits := range map[string]bool{"phys-bits=38,": false, "phys-bits=40,": true} {

@@ -65,10 +65,12 @@ func (m *machine) writeImage(ctx context.Context, r record, dir string) error {
 	} else {
 		err = vmimage.Flatten(ctx, i.path(diskFile), r.Disk, r.Backing)
 	}
-	if err := cmp.Or(err, writeJSON(i.path(manifestFile), i)); err != nil {
-		return err
-	}
-	return m.driver.verifier.Seal(ctx, dir, imageFiles)
+	return cmp.Or(err, writeJSON(i.path(manifestFile), i))
+}
+
+// Seal implements runtime.Driver.
+func (d *Driver) Seal(ctx context.Context, dir string) error {
+	return d.verifier.Seal(ctx, dir, imageFiles)
 }
 
 // fingerprints hashes the superblocks of the template and the volumes. That of a frozen file system

@@ -168,6 +168,7 @@ func TestInsideOneMachine(t *testing.T) {
 		shell(t, `mkdir /t; mount -t tracefs none /t; cd /t; echo 8 >buffer_size_kb; echo 'p:seed random_ioctl cmd=%si:x32' >kprobe_events; echo 1 >events/kprobes/enable`)
 		d, dir, clone := w.Driver, t.TempDir(), w.New(t, runtimetest.Options{MemBytes: s.MemBytes})
 		check(t, d.Checkpoint(testContext(t), s.ID, dir, true))
+		check(t, d.Seal(testContext(t), dir))
 		clone.Image = s.Image
 		_, err := d.Restore(testContext(t), clone, dir)
 		check(t, err)

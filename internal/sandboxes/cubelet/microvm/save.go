@@ -80,10 +80,7 @@ func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) error {
 			return err
 		}
 		_, err = m.call(ctx, vminit.Request{Op: vminit.OpDiff}, streams{payload: layer.Limit(f, limit)})
-		if err := errors.Join(err, f.Close()); err != nil {
-			return err
-		}
-		return layer.Check(ctx, path, limit)
+		return errors.Join(err, f.Close())
 	})
 }
 

@@ -92,11 +92,6 @@ func (d *Driver) Checkpoint(ctx context.Context, id, dir string, stay bool) erro
 		return errors.Join(err, d.resumeOrKill(ctx, id))
 	}
 	recordPagesSize(dir)
-	if err := writeChecksums(ctx, dir); err != nil {
-		thawing, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoverTimeout)
-		defer cancel()
-		return errors.Join(err, d.Thaw(thawing, id))
-	}
 	if stay {
 		return nil
 	}
@@ -106,6 +101,9 @@ func (d *Driver) Checkpoint(ctx context.Context, id, dir string, stay bool) erro
 	// kill finds processes by their arguments, which a process loses while it is still exiting.
 	return before.Process.Wait(ctx)
 }
+
+// Seal adds the checksums to a checkpoint: see runtime.Driver.
+func (d *Driver) Seal(ctx context.Context, dir string) error { return writeChecksums(ctx, dir) }
 
 // resumeOrKill recovers from a checkpoint that failed or timed out, so that the sandbox does not stay frozen.
 func (d *Driver) resumeOrKill(ctx context.Context, id string) error {

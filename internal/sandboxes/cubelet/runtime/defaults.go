@@ -16,6 +16,9 @@ func (Defaults) Kill(context.Context, string) error { return nil }
 // Checkpoint fails.
 func (Defaults) Checkpoint(context.Context, string, string, bool) error { return errors.ErrUnsupported }
 
+// Seal fails.
+func (Defaults) Seal(context.Context, string) error { return errors.ErrUnsupported }
+
 // HasNestedNetworks reports none.
 func (Defaults) HasNestedNetworks(context.Context, string) bool { return false }
 

@@ -43,7 +43,8 @@ type fileSaver interface {
 	Thaw(ctx context.Context, id string) error
 	// Diff writes a sandbox's changes to its RootFS to path, as an OCI layer with whiteouts that is
 	// suitable for Sandbox.Layer. It omits the paths that IsGenerated selects. The sandbox may be running
-	// or frozen. Diff fails with layer.ErrTooLarge rather than write more than limit bytes.
+	// or frozen. Diff fails with layer.ErrTooLarge rather than write more than limit bytes. A machine writes
+	// the layer itself, so the caller must pass that to layer.Check.
 	Diff(ctx context.Context, id, path string, limit int64) error
 }
 
@@ -56,6 +57,8 @@ type memorySaver interface {
 	// A failed checkpoint leaves the sandbox running or exited, never suspended, and dir unusable. If the
 	// disk is full, the error matches ENOSPC or EDQUOT.
 	Checkpoint(ctx context.Context, id, dir string, leaveRunning bool) error
+	// Seal completes the checkpoint in dir with checksums. It does not use the sandbox, which may run again.
+	Seal(ctx context.Context, dir string) error
 	// HasNestedNetworks reports whether a sandbox has networks of containers that a checkpoint would damage.
 	HasNestedNetworks(ctx context.Context, id string) bool
 	// Restore is like Start, but starts s from the checkpoint in dir. It does not modify dir, so many

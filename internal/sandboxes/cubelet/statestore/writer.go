@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
@@ -25,8 +26,9 @@ type Writer struct {
 	Guest, GuestPath string
 	// SkipLayer makes a save with memory leave out the layer, a second copy of the files.
 	SkipLayer bool
-	// Written, if set, is called when the memory image is complete but not yet synced.
-	Written func() error
+	// Captured, if set, is called as soon as the sandbox's state has been read, and may thaw it. Checks,
+	// checksums and syncs follow.
+	Captured func() error
 	// MemoryLost, if set, is asked after a failed checkpoint. If it reports true, Save keeps the files alone.
 	MemoryLost func() bool
 
@@ -58,45 +60,66 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 			err = errors.Join(err, os.RemoveAll(draft))
 		}
 	}()
-	if err := w.Driver.Freeze(ctx, w.Box); err != nil {
-		return saved, w.driverError("freezing", err)
+	if saved.WithMemory, err = w.capture(ctx, draft, withMemory, limit); err != nil {
+		return saved, err
 	}
-	if withMemory && w.Driver.HasNestedNetworks(ctx, w.Box) {
-		// Not fault.Unsupported: the master would then save only the files, which ends the containers.
-		return saved, fault.New(fault.NestedNetworks, "sandbox %s runs containers with networks of their own, which gVisor cannot save", w.Spec.ID)
-	}
-	if withMemory && w.SkipLayer {
-		if err := w.RaiseMemory(); err != nil {
+	if w.Captured != nil {
+		if err := w.Captured(); err != nil {
 			return saved, err
 		}
-	} else if err := w.WriteLayer(ctx, filepath.Join(draft, savedstate.LayerFile), limit); err != nil {
-		return saved, fault.Wrap(fault.RuntimeFailed, err, "layer of sandbox %s", w.Spec.ID)
 	}
-	if withMemory {
-		dir := filepath.Join(draft, savedstate.MemoryDir)
-		if err := os.Mkdir(dir, 0o700); err != nil {
-			return saved, fault.Wrap(fault.DataDirUnusable, err, "memory of sandbox %s", w.Spec.ID)
+	if err := fail.Point("cubelet.save.captured"); err != nil {
+		return saved, err
+	}
+	if !withMemory || !w.SkipLayer {
+		if err := w.CheckLayer(ctx, filepath.Join(draft, savedstate.LayerFile), limit); err != nil {
+			return saved, fault.Wrap(fault.RuntimeFailed, err, "layer of sandbox %s", w.Spec.ID)
 		}
-		if err := w.Driver.Checkpoint(ctx, w.Box, dir, true); err != nil {
-			if w.MemoryLost != nil && w.MemoryLost() && os.RemoveAll(dir) == nil {
-				saved.WithMemory = false
-				err = savedstate.Commit(&saved, draft, path, &saved)
-				return saved, err
-			}
+	}
+	if saved.WithMemory {
+		dir := filepath.Join(draft, savedstate.MemoryDir)
+		if err := w.Driver.Seal(ctx, dir); err != nil {
 			return saved, w.driverError("memory of", err)
 		}
 		if err := errors.Join(writeTenant(dir, w.Spec.Tenant), w.linkGuest(draft)); err != nil {
 			return saved, fault.Wrap(fault.DataDirUnusable, err, "memory of sandbox %s", w.Spec.ID)
 		}
 		saved.Runtime, saved.Guest = w.Driver.WrittenBy(dir), w.Guest
-		if w.Written != nil {
-			if err := w.Written(); err != nil {
-				return saved, err
-			}
-		}
 	}
 	err = savedstate.Commit(&saved, draft, path, &saved) // sets saved.Bytes
 	return saved, err
+}
+
+// capture freezes the sandbox and copies its state to draft. It does only what needs the sandbox frozen.
+func (w Writer) capture(ctx context.Context, draft string, withMemory bool, limit int64) (hasMemory bool, _ error) {
+	if err := w.Driver.Freeze(ctx, w.Box); err != nil {
+		return false, w.driverError("freezing", err)
+	}
+	if withMemory && w.Driver.HasNestedNetworks(ctx, w.Box) {
+		// Not fault.Unsupported: the master would then save only the files, which ends the containers.
+		return false, fault.New(fault.NestedNetworks, "sandbox %s runs containers with networks of their own, which gVisor cannot save", w.Spec.ID)
+	}
+	if withMemory && w.SkipLayer {
+		if err := w.RaiseMemory(); err != nil {
+			return false, err
+		}
+	} else if err := w.WriteLayer(ctx, filepath.Join(draft, savedstate.LayerFile), limit); err != nil {
+		return false, fault.Wrap(fault.RuntimeFailed, err, "layer of sandbox %s", w.Spec.ID)
+	}
+	if !withMemory {
+		return false, nil
+	}
+	dir := filepath.Join(draft, savedstate.MemoryDir)
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return false, fault.Wrap(fault.DataDirUnusable, err, "memory of sandbox %s", w.Spec.ID)
+	}
+	if err := w.Driver.Checkpoint(ctx, w.Box, dir, true); err != nil {
+		if w.MemoryLost != nil && w.MemoryLost() && os.RemoveAll(dir) == nil {
+			return false, nil
+		}
+		return false, w.driverError("memory of", err)
+	}
+	return true, nil
 }
 
 func (w Writer) linkGuest(draft string) error {
@@ -143,7 +166,19 @@ func (w Writer) WriteLayer(ctx context.Context, path string, limit int64) error 
 	if err := w.RaiseMemory(); err != nil {
 		return err
 	}
-	err := w.Driver.Diff(ctx, w.Box, path, limit)
+	return w.layerError(w.Driver.Diff(ctx, w.Box, path, limit), path, limit)
+}
+
+// CheckLayer must follow WriteLayer, with the same arguments. It verifies a layer that a machine has
+// written itself, and does not use the sandbox.
+func (w Writer) CheckLayer(ctx context.Context, path string, limit int64) error {
+	if !w.Driver.Capabilities().Machine {
+		return nil
+	}
+	return w.layerError(layer.Check(ctx, path, limit), path, limit)
+}
+
+func (w Writer) layerError(err error, path string, limit int64) error {
 	if errors.Is(err, layer.ErrTooLarge) && limit < w.Spec.LayerLimit() {
 		return fault.Wrap(fault.DiskFull, err, "%s has no free space beyond its reserve", filepath.Dir(path))
 	}

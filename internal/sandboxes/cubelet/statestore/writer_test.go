@@ -66,6 +66,7 @@ func (d *fakeDriver) HasNestedNetworks(context.Context, string) bool { return fa
 
 func (d *fakeDriver) Freeze(context.Context, string) error { d.frozen = true; return nil }
 func (d *fakeDriver) Thaw(context.Context, string) error   { d.frozen = false; return nil }
+func (d *fakeDriver) Seal(context.Context, string) error   { return nil }
 func (d *fakeDriver) WrittenBy(string) string              { return "v1" }
 
 func (d *fakeDriver) Diff(_ context.Context, _, path string, limit int64) error {

@@ -158,6 +158,7 @@ func checkpoint(t *testing.T, h Harness, d runtime.Driver) {
 	saved := filepath.Join(dir, "saved")
 	must(t, os.Mkdir(saved, 0o700))
 	must(t, d.Checkpoint(testContext(t), s.ID, saved, true))
+	must(t, d.Seal(testContext(t), saved))
 	h.waitCountAbove(t, s.ID, h.readCount(t, s.ID))
 
 	// Harness.New is not safe for concurrent use, so prepare the sandboxes first.
@@ -194,6 +195,7 @@ func checkpoint(t *testing.T, h Harness, d runtime.Driver) {
 	p, _, err := h.Driver.Status(testContext(t), clones[0].ID)
 	must(t, err)
 	must(t, d.Checkpoint(testContext(t), clones[0].ID, again, false))
+	must(t, d.Seal(testContext(t), again))
 	if p.Process.Alive() {
 		t.Error("the sandbox is still running after the checkpoint")
 	}
@@ -209,6 +211,7 @@ func checkpoint(t *testing.T, h Harness, d runtime.Driver) {
 	frozen := filepath.Join(dir, "frozen")
 	must(t, os.Mkdir(frozen, 0o700))
 	must(t, d.Checkpoint(testContext(t), last.ID, frozen, true))
+	must(t, d.Seal(testContext(t), frozen))
 	thawed := h.New(t, counting)
 	_, err = d.Restore(testContext(t), thawed, frozen)
 	must(t, err)
