@@ -144,10 +144,10 @@ func (svc *Service) leaveHost(ctx context.Context, p *plan, t *attempts, cause e
 // provide brings the snapshot or the durable volumes of a create to its host.
 func (svc *Service) provide(ctx context.Context, p *plan, t *attempts) error {
 	to := p.row.HostID
-	if p.portable == nil || p.from.HostID == to || p.from.ID == "" && len(p.portable.volumes) == 0 {
+	if p.portable == nil || p.from.HostID == to && !p.portable.stored || p.from.ID == "" && len(p.portable.volumes) == 0 {
 		return nil
 	}
-	if p.leaveQueue != nil && t.request.Pin != to {
+	if p.leaveQueue != nil && t.request.Pin != to && p.from.HostID != to {
 		p.leaveQueue() // a slow transfer must not block other creates
 	}
 	start := time.Now()

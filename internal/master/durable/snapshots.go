@@ -30,8 +30,12 @@ func SnapshotNeeds(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) (_ *ho
 
 // SnapshotHost returns the host of a snapshot. It first installs a snapshot that is on none.
 func (svc *Service) SnapshotHost(ctx context.Context, n sandbox.Snapshot) (host.ID, error) {
-	if n.HostID != "" {
-		return n.HostID, nil
+	sub, err := svc.read(ctx, n.Object())
+	if err == nil {
+		sub, err = svc.releaseIfMissing(ctx, sub)
+	}
+	if err != nil || sub.holder != "" {
+		return sub.holder, err
 	}
 	return svc.Relocate(ctx, n.Object(), "", Options{})
 }
@@ -46,6 +50,9 @@ func cacheLock(id string, on host.ID) string {
 func (svc *Service) ProvideSnapshot(ctx context.Context, o sandbox.Object, to host.ID) error {
 	return svc.shared(ctx, o.ID+"@"+string(to), func(ctx context.Context) error {
 		sub, err := svc.read(ctx, o)
+		if err == nil && sub.holder == to {
+			sub, err = svc.releaseIfMissing(ctx, sub)
+		}
 		if err != nil || sub.holder == to {
 			return err
 		}

@@ -48,6 +48,9 @@ func (svc *Service) ProvideVolumes(ctx context.Context, s sandbox.Sandbox, volum
 
 func (svc *Service) provideVolume(ctx context.Context, s sandbox.Sandbox, o sandbox.Object) error {
 	sub, err := svc.read(ctx, o)
+	if err == nil && sub.holder == s.HostID {
+		sub, err = svc.releaseIfMissing(ctx, sub)
+	}
 	if err != nil || sub.holder == s.HostID {
 		return err
 	}

@@ -77,7 +77,7 @@ func (svc *Service) provideSnapshot(ctx context.Context, id sandbox.ID, to sandb
 		return err
 	}
 	n, err := svc.DB.Snapshot(ctx, to)
-	if err != nil || n.HostID == s.HostID || !mayRollBack(s, n) {
+	if err != nil || !mayRollBack(s, n) {
 		return ignore.Error(err, fault.SnapshotNotFound)
 	}
 	return svc.Durable.ProvideSnapshot(ctx, n.Object(), s.HostID)

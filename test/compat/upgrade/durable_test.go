@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -49,6 +50,15 @@ func (d durable) check(in *installation) {
 	holds(d.sandbox, "/dev/shm", "/root", "/data")
 	holds(in.run("sandbox", "create", d.snapshot), "/dev/shm", "/root")
 	holds(in.run("sandbox", "create", "box", "--volume", d.name+"-free:/data"), "/data")
+}
+
+// awaitNoHost waits until the master has noticed that the host lost the snapshot and the volumes.
+func (d durable) awaitNoHost(in *installation) {
+	in.Eventually("a sweep of the empty host", func() bool {
+		views := in.run("snapshot", "info", d.snapshot, "-o", "json") +
+			in.run("volume", "info", d.name+"-held", "-o", "json") + in.run("volume", "info", d.name+"-free", "-o", "json")
+		return !regexp.MustCompile(`"host_id": ?"[^"]`).MatchString(views)
+	})
 }
 
 // wipeHost restarts the roles with an empty host, so that templates and saved state must come from the stores.
@@ -152,6 +162,7 @@ func TestSeparateRolesWaitForFinalize(t *testing.T) {
 	// With today's master stopped, only the release can read the new copies.
 	in.wipeHost()
 	old.check(in)
+	gated.awaitNoHost(in) // the release needs a sweep to notice the loss
 	in.Stop("master")
 	gated.check(&behind)
 	in.Stop(masterBehind)
