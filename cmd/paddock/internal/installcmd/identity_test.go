@@ -1,8 +1,10 @@
 package installcmd
 
 import (
+	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -63,5 +65,20 @@ func TestPurgeDeletesOnlyPaddocksFiles(t *testing.T) {
 	left := slices.Sorted(maps.Keys(h.files(t)))
 	if r.Exit != 0 || !slices.Equal(left, []string{"/data/.ssh/id", "/data/Cargo.lock"}) || !strings.Contains(r.Stdout, ".ssh, Cargo.lock") {
 		t.Errorf("%+v, leaving %q", r, left)
+	}
+}
+
+// Anything that a purge leaves also makes the next install refuse the directory.
+func TestPurgeKnowsEveryDefaultPath(t *testing.T) {
+	l, err := config.Read(config.LoadOptions{})
+	clitest.Must(t, err)
+	paths := regexp.MustCompile(l.DataDir+`/([\w.-]+)`).FindAllStringSubmatch(fmt.Sprint(l.Config), -1)
+	if len(paths) == 0 {
+		t.Fatal("no setting is in the data directory")
+	}
+	for _, path := range paths {
+		if name := path[1]; name != "secrets" && !isOwn(name) {
+			t.Errorf("a purge keeps %s", path[0])
+		}
 	}
 }

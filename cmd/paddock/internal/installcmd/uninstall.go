@@ -138,7 +138,7 @@ func PauseAllCommand(a *cli.App) *cobra.Command {
 
 // ownNames are the patterns of what Paddock puts into a data directory, besides secrets and the roles' locks.
 var ownNames = []string{
-	"artifacts", "cubelet", "layers", "objects", "restored", "work", config.NodeIDFile, datadir.BallastDir,
+	"artifacts", "cubelet", "layers", "objects", "restored", "saved-state", "work", config.NodeIDFile, datadir.BallastDir,
 	"paddock.db", "paddock.db-wal", "paddock.db-shm", "paddock.db-journal", "paddock.db.locks",
 	"cli.json", "cli-cloud.json", "cli-e2b.json", "cli-proxy.json",
 	".backup-[0-9]*", ".new-[0-9]*", ".probe-[0-9]*", ".restoring",
