@@ -7,26 +7,32 @@ import (
 	"time"
 )
 
-// TestSystemd runs each story on one machine, which has no units and no data before and after it.
-func TestSystemd(t *testing.T) {
+func TestOneMachine(t *testing.T) { play(t, story{"Guide", (*vm).oneMachine}) }
+
+func TestMicroVMs(t *testing.T) { play(t, story{"Guide", (*vm).microVMs}) }
+
+func TestFailuresAndUpgrade(t *testing.T) {
+	play(t, story{"Failures", (*vm).failures}, story{"UpgradeFromRelease", (*vm).upgradeFromRelease})
+}
+
+func TestCluster(t *testing.T) {
+	play(t, story{"FirstMachine", (*vm).firstMachine}, story{"SecondMachine", (*vm).secondMachine}, story{"ControlFromCloudInit", (*vm).controlFromCloudInit})
+}
+
+type story struct {
+	name string
+	run  func(*vm, *testing.T)
+}
+
+// play runs stories on one machine, which has no units and no data before and after each.
+func play(t *testing.T, stories ...story) {
 	m := boot(t)
-	for _, story := range []struct {
-		name string
-		run  func(*testing.T)
-	}{
-		{"OneMachine", m.oneMachine},
-		{"MicroVMs", m.microVMs},
-		{"Failures", m.failures},
-		{"UpgradeFromRelease", m.upgradeFromRelease},
-		{"FirstMachine", m.firstMachine},
-		{"SecondMachine", m.secondMachine},
-		{"ControlFromCloudInit", m.controlFromCloudInit},
-	} {
+	for _, story := range stories {
 		t.Run(story.name, func(t *testing.T) {
 			t.Cleanup(func() { // after a failure, for the next story
 				_, _ = m.try("paddock uninstall --purge --force")
 			})
-			story.run(t)
+			story.run(m, t)
 			m.expectNothingRunning(t)
 			m.run(t, "[ ! -e /etc/paddock ]; [ ! -e /var/lib/paddock ]")
 			if got := m.run(t, "cat /etc/resolv.conf /etc/hosts") + "\n"; got != guestFiles["etc/resolv.conf"]+guestFiles["etc/hosts"] {

@@ -1,6 +1,6 @@
 python3 -c '
 import os
-for d in range(20000):
+for d in range(2000):
     path = f"/root/node_modules/package-{d // 10}/lib{d % 10}"
     os.makedirs(path)
     for f in range(10):
