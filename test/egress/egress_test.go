@@ -23,6 +23,7 @@ func TestEgress(t *testing.T) {
 	w.run("life of a secret", checkSecret)
 	w.run("rules added later", checkUpdates)
 	w.run("read-only root", checkReadOnlyRoot)
+	w.run("cut connections", checkCutConnections)
 	w.run("crashes", checkCrashes)
 	w.run("upgraded installation", func(w world) { // last: it changes the settings
 		tier.Long(w.t) // needs a build of 0.1.0
@@ -37,6 +38,7 @@ func TestEgressOnMicroVM(t *testing.T) {
 	w.run("life of a secret", checkSecret)
 	w.run("rules added later", checkUpdates)
 	w.run("read-only root", checkReadOnlyRoot)
+	w.run("cut connections", checkCutConnections)
 }
 
 // Exit statuses of curl.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -36,6 +37,12 @@ type world struct {
 func newWorld(t *testing.T, env ...string) world {
 	w := world{t: t, internet: rig.NewInternet(t), streams: make(chan chan string, 8)}
 	w.internet.Serve(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/endless" {
+			_, _ = io.WriteString(out, "first\n")
+			_ = http.NewResponseController(out).Flush()
+			<-r.Context().Done()
+			return
+		}
 		if r.URL.Path != "/stream" {
 			_, _ = io.WriteString(out, digest(r.Header.Get("Authorization")))
 			return
@@ -49,7 +56,9 @@ func newWorld(t *testing.T, env ...string) world {
 		}
 	}))
 	w.Cluster = cluster.Start(t, cluster.Options{Env: append(env, w.internet.Env...)})
-	w.image = service.GitImage(t, w.Registry, w.internet.Files()...)
+	busybox, err := os.ReadFile(service.Busybox(t))
+	w.Check(err)
+	w.image = service.GitImage(t, w.Registry, append(w.internet.Files(), service.File{Name: "usr/bin/busybox", Body: string(busybox), Mode: 0o755})...)
 	w.AddTemplate(template, w.image)
 	return w
 }

@@ -179,7 +179,7 @@ func (p *Proxy) send(w http.ResponseWriter, r *http.Request, h *hop, routeVersio
 	if r = r.WithContext(context.WithValue(ctx, hopKey{}, h)); h.mayResend {
 		r = h.watch(r)
 	}
-	p.forward.ServeHTTP(w, r)
+	p.relay(w, r)
 }
 
 func (p *Proxy) reject(w http.ResponseWriter, r *http.Request, t target, rej rejection) {

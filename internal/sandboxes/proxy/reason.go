@@ -21,8 +21,9 @@ type verbatim struct{ response http.Response }
 func (v *verbatim) Error() string { return v.response.Status }
 
 func keepReason(resp *http.Response) error {
-	// The outgoing request has the client's protocol version, and HTTP/2 has no reason phrases.
-	if resp.StatusCode != http.StatusBadRequest || resp.Header.Get(keepReasonHeader) == "" || resp.Request.ProtoMajor != 1 ||
+	// The outgoing request has the client's protocol version, and HTTP/2 has no reason phrases. relay would
+	// reset the connection of a refused upgrade.
+	if resp.StatusCode != http.StatusBadRequest || resp.Header.Get(keepReasonHeader) == "" || resp.Request.ProtoMajor != 1 || resp.Request.Header.Get("Upgrade") != "" ||
 		resp.ContentLength < 0 || resp.ContentLength > maxReasonBody || strings.ContainsFunc(resp.Status, func(c rune) bool { return c < ' ' || c > '~' }) {
 		return nil
 	}

@@ -124,6 +124,12 @@ func acceptLoop(ctx context.Context, a *cli.App, api *client.Client, id string, 
 	}
 }
 
+func setLinger(conn net.Conn, seconds int) {
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(seconds) // fails only if it is closed already
+	}
+}
+
 func forwardConn(ctx context.Context, api *client.Client, id string, port int, conn net.Conn) error {
 	defer conn.Close()
 	ctx, cancel := context.WithCancel(ctx)
@@ -134,6 +140,7 @@ func forwardConn(ctx context.Context, api *client.Client, id string, port int, c
 		return err
 	}
 	defer remote.Close()
+	setLinger(conn, 0) // until the data is complete, closing tells the local program so with a reset
 	var up sync.WaitGroup
 	defer up.Wait()
 	up.Go(func() {
@@ -143,9 +150,8 @@ func forwardConn(ctx context.Context, api *client.Client, id string, port int, c
 			cancel() // abort, so that the sandbox does not see a clean EOF
 		}
 	})
-	_, err = io.Copy(conn, remote)
-	if tcp, ok := conn.(*net.TCPConn); ok && err != nil {
-		_ = tcp.SetLinger(0) // a reset tells the local program that the data is incomplete
+	if _, err = io.Copy(conn, remote); err == nil {
+		setLinger(conn, -1)
 	}
 	cancel() // the sandbox closed the connection
 	if errors.Is(err, net.ErrClosed) || errors.Is(err, context.Canceled) {
