@@ -5567,6 +5567,8 @@ components:
           $ref: "#/components/schemas/Mark"
         suspended:
           type: string
+        finalized:
+          type: boolean
       required:
         - requestID
         - ret
@@ -5670,6 +5672,8 @@ components:
           $ref: "#/components/schemas/Mark"
         suspended:
           type: string
+        finalized:
+          type: boolean
       required:
         - requestID
         - ret

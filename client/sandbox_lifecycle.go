@@ -34,7 +34,7 @@ type ResumeRequest struct {
 	Reason          string `json:"reason,omitempty"`    // "traffic" resumes the sandbox only if it has AutoResume
 	// FilesOnly starts the sandbox from its saved files and discards its saved memory.
 	FilesOnly bool `json:"files_only,omitempty"`
-	// AllowOutdated lets a sandbox whose host was lost resume from a copy that is older
+	// AllowOutdated lets a sandbox whose host was lost, or has damaged state, resume from a copy that is older
 	// than its latest writes. Its volumes return to the same time.
 	AllowOutdated bool `json:"allow_outdated,omitempty"`
 }

@@ -13,7 +13,7 @@ var layers = map[string][][]string{
 	"internal/sandboxes/cubelet": {
 		{"child", "diskbudget", "durable", "runtime", "sparse", "guestclient"},
 		{"cgroup", "images", "layer", "mount", "network", "pinning", "readiness", "sandboxlog", "savedstate"},
-		{"egressproxy", "guestfile", "prepared", "sysstat", "volume"},
+		{"egressproxy", "guestfile", "packs", "prepared", "sysstat", "volume"},
 		{"egress", "trust", "hostpolicy", "microvm", "oci", "runsc", "runtime/runtimetest"},
 		{"journal", "probe", "rootdir"},
 		{"jobs", "statefiles", "statestore"},

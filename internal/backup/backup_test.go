@@ -82,6 +82,7 @@ func TestHostState(t *testing.T) {
 		"artifacts/.owner-artifact", "objects/.owner-object",
 		"artifacts/.put-1", "layers/blob", "work/scratch", "master.lock", "cli.json", "cubelet/tag", "cubelet/revision", "cubelet/images/b.part",
 		"cubelet/sandboxes/paused/runtime/state", "cubelet/sandboxes/torn/journal.json", "cubelet/sandboxes/saved/autosave.tar",
+		"cubelet/sandboxes/packed/autosave-9/old.pack", "cubelet/sandboxes/packed/autosave-10/new.pack", "cubelet/sandboxes/packed/origin/kept.json",
 		"cubelet/snapshots/t.tmp/kept.json", "cubelet/snapshots/deleted/layer.tar", "cubelet/volumes/busy.ext4",
 	)...)
 	at := func(name string) string { return filepath.Join(from, name) }
@@ -89,6 +90,7 @@ func TestHostState(t *testing.T) {
 	kernel := runtime.Process{PID: 1}
 	for id, status := range map[string]journal.Status{
 		"paused": {Kernel: kernel, Saved: &savedstate.State{Dir: "kept-2"}}, "running": {Kernel: kernel}, "saved": {Kernel: kernel, Generation: 3}, "warm": {},
+		"packed": {Kernel: kernel},
 	} {
 		check(t, journal.Journal{Dir: at(sandboxesDir)}.Put(journal.Entry{Spec: journal.Spec{ID: id}, Status: status}))
 	}
@@ -108,6 +110,7 @@ func TestHostState(t *testing.T) {
 	want := append(kept,
 		"cubelet/sandboxes/paused/journal.json", "cubelet/snapshots/s/layer.tar", config.NodeIDFile, manifestName, configName,
 		"cubelet/sandboxes/saved/journal.json", "cubelet/sandboxes/saved/kept-3/kept.json", "cubelet/sandboxes/saved/kept-3/layer.tar",
+		"cubelet/sandboxes/packed/journal.json", "cubelet/sandboxes/packed/kept-0/kept.json", "cubelet/sandboxes/packed/kept-0/files/new.pack",
 	)
 	if slices.Sort(want); !slices.Equal(list(t, to), want) {
 		t.Errorf("restored %q\nwant     %q", list(t, to), want)

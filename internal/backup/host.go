@@ -139,19 +139,41 @@ func (c *creator) openPaused(files openFiles, box string, e journal.Entry) error
 
 func (c *creator) openAutosave(files openFiles, box string, e *journal.Entry) error {
 	dir := savedstate.Path(box, e.Generation)
-	layer := path.Join(dir, savedstate.LayerFile)
-	if err := files.open(layer, c.local(path.Join(box, savedstate.AutosaveFile))); err != nil || len(files) == 0 {
+	if err := c.openLatestFiles(files, box, dir); err != nil || len(files) == 0 {
 		return err
 	}
-	info, err := files[layer].Stat()
-	if err != nil {
-		return err
+	e.Phase, e.Saved = journal.Paused, &savedstate.State{Dir: path.Base(dir), Token: e.AccessToken}
+	for _, f := range files {
+		info, err := f.Stat()
+		if err != nil {
+			return err
+		}
+		e.Saved.Bytes += info.Size()
 	}
-	e.Phase, e.Saved = journal.Paused, &savedstate.State{Dir: path.Base(dir), Token: e.AccessToken, Bytes: info.Size()}
 	if err := c.inUse("what the running sandbox "+e.ID+" did since its last autosave", "pause it"); err != nil {
 		return err
 	}
 	return c.json(path.Join(dir, savedstate.MetadataFile), e.Saved)
+}
+
+// openLatestFiles opens the autosave of a box as the files of the saved state dir.
+func (c *creator) openLatestFiles(files openFiles, box, dir string) error {
+	for {
+		from := savedstate.Autosave(c.local(box))
+		var err error
+		if filepath.Base(from) == savedstate.AutosaveFile {
+			err = files.open(path.Join(dir, savedstate.LayerFile), from)
+		} else {
+			err = walk(from, func(name string) error {
+				return files.open(path.Join(dir, savedstate.FilesDir, name), filepath.Join(from, name))
+			})
+		}
+		if err != nil || savedstate.Autosave(c.local(box)) == from {
+			return err
+		}
+		files.close() // it was replaced meanwhile
+		clear(files)
+	}
 }
 
 func (c *creator) snapshots() error {
@@ -163,6 +185,9 @@ func (c *creator) snapshots() error {
 		defer files.close()
 		if err := c.openTree(files, name); err != nil || files[path.Join(name, savedstate.MetadataFile)] == nil {
 			return err // without metadata, it is being deleted
+		}
+		if !savedstate.IsDir(c.local(name)) {
+			return nil // it was deleted while its files were opened
 		}
 		c.manifest.Snapshots++
 		return c.add(files)

@@ -58,6 +58,8 @@ type HostOrigin struct {
 type HostMarkAnswer struct {
 	Mark      host.Mark `json:"mark,omitempty,omitzero"` // absent: the host keeps its mark
 	Suspended string    `json:"suspended,omitempty"`     // why that mark does not match the database
+	// Finalized lets the host write formats that version 0.3.0 cannot read.
+	Finalized bool `json:"finalized,omitempty"`
 }
 
 // HostRegisterAnswer is the response to a registration.

@@ -16,11 +16,10 @@ func TestTemplatesAndSnapshotsLeaveRoomForSandboxes(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	quiet, busy := r.create("base"), r.create("base")
-	r.sh(busy, "head -c 50000000 /dev/urandom >/root/f")
 	for _, command := range [][]string{{"tpl", "commit", busy}, {"sandbox", "snapshot", "--memory=false", busy}} {
 		var last cluster.Result
 		for last.Code == 0 {
-			r.sh(busy, "echo >>/root/changed")
+			r.sh(busy, "head -c 50000000 /dev/urandom >/root/f")
 			last = r.Try(command...)
 		}
 		r.mentions(last.Stderr, "disk_full", "reserved for sandboxes")

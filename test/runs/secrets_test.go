@@ -107,7 +107,7 @@ func noSecretInSandbox(t *testing.T, c *cluster.Cluster) {
 		t.Fatalf("pause with memory: %+v, %v", paused, err)
 	}
 	saved := filepath.Join(sandboxDir(t, c, sandbox), "kept-*")
-	checkNoSecret(t, c, "files", filesUnder(t, filepath.Join(saved, savedstate.LayerFile)), "file-"+half)
+	checkNoSecret(t, c, "files", filesUnder(t, filepath.Join(saved, savedstate.FilesDir)), "file-"+half)
 	// This variable is in no file, so finding it shows that the image has the processes' memory.
 	checkNoSecret(t, c, "memory image", filesUnder(t, filepath.Join(saved, savedstate.MemoryDir)), "PADDOCK_MODEL_URL=http")
 

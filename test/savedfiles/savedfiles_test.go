@@ -173,8 +173,7 @@ func (r rig) losePower(id string) {
 	e := entries[slices.IndexFunc(entries, func(e journal.Entry) bool { return e.ID == id })]
 	up := r.Spawn("up", "up", "PADDOCK_AUTOSAVE_INTERVAL=3s")
 	r.Eventually("an autosave", func() bool {
-		info, err := os.Stat(filepath.Join(boxes.Path(e.BoxID()), savedstate.AutosaveFile))
-		return err == nil && info.ModTime().After(began)
+		return savedstate.LayerTime(savedstate.Autosave(boxes.Path(e.BoxID()))).After(began)
 	})
 	up.Kill()
 	r.Check(e.Kernel.Kill())

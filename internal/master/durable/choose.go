@@ -24,7 +24,7 @@ func (svc *Service) constraints(ctx context.Context, sub subject) (r scheduler.R
 		r, err = svc.Constraints(ctx, sub.sandbox)
 	case sandbox.KindSnapshot:
 		r, err = svc.Constraints(ctx, sandbox.Sandbox{ID: n.SandboxID, Tenant: n.Tenant, TemplateID: n.TemplateID, Request: n.Request, Lifecycle: sandbox.Lifecycle{Driver: n.Driver}})
-		r.Resources = host.Resources{DiskBytes: n.Bytes}
+		r.Resources = host.Resources{DiskBytes: max(n.Bytes, sub.stored.Bytes)} // on its own host, it may share pages
 	}
 	for _, v := range sub.volumes {
 		r.Volumes, r.Resources.DiskBytes = true, r.Resources.DiskBytes+v.Bytes

@@ -44,7 +44,9 @@ func (svc *Service) compareMark(ctx context.Context, tx *store.Tx, id host.ID, f
 	suspension := installdb.Location{Name: name, Problem: problem, Seen: seen}.Err()
 	if suspension == nil {
 		svc.suspended.Delete(id)
-		return roleapi.HostMarkAnswer{Mark: host.Mark(next)}, nil
+		answer.Mark = host.Mark(next)
+		answer.Finalized, err = installdb.Finalized(ctx, tx, installdb.Format4)
+		return answer, err
 	}
 	if logged, _ := svc.suspended.Swap(id, problem); logged != problem {
 		svc.Log.ErrorContext(ctx, "deletion is suspended", slog.String("host_id", string(id)), logs.Err(suspension))

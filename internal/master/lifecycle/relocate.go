@@ -26,6 +26,11 @@ const maxRelocations = 3
 // state, and moves a durable sandbox if that host is gone, unreachable, full or unable to restore it.
 func (svc *Service) Resume(ctx context.Context, req client.ResumeRequest) (sandbox.Sandbox, []string, error) {
 	id := sandbox.ID(req.SandboxID)
+	if req.AllowOutdated && !req.FilesOnly && req.Reason == "" {
+		if err := svc.abandonDamagedState(ctx, id); err != nil {
+			return sandbox.Sandbox{}, nil, err
+		}
+	}
 	for {
 		s, stranded, isDurable, err := svc.locate(ctx, req)
 		if err != nil {

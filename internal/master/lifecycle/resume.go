@@ -62,7 +62,7 @@ func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s 
 			}
 			return s, []string{alreadyDone + "the sandbox is running"}, err
 		case sandbox.Paused:
-			if s.Reason == reasonCrashed {
+			if s.Reason == reasonCrashed || isDamage(s.Reason) {
 				warnings = []string{s.Reason}
 			}
 		default:
@@ -104,6 +104,9 @@ func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s 
 		})
 		if err == nil && !raced {
 			s, err = svc.awaitTransition(ctx, s, sandbox.Running)
+			if isDamage(s.Reason) {
+				warnings = append(warnings, s.Reason)
+			}
 		}
 		if err != nil || !raced {
 			return s, warnings, capacityError(s, err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
@@ -172,6 +173,8 @@ func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, s sandbox.San
 		s.Reason = cause.Error()
 	} else if on == sandbox.OnPaused && reported.GetReason() == sandbox.ExitCrashed {
 		s.Reason = reasonCrashed
+	} else if isDamage(reported.GetReason()) {
+		s.Reason = httpapi.Clip(reported.GetReason())
 	}
 	if on == sandbox.OnPaused || on == sandbox.OnResumeFailed || on == sandbox.OnRollbackPaused {
 		// A paused sandbox does not expire.

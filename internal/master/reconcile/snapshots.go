@@ -49,6 +49,10 @@ func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Record) (or
 		if n.State == sandbox.SnapReady && onHost[string(n.ID)] == nil {
 			errs = append(errs, rc.markSnapshotLost(ctx, n))
 		}
+		// It has inherited the pages of a deleted snapshot, or has moved.
+		if size := onHost[string(n.ID)].GetSizeBytes(); n.State == sandbox.SnapReady && size > 0 && size != n.Bytes {
+			errs = append(errs, rc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return sandboxdb.SetSnapshotSize(ctx, tx, n, size) }))
+		}
 		// A failed snapshot exists on the host if only the response was lost. It becomes an orphan.
 		if n.State != sandbox.SnapFailed || !lifecycle.WasLost(n.Error) && now.Sub(n.ChangedAt) < rc.OrphanGrace {
 			delete(onHost, string(n.ID))

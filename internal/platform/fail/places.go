@@ -55,6 +55,7 @@ var names = []string{
 	"cubelet.rollback.journal",
 	"cubelet.rollback.kept",
 	"cubelet.save.captured",
+	"cubelet.save.pages",
 	"cubelet.snapshot.confirm",
 	"cubelet.snapshot.kept",
 	"cubelet.volume.attached",

@@ -120,7 +120,7 @@ func (c *Cubelet) admitNextLocked(s *Runner, phase journal.Phase, generation int
 		return nil, err
 	}
 	e.Network, e.Released, e.Kernel, e.Steps, e.Phase, e.Generation, e.Failed = nw, false, runtime.Process{}, nil, phase, generation, nil
-	e.HostGuest = hostGuest
+	e.HostGuest, e.Reason = hostGuest, ""
 	n := c.newRunner(e, s.state)
 	if phase == journal.Resuming {
 		n.stepLocked(onResume)
@@ -150,7 +150,7 @@ func (s *Runner) reservation() host.Resources {
 		// The scheduler cannot know the overhead in advance, so it counts only once the sandbox is admitted.
 		return s.size().Add(host.Resources{MemBytes: s.driver.Overhead(s.size().MemBytes)})
 	case s.status.Saved != nil:
-		return host.Resources{DiskBytes: max(s.size().DiskBytes, s.status.Saved.Bytes)}
+		return host.Resources{DiskBytes: max(s.size().DiskBytes, s.savedBytesLocked())}
 	}
 	return host.Resources{}
 }

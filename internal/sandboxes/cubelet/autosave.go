@@ -30,7 +30,7 @@ func (c *Cubelet) writeAutosave(ctx context.Context, s *Runner, whileFrozen func
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout+s.transferTime())
 	defer cancel()
-	writer := s.stateWriter()
+	writer := s.incrementalWriter(ctx)
 	writer.Captured = func() error {
 		if err := whileFrozen(); err != nil {
 			return err
@@ -39,6 +39,7 @@ func (c *Cubelet) writeAutosave(ctx context.Context, s *Runner, whileFrozen func
 	}
 	save := func(dir string) error {
 		_, err := writer.Save(ctx, c.dir, dir, false)
+		c.pauseIfDamaged(s, err)
 		return err
 	}
 	return c.saved.ReplaceAutosave(s.box.ID, save, func() error { return s.thaw(ctx) })

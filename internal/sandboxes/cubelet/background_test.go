@@ -10,10 +10,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
-// A large memory image loads after the resume has returned and removed it.
+// A large flat memory image loads after the resume has returned and removed it.
 func TestLargeMemorySurvivesABackgroundRestore(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t).open().withImage()
+	f.cube.SetFinalized(false)
 	id := f.create(counterRequest()).GetSandboxId()
 	data := make([]byte, 36<<20)
 	_, _ = rand.Read(data) // it never fails

@@ -47,6 +47,9 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 	c.wg.Go(func() { c.cores.Run(ctx, c.log) })
 	c.wg.Go(func() { c.nets.KeepSpares(ctx, cfg.NetworkPool) })
 	start(c.egress.Run)
+	for _, s := range c.ledger.runners() {
+		c.verifyOrigin(s)
+	}
 	c.guardNetworks(ctx)
 
 	master := roleapi.NewHostClient(c.cfg.Master.Addr, c.cfg.Auth.HostToken.Reveal()).WithTLS(c.tls.ClientTLS())

@@ -154,6 +154,8 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	if c.origin, err = openOrigin(dir, storedClaim(named).ID); err != nil {
 		return nil, err
 	}
+	_, missing := os.Stat(filepath.Join(dir, finalizedFile))
+	c.finalized.Store(missing == nil)
 	if c.ledger.volumeSizes, err = c.volumes.Open(); err != nil {
 		return nil, fault.Wrap(fault.DataDirUnusable, err, "volumes")
 	}

@@ -124,7 +124,7 @@ func (s *Runner) release(ctx context.Context) error {
 	var parts errgroup.Group
 	parts.Go(func() error { return s.releaseNetwork(ctx) })
 	parts.Go(func() error {
-		return errors.Join(os.RemoveAll(filepath.Join(s.boxDir(), "runtime")), os.RemoveAll(s.guestDir()))
+		return errors.Join(os.RemoveAll(filepath.Join(s.boxDir(), "runtime")), os.RemoveAll(s.guestDir()), os.RemoveAll(s.env.saved.Origin(s.box.ID)))
 	})
 	parts.Go(func() error { return s.env.saved.RemoveAutosave(s.box.ID) })
 	var err error

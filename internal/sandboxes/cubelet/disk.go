@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
@@ -17,9 +18,42 @@ type diskUse struct {
 	saved int64 // estimated size of its saved state, with memory
 }
 
+// savedUse is the last measurement of a paused sandbox.
+type savedUse struct {
+	of      *savedstate.State
+	inodes  savedstate.Inodes
+	counted int64 // what snapshots have too
+}
+
+// measureSaved finds out how much of the saved state of s already counts for snapshots.
+func (s *Runner) measureSaved() {
+	var use savedUse
+	var e journal.Entry
+	s.update(func() { use, e = s.savedUse, s.entry() })
+	if e.Saved == nil {
+		return
+	}
+	if use.of != e.Saved {
+		use = savedUse{of: e.Saved, inodes: savedstate.InodesOf(s.env.saved.Source(e.BoxID(), e.Saved).Path)}
+	}
+	s.update(func() {
+		use.counted = s.ledger.snapshots.CountedLocked(use.inodes)
+		s.savedUse = use
+	})
+}
+
+// savedBytesLocked returns the disk space that counts for the saved state of s.
+func (s *Runner) savedBytesLocked() int64 {
+	if s.savedUse.of != s.status.Saved {
+		return s.status.Saved.Bytes
+	}
+	return max(0, s.status.Saved.Bytes-s.savedUse.counted)
+}
+
 func (env *environment) measureDisk() {
 	for _, s := range env.ledger.runners() {
 		s.measure()
+		s.measureSaved()
 	}
 	env.measureVolumes()
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/wake"
@@ -46,6 +47,9 @@ type environment struct {
 	volumes  volume.Store
 	metrics  metrics
 	gate     startGate
+
+	finalized atomic.Bool // the master has said that formats which 0.3.0 cannot read may be written
+	verifying sync.Mutex  // lets one background verification read at a time
 
 	baseCtx      context.Context // parent of background work; canceled at shutdown
 	wg           sync.WaitGroup  // tracks all background goroutines

@@ -2,6 +2,7 @@ package cubelet
 
 import (
 	"context"
+	"io"
 	"sync"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm"
@@ -52,7 +53,7 @@ func hooksOf(box string) driverHooks {
 	return driverHooks{}
 }
 
-// ObserveSave calls hook before ("diff") and after ("diffed") the layer of a sandbox is written.
+// ObserveSave calls hook before ("diff") and after ("diffed") the layer or the file list of a sandbox is written.
 func (c *Cubelet) ObserveSave(id string, hook func(step string)) {
 	c.setHooks(id, driverHooks{observe: hook})
 }
@@ -88,6 +89,22 @@ func (d hookedRunsc) Checkpoint(ctx context.Context, id, dir string, stay bool) 
 		dir = "/dev/null/image"
 	}
 	return d.Driver.Checkpoint(ctx, id, dir, stay)
+}
+
+func (d hookedRunsc) Export(ctx context.Context, id, dir string, to runtime.Sink) error {
+	if hooksOf(id).failCheckpoints && dir != "" {
+		dir = "/dev/null/image"
+	}
+	return d.Driver.Export(ctx, id, dir, hookedSink{to, id})
+}
+
+type hookedSink struct {
+	runtime.Sink
+	box string
+}
+
+func (s hookedSink) List(list io.Reader) error {
+	return observeDiff(s.box, func() error { return s.Sink.List(list) })
 }
 
 type hookedVM struct{ *microvm.Driver }

@@ -1,6 +1,7 @@
 package cubelet
 
 import (
+	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
@@ -128,4 +129,13 @@ func (c *Cubelet) HoldOperations(id string) (release func()) {
 	s, _ := c.Find(id)
 	s.opMu.Lock()
 	return s.opMu.Unlock
+}
+
+// SetFinalized stands in for the response of a master.
+func (c *Cubelet) SetFinalized(is bool) { c.finalized.Store(is) }
+
+// HoldVerification delays the background verification of resumed sandboxes.
+func (c *Cubelet) HoldVerification() (release func()) {
+	c.verifying.Lock()
+	return sync.OnceFunc(c.verifying.Unlock)
 }

@@ -2,6 +2,7 @@ package cubelet
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -10,8 +11,9 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/layer"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/packs"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
@@ -21,9 +23,16 @@ import (
 func (c *Cubelet) ExportRoot(ctx context.Context, sandboxID, snapshotID string, w io.Writer) (err error) {
 	draft := c.ledger.snapshots.ExportPath()
 	artifact, err := c.exportLayer(ctx, sandboxID, snapshotID, draft)
-	defer func() { err = errors.Join(err, ignore.NotExist(os.Remove(draft))) }()
+	defer func() { err = errors.Join(err, os.RemoveAll(draft)) }()
 	if err != nil {
 		return err
+	}
+	if area := draft; savedstate.IsDir(area) {
+		defer removeDraft(area)
+		draft = c.ledger.snapshots.ExportPath()
+		if err := c.deriveLayer(ctx, sandboxID, snapshotID, area, draft); err != nil {
+			return transferError(err, cmp.Or(snapshotID, sandboxID))
+		}
 	}
 	dir, err := c.mounts.Acquire(artifact, c.images.Path(artifact))
 	if err != nil {
@@ -40,6 +49,15 @@ func (c *Cubelet) ExportRoot(ctx context.Context, sandboxID, snapshotID string, 
 	}
 	lost.Report(c.sourceLog(sandboxID, snapshotID), "a commit")
 	return out.Flush()
+}
+
+// deriveLayer writes the intact files of an area to path, and reports the others.
+func (c *Cubelet) deriveLayer(ctx context.Context, sandboxID, snapshotID, area, path string) error {
+	damage, err := packs.WriteLayer(ctx, area, path, diskbudget.HostReserve)
+	if err == nil && len(damage.Files) > 0 {
+		c.reportDamage(ctx, cmp.Or(snapshotID, sandboxID), c.sourceLog(sandboxID, snapshotID), damage)
+	}
+	return err
 }
 
 // sourceLog returns the log of the sandbox that an export comes from, or "" if that is gone.
@@ -60,7 +78,7 @@ func isPlatformPath(name string) bool {
 	return name == ".paddock" || strings.HasPrefix(name, ".paddock/") || name == "tmp/.paddock" || strings.HasPrefix(name, "tmp/.paddock/")
 }
 
-// exportLayer places the writable layer of a sandbox or snapshot at path and returns the ID of its
+// exportLayer places the file changes of a sandbox or snapshot at path and returns the ID of its
 // base artifact.
 func (c *Cubelet) exportLayer(ctx context.Context, sandboxID, snapshotID, path string) (artifact string, err error) {
 	if snapshotID != "" {
@@ -77,12 +95,16 @@ func (c *Cubelet) exportLayer(ctx context.Context, sandboxID, snapshotID, path s
 	case replaced:
 		return "", fault.New(fault.SandboxGone, "sandbox %s has moved to a newer generation or is being deleted", s.id)
 	case current == paused:
-		err = os.Link(c.saved.Source(s.box.ID, e.Saved).LayerPath(), path)
+		err = savedstate.Link(c.saved.Source(s.box.ID, e.Saved).LayerPath(), path)
 	case current != running:
 		return "", fault.New(fault.SandboxNotReady, "sandbox %s is %s %s", s.id, current, s.reason)
 	case !s.can.SavesFiles:
 		return "", s.can.Refuse("commits")
 	default:
+		if w := s.incrementalWriter(ctx); w.Packing != nil && savedstate.IsPacked(c.saved.Origin(s.box.ID)) {
+			err = s.exportPacks(ctx, w, path)
+			break
+		}
 		var limit int64
 		if limit, err = s.stateWriter().CheckSpace(filepath.Dir(path), false); err != nil {
 			return "", err

@@ -80,6 +80,7 @@ func child(dir string) error {
 	if err != nil {
 		return err
 	}
+	c.SetFinalized(true)
 	if warm {
 		go signalWarm(c, c.Warm, filepath.Join(dir, "cubelet", "waits")) // until the kill
 		go signalWarm(c, c.Standbys, filepath.Join(dir, "cubelet", "stands-by"))
@@ -225,6 +226,7 @@ func (f *fixture) open() *fixture {
 	c, err := cubelet.Open(f.t.Context(), deps(f.cfg))
 	check(f.t, err)
 	f.cube = c
+	c.SetFinalized(true)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	check(f.t, err)
 	s := grpc.NewServer()

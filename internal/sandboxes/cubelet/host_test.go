@@ -17,8 +17,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/packs"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -72,7 +74,14 @@ func TestMachineShutdownPausesSandboxes(t *testing.T) {
 }
 
 func (f *fixture) autosaveHas(id, name string) bool {
-	file, err := os.Open(f.path("sandboxes", id, "autosave.tar"))
+	path := savedstate.Autosave(f.path("sandboxes", id))
+	if area := path; savedstate.IsDir(area) {
+		path = filepath.Join(f.t.TempDir(), "layer")
+		if _, err := packs.WriteLayer(f.ctx(), area, path, 0); err != nil {
+			return false // it was replaced meanwhile
+		}
+	}
+	file, err := os.Open(path)
 	if err != nil {
 		return false
 	}

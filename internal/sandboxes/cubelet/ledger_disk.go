@@ -14,7 +14,7 @@ func (l *ledger) diskLocked(without *Runner) (a diskbudget.Account) {
 	for _, s := range l.sandboxes {
 		held, written := s.reservation().DiskBytes, s.disk.files
 		if s.status.Saved != nil {
-			written = s.status.Saved.Bytes
+			written = s.savedBytesLocked()
 		}
 		if written = min(written, held); s.removingLocked() {
 			written = 0 // its files may be gone already

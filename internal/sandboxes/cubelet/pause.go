@@ -14,7 +14,7 @@ import (
 // Pause saves a sandbox to disk, with or without its memory, and releases its other resources. A
 // retry with the same generation joins the first call or returns its result. A failed pause leaves
 // the sandbox running and returns fault.DiskFull or fault.DiskFailed if the host's disk is the
-// cause, otherwise fault.PauseFailed. After fault.MemoryImageDamaged, it is paused without its memory.
+// cause, otherwise fault.PauseFailed. After fault.MemoryImageDamaged, it is paused, but only its files can be resumed.
 func (c *Cubelet) Pause(ctx context.Context, id string, generation int64, withMemory bool, reason string) error {
 	c.ledger.awaitFinishing(ctx, id, generation)
 	c.ledger.Lock()
@@ -38,7 +38,8 @@ func (c *Cubelet) Pause(ctx context.Context, id string, generation int64, withMe
 
 func (s *Runner) pause(ctx context.Context, generation int64, withMemory bool, reason string) error {
 	s.opMu.Lock()
-	err := s.saveAndPause(ctx, generation, withMemory)
+	var damage error
+	err := s.saveAndPause(ctx, generation, withMemory, func(cause error) { damage = cause })
 	if err != nil {
 		err = s.revertToRunning(ctx, generation, transitionError(ctx, fault.PauseFailed, s, savedstate.OrDiskFault(err)))
 	}
@@ -49,6 +50,9 @@ func (s *Runner) pause(ctx context.Context, generation int64, withMemory bool, r
 	}
 	s.env.log.InfoContext(ctx, "sandbox paused", slog.String("sandbox_id", s.id), slog.Int64("generation", generation), slog.String("reason", reason))
 	s.releasePaused()
+	if damage != nil {
+		return fault.Wrap(fault.MemoryImageDamaged, damage, "sandbox %s is paused, but can be resumed only with --files-only", s.id)
+	}
 	if lostMemory {
 		return fault.New(fault.MemoryImageDamaged, "sandbox %s is paused with its files only", s.id)
 	}
@@ -57,14 +61,17 @@ func (s *Runner) pause(ctx context.Context, generation int64, withMemory bool, r
 
 // saveAndPause writes the saved state of s and marks it paused. The journal write that names the
 // saved state is the commit point. The caller holds s.opMu.
-func (s *Runner) saveAndPause(ctx context.Context, generation int64, withMemory bool) error {
+func (s *Runner) saveAndPause(ctx context.Context, generation int64, withMemory bool, damaged func(error)) error {
 	if err := s.updateStatus(func(e *journal.Status) { e.Phase = journal.Pausing }); err != nil {
 		return err
 	}
 	if err := point(ctx, "cubelet.pause.journal"); err != nil {
 		return err
 	}
-	writer := s.stateWriter()
+	writer := s.incrementalWriter(ctx)
+	if writer.Packing != nil {
+		writer.Packing.Damaged = damaged
+	}
 	writer.MemoryLost = func() bool { return s.endedOnDamage() || s.crashed() }
 	saved, err := writer.Save(ctx, s.env.dir, s.env.saved.Path(s.box.ID, generation), withMemory)
 	if err == nil {

@@ -73,10 +73,13 @@ func (s *Runner) footprintIfRunning() footprint {
 	return view.footprint(0)
 }
 
-// pauseForStop waits for a transition in progress, then pauses the sandbox if it runs. It keeps the
-// generation, which only the master may raise; the master's reconciler follows the new state.
 func (c *Cubelet) pauseForStop(ctx context.Context, id string, withMemory bool) error {
-	const reason = "the host shut down"
+	return c.pauseUnasked(ctx, id, withMemory, "the host shut down")
+}
+
+// pauseUnasked waits for a transition in progress, then pauses the sandbox if it runs. It keeps the
+// generation, which only the master may raise; the master's reconciler follows the new state.
+func (c *Cubelet) pauseUnasked(ctx context.Context, id string, withMemory bool, reason string) error {
 	for ctx.Err() == nil {
 		c.ledger.Lock()
 		s, t := c.ledger.sandboxes[id], c.ledger.transitions[id]

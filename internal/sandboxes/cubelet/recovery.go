@@ -105,6 +105,7 @@ func (s *Runner) recoverFromJournal(ctx context.Context) {
 
 // recoverPaused registers a paused sandbox and releases any resources that it still holds.
 func (s *Runner) recoverPaused() {
+	s.reason = s.status.Reason
 	s.cancelAlive()
 	if s.status.Released && s.status.Kernel.PID == 0 && s.status.Failed == nil {
 		s.reserved = false

@@ -37,7 +37,10 @@ func (c *Cubelet) Resume(ctx context.Context, id string, generation int64, files
 		}
 		switch {
 		case n != nil:
-			c.runTransition(ctx, n, t, c.cfg.Cubelet.StartTimeout+n.spec.Probe.Limit()+n.transferTime(), func(ctx context.Context) error { return s.resume(ctx, n, fault.ResumeFailed) })
+			c.runTransition(ctx, n, t, c.cfg.Cubelet.StartTimeout+n.spec.Probe.Limit()+n.transferTime(), func(ctx context.Context) error {
+				defer c.verifyOrigin(n)
+				return s.resume(ctx, n, fault.ResumeFailed)
+			})
 		case owner:
 			c.runTransition(ctx, s, t, saveTimeout, func(context.Context) error { return s.recordGeneration() })
 		}

@@ -100,6 +100,7 @@ func (c *Cubelet) rollBack(ctx context.Context, s *Runner, snap *statestore.Snap
 		close(n.started)
 		return fault.Wrap(fault.HostUnreachable, errStopping, "sandbox %s", s.id)
 	}
+	defer c.verifyOrigin(n)
 	return s.resume(ctx, n, fault.RollbackFailed)
 }
 

@@ -33,7 +33,7 @@ func (s *Runner) handleExit() {
 	if rebooted {
 		reason = sandbox.ExitHostRestarted
 	}
-	if s.crashed() && s.pauseWithAutosave(reason) {
+	if (s.crashed() || reason == sandbox.ExitImageDamaged) && s.pauseWithAutosave(reason) {
 		s.env.metrics.exited.WithLabelValues(cause).Inc()
 		return
 	}
@@ -60,22 +60,33 @@ func (s *Runner) handleExit() {
 
 func (s *Runner) crashed() bool { return s.driver.Crashed(s.box) }
 
-// pauseWithAutosave makes a paused sandbox of one that has crashed, and reports whether it had an autosave for
-// that. It keeps the generation; the master's reconciler follows the new state.
+// pauseWithAutosave makes a paused sandbox of one that has crashed or touched a damaged page, and reports whether it had
+// an autosave or its own origin for that. It keeps the generation; the master's reconciler follows the new state.
 func (s *Runner) pauseWithAutosave(reason string) (done bool) {
+	when, damaged := "in a crash of its virtual machine", reason == sandbox.ExitImageDamaged
+	if damaged {
+		when, reason = "on a damaged page", reason+"; what it did since its last resume, rollback or autosave is lost"
+	}
 	finished := s.retry("failed to keep the autosave of a crashed sandbox", func(ctx context.Context) error {
 		s.opMu.Lock()
 		defer s.opMu.Unlock()
 		s.ledger.Lock()
-		if s.state != running || s.env.saved.AutosavedAt(s.box.ID).IsZero() {
+		if s.state != running || s.env.saved.AutosavedAt(s.box.ID).IsZero() && !s.env.saved.HasOwnOrigin(s.box.ID) {
 			s.ledger.Unlock()
 			return nil
 		}
 		e := s.entry()
 		s.stepLocked(onPause) // refuses other transitions
 		s.ledger.Unlock()
-		_ = os.RemoveAll(s.box.Dir) // makes room on a full disk; release reports a failure
-		err := s.env.saved.RecoverAutosave(ctx, &e, "in a crash of its virtual machine")
+		if damaged {
+			e.Reason = reason
+		} else {
+			_ = os.RemoveAll(s.box.Dir) // makes room on a full disk; release reports a failure
+		}
+		err := s.env.saved.RecoverOrigin(&e)
+		if err == nil {
+			err = s.env.saved.RecoverAutosave(ctx, &e, when)
+		}
 		s.ledger.Lock()
 		defer s.ledger.Unlock()
 		if done = err == nil && e.Saved != nil && !s.removingLocked(); !done {
@@ -83,7 +94,7 @@ func (s *Runner) pauseWithAutosave(reason string) (done bool) {
 			return err
 		}
 		s.stepLocked(onSaved)
-		s.reason, s.status.Phase, s.status.Saved = reason, e.Phase, e.Saved
+		s.reason, s.status.Phase, s.status.Saved, s.status.Reason = reason, e.Phase, e.Saved, e.Reason
 		s.cancelAlive()
 		return nil
 	})
@@ -111,12 +122,12 @@ func exitCause(s *Runner, memBytes int64) (cause, reason string) {
 	switch {
 	case s.crashed(): // its own kernel enforces the sandbox's limits
 		return "runtime_failed", sandbox.ExitCrashed
+	case s.endedOnDamage():
+		return "memory_image_damaged", sandbox.ExitImageDamaged
 	case s.group.OOMKills() > 0:
 		return "oom", fmt.Sprintf("oom: the sandbox exceeded its memory limit of %d MiB", memBytes>>20)
 	case s.group.PIDLimitHits() > 0:
 		return "pids", fmt.Sprintf("pids: the sandbox exceeded its limit of %d host processes", maxPIDs)
-	case s.endedOnDamage():
-		return "memory_image_damaged", sandbox.ExitImageDamaged
 	}
 	return "exited", "exited: the sandbox's init process ended"
 }

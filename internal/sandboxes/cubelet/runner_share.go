@@ -10,10 +10,13 @@ import (
 )
 
 // mayShare reports whether s may use the pages of its memory image without copying them. Shared
-// pages are a timing channel, so they stay within a tenant. A resume is the only user of its image, and
-// must free its disk space.
-func (s *Runner) mayShare() bool {
-	return s.env.cfg.Cubelet.ShareMemory && s.status.Phase != journal.Resuming && s.source.BelongsTo(s.spec.Tenant)
+// pages are a timing channel, so they stay within a tenant. A resume keeps its image only if that serves the
+// next save too, and takes no disk space that is reserved.
+func (s *Runner) mayShare(packed bool) bool {
+	if s.status.Phase == journal.Resuming && (!packed || s.ledger.checkSpare(s, s.status.Saved.Bytes) != nil) {
+		return false
+	}
+	return s.env.cfg.Cubelet.ShareMemory && s.source.BelongsTo(s.spec.Tenant)
 }
 
 // footprint is the size of a running sandbox.

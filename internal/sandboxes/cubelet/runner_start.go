@@ -182,8 +182,9 @@ func (s *Runner) launch(ctx context.Context) (runtime.Process, error) {
 		if !s.can.SavesMemory {
 			return runtime.Process{}, fault.New(fault.Unsupported, "sandbox %s: its driver cannot restore a memory image", s.id)
 		}
-		dir, box := s.source.MemoryPath(), s.box
-		box.Share, box.Hold = s.mayShare(), s.can.Holds // see endHold
+		dir, share := s.imageToRestore()
+		box := s.box
+		box.Share, box.Hold = share, s.can.Holds // see endHold
 		p, err := s.driver.Restore(ctx, box, dir)
 		if err != nil {
 			err = fmt.Errorf("restoring the memory image (runtime version %q): %w", s.driver.WrittenBy(dir), err)
@@ -196,6 +197,9 @@ func (s *Runner) launch(ctx context.Context) (runtime.Process, error) {
 	}
 	box := s.box
 	box.Share = s.env.cfg.Cubelet.ShareMemory // what a driver has prepared holds nothing of any tenant
+	if savedstate.IsDir(box.Layer) {
+		return s.startFromPacks(ctx, box)
+	}
 	return s.driver.Start(ctx, box)
 }
 

@@ -102,7 +102,7 @@ func TestClonesShareMemoryUntilTheyWrite(t *testing.T) {
 	mustHold("a clone of a clone", clone("a"), original, true)
 	check(t, f.pause(reader, 2, true))
 	check(t, f.resume(reader, 3))
-	mustHold("a resumed clone", reader, original, false)
+	mustHold("a resumed clone", reader, original, true)
 
 	f.stop()
 	f.cfg.Cubelet.ShareMemory = false
@@ -156,6 +156,7 @@ func rot(t *testing.T, pages string) {
 func TestADamagedImageIsNeverUsed(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t).open().withImage()
+	f.cube.SetFinalized(false) // packs_test.go damages packs
 	parent, _ := f.startHeap(tenantRequest("a", ""), 32)
 	snapshot := f.snapshot(parent, true).GetSnapshotId()
 	defer f.dropSnapshot(snapshot)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -60,7 +61,7 @@ func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory
 	if err := snap.Wait(ctx); err != nil {
 		return nil, err
 	}
-	return describeSnapshot(snap), nil
+	return c.describeSnapshot(snap), nil
 }
 
 // takeSnapshot saves s as snap and publishes the result. It continues if the caller leaves, and fails
@@ -72,12 +73,14 @@ func (c *Cubelet) takeSnapshot(ctx context.Context, s *Runner, snap *statestore.
 	defer stopAfter()
 	saved, err := c.writeSnapshot(ctx, s, snap)
 	if err = savedstate.OrDiskFault(err); err != nil {
-		if !errors.Is(err, fault.DiskFull) && !errors.Is(err, fault.Unsupported) && !errors.Is(err, fault.NestedNetworks) && !errors.Is(err, fault.SandboxGone) {
+		specific := []*fault.Code{fault.DiskFull, fault.Unsupported, fault.NestedNetworks, fault.SandboxGone, fault.MemoryImageDamaged}
+		if !slices.ContainsFunc(specific, func(code *fault.Code) bool { return errors.Is(err, code) }) {
 			err = fault.Wrap(fault.SnapshotFailed, err, "snapshot %s of sandbox %s", snap.ID, s.id)
 		}
 		c.log.WarnContext(ctx, "failed to create snapshot", slog.String("snapshot_id", snap.ID), slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
 	c.ledger.snapshots.Finish(snap, saved, err)
+	c.pauseIfDamaged(s, err)
 }
 
 func (c *Cubelet) writeSnapshot(ctx context.Context, s *Runner, snap *statestore.Snapshot) (saved savedstate.State, err error) {
@@ -96,10 +99,13 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Runner, snap *statestore
 	ctx, cancel := s.WithLifetime(ctx)
 	defer cancel()
 	saved, err = snap.Save(func(draft string) (savedstate.State, error) {
-		if err := c.cache.makeSpare(ctx, s, s.measure()); err != nil {
+		writer, need := s.incrementalWriter(ctx), s.measure()
+		if writer.Packing != nil {
+			need, writer.Packing.Room = 0, func(bytes int64) error { return c.cache.makeSpare(ctx, s, bytes) }
+		}
+		if err := c.cache.makeSpare(ctx, s, need); err != nil {
 			return savedstate.State{}, err
 		}
-		writer := s.stateWriter()
 		writer.SkipLayer = snap.NoLayer
 		writer.Captured = func() error { return s.unfreeze(ctx) }
 		written, err := writer.Save(ctx, c.dir, draft, snap.WithMemory)
@@ -150,15 +156,15 @@ func (c *Cubelet) DeleteSnapshot(ctx context.Context, id string) (existed bool, 
 // Snapshots describes all snapshots that are ready.
 func (c *Cubelet) Snapshots() (list []*hostpb.Snapshot) {
 	for _, snap := range c.ledger.snapshots.List() {
-		list = append(list, describeSnapshot(snap))
+		list = append(list, c.describeSnapshot(snap))
 	}
 	return list
 }
 
-// describeSnapshot reads only fields that are immutable once the snapshot is ready.
-func describeSnapshot(snap *statestore.Snapshot) *hostpb.Snapshot {
+// describeSnapshot describes a snapshot that is ready.
+func (c *Cubelet) describeSnapshot(snap *statestore.Snapshot) *hostpb.Snapshot {
 	return &hostpb.Snapshot{
-		SnapshotId: snap.ID, Driver: snap.Driver, SandboxId: snap.SandboxID, TemplateId: snap.TemplateID, ArtifactId: snap.ArtifactID, WithMemory: snap.WithMemory, SizeBytes: snap.Bytes,
+		SnapshotId: snap.ID, Driver: snap.Driver, SandboxId: snap.SandboxID, TemplateId: snap.TemplateID, ArtifactId: snap.ArtifactID, WithMemory: snap.WithMemory, SizeBytes: c.ledger.snapshots.Size(snap),
 		CreatedAt: timestamppb.New(snap.CreatedAt), Resources: protoResources(snap.Resources), WritableBytes: snap.Writable,
 	}
 }

@@ -152,7 +152,7 @@ func TestCloneStartsWithAnAutosave(t *testing.T) {
 	f.cfg.Cubelet.AutosaveInterval = 100 * runtimetest.StepTimeout
 	f.open().withImage()
 	clone := f.create(cloneRequest(f.snapshotForClones(f.create(request()).GetSandboxId())))
-	_, err := os.Stat(f.path("sandboxes", clone.GetSandboxId(), savedstate.AutosaveFile))
+	_, err := os.Stat(savedstate.Autosave(f.path("sandboxes", clone.GetSandboxId())))
 	check(t, err)
 	f.dropSnapshot(f.cube.Snapshots()[0].GetSnapshotId())
 }

@@ -31,14 +31,14 @@ func (f *fixture) afterCapture(save func() error, do func()) {
 func runsWhileSaveIsSealed(t *testing.T, f *fixture) {
 	f.cfg.Cubelet.AutosaveInterval = 24 * time.Hour
 	box, snapshot := f.open().withImage().createWithNote(), id.New("snap-")
-	autosave := f.path("sandboxes", box, savedstate.AutosaveFile)
+	dir := f.path("sandboxes", box)
 	f.afterCapture(func() error { return f.cube.Autosave(f.ctx(), box) }, func() {
 		f.mustHaveNote(box, "precious")
-		if _, err := os.Stat(autosave); err == nil {
+		if _, err := os.Stat(savedstate.Autosave(dir)); err == nil {
 			t.Error("the autosave is published before it is synced")
 		}
 	})
-	_, err := os.Stat(autosave)
+	_, err := os.Stat(savedstate.Autosave(dir))
 	check(t, err)
 
 	sealed := func() bool {

@@ -34,6 +34,7 @@ type upload struct {
 func (c *Cubelet) Upload(ctx context.Context, link *statelink.Link, r *hostpb.StateExport) error {
 	u := &upload{c: c}
 	u.State = &hostpb.SavedState{Kind: r.GetKind(), Id: r.GetId(), SavedAt: timestamppb.Now()}
+	u.Scratch = c.ledger.snapshots.Dir
 	var open func() error
 	end, err := c.beginTransfer(ctx, &transfer{ids: []string{r.GetId()}, abort: link.Abort}, func() (_ bool, err error) {
 		open, err = u.selectLocked(ctx, r)
@@ -65,7 +66,7 @@ func (u *upload) selectLocked(ctx context.Context, r *hostpb.StateExport) (open 
 			return nil, fault.New(fault.SnapshotNotFound, "snapshot %.128q on host %s", id, node)
 		}
 		snap := c.ledger.snapshots.RefLocked(id)
-		return func() error { return u.addSnapshot(snap) }, nil
+		return func() error { return u.addSnapshot(ctx, snap) }, nil
 	case hostpb.StateKind_STATE_KIND_AUTOSAVE:
 		needed, add = running, u.addAutosave
 	case hostpb.StateKind_STATE_KIND_SANDBOX:
@@ -106,13 +107,13 @@ func (u *upload) addImage(id, image string) error {
 	return u.Add(&hostpb.StateFile{VolumeId: id, VolumeVersion: version}, image)
 }
 
-func (u *upload) addSnapshot(snap *statestore.Snapshot) error {
+func (u *upload) addSnapshot(ctx context.Context, snap *statestore.Snapshot) error {
 	defer func() {
 		u.c.ledger.Lock()
 		defer u.c.ledger.Unlock()
 		u.c.ledger.snapshots.UnrefLocked(snap.ID)
 	}()
-	if err := u.AddDir(snap.Path()); err != nil {
+	if err := u.AddState(ctx, snap.Path(), snap.WithMemory, !snap.NoLayer); err != nil {
 		return err
 	}
 	u.State.SavedAt = timestamppb.New(snap.CreatedAt)
@@ -121,7 +122,7 @@ func (u *upload) addSnapshot(snap *statestore.Snapshot) error {
 
 func (u *upload) addPaused(ctx context.Context, _ *Runner, e journal.Entry) error {
 	source := u.c.saved.Source(e.BoxID(), e.Saved)
-	if err := u.AddDir(source.Path); err != nil {
+	if err := u.AddState(ctx, source.Path, source.Memory, true); err != nil {
 		return err
 	}
 	if len(e.Volumes) > 0 && e.Kernel.PID != 0 { // a virtual machine can write its volumes until it exits
@@ -157,7 +158,7 @@ func (u *upload) addAutosave(ctx context.Context, s *Runner, e journal.Entry) er
 			return err
 		}
 	}
-	if err := u.Add(&hostpb.StateFile{Path: savedstate.LayerFile}, filepath.Join(s.boxDir(), savedstate.AutosaveFile)); err != nil {
+	if err := u.AddLayer(ctx, c.saved.Autosave(e.BoxID())); err != nil {
 		return err
 	}
 	e.Saved = &savedstate.State{Token: e.AccessToken}

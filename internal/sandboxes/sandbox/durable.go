@@ -96,10 +96,13 @@ type Spare struct {
 	UsedAt time.Time
 }
 
+// DamagePrefix starts each reason with which a cubelet reports damaged saved state.
+const DamagePrefix = "memory_image_damaged: "
+
 // The reasons with which a cubelet reports an exit that its host caused. Masters compare them, and keep
 // the sandbox's durable copy.
 const (
 	ExitHostRestarted = "exited: the host restarted without pausing the sandbox, and had no autosave of its files"
 	ExitCrashed       = "runtime_failed: the sandbox's virtual machine crashed"
-	ExitImageDamaged  = "memory_image_damaged: the memory image that the sandbox started from is corrupt or unreadable"
+	ExitImageDamaged  = DamagePrefix + "the memory image that the sandbox started from is corrupt or unreadable"
 )

@@ -104,6 +104,12 @@ func SetSnapshotHost(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, to h
 		[]byte(to), tx.Now.UnixMicro(), string(s.ID), s.Version)
 }
 
+// SetSnapshotSize records the size that a snapshot's host reports, unless the row has changed.
+func SetSnapshotSize(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, bytes int64) error {
+	_, err := tx.Exec(ctx, `UPDATE snapshot`+tx.ByKey()+` SET size_bytes = ? WHERE id = ? AND version = ?`, bytes, string(s.ID), s.Version)
+	return err
+}
+
 // CountSnapshots counts a host's snapshots, including those being created.
 func CountSnapshots(ctx context.Context, tx *store.Tx, id host.ID) (n int, err error) {
 	_, err = tx.Row(ctx, `SELECT COUNT(*) FROM snapshot WHERE host_id = ? AND state <> ?`, []any{[]byte(id), string(sandbox.SnapGone)}, &n)

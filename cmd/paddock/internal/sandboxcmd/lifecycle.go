@@ -70,7 +70,7 @@ func resumeCommand(a *cli.App) *cobra.Command {
 		}),
 	}
 	c.Flags().Var(&timeout, "timeout", "new idle timeout, such as 15m or 1d, or never (default: unchanged)")
-	c.Flags().BoolVar(&allowOutdated, "allow-outdated", false, "if the sandbox's host is lost, resume from an older durable copy and give up all later writes")
+	c.Flags().BoolVar(&allowOutdated, "allow-outdated", false, "if the sandbox's host is lost or its state there is damaged, resume from an older durable copy and give up all later writes")
 	c.Flags().BoolVar(&filesOnly, "files-only", false, "start from the saved files and discard the saved memory, so that programs restart; use it when the memory image cannot be restored")
 	return c
 }

@@ -97,7 +97,8 @@ type Status struct {
 	Kernel runtime.Process          `json:"kernel,omitzero"`
 	Steps  map[string]time.Duration `json:"steps_ns,omitempty"`
 
-	// EndedAt and Reason are set when the sandbox has exited and only its entry remains.
+	// EndedAt and Reason are set when the sandbox has exited and only its entry remains. A paused sandbox has a
+	// Reason if it has lost work.
 	EndedAt time.Time `json:"ended_at,omitzero"`
 	Reason  string    `json:"reason,omitempty"`
 

@@ -22,7 +22,7 @@ const nestedOpaque = "user.paddock.opaque"
 const opaqueXattr = overlayXattrs + "opaque"
 
 // escapeNested converts the markers below the nested directories before it calls visit.
-func escapeNested(nested []string, visit visitor) visitor {
+func escapeNested(nested []string, visit Visitor) Visitor {
 	return func(h *tar.Header, body io.Reader) error {
 		switch {
 		case !slices.ContainsFunc(nested, func(dir string) bool { return strings.HasPrefix(h.Name, dir+"/") }):
@@ -62,7 +62,7 @@ func CopyOpaque(ctx context.Context, from, to string) error {
 	if err := errors.Join(os.Mkdir(to, 0o700), markOpaque(to)); err != nil {
 		return err
 	}
-	return unpack(to, func(visit visitor) error { return walk(ctx, from, skipNothing, visit) })
+	return unpack(to, func(visit Visitor) error { return walk(ctx, from, skipNothing, visit) })
 }
 
 func markOpaque(dir string) error { return unix.Lsetxattr(dir, opaqueXattr, []byte("y"), 0) }

@@ -79,7 +79,7 @@ func (l Layer) showsThrough(template *os.Root, name string) bool {
 
 // put visits a file that Paddock adds. A directory in the layer is left unchanged, and one that the layer
 // removed is recreated empty. Files below a name that is no longer a directory are skipped.
-func (l Layer) put(f runtime.File, visit visitor) error {
+func (l Layer) put(f runtime.File, visit Visitor) error {
 	for parent := path.Dir(f.Path); parent != "."; parent = path.Dir(parent) {
 		if kind, ok := l.Kinds[parent]; ok && kind != tar.TypeDir && kind != Deleted {
 			return nil

@@ -49,7 +49,7 @@ func (w *limitedWriter) Write(p []byte) (int, error) {
 // FromOverlay turns an archive of an overlay's upper directory into a layer of at most limit bytes.
 // A larger one is fault.ArchiveRefused with ErrTooLarge.
 func FromOverlay(ctx context.Context, in io.Reader, out io.Writer, limit int64) error {
-	return save(out, limit, func(add visitor) error {
+	return save(out, limit, func(add Visitor) error {
 		for r := tar.NewReader(bufio.NewReaderSize(in, bufferSize)); ; {
 			h, err := r.Next()
 			if errors.Is(err, io.EOF) {
@@ -68,25 +68,29 @@ func FromOverlay(ctx context.Context, in io.Reader, out io.Writer, limit int64) 
 // FromDirectory is FromOverlay for an upper directory on this machine. nested lists its directories
 // that went through OpenNested.
 func FromDirectory(ctx context.Context, dir string, out io.Writer, limit int64, nested ...string) error {
-	return save(out, limit, func(add visitor) error {
+	return save(out, limit, func(add Visitor) error {
 		return walk(ctx, dir, func(name string, _ bool) bool { return runtime.IsGenerated(name) }, escapeNested(nested, add))
 	})
 }
 
-func save(out io.Writer, limit int64, entries func(add visitor) error) error {
+func save(out io.Writer, limit int64, entries func(add Visitor) error) error {
 	buffered := bufio.NewWriterSize(out, bufferSize)
-	s := saver{tar.NewWriter(Limit(buffered, limit)), map[string]omittedFile{}}
-	if err := entries(s.add); err != nil {
+	w := tar.NewWriter(Limit(buffered, limit))
+	if err := entries(Converter(func(h *tar.Header, body io.Reader) error { return writeEntry(w, h, body) })); err != nil {
 		return err
 	}
-	if err := s.out.Close(); err != nil {
+	if err := w.Close(); err != nil {
 		return err
 	}
 	return buffered.Flush()
 }
 
+// Converter returns a Visitor that takes the entries of an overlay's upper directory, and passes those of
+// its layer to write.
+func Converter(write Visitor) Visitor { return saver{write, map[string]omittedFile{}}.add }
+
 type saver struct {
-	out *tar.Writer
+	write Visitor
 	// omitted holds the entries left out of the layer. Hard links to them, such as those from `cp -al
 	// /etc`, become copies.
 	omitted map[string]omittedFile
@@ -123,10 +127,10 @@ func (s saver) add(h *tar.Header, body io.Reader) error {
 		setRecord(h, literalRecord, "y")
 	}
 	h.Name = archiveName(h)
-	if err := writeEntry(s.out, h, body); err != nil || !opaque || name == "" {
+	if err := s.write(h, body); err != nil || !opaque || name == "" {
 		return err
 	}
-	return s.out.WriteHeader(marker(path.Join(name, Opaque)))
+	return s.write(marker(path.Join(name, Opaque)), nil)
 }
 
 // hold records an entry that the layer omits.

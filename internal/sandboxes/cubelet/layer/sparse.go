@@ -25,7 +25,8 @@ const (
 
 var errSparseMap = errors.New("the map of holes is invalid or too long")
 
-type extent struct{ offset, length int64 }
+// Span is a part of a file that has data.
+type Span struct{ Offset, Length int64 }
 
 func isSparse(h *tar.Header) bool {
 	return h.Typeflag == tar.TypeReg && h.PAXRecords[sparseRecord] != ""
@@ -35,9 +36,8 @@ func padding(size int64) []byte { return make([]byte, -size&(blockSize-1)) }
 
 // fileBody returns the body for f, whose size is h.Size. If f has holes, h becomes a sparse entry.
 func fileBody(h *tar.Header, f *os.File) (io.Reader, error) {
-	var lines []byte
+	var spans []Span
 	var parts []io.Reader
-	var stored int64
 	for end := int64(0); end < h.Size; {
 		start, err := f.Seek(end, unix.SEEK_DATA)
 		if errors.Is(err, unix.ENXIO) || start >= h.Size {
@@ -50,21 +50,37 @@ func fileBody(h *tar.Header, f *os.File) (io.Reader, error) {
 			return nil, err
 		}
 		length := min(end, h.Size) - start
-		lines, parts = fmt.Appendf(lines, "%d\n%d\n", start, length), append(parts, io.NewSectionReader(f, start, length))
-		stored += length
+		spans, parts = append(spans, Span{start, length}), append(parts, io.NewSectionReader(f, start, length))
+	}
+	if lines := DescribeHoles(h, spans); lines != nil {
+		return io.MultiReader(bytes.NewReader(lines), io.MultiReader(parts...)), nil
+	}
+	return io.NewSectionReader(f, 0, h.Size), nil
+}
+
+// DescribeHoles makes h a sparse entry unless the sorted spans cover its file. It returns what then
+// precedes their data in the body.
+func DescribeHoles(h *tar.Header, spans []Span) []byte {
+	var stored int64
+	for _, s := range spans {
+		stored += s.Length
 	}
 	if stored == h.Size {
-		return io.NewSectionReader(f, 0, h.Size), nil
+		return nil
 	}
-	lines = fmt.Appendf(nil, "%d\n%s%d\n0\n", len(parts)+1, lines, h.Size)
+	lines := fmt.Appendln(nil, len(spans)+1)
+	for _, s := range spans {
+		lines = fmt.Appendf(lines, "%d\n%d\n", s.Offset, s.Length)
+	}
+	lines = fmt.Appendf(lines, "%d\n0\n", h.Size)
 	lines = append(lines, padding(int64(len(lines)))...)
 	setRecord(h, sparseRecord, strconv.FormatInt(h.Size, 10))
 	h.Size = int64(len(lines)) + stored
-	return io.MultiReader(bytes.NewReader(lines), io.MultiReader(parts...)), nil
+	return lines
 }
 
 // readMap returns the extents and the size of a sparse entry's file, and leaves body at their data.
-func readMap(h *tar.Header, body *bufio.Reader) (extents []extent, size int64, err error) {
+func readMap(h *tar.Header, body *bufio.Reader) (extents []Span, size int64, err error) {
 	var read, stored, end int64
 	number := func() int64 { // negative if there is none
 		line, _ := body.ReadSlice('\n')
@@ -80,11 +96,11 @@ func readMap(h *tar.Header, body *bufio.Reader) (extents []extent, size int64, e
 		return nil, 0, errSparseMap
 	}
 	for range count {
-		e := extent{number(), number()}
-		if e.offset < end || e.length < 0 || e.length > size-e.offset {
+		e := Span{number(), number()}
+		if e.Offset < end || e.Length < 0 || e.Length > size-e.Offset {
 			return nil, 0, errSparseMap
 		}
-		extents, end, stored = append(extents, e), e.offset+e.length, stored+e.length
+		extents, end, stored = append(extents, e), e.Offset+e.Length, stored+e.Length
 	}
 	if pad, err := body.Discard(len(padding(read))); err != nil || h.Size-read-int64(pad) != stored {
 		return nil, 0, errSparseMap
@@ -104,7 +120,7 @@ func WriteFile(f *os.File, h *tar.Header, body io.Reader) error {
 		return err
 	}
 	for _, e := range extents {
-		if _, err := io.CopyN(io.NewOffsetWriter(f, e.offset), data, e.length); err != nil {
+		if _, err := io.CopyN(io.NewOffsetWriter(f, e.Offset), data, e.Length); err != nil {
 			return err
 		}
 	}
@@ -127,9 +143,9 @@ func fillHoles(h *tar.Header, body io.Reader) (io.Reader, error) {
 	}
 	var parts []io.Reader
 	var end int64
-	for _, e := range append(extents, extent{size, 0}) {
-		parts = append(parts, io.LimitReader(zeros{}, e.offset-end), io.LimitReader(data, e.length))
-		end = e.offset + e.length
+	for _, e := range append(extents, Span{size, 0}) {
+		parts = append(parts, io.LimitReader(zeros{}, e.Offset-end), io.LimitReader(data, e.Length))
+		end = e.Offset + e.Length
 	}
 	delete(h.PAXRecords, sparseRecord)
 	h.Size = size

@@ -21,7 +21,7 @@ import (
 // Unpack fills the empty upper directory with the layer and the files of s. The layer is untrusted:
 // no link is followed and no name is replaced. Nothing else may use the directory yet.
 func Unpack(ctx context.Context, upper string, s runtime.Sandbox) error {
-	return unpack(upper, func(visit visitor) error { return Overlay(ctx, s, visit) })
+	return unpack(upper, func(visit Visitor) error { return Overlay(ctx, s, visit) })
 }
 
 // Send and Receive are Unpack for a directory on another machine.
@@ -40,7 +40,7 @@ func Send(ctx context.Context, out io.Writer, s runtime.Sandbox) error {
 
 // Receive fills the empty upper directory with what Send wrote.
 func Receive(in io.Reader, upper string) error {
-	return unpack(upper, func(visit visitor) error {
+	return unpack(upper, func(visit Visitor) error {
 		for r := tar.NewReader(in); ; {
 			h, err := r.Next()
 			if err != nil {
@@ -54,7 +54,7 @@ func Receive(in io.Reader, upper string) error {
 	})
 }
 
-func unpack(upper string, entries func(visitor) error) error {
+func unpack(upper string, entries func(Visitor) error) error {
 	var dirs []*tar.Header
 	err := entries(func(h *tar.Header, body io.Reader) error {
 		if h.Typeflag == tar.TypeDir {

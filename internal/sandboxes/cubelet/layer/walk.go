@@ -17,14 +17,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/paxattr"
 )
 
-// visitor takes a normalized entry and its body.
-type visitor func(h *tar.Header, body io.Reader) error
+// Visitor takes an entry and its body.
+type Visitor func(h *tar.Header, body io.Reader) error
 
 // walker reads a tree with all of its metadata. It opens each name relative to its directory, so
 // it follows no link and is not bound by PATH_MAX.
 type walker struct {
 	skip   func(name string, isDir bool) bool // skipping a directory skips its contents
-	visit  visitor
+	visit  Visitor
 	links  map[uint64]string // the first name of each inode that has several
 	buffer []byte
 }
@@ -43,7 +43,7 @@ var typeflags = map[uint32]byte{
 }
 
 // walk visits dir and everything in it, parents first.
-func walk(ctx context.Context, dir string, skip func(name string, isDir bool) bool, visit visitor) error {
+func walk(ctx context.Context, dir string, skip func(name string, isDir bool) bool, visit Visitor) error {
 	root, err := os.Open(dir)
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/packs"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
@@ -27,6 +28,16 @@ const (
 
 // checkedFiles has pagesFile before pageSumsFile, which is derived from it.
 var checkedFiles = []string{checkpointFile, pagesMetaFile, pagesFile, pageSumsFile}
+
+// kernelFiles are those that a packed checkpoint has too. Packs have their own checksums.
+var kernelFiles = checkedFiles[:2]
+
+func filesToCheck(dir string) []string {
+	if isPacked(dir) {
+		return kernelFiles
+	}
+	return checkedFiles
+}
 
 // checksum is the entry of a file in checksumsFile.
 type checksum struct {
@@ -60,7 +71,11 @@ func partSums(ctx context.Context, path string, offset, length int64) (sums []by
 		return nil, err
 	}
 	defer f.Close()
-	part, block := io.NewSectionReader(f, offset, length), make([]byte, blockBytes)
+	return readSums(ctx, io.NewSectionReader(f, offset, length))
+}
+
+func readSums(ctx context.Context, part io.Reader) (sums []byte, _ error) {
+	block := make([]byte, blockBytes)
 	for ctx.Err() == nil {
 		n, err := io.ReadFull(part, block)
 		if errors.Is(err, io.EOF) {
@@ -76,11 +91,11 @@ func partSums(ctx context.Context, path string, offset, length int64) (sums []by
 
 // writeChecksums completes the checkpoint in dir.
 func writeChecksums(ctx context.Context, dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, pagesFile)); errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(dir, pagesMetaFile)); errors.Is(err, os.ErrNotExist) {
 		return nil // another build of gVisor has written one compressed file
 	}
 	all := map[string]checksum{}
-	for _, name := range checkedFiles {
+	for _, name := range filesToCheck(dir) {
 		path := filepath.Join(dir, name)
 		info, err := os.Stat(path)
 		if err != nil {
@@ -109,18 +124,25 @@ func hasChecksums(dir string) bool {
 	return !errors.Is(first, os.ErrNotExist) || !errors.Is(second, os.ErrNotExist)
 }
 
-// verify returns fault.MemoryImageDamaged unless the checkpoint in dir matches its checksums. For a
-// shared restore, which verifies pages as it uses them, it reads pagesFile only if that was modified.
-func verify(ctx context.Context, dir string, shared bool) error {
-	var all map[string]checksum
+func readChecksums(dir string) (all map[string]checksum, _ error) {
 	b, err := os.ReadFile(filepath.Join(dir, checksumsFile))
 	if err == nil {
 		err = json.Unmarshal(b, &all)
 	}
 	if err != nil {
-		return savedstate.Damaged(checksumsFile, err)
+		return nil, savedstate.Damaged(checksumsFile, err)
 	}
-	for _, name := range checkedFiles {
+	return all, nil
+}
+
+// verify returns fault.MemoryImageDamaged unless the checkpoint in dir matches its checksums. For a
+// shared restore, which verifies pages as it uses them, it reads pagesFile only if that was modified.
+func verify(ctx context.Context, dir string, shared bool) error {
+	all, err := readChecksums(dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range filesToCheck(dir) {
 		err := all[name].check(ctx, filepath.Join(dir, name), shared && name == pagesFile)
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -152,7 +174,11 @@ func (c checksum) check(ctx context.Context, path string, onlyIfModified bool) e
 	return nil
 }
 
-// distrust makes verify read all of the checkpoint in dir.
+// distrust makes a restore read all of the checkpoint in dir.
 func distrust(dir string) {
+	if image, err := packs.OpenImage(filepath.Dir(dir)); err == nil {
+		image.Distrust()
+		image.Close()
+	}
 	_ = os.Chtimes(filepath.Join(dir, pagesFile), time.Time{}, time.Now()) // it may have been deleted
 }

@@ -45,10 +45,13 @@ func (d *Driver) Thaw(ctx context.Context, id string) error {
 	return d.change(ctx, "resume", id, running)
 }
 
-// command runs one runsc command. The runtime reports a full disk only
-// as text, which is turned back into its errno.
+// command runs one runsc command.
 func (d *Driver) command(ctx context.Context, args ...string) error {
-	err := d.commandWith(ctx, nil, args...)
+	return withErrno(d.commandWith(ctx, nil, args...))
+}
+
+// withErrno restores the errno of a full disk, which the runtime reports only as text.
+func withErrno(err error) error {
 	for _, full := range []error{syscall.ENOSPC, syscall.EDQUOT} {
 		if err != nil && strings.Contains(err.Error(), full.Error()) {
 			return fmt.Errorf("%w: %w", full, err)
@@ -127,6 +130,14 @@ func (d *Driver) Restore(ctx context.Context, s runtime.Sandbox, dir string) (ru
 	runsc, err := d.programFor(ctx, d.WrittenBy(dir))
 	if err != nil {
 		return runtime.Process{}, err
+	}
+	if isPacked(dir) && (!d.build.packs || runsc != d.installed()) {
+		flat := filepath.Join(s.Dir, "flat")
+		defer os.RemoveAll(flat)
+		if err := writeFlat(ctx, dir, flat); err != nil {
+			return runtime.Process{}, err
+		}
+		dir, s.Share = flat, false
 	}
 	loading, err := d.restoreFlag(ctx, runsc, s, dir)
 	if err != nil {

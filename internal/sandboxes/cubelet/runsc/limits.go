@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
@@ -88,7 +90,7 @@ func (d *Driver) LimitEvents(ctx context.Context, id string) (events runtime.Lim
 
 // call makes one call on the control socket of a sandbox. The runsc program would take
 // much longer to start than the call takes.
-func (d *Driver) call(ctx context.Context, id, method string, arg, result any) error {
+func (d *Driver) call(ctx context.Context, id, method string, arg, result any, files ...*os.File) error {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", filepath.Join(d.root, socketOf(id)))
 	if err != nil {
 		return fmt.Errorf("%s of sandbox %s: %w", method, id, err)
@@ -103,7 +105,7 @@ func (d *Driver) call(ctx context.Context, id, method string, arg, result any) e
 	// Without a final newline, which the server would take for the next request.
 	request, err := json.Marshal(map[string]any{"method": "containerManager." + method, "arg": arg})
 	if err == nil {
-		_, err = conn.Write(request)
+		err = send(conn.(*net.UnixConn), request, files)
 	}
 	if err == nil {
 		err = json.NewDecoder(io.LimitReader(conn, maxResponse)).Decode(&response)
@@ -115,4 +117,17 @@ func (d *Driver) call(ctx context.Context, id, method string, arg, result any) e
 		return fmt.Errorf("%s of sandbox %s: %q", method, id, fault.ClipEnd(response.Err, 200))
 	}
 	return nil
+}
+
+// send attaches the files to the first byte of a request.
+func send(conn *net.UnixConn, request []byte, files []*os.File) error {
+	var rights []byte
+	for _, f := range files {
+		rights = append(rights, unix.UnixRights(int(f.Fd()))...)
+	}
+	n, _, err := conn.WriteMsgUnix(request, rights, nil)
+	if err == nil && n < len(request) {
+		_, err = conn.Write(request[n:])
+	}
+	return err
 }

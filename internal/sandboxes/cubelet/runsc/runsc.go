@@ -137,6 +137,9 @@ func (d *Driver) prepare(ctx context.Context, s runtime.Sandbox, version string)
 	if err := errors.Join(layer.ToGVisor(ctx, f, s, d.build.exactLayers), f.Close()); err != nil {
 		return err
 	}
+	if s.TemporaryLayer {
+		_ = os.Remove(s.Layer) // makes room for the unpacked files; the caller removes it too
+	}
 	spec := d.spec(s)
 	spec.Annotations[versionAnnotation] = version
 	b, err := json.Marshal(spec)

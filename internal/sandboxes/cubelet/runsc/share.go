@@ -20,6 +20,20 @@ type sharedImage struct {
 	// What the sandbox shared at its start. It only shrinks.
 	Memory int64 `json:"memory_bytes"`
 	Files  int64 `json:"file_bytes"`
+	// LogBytes is the part of the log that earlier generations wrote.
+	LogBytes int64 `json:"log_bytes,omitempty"`
+}
+
+// damageMessage is how the sandbox's kernel reports a wrong checksum or a read error.
+const damageMessage = "memory_image_damaged: at byte "
+
+// beginSharing records that s is about to use the checkpoint in dir, with bounds of its sizes.
+func beginSharing(s runtime.Sandbox, dir string, memory, files int64) error {
+	image := sharedImage{Dir: dir, Memory: min(memory, s.MemBytes), Files: min(files, s.WritableBytes)}
+	if info, err := os.Stat(s.Log); err == nil {
+		image.LogBytes = info.Size()
+	}
+	return image.write(s)
 }
 
 func sharedImageFile(s runtime.Sandbox) string { return filepath.Join(s.Dir, "shared.json") }
@@ -43,6 +57,9 @@ func sharedImageOf(s runtime.Sandbox) (image sharedImage, ok bool) {
 
 // restoreFlag verifies the checkpoint in dir, and returns the flag that says how s loads its pages.
 func (d *Driver) restoreFlag(ctx context.Context, runsc program, s runtime.Sandbox, dir string) (string, error) {
+	if isPacked(dir) {
+		return packsFlag(ctx, s, dir)
+	}
 	copied := "-background=" + strconv.FormatBool(loadsInBackground(dir))
 	if !hasChecksums(dir) {
 		return copied, nil
@@ -55,7 +72,7 @@ func (d *Driver) restoreFlag(ctx context.Context, runsc program, s runtime.Sandb
 	if err != nil {
 		return "", err
 	}
-	return "-share=" + filepath.Join(dir, pageSumsFile), sharedImage{dir, min(info.Size(), s.MemBytes), min(info.Size(), s.WritableBytes)}.write(s)
+	return "-share=" + filepath.Join(dir, pageSumsFile), beginSharing(s, dir, info.Size(), info.Size())
 }
 
 // recordShared replaces the bounds that restoreFlag has recorded by the actual sizes.
@@ -90,9 +107,13 @@ func (d *Driver) EndedOnDamage(s runtime.Sandbox) bool {
 	}
 	defer log.Close()
 	tail := make([]byte, 4<<10)
-	_, _ = log.Seek(-int64(len(tail)), io.SeekEnd) // a shorter log is read from its start
-	n, _ := log.Read(tail)                         // 0 on an error
-	if !bytes.Contains(tail[:n], []byte("memory_image_damaged: at byte ")) {
+	size, _ := log.Seek(0, io.SeekEnd) // 0 on an error
+	from := max(0, size-int64(len(tail)))
+	if size >= image.LogBytes { // otherwise it was trimmed
+		from = max(from, image.LogBytes)
+	}
+	n, _ := log.ReadAt(tail, from) // 0 on an error
+	if !bytes.Contains(tail[:n], []byte(damageMessage)) {
 		return false
 	}
 	distrust(image.Dir)

@@ -39,6 +39,7 @@ type Build struct {
 	Version     string // empty if the program does not run
 	bundled     string // the older version that it contains
 	shares      bool   // see share.go
+	packs       bool   // see packed.go and export.go
 	exactLayers bool   // it loads the sockets and holes of a layer
 	assigns     bool   // see standby.go
 }
@@ -57,7 +58,7 @@ func Describe(binary string) Build {
 	has := func(line string) bool { return strings.Contains(rest, line+"\n") }
 	return Build{
 		Version: strings.TrimPrefix(first, "runsc version "), bundled: bundled,
-		shares: has("restores: shared"), exactLayers: has("layers: exact"), assigns: has("standby: assign"),
+		shares: has("restores: shared"), packs: has("restores: packs"), exactLayers: has("layers: exact"), assigns: has("standby: assign"),
 	}
 }
 

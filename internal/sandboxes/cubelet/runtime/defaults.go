@@ -16,6 +16,12 @@ func (Defaults) Kill(context.Context, string) error { return nil }
 // Checkpoint fails.
 func (Defaults) Checkpoint(context.Context, string, string, bool) error { return errors.ErrUnsupported }
 
+// CanExport is false.
+func (Defaults) CanExport(context.Context, string) bool { return false }
+
+// Export fails.
+func (Defaults) Export(context.Context, string, string, Sink) error { return errors.ErrUnsupported }
+
 // Seal fails.
 func (Defaults) Seal(context.Context, string) error { return errors.ErrUnsupported }
 

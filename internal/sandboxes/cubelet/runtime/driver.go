@@ -57,6 +57,11 @@ type memorySaver interface {
 	// A failed checkpoint leaves the sandbox running or exited, never suspended, and dir unusable. If the
 	// disk is full, the error matches ENOSPC or EDQUOT.
 	Checkpoint(ctx context.Context, id, dir string, leaveRunning bool) error
+	// CanExport reports whether Export works for a sandbox.
+	CanExport(ctx context.Context, id string) bool
+	// Export replaces Diff and Checkpoint for a frozen sandbox, which stays frozen. It passes the files and pages to a sink,
+	// and writes the rest of the checkpoint to dir. Without dir, it leaves out the memory.
+	Export(ctx context.Context, id, dir string, to Sink) error
 	// Seal completes the checkpoint in dir with checksums. It does not use the sandbox, which may run again.
 	Seal(ctx context.Context, dir string) error
 	// HasNestedNetworks reports whether a sandbox has networks of containers that a checkpoint would damage.

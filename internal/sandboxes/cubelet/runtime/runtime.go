@@ -36,6 +36,9 @@ type Sandbox struct {
 	OpenFiles     uint64 // per-process limit; 0 selects the driver's default
 	Privileges    Privileges
 
+	// TemporaryLayer lets the driver remove Layer as soon as it has read it.
+	TemporaryLayer bool
+
 	// Unnamed means that the hostname is set later: by Driver.Resize if the driver can, or else by
 	// the first program, which is trusted to drop that right before it starts another.
 	Unnamed bool

@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -22,7 +21,7 @@ import (
 
 // Names of and in a saved state directory. The layer holds all file changes. The memory image holds
 // them again in the runtime's own format; if another runtime version cannot read that, a files-only
-// resume uses the layer.
+// resume uses the layer. A packed state has FilesDir instead, which serves both purposes.
 const (
 	dirPrefix    = "kept-"
 	LayerFile    = "layer.tar"
@@ -36,9 +35,6 @@ const (
 func IsData(path string) bool {
 	return path == LayerFile || strings.HasPrefix(path, MemoryDir+"/") && fs.ValidPath(path)
 }
-
-// AutosaveFile, in the directory of a running sandbox's box, is the latest copy of its layer.
-const AutosaveFile = "autosave.tar"
 
 // State describes a saved state directory.
 type State struct {
@@ -95,7 +91,7 @@ func Read(path string) (s State, err error) {
 }
 
 // Link replaces the directory to with hard links to the saved state in from, without its metadata.
-// Sharing is safe because saved files are never modified.
+// It also takes saved file changes. Sharing is safe because saved files are never modified.
 func Link(from, to string) error {
 	if err := os.RemoveAll(to); err != nil {
 		return err
@@ -117,39 +113,23 @@ func Link(from, to string) error {
 	})
 }
 
-// NewestLayer returns the layer of the highest generation that is saved in dir, or "" if there is none.
-func NewestLayer(dir string) (layer string, err error) {
-	names, err := os.ReadDir(dir)
-	newest := int64(-1)
-	for _, n := range names {
-		number, ok := strings.CutPrefix(n.Name(), dirPrefix)
-		if generation, err := strconv.ParseInt(number, 10, 64); ok && err == nil && generation > newest {
-			newest, layer = generation, filepath.Join(dir, n.Name(), LayerFile)
-		}
+// NewestLayer returns the file changes of the highest generation that is saved in dir, or "" if there is none.
+func NewestLayer(dir string) (string, error) {
+	generation, err := highest(dir, dirPrefix)
+	if generation < 0 {
+		return "", err
 	}
-	return layer, err
+	return Files(Path(dir, generation)), err
 }
 
 // Prune removes every saved state in dir except the one named except.
-func Prune(dir, except string) error {
-	names, err := os.ReadDir(dir)
-	if err != nil {
-		return err
-	}
-	var errs []error
-	for _, n := range names {
-		if strings.HasPrefix(n.Name(), dirPrefix) && n.Name() != except {
-			errs = append(errs, os.RemoveAll(filepath.Join(dir, n.Name())))
-		}
-	}
-	return errors.Join(errs...)
-}
+func Prune(dir, except string) error { return RemoveAll(dir, dirPrefix, except) }
 
 // AnyIn reports whether a sandbox's directory has a saved state or an autosave.
 func AnyIn(dir string) bool {
 	names, _ := os.ReadDir(dir) // what cannot be listed cannot be removed either
 	return slices.ContainsFunc(names, func(n fs.DirEntry) bool {
-		return strings.HasPrefix(n.Name(), dirPrefix) || n.Name() == AutosaveFile
+		return strings.HasPrefix(n.Name(), dirPrefix) || strings.HasPrefix(n.Name(), AutosavePrefix) || n.Name() == AutosaveFile
 	})
 }
 

@@ -20,19 +20,23 @@ import (
 // Receive writes and syncs the files of the state that a link offers. It skips those that paths lacks.
 // After an error, the caller removes them.
 func Receive(ctx context.Context, link *statelink.Link, state statelink.State, paths map[*hostpb.StateFile]string) error {
-	var set Set
-	defer set.Close()
+	var files []*os.File
+	defer func() {
+		for _, f := range files {
+			_ = f.Close() // it has been synced, or will be removed
+		}
+	}()
 	for f, index := range state.EachFile() {
 		file, err := create(paths[f], index)
-		if set.files = append(set.files, file); err != nil {
+		if files = append(files, file); err != nil {
 			return err
 		}
 	}
-	if err := fill(ctx, link, state, placesOf(state, set.files)); err != nil {
+	if err := fill(ctx, link, state, placesOf(state, files)); err != nil {
 		return err
 	}
 	for i, f := range state.GetFiles() {
-		if file := set.files[i]; file != nil {
+		if file := files[i]; file != nil {
 			// The time dates a layer, and spares a shared memory image a full verification.
 			if err := errors.Join(os.Chtimes(file.Name(), time.Time{}, f.GetModifiedAt().AsTime()), file.Sync()); err != nil {
 				return err
@@ -58,7 +62,7 @@ func create(path string, index chunks.Index) (*os.File, error) {
 }
 
 // fill fetches each chunk once, and writes it to all of its places.
-func fill(ctx context.Context, link *statelink.Link, state statelink.State, places []place) error {
+func fill(ctx context.Context, link *statelink.Link, state statelink.State, places []place[*os.File]) error {
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(statelink.Window)
 	for _, positions := range state.Wants() {
@@ -73,7 +77,7 @@ func fill(ctx context.Context, link *statelink.Link, state statelink.State, plac
 			}
 			return state.Index[positions[0]].Unpack(packed, func(data []byte) error {
 				for _, p := range positions {
-					if err := places[p].write(data); err != nil {
+					if err := write(places[p], data); err != nil {
 						return err
 					}
 				}
@@ -90,7 +94,7 @@ func fill(ctx context.Context, link *statelink.Link, state statelink.State, plac
 }
 
 // write also starts the writeback of earlier data, so that the disk works during the transfer.
-func (p place) write(data []byte) error {
+func write(p place[*os.File], data []byte) error {
 	const step = 16 << 20
 	_, err := p.file.WriteAt(data, p.offset)
 	if n := p.offset / step; n > 0 && (p.offset+int64(len(data)))/step > n {

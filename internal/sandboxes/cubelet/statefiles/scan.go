@@ -18,27 +18,32 @@ const (
 )
 
 // scan returns the index of a file.
-func scan(ctx context.Context, f *os.File, archive bool, name func([]byte) chunks.Name) (index chunks.Index, _ error) {
-	info, err := f.Stat()
+func scan(ctx context.Context, f io.ReaderAt, archive bool, name func([]byte) chunks.Name) (index chunks.Index, _ error) {
+	size, err := f.(io.Seeker).Seek(0, io.SeekEnd)
 	if err != nil {
 		return nil, err
 	}
-	each, done := sparse.EachExtent, int64(0)
-	if archive {
-		each = eachSection
-	}
-	err = each(f, info.Size(), func(from, to int64) (err error) {
+	var done int64
+	add := func(from, to int64) (err error) {
 		index, err = index.AppendHole(from-done).AppendData(ctx, f, from, to, name)
 		done = to
 		return err
-	})
-	return index.AppendHole(info.Size() - done), err
+	}
+	switch file, onDisk := f.(*os.File); {
+	case archive:
+		err = eachSection(f, size, add)
+	case onDisk:
+		err = sparse.EachExtent(file, size, add)
+	default:
+		err = add(0, size)
+	}
+	return index.AppendHole(size - done), err
 }
 
 // eachSection divides a tar archive at the data of some members. Chunks end at multiples of 4 KiB from
 // the start of a section, while members move by 512 bytes. Without sections, one new file would change all
 // later chunks. A large member can also share chunks with its copy in the memory image.
-func eachSection(f *os.File, size int64, do func(from, to int64) error) error {
+func eachSection(f io.ReaderAt, size int64, do func(from, to int64) error) error {
 	whole, from := io.NewSectionReader(f, 0, size), int64(0)
 	for members := tar.NewReader(whole); ; {
 		h, invalid := members.Next()

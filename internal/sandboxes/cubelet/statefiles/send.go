@@ -4,11 +4,13 @@ package statefiles
 import (
 	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -17,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/secrets"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/packs"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
@@ -27,14 +30,22 @@ var readers = min(runtime.NumCPU(), 4)
 
 // Set is saved state with its open files, which stay readable if they are removed.
 type Set struct {
-	State *hostpb.SavedState
-	files []*os.File // in the order of State.Files
+	State   *hostpb.SavedState
+	Scratch string // a directory for temporary files
+
+	files []io.ReaderAt // in the order of State.Files; each is an *os.File or an *io.SectionReader
+	areas []*packs.Area
 }
 
 // Close closes the files.
 func (s *Set) Close() {
 	for _, f := range s.files {
-		_ = f.Close() // it was only read, or has been synced
+		if f, ok := f.(*os.File); ok {
+			_ = f.Close() // it was only read
+		}
+	}
+	for _, a := range s.areas {
+		a.Close()
 	}
 }
 
@@ -44,19 +55,22 @@ func (s *Set) Add(as *hostpb.StateFile, path string) error {
 	if err != nil {
 		return err
 	}
-	s.files, s.State.Files = append(s.files, f), append(s.State.Files, as)
 	info, err := f.Stat()
 	if err != nil {
-		return err
+		return errors.Join(err, f.Close())
 	}
-	if as.ModifiedAt = timestamppb.New(info.ModTime()); as.GetPath() == savedstate.LayerFile {
-		s.State.SavedAt = as.GetModifiedAt()
-	}
+	s.add(as, f, info.ModTime())
 	return nil
 }
 
-// AddDir adds the directory of a saved state, without its metadata.
-func (s *Set) AddDir(dir string) error {
+func (s *Set) add(as *hostpb.StateFile, f io.ReaderAt, modified time.Time) {
+	s.files, s.State.Files = append(s.files, f), append(s.State.Files, as)
+	if as.ModifiedAt = timestamppb.New(modified); as.GetPath() == savedstate.LayerFile {
+		s.State.SavedAt = as.GetModifiedAt()
+	}
+}
+
+func (s *Set) addDir(dir string) error {
 	return fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() || !savedstate.IsData(name) {
 			return err
@@ -95,7 +109,7 @@ func (s *Set) Send(ctx context.Context, link *statelink.Link, namingKey config.S
 		at := places[position]
 		err := state.Index[position].Pack(at.file, at.offset, use)
 		if errors.Is(err, chunks.ErrMismatch) {
-			return fault.New(fault.StateConflict, "%s changed during its upload", at.file.Name())
+			return fault.New(fault.StateConflict, "a file of %s changed during its upload", s.State.GetId())
 		}
 		return savedstate.OrDiskFault(err)
 	})
@@ -103,16 +117,16 @@ func (s *Set) Send(ctx context.Context, link *statelink.Link, namingKey config.S
 }
 
 // place locates a chunk.
-type place struct {
-	file   *os.File
+type place[F any] struct {
+	file   F
 	offset int64
 }
 
 // placesOf returns the place of each position in the index.
-func placesOf(state statelink.State, files []*os.File) []place {
-	places := make([]place, 0, len(state.Index))
+func placesOf[F any](state statelink.State, files []F) []place[F] {
+	places := make([]place[F], 0, len(state.Index))
 	for _, index := range state.EachFile() {
-		at := place{file: files[0]}
+		at := place[F]{file: files[0]}
 		for _, r := range index {
 			places = append(places, at)
 			at.offset += int64(r.Size)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
@@ -47,38 +48,60 @@ func (b Boxes) Prune(box, except string) error { return savedstate.Prune(b.Journ
 // A running sandbox's writable layer does not survive a power loss: gVisor keeps the directory tree
 // in memory. An autosave is a copy of the layer, from which recovery makes a paused sandbox.
 
-func (b Boxes) autosavePath(box string) string {
-	return filepath.Join(b.Journal.Path(box), savedstate.AutosaveFile)
-}
+// autosaveName starts the names of all autosaves and their drafts.
+const autosaveName = "autosave"
+
+// Autosave returns the path of the autosave, which may not exist.
+func (b Boxes) Autosave(box string) string { return savedstate.Autosave(b.Journal.Path(box)) }
 
 // AutosaveBytes returns the size of the autosave, or 0 if there is none.
 func (b Boxes) AutosaveBytes(box string) int64 {
-	info, err := os.Stat(b.autosavePath(box))
-	if err != nil {
-		return 0
-	}
-	return info.Size()
+	n, _ := savedstate.DiskUsage(b.Autosave(box)) // too little only makes the next one ask for more room
+	return n
 }
 
 // AutosavedAt returns the time of the autosave, which is zero if there is none.
-func (b Boxes) AutosavedAt(box string) time.Time {
-	info, err := os.Stat(b.autosavePath(box))
-	if err != nil {
-		return time.Time{}
-	}
-	return info.ModTime()
-}
+func (b Boxes) AutosavedAt(box string) time.Time { return savedstate.LayerTime(b.Autosave(box)) }
 
 // ReplaceAutosave atomically replaces the autosave with the layer of the state that save commits at
 // dir. It calls thaw as soon as save returns.
 func (b Boxes) ReplaceAutosave(box string, save func(dir string) error, thaw func() error) error {
-	dir := filepath.Join(b.Journal.Path(box), "autosave")
+	dir := filepath.Join(b.Journal.Path(box), autosaveName)
 	err := save(dir)
 	thawErr := thaw()
 	if err == nil {
-		err = os.Rename(filepath.Join(dir, savedstate.LayerFile), b.autosavePath(box))
+		err = b.commitAutosave(box, savedstate.Files(dir))
 	}
-	return errors.Join(err, thawErr, os.RemoveAll(dir), atomicfile.SyncDir(b.Journal.Path(box)))
+	return errors.Join(err, thawErr, os.RemoveAll(dir))
+}
+
+// commitAutosave moves synced file changes into the place of the autosave.
+func (b Boxes) commitAutosave(box, files string) error {
+	dir := b.Journal.Path(box)
+	path, err := savedstate.NextAutosave(dir, files)
+	if err == nil {
+		err = os.Rename(files, path)
+	}
+	if err == nil {
+		err = atomicfile.SyncDir(dir)
+	}
+	if err != nil {
+		return err
+	}
+	return savedstate.RemoveAll(dir, autosaveName, filepath.Base(path))
+}
+
+// linkAutosave makes the file changes of a saved state the autosave.
+func (b Boxes) linkAutosave(box, files string) error {
+	draft := filepath.Join(b.Journal.Path(box), autosaveName+savedstate.DraftSuffix)
+	err := savedstate.Link(files, draft)
+	if err == nil && savedstate.IsDir(draft) {
+		err = atomicfile.SyncDir(draft)
+	}
+	if err != nil {
+		return err
+	}
+	return b.commitAutosave(box, draft)
 }
 
 // SeedAutosave makes the saved state that a sandbox starts from its first autosave.
@@ -86,8 +109,10 @@ func (b Boxes) SeedAutosave(box string, from *Source) error {
 	if !b.Autosaves || from == nil || from.Cached || from.NoLayer {
 		return nil
 	}
-	return errors.Join(b.RemoveAutosave(box), os.Link(from.LayerPath(), b.autosavePath(box)))
+	return b.linkAutosave(box, from.LayerPath())
 }
 
 // RemoveAutosave removes the autosave, if there is one.
-func (b Boxes) RemoveAutosave(box string) error { return os.RemoveAll(b.autosavePath(box)) }
+func (b Boxes) RemoveAutosave(box string) error {
+	return ignore.NotExist(savedstate.RemoveAll(b.Journal.Path(box), autosaveName, ""))
+}

@@ -36,7 +36,7 @@ func TestAutosaveIsReplacedOnlyBySuccess(t *testing.T) {
 		if !errors.Is(err, tc.err) || !thawed {
 			t.Errorf("%v, want %v; thawed %t", err, tc.err, thawed)
 		}
-		mustHold(t, b.autosavePath(e.ID), tc.want)
+		mustHold(t, b.Autosave(e.ID), tc.want)
 		mustList(t, b.Journal.Path(e.ID), "autosave.tar", "journal.json")
 	}
 	mustHold(t, from.LayerPath(), "old")
@@ -69,7 +69,7 @@ func TestRecoveryChoosesTheNewestFiles(t *testing.T) {
 				e.Failed = journal.NewFailure(e.Generation, fault.RollbackFailed)
 			}
 			if tc.autosave {
-				check(t, os.WriteFile(b.autosavePath(e.ID), []byte("autosave"), 0o600))
+				check(t, os.WriteFile(b.Autosave(e.ID), []byte("autosave"), 0o600))
 			}
 			for _, dir := range tc.dirs {
 				save(t, filepath.Join(b.Journal.Path(e.ID), dir), dir)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
@@ -27,8 +26,8 @@ func (b Boxes) RecoverAutosave(ctx context.Context, e *journal.Entry, when strin
 		return err
 	}
 	dir := b.Journal.Path(e.BoxID())
-	from, path := filepath.Join(dir, savedstate.AutosaveFile), savedstate.Path(dir, e.Generation)
-	info, err := os.Stat(from)
+	from, path := savedstate.Autosave(dir), savedstate.Path(dir, e.Generation)
+	_, err := os.Stat(from)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -40,7 +39,7 @@ func (b Boxes) RecoverAutosave(ctx context.Context, e *journal.Entry, when strin
 	}
 	draft := path + savedstate.DraftSuffix
 	saved := savedstate.State{Dir: filepath.Base(path), Token: e.AccessToken}
-	if err := errors.Join(os.RemoveAll(draft), os.RemoveAll(path), os.Mkdir(draft, 0o700), os.Link(from, filepath.Join(draft, savedstate.LayerFile))); err != nil {
+	if err := errors.Join(os.RemoveAll(draft), os.RemoveAll(path), os.Mkdir(draft, 0o700), savedstate.Link(from, filepath.Join(draft, savedstate.NameOf(from)))); err != nil {
 		return err
 	}
 	if err := savedstate.Commit(&saved, draft, path, &saved); err != nil {
@@ -50,13 +49,18 @@ func (b Boxes) RecoverAutosave(ctx context.Context, e *journal.Entry, when strin
 	if err := b.Journal.Put(*e); err != nil {
 		return err
 	}
-	at := info.ModTime().UTC().Format(time.RFC3339)
+	at := savedstate.LayerTime(from).UTC().Format(time.RFC3339)
 	b.Log.WarnContext(ctx, "a sandbox ended "+when+", and is paused with its last autosave", slog.String("sandbox_id", e.ID), slog.String("saved_at", at))
-	if log, err := os.OpenFile(filepath.Join(dir, "log"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600); err == nil {
-		fmt.Fprintf(log, "paddock: the sandbox ended %s; its files are those of %s\n", when, at)
+	Note(filepath.Join(dir, "log"), "the sandbox ended "+when+"; its files are those of "+at)
+	return nil
+}
+
+// Note appends a line to a sandbox's log, ignoring errors.
+func Note(path, text string) {
+	if log, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600); err == nil {
+		fmt.Fprintln(log, "paddock:", text)
 		_ = log.Close() // the note is best effort
 	}
-	return nil
 }
 
 // salvageResume covers the end of a resume or rollback, when the journal no longer names the saved
@@ -68,13 +72,10 @@ func (b Boxes) salvageResume(e journal.Entry) error {
 	}
 	dir := b.Journal.Path(e.BoxID())
 	layer, err := savedstate.NewestLayer(dir)
-	if err != nil || layer == "" {
+	if err != nil || layer == "" || !b.AutosavedAt(e.BoxID()).IsZero() {
 		return err
 	}
-	if err := os.Link(layer, b.autosavePath(e.BoxID())); err != nil && !errors.Is(err, os.ErrExist) {
-		return ignore.NotExist(err)
-	}
-	return atomicfile.SyncDir(dir)
+	return ignore.NotExist(b.linkAutosave(e.BoxID(), layer))
 }
 
 // RecoverTransition resolves a transition that a crash interrupted. If the journal names a saved

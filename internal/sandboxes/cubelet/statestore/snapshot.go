@@ -45,7 +45,9 @@ type Snapshot struct {
 	deleted bool          // remove the files once refs is 0
 	done    chan struct{} // closed when the save has succeeded or failed
 	removed chan struct{} // closed when the removal is complete
-	err     error         // why the save failed
+	inodes  savedstate.Inodes
+	shared  int64 // the part of Bytes that counts for older snapshots
+	err     error // why the save failed
 }
 
 var snapshotIDPattern = lazyregexp.New(`^snap-[0-9a-f]{24}$`)

@@ -29,7 +29,8 @@ type Snapshots struct {
 	// ChangedLocked is called when the result of BytesLocked changes.
 	ChangedLocked func()
 
-	all map[string]*Snapshot
+	all     map[string]*Snapshot
+	holders map[uint64][]*Snapshot // of each inode, oldest first
 }
 
 func (s *Snapshots) newSnapshot(id string) *Snapshot {
@@ -38,7 +39,7 @@ func (s *Snapshots) newSnapshot(id string) *Snapshot {
 
 // Open loads the snapshots of an earlier process and removes its drafts.
 func (s *Snapshots) Open() error {
-	s.all = map[string]*Snapshot{}
+	s.all, s.holders = map[string]*Snapshot{}, map[uint64][]*Snapshot{}
 	names, err := os.ReadDir(s.Dir)
 	if err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "snapshots")
@@ -65,6 +66,7 @@ func (s *Snapshots) Open() error {
 		snap.Driver = journal.DriverOrDefault(snap.Driver)
 		close(snap.done)
 		s.all[snap.ID] = snap
+		s.countLocked(snap, savedstate.InodesOf(path))
 	}
 	return nil
 }
@@ -97,6 +99,7 @@ func (s *Snapshots) Install(snap *Snapshot, draft string) error {
 
 // Finish publishes the result of a save. A failure frees the snapshot's ID.
 func (s *Snapshots) Finish(snap *Snapshot, saved savedstate.State, err error) {
+	inodes := savedstate.InodesOf(snap.path)
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
 	defer close(snap.done)
@@ -107,6 +110,7 @@ func (s *Snapshots) Finish(snap *Snapshot, saved savedstate.State, err error) {
 		return
 	}
 	snap.State = saved
+	s.countLocked(snap, inodes)
 	s.ChangedLocked()
 }
 
@@ -126,14 +130,6 @@ func (s *Snapshots) List() (list []*Snapshot) {
 		}
 	}
 	return list
-}
-
-// BytesLocked returns the disk space of all snapshots, including those being removed.
-func (s *Snapshots) BytesLocked() (n int64) {
-	for _, snap := range s.all {
-		n += snap.Bytes
-	}
-	return n
 }
 
 // CheckUnusedLocked returns fault.TemplateInUse if a snapshot uses the artifact with this ID.
@@ -200,13 +196,13 @@ func (s *Snapshots) ExportPath() string {
 	return filepath.Join(s.Dir, id.New("export-")+savedstate.DraftSuffix)
 }
 
-// LinkLayer links the layer of a snapshot to path and returns the ID of its base artifact.
+// LinkLayer links the file changes of a snapshot to path and returns the ID of its base artifact.
 func (s *Snapshots) LinkLayer(snapshotID, path string) (artifact string, err error) {
 	s.Mu.Lock()
 	snap, ok := s.all[snapshotID]
 	ok = ok && snap.ReadyLocked()
 	if ok {
-		err = os.Link(filepath.Join(snap.path, savedstate.LayerFile), path)
+		err = savedstate.Link(savedstate.Files(snap.path), path)
 		artifact = snap.ArtifactID
 	}
 	s.Mu.Unlock()
@@ -264,6 +260,7 @@ func (s *Snapshots) remove(snap *Snapshot) {
 	}
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
+	s.uncountLocked(snap)
 	delete(s.all, snap.ID)
 	s.ChangedLocked()
 	close(snap.removed)

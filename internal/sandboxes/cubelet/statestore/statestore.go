@@ -36,8 +36,8 @@ func (s *Source) WithMemory() bool { return s != nil && s.Memory }
 // Started reports whether the start restores the start command too.
 func (s *Source) Started() bool { return s.WithMemory() && !s.Idle }
 
-// LayerPath returns the archive of the file changes.
-func (s *Source) LayerPath() string { return filepath.Join(s.Path, savedstate.LayerFile) }
+// LayerPath returns the file changes, which are an archive or a packed directory.
+func (s *Source) LayerPath() string { return savedstate.Files(s.Path) }
 
 // MemoryPath returns the directory of the memory image.
 func (s *Source) MemoryPath() string { return filepath.Join(s.Path, savedstate.MemoryDir) }

@@ -26,6 +26,8 @@ type Writer struct {
 	Guest, GuestPath string
 	// SkipLayer makes a save with memory leave out the layer, a second copy of the files.
 	SkipLayer bool
+	// Packing, if set, selects the packed format, which has the files once.
+	Packing *Packing
 	// Captured, if set, is called as soon as the sandbox's state has been read, and may thaw it. Checks,
 	// checksums and syncs follow.
 	Captured func() error
@@ -47,10 +49,6 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 	if withMemory && !can.SavesMemory {
 		return saved, fault.New(fault.Unsupported, "sandbox %s: driver %s cannot save memory; retry without memory", w.Spec.ID, w.Spec.Driver)
 	}
-	limit, err := w.CheckSpace(disk, withMemory)
-	if err != nil {
-		return saved, err
-	}
 	draft := path + savedstate.DraftSuffix
 	if err := errors.Join(os.RemoveAll(draft), os.RemoveAll(path), os.Mkdir(draft, 0o700)); err != nil {
 		return saved, fault.Wrap(fault.DataDirUnusable, err, "saved state of sandbox %s", w.Spec.ID)
@@ -60,21 +58,12 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 			err = errors.Join(err, os.RemoveAll(draft))
 		}
 	}()
-	if saved.WithMemory, err = w.capture(ctx, draft, withMemory, limit); err != nil {
+	write := w.writeFlat
+	if w.Packing != nil {
+		write = w.writePacks
+	}
+	if saved.WithMemory, err = write(ctx, disk, draft, withMemory); err != nil {
 		return saved, err
-	}
-	if w.Captured != nil {
-		if err := w.Captured(); err != nil {
-			return saved, err
-		}
-	}
-	if err := fail.Point("cubelet.save.captured"); err != nil {
-		return saved, err
-	}
-	if !withMemory || !w.SkipLayer {
-		if err := w.CheckLayer(ctx, filepath.Join(draft, savedstate.LayerFile), limit); err != nil {
-			return saved, fault.Wrap(fault.RuntimeFailed, err, "layer of sandbox %s", w.Spec.ID)
-		}
 	}
 	if saved.WithMemory {
 		dir := filepath.Join(draft, savedstate.MemoryDir)
@@ -90,14 +79,48 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 	return saved, err
 }
 
-// capture freezes the sandbox and copies its state to draft. It does only what needs the sandbox frozen.
-func (w Writer) capture(ctx context.Context, draft string, withMemory bool, limit int64) (hasMemory bool, _ error) {
+// writeFlat writes a layer and a complete memory image to draft.
+func (w Writer) writeFlat(ctx context.Context, disk, draft string, withMemory bool) (hasMemory bool, _ error) {
+	limit, err := w.CheckSpace(disk, withMemory)
+	if err == nil {
+		hasMemory, err = w.capture(ctx, draft, withMemory, limit)
+	}
+	if err == nil {
+		err = w.captured()
+	}
+	if err != nil || withMemory && w.SkipLayer {
+		return hasMemory, err
+	}
+	if err := w.CheckLayer(ctx, filepath.Join(draft, savedstate.LayerFile), limit); err != nil {
+		return false, fault.Wrap(fault.RuntimeFailed, err, "layer of sandbox %s", w.Spec.ID)
+	}
+	return hasMemory, nil
+}
+
+func (w Writer) freeze(ctx context.Context, withMemory bool) error {
 	if err := w.Driver.Freeze(ctx, w.Box); err != nil {
-		return false, w.driverError("freezing", err)
+		return w.driverError("freezing", err)
 	}
 	if withMemory && w.Driver.HasNestedNetworks(ctx, w.Box) {
 		// Not fault.Unsupported: the master would then save only the files, which ends the containers.
-		return false, fault.New(fault.NestedNetworks, "sandbox %s runs containers with networks of their own, which gVisor cannot save", w.Spec.ID)
+		return fault.New(fault.NestedNetworks, "sandbox %s runs containers with networks of their own, which gVisor cannot save", w.Spec.ID)
+	}
+	return nil
+}
+
+func (w Writer) captured() error {
+	if w.Captured != nil {
+		if err := w.Captured(); err != nil {
+			return err
+		}
+	}
+	return fail.Point("cubelet.save.captured")
+}
+
+// capture freezes the sandbox and copies its state to draft. It does only what needs the sandbox frozen.
+func (w Writer) capture(ctx context.Context, draft string, withMemory bool, limit int64) (hasMemory bool, _ error) {
+	if err := w.freeze(ctx, withMemory); err != nil {
+		return false, err
 	}
 	if withMemory && w.SkipLayer {
 		if err := w.RaiseMemory(); err != nil {
@@ -129,9 +152,9 @@ func (w Writer) linkGuest(draft string) error {
 	return guestfile.Link(w.GuestPath, filepath.Join(draft, savedstate.GuestFile))
 }
 
-// driverError makes fault.RuntimeFailed of a driver's error, unless that is a refusal.
+// driverError makes fault.RuntimeFailed of a driver's error, unless that has a more specific code.
 func (w Writer) driverError(step string, err error) error {
-	if errors.Is(err, fault.Unsupported) {
+	if errors.Is(err, fault.Unsupported) || errors.Is(err, fault.DiskFull) || errors.Is(err, fault.MemoryImageDamaged) {
 		return err
 	}
 	return fault.Wrap(fault.RuntimeFailed, err, "%s sandbox %s", step, w.Spec.ID)
@@ -153,10 +176,14 @@ func (w Writer) CheckSpace(dir string, withMemory bool) (limit int64, err error)
 		return 0, err
 	}
 	if need := written + memory; free < need {
-		return 0, fault.New(fault.DiskFull, "sandbox %s: its saved state may need %d MiB, but %s has only %d MiB free beyond its reserve",
-			w.Spec.ID, need>>20, dir, max(0, free)>>20)
+		return 0, w.errFull(dir, need, free)
 	}
 	return min(w.Spec.LayerLimit(), free-memory), nil
+}
+
+func (w Writer) errFull(dir string, need, free int64) error {
+	return fault.New(fault.DiskFull, "sandbox %s: its saved state may need %d MiB, but %s has only %d MiB free beyond its reserve",
+		w.Spec.ID, need>>20, dir, max(0, free)>>20)
 }
 
 // WriteLayer writes the file changes to path, within the limit from CheckSpace. Exceeding
