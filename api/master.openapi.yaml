@@ -999,6 +999,12 @@ paths:
           required: false
           schema:
             type: string
+        - name: idle_as_running
+          in: query
+          description: "true: for the filter by state, a sandbox in an idle pause counts as RUNNING"
+          required: false
+          schema:
+            type: boolean
         - name: label
           in: query
           description: filter by label, as key=value; may be repeated
@@ -4655,6 +4661,8 @@ components:
           type: boolean
         read_only_volumes:
           type: boolean
+        idle_pause:
+          type: boolean
     DropCount:
       type: object
       properties:
@@ -5738,6 +5746,11 @@ components:
           type: integer
           format: int64
         secrets:
+          type: object
+          additionalProperties:
+            type: integer
+            format: int64
+        idle:
           type: object
           additionalProperties:
             type: integer
@@ -7047,6 +7060,8 @@ components:
             type: integer
         auto_resume:
           type: boolean
+        idle_pause:
+          type: boolean
         traffic_token_sha256:
           type: string
         access_token_sha256:
@@ -7178,6 +7193,11 @@ components:
           type: boolean
         moving:
           type: boolean
+        idle_pause_ms:
+          type: integer
+          format: int64
+        idle:
+          type: boolean
         named_volumes:
           type: array
           items:
@@ -7286,6 +7306,9 @@ components:
           type: string
         driver:
           type: string
+        idle_pause_ms:
+          type: integer
+          format: int64
         wait:
           type: integer
           format: int64
@@ -7369,6 +7392,9 @@ components:
           type: string
         driver:
           type: string
+        idle_pause_ms:
+          type: integer
+          format: int64
         wait:
           type: integer
           format: int64
@@ -7978,6 +8004,8 @@ components:
       properties:
         ready:
           $ref: "#/components/schemas/StreamReady"
+        waking:
+          type: boolean
         start:
           $ref: "#/components/schemas/ExecRequest"
         input:

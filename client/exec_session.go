@@ -216,6 +216,14 @@ func (e *execSession) receive(ctx context.Context, conn *wsstream.Conn) (ExecExi
 	}
 	for first := true; ; first = false {
 		channel, data, m, err := receive(conn)
+		for ; err == nil && first && m.Waking; channel, data, m, err = receive(conn) { // a new connection would lose its turn
+			if waiting = time.Now(); slow.Stop() {
+				slow.Reset(limit)
+			}
+			if e.overdue.Stop() {
+				e.overdue.Reset(e.timeLeft + startSlack)
+			}
+		}
 		switch slow.Stop(); {
 		case err != nil && first && time.Since(waiting) >= limit:
 			return ExecExit{}, interruption{error: errSlow}

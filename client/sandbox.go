@@ -51,6 +51,11 @@ type Sandbox struct {
 	Unreachable bool `json:"unreachable,omitempty"`
 	// Moving is set while a drain has paused the sandbox to resume it on another host.
 	Moving bool `json:"moving,omitempty"`
+	// IdlePauseMS is the value from its create, or 0 if it has no idle pause.
+	IdlePauseMS int64 `json:"idle_pause_ms,omitempty"`
+	// Idle is set from the start of an idle pause until the sandbox runs again. Any use
+	// wakes it, and its timeout keeps running.
+	Idle bool `json:"idle,omitempty"`
 	// NamedVolumes are the volumes that it was created with.
 	NamedVolumes []NamedVolumeMount `json:"named_volumes,omitempty"`
 	// AccessToken authenticates to the guest API, and TrafficToken to the proxy.
@@ -120,6 +125,8 @@ type SandboxQuery struct {
 
 	Search string // part of the ID, the host, a label, or the template's ID or alias, in any case
 	Count  bool   // ask for Total
+
+	IdleAsRunning bool // for States, an idle sandbox counts as running
 }
 
 // SandboxListResponse contains a page of sandboxes.
@@ -146,7 +153,7 @@ func (c *Client) ListSandboxes(ctx context.Context, q SandboxQuery) ([]Sandbox, 
 // sandboxes are created and deleted.
 func (c *Client) ListSandboxesPage(ctx context.Context, q SandboxQuery) (SandboxListResponse, error) {
 	params := query{"state": q.States}.set("tenant", q.Tenant).set("host_id", q.HostID).set("template_id", q.TemplateID).set("cursor", q.Cursor).limit(max(q.Limit, 0))
-	params.set("q", q.Search).flag("all", q.All).flag("count", q.Count).time("created_since", q.CreatedSince)
+	params.set("q", q.Search).flag("all", q.All).flag("count", q.Count).flag("idle_as_running", q.IdleAsRunning).time("created_since", q.CreatedSince)
 	if q.OldestFirst {
 		params.set("order", "asc")
 	}

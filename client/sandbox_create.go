@@ -19,6 +19,9 @@ type SandboxCreateRequest struct {
 	AutoResume   bool   `json:"auto_resume,omitempty"`   // resume the paused sandbox when traffic arrives
 	SnapshotID   string `json:"snapshot_id,omitempty"`   // create from this snapshot instead of a template
 	Driver       string `json:"driver,omitempty"`        // runtime; by default, the template's or else the host's
+	// IdlePauseMS pauses the sandbox after that many milliseconds without use, at least
+	// 100. Its next use wakes it. -1 turns off the idle pause of a snapshot's sandbox.
+	IdlePauseMS int64 `json:"idle_pause_ms,omitempty"`
 	// Wait is how many seconds the create may wait for capacity or quota, up to
 	// MaxWait. It then fails with "wait_expired".
 	Wait int64 `json:"wait,omitempty"`

@@ -19,8 +19,10 @@ import (
 // keepalive. Data travels in binary messages, whose first byte is 0 for input, 1 for output and 2 for
 // standard error.
 type StreamMessage struct {
-	// Ready is the server's first message, unless that is an error.
+	// Ready is the server's first message, unless that is an error or Waking.
 	Ready *StreamReady `json:"ready,omitempty"`
+	// Waking is sent each second before a command's Ready, while an idle sandbox wakes or waits for room.
+	Waking bool `json:"waking,omitempty"`
 	// Start runs a command. With a Stdin in it, or with Detach, it is rejected.
 	Start *ExecRequest `json:"start,omitempty"`
 	// Input accompanies Start if input will follow.

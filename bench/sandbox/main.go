@@ -41,6 +41,8 @@ type options struct {
 	saveFiles   int
 	densityMiB  int
 	cycles      int
+	steppers    int
+	think       time.Duration
 	killEvery   int
 	limit       time.Duration
 	figures     *[]bench.Figure
@@ -90,6 +92,7 @@ var families = []family{
 	{"restore", gVisor, onUp(measureRestore, "PADDOCK_CHECKPOINT_TEMPLATES=cached")},
 	{"clone", anyDriver, onUp(measureClone)},
 	{"idle", gVisor, onUp(measureIdle)},
+	{"wake", gVisor, onUp(measureWake)},
 	{"density", anyDriver, onUp(measureDensity)},
 	{"proxy", anyDriver, onUp(measureProxy)},
 	{"released", anyDriver, measureReleased},
@@ -123,6 +126,8 @@ func run(ctx context.Context) error {
 	flag.IntVar(&o.saveMiB, "save-mib", 256, "saves, scattered: size of the memory, and of the files; largesaves has ten times that")
 	flag.IntVar(&o.saveFiles, "save-files", 30000, "smallfiles: number of files")
 	flag.IntVar(&o.densityMiB, "density-mib", 8192, "density: memory to fill")
+	flag.IntVar(&o.steppers, "steppers", 16, "wake: sandboxes, on a host with memory for a quarter of them")
+	flag.DurationVar(&o.think, "think", 20*time.Second, "wake: time between the steps of a sandbox")
 	flag.IntVar(&o.cycles, "cycles", 5000, "leaks: create/kill cycles")
 	flag.IntVar(&o.killEvery, "kill-every", 50, "leaks: mean number of cycles between two kill -9 of the cubelet")
 	flag.DurationVar(&o.limit, "time", time.Hour, "density, leaks: stop creating after this time, and report what was done")

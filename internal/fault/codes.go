@@ -104,7 +104,7 @@ var (
 	InsufficientCapacity = code("insufficient_capacity", ClassExhausted, 130480, "the host rejected the request because it lacks capacity", "retry; a new sandbox is scheduled on another host, but a paused one can resume only when its own host has capacity")
 	HostBusy             = code("host_busy", ClassExhausted, 130513, "the host has reached its limit of concurrent creates", "retry; if it persists, raise cubelet.create_concurrency or the host's quota")
 	QueueFull            = code("queue_full", ClassExhausted, 130429, "the admission queue is full, or the create would time out while queued", "retry after the delay in the message, or use a longer timeout")
-	WaitExpired          = code("wait_expired", ClassExhausted, 130429, "the create waited for capacity, quota or its image until its deadline", "wait longer, delete sandboxes, add a host or raise the quota; `paddock sandbox queue` shows what else waits")
+	WaitExpired          = code("wait_expired", ClassExhausted, 130429, "a create or a wake-up waited for capacity, quota or its image until its deadline", "wait longer, delete sandboxes, add a host or raise the quota; `paddock sandbox queue` shows what else waits")
 	ServerStopping       = code("server_stopping", ClassUnavailable, 0, "the server is stopping, and has not carried out the request", "send the request again")
 	HostUnknown          = code("host_unknown", ClassNotFound, 130404, "no host is registered with that id", "check `paddock host list`; a host registers when its cubelet starts")
 	HostUnreachable      = code("host_unreachable", ClassUnavailable, 130596, "the host's cubelet is unreachable or did not respond", "check that the cubelet is running and reachable from the master")

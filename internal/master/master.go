@@ -174,7 +174,7 @@ func New(d Deps) (m *Master, err error) {
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper,
 		Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing, Egress: m.egress,
 		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout,
-		TransitionTimeout: c.Master.TransitionTimeout, PauseAttempts: c.Master.PauseAttempts, Durable: m.durable, Deletion: onHosts,
+		TransitionTimeout: c.Master.TransitionTimeout, PauseAttempts: c.Master.PauseAttempts, Backlog: m.backlog, Durable: m.durable, Deletion: onHosts,
 	})
 	m.keys.Archive, m.rotation = m.durable.Transfer, rotation.New(m.keys, m.egress, d.Log)
 	m.egress.Send = m.lifecycle.SendNetwork

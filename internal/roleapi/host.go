@@ -136,6 +136,8 @@ type HostStatusRequest struct {
 	// Secrets has the version of the secrets that the host holds for each running sandbox with injection
 	// rules, by ID. It is 0 if the host has none, as after a restart.
 	Secrets map[string]int64 `json:"secrets,omitempty"`
+	// Idle has the generations of some sandboxes whose idle pause is due, by ID.
+	Idle map[string]int64 `json:"idle,omitempty" max:"64"`
 	HostOrigin
 }
 

@@ -30,6 +30,8 @@ type Route struct {
 	SandboxIP  string  `json:"sandbox_ip,omitempty"` // reachable only from its host
 	Ports      []int32 `json:"ports,omitempty"`      // reachable ports besides the guest's; empty means all
 	AutoResume bool    `json:"auto_resume,omitempty"`
+	// IdlePause is set if the host must see each request, because it pauses the sandbox when there is none.
+	IdlePause bool `json:"idle_pause,omitempty"`
 	// TokenSHA256 is the hex digest of the token that requests must present, if any. The guest's port has a
 	// separate token.
 	TokenSHA256 string `json:"traffic_token_sha256,omitempty"`

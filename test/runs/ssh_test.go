@@ -49,7 +49,7 @@ func testSSH(t *testing.T, c *cluster.Cluster) {
 	shared = shared.newSandbox("--env", "COLOR=green", "--port", "80")
 	for name, test := range map[string]func(sshRig){
 		"commands": sshCommands, "script": sshScript, "terminal": sshTerminal, "access": sshAccess, "lifecycle": sshLifecycle, "activity": sshActivity,
-		"run": sshIntoRun, "copies": sshCopies, "sftp": sshSFTP, "forwarding": sshForwarding,
+		"run": sshIntoRun, "copies": sshCopies, "sftp": sshSFTP, "forwarding": sshForwarding, "idle": sshIdle,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -280,6 +280,26 @@ func sshActivity(r sshRig) {
 	r.Eventually("a later expiry", func() bool { return expiry() != first })
 	r.Check(closeInput())
 	session.finish(0)
+}
+
+func sshIdle(r sshRig) {
+	r = r.newSandbox("--idle-pause", "100ms")
+	asleep := func(id string) {
+		r.Eventually("the idle pause", func() bool {
+			s, err := r.Master.GetSandbox(r.t.Context(), id)
+			return err == nil && s.Idle && s.Status == "PAUSED"
+		})
+	}
+	asleep(r.id)
+	session, closeInput := r.start(r.host, "echo started; cat")
+	session.await("started")
+	other := r.newSandbox("--idle-pause", "100ms").id
+	asleep(other) // the session has been quiet for longer
+	r.Check(closeInput())
+	session.finish(0)
+	asleep(r.id)
+	r.Check(r.Master.DeleteSandbox(r.t.Context(), r.id))
+	r.Check(r.Master.DeleteSandbox(r.t.Context(), other))
 }
 
 func sshIntoRun(r sshRig) {

@@ -75,6 +75,9 @@ func (r createRequest) native(internetByDefault bool) (client.SandboxCreateReque
 	}
 	err := r.check()
 	if err == nil {
+		out.IdlePauseMS, err = idlePause(r.Metadata)
+	}
+	if err == nil {
 		out.Network, err = r.Network.native(r.Internet)
 	}
 	return out, err

@@ -104,6 +104,9 @@ func (c *call) connect() error {
 		timeout = &s.Timeout
 	}
 	req := client.ResumeRequest{SandboxID: s.SandboxID, Timeout: timeout, FilesOnly: isFalse(in.Memory)}
+	if s.IdlePauseMS > 0 && stateOf(s) == stateRunning { // a running sandbox keeps its memory
+		req.FilesOnly = false
+	}
 	if s.Timeout < 0 { // connecting never shortens a timeout, and this sandbox has none
 		req.Timeout = nil
 	}

@@ -83,7 +83,7 @@ func (c *call) listQuery() (q client.SandboxQuery, err error) {
 	if err != nil {
 		return q, err
 	}
-	q.Limit, q.Cursor = int(limit), c.query("nextToken")
+	q.Limit, q.Cursor, q.IdleAsRunning = int(limit), c.query("nextToken"), true
 	for state := range strings.SplitSeq(cmp.Or(strings.Join(c.r.URL.Query()["state"], ","), "running,paused"), ",") {
 		if statuses[state] == nil {
 			return q, fault.New(fault.InvalidInput, "state %.32q: must be running or paused", state)
@@ -132,7 +132,7 @@ func (c *call) listRunning() error {
 		return err
 	}
 	omit := localFilter(labels)
-	all, err := c.api.ListSandboxes(c.ctx, client.SandboxQuery{States: statuses[stateRunning], Labels: labels})
+	all, err := c.api.ListSandboxes(c.ctx, client.SandboxQuery{States: statuses[stateRunning], IdleAsRunning: true, Labels: labels})
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ var statuses = map[string][]string{
 }
 
 func stateOf(s *client.Sandbox) string {
-	if s.Status == client.SandboxPaused || s.Status == client.SandboxPausing {
+	if !s.Idle && (s.Status == client.SandboxPaused || s.Status == client.SandboxPausing) {
 		return statePaused
 	}
 	return stateRunning

@@ -139,7 +139,7 @@ func (c *content) tryMount() error {
 		return err
 	case stateOf(holder) == statePaused:
 		return fault.New(fault.SandboxNotReady, "the paused sandbox %s holds volume %s: resume or kill it first", holder.SandboxID, v.Name)
-	case holder.Status != client.SandboxRunning || isHelper(*holder):
+	case holder.Status != client.SandboxRunning && !holder.Idle || isHelper(*holder):
 		return errBusy
 	}
 	for _, m := range holder.NamedVolumes {

@@ -51,9 +51,14 @@ func (svc *Service) serveExec(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	hostClient, s, done, err := svc.use(r.Context(), c.SandboxID) // a wake-up does not count toward the timeout
+	if err != nil {
+		return err
+	}
+	defer done()
 	ctx, cancel := context.WithTimeout(r.Context(), c.timeout())
 	defer cancel()
-	if err := svc.exec(ctx, w, r, c); err != nil {
+	if err := svc.exec(ctx, w, r, c, hostClient, s); err != nil {
 		return cmp.Or(c.timedOut(ctx), err)
 	}
 	return nil
@@ -185,12 +190,7 @@ func terminalToProto(t *client.TerminalSize) *hostpb.TerminalSize {
 }
 
 // exec runs a command. An error means that nothing was sent to w yet.
-func (svc *Service) exec(ctx context.Context, w http.ResponseWriter, r *http.Request, c command) error {
-	hostClient, s, done, err := svc.use(ctx, c.SandboxID)
-	if err != nil {
-		return err
-	}
-	defer done()
+func (svc *Service) exec(ctx context.Context, w http.ResponseWriter, r *http.Request, c command, hostClient hostpb.HostServiceClient, s sandbox.Sandbox) error {
 	id := s.HostID
 	svc.auditExec(ctx, s, c)
 	ctx, cancel := context.WithCancel(ctx)

@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/wsstream"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -48,7 +49,13 @@ func (svc *Service) serveExecSocket(w http.ResponseWriter, r *http.Request) erro
 	return svc.serveSocket(w, r, id, func(s *socket) (err error) {
 		c := &socketCommand{socket: s, svc: svc}
 		var done func()
-		if c.host, c.sandbox, done, err = svc.use(s.ctx, id); err != nil {
+		stop := periodic.Start(s.ctx, time.Second, func(ctx context.Context) {
+			if row, err := svc.DB.Sandbox(ctx, sandbox.ID(id)); err == nil && row.Idle() && s.Send(client.StreamMessage{Waking: true}) != nil {
+				s.cancel(errDisconnected)
+			}
+		})
+		c.host, c.sandbox, done, err = svc.use(s.ctx, id)
+		if stop(); err != nil {
 			return c.classify(err)
 		}
 		defer done()
@@ -100,7 +107,7 @@ func (c *socketCommand) classify(err error) error {
 		return err
 	}
 	switch fault.Of(err) {
-	case fault.HostUnreachable, fault.GuestUnreachable, fault.StoreUnavailable, fault.PeerUnavailable:
+	case fault.HostUnreachable, fault.GuestUnreachable, fault.StoreUnavailable, fault.PeerUnavailable, fault.ServerStopping:
 		return interruption{err}
 	case fault.SandboxNotReady, fault.SandboxNotFound:
 		if c.host == nil {

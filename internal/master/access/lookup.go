@@ -10,26 +10,41 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
-// runningHost returns the host client and the row of a running sandbox.
-func (svc *Service) runningHost(ctx context.Context, id string) (hostpb.HostServiceClient, sandbox.Sandbox, error) {
+// runningHost returns the host client and the row of a running sandbox, which it wakes if it is idle. No idle
+// pause begins until release is called.
+func (svc *Service) runningHost(ctx context.Context, id string) (client hostpb.HostServiceClient, s sandbox.Sandbox, release func(), err error) {
 	if err := spec.CheckSandboxID(id); err != nil {
-		return nil, sandbox.Sandbox{}, err
+		return nil, s, nil, err
 	}
-	s, err := svc.DB.Sandbox(ctx, sandbox.ID(id))
+	s, release, err = svc.Lifecycle.Hold(ctx, sandbox.ID(id))
 	if err == nil && s.Moving() {
-		s, err = svc.Lifecycle.AwaitMove(ctx, s.ID)
+		if _, err = svc.Lifecycle.AwaitMove(ctx, s.ID); err == nil {
+			return svc.runningHost(ctx, id)
+		}
 	}
 	if err != nil {
-		return nil, s, err
+		return nil, s, nil, err
 	}
 	if s.State != sandbox.Running {
-		return nil, s, lifecycle.StateError(s)
+		return nil, s, nil, lifecycle.StateError(s)
 	}
-	if err := lifecycle.CheckNotBuilding(ctx, s); err != nil {
-		return nil, s, err
+	if err = lifecycle.CheckNotBuilding(ctx, s); err == nil {
+		client, err = svc.Hosts.ClientByID(ctx, s.HostID)
 	}
-	client, err := svc.Hosts.ClientByID(ctx, s.HostID)
-	return client, s, err
+	if err != nil {
+		release()
+	}
+	return client, s, release, err
+}
+
+// use is runningHost, and also keeps the sandbox from timing out until done is called.
+func (svc *Service) use(ctx context.Context, id string) (_ hostpb.HostServiceClient, _ sandbox.Sandbox, done func(), _ error) {
+	client, s, release, err := svc.runningHost(ctx, id)
+	if err != nil {
+		return nil, s, nil, err
+	}
+	stop := svc.Lifecycle.KeepAlive(ctx, s)
+	return client, s, func() { stop(); release() }, nil
 }
 
 // liveHost returns the host client of a sandbox that has not terminated.

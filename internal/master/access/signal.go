@@ -15,10 +15,11 @@ func (svc *Service) serveSignal(r *http.Request, req client.ExecSignalRequest) (
 	if req.Signal < 1 || req.Signal > lastSignal {
 		return resp, fault.New(fault.InvalidInput, "signal %d: must be 1 to %d", req.Signal, lastSignal)
 	}
-	hostClient, s, err := svc.runningHost(r.Context(), req.SandboxID)
+	hostClient, s, release, err := svc.runningHost(r.Context(), req.SandboxID)
 	if err != nil {
 		return resp, err
 	}
+	defer release()
 	ctx, cancel := context.WithTimeout(r.Context(), signalTimeout)
 	defer cancel()
 	_, err = hostClient.Signal(ctx, &hostpb.SignalRequest{SandboxId: req.SandboxID, Pid: req.PID, Signal: int32(req.Signal)}) // it was checked
@@ -29,10 +30,11 @@ func (svc *Service) serveResize(r *http.Request, req client.ExecResizeRequest) (
 	if err := checkTerminal(&req.Terminal); err != nil {
 		return resp, err
 	}
-	hostClient, s, err := svc.runningHost(r.Context(), req.SandboxID)
+	hostClient, s, release, err := svc.runningHost(r.Context(), req.SandboxID)
 	if err != nil {
 		return resp, err
 	}
+	defer release()
 	ctx, cancel := context.WithTimeout(r.Context(), signalTimeout)
 	defer cancel()
 	_, err = hostClient.ResizeTerminal(ctx, &hostpb.ResizeTerminalRequest{SandboxId: req.SandboxID, Pid: req.PID, Terminal: terminalToProto(&req.Terminal)})

@@ -155,7 +155,7 @@ func Expired(cause error) error {
 	if code := fault.Of(cause); code == fault.NoHost || code == fault.StoreUnavailable {
 		return cause
 	}
-	return fault.New(fault.WaitExpired, "the create got no room in time: %s", describe(cause))
+	return fault.New(fault.WaitExpired, "there was no room in time: %s", describe(cause))
 }
 
 func (b *Backlog) enqueue(r Request, lost *Room) (*ticket, error) {

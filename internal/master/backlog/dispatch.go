@@ -90,6 +90,9 @@ func (b *Backlog) try(ctx context.Context, t *ticket) bool {
 	if errors.As(err, new(quota.TooLargeError)) {
 		err = errIneligible // its quota was lowered
 	}
+	if t.Wake && err != nil && !errors.Is(err, fault.NoCapacity) && !errors.Is(err, fault.QuotaExceeded) {
+		err = errIneligible
+	}
 	at, _ := b.Fleet.Now() // a view was loaded before t was enqueued
 
 	b.mu.Lock()

@@ -21,6 +21,9 @@ type Request struct {
 	Queue     string // the key under which creates take turns
 	Sandboxes []Sandbox
 	Quota     quota.Demand // zero if the tenant has no limits
+	// Wake marks the wake-up of an idle sandbox. It waits only for capacity and quota, because it may
+	// also use a host that takes no creates.
+	Wake bool
 }
 
 // Sandbox is what one sandbox needs of its host.
@@ -40,7 +43,7 @@ func (r Request) size() (sum host.Resources) {
 func (r Request) shape() string {
 	s := r.Sandboxes[0]
 	text, _ := json.Marshal([]any{ // these types cannot fail
-		len(r.Sandboxes), r.size(), s.Template, s.Artifact, s.InstanceType, s.Driver, s.Affinity, s.Scope, s.Pin, s.Direct, s.EgressProxy, s.Volumes, s.ReadOnly, s.Pause,
+		len(r.Sandboxes), r.size(), s.Template, s.Artifact, s.InstanceType, s.Driver, s.Affinity, s.Scope, s.Pin, s.Direct, s.EgressProxy, s.Volumes, s.ReadOnly, s.Pause, s.IdlePause, r.Wake,
 	})
 	return string(text)
 }

@@ -56,7 +56,7 @@ func (p *plan) schedulerRequest() (scheduler.Request, error) {
 		Labels: p.row.Metadata, Resources: p.row.Resources, Breakers: p.rules.Breakers, Driver: p.spec.Driver, Breakdown: true,
 		EgressProxy: netpolicy.NeedsProxy(p.spec.Egress), Pause: p.req.OnTimeout == client.OnTimeoutPause || p.from.ID != "",
 	}
-	r.ReadOnly = hasReadOnly(p.req)
+	r.ReadOnly, r.IdlePause = hasReadOnly(p.req), p.req.IdlePauseMS > 0
 	if t := p.onDemand; t != nil {
 		r.OnDemand, r.FetchScope = len(t.DistributionScope) > 0 || r.InstanceType == t.InstanceType, t.DistributionScope
 	}

@@ -71,7 +71,7 @@ func (p *plan) inherit() error {
 	if len(r.NamedVolumes) == 0 {
 		r.NamedVolumes = was.NamedVolumes // all are read-only
 	}
-	r.Timeout = cmp.Or(r.Timeout, was.Timeout)
+	r.Timeout, r.IdlePauseMS = cmp.Or(r.Timeout, was.Timeout), cmp.Or(r.IdlePauseMS, was.IdlePauseMS)
 	r.OnTimeout, r.Driver, r.InstanceType = cmp.Or(r.OnTimeout, was.OnTimeout), cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType)
 	r.AutoResume, r.Secure = r.AutoResume || was.AutoResume, cmp.Or(r.Secure, was.Secure)
 	r.Envs, r.Annotations = spec.Overlay(was.Envs, r.Envs), spec.Overlay(was.Annotations, r.Annotations)

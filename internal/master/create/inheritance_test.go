@@ -40,6 +40,7 @@ var inheritanceOf = map[string]inheritance{
 	"WritableLayerSize": unchangeable,
 	"Timeout":           inherited,
 	"OnTimeout":         inherited,
+	"IdlePauseMS":       inherited,
 	"AutoResume":        inherited,
 	"Secure":            inherited,
 	"NamedVolumes":      inherited,

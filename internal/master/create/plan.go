@@ -82,7 +82,7 @@ func (p *plan) hostRequest() *hostpb.CreateSandboxRequest {
 	r.SandboxId, r.Tenant, r.Record = string(p.row.ID), cmp.Or(p.owner, "operator"), spec.SandboxRecord(p.row).Encode()
 	r.TemplateId, r.ArtifactId, r.SnapshotId, r.Volumes = string(p.template.ID), string(p.artifact.ID), string(p.from.ID), p.volumeMounts
 	r.AccessToken, r.Generation, r.NetworkRevision = l.AccessToken, int64(l.Generation), l.Revision
-	r.ReadOnlyVolumes = p.readOnlyVolumes()
+	r.ReadOnlyVolumes, r.IdlePauseMs = p.readOnlyVolumes(), max(p.req.IdlePauseMS, 0)
 	return r
 }
 
@@ -119,6 +119,9 @@ func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 // for a secret that it cannot use.
 func (p *plan) checkGrants(ctx context.Context, tx *store.Tx) error {
 	if err := p.secrets.Check(ctx, tx, p.owner, netpolicy.Injections(p.spec.Network)); err != nil {
+		return err
+	}
+	if err := p.checkIdlePause(ctx, tx); err != nil {
 		return err
 	}
 	return grants.CheckCreate(ctx, tx, p.req, p.template, p.from.HostID, p.spec.Egress)
@@ -163,7 +166,7 @@ func checkCreate(r *client.SandboxCreateRequest) (err error) {
 	case r.SnapshotID != "" && (r.InsID != "" || r.InsIP != ""):
 		return fault.New(fault.InvalidInput, "snapshot_id cannot be combined with ins_id or ins_ip: the sandbox runs on the snapshot's host")
 	}
-	if err := errors.Join(spec.CheckTimeout(r.Timeout), spec.CheckOnTimeout(r.OnTimeout), host.CheckDriver(r.Driver), spec.CheckE2B(r.E2B)); err != nil {
+	if err := errors.Join(spec.CheckTimeout(r.Timeout), spec.CheckOnTimeout(r.OnTimeout), host.CheckDriver(r.Driver), spec.CheckE2B(r.E2B), spec.CheckIdlePause(*r)); err != nil {
 		return err
 	}
 	if r.SnapshotID != "" {

@@ -113,6 +113,7 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	}
 	svc.Fleet.ObserveHeartbeat(id, status)
 	svc.Egress.Refresh(ctx, id, req.Secrets)
+	svc.Lifecycle.PauseIdle(ctx, id, req.Idle)
 	for _, t := range warm {
 		if t.Refused == "" && !slices.Contains(req.Artifacts, t.ArtifactID) {
 			svc.Prefetch(ctx, template.ID(t.TemplateID), id)

@@ -127,7 +127,7 @@ func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) err
 
 // mayExpire reports whether the timeout of s applies now. A pause loses nothing, so it always does.
 func mayExpire(s sandbox.Sandbox, verdict deletion.Verdict) bool {
-	if s.State != sandbox.Running {
+	if s.State != sandbox.Running && !s.Idle() {
 		return verdict.Trusts(s.CreatedAt) // otherwise it ends as an abandoned create
 	}
 	return s.Lifecycle.OnTimeout == sandbox.Pause || verdict.Allowed()
@@ -138,7 +138,7 @@ func mayExpire(s sandbox.Sandbox, verdict deletion.Verdict) bool {
 func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 	return ex.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		s, err := sandboxdb.GetSandbox(ctx, tx, id)
-		if err != nil || !idleTimerRuns(s) {
+		if err != nil || !idleTimerRuns(s) || isTransitional(s.State) {
 			return err
 		}
 		verdict, err := ex.Deletion.Check(ctx, tx, s.HostID)
@@ -147,6 +147,10 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 		}
 		over, err := sandboxdb.TakeExpired(ctx, tx, id, s.State)
 		if err != nil || !over {
+			return err
+		}
+		if s.Lifecycle.OnTimeout == sandbox.Pause && s.Idle() {
+			_, err = sandboxdb.ClearIdle(ctx, tx, s)
 			return err
 		}
 		if s.Lifecycle.OnTimeout != sandbox.Pause || s.State != sandbox.Running {

@@ -43,6 +43,9 @@ func parseFilter(r *http.Request) (f sandboxdb.Filter, name string, err error) {
 			}
 		}
 	}
+	if f.IdleAsRunning, err = httpapi.ParseBool(q, "idle_as_running"); err != nil {
+		return f, "", err
+	}
 	for _, pair := range q["label"] {
 		k, v, ok := strings.Cut(pair, "=")
 		if !ok || k == "" {

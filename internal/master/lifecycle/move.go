@@ -35,7 +35,7 @@ func (svc *Service) PauseForMove(ctx context.Context, id sandbox.ID) (sandbox.Sa
 // ResumeAfterMove resumes a sandbox that has the mark of PauseForMove. Its tenant's quota does not
 // apply, because the tenant did not pause it.
 func (svc *Service) ResumeAfterMove(ctx context.Context, id sandbox.ID) error {
-	s, _, err := svc.Resume(ctx, client.ResumeRequest{SandboxID: string(id), Reason: reasonDrain})
+	s, _, err := svc.resumeOrMove(ctx, client.ResumeRequest{SandboxID: string(id), Reason: reasonDrain})
 	if s.ID == id && !s.Moving() {
 		return nil // it runs, or its user has paused or deleted it
 	}

@@ -44,10 +44,15 @@ func (svc *Service) pause(parent context.Context, id sandbox.ID, memory *bool) (
 		}
 		switch s.State {
 		case sandbox.Paused:
-			if !s.Moving() {
+			switch {
+			case s.Idle():
+				s, err = svc.pauseAsleep(ctx, s, memory)
+			case s.Moving():
+				s, err = svc.KeepPaused(ctx, id)
+			default:
 				return s, true, nil
 			}
-			if s, err = svc.KeepPaused(ctx, id); err != nil || s.State == sandbox.Paused {
+			if err != nil || s.State == sandbox.Paused {
 				return s, false, err
 			}
 			continue

@@ -22,9 +22,9 @@ import (
 // maxRelocations limits the moves of one resume, whose new host may turn out to be full.
 const maxRelocations = 3
 
-// Resume returns a sandbox when it is usable, with warnings for its user. It prefers the host that has the saved
+// resumeOrMove returns a sandbox when it is usable, with warnings for its user. It prefers the host that has the saved
 // state, and moves a durable sandbox if that host is gone, unreachable, full or unable to restore it.
-func (svc *Service) Resume(ctx context.Context, req client.ResumeRequest) (sandbox.Sandbox, []string, error) {
+func (svc *Service) resumeOrMove(ctx context.Context, req client.ResumeRequest) (sandbox.Sandbox, []string, error) {
 	id := sandbox.ID(req.SandboxID)
 	if req.AllowOutdated && !req.FilesOnly && req.Reason == "" {
 		if err := svc.abandonDamagedState(ctx, id); err != nil {
@@ -101,7 +101,7 @@ func (svc *Service) locate(ctx context.Context, req client.ResumeRequest) (s san
 // relocate moves a paused sandbox for a resume, unless that resume would be rejected.
 func (svc *Service) relocate(ctx context.Context, s sandbox.Sandbox, req client.ResumeRequest) error {
 	traffic := req.Reason == roleapi.ReasonTraffic
-	if traffic && !s.Lifecycle.AutoResume && !s.Moving() {
+	if traffic && !s.Lifecycle.AutoResume && !s.Moving() && !s.Idle() {
 		return StateError(s)
 	}
 	if !s.Moving() {

@@ -48,6 +48,11 @@ func (svc *Service) serveResize(r *http.Request, req client.SandboxResizeRequest
 }
 
 func (svc *Service) resize(ctx context.Context, id sandbox.ID, want spec.Size) (s sandbox.Sandbox, err error) {
+	_, release, err := svc.Hold(ctx, id)
+	if err != nil {
+		return s, err
+	}
+	defer release()
 	for raced := true; raced; {
 		if s, err = svc.awaitResizable(ctx, id); err != nil {
 			return s, err

@@ -70,6 +70,10 @@ func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s 
 		}
 		var raced bool
 		s, raced, err = svc.requestTransition(ctx, id, sandbox.OnResumeRequested, func(tx *store.Tx, s *sandbox.Sandbox) (err error) {
+			if traffic && s.Idle() && !req.FilesOnly { // a wake-up is not audited, and leaves the timeout alone
+				return admitResume(ctx, tx, *s, traffic)
+			}
+			s.Lifecycle.Pending.Idle = false
 			by := ReasonRequest
 			if traffic {
 				if by = roleapi.ReasonTraffic; !s.Lifecycle.AutoResume {

@@ -27,6 +27,11 @@ func (svc *Service) serveRollback(r *http.Request, req client.RollbackRequest) (
 // rollback restores a running sandbox to one of its snapshots, or to the snapshot that it was
 // created from.
 func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.SnapshotID) (s sandbox.Sandbox, err error) {
+	_, release, err := svc.Hold(parent, id)
+	if err != nil {
+		return s, err
+	}
+	defer release()
 	if err := svc.provideSnapshot(parent, id, to); err != nil {
 		return s, err
 	}

@@ -28,6 +28,11 @@ func (svc *Service) serveRotate(r *http.Request, req client.RotateTokensRequest)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), svc.TransitionTimeout)
 	defer cancel()
+	_, release, err := svc.Hold(ctx, sandbox.ID(req.SandboxID))
+	if err != nil {
+		return resp, err
+	}
+	defer release()
 	s, err := svc.awaitStable(ctx, sandbox.ID(req.SandboxID))
 	if err == nil {
 		err = svc.checkRotation(ctx, s)

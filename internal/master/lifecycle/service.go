@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/internal/master/background"
+	"github.com/paddock-dev/paddock/internal/master/backlog"
 	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/egress"
@@ -38,6 +39,7 @@ type Config struct {
 	Routing   *routing.Publisher
 	Egress    *egress.Service
 	Durable   *durable.Service
+	Backlog   *backlog.Backlog
 	Deletion  deletion.Guard
 
 	HostStaleAfter    time.Duration
@@ -63,6 +65,7 @@ type Service struct {
 
 	pauseFailures *prometheus.CounterVec
 	resuming      sync.Map // sandbox.ID to a channel that closes when its resumeAnywhere ends
+	waking        sync.Map // likewise for wakeWhenRoom
 }
 
 // New returns a Service and registers its metrics and outbox handlers.
@@ -104,6 +107,7 @@ func (svc *Service) Routes() []httpapi.Route {
 				httpapi.Boolean("all", "include terminated sandboxes"), httpapi.TenantParam, httpapi.Query("host_id", "filter by host"),
 				httpapi.Query("template_id", "filter by template id or alias"),
 				httpapi.Query("state", "filter by state, such as RUNNING or PAUSED; separate several with commas"),
+				httpapi.Boolean("idle_as_running", "true: for the filter by state, a sandbox in an idle pause counts as RUNNING"),
 				httpapi.Query("label", "filter by label, as key=value; may be repeated"),
 				httpapi.SearchParam("the ID, the host, a label, or the template's ID or alias"),
 				httpapi.Boolean("count", "true: also return total, the number of matches on all pages"),

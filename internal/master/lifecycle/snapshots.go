@@ -110,6 +110,11 @@ func (svc *Service) CreateSnapshotForClones(parent context.Context, req client.S
 			return n, err
 		}
 	}
+	_, release, err := svc.Hold(ctx, sandbox.ID(req.SandboxID))
+	if err != nil {
+		return n, err
+	}
+	defer release()
 	s, err := svc.awaitStable(ctx, sandbox.ID(req.SandboxID))
 	if err != nil {
 		return n, err

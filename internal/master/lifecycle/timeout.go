@@ -80,9 +80,9 @@ func (svc *Service) updateTimeout(ctx context.Context, id sandbox.ID, change fun
 	return s, err
 }
 
-// idleTimerRuns reports whether a sandbox can expire in its state. A paused one never does.
+// idleTimerRuns reports whether a sandbox can expire in its state. A paused one does only in an idle pause.
 func idleTimerRuns(s sandbox.Sandbox) bool {
-	return s.State == sandbox.Running || s.State == sandbox.Starting || s.State == sandbox.Allocating
+	return s.State == sandbox.Running || s.State == sandbox.Starting || s.State == sandbox.Allocating || s.Idle()
 }
 
 // checkPausable rejects on_timeout: pause for a sandbox that its host cannot pause.

@@ -187,6 +187,10 @@ func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, s sandbox.San
 		}
 	}
 	switch {
+	case pending.Idle:
+		if err := applyIdleResult(ctx, tx, &s, pending, on, cause); err != nil {
+			return s, err
+		}
 	case on == sandbox.OnRolledBack, on == sandbox.OnRollbackPaused:
 		l.Snapshot = pending.Snapshot
 	case on == sandbox.OnPauseFailed && pending.Timeout:

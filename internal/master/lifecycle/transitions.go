@@ -44,6 +44,12 @@ const (
 // beginTransition moves a sandbox to a transitional state. The outbox calls its host after the
 // given delay.
 func (svc *Service) beginTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration) (sandbox.Sandbox, error) {
+	if s.Lifecycle.Pending.Idle {
+		var err error
+		if s.ExpiresAt, err = sandboxdb.LockExpiry(ctx, tx, s.ID); err != nil {
+			return s, err
+		}
+	}
 	s.Lifecycle.Generation++
 	s.Reason = "" // clear an earlier failure
 	s, err := sandboxdb.MoveSandbox(ctx, tx, s, on)
@@ -227,6 +233,9 @@ func (svc *Service) callHost(ctx context.Context, client hostpb.HostServiceClien
 }
 
 func pauseReason(s sandbox.Sandbox) string {
+	if s.Idle() {
+		return sandbox.ReasonIdle
+	}
 	if s.Lifecycle.Pending.Timeout {
 		return reasonTimeout
 	}

@@ -22,12 +22,17 @@ func (c *Cubelet) FindRunning(id string) (*Runner, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.ledger.Lock()
-	defer c.ledger.Unlock()
+	return s, s.CheckRunning()
+}
+
+// CheckRunning is the check of FindRunning.
+func (s *Runner) CheckRunning() error {
+	s.ledger.Lock()
+	defer s.ledger.Unlock()
 	if s.state != running {
-		return nil, fault.New(fault.SandboxNotReady, "sandbox %s is %s", id, sandbox.Describe(s.state, s.reason))
+		return fault.New(fault.SandboxNotReady, "sandbox %s is %s", s.id, sandbox.Describe(s.state, s.reason))
 	}
-	return s, s.driver.Stalled(s.box.ID)
+	return s.driver.Stalled(s.box.ID)
 }
 
 // Guest returns the client for the guest of a running sandbox.

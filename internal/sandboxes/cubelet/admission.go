@@ -93,7 +93,7 @@ func sameRequest(a, b journal.Entry) bool {
 		a.Hostname == b.Hostname && a.User == b.User && a.PreferredUser == b.PreferredUser && a.WorkingDir == b.WorkingDir && reflect.DeepEqual(a.Command, b.Command) && reflect.DeepEqual(a.Probe, b.Probe) &&
 		maps.Equal(a.Envs, b.Envs) && maps.Equal(a.Metadata, b.Metadata) &&
 		reflect.DeepEqual(a.Egress, b.Egress) && reflect.DeepEqual(a.Resolver, b.Resolver) && a.OpenFiles == b.OpenFiles && a.AccessToken == b.AccessToken && a.Snapshot == b.Snapshot &&
-		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts) && a.Driver == b.Driver && a.Shm == b.Shm &&
+		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts) && a.Driver == b.Driver && a.Shm == b.Shm && a.IdlePause == b.IdlePause &&
 		slices.Equal(a.Volumes, b.Volumes) && slices.Equal(a.ReadOnlyVolumes, b.ReadOnlyVolumes)
 }
 

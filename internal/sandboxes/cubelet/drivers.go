@@ -118,6 +118,8 @@ func (env *environment) checkDriver(e journal.Entry) error {
 		return fault.New(fault.DriverMissing, "sandbox %s requires driver %.64q, but host %s offers %s", e.ID, e.Driver, l.NodeID, strings.Join(l.Drivers, ", "))
 	case len(e.HostMounts) > 0 && !can.HostMounts:
 		return fault.New(fault.Unsupported, "sandbox %s: driver %s cannot mount host directories: copy the files into the sandbox, or use another driver", e.ID, e.Driver)
+	case e.IdlePause > 0 && !can.IdlePause:
+		return can.Refuse("idle pauses")
 	case len(e.Volumes) > 0 && !can.Volumes:
 		return can.Refuse("volumes")
 	case len(e.ReadOnlyVolumes) > 0 && !can.ReadOnlyVolumes:

@@ -29,7 +29,7 @@ func TestEveryFieldIsClassifiedForPoolsAndCheckpoints(t *testing.T) {
 		"TemplateID": fixed, "ArtifactID": fixed, "Driver": fixed, "Writable": fixed, "OpenFiles": fixed, "HostGuest": fixed,
 		"Resources": program, "Shm": program, "Envs": program, "Command": program, "WorkingDir": program, "User": program,
 		"Probe": program, "Resolver": program, "Tenant": program, "PreloadKey": program,
-		"ID": late, "Hostname": late, "Metadata": late, "CreatedAt": late, "PreferredUser": late, "Terms": late, "Secrets": late, "Record": late,
+		"ID": late, "Hostname": late, "Metadata": late, "CreatedAt": late, "PreferredUser": late, "Terms": late, "Secrets": late, "Record": late, "IdlePause": late,
 		"Privileges": cold, "HostMounts": cold, "Volumes": cold, "ReadOnlyVolumes": cold,
 		"Standby":  {separates, applied},
 		"Snapshot": {applied, excludes}, // a standby can restore any

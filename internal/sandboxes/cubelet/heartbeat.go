@@ -72,6 +72,7 @@ func (c *Cubelet) heartbeatRequest() (roleapi.HostStatusRequest, error) {
 	request.Revision, request.Allocated, request.Allocatable, request.QuotaRevision = c.ledger.revision.next, c.ledger.usedLocked(), &allocatable, c.ledger.quota.Revision
 	request.Creating, request.CreateLimit, request.MaxSandboxes = c.ledger.creatingLocked(), c.ledger.createLimit, allocatable.Slots
 	request.Secrets, request.HostOrigin = c.ledger.heldSecretsLocked(), c.originLocked(artifacts)
+	request.Idle = c.ledger.reportIdleLocked()
 	request.Warm, request.KeepWarm = c.warm.countLocked(), c.cfg.Cubelet.Warm.Names()
 	for _, s := range c.ledger.sandboxes {
 		if s.reserved {

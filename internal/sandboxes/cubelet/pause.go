@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // Pause saves a sandbox to disk, with or without its memory, and releases its other resources. A
@@ -20,7 +21,8 @@ func (c *Cubelet) Pause(ctx context.Context, id string, generation int64, withMe
 	c.ledger.Lock()
 	s, t, owner, err := c.ledger.requestTransitionLocked(id, journal.Pausing, generation, running)
 	saving := err == nil && owner && s.state == running
-	if saving {
+	inUse := saving && reason == sandbox.ReasonIdle && !s.isIdleLocked()
+	if saving && !inUse {
 		s.stepLocked(onPause)
 		s.reason = reason
 	}
@@ -28,6 +30,8 @@ func (c *Cubelet) Pause(ctx context.Context, id string, generation int64, withMe
 	switch {
 	case err != nil:
 		return err
+	case inUse:
+		c.runTransition(ctx, s, t, saveTimeout, func(context.Context) error { return s.rejectIdlePause(generation) })
 	case saving:
 		c.runTransition(ctx, s, t, saveTimeout+s.transferTime(), func(ctx context.Context) error { return s.pause(ctx, generation, withMemory, reason) })
 	case owner:

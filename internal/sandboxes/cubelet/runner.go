@@ -75,6 +75,7 @@ type guarded struct {
 	abort      context.CancelCauseFunc // aborts the create or transition in progress
 	createErr  error
 	disk       diskUse
+	idle       idleTimer
 	savedUse   savedUse
 	steps      map[string]time.Duration
 	waiters    int     // callers waiting for the create

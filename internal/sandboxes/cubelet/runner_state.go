@@ -2,6 +2,7 @@ package cubelet
 
 import (
 	"log/slog"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/fsm"
@@ -64,6 +65,7 @@ func (s *Runner) stepLocked(on event) {
 	next, err := lifecycle.Step(s.state, on, fsm.None{})
 	if err == nil {
 		s.state = next
+		s.idleEventLocked(on)
 	} else if !s.removingLocked() {
 		s.env.log.Error("ignored an impossible change of a sandbox's state", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
@@ -111,6 +113,7 @@ func (s *Runner) updateStatus(change func(*journal.Status)) error {
 func (s *Runner) register(found event) {
 	s.ledger.Lock()
 	defer s.ledger.Unlock()
+	s.idle.notBefore = time.Now().Add(restartGrace)
 	s.stepLocked(found)
 	s.ledger.sandboxes[s.id] = s
 	s.env.metrics.sandboxes.Set(float64(len(s.ledger.sandboxes)))

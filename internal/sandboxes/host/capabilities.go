@@ -13,6 +13,7 @@ type DriverCapabilities struct {
 	Volumes     bool `json:"volumes,omitempty"`
 
 	ReadOnlyVolumes bool `json:"read_only_volumes,omitempty"`
+	IdlePause       bool `json:"idle_pause,omitempty"`
 }
 
 // CapabilitiesOf returns the capabilities of a driver; empty: of the host's default.

@@ -765,7 +765,9 @@ type CreateSandboxRequest struct {
 	// Selects the checkpoint of an earlier Preload, if the host has one.
 	PreloadKey string `protobuf:"bytes,52,opt,name=preload_key,json=preloadKey,proto3" json:"preload_key,omitempty"`
 	// A start from files gets the host's guest in place of the template's.
-	HostGuest     bool `protobuf:"varint,53,opt,name=host_guest,json=hostGuest,proto3" json:"host_guest,omitempty"`
+	HostGuest bool `protobuf:"varint,53,opt,name=host_guest,json=hostGuest,proto3" json:"host_guest,omitempty"`
+	// After this long without use, heartbeats report the sandbox as idle. 0 means never.
+	IdlePauseMs   int64 `protobuf:"varint,90,opt,name=idle_pause_ms,json=idlePauseMs,proto3" json:"idle_pause_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1029,6 +1031,13 @@ func (x *CreateSandboxRequest) GetHostGuest() bool {
 		return x.HostGuest
 	}
 	return false
+}
+
+func (x *CreateSandboxRequest) GetIdlePauseMs() int64 {
+	if x != nil {
+		return x.IdlePauseMs
+	}
+	return 0
 }
 
 // The first message has no data, and the others have only data.
@@ -3545,7 +3554,8 @@ type PauseSandboxRequest struct {
 	Generation int64                  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	// Also save memory; the call fails as unsupported if the driver cannot. If false,
 	// only files are saved.
-	WithMemory    bool   `protobuf:"varint,3,opt,name=with_memory,json=withMemory,proto3" json:"with_memory,omitempty"`
+	WithMemory bool `protobuf:"varint,3,opt,name=with_memory,json=withMemory,proto3" json:"with_memory,omitempty"`
+	// With "idle", the call fails with state_conflict unless the sandbox is still idle.
 	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3609,6 +3619,86 @@ func (x *PauseSandboxRequest) GetReason() string {
 	return ""
 }
 
+type HoldSandboxRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SandboxId     string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldSandboxRequest) Reset() {
+	*x = HoldSandboxRequest{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldSandboxRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldSandboxRequest) ProtoMessage() {}
+
+func (x *HoldSandboxRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldSandboxRequest.ProtoReflect.Descriptor instead.
+func (*HoldSandboxRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *HoldSandboxRequest) GetSandboxId() string {
+	if x != nil {
+		return x.SandboxId
+	}
+	return ""
+}
+
+type HoldSandboxResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldSandboxResponse) Reset() {
+	*x = HoldSandboxResponse{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldSandboxResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldSandboxResponse) ProtoMessage() {}
+
+func (x *HoldSandboxResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldSandboxResponse.ProtoReflect.Descriptor instead.
+func (*HoldSandboxResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{48}
+}
+
 type PauseSandboxResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sandbox       *Sandbox               `protobuf:"bytes,1,opt,name=sandbox,proto3" json:"sandbox,omitempty"`
@@ -3619,7 +3709,7 @@ type PauseSandboxResponse struct {
 
 func (x *PauseSandboxResponse) Reset() {
 	*x = PauseSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3631,7 +3721,7 @@ func (x *PauseSandboxResponse) String() string {
 func (*PauseSandboxResponse) ProtoMessage() {}
 
 func (x *PauseSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3644,7 +3734,7 @@ func (x *PauseSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSandboxResponse.ProtoReflect.Descriptor instead.
 func (*PauseSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{47}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PauseSandboxResponse) GetSandbox() *Sandbox {
@@ -3677,7 +3767,7 @@ type ResumeSandboxRequest struct {
 
 func (x *ResumeSandboxRequest) Reset() {
 	*x = ResumeSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3689,7 +3779,7 @@ func (x *ResumeSandboxRequest) String() string {
 func (*ResumeSandboxRequest) ProtoMessage() {}
 
 func (x *ResumeSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3702,7 +3792,7 @@ func (x *ResumeSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeSandboxRequest.ProtoReflect.Descriptor instead.
 func (*ResumeSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{48}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ResumeSandboxRequest) GetSandboxId() string {
@@ -3750,7 +3840,7 @@ type ResumeSandboxResponse struct {
 
 func (x *ResumeSandboxResponse) Reset() {
 	*x = ResumeSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3762,7 +3852,7 @@ func (x *ResumeSandboxResponse) String() string {
 func (*ResumeSandboxResponse) ProtoMessage() {}
 
 func (x *ResumeSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3775,7 +3865,7 @@ func (x *ResumeSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeSandboxResponse.ProtoReflect.Descriptor instead.
 func (*ResumeSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{49}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ResumeSandboxResponse) GetSandbox() *Sandbox {
@@ -3810,7 +3900,7 @@ type UpdateSandboxRequest struct {
 
 func (x *UpdateSandboxRequest) Reset() {
 	*x = UpdateSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3822,7 +3912,7 @@ func (x *UpdateSandboxRequest) String() string {
 func (*UpdateSandboxRequest) ProtoMessage() {}
 
 func (x *UpdateSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3835,7 +3925,7 @@ func (x *UpdateSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSandboxRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{50}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *UpdateSandboxRequest) GetSandboxId() string {
@@ -3891,7 +3981,7 @@ type UpdateSandboxResponse struct {
 
 func (x *UpdateSandboxResponse) Reset() {
 	*x = UpdateSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3903,7 +3993,7 @@ func (x *UpdateSandboxResponse) String() string {
 func (*UpdateSandboxResponse) ProtoMessage() {}
 
 func (x *UpdateSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3916,7 +4006,7 @@ func (x *UpdateSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSandboxResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{51}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *UpdateSandboxResponse) GetSandbox() *Sandbox {
@@ -3945,7 +4035,7 @@ type ResizeSandboxRequest struct {
 
 func (x *ResizeSandboxRequest) Reset() {
 	*x = ResizeSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3957,7 +4047,7 @@ func (x *ResizeSandboxRequest) String() string {
 func (*ResizeSandboxRequest) ProtoMessage() {}
 
 func (x *ResizeSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3970,7 +4060,7 @@ func (x *ResizeSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeSandboxRequest.ProtoReflect.Descriptor instead.
 func (*ResizeSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{52}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ResizeSandboxRequest) GetSandboxId() string {
@@ -4004,7 +4094,7 @@ type ResizeSandboxResponse struct {
 
 func (x *ResizeSandboxResponse) Reset() {
 	*x = ResizeSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4016,7 +4106,7 @@ func (x *ResizeSandboxResponse) String() string {
 func (*ResizeSandboxResponse) ProtoMessage() {}
 
 func (x *ResizeSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4029,7 +4119,7 @@ func (x *ResizeSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeSandboxResponse.ProtoReflect.Descriptor instead.
 func (*ResizeSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{53}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ResizeSandboxResponse) GetSandbox() *Sandbox {
@@ -4062,7 +4152,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4074,7 +4164,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4087,7 +4177,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{54}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CreateSnapshotRequest) GetSnapshotId() string {
@@ -4135,7 +4225,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4147,7 +4237,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4160,7 +4250,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{55}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CreateSnapshotResponse) GetSnapshot() *Snapshot {
@@ -4197,7 +4287,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4209,7 +4299,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4222,7 +4312,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{56}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Snapshot) GetSnapshotId() string {
@@ -4304,7 +4394,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4316,7 +4406,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4329,7 +4419,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{57}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DeleteSnapshotRequest) GetSnapshotId() string {
@@ -4349,7 +4439,7 @@ type DeleteSnapshotResponse struct {
 
 func (x *DeleteSnapshotResponse) Reset() {
 	*x = DeleteSnapshotResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4361,7 +4451,7 @@ func (x *DeleteSnapshotResponse) String() string {
 func (*DeleteSnapshotResponse) ProtoMessage() {}
 
 func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4374,7 +4464,7 @@ func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{58}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DeleteSnapshotResponse) GetExisted() bool {
@@ -4399,7 +4489,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4411,7 +4501,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4424,7 +4514,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{59}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{61}
 }
 
 type ListSnapshotsResponse struct {
@@ -4436,7 +4526,7 @@ type ListSnapshotsResponse struct {
 
 func (x *ListSnapshotsResponse) Reset() {
 	*x = ListSnapshotsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4448,7 +4538,7 @@ func (x *ListSnapshotsResponse) String() string {
 func (*ListSnapshotsResponse) ProtoMessage() {}
 
 func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4461,7 +4551,7 @@ func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{60}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListSnapshotsResponse) GetSnapshots() []*Snapshot {
@@ -4484,7 +4574,7 @@ type RollbackSandboxRequest struct {
 
 func (x *RollbackSandboxRequest) Reset() {
 	*x = RollbackSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4496,7 +4586,7 @@ func (x *RollbackSandboxRequest) String() string {
 func (*RollbackSandboxRequest) ProtoMessage() {}
 
 func (x *RollbackSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4509,7 +4599,7 @@ func (x *RollbackSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackSandboxRequest.ProtoReflect.Descriptor instead.
 func (*RollbackSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{61}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RollbackSandboxRequest) GetSandboxId() string {
@@ -4550,7 +4640,7 @@ type RollbackSandboxResponse struct {
 
 func (x *RollbackSandboxResponse) Reset() {
 	*x = RollbackSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4562,7 +4652,7 @@ func (x *RollbackSandboxResponse) String() string {
 func (*RollbackSandboxResponse) ProtoMessage() {}
 
 func (x *RollbackSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4575,7 +4665,7 @@ func (x *RollbackSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackSandboxResponse.ProtoReflect.Descriptor instead.
 func (*RollbackSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{62}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RollbackSandboxResponse) GetSandbox() *Sandbox {
@@ -4615,7 +4705,7 @@ type StateFrame struct {
 
 func (x *StateFrame) Reset() {
 	*x = StateFrame{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4627,7 +4717,7 @@ func (x *StateFrame) String() string {
 func (*StateFrame) ProtoMessage() {}
 
 func (x *StateFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4640,7 +4730,7 @@ func (x *StateFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateFrame.ProtoReflect.Descriptor instead.
 func (*StateFrame) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{63}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *StateFrame) GetMessage() isStateFrame_Message {
@@ -4794,7 +4884,7 @@ type StateExport struct {
 
 func (x *StateExport) Reset() {
 	*x = StateExport{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4806,7 +4896,7 @@ func (x *StateExport) String() string {
 func (*StateExport) ProtoMessage() {}
 
 func (x *StateExport) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4819,7 +4909,7 @@ func (x *StateExport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateExport.ProtoReflect.Descriptor instead.
 func (*StateExport) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{64}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *StateExport) GetKind() StateKind {
@@ -4876,7 +4966,7 @@ type StateInstall struct {
 
 func (x *StateInstall) Reset() {
 	*x = StateInstall{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4888,7 +4978,7 @@ func (x *StateInstall) String() string {
 func (*StateInstall) ProtoMessage() {}
 
 func (x *StateInstall) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4901,7 +4991,7 @@ func (x *StateInstall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateInstall.ProtoReflect.Descriptor instead.
 func (*StateInstall) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{65}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *StateInstall) GetName() string {
@@ -4969,7 +5059,7 @@ type SavedState struct {
 
 func (x *SavedState) Reset() {
 	*x = SavedState{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4981,7 +5071,7 @@ func (x *SavedState) String() string {
 func (*SavedState) ProtoMessage() {}
 
 func (x *SavedState) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4994,7 +5084,7 @@ func (x *SavedState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedState.ProtoReflect.Descriptor instead.
 func (*SavedState) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{66}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SavedState) GetKind() StateKind {
@@ -5132,7 +5222,7 @@ type StateFile struct {
 
 func (x *StateFile) Reset() {
 	*x = StateFile{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5144,7 +5234,7 @@ func (x *StateFile) String() string {
 func (*StateFile) ProtoMessage() {}
 
 func (x *StateFile) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5157,7 +5247,7 @@ func (x *StateFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateFile.ProtoReflect.Descriptor instead.
 func (*StateFile) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{67}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *StateFile) GetPath() string {
@@ -5206,7 +5296,7 @@ type StateChunk struct {
 
 func (x *StateChunk) Reset() {
 	*x = StateChunk{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5218,7 +5308,7 @@ func (x *StateChunk) String() string {
 func (*StateChunk) ProtoMessage() {}
 
 func (x *StateChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5231,7 +5321,7 @@ func (x *StateChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateChunk.ProtoReflect.Descriptor instead.
 func (*StateChunk) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{68}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *StateChunk) GetPosition() uint32 {
@@ -5258,7 +5348,7 @@ type StateDone struct {
 
 func (x *StateDone) Reset() {
 	*x = StateDone{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5270,7 +5360,7 @@ func (x *StateDone) String() string {
 func (*StateDone) ProtoMessage() {}
 
 func (x *StateDone) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5283,7 +5373,7 @@ func (x *StateDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateDone.ProtoReflect.Descriptor instead.
 func (*StateDone) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{69}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *StateDone) GetTruth() *HostTruth {
@@ -5304,7 +5394,7 @@ type DropStateRequest struct {
 
 func (x *DropStateRequest) Reset() {
 	*x = DropStateRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5316,7 +5406,7 @@ func (x *DropStateRequest) String() string {
 func (*DropStateRequest) ProtoMessage() {}
 
 func (x *DropStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5329,7 +5419,7 @@ func (x *DropStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropStateRequest.ProtoReflect.Descriptor instead.
 func (*DropStateRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{70}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DropStateRequest) GetId() string {
@@ -5355,7 +5445,7 @@ type DropStateResponse struct {
 
 func (x *DropStateResponse) Reset() {
 	*x = DropStateResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5367,7 +5457,7 @@ func (x *DropStateResponse) String() string {
 func (*DropStateResponse) ProtoMessage() {}
 
 func (x *DropStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5380,7 +5470,7 @@ func (x *DropStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropStateResponse.ProtoReflect.Descriptor instead.
 func (*DropStateResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{71}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DropStateResponse) GetTruth() *HostTruth {
@@ -5401,7 +5491,7 @@ type ExportRootRequest struct {
 
 func (x *ExportRootRequest) Reset() {
 	*x = ExportRootRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5413,7 +5503,7 @@ func (x *ExportRootRequest) String() string {
 func (*ExportRootRequest) ProtoMessage() {}
 
 func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5426,7 +5516,7 @@ func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootRequest.ProtoReflect.Descriptor instead.
 func (*ExportRootRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{72}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ExportRootRequest) GetSandboxId() string {
@@ -5452,7 +5542,7 @@ type ExportRootResponse struct {
 
 func (x *ExportRootResponse) Reset() {
 	*x = ExportRootResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5464,7 +5554,7 @@ func (x *ExportRootResponse) String() string {
 func (*ExportRootResponse) ProtoMessage() {}
 
 func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5477,7 +5567,7 @@ func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootResponse.ProtoReflect.Descriptor instead.
 func (*ExportRootResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{73}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ExportRootResponse) GetData() []byte {
@@ -5500,7 +5590,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5512,7 +5602,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5525,7 +5615,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ReadLogsRequest) GetSandboxId() string {
@@ -5558,7 +5648,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5570,7 +5660,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5583,7 +5673,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ReadLogsResponse) GetData() []byte {
@@ -5611,7 +5701,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5623,7 +5713,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5636,7 +5726,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ExecRequest) GetMessage() isExecRequest_Message {
@@ -5774,7 +5864,7 @@ type ExecAttach struct {
 
 func (x *ExecAttach) Reset() {
 	*x = ExecAttach{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5786,7 +5876,7 @@ func (x *ExecAttach) String() string {
 func (*ExecAttach) ProtoMessage() {}
 
 func (x *ExecAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5799,7 +5889,7 @@ func (x *ExecAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecAttach.ProtoReflect.Descriptor instead.
 func (*ExecAttach) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ExecAttach) GetSandboxId() string {
@@ -5846,7 +5936,7 @@ type ExecAttached struct {
 
 func (x *ExecAttached) Reset() {
 	*x = ExecAttached{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5858,7 +5948,7 @@ func (x *ExecAttached) String() string {
 func (*ExecAttached) ProtoMessage() {}
 
 func (x *ExecAttached) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5871,7 +5961,7 @@ func (x *ExecAttached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecAttached.ProtoReflect.Descriptor instead.
 func (*ExecAttached) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ExecAttached) GetCommandId() string {
@@ -5919,7 +6009,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5931,7 +6021,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5944,7 +6034,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{79}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *TerminalSize) GetColumns() uint32 {
@@ -5984,7 +6074,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5996,7 +6086,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6009,7 +6099,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{80}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ExecStart) GetSandboxId() string {
@@ -6092,7 +6182,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6104,7 +6194,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6117,7 +6207,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{81}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ExecResponse) GetMessage() isExecResponse_Message {
@@ -6232,7 +6322,7 @@ type ExecStarted struct {
 
 func (x *ExecStarted) Reset() {
 	*x = ExecStarted{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6244,7 +6334,7 @@ func (x *ExecStarted) String() string {
 func (*ExecStarted) ProtoMessage() {}
 
 func (x *ExecStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6257,7 +6347,7 @@ func (x *ExecStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStarted.ProtoReflect.Descriptor instead.
 func (*ExecStarted) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ExecStarted) GetPid() uint32 {
@@ -6283,7 +6373,7 @@ type ExecExited struct {
 
 func (x *ExecExited) Reset() {
 	*x = ExecExited{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6295,7 +6385,7 @@ func (x *ExecExited) String() string {
 func (*ExecExited) ProtoMessage() {}
 
 func (x *ExecExited) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6308,7 +6398,7 @@ func (x *ExecExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecExited.ProtoReflect.Descriptor instead.
 func (*ExecExited) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ExecExited) GetExitCode() int32 {
@@ -6359,7 +6449,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6371,7 +6461,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6384,7 +6474,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *SignalRequest) GetSandboxId() string {
@@ -6416,7 +6506,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6428,7 +6518,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6441,7 +6531,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{87}
 }
 
 type ResizeTerminalRequest struct {
@@ -6456,7 +6546,7 @@ type ResizeTerminalRequest struct {
 
 func (x *ResizeTerminalRequest) Reset() {
 	*x = ResizeTerminalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6468,7 +6558,7 @@ func (x *ResizeTerminalRequest) String() string {
 func (*ResizeTerminalRequest) ProtoMessage() {}
 
 func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6481,7 +6571,7 @@ func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalRequest.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{86}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ResizeTerminalRequest) GetSandboxId() string {
@@ -6513,7 +6603,7 @@ type ResizeTerminalResponse struct {
 
 func (x *ResizeTerminalResponse) Reset() {
 	*x = ResizeTerminalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6525,7 +6615,7 @@ func (x *ResizeTerminalResponse) String() string {
 func (*ResizeTerminalResponse) ProtoMessage() {}
 
 func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6538,7 +6628,7 @@ func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalResponse.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{87}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{89}
 }
 
 type ReadFileRequest struct {
@@ -6554,7 +6644,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6566,7 +6656,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6579,7 +6669,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{88}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ReadFileRequest) GetSandboxId() string {
@@ -6623,7 +6713,7 @@ type ReadFileResponse struct {
 
 func (x *ReadFileResponse) Reset() {
 	*x = ReadFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6635,7 +6725,7 @@ func (x *ReadFileResponse) String() string {
 func (*ReadFileResponse) ProtoMessage() {}
 
 func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6648,7 +6738,7 @@ func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileResponse.ProtoReflect.Descriptor instead.
 func (*ReadFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{89}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ReadFileResponse) GetData() []byte {
@@ -6686,7 +6776,7 @@ type ListDirectoryRequest struct {
 
 func (x *ListDirectoryRequest) Reset() {
 	*x = ListDirectoryRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6698,7 +6788,7 @@ func (x *ListDirectoryRequest) String() string {
 func (*ListDirectoryRequest) ProtoMessage() {}
 
 func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6711,7 +6801,7 @@ func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryRequest.ProtoReflect.Descriptor instead.
 func (*ListDirectoryRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{90}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ListDirectoryRequest) GetSandboxId() string {
@@ -6760,7 +6850,7 @@ type ListDirectoryResponse struct {
 
 func (x *ListDirectoryResponse) Reset() {
 	*x = ListDirectoryResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6772,7 +6862,7 @@ func (x *ListDirectoryResponse) String() string {
 func (*ListDirectoryResponse) ProtoMessage() {}
 
 func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6785,7 +6875,7 @@ func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryResponse.ProtoReflect.Descriptor instead.
 func (*ListDirectoryResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{91}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ListDirectoryResponse) GetEntries() []*DirectoryEntry {
@@ -6820,7 +6910,7 @@ type DirectoryEntry struct {
 
 func (x *DirectoryEntry) Reset() {
 	*x = DirectoryEntry{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6832,7 +6922,7 @@ func (x *DirectoryEntry) String() string {
 func (*DirectoryEntry) ProtoMessage() {}
 
 func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6845,7 +6935,7 @@ func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryEntry.ProtoReflect.Descriptor instead.
 func (*DirectoryEntry) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{92}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *DirectoryEntry) GetName() string {
@@ -6910,7 +7000,7 @@ type WriteFileRequest struct {
 
 func (x *WriteFileRequest) Reset() {
 	*x = WriteFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6922,7 +7012,7 @@ func (x *WriteFileRequest) String() string {
 func (*WriteFileRequest) ProtoMessage() {}
 
 func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6935,7 +7025,7 @@ func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{93}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *WriteFileRequest) GetMessage() isWriteFileRequest_Message {
@@ -6996,7 +7086,7 @@ type WriteFileTarget struct {
 
 func (x *WriteFileTarget) Reset() {
 	*x = WriteFileTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7008,7 +7098,7 @@ func (x *WriteFileTarget) String() string {
 func (*WriteFileTarget) ProtoMessage() {}
 
 func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7021,7 +7111,7 @@ func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileTarget.ProtoReflect.Descriptor instead.
 func (*WriteFileTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{94}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *WriteFileTarget) GetSandboxId() string {
@@ -7079,7 +7169,7 @@ type WriteFileResponse struct {
 
 func (x *WriteFileResponse) Reset() {
 	*x = WriteFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7091,7 +7181,7 @@ func (x *WriteFileResponse) String() string {
 func (*WriteFileResponse) ProtoMessage() {}
 
 func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7104,7 +7194,7 @@ func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{95}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *WriteFileResponse) GetWrittenBytes() int64 {
@@ -7141,7 +7231,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7153,7 +7243,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7166,7 +7256,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{96}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ForwardRequest) GetMessage() isForwardRequest_Message {
@@ -7225,7 +7315,7 @@ type ForwardTarget struct {
 
 func (x *ForwardTarget) Reset() {
 	*x = ForwardTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7237,7 +7327,7 @@ func (x *ForwardTarget) String() string {
 func (*ForwardTarget) ProtoMessage() {}
 
 func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7250,7 +7340,7 @@ func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardTarget.ProtoReflect.Descriptor instead.
 func (*ForwardTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{97}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ForwardTarget) GetSandboxId() string {
@@ -7295,7 +7385,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7307,7 +7397,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7320,7 +7410,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{98}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ForwardResponse) GetMessage() isForwardResponse_Message {
@@ -7388,7 +7478,7 @@ type ForwardOpened struct {
 
 func (x *ForwardOpened) Reset() {
 	*x = ForwardOpened{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7400,7 +7490,7 @@ func (x *ForwardOpened) String() string {
 func (*ForwardOpened) ProtoMessage() {}
 
 func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7413,7 +7503,7 @@ func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardOpened.ProtoReflect.Descriptor instead.
 func (*ForwardOpened) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{99}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{101}
 }
 
 var File_paddock_host_v1_host_proto protoreflect.FileDescriptor
@@ -7469,7 +7559,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x15RemoveArtifactRequest\x12\x1f\n" +
 	"\vartifact_id\x18\x01 \x01(\tR\n" +
 	"artifactId\"\x18\n" +
-	"\x16RemoveArtifactResponse\"\x81\f\n" +
+	"\x16RemoveArtifactResponse\"\xa5\f\n" +
 	"\x14CreateSandboxRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1f\n" +
@@ -7516,7 +7606,8 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\vpreload_key\x184 \x01(\tR\n" +
 	"preloadKey\x12\x1d\n" +
 	"\n" +
-	"host_guest\x185 \x01(\bR\thostGuest\x1a7\n" +
+	"host_guest\x185 \x01(\bR\thostGuest\x12\"\n" +
+	"\ridle_pause_ms\x18Z \x01(\x03R\vidlePauseMs\x1a7\n" +
 	"\tEnvsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
@@ -7751,7 +7842,11 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"generation\x12\x1f\n" +
 	"\vwith_memory\x18\x03 \x01(\bR\n" +
 	"withMemory\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"|\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"3\n" +
+	"\x12HoldSandboxRequest\x12\x1d\n" +
+	"\n" +
+	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\"\x15\n" +
+	"\x13HoldSandboxResponse\"|\n" +
 	"\x14PauseSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x120\n" +
 	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xcd\x01\n" +
@@ -8092,7 +8187,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x12STATE_KIND_SANDBOX\x10\x01\x12\x17\n" +
 	"\x13STATE_KIND_AUTOSAVE\x10\x02\x12\x17\n" +
 	"\x13STATE_KIND_SNAPSHOT\x10\x03\x12\x15\n" +
-	"\x11STATE_KIND_VOLUME\x10\x042\xdc\x16\n" +
+	"\x11STATE_KIND_VOLUME\x10\x042\xb8\x17\n" +
 	"\vHostService\x12a\n" +
 	"\x0eEnsureArtifact\x12&.paddock.host.v1.EnsureArtifactRequest\x1a'.paddock.host.v1.EnsureArtifactResponse\x12]\n" +
 	"\fReadArtifact\x12$.paddock.host.v1.ReadArtifactRequest\x1a%.paddock.host.v1.ReadArtifactResponse0\x01\x12a\n" +
@@ -8127,7 +8222,8 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\bReadFile\x12 .paddock.host.v1.ReadFileRequest\x1a!.paddock.host.v1.ReadFileResponse0\x01\x12T\n" +
 	"\tWriteFile\x12!.paddock.host.v1.WriteFileRequest\x1a\".paddock.host.v1.WriteFileResponse(\x01\x12^\n" +
 	"\rListDirectory\x12%.paddock.host.v1.ListDirectoryRequest\x1a&.paddock.host.v1.ListDirectoryResponse\x12P\n" +
-	"\aForward\x12\x1f.paddock.host.v1.ForwardRequest\x1a .paddock.host.v1.ForwardResponse(\x010\x01BAZ?github.com/paddock-dev/paddock/internal/sandboxes/hostpb;hostpbb\x06proto3"
+	"\aForward\x12\x1f.paddock.host.v1.ForwardRequest\x1a .paddock.host.v1.ForwardResponse(\x010\x01\x12Z\n" +
+	"\vHoldSandbox\x12#.paddock.host.v1.HoldSandboxRequest\x1a$.paddock.host.v1.HoldSandboxResponse0\x01BAZ?github.com/paddock-dev/paddock/internal/sandboxes/hostpb;hostpbb\x06proto3"
 
 var (
 	file_paddock_host_v1_host_proto_rawDescOnce sync.Once
@@ -8142,7 +8238,7 @@ func file_paddock_host_v1_host_proto_rawDescGZIP() []byte {
 }
 
 var file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 109)
+var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 111)
 var file_paddock_host_v1_host_proto_goTypes = []any{
 	(SandboxState)(0),               // 0: paddock.host.v1.SandboxState
 	(StateKind)(0),                  // 1: paddock.host.v1.StateKind
@@ -8193,74 +8289,76 @@ var file_paddock_host_v1_host_proto_goTypes = []any{
 	(*StatSandboxesResponse)(nil),   // 46: paddock.host.v1.StatSandboxesResponse
 	(*SandboxStats)(nil),            // 47: paddock.host.v1.SandboxStats
 	(*PauseSandboxRequest)(nil),     // 48: paddock.host.v1.PauseSandboxRequest
-	(*PauseSandboxResponse)(nil),    // 49: paddock.host.v1.PauseSandboxResponse
-	(*ResumeSandboxRequest)(nil),    // 50: paddock.host.v1.ResumeSandboxRequest
-	(*ResumeSandboxResponse)(nil),   // 51: paddock.host.v1.ResumeSandboxResponse
-	(*UpdateSandboxRequest)(nil),    // 52: paddock.host.v1.UpdateSandboxRequest
-	(*UpdateSandboxResponse)(nil),   // 53: paddock.host.v1.UpdateSandboxResponse
-	(*ResizeSandboxRequest)(nil),    // 54: paddock.host.v1.ResizeSandboxRequest
-	(*ResizeSandboxResponse)(nil),   // 55: paddock.host.v1.ResizeSandboxResponse
-	(*CreateSnapshotRequest)(nil),   // 56: paddock.host.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),  // 57: paddock.host.v1.CreateSnapshotResponse
-	(*Snapshot)(nil),                // 58: paddock.host.v1.Snapshot
-	(*DeleteSnapshotRequest)(nil),   // 59: paddock.host.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),  // 60: paddock.host.v1.DeleteSnapshotResponse
-	(*ListSnapshotsRequest)(nil),    // 61: paddock.host.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),   // 62: paddock.host.v1.ListSnapshotsResponse
-	(*RollbackSandboxRequest)(nil),  // 63: paddock.host.v1.RollbackSandboxRequest
-	(*RollbackSandboxResponse)(nil), // 64: paddock.host.v1.RollbackSandboxResponse
-	(*StateFrame)(nil),              // 65: paddock.host.v1.StateFrame
-	(*StateExport)(nil),             // 66: paddock.host.v1.StateExport
-	(*StateInstall)(nil),            // 67: paddock.host.v1.StateInstall
-	(*SavedState)(nil),              // 68: paddock.host.v1.SavedState
-	(*StateFile)(nil),               // 69: paddock.host.v1.StateFile
-	(*StateChunk)(nil),              // 70: paddock.host.v1.StateChunk
-	(*StateDone)(nil),               // 71: paddock.host.v1.StateDone
-	(*DropStateRequest)(nil),        // 72: paddock.host.v1.DropStateRequest
-	(*DropStateResponse)(nil),       // 73: paddock.host.v1.DropStateResponse
-	(*ExportRootRequest)(nil),       // 74: paddock.host.v1.ExportRootRequest
-	(*ExportRootResponse)(nil),      // 75: paddock.host.v1.ExportRootResponse
-	(*ReadLogsRequest)(nil),         // 76: paddock.host.v1.ReadLogsRequest
-	(*ReadLogsResponse)(nil),        // 77: paddock.host.v1.ReadLogsResponse
-	(*ExecRequest)(nil),             // 78: paddock.host.v1.ExecRequest
-	(*ExecAttach)(nil),              // 79: paddock.host.v1.ExecAttach
-	(*ExecAttached)(nil),            // 80: paddock.host.v1.ExecAttached
-	(*TerminalSize)(nil),            // 81: paddock.host.v1.TerminalSize
-	(*ExecStart)(nil),               // 82: paddock.host.v1.ExecStart
-	(*ExecResponse)(nil),            // 83: paddock.host.v1.ExecResponse
-	(*ExecStarted)(nil),             // 84: paddock.host.v1.ExecStarted
-	(*ExecExited)(nil),              // 85: paddock.host.v1.ExecExited
-	(*SignalRequest)(nil),           // 86: paddock.host.v1.SignalRequest
-	(*SignalResponse)(nil),          // 87: paddock.host.v1.SignalResponse
-	(*ResizeTerminalRequest)(nil),   // 88: paddock.host.v1.ResizeTerminalRequest
-	(*ResizeTerminalResponse)(nil),  // 89: paddock.host.v1.ResizeTerminalResponse
-	(*ReadFileRequest)(nil),         // 90: paddock.host.v1.ReadFileRequest
-	(*ReadFileResponse)(nil),        // 91: paddock.host.v1.ReadFileResponse
-	(*ListDirectoryRequest)(nil),    // 92: paddock.host.v1.ListDirectoryRequest
-	(*ListDirectoryResponse)(nil),   // 93: paddock.host.v1.ListDirectoryResponse
-	(*DirectoryEntry)(nil),          // 94: paddock.host.v1.DirectoryEntry
-	(*WriteFileRequest)(nil),        // 95: paddock.host.v1.WriteFileRequest
-	(*WriteFileTarget)(nil),         // 96: paddock.host.v1.WriteFileTarget
-	(*WriteFileResponse)(nil),       // 97: paddock.host.v1.WriteFileResponse
-	(*ForwardRequest)(nil),          // 98: paddock.host.v1.ForwardRequest
-	(*ForwardTarget)(nil),           // 99: paddock.host.v1.ForwardTarget
-	(*ForwardResponse)(nil),         // 100: paddock.host.v1.ForwardResponse
-	(*ForwardOpened)(nil),           // 101: paddock.host.v1.ForwardOpened
-	nil,                             // 102: paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	nil,                             // 103: paddock.host.v1.CreateSandboxRequest.MetadataEntry
-	nil,                             // 104: paddock.host.v1.EgressSecrets.ValuesEntry
-	nil,                             // 105: paddock.host.v1.VolumeList.SizesEntry
-	nil,                             // 106: paddock.host.v1.VolumeList.VersionsEntry
-	nil,                             // 107: paddock.host.v1.GetRecordResponse.MetadataEntry
-	nil,                             // 108: paddock.host.v1.Sandbox.StepUsEntry
-	nil,                             // 109: paddock.host.v1.StateInstall.VolumeGenerationsEntry
-	nil,                             // 110: paddock.host.v1.ExecStart.EnvsEntry
-	(*timestamppb.Timestamp)(nil),   // 111: google.protobuf.Timestamp
+	(*HoldSandboxRequest)(nil),      // 49: paddock.host.v1.HoldSandboxRequest
+	(*HoldSandboxResponse)(nil),     // 50: paddock.host.v1.HoldSandboxResponse
+	(*PauseSandboxResponse)(nil),    // 51: paddock.host.v1.PauseSandboxResponse
+	(*ResumeSandboxRequest)(nil),    // 52: paddock.host.v1.ResumeSandboxRequest
+	(*ResumeSandboxResponse)(nil),   // 53: paddock.host.v1.ResumeSandboxResponse
+	(*UpdateSandboxRequest)(nil),    // 54: paddock.host.v1.UpdateSandboxRequest
+	(*UpdateSandboxResponse)(nil),   // 55: paddock.host.v1.UpdateSandboxResponse
+	(*ResizeSandboxRequest)(nil),    // 56: paddock.host.v1.ResizeSandboxRequest
+	(*ResizeSandboxResponse)(nil),   // 57: paddock.host.v1.ResizeSandboxResponse
+	(*CreateSnapshotRequest)(nil),   // 58: paddock.host.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),  // 59: paddock.host.v1.CreateSnapshotResponse
+	(*Snapshot)(nil),                // 60: paddock.host.v1.Snapshot
+	(*DeleteSnapshotRequest)(nil),   // 61: paddock.host.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),  // 62: paddock.host.v1.DeleteSnapshotResponse
+	(*ListSnapshotsRequest)(nil),    // 63: paddock.host.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),   // 64: paddock.host.v1.ListSnapshotsResponse
+	(*RollbackSandboxRequest)(nil),  // 65: paddock.host.v1.RollbackSandboxRequest
+	(*RollbackSandboxResponse)(nil), // 66: paddock.host.v1.RollbackSandboxResponse
+	(*StateFrame)(nil),              // 67: paddock.host.v1.StateFrame
+	(*StateExport)(nil),             // 68: paddock.host.v1.StateExport
+	(*StateInstall)(nil),            // 69: paddock.host.v1.StateInstall
+	(*SavedState)(nil),              // 70: paddock.host.v1.SavedState
+	(*StateFile)(nil),               // 71: paddock.host.v1.StateFile
+	(*StateChunk)(nil),              // 72: paddock.host.v1.StateChunk
+	(*StateDone)(nil),               // 73: paddock.host.v1.StateDone
+	(*DropStateRequest)(nil),        // 74: paddock.host.v1.DropStateRequest
+	(*DropStateResponse)(nil),       // 75: paddock.host.v1.DropStateResponse
+	(*ExportRootRequest)(nil),       // 76: paddock.host.v1.ExportRootRequest
+	(*ExportRootResponse)(nil),      // 77: paddock.host.v1.ExportRootResponse
+	(*ReadLogsRequest)(nil),         // 78: paddock.host.v1.ReadLogsRequest
+	(*ReadLogsResponse)(nil),        // 79: paddock.host.v1.ReadLogsResponse
+	(*ExecRequest)(nil),             // 80: paddock.host.v1.ExecRequest
+	(*ExecAttach)(nil),              // 81: paddock.host.v1.ExecAttach
+	(*ExecAttached)(nil),            // 82: paddock.host.v1.ExecAttached
+	(*TerminalSize)(nil),            // 83: paddock.host.v1.TerminalSize
+	(*ExecStart)(nil),               // 84: paddock.host.v1.ExecStart
+	(*ExecResponse)(nil),            // 85: paddock.host.v1.ExecResponse
+	(*ExecStarted)(nil),             // 86: paddock.host.v1.ExecStarted
+	(*ExecExited)(nil),              // 87: paddock.host.v1.ExecExited
+	(*SignalRequest)(nil),           // 88: paddock.host.v1.SignalRequest
+	(*SignalResponse)(nil),          // 89: paddock.host.v1.SignalResponse
+	(*ResizeTerminalRequest)(nil),   // 90: paddock.host.v1.ResizeTerminalRequest
+	(*ResizeTerminalResponse)(nil),  // 91: paddock.host.v1.ResizeTerminalResponse
+	(*ReadFileRequest)(nil),         // 92: paddock.host.v1.ReadFileRequest
+	(*ReadFileResponse)(nil),        // 93: paddock.host.v1.ReadFileResponse
+	(*ListDirectoryRequest)(nil),    // 94: paddock.host.v1.ListDirectoryRequest
+	(*ListDirectoryResponse)(nil),   // 95: paddock.host.v1.ListDirectoryResponse
+	(*DirectoryEntry)(nil),          // 96: paddock.host.v1.DirectoryEntry
+	(*WriteFileRequest)(nil),        // 97: paddock.host.v1.WriteFileRequest
+	(*WriteFileTarget)(nil),         // 98: paddock.host.v1.WriteFileTarget
+	(*WriteFileResponse)(nil),       // 99: paddock.host.v1.WriteFileResponse
+	(*ForwardRequest)(nil),          // 100: paddock.host.v1.ForwardRequest
+	(*ForwardTarget)(nil),           // 101: paddock.host.v1.ForwardTarget
+	(*ForwardResponse)(nil),         // 102: paddock.host.v1.ForwardResponse
+	(*ForwardOpened)(nil),           // 103: paddock.host.v1.ForwardOpened
+	nil,                             // 104: paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	nil,                             // 105: paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	nil,                             // 106: paddock.host.v1.EgressSecrets.ValuesEntry
+	nil,                             // 107: paddock.host.v1.VolumeList.SizesEntry
+	nil,                             // 108: paddock.host.v1.VolumeList.VersionsEntry
+	nil,                             // 109: paddock.host.v1.GetRecordResponse.MetadataEntry
+	nil,                             // 110: paddock.host.v1.Sandbox.StepUsEntry
+	nil,                             // 111: paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	nil,                             // 112: paddock.host.v1.ExecStart.EnvsEntry
+	(*timestamppb.Timestamp)(nil),   // 113: google.protobuf.Timestamp
 }
 var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	3,   // 0: paddock.host.v1.CreateSandboxRequest.resources:type_name -> paddock.host.v1.Resources
-	102, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	103, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	104, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	105, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
 	20,  // 3: paddock.host.v1.CreateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
 	26,  // 4: paddock.host.v1.CreateSandboxRequest.resolver:type_name -> paddock.host.v1.Resolver
 	27,  // 5: paddock.host.v1.CreateSandboxRequest.probe:type_name -> paddock.host.v1.Probe
@@ -8272,10 +8370,10 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	13,  // 11: paddock.host.v1.CreateSandboxRequest.checkpoint_terms:type_name -> paddock.host.v1.CheckpointTerms
 	33,  // 12: paddock.host.v1.DeleteVolumeResponse.truth:type_name -> paddock.host.v1.HostTruth
 	21,  // 13: paddock.host.v1.Egress.inject:type_name -> paddock.host.v1.InjectRule
-	104, // 14: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
+	106, // 14: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
 	25,  // 15: paddock.host.v1.GetEgressLogResponse.entries:type_name -> paddock.host.v1.EgressLogEntry
-	111, // 16: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
-	111, // 17: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
+	113, // 16: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
+	113, // 17: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
 	28,  // 18: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
 	30,  // 19: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
 	31,  // 20: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
@@ -8288,18 +8386,18 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	43,  // 27: paddock.host.v1.GetSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
 	43,  // 28: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
 	40,  // 29: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
-	105, // 30: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
-	106, // 31: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
-	107, // 32: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
+	107, // 30: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
+	108, // 31: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
+	109, // 32: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
 	0,   // 33: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
 	3,   // 34: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
-	111, // 35: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
-	108, // 36: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
+	113, // 35: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
+	110, // 36: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
 	44,  // 37: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
-	111, // 38: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
-	111, // 39: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
+	113, // 38: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
+	113, // 39: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
 	47,  // 40: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
-	111, // 41: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
+	113, // 41: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
 	43,  // 42: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
 	33,  // 43: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
 	22,  // 44: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
@@ -8310,40 +8408,40 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	43,  // 49: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
 	43,  // 50: paddock.host.v1.ResizeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
 	33,  // 51: paddock.host.v1.ResizeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	58,  // 52: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
+	60,  // 52: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
 	33,  // 53: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	111, // 54: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	113, // 54: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
 	3,   // 55: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
 	33,  // 56: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	58,  // 57: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
+	60,  // 57: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
 	43,  // 58: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
 	33,  // 59: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	66,  // 60: paddock.host.v1.StateFrame.export:type_name -> paddock.host.v1.StateExport
-	67,  // 61: paddock.host.v1.StateFrame.install:type_name -> paddock.host.v1.StateInstall
-	68,  // 62: paddock.host.v1.StateFrame.state:type_name -> paddock.host.v1.SavedState
-	70,  // 63: paddock.host.v1.StateFrame.chunk:type_name -> paddock.host.v1.StateChunk
-	71,  // 64: paddock.host.v1.StateFrame.done:type_name -> paddock.host.v1.StateDone
+	68,  // 60: paddock.host.v1.StateFrame.export:type_name -> paddock.host.v1.StateExport
+	69,  // 61: paddock.host.v1.StateFrame.install:type_name -> paddock.host.v1.StateInstall
+	70,  // 62: paddock.host.v1.StateFrame.state:type_name -> paddock.host.v1.SavedState
+	72,  // 63: paddock.host.v1.StateFrame.chunk:type_name -> paddock.host.v1.StateChunk
+	73,  // 64: paddock.host.v1.StateFrame.done:type_name -> paddock.host.v1.StateDone
 	1,   // 65: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
-	109, // 66: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	111, // 66: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
 	1,   // 67: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
-	111, // 68: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
-	69,  // 69: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
-	111, // 70: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
+	113, // 68: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
+	71,  // 69: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
+	113, // 70: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
 	33,  // 71: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
 	33,  // 72: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
-	82,  // 73: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
-	79,  // 74: paddock.host.v1.ExecRequest.attach:type_name -> paddock.host.v1.ExecAttach
-	110, // 75: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
-	81,  // 76: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
-	84,  // 77: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
-	85,  // 78: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
-	80,  // 79: paddock.host.v1.ExecResponse.attached:type_name -> paddock.host.v1.ExecAttached
-	81,  // 80: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
-	94,  // 81: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
-	111, // 82: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
-	96,  // 83: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
-	99,  // 84: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
-	101, // 85: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
+	84,  // 73: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
+	81,  // 74: paddock.host.v1.ExecRequest.attach:type_name -> paddock.host.v1.ExecAttach
+	112, // 75: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
+	83,  // 76: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
+	86,  // 77: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
+	87,  // 78: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
+	82,  // 79: paddock.host.v1.ExecResponse.attached:type_name -> paddock.host.v1.ExecAttached
+	83,  // 80: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
+	96,  // 81: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
+	113, // 82: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
+	98,  // 83: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
+	101, // 84: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
+	103, // 85: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
 	4,   // 86: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
 	6,   // 87: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
 	8,   // 88: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
@@ -8353,63 +8451,65 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	38,  // 92: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
 	45,  // 93: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
 	48,  // 94: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
-	50,  // 95: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
-	52,  // 96: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
-	54,  // 97: paddock.host.v1.HostService.ResizeSandbox:input_type -> paddock.host.v1.ResizeSandboxRequest
+	52,  // 95: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
+	54,  // 96: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
+	56,  // 97: paddock.host.v1.HostService.ResizeSandbox:input_type -> paddock.host.v1.ResizeSandboxRequest
 	23,  // 98: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
-	56,  // 99: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
-	59,  // 100: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
-	61,  // 101: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
+	58,  // 99: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
+	61,  // 100: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
+	63,  // 101: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
 	41,  // 102: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
 	16,  // 103: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
-	63,  // 104: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
-	65,  // 105: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
-	72,  // 106: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
-	74,  // 107: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
-	76,  // 108: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
-	78,  // 109: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
-	78,  // 110: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
-	86,  // 111: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
-	88,  // 112: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
+	65,  // 104: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
+	67,  // 105: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
+	74,  // 106: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
+	76,  // 107: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
+	78,  // 108: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
+	80,  // 109: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
+	80,  // 110: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
+	88,  // 111: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
+	90,  // 112: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
 	11,  // 113: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
-	90,  // 114: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
-	95,  // 115: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
-	92,  // 116: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
-	98,  // 117: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
-	5,   // 118: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
-	7,   // 119: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
-	9,   // 120: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
-	32,  // 121: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
-	35,  // 122: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
-	37,  // 123: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
-	39,  // 124: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
-	46,  // 125: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
-	49,  // 126: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
-	51,  // 127: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
-	53,  // 128: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
-	55,  // 129: paddock.host.v1.HostService.ResizeSandbox:output_type -> paddock.host.v1.ResizeSandboxResponse
-	24,  // 130: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
-	57,  // 131: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
-	60,  // 132: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
-	62,  // 133: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
-	42,  // 134: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
-	17,  // 135: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
-	64,  // 136: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
-	65,  // 137: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
-	73,  // 138: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
-	75,  // 139: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
-	77,  // 140: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
-	83,  // 141: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
-	83,  // 142: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
-	87,  // 143: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
-	89,  // 144: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
-	12,  // 145: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
-	91,  // 146: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
-	97,  // 147: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
-	93,  // 148: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
-	100, // 149: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
-	118, // [118:150] is the sub-list for method output_type
-	86,  // [86:118] is the sub-list for method input_type
+	92,  // 114: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
+	97,  // 115: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
+	94,  // 116: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
+	100, // 117: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
+	49,  // 118: paddock.host.v1.HostService.HoldSandbox:input_type -> paddock.host.v1.HoldSandboxRequest
+	5,   // 119: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
+	7,   // 120: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
+	9,   // 121: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
+	32,  // 122: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
+	35,  // 123: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
+	37,  // 124: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
+	39,  // 125: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
+	46,  // 126: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
+	51,  // 127: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
+	53,  // 128: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
+	55,  // 129: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
+	57,  // 130: paddock.host.v1.HostService.ResizeSandbox:output_type -> paddock.host.v1.ResizeSandboxResponse
+	24,  // 131: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
+	59,  // 132: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
+	62,  // 133: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
+	64,  // 134: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
+	42,  // 135: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
+	17,  // 136: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
+	66,  // 137: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
+	67,  // 138: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
+	75,  // 139: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
+	77,  // 140: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
+	79,  // 141: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
+	85,  // 142: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
+	85,  // 143: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
+	89,  // 144: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
+	91,  // 145: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
+	12,  // 146: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
+	93,  // 147: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
+	99,  // 148: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
+	95,  // 149: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
+	102, // 150: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
+	50,  // 151: paddock.host.v1.HostService.HoldSandbox:output_type -> paddock.host.v1.HoldSandboxResponse
+	119, // [119:152] is the sub-list for method output_type
+	86,  // [86:119] is the sub-list for method input_type
 	86,  // [86:86] is the sub-list for extension type_name
 	86,  // [86:86] is the sub-list for extension extendee
 	0,   // [0:86] is the sub-list for field type_name
@@ -8425,7 +8525,7 @@ func file_paddock_host_v1_host_proto_init() {
 		(*Probe_TcpSocket)(nil),
 		(*Probe_Exec)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[63].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[65].OneofWrappers = []any{
 		(*StateFrame_Export)(nil),
 		(*StateFrame_Install)(nil),
 		(*StateFrame_Index)(nil),
@@ -8435,7 +8535,7 @@ func file_paddock_host_v1_host_proto_init() {
 		(*StateFrame_Done)(nil),
 		(*StateFrame_Order)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[76].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[78].OneofWrappers = []any{
 		(*ExecRequest_Start)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_CloseStdin)(nil),
@@ -8444,7 +8544,7 @@ func file_paddock_host_v1_host_proto_init() {
 		(*ExecRequest_Ack)(nil),
 		(*ExecRequest_HangUp)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[81].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[83].OneofWrappers = []any{
 		(*ExecResponse_Started)(nil),
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
@@ -8452,17 +8552,17 @@ func file_paddock_host_v1_host_proto_init() {
 		(*ExecResponse_Attached)(nil),
 		(*ExecResponse_InputAck)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[89].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[93].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[91].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[95].OneofWrappers = []any{
 		(*WriteFileRequest_Target)(nil),
 		(*WriteFileRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[94].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[96].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[96].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[98].OneofWrappers = []any{
 		(*ForwardRequest_Target)(nil),
 		(*ForwardRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[98].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[100].OneofWrappers = []any{
 		(*ForwardResponse_Opened)(nil),
 		(*ForwardResponse_Data)(nil),
 		(*ForwardResponse_Closed)(nil),
@@ -8473,7 +8573,7 @@ func file_paddock_host_v1_host_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_host_v1_host_proto_rawDesc), len(file_paddock_host_v1_host_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   109,
+			NumMessages:   111,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

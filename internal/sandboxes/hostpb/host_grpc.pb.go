@@ -53,6 +53,7 @@ const (
 	HostService_WriteFile_FullMethodName       = "/paddock.host.v1.HostService/WriteFile"
 	HostService_ListDirectory_FullMethodName   = "/paddock.host.v1.HostService/ListDirectory"
 	HostService_Forward_FullMethodName         = "/paddock.host.v1.HostService/Forward"
+	HostService_HoldSandbox_FullMethodName     = "/paddock.host.v1.HostService/HoldSandbox"
 )
 
 // HostServiceClient is the client API for HostService service.
@@ -173,6 +174,9 @@ type HostServiceClient interface {
 	// closing its side of the stream, and the server reports the port's half-close with
 	// closed. The call ends when the sandbox's generation ends.
 	Forward(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ForwardRequest, ForwardResponse], error)
+	// HoldSandbox prevents an idle pause of a running sandbox, from its only response until
+	// the client cancels the call.
+	HoldSandbox(ctx context.Context, in *HoldSandboxRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[HoldSandboxResponse], error)
 }
 
 type hostServiceClient struct {
@@ -557,6 +561,25 @@ func (c *hostServiceClient) Forward(ctx context.Context, opts ...grpc.CallOption
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type HostService_ForwardClient = grpc.BidiStreamingClient[ForwardRequest, ForwardResponse]
 
+func (c *hostServiceClient) HoldSandbox(ctx context.Context, in *HoldSandboxRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[HoldSandboxResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[10], HostService_HoldSandbox_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[HoldSandboxRequest, HoldSandboxResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type HostService_HoldSandboxClient = grpc.ServerStreamingClient[HoldSandboxResponse]
+
 // HostServiceServer is the server API for HostService service.
 // All implementations must embed UnimplementedHostServiceServer
 // for forward compatibility.
@@ -675,6 +698,9 @@ type HostServiceServer interface {
 	// closing its side of the stream, and the server reports the port's half-close with
 	// closed. The call ends when the sandbox's generation ends.
 	Forward(grpc.BidiStreamingServer[ForwardRequest, ForwardResponse]) error
+	// HoldSandbox prevents an idle pause of a running sandbox, from its only response until
+	// the client cancels the call.
+	HoldSandbox(*HoldSandboxRequest, grpc.ServerStreamingServer[HoldSandboxResponse]) error
 	mustEmbedUnimplementedHostServiceServer()
 }
 
@@ -780,6 +806,9 @@ func (UnimplementedHostServiceServer) ListDirectory(context.Context, *ListDirect
 }
 func (UnimplementedHostServiceServer) Forward(grpc.BidiStreamingServer[ForwardRequest, ForwardResponse]) error {
 	return status.Error(codes.Unimplemented, "method Forward not implemented")
+}
+func (UnimplementedHostServiceServer) HoldSandbox(*HoldSandboxRequest, grpc.ServerStreamingServer[HoldSandboxResponse]) error {
+	return status.Error(codes.Unimplemented, "method HoldSandbox not implemented")
 }
 func (UnimplementedHostServiceServer) mustEmbedUnimplementedHostServiceServer() {}
 func (UnimplementedHostServiceServer) testEmbeddedByValue()                     {}
@@ -1284,6 +1313,17 @@ func _HostService_Forward_Handler(srv interface{}, stream grpc.ServerStream) err
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type HostService_ForwardServer = grpc.BidiStreamingServer[ForwardRequest, ForwardResponse]
 
+func _HostService_HoldSandbox_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(HoldSandboxRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(HostServiceServer).HoldSandbox(m, &grpc.GenericServerStream[HoldSandboxRequest, HoldSandboxResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type HostService_HoldSandboxServer = grpc.ServerStreamingServer[HoldSandboxResponse]
+
 // HostService_ServiceDesc is the grpc.ServiceDesc for HostService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1434,6 +1474,11 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 			Handler:       _HostService_Forward_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
+		},
+		{
+			StreamName:    "HoldSandbox",
+			Handler:       _HostService_HoldSandbox_Handler,
+			ServerStreams: true,
 		},
 	},
 	Metadata: "paddock/host/v1/host.proto",

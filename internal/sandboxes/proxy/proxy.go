@@ -67,8 +67,9 @@ type Proxy struct {
 	waking   singleflight.Group
 	forward  *httputil.ReverseProxy
 	hosts    *hostPool
-	http1    *http.Transport // HTTP/1.1, including WebSocket upgrades
-	h2c      *http.Transport // HTTP/2 without TLS, for gRPC
+	http1    *http.Transport                     // HTTP/1.1, including WebSocket upgrades
+	h2c      *http.Transport                     // HTTP/2 without TLS, for gRPC
+	unpooled map[*http.Transport]*http.Transport // their variants for Route.IdlePause
 	requests *prometheus.CounterVec
 
 	changes  chan string   // sandboxes with open requests whose routes changed; "": all
@@ -96,6 +97,10 @@ func New(d Deps) *Proxy {
 	p.h2c = p.http1.Clone()
 	p.h2c.Protocols = new(http.Protocols)
 	p.h2c.Protocols.SetUnencryptedHTTP2(true)
+	p.unpooled = map[*http.Transport]*http.Transport{p.http1: p.http1.Clone(), p.h2c: p.h2c.Clone()}
+	for _, t := range p.unpooled {
+		t.DisableKeepAlives = true
+	}
 	p.forward = &httputil.ReverseProxy{
 		Rewrite: p.rewrite, Transport: p, FlushInterval: -1, ModifyResponse: keepReason, ErrorHandler: p.handleError, BufferPool: &bufferPool{},
 		ErrorLog: slog.NewLogLogger(d.Log.Handler(), slog.LevelDebug),
@@ -120,6 +125,7 @@ type hop struct {
 	route roleapi.Route
 
 	connected         atomic.Bool // the sandbox may have received the request
+	failed            atomic.Bool // further connections in its context are to the master
 	mayResend, resend bool        // see resendAfterPause
 }
 
@@ -270,6 +276,9 @@ func (p *Proxy) wake(ctx context.Context, id string) (roleapi.Route, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.cfg.WakeTimeout)
 		defer cancel()
 		route, err := p.source.Wake(ctx, id)
+		for err == nil && route.IdlePause && route.AutoResume && inPause(route) { // it is idle again
+			route, err = p.source.Wake(ctx, id)
+		}
 		p.routes.invalidate([]string{id}, false)
 		return route, err
 	})
@@ -348,6 +357,9 @@ func (p *Proxy) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Scheme == "http" && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
 		t = p.h2c
 	}
+	if h := hopOf(r.Context()); h != nil && h.route.IdlePause { // the host counts an open connection as use
+		t = p.unpooled[t]
+	}
 	return t.RoundTrip(r)
 }
 
@@ -361,7 +373,7 @@ func (p *Proxy) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	if !isLocal(h.route.HostIP) || h.route.HostPort != 0 && !p.routes.isConfirmed(h.id) {
+	if h.route.IdlePause || !isLocal(h.route.HostIP) || h.route.HostPort != 0 && !p.routes.isConfirmed(h.id) {
 		return p.hosts.tunnel(ctx, h.route, h.port)
 	}
 	conn, err := (&net.Dialer{}).DialContext(ctx, network, net.JoinHostPort(h.route.SandboxIP, strconv.Itoa(h.port)))
@@ -384,6 +396,7 @@ func (p *Proxy) handleError(w http.ResponseWriter, r *http.Request, err error) {
 		return
 	}
 	h := hopOf(r.Context())
+	h.failed.Store(true)
 	interrupted := errors.Is(context.Cause(r.Context()), errGenerationEnded)
 	if (h.e2b || h.route.AutoResume) && (interrupted || r.Context().Err() == nil) {
 		switch route, err := p.refresh(context.WithoutCancel(r.Context()), h.id); {
@@ -477,6 +490,9 @@ func (p *Proxy) handleChanges(ctx context.Context) {
 func (p *Proxy) cancelStale(ctx context.Context, id string) {
 	route, err := p.routes.get(ctx, id)
 	switch {
+	case err == nil && route.IdlePause && route.AutoResume && (inPause(route) || route.Status == "RUNNING"):
+		// The host rejects an idle pause while a request is open, and itself closes the tunnels of a sandbox that stops.
+		p.streams.cancelRotated(id, tokensOf(route, guestPort))
 	case errors.Is(err, fault.SandboxNotFound), errors.Is(err, fault.HostRevoked), err == nil && route.Status != "RUNNING":
 		p.streams.cancelExcept(id, -1, errGenerationEnded)
 	case err == nil:

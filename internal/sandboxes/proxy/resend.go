@@ -8,6 +8,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 )
 
+// maxResends limits how many successive idle pauses one request may meet.
+const maxResends = 10
+
 // inPause reports whether a sandbox is between the start of a pause and the end of its resume.
 func inPause(route roleapi.Route) bool {
 	return route.Status == "PAUSING" || route.Status == "PAUSED" || route.Status == "RESUMING"
@@ -17,19 +20,28 @@ func inPause(route roleapi.Route) bool {
 // connection, and sends the request again. A request that got a connection is never resent: the
 // sandbox may have acted on it.
 func (p *Proxy) resendAfterPause(w http.ResponseWriter, r *http.Request, t target) {
-	routeVersion := p.routes.version(t.id)
-	route, err := p.wake(r.Context(), t.id)
-	if rej := p.unreachable(r.Context(), t, route, err); rej != nil {
-		p.reject(w, r, t, *rej)
-		return
+	for resends := 1; ; resends++ {
+		routeVersion := p.routes.version(t.id)
+		route, err := p.wake(r.Context(), t.id)
+		if rej := p.unreachable(r.Context(), t, route, err); rej != nil {
+			p.reject(w, r, t, *rej)
+			return
+		}
+		h := &hop{target: t, route: route, mayResend: route.IdlePause && resends < maxResends}
+		if p.send(w, r, h, routeVersion); !h.resend {
+			return
+		}
 	}
-	p.send(w, r, &hop{target: t, route: route}, routeVersion)
 }
 
 // watch returns a copy of r that sets h.connected, and whose body stays open until then.
 func (h *hop) watch(r *http.Request) *http.Request {
 	r = r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
-		GotConn: func(httptrace.GotConnInfo) { h.connected.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) {
+			if !h.failed.Load() {
+				h.connected.Store(true)
+			}
+		},
 	}))
 	r.Body = unsentBody{r.Body, h}
 	return r

@@ -52,11 +52,14 @@ type Transition struct {
 	Snapshot        SnapshotID `json:"snapshot,omitempty"`   // the snapshot to roll back to
 	FilesOnly       bool       `json:"files_only,omitempty"` // resume from the files, without the saved memory
 	Timeout         bool       `json:"timeout,omitempty"`    // triggered by the idle timeout, not by a request
-	Failures        int        `json:"tries,omitempty"`      // consecutive failed idle pauses
+	Failures        int        `json:"tries,omitempty"`      // consecutive failed pauses on timeout
 	CountedFailures int        `json:"strikes,omitempty"`    // the failures that count towards deleting the sandbox
 	RetryUS         int64      `json:"retry_us,omitempty"`   // the expiry set by the last failure, in Unix microseconds
 
 	Move Move `json:"move,omitzero"`
+
+	Idle    bool  `json:"idle,omitempty"`     // see Sandbox.Idle
+	UsageUS int64 `json:"usage_us,omitempty"` // end of the usage interval that the last idle pause closed
 }
 
 // Move marks a sandbox that a drain has paused and must resume. It lasts until the sandbox runs again.

@@ -202,7 +202,7 @@ func (c *cycle) unfitReasons() string {
 		c.setPage(k)
 		for m := unfit(c, p.live); m != 0 && len(reasons) < 3; m &= m - 1 {
 			f := p.hosts[bits.TrailingZeros64(m)]
-			reasons = append(reasons, fmt.Sprintf("; host %s: %s", f.ID, c.req.Unfit(f)))
+			reasons = append(reasons, fmt.Sprintf("; host %s: %s", f.ID, c.req.unfit(f)))
 		}
 	}
 	return strings.Join(reasons, "")

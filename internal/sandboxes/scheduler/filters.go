@@ -65,7 +65,7 @@ var filters = map[string]filter{
 				return "the sandbox's volumes are on host " + string(c.req.Pin)
 			}
 			if unfit(c, 1<<i) != 0 {
-				return c.req.Unfit(c.p.hosts[i])
+				return c.req.unfit(c.p.hosts[i])
 			}
 			return "not in the requested scope"
 		},
@@ -180,10 +180,21 @@ func filterLanes(m uint64, ok func(i int) bool) uint64 {
 
 // unfit returns the hosts in m that cannot restore the request's saved state.
 func unfit(c *cycle, m uint64) uint64 {
-	if c.req.Unfit == nil {
+	if c.req.Unfit == nil && !c.req.IdlePause {
 		return 0
 	}
-	return filterLanes(m, func(i int) bool { return c.req.Unfit(c.p.hosts[i]) != "" })
+	return filterLanes(m, func(i int) bool { return c.req.unfit(c.p.hosts[i]) != "" })
+}
+
+// unfit returns why a host cannot save or restore the sandbox as r needs, or "".
+func (r *Request) unfit(f *host.Record) string {
+	if r.IdlePause && !f.CapabilitiesOf(r.Driver).IdlePause {
+		return "has no idle pause with " + driverName(r.Driver)
+	}
+	if r.Unfit == nil {
+		return ""
+	}
+	return r.Unfit(f)
 }
 
 // fetchers returns the hosts in m that may fetch the request's artifact.

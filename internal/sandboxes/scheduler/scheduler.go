@@ -41,6 +41,7 @@ type Request struct {
 	Volumes      bool      // the driver must be able to mount volumes on the host
 	ReadOnly     bool      // likewise for read-only volumes; it implies Volumes
 	Pause        bool      // the driver must be able to save and restore sandboxes on the host; Volumes implies it
+	IdlePause    bool      // the host must be able to pause idle sandboxes of the driver
 	Pin          host.ID   // the host that has the volumes' data; unlike Direct, all filters apply
 	Exclude      []host.ID // hosts where this request already failed
 	Breakers     *Breakers // may be nil

@@ -160,21 +160,26 @@ func Ended(ctx context.Context, tx *store.Tx, limit int) ([]sandbox.Copy, error)
 		OR c.kind = 'volume' AND COALESCE(v.state, 'deleting') = 'deleting' LIMIT ?`, limit)
 }
 
+// idleUploadInterval keeps a sandbox that pauses after each step from being uploaded after each.
+const idleUploadInterval = 5 * time.Minute
+
 // Due returns the paused sandboxes, lasting snapshots and free volumes of a host that are not durable,
 // at most limit of each kind.
 func Due(ctx context.Context, tx *store.Tx, on host.ID, limit int) (due []sandbox.Object, _ error) {
+	args := []any{[]byte(on), tx.Now.Add(-idleUploadInterval).UnixMicro()}
 	for _, q := range []struct{ objects, current string }{
-		{`'sandbox', s.id, s.tenant, '' FROM sandbox s LEFT JOIN durable_copy c ON c.id = s.id WHERE s.host_id = ? AND s.state = 'paused'`, sandboxCurrent},
+		{`'sandbox', s.id, s.tenant, '' FROM sandbox s LEFT JOIN durable_copy c ON c.id = s.id WHERE s.host_id = ? AND s.state = 'paused'
+			AND (INSTR(s.wish, '"idle":true') = 0 OR COALESCE(NULLIF(c.as_of_us, 0), s.created_us) < ?)`, sandboxCurrent},
 		{`'snapshot', n.id, n.tenant, '' FROM snapshot n LEFT JOIN durable_copy c ON c.id = n.id WHERE n.host_id = ? AND n.state = 'ready' AND n.expires_us = 0`, `1 = 1`},
 		{`'volume', v.id, v.tenant, v.name FROM volume v LEFT JOIN durable_copy c ON c.id = v.id LEFT JOIN sandbox s ON s.id = v.sandbox_id
 			WHERE v.host_id = ? AND v.state = 'ready' AND COALESCE(s.state, 'terminated') = 'terminated'`, volumeCurrent},
 	} {
 		list, err := store.Collect(ctx, tx, scanObject, `SELECT `+q.objects+` AND COALESCE(c.retry_us, 0) <= ? AND (c.manifest <> '' AND LENGTH(c.damage) = 0 AND `+q.current+`) IS NOT TRUE
-			ORDER BY COALESCE(c.failures, 0), COALESCE(c.as_of_us, 0), 2 LIMIT ?`, []byte(on), tx.Now.UnixMicro(), limit)
+			ORDER BY COALESCE(c.failures, 0), COALESCE(c.as_of_us, 0), 2 LIMIT ?`, append(args, tx.Now.UnixMicro(), limit)...)
 		if err != nil {
 			return nil, err
 		}
-		due = append(due, list...)
+		due, args = append(due, list...), args[:1] // only sandboxes can be idle
 	}
 	return due, nil
 }

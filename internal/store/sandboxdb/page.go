@@ -18,9 +18,8 @@ func PageSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandb
 		states = sandbox.Machine.States()
 	}
 	var page []sandbox.Sandbox
-	for _, state := range states {
-		f.States = []sandbox.State{state}
-		list, err := ListSandboxes(ctx, tx, f)
+	for _, one := range f.split(states) {
+		list, err := ListSandboxes(ctx, tx, one)
 		if err != nil {
 			return nil, err
 		}

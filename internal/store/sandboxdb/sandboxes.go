@@ -127,6 +127,9 @@ type Filter struct {
 	CreatedSince time.Time
 	Search       string // part of the ID, the host, a label, or the template's ID or alias
 	Ascending    bool   // in the order of creation; After then excludes earlier rows
+
+	IdleAsRunning bool  // for States, an idle sandbox counts as running
+	idle          *bool // whether to match only idle sandboxes, or none of them
 }
 
 // Cursor is a position in creation order.
@@ -138,7 +141,7 @@ type Cursor struct {
 // where returns the conditions of f, except for its position.
 func (f Filter) where(ctx context.Context, tx *store.Tx) (store.Where, error) {
 	w := f.Owners.where(ctx, "tenant")
-	w.AndIn("state", store.Strings(f.States))
+	f.requireStates(&w)
 	w.AndIf(f.HostID != "", "host_id = ?", []byte(f.HostID))
 	w.AndIf(f.TemplateID != "", "template_id = ?", string(f.TemplateID))
 	w.AndIf(!f.ChangedBefore.IsZero(), "changed_us < ?", f.ChangedBefore.UnixMicro())
@@ -268,6 +271,10 @@ func MoveSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbo
 	if err != nil {
 		return s, fmt.Errorf("sandbox %s: %w", s.ID, err)
 	}
+	before := s
+	if s.Idle() && on == sandbox.OnPaused {
+		s.Lifecycle.Pending.UsageUS = tx.Now.UnixMicro()
+	}
 	pending, err := marshalPending(s)
 	if err != nil {
 		return s, err
@@ -304,7 +311,7 @@ func MoveSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbo
 		err = fault.VersionConflict
 	}
 	if err == nil {
-		err = closeInterval(ctx, tx, s, to)
+		err = closeInterval(ctx, tx, before, to)
 	}
 	if err != nil {
 		return s, fmt.Errorf("sandbox %s: %s: %w", s.ID, on, err)
@@ -358,11 +365,11 @@ func TakeExpired(ctx context.Context, tx *store.Tx, id sandbox.ID, state sandbox
 	return n > 0, err
 }
 
-// ExtendExpiry restarts a running sandbox's idle timeout from the time of its last use. It never shortens
+// ExtendExpiry restarts a running or idle sandbox's timeout from the time of its last use. It never shortens
 // the expiry or moves an E2B sandbox's deadline. It leaves the version unchanged, so it does not conflict
 // with a transition.
 func ExtendExpiry(ctx context.Context, tx *store.Tx, id sandbox.ID, used time.Time) error {
-	_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET expires_us = ? + timeout_us WHERE id = ? AND state = ? AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us AND NOT `+hasDeadline,
+	_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET expires_us = ? + timeout_us WHERE id = ? AND (state = ? OR `+isIdle+`) AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us AND NOT `+hasDeadline,
 		used.UnixMicro(), string(id), string(sandbox.Running), used.UnixMicro(), e2bOptions, cubeOption)
 	return err
 }
@@ -402,10 +409,10 @@ const hasDeadline = `(INSTR(request, ?) > 0 AND INSTR(request, ?) = 0)`
 // The arguments of hasDeadline.
 var e2bOptions, cubeOption = []byte(`"e2b":{`), []byte(`"cube_sandbox":true`)
 
-// ListExpired returns up to limit sandboxes whose timeout has passed, or with deadlinesOnly the running
+// ListExpired returns up to limit sandboxes whose timeout has passed, or with deadlinesOnly the running or idle
 // E2B sandboxes among them. It skips those that run on a host with no heartbeat since staleBefore.
 func ListExpired(ctx context.Context, tx *store.Tx, staleBefore time.Time, deadlinesOnly bool, limit int) ([]sandbox.Sandbox, error) {
-	states := []sandbox.State{sandbox.Running}
+	states := []sandbox.State{sandbox.Running, sandbox.Paused}
 	if !deadlinesOnly {
 		states = append(states, sandbox.Allocating, sandbox.Starting)
 	}
@@ -413,7 +420,8 @@ func ListExpired(ctx context.Context, tx *store.Tx, staleBefore time.Time, deadl
 	w.AndIn("state", store.Strings(states))
 	w.And("expires_us > 0 AND expires_us <= ?", tx.Now.UnixMicro())
 	w.AndIf(deadlinesOnly, hasDeadline, e2bOptions, cubeOption)
-	w.And("(state <> ? OR host_id NOT IN (SELECT id FROM host WHERE heard_us < ?))", string(sandbox.Running), staleBefore.UnixMicro())
+	w.And("(state <> ? OR "+isIdle+")", string(sandbox.Paused))
+	w.And("(state NOT IN (?, ?) OR host_id NOT IN (SELECT id FROM host WHERE heard_us < ?))", string(sandbox.Running), string(sandbox.Paused), staleBefore.UnixMicro())
 	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox`+w.SQL()+` ORDER BY changed_us, id LIMIT ?`, append(w.Args, limit)...)
 }
 
@@ -424,7 +432,7 @@ func RestartIdleTimers(ctx context.Context, tx *store.Tx, id host.ID, staleBefor
 	if found, err := tx.Row(ctx, `SELECT heard_us FROM host WHERE id = ?`, []any{[]byte(id)}, &heartbeat); !found || heartbeat >= staleBefore.UnixMicro() {
 		return err
 	}
-	ids, err := store.Collect(ctx, tx, store.ScanValue[sandbox.ID], `SELECT id FROM sandbox WHERE host_id = ? AND state = ? AND expires_us > 0 ORDER BY id`, []byte(id), string(sandbox.Running))
+	ids, err := store.Collect(ctx, tx, store.ScanValue[sandbox.ID], `SELECT id FROM sandbox WHERE host_id = ? AND (state = ? OR `+isIdle+`) AND expires_us > 0 ORDER BY id`, []byte(id), string(sandbox.Running))
 	for i := 0; err == nil && i < len(ids); i++ {
 		err = ExtendExpiry(ctx, tx, ids[i], tx.Now)
 	}

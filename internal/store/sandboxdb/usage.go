@@ -30,6 +30,9 @@ func closeInterval(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, to sand
 	if !s.State.Runs() || to.Runs() || s.RunningSince.IsZero() || !tx.Now.After(s.RunningSince) {
 		return nil
 	}
+	if merged, err := mergeInterval(ctx, tx, s); merged || err != nil {
+		return err
+	}
 	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO usage_interval (ended_us, sandbox_id, started_us, tenant, milli_cpu, mem_bytes, disk_bytes) VALUES (`+store.Placeholders(7)+`)`,
 		tx.Now.UnixMicro(), string(s.ID), s.RunningSince.UnixMicro(), []byte(s.Tenant), s.Resources.MilliCPU, s.Resources.MemBytes, s.Resources.DiskBytes)
 }

@@ -34,6 +34,7 @@ func Run(t *testing.T, fresh, migrated Fresh) {
 		{"SpecsAreHeldByActiveJobs", specsAreHeldByActiveJobs},
 		{"ListsAreInOrder", listsAreInOrder},
 		{"SandboxPagesSeek", sandboxPagesSeek},
+		{"IdlePauses", idlePauses},
 		{"TenantPagesSeek", tenantPagesSeek},
 		{"UsageAndQuotaFollowState", usageAndQuotaFollowState},
 		{"DeadlinesAreFixed", deadlinesAreFixed},

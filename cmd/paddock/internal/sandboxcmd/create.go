@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 func createCommand(a *cli.App) *cobra.Command {
@@ -21,7 +22,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	var batch batchFlags
 	var source sourceFlags
 	var timeout cli.TimeoutFlag
-	var wait time.Duration
+	var wait, idle time.Duration
 	var secure bool
 	var volumes []string
 	c := &cobra.Command{
@@ -49,6 +50,13 @@ func createCommand(a *cli.App) *cobra.Command {
 				return fault.New(fault.InvalidInput, "--wait %s: must be 0 to 24h", wait)
 			} else if wait > 0 {
 				r.Wait = a.Seconds(wait)
+			}
+			if c.Flags().Changed("idle-pause") {
+				if r.IdlePauseMS = idle.Milliseconds(); idle == 0 {
+					r.IdlePauseMS = -1
+				} else if err := sandbox.CheckIdlePause(idle); err != nil {
+					return err
+				}
 			}
 			a.WarnUnitlessShm(res.Shm)
 			if res != (client.ResourceSpec{}) {
@@ -101,6 +109,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	f.Var(&timeout, "timeout", "idle timeout, such as 15m or 1d; never, 0 or unset means no timeout")
 	f.StringVar(&r.OnTimeout, "on-timeout", "", "action when the idle timeout expires: kill (the default) or pause")
 	f.BoolVar(&r.AutoResume, "auto-resume", false, "resume the paused sandbox when it receives traffic")
+	f.DurationVar(&idle, "idle-pause", 0, "pause the sandbox after this long without use, such as 1s, and wake it at the next use; 0 means never (default: a snapshot's, else never)")
 	f.StringVar(&r.Driver, "driver", "", "runtime: runsc, oci or microvm (default: the template's, else the host's)")
 	f.BoolVar(&secure, "secure", true, "require the sandbox's token (shown by -o json) for its guest API; --secure=false lets anyone who knows the id use it")
 	f.StringVar(&r.RequestID, "request-id", "", "idempotency key: repeating a request with the same ID returns the same sandboxes")

@@ -33,6 +33,12 @@ func printSandbox(w io.Writer, s client.Sandbox) {
 	if s.Unreachable {
 		cli.Field(w, "unreachable", "its host sends no heartbeats; the status is the last known one")
 	}
+	if s.IdlePauseMS > 0 {
+		cli.Printf(w, "idle_pause:\t%s\n", time.Duration(s.IdlePauseMS)*time.Millisecond)
+	}
+	if s.Idle {
+		cli.Field(w, "idle", "its next use wakes it")
+	}
 	if s.Moving {
 		cli.Field(w, "moving", "a drain has paused it, and will resume it")
 	}

@@ -1,6 +1,7 @@
 package hostgrpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -42,7 +43,7 @@ func (s *Server) attach(ctx context.Context, stream hostpb.HostService_AttachSer
 	if err != nil {
 		return err
 	}
-	ctx, cancel := i.WithLifetime(ctx)
+	ctx, cancel := i.Use(ctx)
 	defer cancel()
 	limitHit := i.WatchLimits(ctx)
 	command, err := i.Guest().Attach(ctx, first.GetAttach())
@@ -53,6 +54,16 @@ func (s *Server) attach(ctx context.Context, stream hostpb.HostService_AttachSer
 	defer context.AfterFunc(ctx, command.Close)()
 	hungUp := make(chan struct{})
 	go sendToCommand(stream, command, hungUp) // ends with this call
+	var id string
+	var exited bool
+	defer func() {
+		select {
+		case <-hungUp:
+			i.ExpectReattach(id, false)
+		default:
+			i.ExpectReattach(id, !exited)
+		}
+	}()
 	for {
 		m, err := command.Receive()
 		if err != nil {
@@ -65,8 +76,9 @@ func (s *Server) attach(ctx context.Context, stream hostpb.HostService_AttachSer
 			}
 			return i.Explain(err)
 		}
+		id = cmp.Or(id, m.GetAttached().GetCommandId())
 		if end := m.GetExited(); end != nil {
-			end.Error = limitHit()
+			end.Error, exited = limitHit(), true
 		}
 		if err := stream.Send(m); err != nil {
 			return fault.Wrap(fault.Cancelled, err, "attach")

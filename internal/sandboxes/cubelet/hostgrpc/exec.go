@@ -36,7 +36,7 @@ func (s *Server) exec(stream hostpb.HostService_ExecServer) error {
 		return err
 	}
 	// Stops forwardInput when the call returns.
-	ctx, cancel := i.WithLifetime(stream.Context())
+	ctx, cancel := i.Use(stream.Context())
 	defer cancel()
 	process := &envdpb.ProcessConfig{Cmd: start.GetCommand()[0], Args: start.GetCommand()[1:], Envs: start.GetEnvs()}
 	if start.GetCwd() != "" {
@@ -146,7 +146,7 @@ func (s *Server) resize(ctx context.Context, r *hostpb.ResizeTerminalRequest) er
 	if err != nil {
 		return err
 	}
-	ctx, cancel := i.WithLifetime(ctx)
+	ctx, cancel := i.Use(ctx)
 	defer cancel()
 	return i.Explain(guestclient.RPCFault(i.Guest().Resize(ctx, guestclient.ByPID(r.GetPid()), ptyOf(r.GetTerminal()))))
 }
@@ -178,7 +178,7 @@ func (s *Server) signal(ctx context.Context, r *hostpb.SignalRequest) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := i.WithLifetime(ctx)
+	ctx, cancel := i.Use(ctx)
 	defer cancel()
 	return i.Explain(guestclient.RPCFault(i.Guest().Signal(ctx, guestclient.ByPID(r.GetPid()), r.GetSignal())))
 }

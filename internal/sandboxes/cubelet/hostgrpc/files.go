@@ -22,7 +22,7 @@ func (s *Server) readFile(r *hostpb.ReadFileRequest, stream hostpb.HostService_R
 	if err != nil {
 		return err
 	}
-	ctx, cancel := i.WithLifetime(stream.Context())
+	ctx, cancel := i.Use(stream.Context())
 	defer cancel()
 	body, head, err := i.Guest().ReadFile(ctx, r)
 	if err != nil {
@@ -62,7 +62,7 @@ func (s *Server) ListDirectory(ctx context.Context, r *hostpb.ListDirectoryReque
 	if err != nil {
 		return nil, serve.GRPCError(err)
 	}
-	ctx, cancel := i.WithLifetime(ctx)
+	ctx, cancel := i.Use(ctx)
 	defer cancel()
 	page, err := i.Guest().ListDirectory(ctx, r)
 	return page, serve.GRPCError(i.Explain(err))
@@ -87,7 +87,7 @@ func (s *Server) writeFile(stream hostpb.HostService_WriteFileServer) error {
 		return err
 	}
 	data := &uploadReader[*hostpb.WriteFileRequest]{receive: stream.Recv}
-	ctx, cancel := i.WithLifetime(stream.Context())
+	ctx, cancel := i.Use(stream.Context())
 	defer cancel()
 	response, err := i.Guest().WriteFile(ctx, target, i.UploadUser(target), data)
 	if err != nil {

@@ -36,8 +36,11 @@ func (s *Server) forward(stream hostpb.HostService_ForwardServer) error {
 		return err
 	}
 	defer end()
-	ctx, cancel := i.WithLifetime(stream.Context())
+	ctx, cancel := i.Use(stream.Context())
 	defer cancel()
+	if err := i.CheckRunning(); err != nil { // an idle pause may have begun before the use
+		return err
+	}
 	conn, err := port.Dial(ctx, port.Exposed || to.GetLoopback())
 	if err != nil {
 		return i.Explain(err)

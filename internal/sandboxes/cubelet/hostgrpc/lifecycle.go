@@ -91,7 +91,7 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 			ID: r.GetSandboxId(), TemplateID: r.GetTemplateId(), ArtifactID: r.GetArtifactId(), Snapshot: r.GetSnapshotId(), Record: r.GetRecord(),
 			Driver: driver, Privileges: privileges, HostMounts: mounts, Volumes: volumes, ReadOnlyVolumes: readOnly, Resolver: resolver, Secrets: secrets,
 			Resources: host.Resources{MilliCPU: res.GetMilliCpu(), MemBytes: res.GetMemBytes(), DiskBytes: res.GetDiskBytes(), Slots: 1},
-			Writable:  r.GetWritableBytes(), Shm: r.GetShmBytes(), OpenFiles: r.GetOpenFiles(),
+			Writable:  r.GetWritableBytes(), Shm: r.GetShmBytes(), OpenFiles: r.GetOpenFiles(), IdlePause: time.Duration(r.GetIdlePauseMs()) * time.Millisecond,
 			Command: r.GetCommand(), Envs: r.GetEnvs(), WorkingDir: r.GetWorkingDir(), User: r.GetUser(), PreferredUser: r.GetPreferredUser(), Probe: probe,
 			Hostname: hostname, Metadata: r.GetMetadata(), CreatedAt: time.Now().UTC(), Tenant: r.GetTenant(), Terms: terms, PreloadKey: preloadKey, HostGuest: r.GetHostGuest(),
 		},

@@ -42,6 +42,8 @@ type Spec struct {
 	Shm        int64             `json:"shm_bytes,omitempty"`  // 0: runtime.DefaultShmBytes
 	Snapshot   string            `json:"snapshot,omitempty"`   // source snapshot, if any
 
+	IdlePause time.Duration `json:"idle_pause,omitempty"` // 0: never
+
 	PreferredUser string `json:"preferred_user,omitempty"` // replaces User, except for Command, if the image has it
 
 	Resolver   *hostpolicy.Resolver   `json:"resolver,omitempty"`

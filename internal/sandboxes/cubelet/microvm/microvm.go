@@ -71,7 +71,7 @@ func (d *Driver) Capabilities() runtime.Capabilities {
 	if !d.Host.Complete {
 		return runtime.Capabilities{Machine: true, Outdated: d.errOutdated}
 	}
-	return runtime.Capabilities{DriverCapabilities: host.DriverCapabilities{SavesFiles: true, SavesMemory: true, Volumes: true, ReadOnlyVolumes: true}, WarmPools: true, Machine: true, Holds: true}
+	return runtime.Capabilities{DriverCapabilities: host.DriverCapabilities{SavesFiles: true, SavesMemory: true, Volumes: true, ReadOnlyVolumes: true, IdlePause: true}, WarmPools: true, Machine: true, Holds: true}
 }
 
 func (d *Driver) errOutdated(feature string) error {

@@ -62,7 +62,7 @@ func Open(binary, root string) (*Driver, error) {
 // Capabilities implements runtime.Driver.
 func (d *Driver) Capabilities() runtime.Capabilities {
 	c := runtime.Capabilities{
-		DriverCapabilities: host.DriverCapabilities{SavesFiles: true, SavesMemory: true, Volumes: true, ReadOnlyVolumes: true},
+		DriverCapabilities: host.DriverCapabilities{SavesFiles: true, SavesMemory: true, Volumes: true, ReadOnlyVolumes: true, IdlePause: true},
 		HostMounts:         true, WarmPools: true, Grows: d.patched,
 		FasterOnOneCore: d.patched && cmp.Or(d.Platform, "systrap") == "systrap", // a stock build would poll on that core
 	}

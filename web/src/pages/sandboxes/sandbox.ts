@@ -4,8 +4,9 @@ export type Sandbox = Master['Sandbox'];
 
 export const sandboxHref = (id: string, tab?: string) => `/sandboxes/${encodeURIComponent(id)}${tab ? `/${tab}` : ''}`;
 
-export const isRunning = (sandbox: Sandbox) => sandbox.status === 'RUNNING';
-export const isPaused = (sandbox: Sandbox) => sandbox.status === 'PAUSED';
+/** An idle sandbox counts as running, because any use wakes it. */
+export const isRunning = (sandbox: Sandbox) => sandbox.status === 'RUNNING' || sandbox.idle === true;
+export const isPaused = (sandbox: Sandbox) => sandbox.status === 'PAUSED' && !sandbox.idle;
 export const hasEnded = (sandbox: Sandbox) => sandbox.status === 'TERMINATING' || sandbox.status === 'TERMINATED';
 
 export const pauseSandbox = (id: string) => body(master.POST('/cube/sandbox/pause', { body: { sandbox_id: id } }));

@@ -1,4 +1,4 @@
-package access
+package lifecycle
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
-	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -15,22 +14,17 @@ import (
 // activityInterval is the longest time between two activity records of a sandbox in use.
 const activityInterval = 5 * time.Second
 
-// use returns the host client and the row of a running sandbox, and keeps the sandbox from timing out until done
-// is called, which restarts its idle timer.
-func (svc *Service) use(ctx context.Context, id string) (client hostpb.HostServiceClient, s sandbox.Sandbox, done func(), err error) {
-	client, s, err = svc.runningHost(ctx, id)
-	if err != nil {
-		return nil, s, nil, err
-	}
+// KeepAlive keeps a sandbox from timing out until done is called, which restarts its idle timer.
+func (svc *Service) KeepAlive(ctx context.Context, s sandbox.Sandbox) (done func()) {
 	if s.Lifecycle.Timeout <= 0 {
-		return client, s, func() {}, nil
+		return func() {}
 	}
 	// Record activity even if the caller disconnects.
 	ctx = context.WithoutCancel(ctx)
 	record := func(ctx context.Context) { svc.recordActivity(ctx, s.ID) }
 	record(ctx)
 	stop := periodic.Start(ctx, min(activityInterval, s.Lifecycle.Timeout/3+time.Millisecond), record)
-	return client, s, func() { stop(); record(ctx) }, nil
+	return func() { stop(); record(ctx) }
 }
 
 // recordActivity restarts a sandbox's idle timer. A failure is only logged, since the next call may

@@ -1,0 +1,70 @@
+package sandboxdb
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// isIdle is Sandbox.Idle in SQL.
+const isIdle = `(state IN ('pausing', 'paused', 'resuming') AND INSTR(wish, '"idle":true') > 0)`
+
+// LockExpiry returns a sandbox's expiry, and blocks ExtendExpiry until tx ends. A transition that keeps
+// the expiry would otherwise overwrite an extension.
+func LockExpiry(ctx context.Context, tx *store.Tx, id sandbox.ID) (time.Time, error) {
+	var us int64
+	if _, err := tx.Row(ctx, `SELECT expires_us FROM sandbox WHERE id = ?`+tx.ForUpdate(), []any{string(id)}, &us); err != nil || us == 0 {
+		return time.Time{}, err
+	}
+	return time.UnixMicro(us), nil
+}
+
+// ClearIdle turns an idle pause into an ordinary one. It returns fault.VersionConflict if s is stale.
+func ClearIdle(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
+	s.Lifecycle.Pending, s.ExpiresAt = sandbox.Transition{}, time.Time{}
+	return updateSandbox(ctx, tx, s, `wish = ?, expires_us = 0`, []byte{})
+}
+
+// mergeInterval moves the previous interval of an idle sandbox up to the one that ends now, and joins them,
+// if both are in the same hour. The sum of each hour stays exact, without a row for each wake-up.
+func mergeInterval(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (merged bool, _ error) {
+	previous := s.Lifecycle.Pending.UsageUS
+	if !s.Idle() || previous == 0 {
+		return false, nil
+	}
+	n, err := tx.Exec(ctx, `UPDATE usage_interval SET started_us = started_us + ?, ended_us = ?
+		WHERE ended_us = ? AND sandbox_id = ? AND started_us >= ? AND milli_cpu = ? AND mem_bytes = ?`,
+		s.RunningSince.UnixMicro()-previous, tx.Now.UnixMicro(), previous, string(s.ID), tx.Now.Truncate(time.Hour).UnixMicro(), s.Resources.MilliCPU, s.Resources.MemBytes)
+	return n > 0, err
+}
+
+func (f Filter) requireStates(w *store.Where) {
+	if f.IdleAsRunning && len(f.States) > 0 {
+		w.AndIn("CASE WHEN "+isIdle+" THEN 'running' ELSE state END", store.Strings(f.States))
+		return
+	}
+	w.AndIn("state", store.Strings(f.States))
+	if f.idle != nil {
+		w.And(isIdle+" = ?", *f.idle)
+	}
+}
+
+// split returns filters of one stored state each, which together match the given states.
+func (f Filter) split(states []sandbox.State) (parts []Filter) {
+	add := func(idle bool, states ...sandbox.State) {
+		for _, state := range states {
+			one := f
+			if one.States = []sandbox.State{state}; f.IdleAsRunning {
+				one.IdleAsRunning, one.idle = false, &idle
+			}
+			parts = append(parts, one)
+		}
+	}
+	if add(false, states...); f.IdleAsRunning && slices.Contains(states, sandbox.Running) {
+		add(true, sandbox.Pausing, sandbox.Paused, sandbox.Resuming)
+	}
+	return parts
+}

@@ -1,0 +1,58 @@
+package storetest
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// idlePauses runs a sandbox for one second in each minute of two hours.
+func idlePauses(t *testing.T, fresh Fresh) {
+	update(t, open(t, fresh(t)), func(ctx context.Context, tx *store.Tx) error {
+		start, b := tx.Now.Truncate(time.Hour), testSandbox(0)
+		tx.Now, b.HostID = start, "host"
+		b, err := sandboxdb.AddSandbox(ctx, tx, b)
+		move := func(events ...sandbox.Event) {
+			for i := 0; err == nil && i < len(events); i++ {
+				b, err = sandboxdb.MoveSandbox(ctx, tx, b, events[i])
+			}
+		}
+		move(sandbox.OnPlaced, sandbox.OnStarted)
+		for minute := range 120 {
+			if tx.Now = start.Add(time.Duration(minute) * time.Minute); minute > 0 {
+				move(sandbox.OnResumeRequested, sandbox.OnResumed)
+			}
+			tx.Now, b.Lifecycle.Pending.Idle = tx.Now.Add(time.Second), true
+			if move(sandbox.OnPauseRequested, sandbox.OnPaused); err != nil {
+				return err
+			}
+			if due, err := durabledb.Due(ctx, tx, "host", 10); err != nil || (len(due) == 1) != (minute >= 5) {
+				t.Errorf("uploads in minute %d: %v, %v", minute, due, err)
+			}
+		}
+		for _, from := range []time.Time{start, start.Add(time.Hour)} {
+			if used, err := sandboxdb.UsageBetween(ctx, tx, sandboxdb.Owners{}, from, from.Add(time.Hour)); err != nil || used[b.Tenant].SandboxSeconds != 60 {
+				t.Errorf("usage from %s: %v, %v", from, used, err)
+			}
+		}
+		for state, want := range map[sandbox.State]int{sandbox.Running: 1, sandbox.Paused: 0} {
+			f := sandboxdb.Filter{States: []sandbox.State{state}, IdleAsRunning: true, Limit: 10}
+			if page, err := sandboxdb.PageSandboxes(ctx, tx, f); err != nil || len(page) != want {
+				t.Errorf("listed as %s: %d, %v", state, len(page), err)
+			}
+			if n, err := sandboxdb.CountSandboxes(ctx, tx, f); err != nil || n != int64(want) {
+				t.Errorf("counted as %s: %d, %v", state, n, err)
+			}
+		}
+		var rows int
+		if _, err = tx.Row(ctx, `SELECT COUNT(*) FROM usage_interval`, nil, &rows); rows != 2 {
+			t.Errorf("%d usage intervals, want one for each hour", rows)
+		}
+		return err
+	})
+}
