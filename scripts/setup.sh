@@ -168,6 +168,7 @@ if [ "$level" = bench ]; then # the peers of bench/sandbox
 	ln -sf ../debian/containerd/usr/bin/{containerd,containerd-shim-runc-v2,ctr} "$TOOLS/peers/"
 fi
 
+[ "$level" != bench ] || "$ROOT/scripts/released.sh" # for bench/build
 [ "$level" != bench ] || provide_browser # for bench/console
 [ "$level" != bench ] || provide_mitmproxy # for bench/egress
 [ "$level" = run ] || modules test/e2b e2b

@@ -40,6 +40,15 @@ func (s *Store) save(ctx context.Context, c chunk, data []byte, compress bool) e
 
 // load reads a chunk into b, which has its size. It returns errDamaged unless the CRC matches.
 func (s *Store) load(ctx context.Context, c chunk, b []byte) error {
+	err := s.loadUnchecked(ctx, c, b)
+	if err == nil && checksum(b) != c.crc {
+		return errDamaged
+	}
+	return err
+}
+
+// loadUnchecked is load for a caller that compares every byte.
+func (s *Store) loadUnchecked(ctx context.Context, c chunk, b []byte) error {
 	key := c.sum.key()
 	data, size, err := s.blobs.Get(ctx, key)
 	if err != nil {
@@ -64,9 +73,6 @@ func (s *Store) load(ctx context.Context, c chunk, b []byte) error {
 			return errDamaged
 		}
 		copy(b, plain)
-	}
-	if checksum(b) != c.crc {
-		return errDamaged
 	}
 	return nil
 }

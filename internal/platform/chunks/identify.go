@@ -31,15 +31,14 @@ func (g *guesses) add(c chunk) {
 	g.sums[[2]uint32{uint32(c.size), c.crc}] = c.sum
 }
 
-// identify sets the checksums of a chunk. In a directory it first compares the data with the stored chunk
+// identify sets the sum of a chunk that has its CRC. In a directory it first compares the data with the stored chunk
 // that it probably is, which is quicker than SHA-256 and verifies that chunk too.
 func (s *Store) identify(ctx context.Context, c *chunk, data []byte) {
-	c.crc = checksum(data)
 	if c.sum = s.guesses.get(*c); !c.hole() {
 		buf := buffers.Get().(*buffer)
 		defer buffers.Put(buf)
 		stored := buf[:c.size]
-		if c.verified = s.load(ctx, *c, stored) == nil && bytes.Equal(stored, data); c.verified {
+		if c.verified = s.loadUnchecked(ctx, *c, stored) == nil && bytes.Equal(stored, data); c.verified {
 			return
 		}
 	}

@@ -1,6 +1,7 @@
 package chunks
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"io"
@@ -15,15 +16,29 @@ const maxCompressed = 16 << 20
 // Put stores size bytes of r as a file, and writes only the chunks that the store lacks. It also reads the
 // other chunks and rewrites the damaged ones, but on S3 only if it replaces a file, which is how one is repaired.
 func (s *Store) Put(ctx context.Context, name string, r io.ReaderAt, size int64) error {
-	replaces, err := s.blobs.Has(ctx, name+ManifestSuffix)
-	if err != nil {
-		return err
-	}
 	m, err := s.split(ctx, r, size)
 	if err != nil {
 		return err
 	}
-	return s.publish(ctx, name, m.encode(), func() error { return s.putChunks(ctx, r, m, replaces || s.local()) })
+	return s.PutPlanned(ctx, name, r, Plan{m})
+}
+
+// Plan lists the chunks of a file that is not stored yet.
+type Plan struct{ chunks manifest }
+
+// Plan is the first half of Put, for a caller that reads the file anyway. It does not change the store.
+func (s *Store) Plan(ctx context.Context, r io.Reader, size int64) (Plan, error) {
+	m, err := s.split(ctx, &forwardReader{in: bufio.NewReaderSize(r, maxChunk)}, size)
+	return Plan{m}, err
+}
+
+// PutPlanned is the second half of Put. It reads from r only the chunks that it writes, and fails if they have changed.
+func (s *Store) PutPlanned(ctx context.Context, name string, r io.ReaderAt, p Plan) error {
+	replaces, err := s.blobs.Has(ctx, name+ManifestSuffix)
+	if err != nil {
+		return err
+	}
+	return s.publish(ctx, name, p.chunks.encode(), func() error { return s.putChunks(ctx, r, p.chunks, replaces || s.local()) })
 }
 
 // DraftKey returns a new key at which a manifest protects its chunks from collectors for some hours.

@@ -1,6 +1,7 @@
 package chunks
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"fmt"
@@ -43,10 +44,13 @@ func (s *Store) split(ctx context.Context, r io.ReaderAt, size int64) (m manifes
 		}
 		c := &chunk{offset: offset, size: int64(len(data))}
 		list, offset = append(list, c), c.end()
+		if isZero(data[:min(blockSize, len(data))]) {
+			buffers.Put(buf)
+			continue
+		}
+		c.crc = checksum(data) // while the data is in the processor's cache
 		hashers.Go(func() error {
-			if !isZero(data[:min(blockSize, len(data))]) {
-				s.identify(ctx, c, data)
-			}
+			s.identify(ctx, c, data)
 			buffers.Put(buf)
 			return nil
 		})
@@ -85,6 +89,21 @@ func cut(r io.ReaderAt, offset int64, b []byte) ([]byte, error) {
 		}
 	}
 	return b, nil
+}
+
+// forwardReader serves the reads of split from a stream: they may overlap, but their offsets never decrease.
+type forwardReader struct {
+	in     *bufio.Reader
+	offset int64
+}
+
+func (r *forwardReader) ReadAt(b []byte, offset int64) (int, error) {
+	if _, err := r.in.Discard(int(offset - r.offset)); err != nil {
+		return 0, err
+	}
+	r.offset = offset
+	data, err := r.in.Peek(len(b))
+	return copy(b, data), err
 }
 
 func readAt(r io.ReaderAt, b []byte, offset int64) error {

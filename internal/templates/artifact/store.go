@@ -121,6 +121,19 @@ func (s *Store) PutFile(ctx context.Context, key, file string) error {
 	return errors.Join(s.Store.Remove(ctx, key), os.Remove(file))
 }
 
+// Plan reads an image for PutPlanned.
+func (s *Store) Plan(ctx context.Context, image io.Reader, size int64) (chunks.Plan, error) {
+	return s.chunks.Plan(ctx, image, size)
+}
+
+// PutPlanned stores an image in chunks, and replaces any data at key.
+func (s *Store) PutPlanned(ctx context.Context, key string, image io.ReaderAt, p chunks.Plan) error {
+	if err := s.chunks.PutPlanned(ctx, key, image, p); err != nil {
+		return err
+	}
+	return s.Store.Remove(ctx, key)
+}
+
 // Remove removes key if it exists. An image's chunks stay until Collect.
 func (s *Store) Remove(ctx context.Context, key string) error {
 	if err := s.Store.Remove(ctx, key); err != nil || !isImage(key) {

@@ -42,7 +42,7 @@ type build struct {
 	known       *KnownChunks
 	tenant      string
 	uncached    bool
-	temporary   bool
+	consumer    *Consumer // nil: the image becomes a file
 	limits      Limits
 	policy      Policy
 	injection   injection
@@ -65,15 +65,9 @@ func (b *build) options() ext4.Options {
 	return o
 }
 
-// run builds the image in the scratch directory and returns its path and receipt.
+// run builds the image in the scratch directory and returns its path, unless it has a consumer, and its
+// receipt. The caller closes b.files.
 func (b *build) run(ctx context.Context) (file string, r *Receipt, err error) {
-	defer func() {
-		for _, f := range b.files {
-			if closeErr := f.Close(); err == nil {
-				err = diskFault(closeErr, b.dir)
-			}
-		}
-	}()
 	f, err := b.create("image")
 	if err != nil {
 		return "", nil, err
@@ -82,7 +76,7 @@ func (b *build) run(ctx context.Context) (file string, r *Receipt, err error) {
 		return "", nil, err
 	}
 	defer b.writer.stop()
-	b.writer.flush.disabled = b.temporary
+	b.writer.flush.disabled = b.consumer != nil
 	r = &Receipt{Version: receipt.Version, Format: Format, Reference: b.reference, Digest: b.digest, ContentKey: b.key, Policy: b.policy.String(), ChunkBytes: ChunkSize}
 	apply := b.applyLayers
 	if b.local != nil {
@@ -102,6 +96,9 @@ func (b *build) run(ctx context.Context) (file string, r *Receipt, err error) {
 	b.enterPhase(template.PhaseBuildingExt4)
 	if err := b.finish(r); err != nil {
 		return "", nil, err
+	}
+	if b.consumer != nil {
+		return "", r, b.scanAndSum(ctx, r)
 	}
 	if len(b.writer.deferred) > 0 {
 		file, err = b.assemble(ctx, r)
@@ -218,9 +215,7 @@ func (b *build) finish(r *Receipt) (err error) {
 // syncAndSum syncs and hashes the image concurrently.
 func (b *build) syncAndSum(ctx context.Context, f *os.File, r *Receipt) error {
 	group, ctx := errgroup.WithContext(ctx)
-	if !b.temporary {
-		group.Go(func() error { return diskFault(f.Sync(), b.dir) })
-	}
+	group.Go(func() error { return diskFault(f.Sync(), b.dir) })
 	group.Go(func() error {
 		s, err := SumImage(ctx, f, r.SizeBytes)
 		r.SHA256, r.Chunks = s.SHA256, s.Chunks

@@ -118,6 +118,10 @@ func (p *imageWriter) ReadAt(b []byte, off int64) (int, error) {
 	return len(b), nil
 }
 
+func (b *build) chunkSum(chunk []byte, off int64) string {
+	return b.known.sum(b.tenant, b.writer, chunk, off)
+}
+
 // assemble writes the finished image, with its deferred contents, to a new file.
 func (b *build) assemble(ctx context.Context, r *Receipt) (file string, err error) {
 	f, err := b.create("assembled")
@@ -133,8 +137,8 @@ func (b *build) assemble(ctx context.Context, r *Receipt) (file string, err erro
 		defer direct.Close() // Sync reports write errors
 		to = direct
 	}
-	s, err := copyAndSum(ctx, to, b.writer, r.SizeBytes, func(chunk []byte, off int64) string { return b.known.sum(b.tenant, b.writer, chunk, off) })
-	if err == nil && !b.temporary {
+	s, err := copyAndSum(ctx, to, io.Discard, b.writer, r.SizeBytes, b.chunkSum)
+	if err == nil {
 		err = f.Sync()
 	}
 	r.SHA256, r.Chunks = s.SHA256, s.Chunks

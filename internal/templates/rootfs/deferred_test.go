@@ -59,6 +59,12 @@ func TestDeferredContentsGiveTheSameImage(t *testing.T) {
 			r := localRequest(t, layers(t)...)
 			r.EgressCA = pemFile(t)
 			want := receiptText(t, mustWrite(t, r))
+			for _, r.Verified = range []bool{false, true} {
+				r.KnownChunks, r.WorkDir = known, t.TempDir()
+				if got := receiptText(t, builtImage{Result: mustStream(t, r, func() {})}); got != want {
+					t.Errorf("streamed, verified %t: got the receipt\n%s\nwant\n%s", r.Verified, got, want)
+				}
+			}
 			for _, r.Uncached = range []bool{false, true} {
 				r.Verified, r.KnownChunks, r.WorkDir = true, known, t.TempDir()
 				if got := receiptText(t, mustWrite(t, r)); got != want {

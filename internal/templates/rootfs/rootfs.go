@@ -48,7 +48,6 @@ type Request struct {
 	// Uncached bypasses the page cache when writing an image of verified, uncompressed layers. Use it if
 	// the image will not be read in full.
 	Uncached    bool
-	Temporary   bool         // the caller removes the image soon, so it is not synced
 	KnownChunks *KnownChunks // for such an image; may be nil
 	Blobs       source.Blobs // see source.Request
 	Auth        Auth

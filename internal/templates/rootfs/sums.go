@@ -33,12 +33,12 @@ var zeroChunk [ChunkSize]byte
 
 // SumImage reads an image of size bytes once and returns its sums.
 func SumImage(ctx context.Context, r io.ReaderAt, size int64) (Sums, error) {
-	return copyAndSum(ctx, nil, r, size, func(b []byte, _ int64) string { return chunkSum(b) })
+	return copyAndSum(ctx, nil, io.Discard, r, size, func(b []byte, _ int64) string { return chunkSum(b) })
 }
 
-// copyAndSum is like SumImage, but also writes non-zero chunks to w if w is not nil. Workers process chunks
-// round-robin and serialize only on the whole-image hash.
-func copyAndSum(ctx context.Context, w io.WriterAt, r io.ReaderAt, size int64, sumOf func(chunk []byte, off int64) string) (Sums, error) {
+// copyAndSum is like SumImage, but also writes non-zero chunks to w if w is not nil, and all to tee. Workers
+// process chunks round-robin and serialize only on the whole-image hash and tee.
+func copyAndSum(ctx context.Context, w io.WriterAt, tee io.Writer, r io.ReaderAt, size int64, sumOf func(chunk []byte, off int64) string) (Sums, error) {
 	whole, list := sha256.New(), chunkList{}
 	turns := make([]chan struct{}, sumWorkers)
 	for i := range turns {
@@ -63,6 +63,9 @@ func copyAndSum(ctx context.Context, w io.WriterAt, r io.ReaderAt, size int64, s
 					return context.Cause(ctx)
 				}
 				_, _ = whole.Write(b)
+				if _, err := tee.Write(b); err != nil {
+					return err
+				}
 				list.add(sum)
 				turns[(i+1)%sumWorkers] <- struct{}{}
 				if w == nil || sum == "" {

@@ -45,6 +45,11 @@ func (im *Image) uncompressedBytes(first int) (n int64) {
 // LayerPath, LayerLink, LayerWhiteout, LayerDuplicate, LayerDevice, LayerSetuid, LayerCapability,
 // LayerXattr, ImageEntries, ImageBytes, ImageUnfit and BuildFailed.
 func (im *Image) WriteTo(ctx context.Context, path string) (Result, error) {
+	return im.produce(ctx, path, nil)
+}
+
+// produce builds the image for to or, if that is nil, at path.
+func (im *Image) produce(ctx context.Context, path string, to *Consumer) (Result, error) {
 	// Space is needed for the image, the spooled layers and the cached blobs.
 	need := im.FileBytes() + im.uncompressedBytes(1)
 	if im.req.Cache != nil {
@@ -55,7 +60,7 @@ func (im *Image) WriteTo(ctx context.Context, path string) (Result, error) {
 	}
 	im.progress.enter(template.PhasePulling)
 	for attempt := 1; ; attempt++ {
-		res, err := im.attempt(ctx, path)
+		res, err := im.attempt(ctx, path, to)
 		if err == nil || attempt == maxAttempts || !errors.Is(err, fault.LayerDamaged) {
 			return res, err
 		}
@@ -63,11 +68,12 @@ func (im *Image) WriteTo(ctx context.Context, path string) (Result, error) {
 }
 
 // attempt runs one build, fetching the layers concurrently.
-func (im *Image) attempt(ctx context.Context, path string) (Result, error) {
+func (im *Image) attempt(ctx context.Context, path string, to *Consumer) (Result, error) {
 	if err := fail.Point("rootfs.pull"); err != nil {
 		return Result{}, err
 	}
 	b := im.newBuild()
+	b.consumer = to
 	var err error
 	if b.local, err = im.src.Files(ctx); err != nil {
 		return Result{}, err
@@ -99,7 +105,7 @@ func (im *Image) newBuild() *build {
 		reference: im.Reference, digest: im.Digest, key: im.ContentKey(),
 		limits: im.req.Limits.withDefaults(), policy: im.req.Policy.withDefaults(),
 		injection:  injection{guestPath: im.req.GuestPath, guestSum: im.guestSum, guestSize: im.guestSize, ca: im.ca, dirs: im.directories(), user: im.Config.User},
-		enterPhase: im.progress.enter, ensureSpace: im.ensureSpace, uncached: im.req.Uncached, temporary: im.req.Temporary, known: im.req.KnownChunks, tenant: im.req.Tenant,
+		enterPhase: im.progress.enter, ensureSpace: im.ensureSpace, uncached: im.req.Uncached, known: im.req.KnownChunks, tenant: im.req.Tenant,
 	}
 	for i, l := range im.src.Layers {
 		open := func(ctx context.Context) (archiveReader, error) { return im.open(ctx, i) }
@@ -151,12 +157,15 @@ func (im *Image) ensureSpace(ctx context.Context, need int64) error {
 }
 
 // write runs b in a temporary directory under workDir, and renames the image to path once it is complete
-// and synced.
+// and synced, or passes it to the consumer.
 func (b *build) write(ctx context.Context, workDir, path string) (res Result, err error) {
 	if b.dir, err = os.MkdirTemp(workDir, scratchPrefix+"*"); err != nil {
 		return res, diskFault(fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir %s", workDir), workDir)
 	}
 	defer func() {
+		for _, f := range b.files {
+			_ = f.Close() // what is kept has been synced
+		}
 		if removeErr := os.RemoveAll(b.dir); removeErr != nil {
 			err = errors.Join(err, fault.Wrap(fault.DataDirUnusable, removeErr, "scratch %s", b.dir))
 		}
@@ -168,13 +177,14 @@ func (b *build) write(ctx context.Context, workDir, path string) (res Result, er
 	if err := fail.Point("rootfs.before_rename"); err != nil {
 		return res, err
 	}
+	res = Result{SHA256: r.SHA256, SizeBytes: r.SizeBytes, Entries: r.Counts.Names, Receipt: r}
+	if b.consumer != nil {
+		return res, b.consumer.Keep(res, b.writer)
+	}
 	if err := os.Rename(file, path); err != nil {
-		return res, fault.Wrap(fault.BuildFailed, err, "image")
+		return Result{}, fault.Wrap(fault.BuildFailed, err, "image")
 	}
-	if !b.temporary {
-		err = syncDir(filepath.Dir(path))
-	}
-	return Result{SHA256: r.SHA256, SizeBytes: r.SizeBytes, Entries: r.Counts.Names, Receipt: r}, err
+	return res, syncDir(filepath.Dir(path))
 }
 
 func syncDir(path string) error { return diskFault(atomicfile.SyncDir(path), path) }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
@@ -247,7 +246,7 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 	im, err := rootfs.Resolve(ctx, rootfs.Request{
 		Reference: cmp.Or(local, req.SourceImageRef), Local: local != "", Verified: req.Build != nil, Blobs: c.uploadedBlobs(j.job.Tenant, req.SourceImageRef),
 		// Hosts usually have a build's base, and fetch only a few chunks.
-		Uncached: req.Build != nil && c.artifacts.Backend() == "dir" && !c.artifacts.Chunked, Temporary: c.artifacts.Chunked, KnownChunks: &c.chunks,
+		Uncached: req.Build != nil && c.artifacts.Backend() == "dir" && !c.artifacts.Chunked, KnownChunks: &c.chunks,
 		Auth:               rootfs.Auth{Username: req.RegistryUsername, Password: req.RegistryPassword},
 		InsecureRegistries: c.cfg.TemplateCenter.InsecureRegistries, GuestPath: guest, WorkDir: c.cfg.TemplateCenter.WorkDir,
 		EgressCA: ca, Cache: c.cache, Limits: rootfs.LimitsOf(c.cfg.TemplateCenter.ImageLimits), Policy: rootfs.PolicyOf(c.cfg.TemplateCenter.ImagePolicy),
@@ -387,43 +386,22 @@ func (c *Center) ensureArtifact(ctx context.Context, j claim, im *rootfs.Image, 
 		return done, err
 	}
 	file := rootfs.Target(c.cfg.TemplateCenter.WorkDir, string(j.job.ID))
-	defer func() { _ = os.Remove(file) }() // already gone if Put succeeded
-	res, err := im.WriteTo(ctx, file)
-	if err != nil {
-		return done, err
-	}
-	for i, l := range res.Receipt.Layers {
-		var compressed string
-		if l.Digest != l.DiffID {
-			compressed = fmt.Sprintf(" (%d compressed)", l.SizeBytes)
-		}
-		logf("layer %d of %d, %s: %d entries, %d bytes%s", i+1, len(res.Receipt.Layers), l.Digest, l.Entries, l.ArchiveBytes, compressed)
-	}
-	logf("ext4 image: %d entries, %d bytes, sha256 %s", res.Entries, res.SizeBytes, res.SHA256)
-	storing()
+	var res rootfs.Result
 	defer func() {
-		if err != nil && stillLocked(ctx) {
+		if err != nil && res.Receipt != nil && stillLocked(ctx) {
 			c.discardUnregistered(ctx, id)
 		}
 	}()
-	if err := fail.Point("templatecenter.before_store"); err != nil {
-		return done, err
-	}
-	if err := ctx.Err(); err != nil {
-		return done, err // Put may not check ctx
-	}
-	if j.Epoch > 1 && c.guard.CheckDelete(ctx) == nil { // an earlier builder may have left an incomplete upload
-		if err := c.abortUploadsOf(ctx, objectKey(id)); err != nil {
-			return done, err
+	err = c.storeImage(ctx, im, objectKey(id), file, func(built rootfs.Result) error {
+		res = built
+		logImage(logf, res)
+		storing()
+		if err := c.prepareStore(ctx, j, id); err != nil {
+			return err
 		}
-	}
-	if err := c.beginStore(ctx, id); err != nil {
-		return done, err
-	}
-	if err := c.storeReceipt(ctx, id, res.Receipt, file+".receipt"); err != nil {
-		return done, err
-	}
-	if err := c.artifacts.PutFile(ctx, objectKey(id), file); err != nil {
+		return c.storeReceipt(ctx, id, res.Receipt, file+".receipt")
+	})
+	if err != nil {
 		return done, err
 	}
 	logf("stored in %s as %s", c.artifacts.Backend(), objectKey(id))

@@ -40,7 +40,7 @@ func (c *Center) openSandboxImage(ctx context.Context, j claim, root imagebuild.
 		return nil, err
 	}
 	im.Image, err = rootfs.Resolve(ctx, rootfs.Request{
-		Reference: "oci:" + im.dir, Local: true, Verified: true, Temporary: c.artifacts.Chunked, KnownChunks: &c.chunks, GuestPath: settings.GuestBinary, WorkDir: settings.WorkDir, Cache: c.cache, Free: c.free,
+		Reference: "oci:" + im.dir, Local: true, Verified: true, KnownChunks: &c.chunks, GuestPath: settings.GuestBinary, WorkDir: settings.WorkDir, Cache: c.cache, Free: c.free,
 		Limits: rootfs.LimitsOf(settings.ImageLimits), Policy: rootfs.PolicyOf(settings.ImagePolicy), Tenant: j.job.Tenant,
 	})
 	if err != nil {

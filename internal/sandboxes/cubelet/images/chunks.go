@@ -89,7 +89,8 @@ type assembly struct {
 	flush    wake.Signal // wakes flushBehind
 
 	mu        sync.Mutex
-	have      []bool // in the file and verified
+	have      []bool   // in the file and verified
+	crcs      []uint32 // of those chunks
 	pending   map[artifact.Sum][]int
 	unflushed int64 // bytes since the last writeback
 	got       Traffic
@@ -110,7 +111,7 @@ func (s *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, w
 			_ = os.Remove(part) // on failure, a later Sweep removes it
 		}
 	}()
-	a := &assembly{store: s, id: id, want: want, chunk: man.ChunkBytes, sums: sums, file: f, progress: wake.New(), flush: wake.New(), have: make([]bool, len(sums)), pending: map[artifact.Sum][]int{}}
+	a := &assembly{store: s, id: id, want: want, chunk: man.ChunkBytes, sums: sums, file: f, progress: wake.New(), flush: wake.New(), have: make([]bool, len(sums)), crcs: make([]uint32, len(sums)), pending: map[artifact.Sum][]int{}}
 	if err := a.resume(); err != nil {
 		return got, fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
 	}
@@ -141,7 +142,7 @@ func (s *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, w
 	if err := fail.Point("cubelet.artifact.verified"); err != nil {
 		return a.got, err
 	}
-	return a.got, s.commit(id, part, want, man)
+	return a.got, s.commit(id, part, want, &localManifest{man, a.crcs})
 }
 
 // span returns the byte range of chunk i.
@@ -173,7 +174,7 @@ func (a *assembly) resume() error {
 				if _, err := a.file.ReadAt(b[:size], off); err != nil {
 					return err
 				}
-				a.have[i] = sha256.Sum256(b[:size]) == sum
+				a.have[i], a.crcs[i] = sha256.Sum256(b[:size]) == sum, chunkCRC(sum, b[:size])
 			}
 		}
 		if a.have[i] = a.have[i] || sum.Zero(); !a.have[i] {
@@ -195,7 +196,7 @@ func (a *assembly) missing() (n int64) {
 }
 
 // place writes a verified chunk at every offset where it occurs. to must write to a.file.
-func (a *assembly) place(sum artifact.Sum, b []byte, to io.WriterAt) error {
+func (a *assembly) place(sum artifact.Sum, crc uint32, b []byte, to io.WriterAt) error {
 	a.mu.Lock()
 	where := a.pending[sum]
 	delete(a.pending, sum)
@@ -206,7 +207,7 @@ func (a *assembly) place(sum artifact.Sum, b []byte, to io.WriterAt) error {
 			return a.diskFault(err)
 		}
 		a.mu.Lock()
-		a.have[i] = true
+		a.have[i], a.crcs[i] = true, crc
 		a.unflushed += size
 		needFlush := a.unflushed >= writeback
 		if needFlush {

@@ -23,7 +23,7 @@ func (s *Store) CopyChunks(ctx context.Context, id string, w io.WriterAt) error 
 		return err
 	}
 	held, _ := s.lookup(id)
-	a := &assembly{store: s, want: metadata{Size: held.Size}, chunk: man.ChunkBytes, have: make([]bool, len(sums)), pending: map[artifact.Sum][]int{}}
+	a := &assembly{store: s, want: metadata{Size: held.Size}, chunk: man.ChunkBytes, have: make([]bool, len(sums)), crcs: make([]uint32, len(sums)), pending: map[artifact.Sum][]int{}}
 	for i, sum := range sums {
 		if !sum.Zero() {
 			a.pending[sum] = append(a.pending[sum], i)

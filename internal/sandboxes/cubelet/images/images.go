@@ -4,6 +4,7 @@
 // Artifacts are assembled from chunks, taken first from other local artifacts, then from peer hosts and
 // finally from the origin store. No source is trusted: each chunk is verified against the manifest, and the
 // manifest against the SHA-256 in the request. If the request has none, the whole file is verified instead.
+// A chunk that the host has verified once is checked by its CRC when it is copied.
 //
 // Artifacts of on-demand templates form a bounded cache. The package knows nothing about how images are
 // used, so the caller decides which of them to evict.
@@ -30,7 +31,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/durable"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
-	"github.com/paddock-dev/paddock/internal/templates/artifact"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -337,7 +337,7 @@ func (s *Store) fetch(ctx context.Context, r *hostpb.EnsureArtifactRequest, want
 }
 
 // commit installs a verified file as the image of id. Running sandboxes keep using the previous file.
-func (s *Store) commit(id, part string, p metadata, man *artifact.Manifest) error {
+func (s *Store) commit(id, part string, p metadata, man *localManifest) error {
 	for _, path := range []string{s.Path(id), s.manifestPath(id)} {
 		if err := os.Remove(path); ignore.NotExist(err) != nil {
 			return fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)

@@ -70,6 +70,7 @@ func (a *assembly) copyFrom(ctx context.Context, id string, to io.WriterAt) erro
 		return nil
 	}
 	defer from.Close()
+	crcs := notedCRCs(b, len(sums))
 	var wanted []int
 	seen := map[artifact.Sum]bool{}
 	for i, sum := range sums {
@@ -89,7 +90,11 @@ func (a *assembly) copyFrom(ctx context.Context, id string, to io.WriterAt) erro
 				}
 				i := wanted[n-1]
 				off := int64(i) * a.chunk
-				if err := a.copyChunk(localChunk{from, off, a.file, to}, buf[:min(a.chunk, p.Size-off)], sums[i]); errors.Is(err, errChecksum) {
+				c := localChunk{from: from, off: off, file: a.file, writer: to}
+				if crcs != nil {
+					c.crc = &crcs[i]
+				}
+				if err := a.copyChunk(c, buf[:min(a.chunk, p.Size-off)], sums[i]); errors.Is(err, errChecksum) {
 					damage.Store(&err)
 				} else if err != nil {
 					return err
@@ -107,10 +112,12 @@ func (a *assembly) copyFrom(ctx context.Context, id string, to io.WriterAt) erro
 
 // copyChunk reads a chunk of another artifact into b, verifies it and writes it.
 func (a *assembly) copyChunk(c localChunk, b []byte, sum artifact.Sum) error {
-	if _, err := c.from.ReadAt(b, c.off); err != nil || sha256.Sum256(b) != sum {
+	_, err := c.from.ReadAt(b, c.off)
+	crc := chunkCRC(sum, b)
+	if unchanged := c.crc != nil && *c.crc == crc; err != nil || !unchanged && sha256.Sum256(b) != sum {
 		return fmt.Errorf("offset %d: %w", c.off, errChecksum)
 	}
-	if err := a.place(sum, b, c); err != nil {
+	if err := a.place(sum, crc, b, c); err != nil {
 		return err
 	}
 	a.mu.Lock()
@@ -123,6 +130,7 @@ func (a *assembly) copyChunk(c localChunk, b []byte, sum artifact.Sum) error {
 type localChunk struct {
 	from   *os.File
 	off    int64
+	crc    *uint32 // nil if none was noted
 	file   *os.File
 	writer io.WriterAt // writes to file
 }

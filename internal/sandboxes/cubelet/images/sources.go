@@ -259,7 +259,7 @@ func (a *assembly) fetch(ctx context.Context, from source, r *run, buf []byte) (
 		if sum := a.sums[r.next]; sha256.Sum256(b) != sum {
 			return received, fmt.Errorf("chunk %d of artifact %s: %w", r.next, a.id, errChecksum)
 		}
-		if err := a.place(a.sums[r.next], b, a.file); err != nil {
+		if err := a.place(a.sums[r.next], chunkCRC(a.sums[r.next], b), b, a.file); err != nil {
 			return received, fmt.Errorf("%w: %w", errWriteChunk, err)
 		}
 		r.next++
