@@ -101,10 +101,6 @@ func (c *Cubelet) exportLayer(ctx context.Context, sandboxID, snapshotID, path s
 	case !s.can.SavesFiles:
 		return "", s.can.Refuse("commits")
 	default:
-		if w := s.incrementalWriter(ctx); w.Packing != nil && savedstate.IsPacked(c.saved.Origin(s.box.ID)) {
-			err = s.exportPacks(ctx, w, path)
-			break
-		}
 		var limit int64
 		if limit, err = s.stateWriter().CheckSpace(filepath.Dir(path), false); err != nil {
 			return "", err

@@ -211,18 +211,14 @@ func TestRecoveryReturnsTheIntactFiles(t *testing.T) {
 	check(t, f.write(box, "/root/lost", []byte(text)))
 	check(t, f.write(box, "/root/intact", []byte("intact")))
 	damaged := f.snapshot(box, true).GetSnapshotId()
-	clone := f.create(tenantRequest("a", damaged)).GetSandboxId()
 	f.rotPacks("contents", "snapshots", damaged, "files")
 	wantFault(t, "a full copy", f.createError(tenantRequest("b", damaged)), fault.MemoryImageDamaged)
 	check(t, os.RemoveAll(f.path("snapshots", damaged, "memory")))
 	const report = "\"/root/lost\"\n"
-	for _, of := range []*hostpb.ExportRootRequest{{SnapshotId: damaged}, {SandboxId: clone}} {
-		root := f.exportRoot(of)
-		if _, has := root["root/lost"]; has || root["root/intact"] != "intact" || root["paddock-damaged-files.txt"] != report {
-			t.Errorf("the commit has the damaged file: %t, and %q, %q", has, root["root/intact"], root["paddock-damaged-files.txt"])
-		}
+	root := f.exportRoot(&hostpb.ExportRootRequest{SnapshotId: damaged})
+	if _, has := root["root/lost"]; has || root["root/intact"] != "intact" || root["paddock-damaged-files.txt"] != report {
+		t.Errorf("the commit has the damaged file: %t, and %q, %q", has, root["root/intact"], root["paddock-damaged-files.txt"])
 	}
-	f.mustRead(clone, "/root/intact", "intact")
 
 	check(t, f.pause(box, 2, false))
 	check(t, f.resume(box, 3))

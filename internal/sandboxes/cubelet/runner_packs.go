@@ -111,18 +111,3 @@ func (c *Cubelet) pauseIfDamaged(s *Runner, err error) {
 		}
 	})
 }
-
-// exportPacks saves the files of a running sandbox as an area at path. Unlike Driver.Diff, it does not end the
-// sandbox if some are damaged. The caller holds s.opMu.
-func (s *Runner) exportPacks(ctx context.Context, w statestore.Writer, path string) error {
-	ctx, stop := s.WithLifetime(ctx)
-	defer stop()
-	dir := s.ledger.snapshots.ExportPath()
-	defer removeDraft(dir)
-	w.Packing.Damaged, w.Captured = func(error) {}, func() error { return s.unfreeze(ctx) }
-	_, err := w.Save(ctx, s.env.dir, dir, false)
-	if err := errors.Join(err, s.thaw(ctx)); err != nil {
-		return err
-	}
-	return os.Rename(savedstate.Files(dir), path)
-}

@@ -182,5 +182,5 @@ func (i Image) Pages() *io.SectionReader {
 
 // IsPart reports whether a file name is that of an index or a pack.
 func IsPart(name string) bool {
-	return name == indexFile || name == indexFile+copySuffix || filepath.Ext(name) == packSuffix
+	return name == indexFile || name == indexFile+copySuffix || filepath.Ext(name) == savedstate.PackSuffix
 }

@@ -28,7 +28,6 @@ const (
 	// batchPages is the size of one read or write. A pageSet has a bit for each.
 	batchPages = 64
 	maxWorkers = 4
-	packSuffix = ".pack"
 )
 
 type (
@@ -57,7 +56,7 @@ type pack struct {
 	file *os.File // nil if it cannot be opened
 }
 
-func packName(id uint64) string { return fmt.Sprintf("%016x", id) + packSuffix }
+func packName(id uint64) string { return fmt.Sprintf("%016x", id) + savedstate.PackSuffix }
 
 // headerPages returns the number of pages that the checksums of n pages take.
 func headerPages(n int64) int64 { return n/(PageSize/crc32.Size-1) + 1 }

@@ -180,6 +180,14 @@ func TestDamageIsFoundAndDoesNotSpread(t *testing.T) {
 	}
 }
 
+// Buffers serve all tenants, and a save copies damaged pages too.
+func TestAnUnreadablePageIsBlank(t *testing.T) {
+	data := bytes.Repeat([]byte{1}, 2*PageSize)
+	if damaged := new(pack).read(data, 1); damaged != 0b11 || slices.Contains(data, 1) {
+		t.Errorf("pages %b are damaged, and the buffer starts with %v", damaged, data[:4])
+	}
+}
+
 func TestInvalidRunsAreRefused(t *testing.T) {
 	s := newSource(t, 4)
 	from := bytes.NewReader(s.data)

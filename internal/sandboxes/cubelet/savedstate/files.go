@@ -15,8 +15,9 @@ import (
 // A sandbox's file changes are saved either as a layer, or as a directory in the format of package packs.
 // The functions of this file take the path of either.
 const (
-	FilesDir = "files" // replaces LayerFile in a packed state
-	ListFile = "list"  // in FilesDir
+	FilesDir   = "files" // replaces LayerFile in a packed state
+	PackSuffix = ".pack"
+	ListFile   = "list" // in FilesDir
 
 	// AutosaveFile, in the directory of a running sandbox's box, is the latest copy of its layer.
 	AutosaveFile = "autosave.tar"

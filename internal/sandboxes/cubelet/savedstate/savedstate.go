@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/durable"
@@ -138,6 +140,10 @@ func SyncTree(dir string) error {
 	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
+		}
+		var st unix.Stat_t
+		if filepath.Ext(path) == PackSuffix && unix.Lstat(path, &st) == nil && st.Nlink > 1 {
+			return nil // it was synced with the state that wrote it
 		}
 		f, err := os.Open(path)
 		if err != nil {

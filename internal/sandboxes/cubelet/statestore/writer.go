@@ -183,7 +183,7 @@ func (w Writer) CheckSpace(dir string, withMemory bool) (limit int64, err error)
 
 func (w Writer) errFull(dir string, need, free int64) error {
 	return fault.New(fault.DiskFull, "sandbox %s: its saved state may need %d MiB, but %s has only %d MiB free beyond its reserve",
-		w.Spec.ID, need>>20, dir, max(0, free)>>20)
+		w.Spec.ID, need>>20+1, dir, max(0, free)>>20)
 }
 
 // WriteLayer writes the file changes to path, within the limit from CheckSpace. Exceeding
