@@ -191,7 +191,7 @@ func (r *rig) watch() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var done sync.WaitGroup
 	done.Go(func() {
-		for ctx.Err() == nil {
+		for ; ctx.Err() == nil; pause(ctx) { // without a pause, it starves the masters on a slow machine
 			list, err := r.rows(ctx)
 			if err != nil {
 				continue // ctx has ended, or the next look tells

@@ -8,6 +8,6 @@ func DriverEnv(driver string, more ...string) []string {
 	}
 	return append([]string{
 		"PADDOCK_DRIVERS=runsc," + driver, "PADDOCK_DEFAULT_DRIVER=" + driver,
-		"PADDOCK_MICROVM_ACCEL=tcg", "PADDOCK_START_TIMEOUT=5m", "PADDOCK_CREATE_TIMEOUT=6m",
+		"PADDOCK_MICROVM_ACCEL=tcg", "PADDOCK_START_TIMEOUT=5m", "PADDOCK_CREATE_TIMEOUT=6m", "PADDOCK_TRANSITION_TIMEOUT=10m",
 	}, more...)
 }

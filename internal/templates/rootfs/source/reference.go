@@ -72,10 +72,16 @@ func parseLocalRef(text string) (localRef, error) {
 	return p, nil
 }
 
+// maxReferenceLength bounds the parser's errors, which repeat the whole reference.
+const maxReferenceLength = 4096
+
 // parseRegistryRef parses a registry reference. An http:// prefix requires that the registry is listed as
 // insecure, https:// sets tlsOnly, and docker:// is ignored.
 func parseRegistryRef(r Request) (name.Reference, error) {
 	text, plain := strings.TrimSpace(r.Reference), false
+	if len(text) > maxReferenceLength {
+		return nil, fault.New(fault.ImageRefInvalid, "the reference is longer than %d bytes", maxReferenceLength)
+	}
 	for _, scheme := range []string{"docker://", "https://"} {
 		text = strings.TrimPrefix(text, scheme)
 	}
