@@ -18,6 +18,9 @@ const (
 	PathRouteWake   = "/cube/route/wake"
 )
 
+// HeaderIdlePause marks the route lookups of a proxy that honors Route.IdlePause.
+const HeaderIdlePause = "X-Paddock-Idle-Pause"
+
 // Route holds a sandbox's location and access rules.
 type Route struct {
 	SandboxID  string  `json:"sandbox_id"`
@@ -73,7 +76,12 @@ type WakeRequest struct {
 // Route returns the route of a sandbox, even a terminated one. An unknown ID is fault.SandboxNotFound.
 func (c *HostClient) Route(ctx context.Context, id string) (Route, error) {
 	var resp RouteAnswer
-	if err := c.Repeating(apicall.OnFailover).Call(ctx, http.MethodGet, PathRoute+"?sandbox_id="+url.QueryEscape(id), nil, &resp); err != nil || resp.Route == nil {
+	proxy := c.Repeating(apicall.OnFailover)
+	proxy.Prepare = func(r *http.Request) {
+		c.Prepare(r)
+		r.Header.Set(HeaderIdlePause, "true")
+	}
+	if err := proxy.Call(ctx, http.MethodGet, PathRoute+"?sandbox_id="+url.QueryEscape(id), nil, &resp); err != nil || resp.Route == nil {
 		return Route{}, err
 	}
 	return *resp.Route, nil

@@ -46,7 +46,7 @@ func (svc *Service) CheckMove(ctx context.Context, item client.HostItem) error {
 	if err != nil {
 		return err
 	}
-	runs := sub.sandbox.State.Runs() || sub.sandbox.Moving()
+	runs := sub.sandbox.State.Runs() || sub.sandbox.PausedForMove()
 	if runs && sub.holder != "" {
 		f, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (host.Record, error) { return sandboxdb.GetHost(ctx, tx, sub.holder) })
 		if err != nil {
@@ -74,7 +74,7 @@ func (svc *Service) Move(ctx context.Context, item client.HostItem) (to host.ID,
 		return "", err
 	}
 	err = svc.withLock(ctx, svc.installs, moveLock(sub.ID), func(ctx context.Context) (err error) {
-		to, err = svc.leave(ctx, sub.Object, sub.holder, Options{Run: sub.sandbox.Moving()})
+		to, err = svc.leave(ctx, sub.Object, sub.holder, Options{Run: sub.sandbox.PausedForMove()})
 		return err
 	})
 	if err == nil {

@@ -216,7 +216,7 @@ func (mv *Mover) attempt(ctx context.Context, m *move, silent bool) error {
 	if err := mv.State.CheckMove(ctx, m.item); err != nil {
 		return err
 	}
-	if running {
+	if running || mv.isAsleep(ctx, m) {
 		_, err = mv.Lifecycle.PauseForMove(ctx, sandbox.ID(m.id))
 	}
 	var to host.ID
@@ -255,6 +255,14 @@ func (mv *Mover) inspect(ctx context.Context, m *move) (stable, running bool, _ 
 	return v.HostID == m.from && v.Holder == "", false, err
 }
 
+func (mv *Mover) isAsleep(ctx context.Context, m *move) bool {
+	if m.item.Kind != client.HostItemSandbox {
+		return false
+	}
+	s, err := mv.DB.Sandbox(ctx, sandbox.ID(m.id))
+	return err == nil && s.Asleep()
+}
+
 // checkInterruptible rejects the sandbox of a build, which a pause would fail.
 func checkInterruptible(s sandbox.Sandbox) error {
 	if s.Metadata[spec.LabelBuildRunning] == "" {
@@ -270,6 +278,10 @@ func (mv *Mover) resume(ctx context.Context, m *move) error {
 	for retry := backoff.New(mv.Interval/10, mv.Interval); ; {
 		s, err := mv.DB.Sandbox(ctx, id)
 		if err != nil || s.State != sandbox.Paused || !s.Moving() {
+			return err
+		}
+		if s.Idle() { // its next use wakes it
+			_, err = mv.Lifecycle.KeepPaused(ctx, id)
 			return err
 		}
 		if !s.Lifecycle.WithMemory { // its memory image was damaged, or its host restarted with an autosave

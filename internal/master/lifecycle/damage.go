@@ -32,3 +32,17 @@ func (svc *Service) abandonDamagedState(ctx context.Context, id sandbox.ID) erro
 		return err
 	})
 }
+
+// endIdleIfDamaged makes an ordinary pause of an idle one whose wake-up has met damage. Its timeout would
+// otherwise delete the intact files and the durable copy.
+func (svc *Service) endIdleIfDamaged(ctx context.Context, id sandbox.ID) error {
+	ctx, cancel := svc.Tasks.Detach(ctx, svc.TransitionTimeout) // the caller may have left
+	defer cancel()
+	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		s, err := sandboxdb.GetSandbox(ctx, tx, id)
+		if err == nil && s.Asleep() && strings.Contains(s.Reason, fault.MemoryImageDamaged.Name) {
+			_, err = sandboxdb.ClearIdle(ctx, tx, s)
+		}
+		return err
+	})
+}

@@ -14,22 +14,40 @@ import (
 const reasonDrain = "drain"
 
 // PauseForMove pauses a running sandbox with its memory, and marks it as one that a drain must
-// resume. It returns a sandbox in any other state unchanged.
+// resume. An idle sandbox only gets the mark. It returns a sandbox in any other state unchanged.
 func (svc *Service) PauseForMove(ctx context.Context, id sandbox.ID) (sandbox.Sandbox, error) {
 	ctx, cancel := context.WithTimeout(ctx, svc.TransitionTimeout)
 	defer cancel()
 	s, raced, err := svc.requestTransition(ctx, id, sandbox.OnPauseRequested, func(tx *store.Tx, s *sandbox.Sandbox) error {
-		move := sandbox.Move{From: string(s.HostID)}
-		if !s.ExpiresAt.IsZero() {
-			move.Remaining = max(s.ExpiresAt.Sub(tx.Now), time.Second)
-		}
-		s.Lifecycle.WithMemory, s.Lifecycle.Pending = true, sandbox.Transition{Memory: true, Move: move}
+		s.Lifecycle.WithMemory, s.Lifecycle.Pending = true, sandbox.Transition{Memory: true, Move: moveOf(*s, tx.Now)}
 		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxPause, string(id), "memory", "true", "by", reasonDrain)
 	})
+	if err == nil && raced && s.Asleep() {
+		return svc.markAsleep(ctx, id)
+	}
 	if err != nil || raced {
 		return s, err
 	}
 	return svc.awaitTransition(ctx, s, sandbox.Paused)
+}
+
+func moveOf(s sandbox.Sandbox, now time.Time) sandbox.Move {
+	move := sandbox.Move{From: string(s.HostID)}
+	if !s.ExpiresAt.IsZero() {
+		move.Remaining = max(s.ExpiresAt.Sub(now), time.Second)
+	}
+	return move
+}
+
+// markAsleep makes the calls to an idle sandbox wait for its move, which each wake-up would abort.
+func (svc *Service) markAsleep(ctx context.Context, id sandbox.ID) (s sandbox.Sandbox, err error) {
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err == nil && s.Asleep() {
+			s, err = sandboxdb.SetMove(ctx, tx, s, moveOf(s, tx.Now))
+		}
+		return err
+	})
+	return s, err
 }
 
 // ResumeAfterMove resumes a sandbox that has the mark of PauseForMove. Its tenant's quota does not
@@ -46,7 +64,7 @@ func (svc *Service) ResumeAfterMove(ctx context.Context, id sandbox.ID) error {
 func (svc *Service) KeepPaused(ctx context.Context, id sandbox.ID) (s sandbox.Sandbox, err error) {
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err == nil && s.State == sandbox.Paused && s.Moving() {
-			s, err = sandboxdb.ClearMove(ctx, tx, s)
+			s, err = sandboxdb.SetMove(ctx, tx, s, sandbox.Move{})
 		}
 		return err
 	})

@@ -111,10 +111,12 @@ func (svc *Service) CreateSnapshotForClones(parent context.Context, req client.S
 		}
 	}
 	_, release, err := svc.Hold(ctx, sandbox.ID(req.SandboxID))
-	if err != nil {
+	// A commit recovers the files of a sandbox that cannot wake.
+	if commit := ttl > 0 && clones == 0 && req.Memory != nil && !*req.Memory; err == nil {
+		defer release()
+	} else if !commit || !errors.Is(err, fault.ResumeFailed) {
 		return n, err
 	}
-	defer release()
 	s, err := svc.awaitStable(ctx, sandbox.ID(req.SandboxID))
 	if err != nil {
 		return n, err

@@ -57,7 +57,7 @@ func parseSandboxID(id, alias string) (sandbox.ID, error) {
 // which would restore the earlier expiry.
 func (svc *Service) updateTimeout(ctx context.Context, id sandbox.ID, change func(tx *store.Tx, s *sandbox.Sandbox) error) (s sandbox.Sandbox, err error) {
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil || s.Moving() {
+		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil || s.PausedForMove() {
 			return err
 		}
 		if s.State == sandbox.Terminating || s.State == sandbox.Terminated {
@@ -72,7 +72,7 @@ func (svc *Service) updateTimeout(ctx context.Context, id sandbox.ID, change fun
 		s, err = sandboxdb.SetTimeout(ctx, tx, s)
 		return err
 	})
-	if err == nil && s.Moving() {
+	if err == nil && s.PausedForMove() {
 		if s, err = svc.AwaitMove(ctx, id); err == nil {
 			return svc.updateTimeout(ctx, id, change)
 		}

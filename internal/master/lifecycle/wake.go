@@ -38,7 +38,7 @@ func (svc *Service) awaken(ctx context.Context, id sandbox.ID) (sandbox.Sandbox,
 	defer svc.KeepAlive(ctx, s)()
 	for deadline := time.Now().Add(svc.TransitionTimeout); ; {
 		bounded, cancel := context.WithTimeout(ctx, svc.TransitionTimeout)
-		s, err = svc.awaitWhile(bounded, id, func(s sandbox.Sandbox) bool { return s.Idle() && !s.Asleep() })
+		s, err = svc.awaitWhile(bounded, id, func(s sandbox.Sandbox) bool { return s.Idle() && (!s.Asleep() || s.Moving()) })
 		if cancel(); err != nil || !s.Idle() {
 			return s, err
 		}
@@ -53,6 +53,9 @@ func (svc *Service) awaken(ctx context.Context, id sandbox.ID) (sandbox.Sandbox,
 			}
 		}
 		err = svc.wakeWhenRoom(ctx, s, deadline)
+		if errors.Is(err, fault.ResumeFailed) {
+			err = cmp.Or(svc.endIdleIfDamaged(ctx, id), err)
+		}
 		svc.waking.Delete(id)
 		close(done)
 		if err != nil && !errors.Is(err, errWakeOutdated) {

@@ -29,5 +29,8 @@ func (s Sandbox) Idle() bool {
 	return s.Lifecycle.Pending.Idle && (s.State == Pausing || s.State == Paused || s.State == Resuming)
 }
 
+// PausedForMove reports whether a drain must resume the sandbox.
+func (s Sandbox) PausedForMove() bool { return s.Moving() && !s.Idle() }
+
 // Asleep reports whether the sandbox is idle and not in transition.
 func (s Sandbox) Asleep() bool { return s.Idle() && s.State == Paused }

@@ -63,6 +63,7 @@ type Transition struct {
 }
 
 // Move marks a sandbox that a drain has paused and must resume. It lasts until the sandbox runs again.
+// An idle sandbox has it only during its move, and stays idle.
 type Move struct {
 	From      string        `json:"from"`                // ID of the drained host
 	Remaining time.Duration `json:"remaining,omitempty"` // of the sandbox's timeout at the pause

@@ -13,9 +13,9 @@ func ListMoving(ctx context.Context, tx *store.Tx) ([]sandbox.Sandbox, error) {
 		string(sandbox.Pausing), string(sandbox.Paused), string(sandbox.Resuming), []byte(`"move":{`))
 }
 
-// ClearMove removes a drain's mark from a sandbox. It returns fault.VersionConflict if s is stale.
-func ClearMove(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
-	s.Lifecycle.Pending.Move = sandbox.Move{}
+// SetMove replaces a drain's mark on a sandbox. It returns fault.VersionConflict if s is stale.
+func SetMove(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, move sandbox.Move) (sandbox.Sandbox, error) {
+	s.Lifecycle.Pending.Move = move
 	pending, err := marshalPending(s)
 	if err != nil {
 		return s, err
