@@ -31,7 +31,8 @@ func (v *view) reader() *io.SectionReader { return io.NewSectionReader(v, 0, v.s
 // ReadAt relies on reader to stay within the view.
 func (v *view) ReadAt(p []byte, offset int64) (done int, err error) {
 	i := sort.Search(len(v.parts), func(i int) bool { return v.parts[i].start > offset }) - 1
-	for n := 0; done < len(p) && err == nil; i, done = i+1, done+n {
+	var n int
+	for ; done < len(p) && err == nil; i, done = i+1, done+n {
 		part := v.parts[i]
 		skip := offset + int64(done) - part.start
 		n, err = part.from.ReadAt(p[done:][:min(int64(len(p)-done), part.length-skip)], part.at+skip)
