@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/forks/memop"
+	"github.com/paddock-dev/paddock/test/hostdisk"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -30,8 +31,16 @@ type member struct {
 	source *member // of a snapshot
 }
 
-func startFamily(t *testing.T, env ...string) family {
-	c := cluster.Start(t, cluster.Options{Roles: []string{"master", "templatecenter", "cubelet", "cloud"}, Env: env})
+func startFamily(t *testing.T, env ...string) family { return newFamily(t, cluster.Options{Env: env}) }
+
+// startSmallFamily has a disk that only its own sandboxes use.
+func startSmallFamily(t *testing.T) family {
+	return newFamily(t, cluster.Options{Dir: hostdisk.ClusterDir(t), Env: []string{"PADDOCK_WARM_MAX_PER_TEMPLATE=0"}}, "--writable-layer-size", "64Mi")
+}
+
+func newFamily(t *testing.T, o cluster.Options, templateFlags ...string) family {
+	o.Roles = []string{"master", "templatecenter", "cubelet", "cloud"}
+	c := cluster.Start(t, o)
 	program, err := os.ReadFile(runtimetest.Build(t, "test/forks/holder"))
 	c.Check(err)
 	shell, err := os.ReadFile(service.Busybox(t))
@@ -39,9 +48,12 @@ func startFamily(t *testing.T, env ...string) family {
 	c.AddTemplate("holder", service.Image(t, c.Registry, "holder",
 		service.File{Name: "etc/passwd", Body: "root:x:0:0::/:/bin/sh\n"},
 		service.File{Name: "bin/sh", Body: string(shell), Mode: 0o755},
-		service.File{Name: "holder", Body: string(program), Mode: 0o755}))
+		service.File{Name: "bin/cat", Body: string(shell), Mode: 0o755},
+		service.File{Name: "holder", Body: string(program), Mode: 0o755}), templateFlags...)
 	return family{c, t}
 }
+
+func (f family) disk() hostdisk.Disk { return hostdisk.Of(f.t, f.Cluster) }
 
 func (f family) sandbox(args ...string) string {
 	f.t.Helper()

@@ -53,11 +53,7 @@ func (h *history) run(rounds int, more ...func()) {
 	for range rounds {
 		for _, i := range h.random.Perm(len(events)) {
 			events[i]()
-			for len(h.sandboxes) > 4 {
-				i := h.random.IntN(2) // the oldest are the others' ancestors
-				h.verifyAndDelete(h.sandboxes[i])
-				h.sandboxes = slices.Delete(h.sandboxes, i, i+1)
-			}
+			h.limitSandboxes()
 			for range 2 {
 				ops := make([]memop.Op, 1+h.random.IntN(40))
 				for i := range ops {
@@ -67,8 +63,22 @@ func (h *history) run(rounds int, more ...func()) {
 			}
 		}
 	}
+	h.finish()
+}
+
+func (h *history) limitSandboxes() {
+	for len(h.sandboxes) > 4 {
+		i := h.random.IntN(2) // the oldest are the others' ancestors
+		h.verifyAndDelete(h.sandboxes[i])
+		h.sandboxes = slices.Delete(h.sandboxes, i, i+1)
+	}
+}
+
+// finish verifies and deletes every snapshot and sandbox.
+func (h *history) finish() {
 	for len(h.snapshots) > 0 {
 		h.deleteSnapshot()
+		h.limitSandboxes()
 	}
 	for _, m := range h.sandboxes {
 		h.verifyAndDelete(m)
@@ -94,34 +104,44 @@ func (h *history) pause() {
 	m.paused = true
 }
 
-func (h *history) snapshot() {
-	m := h.running()
-	h.snapshots = append(h.snapshots, &member{id: h.sandbox("snapshot", m.id), want: m.want.copy(), source: m})
+func (h *history) snapshot() { h.snapshotOf(h.running()) }
+
+func (h *history) snapshotOf(m *member) *member {
+	s := &member{id: h.sandbox("snapshot", m.id), want: m.want.copy(), source: m}
+	h.snapshots = append(h.snapshots, s)
+	return s
 }
 
-// createFromSnapshot uses the oldest snapshot.
-func (h *history) createFromSnapshot() {
-	if len(h.snapshots) == 0 {
-		h.snapshot()
+// oneOf picks a snapshot from the list, or takes one if that is empty.
+func (h *history) oneOf(list []*member) *member {
+	if len(list) == 0 {
+		return h.snapshotOf(h.running())
 	}
-	s := h.snapshots[0]
+	return list[h.random.IntN(len(list))]
+}
+
+func (h *history) anySnapshot() *member { return h.oneOf(h.snapshots) }
+
+func (h *history) createFromSnapshot() { h.createFrom(h.anySnapshot()) }
+
+func (h *history) createFrom(s *member) {
 	h.sandboxes = append(h.sandboxes, &member{id: h.sandbox("create", s.id), want: s.want.copy()})
 }
 
-// deleteSnapshot deletes the oldest snapshot under a sandbox that has read almost none of it.
+// deleteSnapshot deletes a snapshot under a sandbox that has read almost none of it.
 func (h *history) deleteSnapshot() {
-	h.createFromSnapshot()
-	h.Check(h.Master.DeleteSnapshot(h.t.Context(), h.snapshots[0].id))
-	h.snapshots = h.snapshots[1:]
+	s := h.anySnapshot()
+	h.createFrom(s)
+	h.remove(s)
+}
+
+func (h *history) remove(s *member) {
+	h.Check(h.Master.DeleteSnapshot(h.t.Context(), s.id))
+	h.snapshots = slices.DeleteFunc(h.snapshots, func(other *member) bool { return other == s })
 }
 
 func (h *history) rollback() {
-	i := slices.IndexFunc(h.snapshots, func(s *member) bool { return slices.Contains(h.sandboxes, s.source) })
-	if i < 0 {
-		i = len(h.snapshots)
-		h.snapshot()
-	}
-	s := h.snapshots[i]
+	s := h.oneOf(slices.DeleteFunc(slices.Clone(h.snapshots), func(s *member) bool { return !slices.Contains(h.sandboxes, s.source) }))
 	h.apply(s.source, memop.Op{Kind: memop.Store, Length: memop.RegionSize, Seed: h.random.Uint32()})
 	h.sandbox("rollback", s.source.id, s.id)
 	s.source.want = s.want.copy()

@@ -8,13 +8,16 @@ import (
 	"github.com/paddock-dev/paddock/client"
 )
 
-// interruptions returns events that kill the cubelet during a fork, a pause and a resume.
+// interruptions returns events that kill the cubelet during a fork, a snapshot, a pause and a resume.
 func (h *history) interruptions() []func() {
 	return []func(){func() {
 		m := h.running()
 		h.interrupt("fork", m, func(ctx context.Context) (any, error) {
 			return h.Master.CloneSandbox(ctx, client.CloneRequest{SandboxID: m.id, Count: 2})
 		})
+	}, func() {
+		m := h.running()
+		h.interrupt("snapshot", m, func(context.Context) (any, error) { return nil, h.trySnapshot(m) })
 	}, func() {
 		m := h.running()
 		h.interrupt("pause", m, func(ctx context.Context) (any, error) {
@@ -40,7 +43,17 @@ func (h *history) interrupt(what string, m *member, call func(context.Context) (
 	time.Sleep(time.Duration(h.random.IntN(50<<h.random.IntN(6))) * time.Millisecond)
 	h.restartCubelet()
 	h.t.Logf("the interrupted %s of %s returned %v", what, m.id, <-done)
+	h.reconcile(m)
+}
 
+// reconcile follows a call on m whose outcome is unknown. It resumes m, verifies any new clones,
+// and adds any new snapshots to the history.
+func (h *history) reconcile(m *member) {
+	for _, id := range h.ReadySnapshots(m.id) {
+		if !slices.ContainsFunc(h.snapshots, func(known *member) bool { return known.id == id }) {
+			h.snapshots = append(h.snapshots, &member{id: id, want: m.want.copy(), source: m})
+		}
+	}
 	var listed []client.Sandbox
 	h.Eventually("the end of all transitions", func() bool {
 		var err error

@@ -15,15 +15,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/test/cluster"
+	"github.com/paddock-dev/paddock/test/hostdisk"
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
-var drivers = []string{"runsc", "oci"}
+var (
+	drivers  = []string{"runsc", "oci"}
+	aclNames = []string{"system.posix_acl_access", "system.posix_acl_default"}
+)
 
 func TestRandomFiles(t *testing.T) {
 	tier.Slice(t)
@@ -158,7 +161,7 @@ func (r rig) saveInEveryWay(template, driver, first, second string) {
 	}
 	var hidden []string
 	if driver == "runsc" { // gVisor does not read a template's ACLs
-		hidden = []string{"system.posix_acl_access", "system.posix_acl_default"}
+		hidden = aclNames
 	}
 	committed := r.run("sandbox", "create", template+driver, "--driver", driver)
 	r.compare("a commit", want.inImage(hidden...), r.list(committed).inImage(hidden...))
@@ -167,20 +170,20 @@ func (r rig) saveInEveryWay(template, driver, first, second string) {
 
 // losePower waits for an autosave, and then kills Paddock and the sandbox.
 func (r rig) losePower(id string) {
-	began, boxes := time.Now(), journal.Journal{Dir: filepath.Join(r.DataDir, "cubelet", "sandboxes")}
-	entries, _, err := boxes.List()
-	r.Check(err)
-	e := entries[slices.IndexFunc(entries, func(e journal.Entry) bool { return e.ID == id })]
+	began := time.Now()
+	dir, e := hostdisk.Of(r.t, r.Cluster).Sandbox(id)
 	up := r.Spawn("up", "up", "PADDOCK_AUTOSAVE_INTERVAL=3s")
-	r.Eventually("an autosave", func() bool {
-		return savedstate.LayerTime(savedstate.Autosave(boxes.Path(e.BoxID()))).After(began)
-	})
+	r.awaitAutosave(dir, began)
 	up.Kill()
 	r.Check(e.Kernel.Kill())
 	r.Eventually("the sandbox's end", func() bool { return !e.Kernel.Alive() })
 	r.Spawn("up", "up")
 	r.WaitReady()
 	r.Eventually("the sandbox is paused", func() bool { return strings.Contains(r.Try("sandbox", "info", id).Stdout, "PAUSED") })
+}
+
+func (r rig) awaitAutosave(dir string, after time.Time) {
+	r.Eventually("an autosave", func() bool { return savedstate.LayerTime(savedstate.Autosave(dir)).After(after) })
 }
 
 // tree has the properties of each path.
