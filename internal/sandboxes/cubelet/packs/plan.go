@@ -32,7 +32,8 @@ func (d *draft) keepOnly(kept []*pack) {
 // retirePacks bounds the number of packs and their dead pages.
 func (d *draft) retirePacks() {
 	live, written := d.usage()
-	kept := slices.DeleteFunc(slices.Collect(maps.Keys(live)), (*pack).suspect)
+	// A pack that is under a quarter live frees much more than its rewrite costs.
+	kept := slices.DeleteFunc(slices.Collect(maps.Keys(live)), func(p *pack) bool { return p.suspect() || 4*live[p] < p.pages })
 	slices.SortFunc(kept, func(a, b *pack) int { return cmp.Or(cmp.Compare(live[a], live[b]), cmp.Compare(a.id, b.id)) })
 	excess := func(p *pack) int64 { return p.pages - headerPages(p.pages) - 2*live[p] } // of dead over live pages
 	total := -written
