@@ -136,9 +136,11 @@ func (l *ledger) reportIdleLocked() map[string]int64 {
 	return idle
 }
 
+var errInUseAgain = errors.New("it is in use again")
+
 // rejectIdlePause moves a sandbox to the generation of the pause, and leaves it running.
 func (s *Runner) rejectIdlePause(generation int64) error {
-	cause := fault.New(fault.StateConflict, "sandbox %s is in use again", s.id)
+	cause := fault.Wrap(fault.StateConflict, errInUseAgain, "sandbox %s", s.id)
 	s.opMu.Lock()
 	s.update(func() { s.status.Generation, s.status.Failed = generation, journal.NewFailure(generation, cause) })
 	s.opMu.Unlock()

@@ -83,7 +83,11 @@ func (c *Cubelet) runTransition(ctx context.Context, s *Runner, t *transition, l
 	s.goOperation(ctx, limit, func(opCtx context.Context) {
 		err := do(opCtx)
 		if err != nil {
-			c.log.WarnContext(opCtx, "sandbox transition failed", slog.String("sandbox_id", s.id), slog.String("way", string(t.phase)), slog.Int64("generation", t.generation), slog.String("error", err.Error()))
+			level := slog.LevelWarn
+			if errors.Is(err, errInUseAgain) {
+				level = slog.LevelInfo
+			}
+			c.log.Log(opCtx, level, "sandbox transition failed", slog.String("sandbox_id", s.id), slog.String("way", string(t.phase)), slog.Int64("generation", t.generation), slog.String("error", err.Error()))
 		}
 		c.ledger.Lock()
 		if c.ledger.transitions[s.id] == t {

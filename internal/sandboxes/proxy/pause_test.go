@@ -127,3 +127,43 @@ func TestOnlyATokenBypassesTheCachedRouteOfAPausedSandbox(t *testing.T) {
 		}
 	})
 }
+
+// fedSandbox reports a change of its sandbox for each ID that it receives.
+type fedSandbox struct {
+	*oneSandbox
+	changes chan string
+}
+
+func (s fedSandbox) RouteEvents(ctx context.Context, _ string, _ int64, _ time.Duration) (roleapi.RouteEvents, error) {
+	select {
+	case id := <-s.changes:
+		return roleapi.RouteEvents{SandboxIDs: []string{id}}, nil
+	case <-ctx.Done():
+		return roleapi.RouteEvents{}, ctx.Err()
+	}
+}
+
+// A user's next request can arrive before the event of a resume or rollback does.
+func TestRouteIsCurrentAfterATransition(t *testing.T) {
+	for status, polled := range map[string]bool{"PAUSED": false, "RESUMING": true, "ROLLING_BACK": true} {
+		synctest.Test(t, func(t *testing.T) {
+			source := fedSandbox{&oneSandbox{route: roleapi.Route{Status: "RUNNING"}}, make(chan string)}
+			routes := newRouteCache(source, slog.New(slog.DiscardHandler))
+			go routes.watch(t.Context())
+			want := func(status string) {
+				t.Helper()
+				if route, err := routes.getOrStale(t.Context(), "id"); err != nil || route.Status != status {
+					t.Errorf("%s, %v; want %s", route.Status, err, status)
+				}
+			}
+			want("RUNNING")
+			source.set(status)
+			source.changes <- "id"
+			if synctest.Wait(); polled {
+				want(status)
+			}
+			source.set("RUNNING")
+			want("RUNNING")
+		})
+	}
+}

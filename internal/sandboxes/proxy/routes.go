@@ -48,6 +48,13 @@ type cacheEntry struct {
 	// doubtedAt, if not zero, is when the route was last known to be current. It is then only a fallback.
 	doubtedAt time.Time
 	triedAt   time.Time // of the last lookup that the fallback did not wait for
+	requested bool      // a request has looked it up, and not only the change feed
+}
+
+// mayRunByNow reports whether a request must not be refused on the strength of e. A user's next request can
+// arrive before the event of a resume or rollback does.
+func (e cacheEntry) mayRunByNow() bool {
+	return e.route.Status == "RESUMING" || e.route.Status == "ROLLING_BACK" || inPause(e.route) && !e.requested
 }
 
 // routeCache caches routes. A change event invalidates an entry; a hit does not extend its TTL.
@@ -86,7 +93,7 @@ func (r *routeCache) getFresh(ctx context.Context, id string, limit time.Duratio
 		limit = min(limit, notFoundTTL)
 	}
 	r.mu.Unlock()
-	if ok && entry.doubtedAt.IsZero() && time.Since(entry.at) < limit {
+	if ok && entry.doubtedAt.IsZero() && time.Since(entry.at) < limit && !entry.mayRunByNow() {
 		return entry.route, entry.err
 	}
 	wanted := r.version(id)
@@ -94,6 +101,12 @@ func (r *routeCache) getFresh(ctx context.Context, id string, limit time.Duratio
 	if found.version.before(wanted) && ctx.Err() == nil {
 		// The shared lookup started before a change. A second one starts after it.
 		found, err = r.fetch(ctx, id)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if entry, ok = r.entries[id]; ok {
+		entry.requested = true
+		r.entries[id] = entry
 	}
 	return found.route, err
 }

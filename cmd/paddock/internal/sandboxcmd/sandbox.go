@@ -26,6 +26,9 @@ func Command(a *cli.App) *cobra.Command {
 			list, err := listSandboxes(c.Context(), a, api, q)
 			const header = "SANDBOX_ID\tSTATUS\tTEMPLATE_ID\tHOST\tIP\tCREATED_AT\tDURABLE\tREASON"
 			return a.ShowResult(list, err, tenantTable(header, list, func(s client.Sandbox) string { return s.Tenant }, func(w io.Writer, s client.Sandbox) {
+				if s.Idle {
+					s.Reason = strings.TrimSuffix("idle; "+s.Reason, "; ")
+				}
 				if s.Unreachable {
 					s.Reason = strings.TrimSuffix("unreachable; "+s.Reason, "; ")
 				}

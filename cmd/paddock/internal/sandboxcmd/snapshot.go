@@ -27,7 +27,7 @@ func takeSnapshotCommand(a *cli.App) *cobra.Command {
 				}
 				return a.ShowResult(s, err, func(w io.Writer) {
 					cli.Printf(w, "%v\n", s.SnapshotID)
-					cli.Printf(a.Stderr, "saved on %s, %d MiB%s\n", s.HostID, s.SizeBytes>>20, durableNote(s.Durable))
+					cli.Printf(a.Stderr, "saved on %s, %d MiB%s\n", s.HostID, (s.SizeBytes+1<<20-1)>>20, durableNote(s.Durable))
 				})
 			})
 		},
