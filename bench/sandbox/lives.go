@@ -25,7 +25,9 @@ func measureRestore(ctx context.Context, r *rig) {
 
 // measureCheckpointed times plain creates of the slow program once the host has checkpointed its start by itself.
 func measureCheckpointed(ctx context.Context, r *rig) {
-	bench.Must(r.Master.SetTemplateAlias(ctx, "slow", "cached"))
+	// On a fast processor, the program alone starts too quickly to get a checkpoint.
+	delayed := append([]string{"/bin/busybox", "sh", "-c", `/bin/busybox sleep 1; exec "$@"`, "sh"}, slowStart.Command...)
+	r.makeTemplate(ctx, "cached", &client.ContainerOverride{Command: delayed, Probe: slowStart.Probe})
 	const learning = 10 // creates, at most
 	var restored samples
 	for try := 0; len(restored) < r.rounds; try++ {
