@@ -233,7 +233,7 @@ trap - EXIT
 left=$(
 	leftovers
 	find "$data/cubelet" "$data/artifacts" "$data/work" -type f ! -name .store-id ! -name .owner-artifact 2>/dev/null |
-		grep -vE '/cubelet/(revision|tag|node-id|installation|reserved|runtimes/[^/]+)$' || true
+		grep -vE '/cubelet/(revision|tag|node-id|installation|finalized|reserved|runtimes/[^/]+)$' || true
 )
 rm -rf "$work"
 [ -z "$left" ] || die "cleanup is incomplete: $left"
