@@ -5,7 +5,7 @@ GO_BUILD := . scripts/lib.sh && CGO_ENABLED=0 with_progress "go build" go build 
 # Only `make demo` on its own may leave out the runtime of earlier releases.
 BUILD_SETUP := $(if $(filter-out demo,$(MAKECMDGOALS)),run,demo)
 
-.PHONY: help setup build package install demo up test-short test test-all test-status test-ui test-real test-slice test-long test-package test-deploy test-debian13 check generate bench clean
+.PHONY: help setup build package install demo up test-short test test-all test-status test-ui test-real test-slice test-long test-package test-deploy test-debian13 check docs generate bench clean
 
 help: ## List the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
@@ -80,9 +80,13 @@ test-deploy: build package ## Install the package under systemd in an emulated m
 test-debian13: ## Run a target on the last commit, in a Debian 13 that had only Go and make [TARGET=demo]
 	@scripts/test-debian13.sh $(or $(TARGET),demo)
 
-check: ## Check formatting, lint, generated code and modules
+check: ## Check formatting, lint, generated code, modules and the manual
 	@scripts/setup.sh check
 	@scripts/check.sh
+
+docs: ## Build the manual as a site with search, and check its links
+	@scripts/setup.sh docs
+	@scripts/docs.sh
 
 generate: ## Regenerate code and reference documents
 	@scripts/setup.sh check

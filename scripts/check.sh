@@ -39,6 +39,10 @@ python_tests() (
 	PATH=$TOOLS/python/bin:$PATH
 	ruff check --no-cache test && ruff format --no-cache --diff test
 )
+manual() (
+	PATH=$TOOLS/python/bin:$PATH
+	ruff check --no-cache --config test/ruff.toml tools/docs && ruff format --no-cache --config test/ruff.toml --diff tools/docs && scripts/docs.sh
+)
 examples() (
 	PATH=$TOOLS/python/bin:$TOOLS/node22/bin:$TOOLS/web/node_modules/.bin:$PATH
 	ruff check --no-cache examples && ruff format --no-cache --diff examples/python &&
@@ -50,6 +54,7 @@ quiet "format" formatted
 quiet "shards" scripts/shards.sh check
 quiet "Python" interpreter
 quiet "Python tests" python_tests
+quiet "manual" manual
 quiet "workflows" actionlint .github/workflows/*.yml examples/ci/{github,gitea}.yml
 quiet "generated code" generated
 quiet "wire compatibility" buf breaking --against proto/ora/baseline.binpb

@@ -226,6 +226,16 @@ from_conda() {
 	echo "$*" >"$dir/installed"
 }
 
+# provide_site_generator puts Zensical into .tools/docs.
+provide_site_generator() {
+	local dir=$TOOLS/docs pins=$ROOT/tools/docs/requirements.txt
+	! cmp -s "$pins" "$dir/installed" || return 0
+	provide_pip
+	rm -rf "$dir"
+	quiet "Zensical" "$PYTHON" -m pip install --no-deps --no-compile --only-binary :all: --target "$dir" -r "$pins"
+	cp "$pins" "$dir/installed"
+}
+
 # provide_chart_tools puts Helm and OpenTofu into .tools/bin.
 provide_chart_tools() {
 	from_conda chart kubernetes-helm=4.2.0 opentofu=1.11.5

@@ -4,7 +4,7 @@
 # Everything that the tests need is downloaded here, because they have no network.
 # It can be run again at any time; when all is there it takes a moment.
 # usage: setup.sh LEVEL [--dry-run]; the flag only checks the level's name
-#   run, test, bench, check: for `make build` and the targets with those names
+#   run, test, bench, check, docs: for `make build` and the targets with those names
 #   demo: run, but with a gVisor for the demo alone unless bin/runsc exists
 #   release: the newest release; releases: all of them; mysql: MySQL 8; builds: the image with build tools
 #   microvm: run, with QEMU 10 and a kernel; chart: only Helm and OpenTofu
@@ -18,7 +18,7 @@
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
-levels='run|demo|microvm|ui|real|harnesses|everyday|forge|llama|test|release|releases|mysql|builds|bench|check|chart|kubernetes|package|deploy'
+levels='run|demo|microvm|ui|real|harnesses|everyday|forge|llama|test|release|releases|mysql|builds|bench|check|docs|chart|kubernetes|package|deploy'
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
 runsc=$ROOT/bin/runsc build_runsc=runsc.sh
@@ -33,6 +33,7 @@ mysql) from_conda mysql mysql-server=8.4.2 mysql-client=8.4.2; exit ;;
 builds) quiet "image with build tools" "$ROOT/scripts/tools-image.sh"; exit ;;
 run | microvm) programs=$level level=run ;;
 test | bench | check) programs=test ;;
+docs) provide_site_generator; exit ;;
 chart) provide_chart_tools; exit ;;
 kubernetes) provide_chart_tools; provide_kubernetes_programs; exit ;;
 package) programs=run ;;
@@ -184,6 +185,7 @@ fi
 [ "$level" != test ] || quiet "known agents" "$ROOT/scripts/agents.sh"
 if [ "$level" = check ]; then
 	provide_python_checks
+	provide_site_generator
 	tool tools github.com/golangci/golangci-lint/v2/cmd/golangci-lint "$TOOLS/bin/golangci-lint"
 	gvisor_go tool tools golang.org/x/vuln/cmd/govulncheck "$TOOLS/bin/govulncheck" # it cannot parse a newer Go than its own
 	tool tools mvdan.cc/gofumpt "$TOOLS/bin/gofumpt"
