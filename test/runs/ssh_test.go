@@ -32,7 +32,7 @@ func testSSH(t *testing.T, c *cluster.Cluster) {
 	busybox, err := os.ReadFile(service.Busybox(t))
 	c.Check(err)
 	files = append(files, service.File{Name: "bin/busybox", Body: string(busybox), Mode: 0o755})
-	for applet := range strings.FieldsSeq("sh cat chmod id mv ps seq sleep stat stty tty yes") {
+	for applet := range strings.FieldsSeq("sh cat chmod id mkdir mv ps seq sleep stat stty tty yes") {
 		files = append(files, service.File{Name: "bin/" + applet, Link: "busybox"})
 	}
 	c.AddTemplate("ssh", service.Image(t, c.Registry, "ssh", files...))
@@ -50,6 +50,7 @@ func testSSH(t *testing.T, c *cluster.Cluster) {
 	for name, test := range map[string]func(sshRig){
 		"commands": sshCommands, "script": sshScript, "terminal": sshTerminal, "access": sshAccess, "lifecycle": sshLifecycle, "activity": sshActivity,
 		"run": sshIntoRun, "copies": sshCopies, "sftp": sshSFTP, "forwarding": sshForwarding, "idle": sshIdle,
+		"startup files": sshStartupFiles, "editor": sshEditorInRun,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -77,6 +77,7 @@ func (a *processAPI) Start(ctx context.Context, r *connect.Request[envdpb.StartR
 	sub, stop := newSubscriber()
 	defer stop()
 	m := r.Msg
+	a.g.prepareSSH(m.GetProcess())
 	p, err := a.g.start(launchSpec{config: m.GetProcess(), user: user, pty: m.GetPty(), tag: m.Tag, stdin: m.Stdin == nil || m.GetStdin()}, sub)
 	if err != nil {
 		return err

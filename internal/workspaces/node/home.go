@@ -39,11 +39,12 @@ func (n *Node) createHome() error {
 	if err := errors.Join(os.MkdirAll(n.dirs.home(), 0o755), own(n.dirs.home())); err != nil {
 		return err
 	}
+	readProfile := fmt.Sprintf("[ ! -r %[1]s ] || . %[1]s\n", shellQuote(n.dirs.profile())) // /etc/profile resets PATH
 	files := map[string]string{
-		".profile": fmt.Sprintf("[ ! -r %[1]s ] || . %[1]s\n", shellQuote(n.dirs.profile())), // /etc/profile resets PATH
-		".npmrc":   "prefix=~/.local\n",                                                      // for `npm install -g`
+		".profile": readProfile + "case ${BASH_VERSION:+$-} in *i*) [ ! -r ~/.bashrc ] || . ~/.bashrc ;; esac\n",
+		".npmrc":   "prefix=~/.local\n", // for `npm install -g`
 	}
-	if err := n.adoptHome(files[".profile"]); err != nil {
+	if err := n.adoptHome(readProfile); err != nil {
 		return err
 	}
 	if getenv(n.user.environ, "NVM_DIR") != "" || isDirectory(filepath.Join(n.dirs.home(), ".nvm")) { // nvm rejects a prefix
@@ -128,6 +129,8 @@ func (n *Node) readExports() (variables []string, _ error) {
 // writeProfile stores variables for login shells and `paddock run shell`.
 func (n *Node) writeProfile(variables []string) error {
 	var b strings.Builder
+	// An SSH session has the variables already, and keeps what its client and /etc/profile have added.
+	fmt.Fprintf(&b, "case ${SSH_CLIENT:+:$PATH:} in *:%s:*) return 0 ;; esac\n", shellQuote(getenv(variables, "PATH")))
 	for _, pair := range variables {
 		name, value, _ := strings.Cut(pair, "=")
 		fmt.Fprintf(&b, "export %s=%s\n", name, shellQuote(value))

@@ -46,6 +46,7 @@ func configCommand(a *cli.App) *cobra.Command {
 and run as ID.paddock. The entry has the path of this program and the flags and variables that select
 the server, but no API key. ssh uses the first value that it finds, so put the entry before "Host *".`,
 		Example: `  paddock sandbox ssh-config >> ~/.ssh/config
+  paddock sandbox ssh-config --home --domain paddock-home >> ~/.ssh/config
   paddock sandbox ssh-config --address https://staging.example.com:8089 --domain staging`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if !domainForm.MatchString(domain) {
@@ -68,6 +69,7 @@ the server, but no API key. ssh uses the first value that it finds, so put the e
 	}
 	c.Flags().StringVar(&domain, "domain", defaultDomain, "ending of the host names; give each server its own")
 	c.Flags().StringVarP(&user, "user", "u", defaultUser, "user when ssh names none; \"default\" is the image's USER, else root, and in a run the agent's")
+	c.Flags().Bool(homeFlag, false, homeUsage)
 	a.AddWorkspaceFlags(c)
 	return c
 }
@@ -106,6 +108,9 @@ func proxyWords(c *cobra.Command) ([]string, error) {
 		program = link
 	}
 	words := []string{program, "sandbox", "ssh", "--stdio"}
+	if c.Flag(homeFlag).Value.String() == "true" {
+		words = append(words, "--"+homeFlag)
+	}
 	for _, f := range serverFlags {
 		value := strings.TrimSpace(strings.TrimPrefix(cmp.Or(c.Flag(f.name).Value.String(), os.Getenv(f.variable)), "\ufeff"))
 		if value == "" {

@@ -31,6 +31,9 @@ const (
 	// connectionLimit is the longest timeout of an exec call.
 	connectionLimit = 24 * time.Hour
 	maxServerError  = 4 << 10
+
+	homeFlag  = "home"
+	homeUsage = "in a run, start sessions and resolve relative paths in the user's home instead of the checkout, as editors expect"
 )
 
 // serverCommand starts the SSH server of a sandbox's guest. A further argument replaces the user's home
@@ -42,7 +45,7 @@ func Commands(a *cli.App) []*cobra.Command { return []*cobra.Command{sshCommand(
 
 func sshCommand(a *cli.App) *cobra.Command {
 	var user string
-	var stdio bool
+	var stdio, home bool
 	c := &cobra.Command{
 		Use: "ssh [USER@]SANDBOX|RUN [-- [SSH-OPTION...] [COMMAND...]]", Short: "Connect to a sandbox or a run with SSH", Args: cli.Args(1, -1),
 		Long: `Connect to a sandbox, or to a run in progress, with this machine's ssh, and exit with its status.
@@ -60,7 +63,7 @@ agent's user, in its checkout. For scp, rsync and editors, see "paddock sandbox 
 				return fault.New(fault.InvalidInput, "--stdio takes no command")
 			}
 			name, _, _ := strings.Cut(host, ".")
-			request, err := serverRequest(c.Context(), a, name, user)
+			request, err := serverRequest(c.Context(), a, name, user, home)
 			if err != nil {
 				return err
 			}
@@ -78,6 +81,7 @@ agent's user, in its checkout. For scp, rsync and editors, see "paddock sandbox 
 	}
 	c.Flags().StringVarP(&user, "user", "u", "", "user, as NAME, UID or UID:GID (default: the image's USER, else root; in a run, the agent's)")
 	c.Flags().BoolVar(&stdio, "stdio", false, "carry the SSH protocol on standard input and output, as a ProxyCommand")
+	c.Flags().BoolVar(&home, homeFlag, false, homeUsage)
 	a.AddWorkspaceFlags(c)
 	c.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
 		return &fault.Error{
@@ -89,7 +93,7 @@ agent's user, in its checkout. For scp, rsync and editors, see "paddock sandbox 
 }
 
 // serverRequest returns the exec request that starts the SSH server in the named sandbox or run.
-func serverRequest(ctx context.Context, a *cli.App, name, user string) (r client.ExecRequest, err error) {
+func serverRequest(ctx context.Context, a *cli.App, name, user string, home bool) (r client.ExecRequest, err error) {
 	if user == defaultUser {
 		user = ""
 	}
@@ -102,9 +106,15 @@ func serverRequest(ctx context.Context, a *cli.App, name, user string) (r client
 			Remedy: "pass an ID that `paddock sandbox list` or `paddock run list` shows",
 		}
 	}
-	inCheckout := append(slices.Clone(serverCommand), ".")
-	if r, err = runcmd.ShellRequest(ctx, a, name, inCheckout); user != "" {
-		r.User, r.Command, r.Envs = user, inCheckout, nil // another user must not write to the agent's home
+	command := serverCommand
+	if !home {
+		command = append(slices.Clone(serverCommand), ".")
+	}
+	if r, err = runcmd.ShellRequest(ctx, a, name, command); user != "" {
+		r.User, r.Command, r.Envs = user, command, nil // another user must not write to the agent's home
+	}
+	if home {
+		r.Cwd = "/" // without a home, uploads must still stay out of the checkout
 	}
 	return r, err
 }

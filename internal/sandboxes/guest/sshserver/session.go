@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/pkg/sftp"
 	"golang.org/x/crypto/ssh"
@@ -123,12 +124,32 @@ func userShell() (string, error) {
 	return "", errors.New("the sandbox has no shell; only SFTP and forwarding work")
 }
 
-// start starts the user's shell. It is not a login shell, because /etc/profile would replace the image's PATH.
+// runRC runs the user's or the system's script for new sessions.
+func (s *session) runRC(env environment) {
+	for _, file := range []string{path.Join(env["HOME"], ".ssh/rc"), "/etc/ssh/sshrc"} {
+		if unix.Access(file, unix.R_OK) == nil {
+			// Its output must not mix with a transfer's, and its background jobs must not hold up the session.
+			output := s.channel.Stderr()
+			rc := exec.Cmd{Path: "/bin/sh", Args: []string{"sh", file}, Env: env.list(), Stdout: output, Stderr: output, WaitDelay: time.Second}
+			_ = rc.Run() // sshd ignores its status too
+			return
+		}
+	}
+}
+
+// start starts the user's shell, which without arguments is a login shell.
 func (s *session) start(args ...string) (run func() syscall.WaitStatus) {
 	shell, err := userShell()
 	cmd := &exec.Cmd{Path: shell, Args: append([]string{path.Base(shell)}, args...), SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
-	// Programs recognize a remote session by SSH_CONNECTION.
-	cmd.Env = append(append(os.Environ(), "SHELL="+shell, "SSH_CONNECTION=127.0.0.1 0 127.0.0.1 22"), s.env...)
+	env := s.environment(shell)
+	s.runRC(env)
+	if err == nil && len(args) == 0 {
+		err = logIn(cmd, env, s.terminal != nil)
+	}
+	for _, f := range cmd.ExtraFiles {
+		defer f.Close()
+	}
+	cmd.Env = env.list()
 	var relay func()
 	switch {
 	case err != nil:

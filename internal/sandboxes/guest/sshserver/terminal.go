@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"os/exec"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -43,7 +44,8 @@ func openTerminal(payload []byte) (*terminal, error) {
 		applyModes(settings, r.Modes)
 		_ = unix.IoctlSetTermios(tty, unix.TCSETS, settings) // the defaults are usable
 	}
-	return &terminal{kind: r.Kind, ptmx: ptmx, tty: os.NewFile(uintptr(tty), "tty")}, nil
+	name, _ := os.Readlink("/proc/self/fd/" + strconv.Itoa(tty)) // only SSH_TTY needs it
+	return &terminal{kind: r.Kind, ptmx: ptmx, tty: os.NewFile(uintptr(tty), name)}, nil
 }
 
 func dimension(n uint32) uint16 { return uint16(min(n, math.MaxUint16)) }
@@ -85,9 +87,6 @@ func (t *terminal) start(cmd *exec.Cmd, channel io.ReadWriter) (relay func(), er
 	defer t.tty.Close()
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = t.tty, t.tty, t.tty
 	cmd.SysProcAttr.Setctty, cmd.SysProcAttr.Pdeathsig = true, syscall.SIGHUP
-	if t.kind != "" {
-		cmd.Env = append(cmd.Env, "TERM="+t.kind)
-	}
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
