@@ -1,6 +1,7 @@
 package egressproxy
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
@@ -100,7 +101,7 @@ func (c *client) Close() error {
 	return c.tcp.Close()
 }
 
-// serve finds the connection's name, and then refuses it, relays it, or hands it to the HTTP server.
+// serve finds the connection's name, and then refuses it, relays it, or serves its requests.
 func (c *client) serve() {
 	wait := headerTimeout
 	if c.sandbox.config.Load().ignoresNames(c.dialed) {
@@ -113,16 +114,18 @@ func (c *client) serve() {
 
 	config := c.sandbox.config.Load()
 	if g.http && !config.ignoresNames(c.dialed) {
-		serveHTTP(c.sandbox.server.http, c)
+		if g.http2 {
+			c.serveHTTP2(c)
+		} else {
+			c.serveHTTP1(c, probe{})
+		}
 		return
 	}
 	to, err := config.route(c.name, c.dialed)
 	switch {
 	case err != nil:
 	case config.decrypts(c.name, c.dialed):
-		var decrypted net.Conn
-		if decrypted, err = c.handshake(); err == nil {
-			serveHTTP(c.sandbox.server.http, decrypted)
+		if err = c.decrypt(to, g.protocols); err == nil {
 			return
 		}
 	default:
@@ -155,29 +158,39 @@ func (c *client) passThrough(to target, isHTTP bool) error {
 	return nil
 }
 
-// handshake answers the ClientHello with a certificate from the sandbox's CA.
-func (c *client) handshake() (net.Conn, error) {
+// decrypt answers the ClientHello with a certificate from the sandbox's CA, and serves the requests.
+func (c *client) decrypt(to target, offered []string) error {
 	c.keepWhile(func(next *config) bool {
 		_, err := next.route(c.name, c.dialed)
 		return err == nil && next.decrypts(c.name, c.dialed)
 	})
 	issuer, err := c.sandbox.awaitIssuer()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	certificate, err := issuer.certificate(c.name, time.Now())
 	if err != nil {
-		return nil, errNoAuthority
+		return errNoAuthority
 	}
+	protocols, first := c.sandbox.negotiate(to, offered)
 	decrypted := tls.Server(c, &tls.Config{
-		Certificates: []tls.Certificate{certificate}, NextProtos: []string{"h2", "http/1.1"},
+		Certificates: []tls.Certificate{certificate}, NextProtos: protocols,
 		SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true,
 	})
 	_ = c.SetDeadline(time.Now().Add(headerTimeout))
-	if decrypted.Handshake() != nil {
-		return nil, errHandshake
+	if err := decrypted.Handshake(); err != nil {
+		if first.conn != nil {
+			_ = first.conn.Close()
+		}
+		return cmp.Or[error](first.err, errHandshake) // the program may have given up on a slow server
 	}
-	return decrypted, c.SetDeadline(time.Time{})
+	_ = c.SetDeadline(time.Time{})
+	if decrypted.ConnectionState().NegotiatedProtocol == protocolHTTP2 {
+		c.serveHTTP2(decrypted)
+	} else {
+		go c.serveHTTP1(decrypted, first) // without the large stack of the handshake
+	}
+	return nil
 }
 
 func (s *sandbox) awaitIssuer() (*issuer, error) {

@@ -25,7 +25,7 @@ type stream interface {
 
 // serverConn is a connection to a server. It is reset when the policy no longer allows it.
 type serverConn struct {
-	stream  // tcp, or TLS over it to the upstream proxy
+	stream  // tcp, or TLS over it
 	tcp     *net.TCPConn
 	release func()
 }

@@ -6,8 +6,9 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
-	"net/http"
 	"strings"
+
+	"golang.org/x/net/http2"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
@@ -19,7 +20,9 @@ const maxHeader = 64 << 10
 type greeting struct {
 	data      []byte // all that was read
 	name      netpolicy.Domain
-	tls, http bool // whether it parsed as a ClientHello, or as a request
+	tls, http bool     // whether it parsed as a ClientHello, or as a request
+	http2     bool     // whether that request is the preface of HTTP/2
+	protocols []string // that a ClientHello offers
 }
 
 // readGreeting reads a ClientHello on the HTTPS port, and otherwise a request's header. Anything else has no name.
@@ -28,15 +31,17 @@ func readGreeting(r io.Reader, port uint16) (g greeting) {
 	r = io.TeeReader(io.LimitReader(r, maxHeader), &seen)
 	if port == httpsPort {
 		_ = tls.Server(readOnlyConn{r: r}, &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			g.name, g.tls = parseName(hello.ServerName), true
+			g.name, g.tls, g.protocols = parseName(hello.ServerName), true, hello.SupportedProtos
 			return nil, io.EOF // abandons the handshake
 		}}).Handshake()
 	} else {
 		text := bufio.NewReader(r)
 		// A binary protocol may never send the line break that the parser would wait for.
 		if first, err := text.Peek(1); err == nil && 'A' <= first[0] && first[0] <= 'Z' {
-			if request, err := http.ReadRequest(text); err == nil {
-				g.name, g.http = hostName(request.Host, port), true
+			if request, err := readRequest(text); err == nil {
+				g.name, g.http = hostName(request.host, port), true
+			} else if line, _, _ := strings.Cut(http2.ClientPreface, "\n"); bytes.HasPrefix(seen.Bytes(), []byte(line)) {
+				g.http, g.http2 = true, true
 			}
 		}
 	}

@@ -106,6 +106,7 @@ type world struct {
 	dns            *networktest.NameServer
 	mux            *http.ServeMux
 	public, tenant authority
+	plain, secure  net.Listener
 
 	mu       sync.Mutex
 	entries  []Entry
@@ -123,8 +124,9 @@ func newWorld(t *testing.T, options ...func(*Options)) *world {
 	for _, name := range []string{"api", "old.api", "untrusted.api", "misnamed.api", "cdn", "neighbor"} {
 		w.dns.Set(name+".test", "@ 60 A "+publicIP)
 	}
-	w.serve(w.listenOutside(":80"))
-	w.serve(tls.NewListener(w.listenOutside(":443"), w.serverTLS()))
+	w.plain, w.secure = w.listenOutside(":80"), w.listenOutside(":443")
+	w.serve(w.plain)
+	w.serve(tls.NewListener(w.secure, w.serverTLS()))
 	o := Options{
 		Subnet: netip.MustParsePrefix("10.2.0.0/16"), Plane: []netip.AddrPort{netip.MustParseAddrPort(planeIP + ":80")},
 		ExtraRoots: w.public.cert, Log: slog.New(slog.NewTextHandler(t.Output(), nil)),
@@ -179,6 +181,8 @@ func (w *world) serverTLS() *tls.Config {
 // serve answers with a description of the request, unless the test has a handler for it.
 func (w *world) serve(l net.Listener) {
 	s := &http.Server{Protocols: newHTTPServer().Protocols, ErrorLog: log.New(io.Discard, "", 0)}
+	s.Protocols.SetHTTP1(true)
+	s.Protocols.SetHTTP2(true)
 	s.Handler = http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		w.mu.Lock()
 		w.requests = append(w.requests, describe(r))

@@ -1,9 +1,12 @@
 package egressproxy
 
 import (
+	"iter"
 	"net/http"
 	"slices"
 	"strings"
+
+	"golang.org/x/net/http/httpguts"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
@@ -18,30 +21,70 @@ type injection struct {
 	secrets []string // names
 }
 
-func (c *config) injectionFor(name netpolicy.Domain, r *http.Request) (injection, error) {
-	if netpolicy.Echoes(r.Method) {
+// override is the part of a request that some servers take from a field instead.
+type override int
+
+const (
+	overridesNothing override = iota
+	overridesMethod
+	overridesPath
+	overridesHost
+)
+
+func overrideOf(field string) override {
+	switch http.CanonicalHeaderKey(strings.ReplaceAll(field, "_", "-")) { // CGI treats both alike
+	case "X-Http-Method-Override", "X-Http-Method", "X-Method-Override":
+		return overridesMethod
+	case "X-Original-Url", "X-Rewrite-Url":
+		return overridesPath
+	case "X-Forwarded-Host", "Forwarded":
+		return overridesHost
+	}
+	return overridesNothing
+}
+
+// allowedInTrailer excludes the fields that the checks depend on, because some servers add a trailer to the header.
+func allowedInTrailer(field string) bool {
+	return httpguts.ValidTrailerHeader(field) && overrideOf(field) == overridesNothing
+}
+
+func (c *config) injectionFor(name netpolicy.Domain, method, path string, header iter.Seq2[string, string]) (injection, error) {
+	if netpolicy.Echoes(method) {
 		return injection{}, nil
 	}
-	in := injection{name: name, method: r.Method, path: r.URL.EscapedPath()}
-	for header, values := range r.Header {
-		switch http.CanonicalHeaderKey(strings.ReplaceAll(header, "_", "-")) { // CGI treats both alike
-		case "X-Http-Method-Override", "X-Http-Method", "X-Method-Override":
-			if in.method = ""; slices.ContainsFunc(values, netpolicy.Echoes) {
+	in := injection{name: name, method: method, path: path}
+	for field, value := range header {
+		switch overrideOf(field) {
+		case overridesMethod:
+			if in.method = ""; netpolicy.Echoes(value) {
 				return injection{}, nil
 			}
-		case "X-Original-Url", "X-Rewrite-Url":
+		case overridesPath:
 			in.path = ""
 		}
 	}
 	in.rules = c.rules.Match(name, in.method, in.path)
 	for _, rule := range in.rules {
 		value, ok := c.Secrets[rule.Value]
-		if !ok {
+		if !ok || !httpguts.ValidHeaderFieldValue(value) {
 			return injection{}, errSecret
 		}
 		in.values, in.secrets = append(in.values, value), append(in.secrets, c.secretNames[rule.Value]...)
 	}
 	return in, nil
+}
+
+// excludes reports whether a field must be removed, because it could send a secret to another site of the server.
+func (in *injection) excludes(field, value string) bool {
+	return len(in.rules) > 0 && overrideOf(field) == overridesHost && (!strings.EqualFold(field, "Forwarded") || strings.Contains(strings.ToLower(value), "host"))
+}
+
+// apply sets the rules' headers, and returns the path and query to send.
+func (in *injection) apply(uri string, set func(field, value string)) string {
+	for i, rule := range in.rules {
+		set(rule.Header, in.values[i])
+	}
+	return uri
 }
 
 // validUnder reports whether c would still apply the same rules. So a stream outlives the rotation of

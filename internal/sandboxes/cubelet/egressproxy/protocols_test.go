@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coder/websocket"
 	"google.golang.org/grpc"
@@ -25,16 +26,16 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
-func TestEachSideNegotiatesItsOwnVersion(t *testing.T) {
+func TestBothSidesUseTheVersionOfADirectConnection(t *testing.T) {
 	w := newWorld(t)
 	w.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { w.Header().Set("Version", r.Proto) })
 	b := w.sandbox(usualPolicy())
-	for name, server := range map[string]string{"api.test": "HTTP/2.0", "old.api.test": "HTTP/1.1"} {
+	for name, server := range map[string]int{"api.test": 2, "old.api.test": 1} {
 		for i, c := range []*http.Client{b.http1, b.http2} {
 			r, err := c.Post("https://"+name, "text/plain", strings.NewReader("body"))
 			check(t, err)
 			check(t, r.Body.Close())
-			if r.ProtoMajor != i+1 || r.Header.Get("Version") != server {
+			if r.ProtoMajor != min(i+1, server) || r.Header.Get("Version") != r.Proto {
 				t.Errorf("%s: client %d got %s %s, and the server %q", name, i+1, r.Proto, r.Status, r.Header.Get("Version"))
 			}
 		}
@@ -191,6 +192,7 @@ func TestARelayKeepsAHalfCloseAndCountsEveryByte(t *testing.T) {
 
 func TestAnAnswerBeforeTheUploadEndsAnnouncesTheClose(t *testing.T) {
 	w := newWorld(t)
+	w.mux.HandleFunc("/ignore", func(w http.ResponseWriter, _ *http.Request) { _ = http.NewResponseController(w).EnableFullDuplex() })
 	w.mux.HandleFunc("/read", func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) })
 	b := w.sandbox(usualPolicy())
 	c := tls.Client(b.connect("api.test:443"), b.tls("api.test"))
@@ -223,6 +225,57 @@ func TestAServerCanEndAStreamThatTheClientKeepsOpen(t *testing.T) {
 		defer r.Body.Close()
 		if got, err := io.ReadAll(r.Body); err != nil || !strings.Contains(string(got), want) {
 			t.Errorf("%s: %q, %v", path, got, err)
+		}
+	}
+}
+
+func TestEitherSideEndsTheOthersConnection(t *testing.T) {
+	w, servers := newWorld(t), make(chan net.Conn)
+	w.mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		c, _, _ := http.NewResponseController(w).Hijack()
+		_ = c.SetDeadline(time.Now().Add(patience))
+		servers <- c
+	})
+	b := w.sandbox(usualPolicy())
+	for _, response := range []string{"", oddResponse, "HTTP/1.0 200 OK\r\n\r\nto the end", "HTTP/1.1 103 Hint\r\n\r\nHTTP/1.1 304 Same\r\nContent-Length: 5\r\n\r\n"} {
+		for _, programEnds := range []bool{true, response == ""} {
+			c := tls.Client(b.connect("api.test:443"), b.tls("api.test"))
+			fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: api.test\r\n\r\n")
+			server, got := <-servers, make([]byte, len(response))
+			defer server.Close()
+			fmt.Fprint(server, response)
+			if _, err := io.ReadFull(c, got); err != nil || string(got) != response {
+				t.Fatalf("got %q, %v; want %q", got, err, response)
+			}
+			if programEnds {
+				check(t, c.Close())
+				wantClosed(t, server)
+			} else {
+				check(t, server.Close())
+				wantClosed(t, c)
+			}
+		}
+	}
+	if e := w.logged("api.test", errResponse.reason); e.Connections > 0 {
+		t.Errorf("a failure was logged: %+v", e)
+	}
+}
+
+func TestTrailersOfARequestArrive(t *testing.T) {
+	w := newWorld(t)
+	w.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		w.Header().Set("Got", r.Trailer.Get("Checksum")+r.Trailer.Get("X-Http-Method"))
+	})
+	b := w.sandbox(usualPolicy())
+	for _, c := range []*http.Client{b.http1, b.http2} {
+		request, err := http.NewRequest(http.MethodPut, "https://api.test", io.MultiReader(strings.NewReader("body")))
+		check(t, err)
+		request.Trailer = http.Header{"Checksum": {"1"}, "X-Http-Method": {"DELETE"}}
+		r, err := c.Do(request)
+		check(t, err)
+		if check(t, r.Body.Close()); r.Header.Get("Got") != "1" {
+			t.Errorf("%s: %v", r.Proto, r.Header)
 		}
 	}
 }

@@ -116,10 +116,6 @@ func awaitData(socket syscall.RawConn) (queued int, err error) {
 func copyOnce(to io.Writer, from io.Reader, count *atomic.Int64) error {
 	buffer := buffers.Get()
 	defer buffers.Put(buffer)
-	return copyWith(buffer, to, from, count)
-}
-
-func copyWith(buffer []byte, to io.Writer, from io.Reader, count *atomic.Int64) error {
 	n, err := from.Read(buffer)
 	if n > 0 {
 		count.Add(int64(n))

@@ -50,8 +50,9 @@ type sandbox struct {
 
 	clients, servers, requests, splices semaphore
 
-	mu     sync.Mutex
-	leases map[*lease]struct{}
+	mu           sync.Mutex
+	leases       map[*lease]struct{}
+	http2Servers map[target]bool
 }
 
 // config is one version of a sandbox's configuration, with its caches.
@@ -73,7 +74,7 @@ type lease struct {
 
 func newSandbox(server *server) *sandbox {
 	s := &sandbox{
-		server: server, leases: map[*lease]struct{}{}, dials: rate.NewLimiter(dialsPerSecond, dialBurst),
+		server: server, leases: map[*lease]struct{}{}, http2Servers: map[target]bool{}, dials: rate.NewLimiter(dialsPerSecond, dialBurst),
 		clients: make(semaphore, maxConnections), servers: make(semaphore, maxConnections),
 		requests: make(semaphore, maxRequests), splices: make(semaphore, maxSplices),
 	}

@@ -18,11 +18,9 @@ const (
 
 type clientKey struct{}
 
-// newHTTPServer returns the server for plain and decrypted connections from all sandboxes.
+// newHTTPServer returns the server for plain and decrypted HTTP/2 connections from all sandboxes.
 func newHTTPServer() *http.Server {
 	var protocols http.Protocols
-	protocols.SetHTTP1(true)
-	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 	return &http.Server{
 		Protocols: &protocols, DisableGeneralOptionsHandler: true,
@@ -30,20 +28,17 @@ func newHTTPServer() *http.Server {
 		// The sandbox is on this host, so small windows do not slow it down.
 		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 100, MaxReadFrameSize: maxFrame, MaxReceiveBufferPerStream: 128 << 10},
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			if decrypted, ok := c.(*tls.Conn); ok {
-				c = decrypted.NetConn()
-			}
-			return context.WithValue(ctx, clientKey{}, c)
+			return context.WithValue(ctx, clientKey{}, c.(*escapingConn).client)
 		},
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			r.Context().Value(clientKey{}).(*client).serveRequest(w, r)
+			r.Context().Value(clientKey{}).(*client).serveStream(w, r)
 		}),
 	}
 }
 
-// serveHTTP hands c to the server, which closes it.
-func serveHTTP(s *http.Server, c net.Conn) {
-	_ = s.Serve(&singleListener{conn: c}) // returns at the second Accept
+// serveHTTP2 hands conn, which is c or TLS over it, to the server, which closes it.
+func (c *client) serveHTTP2(conn net.Conn) {
+	_ = c.sandbox.server.http.Serve(&singleListener{conn: newEscapingConn(c, conn)}) // returns at the second Accept
 }
 
 type singleListener struct {
@@ -62,9 +57,9 @@ func (l *singleListener) Accept() (net.Conn, error) {
 func (l *singleListener) Addr() net.Addr { return l.conn.LocalAddr() }
 func (*singleListener) Close() error     { return nil }
 
-// transports are a sandbox's pools of connections to servers. The host of a request's URL is its target.
+// transports are a sandbox's pools of connections for HTTP/2 requests. The host of a request's URL is its target.
 type transports struct {
-	negotiated *http.Transport // HTTP/2 if the server offers it in TLS, whatever the sandbox speaks
+	negotiated *http.Transport // HTTP/2 if the server offers it in TLS
 	plainHTTP2 *http.Transport
 }
 
@@ -86,7 +81,7 @@ func newTransports(s *sandbox) transports {
 }
 
 func (t transports) RoundTrip(r *http.Request) (*http.Response, error) {
-	if r.ProtoMajor == 2 && r.URL.Scheme == "http" {
+	if r.URL.Scheme == "http" {
 		return t.plainHTTP2.RoundTrip(r)
 	}
 	return t.negotiated.RoundTrip(r)
