@@ -5607,6 +5607,8 @@ components:
           type: boolean
         egress_proxy:
           type: boolean
+        egress_forms:
+          type: boolean
         cluster_label:
           type: string
         zone:

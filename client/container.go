@@ -68,7 +68,7 @@ type ResourceLimit struct {
 type NetworkConfig struct {
 	// AllowInternetAccess allows all public addresses. The default is false.
 	AllowInternetAccess *bool `json:"allowInternetAccess,omitempty"`
-	// AllowOut lists domains (including wildcards such as *.example.com), IPv4
+	// AllowOut lists domains (including wildcards such as *.example.com), NAME:PORT for one TCP port, IPv4
 	// addresses and CIDR blocks. Private addresses must be listed explicitly.
 	AllowOut []string `json:"allowOut,omitempty"`
 	DenyOut  []string `json:"denyOut,omitempty"`

@@ -9,8 +9,8 @@ import (
 // it, so the sandbox never has its value. A rule allows no traffic.
 type InjectRule struct {
 	Domain string `json:"domain" api:"required"` // such as example.com or *.example.com
-	Header string `json:"header" api:"required"`
-	// Value is text in which ${secrets.NAME} stands for a [Secret]. The server encrypts
+	Header string `json:"header" api:"required"` // or ?NAME for a query parameter
+	// Value is text in which ${secrets.NAME} stands for a [Secret]. "Basic USER:PASSWORD" is sent in base64. The server encrypts
 	// literal text and returns it as ${sealed.DATA}, which is valid only in the same rule.
 	Value   string   `json:"value" api:"required"`
 	Methods []string `json:"methods,omitempty"` // none: all

@@ -210,7 +210,7 @@ func TestFieldsReachTheHost(t *testing.T) {
 	if !proto.Equal(got.GetEgress(), want) {
 		t.Errorf("with domains the host got %v", got)
 	}
-	for _, bad := range []string{`"cube_network_config": {"allowOut": ["example.org:443"]}`, `"containers": [{"dns_config": {"servers": ["x"]}}]`, `"containers": [{"command": ["a\u0000"]}]`, `"create_time_env_vars": {"A": "` + strings.Repeat("x", 128<<10) + `"}`, `"requestID": "\u0001"`} {
+	for _, bad := range []string{`"cube_network_config": {"allowOut": ["example.org:https"]}`, `"containers": [{"dns_config": {"servers": ["x"]}}]`, `"containers": [{"command": ["a\u0000"]}]`, `"create_time_env_vars": {"A": "` + strings.Repeat("x", 128<<10) + `"}`, `"requestID": "\u0001"`} {
 		for _, path := range []string{roleapi.PathSandbox, roleapi.PathSandboxPreview} {
 			var e client.Envelope
 			if status := r.post(path, `{"template_id": "base", `+bad+`}`, &e); status != http.StatusBadRequest {

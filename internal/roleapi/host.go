@@ -26,6 +26,7 @@ type HostRegisterRequest struct {
 	VolumeDrivers []string          `json:"volume_drivers,omitempty"` // those of Drivers that can mount volumes
 	TemplateCache bool              `json:"template_cache,omitempty"` // can cache on-demand templates
 	EgressProxy   bool              `json:"egress_proxy,omitempty"`   // can check names and inject headers
+	EgressForms   bool              `json:"egress_forms,omitempty"`   // knows NAME:PORT, query parameters and base64 in rules
 	ClusterLabel  string            `json:"cluster_label,omitempty"`
 	Zone          string            `json:"zone,omitempty"`
 	Labels        map[string]string `json:"labels,omitempty"`

@@ -20,6 +20,7 @@ import (
 func TestEgress(t *testing.T) {
 	w := newWorld(t, "PADDOCK_LOG_LEVEL=debug")
 	w.run("names", checkNames)
+	w.run("forms of rules", checkForms)
 	w.run("life of a secret", checkSecret)
 	w.run("rules added later", checkUpdates)
 	w.run("read-only root", checkReadOnlyRoot)
@@ -76,7 +77,7 @@ func checkNames(w world) {
 		"allowed tcp " + api + ":80",
 		"blocked dns " + neighbor + ":0 " + neighbor,
 		"blocked tcp " + neighbor + ":443 " + neighbor,
-		"blocked tcp " + api + ":8443 " + rig.Address,
+		"blocked tcp " + api + ":8443 " + api + ":8443",
 		"blocked udp " + api + ":443",
 		"allowed tcp " + rig.OtherAddress + ":8443",
 	} {

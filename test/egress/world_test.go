@@ -44,7 +44,7 @@ func newWorld(t *testing.T, env ...string) world {
 			return
 		}
 		if r.URL.Path != "/stream" {
-			_, _ = io.WriteString(out, digest(r.Header.Get("Authorization")))
+			_, _ = io.WriteString(out, digest(r.Header.Get("Authorization")+r.URL.Query().Get("key")))
 			return
 		}
 		end := make(chan string, 1)

@@ -15,7 +15,7 @@ import (
 
 // injectedSecrets returns a scenario whose server answers with the owner of a request's token.
 func injectedSecrets(internet *rig.Internet) func(*testing.T, *cluster.Cluster) {
-	owners := map[string]string{"Bearer token-of-registry": "registry", "Bearer token-of-api": "api", "": "nobody"}
+	owners := map[string]string{"Bearer token-of-registry": "registry", "Bearer token-of-api": "api", "Basic ZGV2OnRva2VuLW9mLWFwaQ==": "dev", "": "nobody"}
 	internet.Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprintln(w, owners[r.Header.Get("Authorization")]) }))
 	files := internet.Files()
 	return func(t *testing.T, c *cluster.Cluster) {
@@ -48,7 +48,8 @@ func injectedSecrets(internet *rig.Internet) func(*testing.T, *cluster.Cluster) 
 		if log := c.Must("run", "egress", id); !regexp.MustCompile(`a.example.test +443 .*allowed .* registry`).MatchString(log) {
 			t.Errorf("the log lacks the use of the secret:\n%s", log)
 		}
-		id = r.want("succeeded", "cat ~/installed; "+get, "api api", flags("--inject", rule("api"))...)
-		r.want("cached", "cat ~/installed; "+get, "api api", "--template", "curl", "--resume", id)
+		const calls = "cat ~/installed; " + get + "; curl -sS https://a.example.test:8443"
+		id = r.want("succeeded", calls, "dev dev nobody", flags("--inject", "a.example.test:Authorization=Basic dev:${secrets.api}", "--allow-out", "a.example.test:8443")...)
+		r.want("cached", calls, "dev dev nobody", "--template", "curl", "--resume", id)
 	}
 }

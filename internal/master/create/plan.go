@@ -121,7 +121,7 @@ func (p *plan) checkGrants(ctx context.Context, tx *store.Tx) error {
 	if err := p.secrets.Check(ctx, tx, p.owner, netpolicy.Injections(p.spec.Network)); err != nil {
 		return err
 	}
-	if err := p.checkIdlePause(ctx, tx); err != nil {
+	if err := cmp.Or(p.checkIdlePause(ctx, tx), grants.CheckForms(ctx, tx, p.spec.Network)); err != nil {
 		return err
 	}
 	return grants.CheckCreate(ctx, tx, p.req, p.template, p.from.HostID, p.spec.Egress)

@@ -94,6 +94,9 @@ func CheckHost(h host.Record, e *hostpb.Egress) error {
 	if netpolicy.NeedsProxy(e) && !h.EgressProxy {
 		return fault.New(fault.Unsupported, "host %s has no egress proxy, which injection rules and the checking of names need: upgrade its cubelet", h.ID)
 	}
+	if form := netpolicy.NewForm(netpolicy.ToConfig(e)); form != "" && !h.EgressForms {
+		return fault.New(fault.Unsupported, "host %s does not support %s: upgrade its cubelet", h.ID, form)
+	}
 	return nil
 }
 

@@ -74,7 +74,7 @@ func normalizeSet(req *client.SecretSetRequest) (err error) {
 	for i, s := range req.Headers {
 		var ok bool
 		if req.Headers[i], ok = netpolicy.ParseHeader(s); !ok {
-			return fault.New(fault.InvalidInput, "headers must be names, such as X-Api-Key")
+			return fault.New(fault.InvalidInput, "headers must be names, such as X-Api-Key, or ?key for a query parameter")
 		}
 	}
 	for i, s := range req.Domains {

@@ -98,8 +98,8 @@ func (o openedSecrets) render(r client.InjectRule) (string, bool) {
 	if netpolicy.CheckSecrets([]client.InjectRule{r}, o.bindings) != nil {
 		return "", false
 	}
-	var value strings.Builder
-	for _, p := range netpolicy.ValueParts(r.Value) {
+	parts := netpolicy.ValueParts(r.Value)
+	for i, p := range parts {
 		text, ok := p.Text, true
 		switch p.Kind {
 		case netpolicy.PartSecret:
@@ -110,7 +110,7 @@ func (o openedSecrets) render(r client.InjectRule) (string, bool) {
 		if !ok {
 			return "", false
 		}
-		value.WriteString(text)
+		parts[i].Text = text
 	}
-	return strings.Trim(value.String(), " \t"), true // HTTP/2 forbids such spaces
+	return strings.Trim(netpolicy.Render(parts), " \t"), true // HTTP/2 forbids such spaces
 }

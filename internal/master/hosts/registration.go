@@ -60,7 +60,7 @@ func registrationOf(req roleapi.HostRegisterRequest) host.Registration {
 		ID: host.ID(req.NodeID), IP: req.HostIP, GRPCPort: req.GRPCPort, InstanceType: req.InstanceType, ClusterLabel: req.ClusterLabel, Zone: req.Zone,
 		Labels: req.Labels, Capacity: req.Capacity, Allocatable: req.Allocatable, Version: req.Version, Revision: req.Revision,
 		Drivers: slices.Compact(slices.Sorted(slices.Values(req.Drivers))), DefaultDriver: req.DefaultDriver, Restore: req.Restore,
-		DriverCapabilities: req.DriverCapabilities, Guest: req.Guest, Machine: req.Machine, EgressProxy: req.EgressProxy, MicroVMCapabilities: req.MicroVMCapabilities,
+		DriverCapabilities: req.DriverCapabilities, Guest: req.Guest, Machine: req.Machine, EgressProxy: req.EgressProxy, EgressForms: req.EgressForms, MicroVMCapabilities: req.MicroVMCapabilities,
 		VolumeDrivers: slices.Compact(slices.Sorted(slices.Values(req.VolumeDrivers))), TemplateCache: req.TemplateCache, RunscCapabilities: req.RunscCapabilities,
 	}
 }

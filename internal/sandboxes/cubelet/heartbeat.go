@@ -45,7 +45,7 @@ func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
 	return roleapi.HostRegisterRequest{
 		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(), Restore: restore,
 		Capacity: physical, Allocatable: c.ledger.allocatable, Version: c.version, Revision: c.ledger.revision.next, HostOrigin: c.originLocked(artifacts),
-		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true, EgressProxy: true, RunscCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverRunsc),
+		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true, EgressProxy: true, EgressForms: true, RunscCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverRunsc),
 		MicroVMCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverMicroVM),
 		VolumeDrivers:       slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return !can[name].Volumes }),
 		DriverCapabilities:  can, Guest: c.guests.Current(),

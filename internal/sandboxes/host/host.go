@@ -47,6 +47,7 @@ type Registration struct {
 	DefaultDriver string   // used when a request names no driver
 	VolumeDrivers []string `json:",omitempty"` // those of Drivers that can mount volumes; none on an older cubelet
 	EgressProxy   bool     `json:",omitempty"` // can check names and inject headers
+	EgressForms   bool     `json:",omitempty"` // see netpolicy.NewForm
 	TemplateCache bool     `json:",omitempty"` // can cache on-demand templates; an older cubelet cannot
 	Capacity      Resources
 	Allocatable   Resources

@@ -98,7 +98,15 @@ func FromProto(r *hostpb.Egress) (*Policy, error) {
 	for _, rule := range rules {
 		policy.Inject = append(policy.Inject, Rule(rule))
 	}
-	if policy.AllowNames, err = parseDomains(r.GetAllowNames()); err != nil {
+	var names []string
+	for _, s := range r.GetAllowNames() {
+		if e, ok := ParseEndpoint(s); ok {
+			policy.AllowPorts = append(policy.AllowPorts, e)
+		} else {
+			names = append(names, s)
+		}
+	}
+	if policy.AllowNames, err = parseDomains(names); err != nil {
 		return nil, err
 	}
 	policy.DenyNames, err = parseDomains(r.GetDenyNames())

@@ -18,6 +18,8 @@ const (
 
 var (
 	injectHeader = lazyregexp.New("^[A-Za-z0-9!#$%&'*+.^_`|~-]{1,64}$")
+	injectQuery  = lazyregexp.New(`^\?[][A-Za-z0-9$._~-]{1,63}$`)
+	furtherField = lazyregexp.New(`[&:][\w-]+=[^=]`)
 	injectMethod = lazyregexp.New(`^[A-Za-z][A-Za-z-]{0,23}$`)
 	injectPath   = lazyregexp.New(`^/[A-Za-z0-9/._~!$&'()+,=:@-]{0,255}\*?$`)
 
@@ -25,13 +27,17 @@ var (
 	framingHeaders = []string{"Host", "Content-Length", "Transfer-Encoding", "Connection", "Upgrade", "Te", "Trailer", "Keep-Alive", "Proxy-Connection"}
 )
 
-// ParseInject reads a rule in the form [METHOD,... ]DOMAIN[/PATH]:HEADER=VALUE.
+// ParseInject reads a rule in the form [METHOD,... ]DOMAIN[/PATH]:HEADER=VALUE, with ?NAME or
+// :?NAME in place of :HEADER for a query parameter.
 // Errors about rules never quote a value, which may be a key.
 func ParseInject(s string) (r client.InjectRule, _ error) {
 	target, value, ok := strings.Cut(s, "=")
+	if before, name, ok := strings.Cut(target, "?"); ok {
+		target = strings.TrimSuffix(before, ":") + ":?" + name
+	}
 	colon := strings.LastIndexByte(target, ':')
 	if !ok || colon < 0 || strings.Contains(target, "://") || strings.Contains(target, ": ") {
-		return r, fault.New(fault.InvalidInput, "an injection rule has the form '[METHOD,... ]DOMAIN[/PATH]:HEADER=VALUE', as in 'api.github.com:Authorization=Bearer ${secrets.github}'")
+		return r, fault.New(fault.InvalidInput, "an injection rule has the form '[METHOD,... ]DOMAIN[/PATH]:HEADER=VALUE', as in 'api.github.com:Authorization=Bearer ${secrets.github}', or 'DOMAIN[/PATH]?PARAMETER=VALUE'")
 	}
 	r.Domain, r.Header, r.Value = target[:colon], target[colon+1:], value
 	if methods, rest, ok := strings.Cut(r.Domain, " "); ok {
@@ -40,7 +46,21 @@ func ParseInject(s string) (r client.InjectRule, _ error) {
 	if domain, path, ok := strings.Cut(r.Domain, "/"); ok {
 		r.Domain, r.Paths = domain, []string{"/" + path}
 	}
-	return normalizeInject(r)
+	if Rule(r).Parameter() != "" && furtherField.MatchString(value) {
+		return client.InjectRule{}, fault.New(fault.InvalidInput, "an injection rule sets one query parameter, and cannot match a query: give a rule for each parameter or header")
+	}
+	return normalizeInject(encodeBasic(r))
+}
+
+// encodeBasic spells out the encoding of "Basic USER:PASSWORD"; base64 has no colon. Hosts do not apply
+// it, because it would change the key of a rule that an earlier release stored.
+func encodeBasic(r client.InjectRule) client.InjectRule {
+	scheme, credentials, _ := strings.Cut(strings.TrimLeft(r.Value, " "), " ")
+	if strings.HasSuffix(strings.ToLower(r.Header), "authorization") && strings.EqualFold(scheme, "Basic") &&
+		strings.Contains(credentials, ":") && !strings.Contains(credentials, encodeStart) {
+		r.Value = scheme + " " + encodeStart + strings.Trim(credentials, " ") + encodeEnd
+	}
+	return r
 }
 
 // FormatInject returns a rule for display, in the form that ParseInject reads if it has at most one path.
@@ -71,6 +91,8 @@ func normalizeInject(r client.InjectRule) (client.InjectRule, error) {
 	header, ok := ParseHeader(r.Header)
 	out := client.InjectRule{Domain: string(domain), Header: header, Value: JoinValue(parts), Paths: r.Paths}
 	switch {
+	case !ok && strings.HasPrefix(r.Header, "?"):
+		problem = "a query parameter's name has 1 to 63 letters, digits and characters of -._~$[]"
 	case !ok:
 		problem = "the header's name must be an HTTP token of at most 64 characters"
 	case slices.Contains(framingHeaders, out.Header):
@@ -91,8 +113,11 @@ func normalizeInject(r client.InjectRule) (client.InjectRule, error) {
 	return out, nil
 }
 
-// ParseHeader returns the canonical form of a header's name.
+// ParseHeader returns the canonical form of a header's name, or of ?NAME for a query parameter.
 func ParseHeader(s string) (name string, ok bool) {
+	if injectQuery.MatchString(s) {
+		return s, true
+	}
 	return textproto.CanonicalMIMEHeaderKey(s), injectHeader.MatchString(s)
 }
 
@@ -134,6 +159,11 @@ func CheckSecrets(rules []client.InjectRule, existing map[string]tenant.Secret) 
 				return fault.New(fault.SecretNotFound, "the injection rule for %s uses secret %s, which does not exist", r.Domain, name)
 			case len(s.Domains) > 0 && !slices.ContainsFunc(s.Domains, covers):
 				return fault.New(fault.SecretBound, "secret %s cannot be sent to %s: it is bound to %.300s", name, r.Domain, strings.Join(s.Domains, ", "))
+			case len(s.Headers) > 0 && !slices.Contains(s.Headers, r.Header) && Rule(r).Parameter() != "":
+				return &fault.Error{
+					Code: fault.SecretBound, Message: "secret " + name + " is not bound to the query parameter " + Rule(r).Parameter(),
+					Remedy: "set its value again with --domain and --header '" + r.Header + "'",
+				}
 			case len(s.Headers) > 0 && !slices.Contains(s.Headers, r.Header):
 				return fault.New(fault.SecretBound, "secret %s cannot be sent in the header %s: it is bound to %.300s", name, r.Header, strings.Join(s.Headers, ", "))
 			}

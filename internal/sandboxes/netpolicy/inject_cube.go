@@ -93,8 +93,8 @@ func overlaps(d Domain, others []Domain) bool {
 	return d.In(others) || slices.ContainsFunc(others, func(o Domain) bool { return o.In([]Domain{d}) })
 }
 
-// AllowsDomain reports whether a normalized policy allows all names that d stands for.
+// AllowsDomain reports whether a normalized policy allows HTTPS to all names that d stands for.
 func AllowsDomain(c *client.NetworkConfig, d Domain) bool {
 	p, err := FromProto(ToProto(WithoutInjections(c)))
-	return err == nil && p != nil && (d.In(p.AllowNames) || p.AllowsByDefault() && !overlaps(d, p.DenyNames))
+	return err == nil && p != nil && (p.Lists(d, 443) || p.AllowsByDefault() && !overlaps(d, p.DenyNames))
 }

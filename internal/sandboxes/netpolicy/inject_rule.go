@@ -3,6 +3,7 @@ package netpolicy
 import (
 	"crypto/sha256"
 	"fmt"
+	"strings"
 
 	"github.com/paddock-dev/paddock/client"
 )
@@ -27,3 +28,11 @@ func (r Rule) Scope() string {
 
 // Secrets returns the names of the secrets in the rule's value.
 func (r Rule) Secrets() []string { return SecretNames(client.InjectRule(r)) }
+
+// Parameter returns the name of the query parameter that the rule sets, or "" if it sets a header.
+func (r Rule) Parameter() string {
+	if name, ok := strings.CutPrefix(r.Header, "?"); ok {
+		return name
+	}
+	return ""
+}

@@ -13,9 +13,13 @@ import (
 )
 
 var validInjects = map[string]client.InjectRule{
-	"API.example.com.:authorization=Bearer ${secrets.GitHub}": {Domain: "api.example.com", Header: "Authorization", Value: "Bearer ${secrets.github}"},
-	"get,POST *.example.com/v1/*:X-Key=a=b:c, d$":             {Domain: "*.example.com", Header: "X-Key", Value: "a=b:c, d$", Methods: []string{"GET", "POST"}, Paths: []string{"/v1/*"}},
-	"example.com/m:generate:K=${secrets.a}${secrets.b}":       {Domain: "example.com", Header: "K", Value: "${secrets.a}${secrets.b}", Paths: []string{"/m:generate"}},
+	"API.example.com.:authorization=Bearer ${secrets.GitHub}":  {Domain: "api.example.com", Header: "Authorization", Value: "Bearer ${secrets.github}"},
+	"get,POST *.example.com/v1/*:X-Key=a=b:c, d$":              {Domain: "*.example.com", Header: "X-Key", Value: "a=b:c, d$", Methods: []string{"GET", "POST"}, Paths: []string{"/v1/*"}},
+	"a.example/v1/*?apiKey=${secrets.a}":                       {Domain: "a.example", Header: "?apiKey", Value: "${secrets.a}", Paths: []string{"/v1/*"}},
+	"a.example:?auth[key]=a:b==":                               {Domain: "a.example", Header: "?auth[key]", Value: "a:b=="},
+	"a.example:authorization=basic  me@a.example:${secrets.A}": {Domain: "a.example", Header: "Authorization", Value: "basic ${base64(me@a.example:${secrets.a})}"},
+	"a.example:Authorization=Basic ${secrets.a}":               {Domain: "a.example", Header: "Authorization", Value: "Basic ${secrets.a}"},
+	"example.com/m:generate:K=${secrets.a}${secrets.b}":        {Domain: "example.com", Header: "K", Value: "${secrets.a}${secrets.b}", Paths: []string{"/m:generate"}},
 }
 
 var invalidInjects = []string{
@@ -24,6 +28,8 @@ var invalidInjects = []string{
 	"a.example:host=hunter2", "a.example:TE=hunter2", "a.example:K=hunter2\r\nHost: b", "a.example:K=hunter2\x00", "a.example:K=hunter2\xff",
 	"a.example:K=hunter2${secrets.}", "a.example:K=${secrets.hunter2", "a.example:K=${secret.hunter2}", "a.example:K=${secrets.${secrets.a}}",
 	"a.example:K=" + strings.Repeat("hunter2", 300), "a.example:K=" + strings.Repeat("${secrets.a}", 18),
+	"a.example?=hunter2", "a.example?a&b=hunter2", "a.example?a=1&b=hunter2", "a.example/a?b=1:K=hunter2", "a.example:K=${base64()}", "a.example:K=${base64(hunter2",
+	"a.example:K=hunter2${base64(a)}", "a.example:K=${base64(${base64(hunter2)})}", "a.example:Authorization=Basic hunter2:${base64(a)}",
 	"trace a.example:K=v", "GET, a.example:K=v", "a.example/a/../b:K=v", "a.example/a/..:K=v", "a.example//a:K=v", "a.example/*/a:K=v", "a.example/%2e:K=v", "a.example/a?b:K=v",
 }
 
@@ -67,6 +73,7 @@ func FuzzParseInject(f *testing.F) {
 
 func TestOnlySchemesAndSeparatorsStayPlain(t *testing.T) {
 	for value, literal := range map[string]bool{
+		"Basic ${base64(me:${secrets.a})}": false, "${base64(${secrets.a}:)}": false, "${base64(key:)}": true, "${base64(${secrets.a}:pass)}": true, "${base64(me:pass${secrets.a})}": true,
 		"${secrets.a}": false, "Bearer ${secrets.a}": false, `id=${secrets.a}; key="${secrets.b}"`: false, "${sealed.AAAA}": false,
 		"Bearer ": true, "Bearer key": true, "key:${secrets.a}": true, "a=key; b=${secrets.a}": true, "${secrets.a} key": true,
 	} {

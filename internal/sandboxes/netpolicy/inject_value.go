@@ -1,6 +1,7 @@
 package netpolicy
 
 import (
+	"encoding/base64"
 	"slices"
 	"strings"
 
@@ -15,9 +16,10 @@ type PartKind int
 // The kinds of parts.
 const (
 	PartLiteral PartKind = iota // text that may be a key
-	PartPlain                   // a scheme such as "Bearer ", or a separator, beside a placeholder
+	PartPlain                   // a scheme such as "Bearer ", a user name or a separator, beside a placeholder
 	PartSecret                  // the name of a secret
 	PartSealed                  // a literal that the master has encrypted, in base64
+	PartEncode                  // has no text; the parts after it are sent in base64
 )
 
 // ValuePart is a piece of an injection rule's value.
@@ -30,10 +32,13 @@ const (
 	maxLiteralBytes = 2048
 	maxSealedBytes  = 4096 // holds maxLiteralBytes in maxValueParts
 	maxValueParts   = 17
+
+	encodeStart, encodeEnd = "${base64(", ")}"
 )
 
 var (
 	placeholder = lazyregexp.New(`^\$\{(secrets|sealed)\.([A-Za-z0-9_-]+)\}`)
+	userName    = lazyregexp.New(`^[^:]{1,254}:$`)
 	plainText   = lazyregexp.New(`^[ ,;:"]{0,4}([A-Za-z_-]{1,20}[ =]"?)?$`)
 )
 
@@ -45,6 +50,22 @@ func ValueParts(value string) []ValuePart {
 
 // parseValue splits a value at its placeholders, or says what is wrong with it.
 func parseValue(value string) (parts []ValuePart, problem string) {
+	scheme, inner, encoded := strings.Cut(value, encodeStart)
+	if !encoded {
+		return parseParts(value)
+	}
+	inner, closed := strings.CutSuffix(inner, encodeEnd)
+	if !closed || !plainText.MatchString(scheme) {
+		return nil, "${base64(...)} must end the value, and only a scheme may precede it, as in Basic ${base64(USER:${secrets.NAME})}"
+	}
+	parts, problem = parseParts(inner)
+	if len(parts) == 2 && parts[0].Kind == PartLiteral && parts[1].Kind == PartSecret && userName.MatchString(parts[0].Text) {
+		parts[0].Kind = PartPlain
+	}
+	return append([]ValuePart{{PartPlain, scheme}, {Kind: PartEncode}}, parts...), problem
+}
+
+func parseParts(value string) (parts []ValuePart, problem string) {
 	if value == "" || !tenant.IsHeaderText(value) {
 		return nil, "the value must be text without line breaks or control characters, and not empty"
 	}
@@ -88,8 +109,10 @@ func nextPart(s string) (ValuePart, int) {
 // JoinValue is the inverse of ValueParts.
 func JoinValue(parts []ValuePart) string {
 	var b strings.Builder
-	for _, p := range parts {
+	for i, p := range parts {
 		switch p.Kind {
+		case PartEncode:
+			return b.String() + encodeStart + JoinValue(parts[i+1:]) + encodeEnd
 		case PartSecret:
 			b.WriteString("${secrets." + p.Text + "}")
 		case PartSealed:
@@ -97,6 +120,18 @@ func JoinValue(parts []ValuePart) string {
 		case PartLiteral, PartPlain:
 			b.WriteString(p.Text)
 		}
+	}
+	return b.String()
+}
+
+// Render returns the value to send, once each placeholder's part has the text that it stands for.
+func Render(parts []ValuePart) string {
+	var b strings.Builder
+	for i, p := range parts {
+		if p.Kind == PartEncode {
+			return b.String() + base64.StdEncoding.EncodeToString([]byte(Render(parts[i+1:])))
+		}
+		b.WriteString(p.Text)
 	}
 	return b.String()
 }

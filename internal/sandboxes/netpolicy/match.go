@@ -35,7 +35,9 @@ func (rs Rules) Match(name Domain, method, path string) (matched Rules) {
 	domain := rs.domainFor(name)
 	for _, r := range rs {
 		if r.Domain == domain && (len(r.Methods) == 0 || slices.Contains(r.Methods, method)) && (len(r.Paths) == 0 || pathIn(path, r.Paths)) {
-			matched = slices.DeleteFunc(matched, func(earlier Rule) bool { return strings.EqualFold(earlier.Header, r.Header) })
+			matched = slices.DeleteFunc(matched, func(earlier Rule) bool {
+				return strings.EqualFold(earlier.Header, r.Header) && earlier.Parameter() == r.Parameter()
+			})
 			matched = append(matched, r)
 		}
 	}

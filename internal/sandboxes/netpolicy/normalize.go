@@ -2,6 +2,7 @@ package netpolicy
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/paddock-dev/paddock/client"
@@ -43,7 +44,11 @@ func Normalize(config *client.NetworkConfig) (_ *client.NetworkConfig, err error
 		return nil, err
 	}
 	c.Rules = nil
-	c.Inject, err = normalizeInjects(append(translated, c.Inject...))
+	rules := slices.Concat(translated, c.Inject)
+	for i, r := range rules {
+		rules[i] = encodeBasic(r)
+	}
+	c.Inject, err = normalizeInjects(rules)
 	return &c, err
 }
 
@@ -56,11 +61,14 @@ func normalizeEntries(field string, list []string) (all []string, err error) {
 	for _, s := range list {
 		p, ok := parseNetwork(s)
 		name, named := ParseDomain(s)
+		endpoint, withPort := ParseEndpoint(s)
 		switch {
+		case withPort && field == "allowOut":
+			all = append(all, endpoint.String())
 		case named:
 			all = append(all, string(name))
 		case !ok:
-			return nil, fault.New(fault.InvalidInput, "%s %.253q: must be an address, a network such as 192.0.2.0/24, or a domain such as *.example.com", field, s)
+			return nil, malformedEntry(field, s)
 		case p.Addr().Is4():
 			all = append(all, p.Masked().String())
 		case field == "allowOut":
@@ -79,10 +87,13 @@ func parseNetwork(s string) (netip.Prefix, bool) {
 	return p, err == nil && !p.Addr().Is4In6()
 }
 
-// IsDestination reports whether s is one domain name or IPv4 address. Only such text from a sandbox
+// IsDestination reports whether s is one domain name, NAME:PORT or IPv4 address. Only such text from a sandbox
 // may be suggested for a command line.
 func IsDestination(s string) bool {
 	d, named := ParseDomain(s)
+	if e, ok := ParseEndpoint(s); ok {
+		d, named = e.Name, true
+	}
 	p, ok := parseNetwork(s)
 	return named && !d.Wildcard() && s[0] != '-' || ok && p.Addr().Is4() && p.IsSingleIP()
 }

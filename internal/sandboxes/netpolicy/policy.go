@@ -26,7 +26,9 @@ type Policy struct {
 	// and, except for wildcards, their addresses are blocked. AllowNames take precedence.
 	AllowNames []Domain `json:"allow_names,omitempty"`
 	DenyNames  []Domain `json:"deny_names,omitempty"`
-	DNS        DNS      `json:"-"`
+	// AllowPorts are like AllowNames, for one TCP port each.
+	AllowPorts []Endpoint `json:"allow_ports,omitempty"`
+	DNS        DNS        `json:"-"`
 	// CheckNames enforces domains by Host and SNI on ports 80 and 443, instead of by address.
 	CheckNames bool  `json:"check_names,omitempty"`
 	Inject     Rules `json:"inject,omitempty"`
@@ -49,7 +51,10 @@ func (p Policy) UsesResolver() bool {
 }
 
 // HasNames reports whether p allows or denies a domain.
-func (p Policy) HasNames() bool { return len(p.AllowNames)+len(p.DenyNames) > 0 }
+func (p Policy) HasNames() bool { return p.AllowsNames() || len(p.DenyNames) > 0 }
+
+// AllowsNames reports whether the allow list has a domain, with or without a port.
+func (p Policy) AllowsNames() bool { return len(p.AllowNames)+len(p.AllowPorts) > 0 }
 
 // AllowsByDefault reports whether public addresses are reachable unless denied.
 func (p Policy) AllowsByDefault() bool {
@@ -57,18 +62,18 @@ func (p Policy) AllowsByDefault() bool {
 	return slices.ContainsFunc(p.Allow, all) || p.Internet && !slices.ContainsFunc(p.Deny, all)
 }
 
-// Denies reports whether name is denied and not also allowed.
+// Denies reports whether name is denied and not also allowed without a port.
 func (p Policy) Denies(name Domain) bool {
 	return name.In(p.DenyNames) && !name.In(p.AllowNames)
 }
 
 // Resolves reports whether a query for name may leave the host.
 func (p Policy) Resolves(name Domain) bool {
-	return name.In(p.AllowNames) || !p.Denies(name) && (p.AllowsByDefault() || len(p.AllowNames) == 0)
+	return name.In(p.AllowNames) || len(p.PortsOf(name)) > 0 || !p.Denies(name) && (p.AllowsByDefault() || !p.AllowsNames())
 }
 
 // DeniesAll reports whether p denies all egress.
-func (p Policy) DeniesAll() bool { return !p.Internet && len(p.Allow)+len(p.AllowNames) == 0 }
+func (p Policy) DeniesAll() bool { return !p.Internet && len(p.Allow) == 0 && !p.AllowsNames() }
 
 // Reaches reports whether p's address rules allow ip. It ignores names and ports.
 func (p Policy) Reaches(ip netip.Addr) bool {

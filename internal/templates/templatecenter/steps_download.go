@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
 	"time"
 
@@ -37,9 +38,7 @@ func newAddClient(owner string, network *client.NetworkConfig) (*http.Client, er
 		Allows:         func(_ string, ip netip.Addr) bool { return owner == tenant.OperatorOwner && policy.Reaches(ip) },
 		// The name is resolved again to connect, possibly to addresses that policyTransport did not see.
 		Denies: func(address string, ip netip.Addr) bool {
-			host, _, _ := net.SplitHostPort(address)
-			name, _ := netpolicy.ParseDomain(host)
-			return !policy.Reaches(ip) && !name.In(policy.AllowNames) && (!policy.AllowsByDefault() || len(policy.Deny) > 0)
+			return !policy.Reaches(ip) && !policy.ListsEndpoint(address) && (!policy.AllowsByDefault() || len(policy.Deny) > 0)
 		},
 		Reject: func(address string, ip netip.Addr) error {
 			if !outbound.Private(ip) {
@@ -74,21 +73,24 @@ type policyTransport struct {
 }
 
 func (t policyTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if !t.allows(r.Context(), r.URL.Hostname()) {
+	if !t.allows(r.Context(), r.URL) {
 		return nil, fmt.Errorf("the build's network policy does not allow %s", r.URL.Hostname())
 	}
 	return t.next.RoundTrip(r)
 }
 
-func (t policyTransport) allows(ctx context.Context, host string) bool {
-	p := t.policy
+func (t policyTransport) allows(ctx context.Context, u *url.URL) bool {
+	p, host := t.policy, u.Hostname()
 	if _, err := netip.ParseAddr(host); err != nil {
 		name, ok := netpolicy.ParseDomain(host)
 		if p.DeniesAll() || !ok && p.HasNames() || !p.Resolves(name) {
 			return false
 		}
-		if name.In(p.AllowNames) {
+		if p.ListsEndpoint(outbound.HostPort(u)) {
 			return true
+		}
+		if p.Denies(name) { // it resolves for another port
+			return false
 		}
 	}
 	if p.AllowsByDefault() && len(p.Deny) == 0 {

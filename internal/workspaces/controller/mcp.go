@@ -7,6 +7,7 @@ import (
 	"net/url"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/platform/outbound"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 	"github.com/paddock-dev/paddock/internal/workspaces/supportpb"
@@ -30,21 +31,24 @@ func (n *node) addMCPServers(ctx context.Context, l *link, options *supportpb.Ge
 		_, policy, err = n.substrate.Describe(ctx, box)
 	}
 	for i, s := range in.MCPServers {
-		if u, err := url.Parse(s.URL); err == nil && s.URL != "" && !allowsHost(policy, u.Hostname()) {
+		if u, err := url.Parse(s.URL); err == nil && s.URL != "" && !allowsURL(policy, u) {
 			in.MCPServers[i].BlockedHost = u.Hostname()
 		}
 	}
 	return err
 }
 
-func allowsHost(policy *client.NetworkConfig, host string) bool {
-	if workspace.IsLoopbackHost(host) {
+func allowsURL(policy *client.NetworkConfig, u *url.URL) bool {
+	if workspace.IsLoopbackHost(u.Hostname()) {
 		return true
 	}
-	if address, err := netip.ParseAddr(host); err == nil {
-		p, err := netpolicy.FromProto(netpolicy.ToProto(netpolicy.WithoutInjections(policy)))
-		return err == nil && p != nil && p.Reaches(address)
+	p, err := netpolicy.FromProto(netpolicy.ToProto(netpolicy.WithoutInjections(policy)))
+	if err != nil || p == nil {
+		return false
 	}
-	domain, ok := netpolicy.ParseDomain(host)
-	return ok && netpolicy.AllowsDomain(policy, domain)
+	if address, err := netip.ParseAddr(u.Hostname()); err == nil {
+		return p.Reaches(address)
+	}
+	domain, ok := netpolicy.ParseDomain(u.Hostname())
+	return ok && (p.ListsEndpoint(outbound.HostPort(u)) || p.AllowsByDefault() && !p.Denies(domain))
 }

@@ -3,6 +3,8 @@ package controller
 import (
 	"crypto/sha256"
 	"fmt"
+	"net"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -43,8 +45,18 @@ func TestAllowsHost(t *testing.T) {
 	for host, want := range map[string][3]bool{
 		"localhost": {true, true, true}, "A.example.test": {false, true, false}, "other.test": {false, false, true}, "10.1.2.3": {false, true, false},
 	} {
-		if got := [3]bool{allowsHost(&client.NetworkConfig{}, host), allowsHost(listed, host), allowsHost(open, host)}; got != want {
+		u := &url.URL{Scheme: "https", Host: net.JoinHostPort(host, "443")}
+		if got := [3]bool{allowsURL(&client.NetworkConfig{}, u), allowsURL(listed, u), allowsURL(open, u)}; got != want {
 			t.Errorf("%s: got %v, want %v", host, got, want)
+		}
+	}
+}
+
+func TestMCPServerOnAnAllowedPort(t *testing.T) {
+	policy := &client.NetworkConfig{AllowOut: []string{"a.example:8443"}}
+	for host, want := range map[string]bool{"a.example:8443": true, "a.example": false} {
+		if allowsURL(policy, &url.URL{Scheme: "https", Host: host}) != want {
+			t.Errorf("%s: want %t", host, want)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (f *InjectFlag) AddTo(c *cobra.Command, name, usage string) {
 var (
 	spacedMethods = lazyregexp.New(`^[A-Za-z,]+ +[A-Za-z,]+ `)
 	// brokenPlaceholder matches $secrets.NAME, {secrets.NAME}, and what a shell leaves of an unset variable.
-	brokenPlaceholder = lazyregexp.New(`(?i)(\$|(^|[^$])\{ *)secrets?\.|(^|[ =])\.[\w-]+$|^(bearer|basic|[\w-]* +)$`)
+	brokenPlaceholder = lazyregexp.New(`(?i)(\$|(^|[^$])\{ *)secrets?\.|(^|[ =]|\$\{base64\((.*:)?)\.[\w-]+:?(\)\})?$|^(bearer|basic|[\w-]* +)$`)
 )
 
 // parseInject adds checks for typing and quoting mistakes to netpolicy.ParseInject.
@@ -73,7 +73,7 @@ func PrintEgress(w io.Writer, log client.EgressLog) {
 func BlockedDestinations(log client.EgressLog) (blocked []string) {
 	for _, e := range log.Entries {
 		if e.Verdict == client.EgressAllowed {
-			blocked = slices.DeleteFunc(blocked, func(name string) bool { return name == e.Name })
+			blocked = slices.DeleteFunc(blocked, func(name string) bool { return name == e.Name || name == fmt.Sprint(e.Name, ":", e.Port) })
 		} else if netpolicy.IsDestination(e.AllowOut) && !slices.Contains(blocked, e.AllowOut) {
 			blocked = append(blocked, e.AllowOut)
 		}

@@ -22,7 +22,7 @@ type NetworkFlags struct {
 func (n *NetworkFlags) AddTo(c *cobra.Command) {
 	f := c.Flags()
 	f.BoolVar(&n.internet, "allow-internet-access", false, "allow connections to all public addresses")
-	f.StringSliceVar(&n.allow, "allow-out", nil, "allow connections to a domain (also *.example.com), address or CIDR network; private destinations must be given by address")
+	f.StringSliceVar(&n.allow, "allow-out", nil, "allow connections to a domain (also *.example.com, or db.example.com:5432 for one TCP port), address or CIDR network; private destinations must be given by address")
 	f.BoolVar(&n.closed, "no-public-traffic", false, "require the sandbox's traffic token at the proxy and its guest token at the guest API; -o json shows both; only at creation")
 	f.StringSliceVar(&n.deny, "deny-out", nil, "deny connections to a domain, address or CIDR network, unless --allow-out allows it")
 	f.StringSliceVar(&n.allowCIDR, "allow-out-cidr", nil, "same as --allow-out")
@@ -31,7 +31,7 @@ func (n *NetworkFlags) AddTo(c *cobra.Command) {
 
 // AddInjectTo adds --inject, which templates do not have.
 func (n *NetworkFlags) AddInjectTo(c *cobra.Command) {
-	n.inject.AddTo(c, "inject", "set a header on HTTPS requests, outside the sandbox; a `RULE` is '[METHOD,... ]DOMAIN[/PATH]:HEADER=VALUE', with ${secrets.NAME} in VALUE for a stored secret")
+	n.inject.AddTo(c, "inject", "set a header or a query parameter on HTTPS requests, outside the sandbox; a `RULE` is '[METHOD,... ]DOMAIN[/PATH]:HEADER=VALUE' or '...?PARAMETER=VALUE', with ${secrets.NAME} in VALUE for a stored secret")
 }
 
 // Config returns the network policy, or nil if no network flag was given.

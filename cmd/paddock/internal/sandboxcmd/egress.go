@@ -53,6 +53,9 @@ func withoutAllowed(destinations []string, c *client.NetworkConfig) []string {
 		if ip, err := netip.ParseAddr(s); err == nil {
 			return p.Allow.Contains(ip) && p.Reaches(ip)
 		}
+		if e, ok := netpolicy.ParseEndpoint(s); ok {
+			return slices.Contains(p.PortsOf(e.Name), e.Port)
+		}
 		return netpolicy.Domain(s).In(p.AllowNames)
 	})
 }

@@ -52,7 +52,7 @@ be read back. Without --domain, any member of the tenant can have it sent to any
 	}
 	c.Flags().BoolVar(&stdin, "value-stdin", false, "read the value from standard input; a terminal does not show it")
 	c.Flags().StringSliceVar(&r.Domains, "domain", nil, "send the value only to this domain (also *.example.com); required again with each new value")
-	c.Flags().StringSliceVar(&r.Headers, "header", nil, "with --domain, send the value only in this header (default Authorization,X-Api-Key)")
+	c.Flags().StringSliceVar(&r.Headers, "header", nil, "with --domain, send the value only in this header, or with '?NAME' in that query parameter (default Authorization,X-Api-Key)")
 	return c
 }
 

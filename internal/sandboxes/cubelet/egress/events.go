@@ -3,11 +3,13 @@ package egress
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egressproxy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
 const (
@@ -32,6 +34,7 @@ func explain(e network.Event, policy network.Policy) outcome {
 	case query && e.Unreachable:
 		o.Reason = "the name has only private or reserved addresses; to reach a private one, allow the address as well as the name"
 	case query && strings.HasSuffix(o.Name, ".arpa"): // reverse lookups are never forwarded
+	case query && (strings.HasPrefix(o.Name, "_http._tcp.") || strings.HasPrefix(o.Name, "_https._tcp.")): // apt works without them
 	case query && policy.AllowsByDefault() && !policy.UsesResolver():
 		o.Reason = "the sandbox has no name server at this address"
 	case query:
@@ -42,8 +45,13 @@ func explain(e network.Event, policy network.Policy) outcome {
 		o.Reason = "QUIC cannot pass the egress proxy"
 	case policy.Reaches(ip) && (policy.Allow.Contains(ip) || len(policy.DenyNames) == 0):
 		o.Reason = "a port of the control plane, or too many connections"
-	case policy.CheckNames && e.Name.In(policy.AllowNames):
-		o.Reason, o.AllowOut = "a domain allows only TCP ports 80 and 443", ip.String()
+	case e.Protocol == "tcp" && slices.Contains(policy.PortsOf(e.Name), o.Port):
+		o.Reason = "the address has expired; the program must resolve the name again"
+	case policy.CheckNames && e.Name.In(policy.AllowNames) || len(policy.PortsOf(e.Name)) > 0:
+		o.Reason, o.AllowOut = "a domain allows only TCP ports 80 and 443, or the TCP port given with it", ip.String()
+		if e.Protocol == "tcp" {
+			o.AllowOut = netpolicy.Endpoint{Name: e.Name, Port: o.Port}.String()
+		}
 	default:
 		o.AllowOut = ip.String()
 	}

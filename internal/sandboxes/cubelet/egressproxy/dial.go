@@ -86,7 +86,7 @@ func (c *config) candidates(ctx context.Context, to target) (ips []netip.Addr, a
 	}
 	// exempt reports whether ip may be an address of a denied domain.
 	exempt := func(c *config, ip netip.Addr) bool {
-		return c.allowsAnyName(ip) || byName && (c.Policy.CheckNames || to.name.In(c.Policy.AllowNames))
+		return c.allowsAnyName(ip) || byName && (c.Policy.CheckNames || c.Policy.Lists(to.name, to.port))
 	}
 	var cleared []netip.Addr
 	for _, ip := range a.ips {
@@ -101,7 +101,7 @@ func (c *config) candidates(ctx context.Context, to target) (ips []netip.Addr, a
 	}
 	allowed, denied := c.Policy.AllowNames, c.Policy.DenyNames
 	return a.ips, func(next *config, ip netip.Addr) bool {
-		return next.reachesResolved(to.name, a.aliases, ip) && (exempt(next, ip) ||
+		return next.reachesResolved(to, a.aliases, ip) && (exempt(next, ip) ||
 			slices.Contains(cleared, ip) && slices.Equal(next.Policy.AllowNames, allowed) && slices.Equal(next.Policy.DenyNames, denied))
 	}, nil
 }

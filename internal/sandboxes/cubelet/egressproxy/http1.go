@@ -247,6 +247,7 @@ func (h *http1) relayResponse(l *link, x *call) (more bool) {
 	f := l.responses
 	r, err := readResponse(f.in)
 	for ; err == nil && r.status/100 == 1 && r.status != http.StatusSwitchingProtocols; r, err = readResponse(f.in) {
+		x.injection.conceal(r.header)
 		r.header.writeAfter(f.out, r.line)
 	}
 	upgrades := r.status == http.StatusSwitchingProtocols
@@ -264,6 +265,7 @@ func (h *http1) relayResponse(l *link, x *call) (more bool) {
 	if (!x.uploaded.Load() || unexpected) && !upgrades {
 		r.header.set("Connection", "close")
 	}
+	x.injection.conceal(r.header)
 	r.header.writeAfter(f.out, r.line)
 	size := r.size(x.method)
 	if upgrades {

@@ -65,6 +65,9 @@ func (x *http2Stream) forward(w http.ResponseWriter, r *http.Request) {
 			for _, name := range []string{"Content-Type", "Content-Length", "Date"} {
 				w.Header()[name] = nil // so that net/http does not add it
 			}
+			for _, values := range response.Header {
+				x.injection.conceal(values)
+			}
 			x.hasBody = response.ContentLength != 0
 			response.Body = &download{ReadCloser: response.Body, to: http.NewResponseController(w), size: response.ContentLength}
 			return nil

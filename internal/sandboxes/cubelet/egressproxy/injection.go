@@ -17,7 +17,7 @@ type injection struct {
 	method, path string // empty if the server might take another from a header
 
 	rules   netpolicy.Rules
-	values  []string // of each rule's header
+	values  []string // of each rule's header or parameter
 	secrets []string // names
 }
 
@@ -82,7 +82,11 @@ func (in *injection) excludes(field, value string) bool {
 // apply sets the rules' headers, and returns the path and query to send.
 func (in *injection) apply(uri string, set func(field, value string)) string {
 	for i, rule := range in.rules {
-		set(rule.Header, in.values[i])
+		if name := rule.Parameter(); name != "" {
+			uri = setParameter(uri, name, in.values[i])
+		} else {
+			set(rule.Header, in.values[i])
+		}
 	}
 	return uri
 }

@@ -31,12 +31,12 @@ func (c *config) route(name netpolicy.Domain, dialed netip.AddrPort) (target, er
 		}
 	case c.allowsAnyName(dialed.Addr()):
 		return byAddress, nil
-	case name.In(p.AllowNames):
+	case p.Lists(name, dialed.Port()):
 		return byName, nil
 	case !p.Reaches(dialed.Addr()):
 	case name == "":
 		return byAddress, nil
-	case p.Resolves(name):
+	case p.Resolves(name) && !p.Denies(name):
 		return byName, nil
 	}
 	return target{}, errPolicy
@@ -57,13 +57,13 @@ func (c *config) ignoresNames(dialed netip.AddrPort) bool {
 	return c.allowsAnyName(dialed.Addr()) && (dialed.Port() == httpPort || len(c.Policy.Inject) == 0)
 }
 
-// reachesResolved reports whether the policy allows ip, to which name, if any, resolved through aliases.
-func (c *config) reachesResolved(name netpolicy.Domain, aliases []netpolicy.Domain, ip netip.Addr) bool {
+// reachesResolved reports whether the policy allows ip, to which the target's name, if any, resolved through aliases.
+func (c *config) reachesResolved(to target, aliases []netpolicy.Domain, ip netip.Addr) bool {
 	p := &c.Policy
-	if name.In(p.AllowNames) {
+	if p.Lists(to.name, to.port) {
 		return netpolicy.Policy{Internet: true, Allow: p.Allow}.Reaches(ip)
 	}
-	return p.Reaches(ip) && !p.Denies(name) && !slices.ContainsFunc(aliases, p.Denies)
+	return p.Reaches(ip) && !p.Denies(to.name) && !slices.ContainsFunc(aliases, p.Denies)
 }
 
 // checkFixedRules refuses what no policy can allow, beyond outbound.Blocked: the host, sandboxes and the control plane.

@@ -67,8 +67,8 @@ func (r *resolver) deny(names []*deniedName) error {
 			continue
 		}
 		next.Denied = without(next.Denied, func(x record) bool { return x.Name == d.name && x.Until.Before(now) })
-		if !validUntil(next.Denied, d.name, d.ips, d.due.Add(linger/2)) {
-			next.Denied = renew(next.Denied, d.name, d.ips, d.due.Add(linger), maxDenied)
+		if !validUntil(next.Denied, d.name, 0, d.ips, d.due.Add(linger/2)) {
+			next.Denied = renew(next.Denied, d.name, 0, d.ips, d.due.Add(linger), maxDenied)
 		}
 	}
 	if err := r.commitLocked(next); err != nil {

@@ -75,6 +75,7 @@ add rule inet {{.Table}} {{.Chain}} fib daddr type != unicast return
 add rule inet {{.Table}} {{.Chain}} ip daddr { ` + formatSet(outbound.Intranets) + ` } return
 {{with .Public}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } ` + admit + `{{end}}
 {{if .Proxied}}add rule inet {{.Table}} {{.Chain}} udp dport { 80, 443 } return{{end}}
+{{if .Ports}}add rule inet {{.Table}} {{.Chain}} ip daddr . tcp dport @{{.Chain}}_ports ` + admit + `{{end}}
 {{if and .Resolver (not .CheckNames)}}add rule inet {{.Table}} {{.Chain}} ip daddr @{{.Chain}}_allowed ` + admit + `{{end}}
 {{if .Resolver}}add rule inet {{.Table}} {{.Chain}} ip saddr != @{{.Chain}}_denied return
 add rule inet {{.Table}} {{.Chain}} ip daddr @{{.Chain}}_denied return{{end}}
@@ -101,7 +102,7 @@ delete chain inet {{.Table}} {{.Chain}}
 type chainParams struct {
 	Table, Chain, Link, IP, Private, Public, Deny string
 	Internet, Names, Resolver, HadResolver        bool
-	Proxied, CheckNames, HadRules                 bool
+	Proxied, CheckNames, HadRules, Ports          bool
 	ProxyPort                                     int
 	Gateway                                       netip.Addr
 	Port                                          int // resolver port
@@ -118,6 +119,7 @@ func (p *Pool) chainParams(n Network, policy Policy) chainParams {
 	s.Gateway, s.Port, s.Flows, s.Floor = p.Gateway(), resolverPort, p.flows, p.flowFloor()
 	s.Version = 1 + rand.Int32N(math.MaxInt32) // random, to differ from those of earlier processes
 	s.Proxied, s.CheckNames, s.ProxyPort = Proxied(policy), policy.CheckNames, proxyPort
+	s.Ports = len(policy.AllowPorts) > 0
 	p.mu.Lock()
 	s.HadRules = p.hasRules[n.Slot]
 	p.mu.Unlock()

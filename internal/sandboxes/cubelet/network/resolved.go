@@ -1,6 +1,7 @@
 package network
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,7 +20,7 @@ import (
 )
 
 const (
-	maxAllowed = 512  // records per sandbox
+	maxAllowed = 512  // records per sandbox, and as many with a port
 	maxDenied  = 4096 // records per sandbox; its queries do not add to them
 	perMessage = 512  // set elements; a netlink attribute holds less than 64 KiB
 )
@@ -28,6 +29,7 @@ const (
 type record struct {
 	Name  netpolicy.Domain `json:"name"`
 	IP    netip.Addr       `json:"ip"`
+	Port  uint16           `json:"port,omitempty"`
 	Until time.Time        `json:"until"`
 }
 
@@ -36,6 +38,7 @@ type record struct {
 type resolved struct {
 	Allowed []record `json:"allowed,omitempty"`
 	Denied  []record `json:"denied,omitempty"`
+	Ports   []record `json:"ports,omitempty"`
 }
 
 func without(list []record, drop func(record) bool) []record {
@@ -46,14 +49,15 @@ func without(list []record, drop func(record) bool) []record {
 func (l resolved) validUnder(policy Policy, now time.Time) resolved {
 	return resolved{
 		Allowed: without(l.Allowed, func(r record) bool { return !r.Name.In(policy.AllowNames) || !r.Until.After(now) }),
+		Ports:   without(l.Ports, func(r record) bool { return !slices.Contains(policy.PortsOf(r.Name), r.Port) || !r.Until.After(now) }),
 		Denied:  without(l.Denied, func(r record) bool { return !slices.Contains(policy.DenyNames, r.Name) || !policy.Denies(r.Name) }),
 	}
 }
 
 // validUntil reports whether list has a record of name for each of ips that is valid until the given time.
-func validUntil(list []record, name netpolicy.Domain, ips []netip.Addr, until time.Time) bool {
+func validUntil(list []record, name netpolicy.Domain, port uint16, ips []netip.Addr, until time.Time) bool {
 	for _, ip := range ips {
-		if !slices.ContainsFunc(list, func(r record) bool { return r.IP == ip && r.Name == name && !r.Until.Before(until) }) {
+		if !slices.ContainsFunc(list, func(r record) bool { return r.IP == ip && r.Name == name && r.Port == port && !r.Until.Before(until) }) {
 			return false
 		}
 	}
@@ -62,11 +66,11 @@ func validUntil(list []record, name netpolicy.Domain, ips []netip.Addr, until ti
 
 // renew returns list with the ips of name as its newest records, valid at least until the given time. It
 // evicts the oldest records beyond limit.
-func renew(list []record, name netpolicy.Domain, ips []netip.Addr, until time.Time, limit int) []record {
+func renew(list []record, name netpolicy.Domain, port uint16, ips []netip.Addr, until time.Time, limit int) []record {
 	list = slices.Clone(list)
 	for _, ip := range ips {
-		next := record{Name: name, IP: ip, Until: until}
-		if i := slices.IndexFunc(list, func(r record) bool { return r.IP == ip && r.Name == name }); i >= 0 {
+		next := record{Name: name, IP: ip, Port: port, Until: until}
+		if i := slices.IndexFunc(list, func(r record) bool { return r.IP == ip && r.Name == name && r.Port == port }); i >= 0 {
 			if list[i].Until.After(until) {
 				next = list[i] // another process may have cached the earlier answer
 			}
@@ -98,15 +102,15 @@ func (l resolved) write(path string) error {
 	return os.Rename(path+".new", path)
 }
 
-// addressSets are the two nftables sets of one sandbox. They are written over
+// addressSets are the nftables sets of one sandbox. They are written over
 // netlink, so that a sandbox's queries never make its host start a process.
 //
-// Both always contain the sandbox's own address, which it can never send to. The rules use it to detect a
+// All always contain the sandbox's own address, which it can never send to. The rules use it to detect a
 // flushed set, and it makes every write a change, as tableWatch.transaction requires.
 type addressSets struct {
-	allowed, denied *nftables.Set
-	own             netip.Addr
-	watch           *tableWatch
+	allowed, denied, ports *nftables.Set
+	own                    netip.Addr
+	watch                  *tableWatch
 }
 
 func (p *Pool) addressSets(slot int) addressSets {
@@ -116,34 +120,41 @@ func (p *Pool) addressSets(slot int) addressSets {
 		// The kernel expires allowed addresses and keeps denied ones, so both sets stay safe without a
 		// cubelet.
 		allowed: &nftables.Set{Table: table, ID: 1, Name: chainOf(slot) + "_allowed", KeyType: nftables.TypeIPAddr, HasTimeout: true},
+		ports:   &nftables.Set{Table: table, ID: 3, Name: chainOf(slot) + "_ports", KeyType: nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetService), HasTimeout: true},
 		denied:  &nftables.Set{Table: table, ID: 2, Name: chainOf(slot) + "_denied", KeyType: nftables.TypeIPAddr},
 	}
 }
 
 func (s addressSets) create(l resolved) error {
 	return s.transact(func(c *nftables.Conn) error {
-		return errors.Join(c.AddSet(s.allowed, nil), c.AddSet(s.denied, nil), s.fill(c, s.allowed, l.Allowed), s.fill(c, s.denied, l.Denied))
+		return errors.Join(c.AddSet(s.allowed, nil), c.AddSet(s.denied, nil), c.AddSet(s.ports, nil),
+			s.fill(c, s.allowed, l.Allowed), s.fill(c, s.denied, l.Denied), s.fill(c, s.ports, l.Ports))
 	})
 }
 
 // script returns the nft commands equivalent to create.
 func (s addressSets) script(l resolved) string {
-	allowed, denied := []string{s.own.String()}, []string{s.own.String()}
-	for ip, left := range s.lifetimes(l.Allowed) {
-		allowed = append(allowed, fmt.Sprintf("%s timeout %ds", ip, left/time.Second))
+	allowed, denied, ports := []string{s.own.String()}, []string{s.own.String()}, []string{s.own.String() + " . 0"}
+	for to, left := range s.lifetimes(l.Allowed) {
+		allowed = append(allowed, fmt.Sprintf("%s timeout %ds", to.Addr(), left/time.Second))
 	}
-	for ip := range s.lifetimes(l.Denied) {
-		denied = append(denied, ip.String())
+	for to := range s.lifetimes(l.Denied) {
+		denied = append(denied, to.Addr().String())
 	}
-	const set = "add set inet %s %s { type ipv4_addr; %s elements = { %s }; }\n"
-	return fmt.Sprintf(set, s.allowed.Table.Name, s.allowed.Name, "flags timeout;", strings.Join(allowed, ", ")) +
-		fmt.Sprintf(set, s.denied.Table.Name, s.denied.Name, "", strings.Join(denied, ", "))
+	for to, left := range s.lifetimes(l.Ports) {
+		ports = append(ports, fmt.Sprintf("%s . %d timeout %ds", to.Addr(), to.Port(), left/time.Second))
+	}
+	add := func(set *nftables.Set, kind string, elements []string) string {
+		return fmt.Sprintf("add set inet %s %s { type %s; elements = { %s }; }\n", set.Table.Name, set.Name, kind, strings.Join(elements, ", "))
+	}
+	return add(s.allowed, "ipv4_addr; flags timeout", allowed) + add(s.denied, "ipv4_addr", denied) + add(s.ports, "ipv4_addr . inet_service; flags timeout", ports)
 }
 
 func (s addressSets) remove() error {
 	err := s.transact(func(c *nftables.Conn) error {
 		c.DelSet(s.allowed)
 		c.DelSet(s.denied)
+		c.DelSet(s.ports)
 		return nil
 	})
 	return ignore.Error(err, unix.ENOENT)
@@ -158,25 +169,35 @@ func (s addressSets) change(before, next resolved) error {
 		if err == nil && !slices.Equal(before.Denied, next.Denied) {
 			err = s.fill(c, s.denied, next.Denied)
 		}
+		if err == nil && !slices.Equal(before.Ports, next.Ports) {
+			err = s.fill(c, s.ports, next.Ports)
+		}
 		return err
 	})
 }
 
 // lifetimes returns how long each address in records stays valid.
-func (s addressSets) lifetimes(records []record) map[netip.Addr]time.Duration {
-	left := map[netip.Addr]time.Duration{}
+func (s addressSets) lifetimes(records []record) map[netip.AddrPort]time.Duration {
+	left := map[netip.AddrPort]time.Duration{}
 	for _, r := range records {
-		left[r.IP] = max(left[r.IP], time.Until(r.Until), time.Second) // 0 would mean forever
+		to := netip.AddrPortFrom(r.IP, r.Port)
+		left[to] = max(left[to], time.Until(r.Until), time.Second) // 0 would mean forever
 	}
-	delete(left, s.own)
+	delete(left, netip.AddrPortFrom(s.own, 0))
 	return left
 }
 
 // fill rewrites the whole set, because older kernels cannot extend an element's timeout.
 func (s addressSets) fill(c *nftables.Conn, set *nftables.Set, records []record) error {
-	elements := []nftables.SetElement{{Key: s.own.AsSlice()}}
-	for ip, d := range s.lifetimes(records) {
-		elements = append(elements, nftables.SetElement{Key: ip.AsSlice(), Timeout: d})
+	key := func(ip netip.Addr, port uint16) []byte {
+		if set == s.ports { // each part of a key is padded to four bytes
+			return append(binary.BigEndian.AppendUint16(ip.AsSlice(), port), 0, 0)
+		}
+		return ip.AsSlice()
+	}
+	elements := []nftables.SetElement{{Key: key(s.own, 0)}}
+	for to, d := range s.lifetimes(records) {
+		elements = append(elements, nftables.SetElement{Key: key(to.Addr(), to.Port()), Timeout: d})
 	}
 	c.FlushSet(set)
 	for part := range slices.Chunk(elements, perMessage) {

@@ -193,7 +193,7 @@ func (r *resolver) apply(policy Policy) (<-chan struct{}, error) {
 // commitLocked writes the records of next that are valid under the policy to the kernel and the state file.
 func (r *resolver) commitLocked(next resolved) error {
 	next = next.validUnder(r.policy, time.Now())
-	if slices.Equal(next.Allowed, r.resolved.Allowed) && slices.Equal(next.Denied, r.resolved.Denied) {
+	if slices.Equal(next.Allowed, r.resolved.Allowed) && slices.Equal(next.Denied, r.resolved.Denied) && slices.Equal(next.Ports, r.resolved.Ports) {
 		return nil
 	}
 	if err := r.sets.change(r.resolved, next); err != nil {
@@ -236,7 +236,7 @@ func (r *resolver) answer(ctx context.Context, queryName string, qtype uint16) d
 	ips := a.KeepAddresses(func(ip netip.Addr) bool { return r.pool.eligible(policy, ip) })
 	switch {
 	case err != nil:
-	case name.In(policy.AllowNames):
+	case name.In(policy.AllowNames) || len(policy.PortsOf(name)) > 0:
 		err = r.allow(name, ips, a.TTL)
 	case slices.ContainsFunc(a.Aliases(), func(alias string) bool { return policy.Denies(netpolicy.Domain(alias)) }):
 		r.observeBlocked(name, false)
@@ -252,16 +252,27 @@ func (r *resolver) answer(ctx context.Context, queryName string, qtype uint16) d
 	return a
 }
 
-// allow adds ips to the allowed set, unless name was removed from the policy during the lookup.
+// allow adds ips to the sets of allowed addresses and ports, unless name was removed from the policy during the lookup.
 func (r *resolver) allow(name netpolicy.Domain, ips []netip.Addr, ttl time.Duration) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now, grace := time.Now(), r.pool.timing.grace
-	if validUntil(r.resolved.Allowed, name, ips, now.Add(ttl+grace/2)) {
+	next, renewed := r.resolved, false
+	add := func(list *[]record, port uint16) {
+		if !validUntil(*list, name, port, ips, now.Add(ttl+grace/2)) {
+			current := without(*list, func(r record) bool { return !r.Until.After(now) })
+			*list, renewed = renew(current, name, port, ips, now.Add(ttl+grace), maxAllowed), true
+		}
+	}
+	if name.In(r.policy.AllowNames) {
+		add(&next.Allowed, 0)
+	}
+	for _, port := range r.policy.PortsOf(name) {
+		add(&next.Ports, port)
+	}
+	if !renewed {
 		return nil
 	}
-	next := r.resolved.validUnder(r.policy, now)
-	next.Allowed = renew(next.Allowed, name, ips, now.Add(ttl+grace), maxAllowed)
 	return r.commitLocked(next)
 }
 
@@ -285,7 +296,7 @@ func (p *Pool) NameServers(policy Policy) []netip.Addr {
 	if len(policy.DNS.Servers) > 0 {
 		servers = slices.DeleteFunc(slices.Clone(policy.DNS.Servers), func(ip netip.Addr) bool { return !p.eligible(policy, ip) })
 	}
-	if !policy.AllowsByDefault() && len(policy.AllowNames) == 0 { // denying a name must not give access to another name server
+	if !policy.AllowsByDefault() && !policy.AllowsNames() { // denying a name must not give access to another name server
 		servers = slices.DeleteFunc(servers, func(ip netip.Addr) bool { return !policy.Reaches(ip) })
 	}
 	return servers

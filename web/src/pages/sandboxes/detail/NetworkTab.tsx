@@ -26,7 +26,7 @@ function PolicyDialog({ sandbox, onClose }: { sandbox: Sandbox; onClose: () => v
           label="Allowed destinations"
           className="mono"
           placeholder="*.example.com"
-          hint="One domain, IPv4 address or network on each line."
+          hint="One domain, domain:port, IPv4 address or network on each line."
           {...bind('allow')}
         />
         <TextArea label="Denied destinations" className="mono" hint="A destination that is in both lists is allowed." {...bind('deny')} />
