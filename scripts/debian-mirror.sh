@@ -2,9 +2,11 @@
 # Makes a partial Debian mirror with the packages of the starter templates, once for each
 # list of packages, and prints its path. Tests serve it on loopback.
 # usage: debian-mirror.sh [PACKAGE...]; with packages, it has those and their dependencies instead
+#        debian-mirror.sh kernels; the code interpreter with all its languages, and a package index in simple/
 . "$(dirname "$0")/lib.sh"
 starter=$ROOT/internal/templates/starter
 key=$(cat "$starter/starter.go" "$starter/debian/index.go" "$starter"/debian/keys/* | sha256sum | cut -c1-12)
+[ "$*" != kernels ] || key+=-$(sha256sum <"$starter/kernels.go" | cut -c1-12)
 mirror=$ROOT/.cache/debian-$key$(IFS=-; echo "${*:+-$*}")
 if ! [ -d "$mirror" ]; then
 	mkdir -p "$ROOT/.cache"
@@ -30,8 +32,8 @@ if ! [ -d "$mirror" ]; then
 	apt-get update -q -o Acquire::GzipIndexes=true >&2
 	cp "$work"/lists/*_InRelease "$dists/InRelease"
 	cp "$work"/lists/*_Packages.xz "$dists/main/binary-$arch/Packages.xz"
-	if [ $# = 0 ]; then
-		CGO_ENABLED=0 go -C "$ROOT" run -trimpath ./test/starters/listdebs "$work/mirror"
+	if [[ $# = 0 || $* = kernels ]]; then
+		CGO_ENABLED=0 go -C "$ROOT" run -trimpath ./test/starters/listdebs "$@" "$work/mirror"
 	else
 		apt-get install --simulate --no-remove --no-install-recommends "$@" | awk '/^Inst /{print $2}' | xargs apt-cache --no-all-versions show |
 			awk '/^Package:/{name = $2} /^Version:/{version = $2} /^Filename:/{print name, version, $2}'
@@ -41,6 +43,9 @@ if ! [ -d "$mirror" ]; then
 		mkdir -p "$work/mirror/${path%/*}"
 		mv "$work/${name}_"*.deb "$work/mirror/$path"
 	done <"$work/packages"
+	[ "$*" != kernels ] || sed -n 's/.*Project: "\([^"]*\)", Version: "\([^"]*\)".*/\1 \2/p' "$starter/kernels.go" | while read -r name version; do
+		/usr/bin/python3 -m pip download --no-deps --only-binary :all: --dest "$work/mirror/simple/$name" "$name==$version" >&2
+	done
 	mv -T "$work/mirror" "$mirror"
 fi
 echo "$mirror"

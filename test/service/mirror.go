@@ -17,9 +17,9 @@ import (
 )
 
 // Downloaded returns the directory that one of setup's scripts has filled.
-func Downloaded(tb testing.TB, script string) string {
+func Downloaded(tb testing.TB, script string, args ...string) string {
 	tb.Helper()
-	cmd := exec.CommandContext(tb.Context(), Tool("..", "scripts", script))
+	cmd := exec.CommandContext(tb.Context(), Tool("..", "scripts", script), args...)
 	cmd.Stderr = os.Stderr
 	dir, err := cmd.Output()
 	if err != nil {
@@ -28,10 +28,10 @@ func Downloaded(tb testing.TB, script string) string {
 	return strings.TrimSpace(string(dir))
 }
 
-// DebianMirror serves the packages of the starter templates on loopback.
-func DebianMirror(tb testing.TB) (url string) {
+// DebianMirror serves the packages of the starter templates on loopback. args are those of debian-mirror.sh.
+func DebianMirror(tb testing.TB, args ...string) (url string) {
 	tb.Helper()
-	mirror := httptest.NewServer(http.FileServer(http.Dir(Downloaded(tb, "debian-mirror.sh"))))
+	mirror := httptest.NewServer(http.FileServer(http.Dir(Downloaded(tb, "debian-mirror.sh", args...))))
 	tb.Cleanup(mirror.Close)
 	return mirror.URL
 }

@@ -82,7 +82,7 @@ class Calls(unittest.TestCase):
         self.assertEqual(run("import os; os.environ['FROM_CREATE']").text, "created")
 
     def test_refusals(self):
-        with self.assertRaisesRegex(SandboxException, "400.*'java' is not supported") as caught:
+        with self.assertRaisesRegex(SandboxException, "400.*'java' is not supported.*tpl starter code-interpreter-v1 --with r,java") as caught:
             attempt("1", language="java")
         self.assertNotIsInstance(caught.exception, NotFoundException)
 

@@ -44,6 +44,8 @@ func TestMissingStarterAndBadInput(t *testing.T) {
 		microVMGrant:                          {"docker", "--driver", "microvm"},
 		"use runsc or microvm":                {"docker", "--driver", "oci"},
 		"must be one of":                      {"base", "--driver", "kata"},
+		"choose from java and r":              {"code-interpreter-v1", "--with", "R, go"},
+		"--with applies only to":              {"base", "--with", "r"},
 		"HTTP status 404":                     {"base"},
 	} {
 		r := c.Try(append([]string{"tpl", "starter", "--mirror", empty.URL, "--security-mirror", "none"}, args...)...)

@@ -25,6 +25,7 @@ const (
 var Dockerfile string
 
 //go:embed files/*.sh files/docker files/interpreter/*.py files/interpreter/*.js files/interpreter/*.sh files/interpreter/*/*.py
+//go:embed files/interpreter/*.R files/interpreter/*.java
 var files embed.FS
 
 // Starter is a stage of [Dockerfile]. The others build on the first.

@@ -1,5 +1,6 @@
 // Command listdebs prints the name, version and path of each package of the starter templates.
-// Its argument is a directory with a mirror's index.
+// Its last argument is a directory with a mirror's index. "kernels" before that selects only the code
+// interpreter, with all its languages.
 package main
 
 import (
@@ -10,23 +11,32 @@ import (
 	"net/url"
 	"os"
 	"runtime"
+	"slices"
 
 	"github.com/paddock-dev/paddock/internal/templates/starter"
+	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
 func main() {
-	if err := list(os.Args[len(os.Args)-1]); err != nil {
+	names, languages := starter.Names(), []string(nil)
+	if slices.Contains(os.Args, "kernels") {
+		names, languages = []string{template.StarterInterpreter}, starter.Languages()
+	}
+	if err := list(os.Args[len(os.Args)-1], names, languages); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func list(dir string) error {
+func list(dir string, names, languages []string) error {
 	server := httptest.NewServer(http.FileServer(http.Dir(dir)))
 	defer server.Close()
 	listed := map[string]bool{}
-	for _, name := range starter.Names() {
+	for _, name := range names {
 		s, err := starter.Find(name)
+		if err == nil {
+			s, _, err = s.With(languages)
+		}
 		if err != nil {
 			return err
 		}

@@ -30,6 +30,7 @@ import (
 type starterFlags struct {
 	mirror, security, alias, disk, driver string
 	resources                             client.ResourceSpec
+	with                                  []string
 	verbose                               bool
 }
 
@@ -46,7 +47,7 @@ func starterCommand(a *cli.App) *cobra.Command {
 
 This command checks Debian's signature, and downloads and unpacks the packages. A sandbox without network access runs their scripts.`,
 		Example: `  paddock tpl starter base
-  paddock tpl starter code-interpreter-v1 --memory 2Gi
+  paddock tpl starter code-interpreter-v1 --with r,java --memory 2Gi
   paddock tpl starter docker --driver microvm`,
 		ValidArgs: starter.Names(),
 		RunE:      func(c *cobra.Command, args []string) error { return s.run(c.Context(), a, args[0]) },
@@ -60,6 +61,7 @@ This command checks Debian's signature, and downloads and unpacks the packages. 
 	f.StringVar(&s.resources.Mem, "memory", "", "memory of each sandbox (default 512Mi; 1Gi for the code interpreter, 2Gi for docker)")
 	f.StringVar(&s.disk, "writable-layer-size", "", "writable disk space of each sandbox (default 2Gi; 8Gi for docker)")
 	f.StringVar(&s.driver, "driver", "", "runtime of the template's sandboxes: runsc, oci or microvm (default: the host's; runsc for docker)")
+	f.StringSliceVar(&s.with, "with", nil, "more languages for the code interpreter: r, java; Java's kernel comes from $PIP_INDEX_URL, or PyPI")
 	f.BoolVarP(&s.verbose, "verbose", "v", false, "print the build's log")
 	return c
 }
@@ -80,6 +82,10 @@ func (s *starterFlags) mirrors() (mirror, security *url.URL, err error) {
 
 func (s *starterFlags) run(ctx context.Context, a *cli.App, name string) error {
 	chosen, err := starter.Find(name)
+	if err != nil {
+		return err
+	}
+	chosen, wheels, err := chosen.With(s.with)
 	if err != nil {
 		return err
 	}
@@ -105,6 +111,10 @@ func (s *starterFlags) run(ctx context.Context, a *cli.App, name string) error {
 		if err != nil {
 			return err
 		}
+		wheelRefs, err := sendWheels(ctx, api, wheels) // fails before the large downloads
+		if err != nil {
+			return err
+		}
 		cli.Printf(a.Stderr, "reading the package index of %s\n", mirror.Redacted())
 		sets, err := chosen.Resolve(ctx, strings.TrimPrefix(limits.Platform, "linux/"), mirror, security)
 		if err != nil {
@@ -113,6 +123,7 @@ func (s *starterFlags) run(ctx context.Context, a *cli.App, name string) error {
 		if r.Build.Context, err = sendStarter(ctx, a, api, sets); err != nil {
 			return err
 		}
+		r.Build.Context = append(r.Build.Context, wheelRefs...)
 		j, err := api.BuildTemplate(ctx, r)
 		if err != nil {
 			return err
@@ -211,6 +222,22 @@ func sendStarter(ctx context.Context, a *cli.App, api *client.Client, sets []sta
 	var refs []string
 	for _, write := range writers {
 		ref, err := sendWritten(ctx, api, write)
+		if err != nil {
+			return nil, err
+		}
+		refs = append(refs, ref)
+	}
+	return refs, nil
+}
+
+// sendWheels downloads and uploads the parts of the build context that come from PyPI, and returns their references.
+func sendWheels(ctx context.Context, api *client.Client, wheels []starter.Wheel) (refs []string, _ error) {
+	for _, wheel := range wheels {
+		index, err := debian.ParseMirror(cmp.Or(os.Getenv("PIP_INDEX_URL"), starter.DefaultIndex))
+		if err != nil {
+			return nil, fault.New(fault.InvalidInput, "PIP_INDEX_URL: must be an http:// or https:// URL, such as %s", starter.DefaultIndex)
+		}
+		ref, err := sendWritten(ctx, api, func(w io.Writer) error { return wheel.Write(ctx, w, index) })
 		if err != nil {
 			return nil, err
 		}

@@ -56,16 +56,13 @@ type file struct {
 func Load(ctx context.Context, keys openpgp.KeyRing, arch string, sources ...Source) (*Index, error) {
 	x := newIndex()
 	for _, s := range sources {
-		var signed, packed bytes.Buffer
+		var packed bytes.Buffer
 		at := s.Mirror.JoinPath("dists", s.Suite, "InRelease")
-		if err := fetch(ctx, at, maxRelease, func(r io.Reader) error {
-			signed.Reset()
-			_, err := signed.ReadFrom(r)
-			return err
-		}); err != nil {
+		signed, _, err := Get(ctx, at, maxRelease)
+		if err != nil {
 			return nil, err
 		}
-		list, err := readRelease(signed.Bytes(), keys, s, arch, time.Now())
+		list, err := readRelease(signed, keys, s, arch, time.Now())
 		if err != nil {
 			return nil, fault.Wrap(fault.MirrorUntrusted, err, "%s", at.Redacted())
 		}
@@ -96,7 +93,7 @@ func (f file) fetch(ctx context.Context, open func() (io.Writer, error)) error {
 	if f.byHash != nil && (file{url: f.byHash, size: f.size, sha256: f.sha256}).fetch(ctx, open) == nil {
 		return nil
 	}
-	return fetch(ctx, f.url, f.size+1, func(r io.Reader) error {
+	return fetch(ctx, f.url, f.size+1, func(r io.Reader, _ *url.URL) error {
 		w, err := open()
 		if err != nil {
 			return err
@@ -112,8 +109,18 @@ func (f file) fetch(ctx context.Context, open func() (io.Writer, error)) error {
 	})
 }
 
-// fetch calls read with at most limit bytes of a response, and retries if the transfer fails.
-func fetch(ctx context.Context, u *url.URL, limit int64, read func(io.Reader) error) error {
+// Get returns at most limit bytes of a file on a mirror, unverified, and its address after any redirects.
+func Get(ctx context.Context, u *url.URL, limit int64) (content []byte, final *url.URL, err error) {
+	err = fetch(ctx, u, limit, func(r io.Reader, at *url.URL) (err error) {
+		final = at
+		content, err = io.ReadAll(r)
+		return err
+	})
+	return content, final, err
+}
+
+// fetch calls read with at most limit bytes of a response and its address, and retries if the transfer fails.
+func fetch(ctx context.Context, u *url.URL, limit int64, read func(io.Reader, *url.URL) error) error {
 	delay := backoff.New(200*time.Millisecond, time.Second)
 	for attempt := 1; ; attempt++ {
 		retry, err := fetchOnce(ctx, u, limit, read)
@@ -132,7 +139,7 @@ func fetch(ctx context.Context, u *url.URL, limit int64, read func(io.Reader) er
 	}
 }
 
-func fetchOnce(ctx context.Context, u *url.URL, limit int64, read func(io.Reader) error) (retry bool, err error) {
+func fetchOnce(ctx context.Context, u *url.URL, limit int64, read func(io.Reader, *url.URL) error) (retry bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stall := time.AfterFunc(stallTimeout, func() { cancel(fmt.Errorf("no data for %v", stallTimeout)) })
@@ -151,7 +158,7 @@ func fetchOnce(ctx context.Context, u *url.URL, limit int64, read func(io.Reader
 	if resp.StatusCode != http.StatusOK {
 		return resp.StatusCode >= http.StatusInternalServerError || resp.StatusCode == http.StatusTooManyRequests, fmt.Errorf("HTTP status %d", resp.StatusCode)
 	}
-	return true, read(watchedReader{io.LimitReader(resp.Body, limit), stall})
+	return true, read(watchedReader{io.LimitReader(resp.Body, limit), stall}, resp.Request.URL)
 }
 
 // watchedReader restarts a timer at each read.

@@ -34,10 +34,13 @@ WORKDIR /home/user
 # Saves each sandbox from building the font cache, and from creating pip's directory after its kernel has started.
 RUN python3 -c 'import matplotlib.pyplot' && mkdir -p "$(python3 -m site --user-site)"
 COPY files/interpreter/ /opt/interpreter/
+USER root
+RUN cd /opt/interpreter && if [ -d jjava ]; then javac --enable-preview --release 21 -proc:none -cp jjava/jjava.jar -d jjava/classes *.java; fi
+USER user
 # Sandboxes start from a checkpoint. The server passes a create's variables to the kernels later, except
-# those that libc, Python or Jupyter read at their start, and those that a shell cannot name.
+# those that libc, Python, Jupyter, R or Java read at their start, and those that a shell cannot name.
 ENV PADDOCK_CHECKPOINT="bash /opt/interpreter/supervise.sh" \
-    PADDOCK_CHECKPOINT_ENV="HOME TZ* TMP* TEMP LANGUAGE LC_* LD_* GLIBC_* MALLOC_* OPENSSL_* XDG_* BASH_ENV VIRTUAL_ENV *PYTHON* JUPYTER_* MPL* *_NUM_THREADS [0-9]* *[^A-Za-z0-9_]*"
+    PADDOCK_CHECKPOINT_ENV="HOME TZ* TMP* TEMP LANGUAGE LC_* LD_* GLIBC_* MALLOC_* OPENSSL_* XDG_* BASH_ENV VIRTUAL_ENV *PYTHON* JUPYTER_* MPL* R_* *JAVA_* *_NUM_THREADS [0-9]* *[^A-Za-z0-9_]*"
 HEALTHCHECK --start-period=5m CMD ["bash", "/opt/interpreter/health.sh"]
 CMD ["bash", "/opt/interpreter/supervise.sh"]
 

@@ -8,6 +8,7 @@ import queue
 import secrets
 import shutil
 import socket
+import sys
 import tempfile
 import time
 import uuid
@@ -15,17 +16,20 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
+import zmq
 from jupyter_client.kernelspec import KernelSpec, KernelSpecManager
 from jupyter_client.manager import AsyncKernelManager
 
 from events import Event, error_event, translate
 from languages import HERE, Language
+from output import Output
 
 Send = Callable[[Event], Awaitable[None]]
 
 POLL_SECONDS = 0.25
 # A kernel drops messages that are read too slowly, even its last. This much silence after its reply ends a run.
 QUIET_POLLS = 20
+UNREAD_LINES = 100_000  # JJava sends a message for each line, where ipykernel combines them
 START_SECONDS = 300
 INTERRUPT_EVERY_SECONDS = 2
 INTERRUPTS_BEFORE_KILL = 5
@@ -40,24 +44,25 @@ class KernelDied(Exception):
 class FixedSpec(KernelSpecManager):
     """Finds one command, whatever kernels the user installs."""
 
-    command: list[str]
+    language: Language
 
     def get_kernel_spec(self, kernel_name: str) -> KernelSpec:
-        return KernelSpec(argv=[*self.command, "-f", "{connection_file}"])
+        flag = ["-f"] if self.language.ipykernel else []
+        return KernelSpec(argv=[*self.language.command, *flag, "{connection_file}"], interrupt_mode=self.language.interrupt_mode)
 
 
 class Kernel:
-    """A kernel's process and the connection to it, over Unix sockets."""
+    """A kernel's process and the connection to it, over Unix sockets or loopback."""
 
     def __init__(self, language: Language) -> None:
         specs = FixedSpec()
-        specs.command = language.command
+        specs.language = language
         os.makedirs(tempfile.gettempdir(), 0o700, exist_ok=True)  # code may have emptied /tmp
         self.directory = tempfile.mkdtemp(prefix="kernel-")
         self.manager = AsyncKernelManager(
             kernel_spec_manager=specs,
-            transport="ipc",
-            ip=os.path.join(self.directory, "socket"),
+            transport=language.transport,
+            ip=os.path.join(self.directory, "socket") if language.transport == "ipc" else "127.0.0.1",
             connection_file=os.path.join(self.directory, "connection.json"),
         )
         self.client: Any = None
@@ -65,19 +70,26 @@ class Kernel:
         self.language = language
         self.sandbox = socket.gethostname()  # where its secrets were made
         self.used = False  # it has run a user's code
+        self.executions = 0
+        self.outputs = {} if language.ipykernel else {"stdout": Output(), "stderr": Output()}
 
     async def start(self, cwd: str) -> None:
-        await self.manager.start_kernel(cwd=cwd, env={**os.environ, "PYDEVD_DISABLE_FILE_VALIDATION": "1"})
+        streams = {name: output.writer for name, output in self.outputs.items()}
+        await self.manager.start_kernel(cwd=cwd, env={**os.environ, "PYDEVD_DISABLE_FILE_VALIDATION": "1"}, **streams)
         provisioner: Any = self.manager.provisioner
         Path(self.directory, "group").write_text(str(provisioner.pid))  # for supervise.sh
         self.client = self.manager.client()
+        if not self.language.ipykernel:
+            self.client.context.setsockopt(zmq.RCVHWM, UNREAD_LINES)
         self.client.start_channels(stdin=False, hb=False, control=False)
         await self.client.wait_for_ready(timeout=START_SECONDS)
+        if self.language.after_start:
+            await self.run(self.language.after_start, None, asyncio.Event())
 
     async def renew(self) -> None:
         """Gives a kernel that was copied from another sandbox its own secrets. A used one keeps its seeds and keys."""
         sandbox = socket.gethostname()
-        if sandbox == self.sandbox:
+        if sandbox == self.sandbox or not self.language.ipykernel:
             return
         if self.used:
             await self.run(self.language.in_kernel(RENEWAL + "renew_secure_generators()"), None, asyncio.Event())
@@ -102,11 +114,16 @@ class Kernel:
             self.client.stop_channels()
         if self.manager.has_kernel:
             await self.manager.shutdown_kernel(now=True)
+        await self.forward_output(None)
+        while self.outputs:
+            self.outputs.popitem()[1].close()
         shutil.rmtree(self.directory, ignore_errors=True)
 
     async def run(self, code: str, send: Send | None, abandoned: asyncio.Event) -> None:
         """Runs code to its end, silently if send is None. Abandoned code is interrupted, then killed."""
         await self.follow(self.client.execute(code, silent=send is None, allow_stdin=False, stop_on_error=False), send, abandoned)
+        if abandoned.is_set() and self.language.after_interrupt:
+            await self.run(self.language.after_interrupt, None, asyncio.Event())
 
     async def follow(self, request: str, send: Send | None, abandoned: asyncio.Event) -> None:
         interrupts, next_interrupt, quiet = 0, 0.0, 0
@@ -119,6 +136,7 @@ class Kernel:
             except ValueError:  # signed with the previous key
                 continue
             except queue.Empty:
+                await self.forward_output(send)
                 if not await self.manager.is_alive():
                     raise KernelDied from None
                 if quiet or await self.take_replies(request):
@@ -129,9 +147,21 @@ class Kernel:
             if message["parent_header"].get("msg_id") != request:
                 continue
             if message["content"].get("execution_state") == "idle":
+                await self.forward_output(send)
                 await self.take_replies(request)
                 return
             if send is not None and (event := translate(message["msg_type"], message["content"])):
+                if "execution_count" in event and not self.language.ipykernel:  # JJava counts silent requests too
+                    event["execution_count"] = self.executions = self.executions + 1
+                await send(self.language.adapt(event))
+
+    async def forward_output(self, send: Send | None) -> None:
+        """Sends what bypassed the kernel's messages, or logs it if send is None."""
+        for name, output in self.outputs.items():
+            text = output.take()
+            if send is None:
+                sys.stderr.write(text)
+            elif text and (event := translate("stream", {"name": name, "text": text})):
                 await send(event)
 
     async def take_replies(self, request: str) -> bool:

@@ -1,5 +1,7 @@
 """Jupyter's messages as the lines of a response to /execute."""
 
+import contextlib
+import json
 import re
 import time
 from typing import Any
@@ -20,6 +22,8 @@ FIELDS = {
     "application/vnd.paddock.table+json": "data",
     "application/vnd.paddock.chart+json": "chart",
 }
+# The kernels of R and Java send these as text, because their encoders would round numbers and drop nulls.
+ENCODED_FIELDS = {"application/vnd.paddock.json-text": "json", "application/vnd.paddock.table-text": "data"}
 COLOR = re.compile(r"\x1b\[[0-9;]*m")
 
 
@@ -32,6 +36,9 @@ def result_event(formats: dict[str, Any], main: bool) -> Event:
     for media_type, value in formats.items():
         if media_type in FIELDS:
             event[FIELDS[media_type]] = value
+        elif media_type in ENCODED_FIELDS:
+            with contextlib.suppress(TypeError, ValueError, RecursionError):
+                event[ENCODED_FIELDS[media_type]] = json.loads(value)
         else:
             event.setdefault("extra", {})[media_type] = value
     text = event.get("text")
@@ -47,7 +54,7 @@ def translate(kind: str, content: dict[str, Any]) -> Event | None:
         case "execute_result" | "display_data":
             return result_event(content["data"], kind == "execute_result")
         case "error":
-            return error_event(content["ename"], content["evalue"], COLOR.sub("", "\n".join(content["traceback"])))
+            return error_event(content["ename"], content.get("evalue", ""), COLOR.sub("", "\n".join(content["traceback"])))
         case "execute_input":
             return {"type": "number_of_executions", "execution_count": content["execution_count"]}
     return None

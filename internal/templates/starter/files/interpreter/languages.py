@@ -7,6 +7,8 @@ import sys
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
+from events import Event
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 IN_KERNEL = "#!kernel\n"
 
@@ -17,6 +19,17 @@ class Language:
     command: list[str]
     set_variables: Callable[[dict[str, str]], str]
     restore_variables: str
+    needs: str = HERE  # a path that exists if the kernel is installed
+    transport: str = "ipc"
+    interrupt_mode: str = "signal"
+    after_start: str = ""  # silent requests
+    after_interrupt: str = ""
+    adapt: Callable[[Event], Event] = lambda event: event
+
+    @property
+    def ipykernel(self) -> bool:
+        """Whether the kernel's own process is Python's."""
+        return self.command[0] == sys.executable
 
     def in_kernel(self, python: str) -> str:
         """Returns a silent request that runs Python in the kernel's own process."""
@@ -24,6 +37,8 @@ class Language:
 
     def set_lasting(self, variables: dict[str, str]) -> list[str]:
         """Returns the requests that set variables for good, also for the next child of a pipe kernel."""
+        if not self.ipykernel:
+            return [self.set_variables(variables)]
         own = self.in_kernel(f"import os; os.environ.update({variables!r})")
         return [own] if self.name == "python" else [own, self.set_variables(variables)]
 

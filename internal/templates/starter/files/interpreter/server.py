@@ -18,6 +18,7 @@ from tornado import httpclient, iostream, web
 from context import Context
 from events import Event
 from languages import LANGUAGES, Language
+from optional import OPTIONAL
 from renewal import renew_process
 
 PORT = 49999
@@ -46,9 +47,13 @@ class BadArgument(Refusal):
 
 
 def find_language(name: str | None) -> Language:
-    language = LANGUAGES.get((name or "python").strip().lower())
+    language = (LANGUAGES | OPTIONAL).get((name or "python").strip().lower())
     if language is None:
-        raise BadArgument(f"Language {name!r:.100} is not supported; use python, bash, javascript or typescript")
+        raise BadArgument(f"Language {name!r:.100} is not supported; use python, bash, javascript, typescript, r or java")
+    if not os.path.exists(language.needs):
+        raise BadArgument(
+            f"Language {language.name!r} is not supported by this template; build it with `paddock tpl starter code-interpreter-v1 --with r,java`"
+        )
     return language
 
 
