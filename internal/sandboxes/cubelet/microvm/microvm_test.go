@@ -146,6 +146,14 @@ func TestInsideOneMachine(t *testing.T) {
 			t.Errorf("QEMU has routes: %s, %v", routes, err)
 		}
 	})
+	t.Run("ClockHasTheHostsFrequency", func(t *testing.T) {
+		info, err := os.ReadFile("/proc/cpuinfo")
+		check(t, err)
+		line := regexp.MustCompile(`bogomips.*`)
+		if got, want := line.FindString(shell(t, "cat /proc/cpuinfo")), line.FindString(string(info)); got != want {
+			t.Errorf("the machine has %q, and the host %q", got, want)
+		}
+	})
 	t.Run("RootCannotWriteTheTemplate", func(t *testing.T) {
 		shell(t, "mkdir /disks; mount -t devtmpfs dev /disks; blockdev --setrw /disks/vda; ! dd if=/dev/zero of=/disks/vda count=1 conv=fsync")
 	})

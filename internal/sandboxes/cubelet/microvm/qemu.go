@@ -159,7 +159,11 @@ func (st *start) launch(ctx context.Context, from *image, volumes []runtime.Disk
 	case from == nil:
 		c.add("-kernel", "%s", c.path(c.own(os.Open(kernel(d.cfg)))))
 		c.add("-initrd", "%s", c.path(c.own(d.initramfs(st.sandbox.Guest))))
-		c.add("-append", "%s", kernelArgs+map[string]string{"tcg": emulatedKernelArgs}[d.Host.Accel])
+		args := kernelArgs
+		if d.Host.Accel == "tcg" {
+			args += emulatedKernelArgs + clockArg()
+		}
+		c.add("-append", "%s", args)
 	case st.sandbox.Share && from.worthMapping():
 		shared, state = from, c.set(c.own(os.Open(from.path(devicesFile))))
 		st.record.SharedMemory = vmimage.Allocated(from.path(memoryFile))
