@@ -74,14 +74,14 @@ func (c *Cubelet) PrepareSecrets(id string, secrets *hostpb.EgressSecrets) {
 
 // installCA makes the guest of s trust the tenant's CA, if the host has it. That is needed once in each
 // generation, because a guest then resets its variables. The caller holds s.opMu.
-func (s *Runner) installCA(ctx context.Context) error {
+func (s *Runner) installCA(ctx context.Context, fresh bool) error {
 	ca := s.spec.Secrets.Current().GetCaCert()
 	if len(ca) == 0 || s.trustsCA {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, trustTimeout)
 	defer cancel()
-	box := trust.Sandbox{Files: s.guest, Envs: s.spec.Envs}
+	box := trust.Sandbox{Files: s.guest, Envs: s.spec.Envs, Fresh: fresh}
 	for _, m := range s.spec.HostMounts {
 		box.Mounts = append(box.Mounts, m.Target)
 	}
@@ -107,7 +107,7 @@ func (s *Runner) trustAtStart(ctx context.Context) error {
 	if !s.status.Injects() {
 		return nil
 	}
-	if err := s.timed(ctx, "trust", func() error { return s.installCA(ctx) }); err != nil {
+	if err := s.timed(ctx, "trust", func() error { return s.installCA(ctx, s.source == nil) }); err != nil {
 		if s.source == nil || !s.source.Paused {
 			return fault.Wrap(fault.RuntimeFailed, err, "installing the egress proxy's CA in sandbox %s", s.id)
 		}
@@ -128,7 +128,7 @@ func (s *Runner) trustSoon() {
 		s.opMu.Lock()
 		defer s.opMu.Unlock()
 		_, current, _ := s.observe()
-		finished = current == paused || current == running && s.installCA(ctx) == nil
+		finished = current == paused || current == running && s.installCA(ctx, false) == nil
 		s.ledger.Lock()
 		defer s.ledger.Unlock()
 		s.trusting = !finished

@@ -43,7 +43,7 @@ func (c *Cubelet) Update(ctx context.Context, id string, revision int64, egress 
 				return fault.Wrap(fault.RuntimeFailed, err, "network of sandbox %s", s.id)
 			}
 			// This precedes the new revision, so that a repeated call waits for it too.
-			if s.installCA(s.alive) != nil {
+			if s.installCA(s.alive, false) != nil {
 				s.trustSoon() // the rules apply even if the guest does not respond
 			}
 		}

@@ -182,9 +182,10 @@ func (c *client) decrypt(to target, offered []string) error {
 		if first.conn != nil {
 			_ = first.conn.Close()
 		}
-		return cmp.Or[error](first.err, errHandshake) // the program may have given up on a slow server
+		return cmp.Or(first.err, handshakeRefusal(err)) // the program may have given up on a slow server
 	}
 	_ = c.SetDeadline(time.Time{})
+	c.meter.unused = errUnused // some programs check the certificate after the handshake
 	if decrypted.ConnectionState().NegotiatedProtocol == protocolHTTP2 {
 		c.serveHTTP2(decrypted)
 	} else {

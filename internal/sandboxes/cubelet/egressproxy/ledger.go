@@ -60,10 +60,11 @@ type meter struct {
 	ledger  *ledger
 	latest  outcome
 	counted []outcome
+	unused  *refusal // the outcome of a connection that gets no other
 }
 
 func (l *ledger) open(dialed netip.AddrPort) *meter {
-	m := &meter{ledger: l, latest: outcome{dialed: dialed}}
+	m := &meter{ledger: l, latest: outcome{dialed: dialed}, unused: errNoRequest}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.meters == nil {
@@ -153,7 +154,7 @@ func (m *meter) close(name netpolicy.Domain) {
 	m.ledger.mu.Lock()
 	defer m.ledger.mu.Unlock()
 	if len(m.counted) == 0 {
-		m.noteLocked(name, errNoRequest, nil)
+		m.noteLocked(name, m.unused, nil)
 	}
 	m.drainLocked()
 	delete(m.ledger.meters, m)

@@ -3,11 +3,16 @@ package egressproxy
 import (
 	"crypto/tls"
 	"errors"
+	"io"
+	"net"
 	"net/http"
+	"os"
 )
 
 // ReasonPolicy is the Reason of an Entry whose destination the sandbox's policy does not allow.
 const ReasonPolicy = "not allowed by the network policy"
+
+const trustRemedy = "restart it with the variables in /.paddock/trust/env, or make it trust the CA in $NODE_EXTRA_CA_CERTS"
 
 // refusal is why traffic did not reach its server. Sandboxes and logs get only these fixed texts,
 // because other errors can quote a request or a response.
@@ -27,7 +32,9 @@ var (
 	errSecret      = &refusal{Blocked, http.StatusForbidden, "the rule's secret was deleted or is bound to other domains or headers"}
 	errLimit       = &refusal{Blocked, http.StatusServiceUnavailable, "too many open connections or requests"}
 	errNoAuthority = &refusal{Failed, http.StatusServiceUnavailable, "the host has no valid certificate authority for this sandbox"}
-	errHandshake   = &refusal{Failed, http.StatusBadRequest, "the TLS handshake failed; the program may not trust the sandbox's certificate authority"}
+	errHandshake   = &refusal{Failed, http.StatusBadRequest, "the TLS handshake timed out, or the program offers no supported version or cipher"}
+	errDistrust    = &refusal{Failed, http.StatusBadRequest, "the program rejected the proxy's certificate: " + trustRemedy}
+	errUnused      = &refusal{Failed, http.StatusBadRequest, "the program sent no request; if it rejected the proxy's certificate, " + trustRemedy}
 	errNoRequest   = &refusal{Failed, http.StatusBadRequest, "the program sent no valid request"}
 	errLookup      = &refusal{Failed, http.StatusBadGateway, "the name did not resolve"}
 	errConnect     = &refusal{Failed, http.StatusBadGateway, "the server is unreachable"}
@@ -44,4 +51,13 @@ func refusalOf(err error) *refusal {
 		return errCertificate
 	}
 	return errResponse
+}
+
+// handshakeRefusal explains a failed handshake with a program. One that rejects the certificate sends an
+// alert, which may be unreadable, or just closes the connection.
+func handshakeRefusal(err error) error {
+	if _, ok := errors.AsType[*net.OpError](err); ok && !os.IsTimeout(err) && !errors.Is(err, net.ErrClosed) || errors.Is(err, io.EOF) {
+		return errDistrust
+	}
+	return errHandshake
 }

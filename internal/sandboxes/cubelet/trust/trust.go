@@ -6,24 +6,28 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path"
 	"slices"
 	"strings"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
 const (
 	maxStoreBytes = 4 << 20
-	maxJDKs       = 16 // per directory
+	maxEntries    = 16 // per directory
 	// envFile lists the variables as NAME=VALUE lines, for programs that were already running.
-	envFile    = "/.paddock/trust/env"
-	anchorName = "paddock.crt"
+	envFile     = "/.paddock/trust/env"
+	sudoersFile = "/etc/sudoers.d/paddock-trust"
+	anchorName  = "paddock.crt"
 )
 
 // systemStores are the distributions' bundles, and the directories from which their tools rebuild them.
@@ -41,8 +45,11 @@ var ownDirs = []string{"/usr/local/share/ca-certificates", "/run/paddock-ca"}
 
 var (
 	// bundleVariables replace a program's roots, and extraVariables add to them.
-	bundleVariables = []string{"SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE", "PIP_CERT", "GIT_SSL_CAINFO", "AWS_CA_BUNDLE", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"}
-	extraVariables  = []string{"NODE_EXTRA_CA_CERTS", "DENO_CERT"}
+	bundleVariables = []string{
+		"SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE", "PIP_CERT", "GIT_SSL_CAINFO", "AWS_CA_BUNDLE", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH",
+		"HTTPLIB2_CA_CERTS", "CARGO_HTTP_CAINFO", "NIX_SSL_CERT_FILE", "HEX_CACERTS_PATH", "PERL_LWP_SSL_CA_FILE", "CLOUDSDK_CORE_CUSTOM_CA_CERTS_FILE",
+	}
+	extraVariables = []string{"NODE_EXTRA_CA_CERTS", "DENO_CERT"}
 )
 
 // Files is the file API of a guest.
@@ -57,6 +64,9 @@ type Sandbox struct {
 	Files  Files
 	Envs   map[string]string // of the image and the request
 	Mounts []string          // directories that outlive the sandbox, and that Install leaves alone
+	// Fresh says that no program has run yet. Only then does Install write where other users than root
+	// may have put a symbolic link, which the file API would follow with root's rights.
+	Fresh bool
 }
 
 // Install adds a PEM certificate to the sandbox's trust stores, and returns the environment variables
@@ -65,6 +75,10 @@ func (s Sandbox) Install(ctx context.Context, ca []byte) (envs map[string]string
 	block, _ := pem.Decode(ca)
 	if block == nil || block.Type != "CERTIFICATE" {
 		return nil, errors.New("the CA is not a PEM certificate")
+	}
+	certificate, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return nil, err
 	}
 	ca = pem.EncodeToMemory(block) // nothing else may enter the sandbox
 	anchor, err := s.writeOwn(ctx, anchorName, ca)
@@ -79,6 +93,7 @@ func (s Sandbox) Install(ctx context.Context, ca []byte) (envs map[string]string
 	for _, name := range slices.Concat(bundleVariables, extraVariables) {
 		switch custom := s.read(ctx, s.Envs[name]); {
 		case bytes.Contains(custom, ca):
+			envs[name] = s.Envs[name]
 		case custom != nil:
 			if envs[name], err = s.writeOwn(ctx, "paddock-"+name+".pem", join(custom, ca)); err != nil {
 				return nil, err
@@ -94,11 +109,13 @@ func (s Sandbox) Install(ctx context.Context, ca []byte) (envs map[string]string
 			_ = s.write(ctx, name, store) // it may be read-only, which must not stop other programs
 		}
 	}
-	var lines []byte
-	for name, value := range envs {
-		lines = fmt.Appendf(lines, "%s=%s\n", name, value)
-	}
-	_ = s.write(ctx, envFile, lines) // likewise
+	s.shareVariables(ctx, envs)
+	s.offer(ctx, "/etc/ssl/certs/"+hashedName(certificate), ca)
+	s.extendChromium(ctx, block.Bytes)
+	s.extendFirefox(ctx, anchor)
+	homes := s.homes(ctx)
+	s.createNSS(ctx, certificate, homes)
+	s.extendPythons(ctx, ca, slices.Sorted(maps.Keys(homes)))
 	return envs, ctx.Err()
 }
 
@@ -148,16 +165,53 @@ func join(bundle, ca []byte) []byte { return slices.Concat(bundle, []byte("\n"),
 func (s Sandbox) javaStores(ctx context.Context) []string {
 	homes := []string{s.Envs["JAVA_HOME"]}
 	for _, dir := range []string{"/usr/lib/jvm", "/usr/lib64/jvm", "/usr/java", "/opt/java"} {
-		page, _ := s.Files.ListDirectory(ctx, &hostpb.ListDirectoryRequest{Path: dir, User: "root", Limit: maxJDKs}) // most do not exist
-		for _, e := range page.GetEntries() {
-			homes = append(homes, path.Join(dir, e.GetName()))
-		}
+		homes = append(homes, s.list(ctx, dir, "")...)
 	}
 	stores := []string{"/etc/ssl/certs/java/cacerts"}
 	for _, home := range homes {
 		stores = append(stores, path.Join(home, "lib/security/cacerts"), path.Join(home, "jre/lib/security/cacerts"))
 	}
 	return stores
+}
+
+// homes returns the owners of home directories, by path.
+func (s Sandbox) homes(ctx context.Context) map[string]string {
+	homes := map[string]string{"/root": "root"}
+	if s.Fresh {
+		accounts := string(s.read(ctx, "/etc/passwd"))
+		for _, e := range s.entries(ctx, "/home", "") {
+			if home := path.Join("/home", e.GetName()); strings.Contains(accounts, ":"+home+":") {
+				homes[home] = e.GetOwner()
+			}
+		}
+	}
+	return homes
+}
+
+// entries returns the first entries of a directory whose names start with prefix and are longer.
+func (s Sandbox) entries(ctx context.Context, dir, prefix string) []*hostpb.DirectoryEntry {
+	if !path.IsAbs(dir) {
+		return nil
+	}
+	page, _ := s.Files.ListDirectory(ctx, &hostpb.ListDirectoryRequest{Path: dir, User: "root", After: prefix, Limit: maxEntries}) // most do not exist
+	return slices.DeleteFunc(page.GetEntries(), func(e *hostpb.DirectoryEntry) bool { return !strings.HasPrefix(e.GetName(), prefix) })
+}
+
+// list returns the paths of entries.
+func (s Sandbox) list(ctx context.Context, dir, prefix string) (paths []string) {
+	for _, e := range s.entries(ctx, dir, prefix) {
+		paths = append(paths, path.Join(dir, e.GetName()))
+	}
+	return paths
+}
+
+// exists is false only for a file that is known to be missing, so that no failure lets a new file replace a user's.
+func (s Sandbox) exists(ctx context.Context, name string) bool {
+	body, _, err := s.Files.ReadFile(ctx, &hostpb.ReadFileRequest{Path: name, User: "root"})
+	if err == nil {
+		defer body.Close()
+	}
+	return !errors.Is(err, fault.FileNotFound)
 }
 
 // read returns nil if name is not the absolute path of a readable file of a plausible size.
@@ -177,12 +231,27 @@ func (s Sandbox) read(ctx context.Context, name string) []byte {
 	return data
 }
 
+func (s Sandbox) mounted(name string) bool {
+	return slices.ContainsFunc(s.Mounts, func(dir string) bool { return strings.HasPrefix(name+"/", dir+"/") })
+}
+
 func (s Sandbox) write(ctx context.Context, name string, data []byte) error {
-	if slices.ContainsFunc(s.Mounts, func(dir string) bool { return strings.HasPrefix(name, dir+"/") }) {
+	if s.mounted(name) {
 		return fmt.Errorf("%s is on a mount", name)
 	}
-	_, err := s.Files.WriteFile(ctx, &hostpb.WriteFileTarget{Path: name}, "root", bytes.NewReader(data))
+	target := &hostpb.WriteFileTarget{Path: name}
+	if name == sudoersFile {
+		target.Mode = new(uint32(0o440))
+	}
+	_, err := s.Files.WriteFile(ctx, target, "root", bytes.NewReader(data))
 	return err
+}
+
+// offer writes a file that only some programs need, unless it is current.
+func (s Sandbox) offer(ctx context.Context, name string, data []byte) {
+	if !bytes.Equal(s.read(ctx, name), data) {
+		_ = s.write(ctx, name, data) // it may be read-only, which must not stop other programs
+	}
 }
 
 // writeOwn stores a file in the first of ownDirs that takes it, and returns its path. It does not

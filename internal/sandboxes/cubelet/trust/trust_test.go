@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
@@ -23,7 +24,10 @@ func (m image) text(name string) string {
 
 func (m image) ReadFile(_ context.Context, r *hostpb.ReadFileRequest) (io.ReadCloser, *hostpb.ReadFileResponse, error) {
 	f, err := fstest.MapFS(m).Open(r.GetPath()[1:])
-	return f, nil, err
+	if err != nil {
+		return nil, nil, fault.Wrap(fault.FileNotFound, err, "read")
+	}
+	return f, nil, nil
 }
 
 func (m image) WriteFile(_ context.Context, t *hostpb.WriteFileTarget, _ string, data io.Reader) (*hostpb.WriteFileResponse, error) {

@@ -58,5 +58,7 @@ RUN usermod --append --groups docker user && if [ "$DRIVER" = runsc ]; then \
     update-alternatives --set iptables /usr/sbin/iptables-legacy && \
     update-alternatives --set ip6tables /usr/sbin/ip6tables-legacy; fi
 COPY --chmod=755 files/docker/start.sh /usr/local/bin/start-docker
+COPY --chmod=755 files/docker/runc.sh /usr/local/sbin/runc
+COPY files/docker/trust.py /usr/local/lib/runc-trust.py
 HEALTHCHECK --start-period=5m CMD test -S /run/docker.sock && exec curl --fail --silent --noproxy '*' --unix-socket /run/docker.sock http://localhost/_ping
 CMD ["start-docker"]
