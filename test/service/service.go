@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	readyWithin = 60 * time.Second // from the start to the first answer, on a loaded machine
-	startTries  = 3                // a free port may be taken by another before the server binds it
+	readyWithin = 3 * time.Minute // from the start to the first answer, on a loaded machine
+	startTries  = 3               // a free port may be taken by another before the server binds it
 )
 
 // Program returns the path of a program that set-up provides. It prefers .tools/bin
