@@ -44,6 +44,17 @@ class Shared:
         self.assertEqual(self.output(self.shell % "echo ${ONCE-unset}"), "unset\n")
         self.assertEqual(self.output(self.print_variable % "FROM_CREATE"), "created")
 
+    def test_large_output_of_a_child_is_complete(self):
+        self.assertEqual(self.output(self.shell % "seq 1000000").count("\n"), 1000000)
+
+    def test_child_keeps_writing_between_cells(self):
+        go, done = f"/tmp/{self.language}-go", f"/tmp/{self.language}-done"
+        self.cell(self.shell % f"(until [ -e {go} ]; do sleep 0.1; done; seq 1000000; touch {done}) & true")
+        sandbox.commands.run(f"touch {go}; until [ -e {done} ]; do sleep 0.1; done", **PATIENT)
+        text = self.output(self.define)
+        self.assertIn("bytes of earlier output were dropped", text[:100])
+        self.assertEqual(text[-9:], "\n1000000\n")
+
     def test_context(self):
         self.cell(self.define)
         context = sandbox.create_code_context(cwd="/tmp", language=self.language.upper(), request_timeout=600)

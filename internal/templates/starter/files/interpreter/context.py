@@ -121,7 +121,13 @@ class Kernel:
 
     async def run(self, code: str, send: Send | None, abandoned: asyncio.Event) -> None:
         """Runs code to its end, silently if send is None. Abandoned code is interrupted, then killed."""
-        await self.follow(self.client.execute(code, silent=send is None, allow_stdin=False, stop_on_error=False), send, abandoned)
+        for output in self.outputs.values():
+            output.set_lossless(send is not None)
+        try:
+            await self.follow(self.client.execute(code, silent=send is None, allow_stdin=False, stop_on_error=False), send, abandoned)
+        finally:
+            for output in self.outputs.values():
+                output.set_lossless(False)
         if abandoned.is_set() and self.language.after_interrupt:
             await self.run(self.language.after_interrupt, None, asyncio.Event())
 
@@ -131,6 +137,8 @@ class Kernel:
             if abandoned.is_set() and time.monotonic() >= next_interrupt:
                 interrupts, next_interrupt = interrupts + 1, time.monotonic() + INTERRUPT_EVERY_SECONDS
                 await (self.kill() if interrupts > INTERRUPTS_BEFORE_KILL else self.manager.interrupt_kernel())
+            if any(output.full() for output in self.outputs.values()):
+                await self.forward_output(send)
             try:
                 message = await self.client.get_iopub_msg(timeout=POLL_SECONDS)
             except ValueError:  # signed with the previous key
