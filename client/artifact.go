@@ -7,14 +7,14 @@ import (
 
 // Artifact describes the ext4 image of one or more templates.
 type Artifact struct {
-	ArtifactID        string `json:"artifact_id"`
-	ContentKey        string `json:"content_key,omitempty"`
-	SourceImageRef    string `json:"source_image_ref,omitempty"`
-	SourceImageDigest string `json:"source_image_digest,omitempty"`
-	Ext4SHA256        string `json:"ext4_sha256,omitempty"`
-	Ext4SizeBytes     int64  `json:"ext4_size_bytes,omitempty"`
-	Status            string `json:"status"`
-	LastError         string `json:"last_error,omitempty"`
+	ArtifactID        string `json:"artifact_id"`                   // the ID of the artifact, which is a template's ext4 image
+	ContentKey        string `json:"content_key,omitempty"`         // digest of the build's inputs; builds with the same key share an artifact
+	SourceImageRef    string `json:"source_image_ref,omitempty"`    // the container image, such as "registry.example/app:1"
+	SourceImageDigest string `json:"source_image_digest,omitempty"` // the digest that the image's reference resolved to
+	Ext4SHA256        string `json:"ext4_sha256,omitempty"`         // SHA-256 of the ext4 image, in hex
+	Ext4SizeBytes     int64  `json:"ext4_size_bytes,omitempty"`     // size of the ext4 image
+	Status            string `json:"status"`                        // BUILDING, READY, FAILED, CLEANUP_PENDING or DELETING
+	LastError         string `json:"last_error,omitempty"`          // why it last failed
 }
 
 // GetArtifact returns the metadata of an artifact.
@@ -29,9 +29,9 @@ func (c *Client) GetArtifact(ctx context.Context, id string) (*Artifact, error) 
 // DownloadLink grants temporary access to an artifact's data. Send Token in the
 // X-Cube-Artifact-Token header or in the query parameter "token".
 type DownloadLink struct {
-	URL       string `json:"url" schema:"Download"`
-	Token     string `json:"token"`
-	ExpiresAt string `json:"expires_at"`
+	URL       string `json:"url" schema:"Download"` // where to download the ext4 image
+	Token     string `json:"token"`                 // valid only for this artifact
+	ExpiresAt string `json:"expires_at"`            // when the token expires
 }
 
 // GetArtifactLink returns a temporary download link for an artifact.
@@ -45,27 +45,27 @@ func (c *Client) GetArtifactLink(ctx context.Context, id string) (DownloadLink, 
 
 // GCRequest starts a garbage collection of unreferenced artifacts.
 type GCRequest struct {
-	RequestID string `json:"requestID"`
-	DryRun    bool   `json:"dry_run,omitempty"`
+	RequestID string `json:"requestID"`         // returned in the response, to identify the request
+	DryRun    bool   `json:"dry_run,omitempty"` // report what would be done, and change nothing
 }
 
 // GCResponse lists what a garbage collection removes, or would remove in a dry run.
 type GCResponse struct {
 	Envelope   `schema:"GCAnswer"`
-	DryRun     bool         `json:"dry_run"`
-	Artifacts  []GCArtifact `json:"artifacts"` // oldest first
-	TotalBytes int64        `json:"total_bytes"`
+	DryRun     bool         `json:"dry_run"`        // nothing was removed
+	Artifacts  []GCArtifact `json:"artifacts"`      // the unreferenced artifacts, oldest first
+	TotalBytes int64        `json:"total_bytes"`    // sum of the artifacts' sizes
 	OrphanRows int          `json:"orphan_rows"`    // records of deleted hosts and templates
 	More       bool         `json:"more,omitempty"` // the list is incomplete
 }
 
 // GCArtifact is an unreferenced artifact.
 type GCArtifact struct {
-	ArtifactID  string   `json:"artifact_id"`
-	Status      string   `json:"status"`
-	SizeBytes   int64    `json:"size_bytes"`
-	UnusedSince string   `json:"unused_since"`
-	Hosts       []string `json:"hosts,omitempty"`
+	ArtifactID  string   `json:"artifact_id"`     // the ID of the artifact, which is a template's ext4 image
+	Status      string   `json:"status"`          // BUILDING, READY, FAILED, CLEANUP_PENDING or DELETING
+	SizeBytes   int64    `json:"size_bytes"`      // size of the ext4 image
+	UnusedSince string   `json:"unused_since"`    // when its record last changed
+	Hosts       []string `json:"hosts,omitempty"` // IDs of the hosts that have it
 }
 
 // GC removes unreferenced artifacts, or only lists them in a dry run.

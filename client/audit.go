@@ -8,14 +8,14 @@ import (
 
 // AuditEntry records one action that a user requested.
 type AuditEntry struct {
-	ID        string            `json:"id"`
-	Tenant    string            `json:"tenant,omitempty"` // name of the subject's owner; empty for the operator's tenant
-	At        string            `json:"at"`
-	Actor     string            `json:"actor"`  // fingerprint of the API key, and the caller's address
-	Action    string            `json:"action"` // such as "template.delete" or "host.remove"
-	Subject   string            `json:"subject"`
-	RequestID string            `json:"request_id,omitempty"`
-	Detail    map[string]string `json:"detail,omitempty"`
+	ID        string            `json:"id"`                   // the entry's ID
+	Tenant    string            `json:"tenant,omitempty"`     // name of the subject's owner; empty for the operator's tenant
+	At        string            `json:"at"`                   // when it happened
+	Actor     string            `json:"actor"`                // fingerprint of the API key, and the caller's address
+	Action    string            `json:"action"`               // such as "template.delete" or "host.remove"
+	Subject   string            `json:"subject"`              // ID or name of the affected object
+	RequestID string            `json:"request_id,omitempty"` // the request that caused it
+	Detail    map[string]string `json:"detail,omitempty"`     // further facts, which depend on the action
 }
 
 // AuditQuery filters the audit log. Zero fields match all entries.
@@ -32,8 +32,8 @@ type AuditQuery struct {
 // AuditResponse contains a page of the audit log, newest first.
 type AuditResponse struct {
 	Envelope   `schema:"AuditAnswer"`
-	Data       []AuditEntry `json:"data"`
-	NextCursor string       `json:"next_cursor,omitempty"` // empty on the last page
+	Data       []AuditEntry `json:"data"`                  // the entries
+	NextCursor string       `json:"next_cursor,omitempty"` // cursor of the next page; empty on the last
 }
 
 // ListAuditPage returns one page of the audit log, newest first, and the cursor

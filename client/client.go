@@ -89,16 +89,16 @@ func WithWarningHandler(handle func(warnings []string)) Option {
 
 // Envelope holds the fields that all JSON responses share.
 type Envelope struct {
-	RequestID string       `json:"requestID"`
-	Ret       Ret          `json:"ret"`
-	Error     *ErrorDetail `json:"error,omitempty"`
+	RequestID string       `json:"requestID"`          // the request's ID, or one that the server generated
+	Ret       Ret          `json:"ret"`                // the outcome as a number and a message
+	Error     *ErrorDetail `json:"error,omitempty"`    // set if the call failed
 	Warnings  []string     `json:"warnings,omitempty"` // parts of the request that had no effect
 }
 
 // Ret is the numeric outcome of a call. It agrees with the HTTP status.
 type Ret struct {
 	Code    int    `json:"ret_code"` // 200 on success
-	Message string `json:"ret_msg"`
+	Message string `json:"ret_msg"`  // "success", or the error's message
 }
 
 // Health returns nil if the master responds.

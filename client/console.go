@@ -7,17 +7,17 @@ import (
 
 // Caller describes the key that made a request.
 type Caller struct {
-	KeyID    string       `json:"key_id"` // as the audit log names it
-	Role     string       `json:"role" enum:"operator,member,read-only"`
-	Tenant   string       `json:"tenant"` // the tenant's name
-	TenantID string       `json:"tenant_id"`
-	Grants   TenantGrants `json:"grants"`
+	KeyID    string       `json:"key_id"`                                // the key's ID, as the audit log names it
+	Role     string       `json:"role" enum:"operator,member,read-only"` // what the key may do
+	Tenant   string       `json:"tenant"`                                // the tenant's name
+	TenantID string       `json:"tenant_id"`                             // the tenant's ID
+	Grants   TenantGrants `json:"grants"`                                // the tenant's rights
 }
 
 // CallerResponse contains the caller.
 type CallerResponse struct {
 	Envelope
-	Caller Caller `json:"caller"`
+	Caller Caller `json:"caller"` // the key that made this request
 }
 
 // WhoAmI returns the role, tenant and grants of the client's key.

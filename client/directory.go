@@ -8,19 +8,19 @@ import (
 // DirectoryEntry describes a file in a sandbox. For a symbolic link, all fields but Name describe
 // its target, if that exists.
 type DirectoryEntry struct {
-	Name       string `json:"name"`
-	Type       string `json:"type"` // "file", "directory" or "other"
-	SizeBytes  int64  `json:"size_bytes"`
-	Mode       string `json:"mode"` // permission bits in octal
-	Owner      string `json:"owner,omitempty"`
-	ModifiedAt string `json:"modified_at,omitempty"`
-	LinkTarget string `json:"link_target,omitempty"`
+	Name       string `json:"name"`                  // the file's name, without its directory
+	Type       string `json:"type"`                  // "file", "directory" or "other"
+	SizeBytes  int64  `json:"size_bytes"`            // the file's size
+	Mode       string `json:"mode"`                  // permission bits in octal
+	Owner      string `json:"owner,omitempty"`       // the user who owns it
+	ModifiedAt string `json:"modified_at,omitempty"` // when it was last modified
+	LinkTarget string `json:"link_target,omitempty"` // where a symbolic link points
 }
 
 // DirectoryResponse is one page of a directory, ordered by name.
 type DirectoryResponse struct {
 	Envelope `schema:"DirectoryResponse"`
-	Data     []DirectoryEntry `json:"data"`
+	Data     []DirectoryEntry `json:"data"`           // the entries
 	Next     string           `json:"next,omitempty"` // the cursor of the next page; empty on the last
 }
 

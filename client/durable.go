@@ -16,17 +16,17 @@ const (
 // Durability describes the copy of a sandbox, snapshot or volume in the object
 // store, which survives the loss of its host.
 type Durability struct {
-	Status      string `json:"status"`                 // such as DurableStored
+	Status      string `json:"status"`                 // DurableStored for the latest state, DurableOutdated for an earlier one, DurablePending or DurableFailed
 	AsOf        string `json:"as_of,omitempty"`        // when the copied state was saved
-	StoredBytes int64  `json:"stored_bytes,omitempty"` // before compression; counts against the storage quota
+	StoredBytes int64  `json:"stored_bytes,omitempty"` // size before compression; counts against the storage quota
 	Memory      bool   `json:"memory,omitempty"`       // the copy includes memory
 	Reason      string `json:"reason,omitempty"`       // why the latest state is not durable
 }
 
 // SnapshotPersistRequest makes a snapshot durable.
 type SnapshotPersistRequest struct {
-	RequestID  string `json:"requestID"`
-	SnapshotID string `json:"snapshot_id" api:"required"`
+	RequestID  string `json:"requestID"`                  // returned in the response, to identify the request
+	SnapshotID string `json:"snapshot_id" api:"required"` // the snapshot's ID
 }
 
 // PersistSnapshot returns when a snapshot is in the object store. After
@@ -38,8 +38,8 @@ func (c *Client) PersistSnapshot(ctx context.Context, id string) (*Snapshot, err
 
 // VolumeRequest names the volume to persist or restore.
 type VolumeRequest struct {
-	RequestID string `json:"requestID"`
-	Name      string `json:"name" api:"required"`
+	RequestID string `json:"requestID"`           // returned in the response, to identify the request
+	Name      string `json:"name" api:"required"` // the volume's name
 }
 
 // PersistVolume returns when a volume is in the object store. It fails with

@@ -9,12 +9,12 @@ import (
 // it, so the sandbox never has its value. A rule allows no traffic.
 type InjectRule struct {
 	Domain string `json:"domain" api:"required"` // such as example.com or *.example.com
-	Header string `json:"header" api:"required"` // or ?NAME for a query parameter
+	Header string `json:"header" api:"required"` // name of the header to set, or ?NAME for a query parameter
 	// Value is text in which ${secrets.NAME} stands for a [Secret]. "Basic USER:PASSWORD" is sent in base64. The server encrypts
 	// literal text and returns it as ${sealed.DATA}, which is valid only in the same rule.
 	Value   string   `json:"value" api:"required"`
-	Methods []string `json:"methods,omitempty"` // none: all
-	Paths   []string `json:"paths,omitempty"`   // exact, or a prefix followed by *; none: all
+	Methods []string `json:"methods,omitempty"` // limits the rule to these HTTP methods
+	Paths   []string `json:"paths,omitempty"`   // limits the rule to these paths, each exact or a prefix followed by *
 }
 
 // Values of [EgressEntry.Verdict].
@@ -26,24 +26,24 @@ const (
 
 // EgressEntry sums up a sandbox's traffic to one destination with one verdict.
 type EgressEntry struct {
-	Name     string `json:"name"` // a domain or an address, chosen by the sandbox
-	Port     int32  `json:"port"` // 0 for a DNS query
-	Protocol string `json:"protocol"`
-	Verdict  string `json:"verdict"` // such as EgressBlocked
-	Reason   string `json:"reason,omitempty"`
+	Name     string `json:"name"`             // a domain or an address, chosen by the sandbox
+	Port     int32  `json:"port"`             // the destination's port; 0 for a DNS query
+	Protocol string `json:"protocol"`         // dns, tcp, udp, icmp or other
+	Verdict  string `json:"verdict"`          // EgressAllowed, EgressBlocked or EgressFailed
+	Reason   string `json:"reason,omitempty"` // why it was blocked or failed
 	// AllowOut is the entry of [NetworkConfig.AllowOut] that would allow blocked traffic, if any.
 	AllowOut      string   `json:"allow_out,omitempty"`
-	Count         int64    `json:"count"` // connections, requests or queries
-	SentBytes     int64    `json:"sent_bytes"`
-	ReceivedBytes int64    `json:"received_bytes"`
-	Secrets       []string `json:"secrets,omitempty"` // names of those injected
-	FirstAt       string   `json:"first_at"`
-	LastAt        string   `json:"last_at"`
+	Count         int64    `json:"count"`             // number of connections, requests or queries
+	SentBytes     int64    `json:"sent_bytes"`        // traffic from the sandbox
+	ReceivedBytes int64    `json:"received_bytes"`    // traffic to the sandbox
+	Secrets       []string `json:"secrets,omitempty"` // names of the secrets that were injected
+	FirstAt       string   `json:"first_at"`          // time of the first event
+	LastAt        string   `json:"last_at"`           // time of the latest event
 }
 
 // EgressLog is the record of a sandbox's outbound traffic.
 type EgressLog struct {
-	Entries []EgressEntry `json:"entries"` // the most recently used last
+	Entries []EgressEntry `json:"entries"` // the destinations, the most recently used last
 	Dropped int64         `json:"dropped"` // events that the size limit has displaced
 }
 
@@ -71,7 +71,7 @@ const (
 // EgressSettings describes how an installation filters outbound traffic.
 type EgressSettings struct {
 	Envelope
-	DomainFilter string `json:"domain_filter"` // for new policies
+	DomainFilter string `json:"domain_filter"` // how new policies enforce domains: by DomainFilterNames or by DomainFilterAddresses
 }
 
 // EgressSettings returns the settings that are in effect.

@@ -10,27 +10,25 @@ const encryptionKeyPath = "/internal/meta/encryption-key"
 // EncryptionKeyStatus describes the installation's encryption key. A key's ID does not reveal the key.
 type EncryptionKeyStatus struct {
 	Envelope
-	KeyID     string                `json:"key_id"`                // of the key for new data; empty before its first use
-	NextKeyID string                `json:"next_key_id,omitempty"` // of a configured key that awaits its rotation
-	Holders   []EncryptionKeyHolder `json:"holders"`
+	KeyID     string                `json:"key_id"`                // ID of the key for new data; empty before its first use
+	NextKeyID string                `json:"next_key_id,omitempty"` // ID of a configured key that awaits its rotation
+	Holders   []EncryptionKeyHolder `json:"holders"`               // the running processes that need the key
 }
 
 // EncryptionKeyHolder is the latest report of a running master or cloud process.
 type EncryptionKeyHolder struct {
-	Role    string   `json:"role"`
-	Machine string   `json:"machine"`
-	PID     int      `json:"pid"`
-	KeyIDs  []string `json:"key_ids"` // of the keys that it has, the configured one first
-	// CheckedKeyID was the current key when the process last checked and re-encrypted its role's secrets.
-	CheckedKeyID string `json:"checked_key_id,omitempty"`
-	// Unreadable counts the secrets that did not open then, and Examples names the first of them.
-	Unreadable int      `json:"unreadable"`
-	Examples   []string `json:"examples,omitempty"`
+	Role         string   `json:"role"`                     // master or cloud
+	Machine      string   `json:"machine"`                  // name of its machine
+	PID          int      `json:"pid"`                      // its process ID there
+	KeyIDs       []string `json:"key_ids"`                  // IDs of the keys that it has, the configured one first
+	CheckedKeyID string   `json:"checked_key_id,omitempty"` // the current key when the process last checked and re-encrypted its role's secrets
+	Unreadable   int      `json:"unreadable"`               // number of secrets that did not open at that check
+	Examples     []string `json:"examples,omitempty"`       // names of the first unreadable secrets
 }
 
 // EncryptionKeyRotateRequest makes the master's new key the current one.
 type EncryptionKeyRotateRequest struct {
-	Force bool `json:"force,omitempty"` // even if another process lacks the new key
+	Force bool `json:"force,omitempty"` // rotate even if another process lacks the new key
 }
 
 // EncryptionKeyResetRequest gives up a lost key, and all that it encrypts.

@@ -11,14 +11,14 @@ type Endpoints struct {
 	E2BOnProxy bool   `json:"e2b_on_proxy"`        // the proxy serves E2B's API at api.DOMAIN
 
 	// These are for clients on the master's machine, and empty unless both roles run there.
-	LocalE2BURL   string `json:"local_e2b_url,omitempty"`
-	LocalProxyURL string `json:"local_proxy_url,omitempty"`
+	LocalE2BURL   string `json:"local_e2b_url,omitempty"`   // E2B's API, for clients on the master's machine
+	LocalProxyURL string `json:"local_proxy_url,omitempty"` // the proxy, for clients on the master's machine
 }
 
-// EndpointsResponse is the response of [Client.GetEndpoints].
+// EndpointsResponse contains the endpoints.
 type EndpointsResponse struct {
 	Envelope
-	Endpoints Endpoints `json:"endpoints"`
+	Endpoints Endpoints `json:"endpoints"` // addresses of the other services
 }
 
 // GetEndpoints returns the address of the cluster's proxy.

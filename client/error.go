@@ -35,9 +35,9 @@ type Error struct {
 type ErrorDetail struct {
 	Code      string `json:"code" schema:"Detail"` // stable identifier, such as "template_not_found"
 	Message   string `json:"message"`              // what failed, and on which object
-	Cause     string `json:"cause"`
-	Remedy    string `json:"remedy"`
-	Retryable bool   `json:"retryable"` // the same request may succeed later
+	Cause     string `json:"cause"`                // the underlying error, if any
+	Remedy    string `json:"remedy"`               // what to do about it
+	Retryable bool   `json:"retryable"`            // the same request may succeed later
 }
 
 // Error returns the message.

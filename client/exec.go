@@ -14,43 +14,41 @@ import (
 
 // ExecRequest runs a command in a sandbox.
 type ExecRequest struct {
-	RequestID string            `json:"requestID"`
-	SandboxID string            `json:"sandbox_id" api:"required"`
-	Command   []string          `json:"command" api:"required"` // program and arguments; no shell is involved
-	Envs      map[string]string `json:"envs,omitempty" max:"10000"`
-	Cwd       string            `json:"cwd,omitempty"`
-	User      string            `json:"user,omitempty"`
-	Stdin     []byte            `json:"stdin,omitempty"` // the complete input; excludes ExecStreams.Stdin
+	RequestID string            `json:"requestID"`                  // returned in the response, to identify the request
+	SandboxID string            `json:"sandbox_id" api:"required"`  // the sandbox's ID
+	Command   []string          `json:"command" api:"required"`     // program and arguments; no shell is involved
+	Envs      map[string]string `json:"envs,omitempty" max:"10000"` // variables, which override the sandbox's
+	Cwd       string            `json:"cwd,omitempty"`              // working directory, which must exist; default: the template's, or the home directory
+	User      string            `json:"user,omitempty"`             // NAME, UID or UID:GID; default: the sandbox's user
+	Stdin     []byte            `json:"stdin,omitempty"`            // the complete input; excludes streamed input
 	// TimeoutMS limits the run time of the process. 0 means 60 seconds. It does not
 	// apply with Detach.
 	TimeoutMS int64 `json:"timeout_ms,omitempty"`
 	// Terminal runs the command on a pseudo-terminal, whose output arrives as
 	// standard output. Disconnecting hangs up the terminal.
 	Terminal *TerminalSize `json:"terminal,omitempty"`
-	// Detach returns as soon as the process has started. It keeps running without
-	// input. See Client.StartProcess.
-	Detach bool `json:"detach,omitempty"`
+	Detach   bool          `json:"detach,omitempty"` // return as soon as the process has started; it keeps running without input
 }
 
 // TerminalSize is the size of a terminal in characters. Each value is 1 to 10000.
 type TerminalSize struct {
-	Columns uint32 `json:"columns" api:"required"`
-	Rows    uint32 `json:"rows" api:"required"`
+	Columns uint32 `json:"columns" api:"required"` // width in characters
+	Rows    uint32 `json:"rows" api:"required"`    // height in lines
 }
 
 // ExecEvent is one line of the newline-delimited JSON response to an
 // [ExecRequest]. Exactly one field is set. Exit or Error ends the stream.
 type ExecEvent struct {
-	PID    uint32       `json:"pid,omitempty"`
-	Stdout []byte       `json:"stdout,omitempty"`
-	Stderr []byte       `json:"stderr,omitempty"`
-	Exit   *ExecExit    `json:"exit,omitempty"`
-	Error  *ErrorDetail `json:"error,omitempty"`
+	PID    uint32       `json:"pid,omitempty"`    // the command has started with this process ID
+	Stdout []byte       `json:"stdout,omitempty"` // a piece of standard output
+	Stderr []byte       `json:"stderr,omitempty"` // a piece of standard error
+	Exit   *ExecExit    `json:"exit,omitempty"`   // the command has ended
+	Error  *ErrorDetail `json:"error,omitempty"`  // the stream has failed
 }
 
 // ExecExit is the exit status of a command.
 type ExecExit struct {
-	Code         int    `json:"code"`
+	Code         int    `json:"code"`                    // the exit code; 0 means success
 	Signal       string `json:"signal,omitempty"`        // name of the signal that terminated the command, if any
 	SignalNumber int    `json:"signal_number,omitempty"` // 0 if there was no signal or its number is unknown
 	Reason       string `json:"reason,omitempty"`        // why it was killed, if known; starts with a keyword such as "oom"
@@ -181,10 +179,10 @@ func (c *Client) StartProcess(ctx context.Context, r ExecRequest) (pid uint32, e
 
 // ExecSignalRequest sends a signal to a process and to the processes that it started.
 type ExecSignalRequest struct {
-	RequestID string `json:"requestID"`
-	SandboxID string `json:"sandbox_id" api:"required"`
-	PID       uint32 `json:"pid" api:"required"`
-	Signal    int    `json:"signal" api:"required"` // 1 to 64
+	RequestID string `json:"requestID"`                 // returned in the response, to identify the request
+	SandboxID string `json:"sandbox_id" api:"required"` // the sandbox's ID
+	PID       uint32 `json:"pid" api:"required"`        // the process ID that the exec reported
+	Signal    int    `json:"signal" api:"required"`     // the signal's number, 1 to 64
 }
 
 // SignalProcess sends a Linux signal to a process started by [Client.StartProcess]
@@ -195,10 +193,10 @@ func (c *Client) SignalProcess(ctx context.Context, sandboxID string, pid uint32
 
 // ExecResizeRequest resizes the terminal of a process.
 type ExecResizeRequest struct {
-	RequestID string       `json:"requestID"`
-	SandboxID string       `json:"sandbox_id" api:"required"`
-	PID       uint32       `json:"pid" api:"required"`
-	Terminal  TerminalSize `json:"terminal" api:"required"`
+	RequestID string       `json:"requestID"`                 // returned in the response, to identify the request
+	SandboxID string       `json:"sandbox_id" api:"required"` // the sandbox's ID
+	PID       uint32       `json:"pid" api:"required"`        // the process ID that the exec reported
+	Terminal  TerminalSize `json:"terminal" api:"required"`   // the new size
 }
 
 // ResizeTerminal resizes the terminal of a process started by [Client.ExecWithStreams].

@@ -88,8 +88,8 @@ type FileOptions struct {
 // FileResponse is the result of an upload.
 type FileResponse struct {
 	Envelope     `schema:"FileAnswer"`
-	Path         string `json:"path"`
-	WrittenBytes int64  `json:"written_bytes"`
+	Path         string `json:"path"`          // the path in the sandbox
+	WrittenBytes int64  `json:"written_bytes"` // size of the upload
 	// ModeSupported reports that a mode was given and the sandbox's guest supports it.
 	ModeSupported bool `json:"mode_supported,omitempty"`
 }

@@ -9,74 +9,73 @@ import (
 
 // Host is a machine that runs sandboxes.
 type Host struct {
-	NodeID         string            `json:"node_id"`
-	HostIP         string            `json:"host_ip"`
-	GRPCPort       int               `json:"grpc_port"`
-	InstanceType   string            `json:"instance_type"`
-	Drivers        []string          `json:"drivers,omitempty"`        // runtimes that the host offers
-	DefaultDriver  string            `json:"default_driver,omitempty"` // for sandboxes that specify none
-	Zone           string            `json:"zone,omitempty"`
-	ClusterLabel   string            `json:"cluster_label,omitempty"`
-	Labels         map[string]string `json:"labels,omitempty"`
+	NodeID         string            `json:"node_id"`                   // the host's ID
+	HostIP         string            `json:"host_ip"`                   // the host's IP address
+	GRPCPort       int               `json:"grpc_port"`                 // the port of the host's cubelet
+	InstanceType   string            `json:"instance_type"`             // the host type, such as "cubebox"
+	Drivers        []string          `json:"drivers,omitempty"`         // runtimes that the host offers
+	DefaultDriver  string            `json:"default_driver,omitempty"`  // for sandboxes that specify none
+	Zone           string            `json:"zone,omitempty"`            // the host's zone, from cubelet.zone
+	ClusterLabel   string            `json:"cluster_label,omitempty"`   // the host's cluster, from cubelet.cluster_label
+	Labels         map[string]string `json:"labels,omitempty"`          // all labels, for use in affinity rules
 	OperatorLabels map[string]string `json:"operator_labels,omitempty"` // the subset of Labels that operators set
-	Version        string            `json:"version,omitempty"`
-	Health         string            `json:"health"`
-	Reason         string            `json:"reason,omitempty"`
-	Cordoned       bool              `json:"cordoned"`
-	Drain          *HostDrain        `json:"drain,omitempty"`
-	Capacity       Resources         `json:"capacity"`    // of the machine
-	Allocatable    Resources         `json:"allocatable"` // total offered to sandboxes
-	Allocated      Resources         `json:"allocated"`
-	Sandboxes      int               `json:"sandboxes"`
-	Quarantined    int               `json:"quarantined,omitempty"`     // see ListQuarantined
+	Version        string            `json:"version,omitempty"`         // the cubelet's release
+	Health         string            `json:"health"`                    // healthy, not_ready, cordoned, or unknown without recent heartbeats
+	Reason         string            `json:"reason,omitempty"`          // why it is not healthy
+	Cordoned       bool              `json:"cordoned"`                  // it gets no new sandboxes or templates
+	Drain          *HostDrain        `json:"drain,omitempty"`           // progress of a drain, if there is one
+	Capacity       Resources         `json:"capacity"`                  // the machine's resources
+	Allocatable    Resources         `json:"allocatable"`               // total offered to sandboxes
+	Allocated      Resources         `json:"allocated"`                 // what its sandboxes have reserved
+	Sandboxes      int               `json:"sandboxes"`                 // number of its sandboxes
+	Quarantined    int               `json:"quarantined,omitempty"`     // number of sandboxes, snapshots and volumes that it has and the database lacks
 	Warnings       []string          `json:"warnings,omitempty"`        // what needs an operator, with the remedy
 	Artifacts      []string          `json:"local_templates,omitempty"` // IDs of the artifacts on the host
-	CPUUtil        float64           `json:"cpu_util"`
-	Usage          HostUsage         `json:"usage"`
-	Revision       int64             `json:"revision,omitempty"`
-	Quota          *HostQuotaState   `json:"quota,omitempty"`
-	RegisteredAt   string            `json:"registered_at,omitempty"`
-	HeartbeatAt    string            `json:"heartbeat_at,omitempty"`
+	CPUUtil        float64           `json:"cpu_util"`                  // CPU use of the whole machine, in percent
+	Usage          HostUsage         `json:"usage"`                     // measured load
+	Revision       int64             `json:"revision,omitempty"`        // the host's counter in its latest report
+	Quota          *HostQuotaState   `json:"quota,omitempty"`           // the operator's override of its capacity
+	RegisteredAt   string            `json:"registered_at,omitempty"`   // when it last registered
+	HeartbeatAt    string            `json:"heartbeat_at,omitempty"`    // time of its latest heartbeat
 
 	// RunscCapabilities are the capabilities that sandboxes may add under the runsc driver.
-	RunscCapabilities []string `json:"runsc_capabilities,omitempty"`
-	// MicroVMCapabilities are those under the microvm driver.
-	MicroVMCapabilities []string `json:"microvm_capabilities,omitempty"`
+	RunscCapabilities   []string `json:"runsc_capabilities,omitempty"`
+	MicroVMCapabilities []string `json:"microvm_capabilities,omitempty"` // the capabilities that sandboxes may add under the microvm driver
 }
 
 // Resources is an amount of a host's capacity.
 type Resources struct {
-	MilliCPU  int64 `json:"milli_cpu"` // thousandths of a core
-	MemBytes  int64 `json:"mem_bytes"`
-	DiskBytes int64 `json:"disk_bytes"`
-	Slots     int64 `json:"slots"` // number of sandboxes
+	MilliCPU  int64 `json:"milli_cpu"`  // thousandths of a core
+	MemBytes  int64 `json:"mem_bytes"`  // memory in bytes
+	DiskBytes int64 `json:"disk_bytes"` // disk space in bytes
+	Slots     int64 `json:"slots"`      // number of sandboxes
 }
 
 // HostUsage holds a host's measured load. Disk usage is in percent.
 type HostUsage struct {
-	CPUType      string  `json:"cpu_type,omitempty"`
-	CPULoad      float64 `json:"cpu_load_usage"`    // runnable tasks
-	MemUsedMiB   int64   `json:"mem_load_mb_usage"` // of the whole machine
-	DataDisk     float64 `json:"data_disk_usage_per"`
-	StorageDisk  float64 `json:"storage_disk_usage_per"` // the disk of artifacts and writable layers
-	SysDisk      float64 `json:"sys_disk_usage_per"`
-	Creating     int64   `json:"realtime_create_num"`   // creates in progress
-	CreateLimit  int64   `json:"create_concurrent_num"` // maximum concurrent creates; 0 means no limit
-	MaxSandboxes int64   `json:"max_mvm_num"`           // 0 means the configured limit
+	CPUType      string  `json:"cpu_type,omitempty"`     // the processor's type
+	CPULoad      float64 `json:"cpu_load_usage"`         // runnable tasks
+	MemUsedMiB   int64   `json:"mem_load_mb_usage"`      // memory in use on the whole machine, in MiB
+	DataDisk     float64 `json:"data_disk_usage_per"`    // percent used of the data directory's disk
+	StorageDisk  float64 `json:"storage_disk_usage_per"` // percent used of the disk of artifacts and writable layers
+	SysDisk      float64 `json:"sys_disk_usage_per"`     // percent used of the root file system
+	Creating     int64   `json:"realtime_create_num"`    // creates in progress
+	CreateLimit  int64   `json:"create_concurrent_num"`  // maximum concurrent creates; 0 means no limit
+	MaxSandboxes int64   `json:"max_mvm_num"`            // maximum number of sandboxes; 0 means the configured limit
 }
 
 // HostListResponse contains all hosts.
 type HostListResponse struct {
 	Envelope `schema:"HostListAnswer"`
-	Data     []Host `json:"data"`
+	Data     []Host `json:"data"`            // the hosts, ordered by ID
 	Next     string `json:"next,omitempty"`  // cursor of the next page; empty on the last
-	Total    *int   `json:"total,omitempty"` // of the hosts that match, on all pages
+	Total    *int   `json:"total,omitempty"` // number of the hosts that match, on all pages
 }
 
 // HostResponse contains one host.
 type HostResponse struct {
 	Envelope `schema:"HostAnswer"`
-	Data     *Host `json:"data,omitempty"`
+	Data     *Host `json:"data,omitempty"` // the host
 }
 
 func hostPath(id string) string { return "/internal/meta/nodes/" + url.PathEscape(id) }
@@ -130,9 +129,9 @@ func (c *Client) UncordonHost(ctx context.Context, id string) (*Host, error) {
 
 // HostLabelsRequest sets and removes operator labels of a host.
 type HostLabelsRequest struct {
-	RequestID string            `json:"requestID"`
-	Set       map[string]string `json:"set,omitempty"`
-	Remove    []string          `json:"remove,omitempty"`
+	RequestID string            `json:"requestID"`        // returned in the response, to identify the request
+	Set       map[string]string `json:"set,omitempty"`    // labels to add or replace
+	Remove    []string          `json:"remove,omitempty"` // keys of the labels to remove
 }
 
 // LabelHost changes the operator labels of a host.
@@ -140,35 +139,35 @@ func (c *Client) LabelHost(ctx context.Context, id string, r HostLabelsRequest) 
 	return c.callForHost(ctx, http.MethodPut, hostPath(id)+"/labels", r)
 }
 
-// HostQuota overrides the resources that a host offers to sandboxes. For a nil
+// HostQuota overrides the resources that a host offers to sandboxes. For an unset
 // field, the host uses its own value.
 type HostQuota struct {
-	Revision    int64  `json:"revision" schema:"Quota"` // 0 if no quota was ever set
-	MilliCPU    *int64 `json:"milli_cpu,omitempty"`
-	MemBytes    *int64 `json:"mem_bytes,omitempty"`
-	DiskBytes   *int64 `json:"disk_bytes,omitempty"`
-	Slots       *int64 `json:"slots,omitempty"`
+	Revision    int64  `json:"revision" schema:"Quota"`         // increases with each change; 0 if no quota was ever set
+	MilliCPU    *int64 `json:"milli_cpu,omitempty"`             // CPU in thousandths of a core
+	MemBytes    *int64 `json:"mem_bytes,omitempty"`             // memory in bytes
+	DiskBytes   *int64 `json:"disk_bytes,omitempty"`            // disk space in bytes
+	Slots       *int64 `json:"slots,omitempty"`                 // number of sandboxes
 	CreateLimit *int64 `json:"create_concurrent_num,omitempty"` // maximum concurrent creates; 0 means no limit
 }
 
 // HostQuotaState is a host's desired quota and the revision that the host has applied.
 type HostQuotaState struct {
-	Desired         HostQuota `json:"desired"`
-	AppliedRevision int64     `json:"applied_revision"`
-	Drift           bool      `json:"drift"` // the host has not applied the desired quota yet
+	Desired         HostQuota `json:"desired"`          // the quota that the operator set
+	AppliedRevision int64     `json:"applied_revision"` // the revision that the host uses
+	Drift           bool      `json:"drift"`            // the host has not applied the desired quota yet
 }
 
-// HostQuotaRequest replaces the quota of a host. For a nil field, the host uses
+// HostQuotaRequest replaces the quota of a host. For an unset field, the host uses
 // its own value.
 type HostQuotaRequest struct {
-	RequestID string `json:"requestID"`
+	RequestID string `json:"requestID"` // returned in the response, to identify the request
 	// ExpectedRevision must be the revision of the current quota, or 0 if there is none.
 	ExpectedRevision    int64  `json:"expected_revision"`
-	MilliCPU            *int64 `json:"milli_cpu,omitempty"`
-	MemBytes            *int64 `json:"mem_bytes,omitempty"`
-	DiskBytes           *int64 `json:"disk_bytes,omitempty"`
-	Slots               *int64 `json:"slots,omitempty"`
-	CreateConcurrentNum *int64 `json:"create_concurrent_num,omitempty"` // 0 means no limit
+	MilliCPU            *int64 `json:"milli_cpu,omitempty"`             // CPU in thousandths of a core
+	MemBytes            *int64 `json:"mem_bytes,omitempty"`             // memory in bytes
+	DiskBytes           *int64 `json:"disk_bytes,omitempty"`            // disk space in bytes
+	Slots               *int64 `json:"slots,omitempty"`                 // number of sandboxes
+	CreateConcurrentNum *int64 `json:"create_concurrent_num,omitempty"` // maximum concurrent creates; 0 means no limit
 }
 
 // SetHostQuota replaces the quota of a host. After a concurrent change, the error
@@ -179,8 +178,8 @@ func (c *Client) SetHostQuota(ctx context.Context, id string, r HostQuotaRequest
 
 // HostDrainRequest drains a host.
 type HostDrainRequest struct {
-	RequestID       string `json:"requestID"`
-	DeadlineSeconds int64  `json:"deadline_seconds,omitempty"` // 0 means no deadline, or immediately with Force
+	RequestID       string `json:"requestID"`                  // returned in the response, to identify the request
+	DeadlineSeconds int64  `json:"deadline_seconds,omitempty"` // time for sandboxes to end; 0 means no deadline, or immediately with Force
 	Force           bool   `json:"force,omitempty"`            // terminate the sandboxes that remain at the deadline
 	// Move moves sandboxes, snapshots and volumes to other hosts. Running sandboxes are paused for
 	// the move and then resumed. It excludes Force.
@@ -189,17 +188,17 @@ type HostDrainRequest struct {
 
 // HostDrain is the progress of a drain.
 type HostDrain struct {
-	NodeID      string   `json:"node_id"`
-	State       string   `json:"state,omitempty"` // "draining", "ending", "overdue" or "drained"; empty without a drain
-	RequestedAt string   `json:"asked_at,omitempty"`
-	DeadlineAt  string   `json:"deadline_at,omitempty"`
-	Force       bool     `json:"force,omitempty"`
-	Remaining   int      `json:"sandboxes_left"`
-	Sandboxes   []string `json:"sandboxes,omitempty"` // IDs of some of the remaining sandboxes
+	NodeID      string   `json:"node_id"`               // the host's ID
+	State       string   `json:"state,omitempty"`       // "draining", "ending", "overdue" or "drained"; empty without a drain
+	RequestedAt string   `json:"asked_at,omitempty"`    // when the drain was requested
+	DeadlineAt  string   `json:"deadline_at,omitempty"` // the deadline, if it has one
+	Force       bool     `json:"force,omitempty"`       // sandboxes that remain at the deadline are deleted
+	Remaining   int      `json:"sandboxes_left"`        // number of sandboxes on the host
+	Sandboxes   []string `json:"sandboxes,omitempty"`   // IDs of some of the remaining sandboxes
 	// A host is drained only when it has none of these either. A drain never deletes them.
-	Snapshots   int `json:"snapshots_left,omitempty"`
-	Volumes     int `json:"volumes_left,omitempty"`
-	Quarantined int `json:"quarantined_left,omitempty"`
+	Snapshots   int `json:"snapshots_left,omitempty"`   // number of snapshots on the host
+	Volumes     int `json:"volumes_left,omitempty"`     // number of volumes on the host
+	Quarantined int `json:"quarantined_left,omitempty"` // number of quarantined items on the host
 	// Deletes lists, in the response that starts a forced drain, what it deletes at the deadline.
 	Deletes []HostItem `json:"deletes,omitempty"`
 	// Move is nil unless the drain moves the host's contents.
@@ -231,7 +230,7 @@ func (d *HostDrain) Left() string {
 // HostDrainResponse contains the progress of a drain.
 type HostDrainResponse struct {
 	Envelope `schema:"HostDrainAnswer"`
-	Data     *HostDrain `json:"data,omitempty"`
+	Data     *HostDrain `json:"data,omitempty"` // the drain
 }
 
 // DrainHost cordons a host and starts to drain it. It does not wait for the drain.

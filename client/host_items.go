@@ -15,12 +15,12 @@ const (
 
 // HostItem is a sandbox, snapshot or volume whose data is on one host.
 type HostItem struct {
-	Kind      string `json:"kind"` // "sandbox", "snapshot" or "volume"
-	ID        string `json:"id"`
-	Name      string `json:"name,omitempty"`
-	Tenant    string `json:"tenant,omitempty"`
-	State     string `json:"state,omitempty"`
-	SizeBytes int64  `json:"size_bytes,omitempty"` // of the saved state or the volume
+	Kind      string `json:"kind"`                 // "sandbox", "snapshot" or "volume"
+	ID        string `json:"id"`                   // the object's ID
+	Name      string `json:"name,omitempty"`       // a snapshot's or volume's name
+	Tenant    string `json:"tenant,omitempty"`     // the tenant that owns it
+	State     string `json:"state,omitempty"`      // a sandbox's state, such as "paused"
+	SizeBytes int64  `json:"size_bytes,omitempty"` // size of the saved state or the volume
 	Reason    string `json:"reason,omitempty"`     // why a drain did not move or resume it
 	// Durable describes its copy in the object store. It is nil if there is none.
 	Durable *Durability `json:"durable,omitempty"`
@@ -29,7 +29,7 @@ type HostItem struct {
 // HostItemsResponse contains the items that a call listed or changed.
 type HostItemsResponse struct {
 	Envelope
-	Data []HostItem `json:"data"`
+	Data []HostItem `json:"data"` // the items
 	// Kept lists the durable items that outlive a removed host. Data then lists the lost ones.
 	Kept []HostItem `json:"kept,omitempty"`
 }

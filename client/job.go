@@ -23,45 +23,44 @@ const (
 
 // Job is an asynchronous build, redo or migration of a template.
 type Job struct {
-	JobID              string           `json:"job_id"`
-	TemplateID         string           `json:"template_id,omitempty"`
-	RequestID          string           `json:"request_id,omitempty"`
-	AttemptNo          int              `json:"attempt_no,omitempty"`
-	RetryOfJobID       string           `json:"retry_of_job_id,omitempty"`
-	Operation          string           `json:"operation,omitempty"` // CREATE, REDO or MIGRATE
-	RedoMode           string           `json:"redo_mode,omitempty"` // ALL, NODES, FAILED_ONLY or FAILED_NODES
-	RedoScope          []string         `json:"redo_scope,omitempty"`
-	ResumePhase        string           `json:"resume_phase,omitempty"` // the phase in which a redo started
-	ArtifactID         string           `json:"artifact_id,omitempty"`
-	SpecFingerprint    string           `json:"template_spec_fingerprint,omitempty"`
-	Priority           int              `json:"priority,omitempty"`
-	QueuePosition      int              `json:"queue_position,omitempty"` // set while PENDING; 1 is next
-	QueueLength        int              `json:"queue_length,omitempty"`
-	Status             string           `json:"status"`
-	Phase              string           `json:"phase,omitempty"`
-	Progress           int              `json:"progress"` // percent
-	ErrorMessage       string           `json:"error_message,omitempty"`
-	ErrorCode          string           `json:"error_code,omitempty"`
-	ErrorRemedy        string           `json:"error_remedy,omitempty"` // the usual remedy for ErrorCode
-	ExpectedNodeCount  int              `json:"expected_node_count,omitempty"`
-	ReadyNodeCount     int              `json:"ready_node_count,omitempty"`
-	FailedNodeCount    int              `json:"failed_node_count,omitempty"`
-	TemplateStatus     string           `json:"template_status,omitempty"`
-	ArtifactStatus     string           `json:"artifact_status,omitempty"`
-	PullTotalBytes     int64            `json:"pull_total_bytes,omitempty"`
-	PullDoneBytes      int64            `json:"pull_downloaded_bytes,omitempty"`
-	PullTotalLayers    int              `json:"pull_total_layers,omitempty"`
-	PullDoneLayers     int              `json:"pull_completed_layers,omitempty"`
-	PullBytesPerSecond int64            `json:"pull_speed_bps,omitempty"`
-	Alias              string           `json:"alias,omitempty"`
-	SourceImageRef     string           `json:"source_image_ref,omitempty"`
-	SourceImageDigest  string           `json:"source_image_digest,omitempty"`
-	Artifact           *Artifact        `json:"artifact,omitempty"`
-	PhaseStartedMS     map[string]int64 `json:"phase_started_ms,omitempty"` // start of each phase, in Unix milliseconds
-	CreatedAt          string           `json:"created_at,omitempty"`
-	UpdatedAt          string           `json:"updated_at,omitempty"`
-	// Resources are those of each sandbox of the template.
-	Resources *TemplateResources `json:"resources,omitempty"`
+	JobID              string             `json:"job_id"`                              // the job's ID
+	TemplateID         string             `json:"template_id,omitempty"`               // the template's ID
+	RequestID          string             `json:"request_id,omitempty"`                // the request that started it
+	AttemptNo          int                `json:"attempt_no,omitempty"`                // counts the template's jobs, from 1
+	RetryOfJobID       string             `json:"retry_of_job_id,omitempty"`           // the template's previous job
+	Operation          string             `json:"operation,omitempty"`                 // CREATE, REDO or MIGRATE
+	RedoMode           string             `json:"redo_mode,omitempty"`                 // ALL, NODES, FAILED_ONLY or FAILED_NODES
+	RedoScope          []string           `json:"redo_scope,omitempty"`                // the hosts that a redo was limited to
+	ResumePhase        string             `json:"resume_phase,omitempty"`              // the phase in which a redo started
+	ArtifactID         string             `json:"artifact_id,omitempty"`               // the ID of the artifact, which is a template's ext4 image
+	SpecFingerprint    string             `json:"template_spec_fingerprint,omitempty"` // digest of the template's settings, by which equal requests are recognized
+	Priority           int                `json:"priority,omitempty"`                  // -100 to 100; higher is built first
+	QueuePosition      int                `json:"queue_position,omitempty"`            // set while PENDING; 1 is next
+	QueueLength        int                `json:"queue_length,omitempty"`              // number of waiting jobs; set while PENDING
+	Status             string             `json:"status"`                              // the job's status: PENDING, RUNNING, BUILT, and finally READY or FAILED
+	Phase              string             `json:"phase,omitempty"`                     // the current step, such as PULLING, BUILDING_EXT4 or DISTRIBUTING
+	Progress           int                `json:"progress"`                            // percent complete
+	ErrorMessage       string             `json:"error_message,omitempty"`             // why it failed, or a warning about its result
+	ErrorCode          string             `json:"error_code,omitempty"`                // the error code of a failure
+	ErrorRemedy        string             `json:"error_remedy,omitempty"`              // the usual remedy for ErrorCode
+	ExpectedNodeCount  int                `json:"expected_node_count,omitempty"`       // hosts that should get the template
+	ReadyNodeCount     int                `json:"ready_node_count,omitempty"`          // hosts on which it is ready
+	FailedNodeCount    int                `json:"failed_node_count,omitempty"`         // hosts on which it failed
+	TemplateStatus     string             `json:"template_status,omitempty"`           // the template's status, such as READY or PARTIALLY_READY
+	ArtifactStatus     string             `json:"artifact_status,omitempty"`           // the artifact's status, such as BUILDING or READY
+	PullTotalBytes     int64              `json:"pull_total_bytes,omitempty"`          // size of the image's layers
+	PullDoneBytes      int64              `json:"pull_downloaded_bytes,omitempty"`     // how much of the layers has been pulled
+	PullTotalLayers    int                `json:"pull_total_layers,omitempty"`         // number of the image's layers
+	PullDoneLayers     int                `json:"pull_completed_layers,omitempty"`     // number of layers that have been pulled
+	PullBytesPerSecond int64              `json:"pull_speed_bps,omitempty"`            // speed of the pull, in bytes per second
+	Alias              string             `json:"alias,omitempty"`                     // the alias that the template gets when it is ready
+	SourceImageRef     string             `json:"source_image_ref,omitempty"`          // the container image, such as "registry.example/app:1"
+	SourceImageDigest  string             `json:"source_image_digest,omitempty"`       // the digest that the image's reference resolved to
+	Artifact           *Artifact          `json:"artifact,omitempty"`                  // the ext4 image, once there is one
+	PhaseStartedMS     map[string]int64   `json:"phase_started_ms,omitempty"`          // start of each phase, in Unix milliseconds
+	CreatedAt          string             `json:"created_at,omitempty"`                // when it was created
+	UpdatedAt          string             `json:"updated_at,omitempty"`                // when it last changed
+	Resources          *TemplateResources `json:"resources,omitempty"`                 // the size of each sandbox of the template
 	// Warnings describe the parts of the image's configuration that the template does not apply.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -69,8 +68,8 @@ type Job struct {
 // JobResponse contains one job.
 type JobResponse struct {
 	Envelope `schema:"JobAnswer"`
-	Job      *Job          `json:"job,omitempty"`
-	Download *DownloadLink `json:"download,omitempty"` // set only on request
+	Job      *Job          `json:"job,omitempty"`      // the job; poll it until it is READY or FAILED
+	Download *DownloadLink `json:"download,omitempty"` // a link to the artifact; set only on request
 }
 
 func (c *Client) callForJob(ctx context.Context, method, path string, in any) (*Job, error) {
@@ -115,19 +114,19 @@ func (c *Client) CancelJob(ctx context.Context, id string) (*Job, error) {
 // JobLogResponse contains lines of a job's log, oldest first.
 type JobLogResponse struct {
 	Envelope `schema:"JobLogAnswer"`
-	JobID    string       `json:"job_id"`
-	Status   string       `json:"status"`
-	Lines    []JobLogLine `json:"lines"`
-	Next     int64        `json:"next"`  // the value of after for the next call
-	Ended    bool         `json:"ended"` // the job has finished and no more lines follow
+	JobID    string       `json:"job_id"` // the job's ID
+	Status   string       `json:"status"` // the job's status: PENDING, RUNNING, BUILT, and finally READY or FAILED
+	Lines    []JobLogLine `json:"lines"`  // the lines after the requested one
+	Next     int64        `json:"next"`   // the value of after for the next call
+	Ended    bool         `json:"ended"`  // the job has finished and no more lines follow
 }
 
 // JobLogLine is one line of a job's log.
 type JobLogLine struct {
-	Seq    int64  `json:"seq"`
-	At     string `json:"at"`
+	Seq    int64  `json:"seq"`    // the line's number
+	At     string `json:"at"`     // when it was logged
 	Source string `json:"source"` // "master" or "templatecenter"
-	Line   string `json:"line"`
+	Line   string `json:"line"`   // the text
 }
 
 // JobLogs returns the log lines of a job whose sequence numbers exceed after. If
@@ -140,13 +139,13 @@ func (c *Client) JobLogs(ctx context.Context, id string, after int64, wait time.
 // BuildStatusResponse is the status of a job in the format of E2B clients.
 type BuildStatusResponse struct {
 	Envelope     `schema:"BuildStatusAnswer"`
-	BuildID      string `json:"build_id"`
-	TemplateID   string `json:"template_id"`
-	AttemptNo    int    `json:"attempt_no"`
-	RetryOfJobID string `json:"retry_of_job_id,omitempty"`
-	Status       string `json:"status"` // "building", "ready" or "error"
-	Progress     int    `json:"progress"`
-	Message      string `json:"message"`
+	BuildID      string `json:"build_id"`                  // the job's ID
+	TemplateID   string `json:"template_id"`               // the template's ID
+	AttemptNo    int    `json:"attempt_no"`                // counts the template's jobs, from 1
+	RetryOfJobID string `json:"retry_of_job_id,omitempty"` // the template's previous job
+	Status       string `json:"status"`                    // "building", "ready" or "error"
+	Progress     int    `json:"progress"`                  // percent complete
+	Message      string `json:"message"`                   // describes the state or the failure
 }
 
 // GetBuildStatus returns the status of a job in the format of E2B clients.

@@ -8,7 +8,7 @@ import (
 
 // JoinTokenRequest asks for a token with which hosts join a cluster that uses TLS.
 type JoinTokenRequest struct {
-	TTLSeconds int64 `json:"ttl_seconds,omitempty"` // at most 7 days; 0: one hour
+	TTLSeconds int64 `json:"ttl_seconds,omitempty"` // how long the token is valid, at most 7 days; 0: one hour
 	Uses       int   `json:"uses,omitempty"`        // how many hosts may join; 0: one
 	// NodeID limits the token to one host id, and lets it replace a host that has
 	// joined or was revoked under that id.
@@ -17,15 +17,15 @@ type JoinTokenRequest struct {
 
 // JoinToken is a secret that the master shows only once. It also identifies the cluster's CA.
 type JoinToken struct {
-	Token     string    `json:"token"`
-	Master    string    `json:"master"` // the URL at which hosts reach the master
-	ExpiresAt time.Time `json:"expires_at"`
+	Token     string    `json:"token"`      // the secret for `paddock host join`
+	Master    string    `json:"master"`     // the URL at which hosts reach the master
+	ExpiresAt time.Time `json:"expires_at"` // when it expires, as an RFC 3339 string
 }
 
 // JoinTokenResponse carries a new join token.
 type JoinTokenResponse struct {
 	Envelope
-	JoinToken JoinToken `json:"join_token"`
+	JoinToken JoinToken `json:"join_token"` // the new token
 }
 
 // CreateJoinToken returns a new join token. Without TLS the error code is "unsupported".

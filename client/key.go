@@ -21,27 +21,27 @@ const (
 
 // Key is an API key. The server stores only a hash of its secret.
 type Key struct {
-	ID        string `json:"id"`               // also the actor in the audit log
-	Secret    string `json:"secret,omitempty"` // only in the response to a create
-	Tenant    string `json:"tenant"`
-	Role      string `json:"role"` // such as RoleMember
-	Name      string `json:"name,omitempty"`
-	User      string `json:"user"`   // whom the key stands for in the Workspace API
-	Status    string `json:"status"` // such as KeyActive
-	CreatedAt string `json:"created_at"`
-	ExpiresAt string `json:"expires_at,omitempty"`
-	RevokedAt string `json:"revoked_at,omitempty"`
+	ID        string `json:"id"`                   // the key's ID, which is also the actor in the audit log
+	Secret    string `json:"secret,omitempty"`     // the key itself; only in the response to a create
+	Tenant    string `json:"tenant"`               // name of its tenant
+	Role      string `json:"role"`                 // RoleOperator, RoleMember or RoleReadOnly
+	Name      string `json:"name,omitempty"`       // a description
+	User      string `json:"user"`                 // whom the key stands for in the Workspace API
+	Status    string `json:"status"`               // KeyActive, KeyExpired or KeyRevoked
+	CreatedAt string `json:"created_at"`           // when it was created
+	ExpiresAt string `json:"expires_at,omitempty"` // when it expires, if ever
+	RevokedAt string `json:"revoked_at,omitempty"` // when it was revoked
 }
 
 // KeyCreateRequest creates an API key.
 type KeyCreateRequest struct {
-	RequestID string `json:"requestID"`
+	RequestID string `json:"requestID"` // returned in the response, to identify the request
 	// Tenant is a tenant's name or ID. It is required unless Role is RoleOperator:
 	// such keys belong to the operator's tenant.
 	Tenant    string `json:"tenant,omitempty"`
-	Role      string `json:"role,omitempty"`               // empty: RoleMember
+	Role      string `json:"role,omitempty"`               // RoleOperator, RoleReadOnly, or the default, RoleMember
 	Name      string `json:"name,omitempty"`               // a description of at most 200 bytes
-	ExpiresIn int64  `json:"expires_in_seconds,omitempty"` // 0: never
+	ExpiresIn int64  `json:"expires_in_seconds,omitempty"` // the key's lifetime; 0: it never expires
 	// User is whom the key stands for in the Workspace API; empty: the key's ID.
 	// The user becomes a member of the tenant.
 	User string `json:"user,omitempty"`
@@ -53,7 +53,7 @@ type KeyCreateRequest struct {
 // KeyResponse contains one key.
 type KeyResponse struct {
 	Envelope
-	Key *Key `json:"key,omitempty"`
+	Key *Key `json:"key,omitempty"` // the key
 }
 
 // CreateKey creates a key. Only this call returns its secret. It needs an
@@ -66,7 +66,7 @@ func (c *Client) CreateKey(ctx context.Context, r KeyCreateRequest) (*Key, error
 // KeyListResponse contains a page of keys, ordered by ID.
 type KeyListResponse struct {
 	Envelope
-	Data []Key  `json:"data"`
+	Data []Key  `json:"data"`           // the keys, without their secrets
 	Next string `json:"next,omitempty"` // cursor of the next page; empty on the last
 }
 
@@ -82,8 +82,8 @@ func (c *Client) ListKeys(ctx context.Context, tenant string) ([]Key, error) {
 
 // KeyRevokeRequest revokes a key.
 type KeyRevokeRequest struct {
-	RequestID string `json:"requestID"`
-	ID        string `json:"id" api:"required"`
+	RequestID string `json:"requestID"`         // returned in the response, to identify the request
+	ID        string `json:"id" api:"required"` // the key's ID
 }
 
 // RevokeKey revokes the key with the given ID. When it returns, every server

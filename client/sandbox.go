@@ -23,29 +23,29 @@ const (
 
 // Sandbox is an isolated environment that runs on one host.
 type Sandbox struct {
-	SandboxID  string            `json:"sandbox_id"`
-	Tenant     string            `json:"tenant,omitempty"` // name of its owner
-	Status     string            `json:"status"`           // such as SandboxRunning
-	HostID     string            `json:"host_id,omitempty"`
-	TemplateID string            `json:"template_id"`
-	SandboxIP  string            `json:"sandbox_ip,omitempty"`
-	MilliCPU   int64             `json:"milli_cpu"`
-	MemBytes   int64             `json:"mem_bytes"`
-	DiskBytes  int64             `json:"disk_bytes"`
-	Labels     map[string]string `json:"labels,omitempty"`
-	Reason     string            `json:"reason,omitempty"`
-	CreatedAt  string            `json:"created_at"`
-	EndAt      string            `json:"end_at,omitempty"` // when the idle timeout expires, unless there is activity
-	Generation int64             `json:"generation"`       // increases with each pause, resume and rollback
-	Timeout    int64             `json:"timeout"`          // idle timeout in seconds; -1 means none
-	OnTimeout  string            `json:"on_timeout,omitempty"`
-	AutoResume bool              `json:"auto_resume,omitempty"`
-	Driver     string            `json:"driver,omitempty"`
-	SnapshotID string            `json:"snapshot_id,omitempty"` // the snapshot it was created from
-	Memory     bool              `json:"memory,omitempty"`      // its saved state includes memory
-	SavedBytes int64             `json:"kept_bytes,omitempty"`  // size of its saved state while it is paused
-	Network    *NetworkConfig    `json:"cube_network_config,omitempty"`
-	Ports      []int32           `json:"exposed_ports,omitempty"`
+	SandboxID  string            `json:"sandbox_id"`                    // the sandbox's ID
+	Tenant     string            `json:"tenant,omitempty"`              // name of its owner
+	Status     string            `json:"status"`                        // ALLOCATING, STARTING, RUNNING, PAUSING, PAUSED, RESUMING, ROLLING_BACK, TERMINATING or TERMINATED
+	HostID     string            `json:"host_id,omitempty"`             // the host's ID
+	TemplateID string            `json:"template_id"`                   // the template's ID
+	SandboxIP  string            `json:"sandbox_ip,omitempty"`          // the sandbox's IP address, reachable only from its host
+	MilliCPU   int64             `json:"milli_cpu"`                     // CPU in thousandths of a core
+	MemBytes   int64             `json:"mem_bytes"`                     // memory in bytes
+	DiskBytes  int64             `json:"disk_bytes"`                    // size of the writable layer
+	Labels     map[string]string `json:"labels,omitempty"`              // its labels, by which lists can filter
+	Reason     string            `json:"reason,omitempty"`              // why it ended, or why its last pause or resume failed
+	CreatedAt  string            `json:"created_at"`                    // when it was created
+	EndAt      string            `json:"end_at,omitempty"`              // when the idle timeout expires, unless there is activity
+	Generation int64             `json:"generation"`                    // increases with each pause, resume and rollback
+	Timeout    int64             `json:"timeout"`                       // idle timeout in seconds; -1 means none
+	OnTimeout  string            `json:"on_timeout,omitempty"`          // what the timeout does: OnTimeoutKill or OnTimeoutPause
+	AutoResume bool              `json:"auto_resume,omitempty"`         // a request through the proxy resumes it from a pause
+	Driver     string            `json:"driver,omitempty"`              // the runtime: runsc, oci or microvm
+	SnapshotID string            `json:"snapshot_id,omitempty"`         // the snapshot it was created from
+	Memory     bool              `json:"memory,omitempty"`              // its saved state includes memory
+	SavedBytes int64             `json:"kept_bytes,omitempty"`          // size of its saved state while it is paused
+	Network    *NetworkConfig    `json:"cube_network_config,omitempty"` // its network policy
+	Ports      []int32           `json:"exposed_ports,omitempty"`       // the ports that the proxy may reach
 	// Unreachable is set while its host sends no heartbeats. Status is then the last
 	// known state: the sandbox may still run, and continues if the host returns.
 	Unreachable bool `json:"unreachable,omitempty"`
@@ -58,38 +58,33 @@ type Sandbox struct {
 	Idle bool `json:"idle,omitempty"`
 	// NamedVolumes are the volumes that it was created with.
 	NamedVolumes []NamedVolumeMount `json:"named_volumes,omitempty"`
-	// AccessToken authenticates to the guest API, and TrafficToken to the proxy.
-	// The server returns them from a create, and otherwise only on request.
-	AccessToken  string `json:"envd_access_token,omitempty"`
-	TrafficToken string `json:"traffic_access_token,omitempty"`
-	// ShmBytes is the size of /dev/shm. Only Client.GetSandbox sets it.
-	ShmBytes int64 `json:"shm_bytes,omitempty"`
-	// StartExit is set by Client.GetSandbox after the start command has exited.
-	StartExit *StartExit `json:"start_exit,omitempty"`
-	// E2B holds the options of its create. Only Client.GetSandbox sets it.
-	E2B *E2BOptions `json:"e2b,omitempty"`
+	AccessToken  string             `json:"envd_access_token,omitempty"`    // authenticates to the guest API; returned by a create, and otherwise only on request
+	TrafficToken string             `json:"traffic_access_token,omitempty"` // authenticates to the proxy; returned like AccessToken
+	ShmBytes     int64              `json:"shm_bytes,omitempty"`            // size of /dev/shm; set only when one sandbox is inspected
+	StartExit    *StartExit         `json:"start_exit,omitempty"`           // how the start command exited, if it has; set only when one sandbox is inspected
+	E2B          *E2BOptions        `json:"e2b,omitempty"`                  // the E2B options of its create; set only when one sandbox is inspected
 	// Durable describes its copy in the object store. It is nil if there is none.
 	Durable *Durability `json:"durable,omitempty"`
 }
 
 // StartExit is the result of a sandbox's start command.
 type StartExit struct {
-	Code    int    `json:"exit_code"`
-	Signal  string `json:"signal,omitempty"` // name of the signal that terminated the command, if any
-	EndedAt string `json:"ended_at,omitempty"`
+	Code    int    `json:"exit_code"`          // the exit code; -1 if it is unknown
+	Signal  string `json:"signal,omitempty"`   // name of the signal that terminated the command, if any
+	EndedAt string `json:"ended_at,omitempty"` // when it exited
 }
 
 // SandboxResponse contains one sandbox.
 type SandboxResponse struct {
 	Envelope  `schema:"SandboxAnswer"`
-	SandboxID string `json:"sandbox_id,omitempty"`
-	SandboxIP string `json:"sandbox_ip,omitempty"`
-	HostID    string `json:"host_id,omitempty"`
-	HostIP    string `json:"host_ip,omitempty"`
+	SandboxID string `json:"sandbox_id,omitempty"` // the sandbox's ID
+	SandboxIP string `json:"sandbox_ip,omitempty"` // the sandbox's IP address, reachable only from its host
+	HostID    string `json:"host_id,omitempty"`    // the host's ID
+	HostIP    string `json:"host_ip,omitempty"`    // the host's IP address
 	// ExtInfo holds the duration of each step of a create in milliseconds, and
 	// the total under "cube-e2e".
 	ExtInfo map[string]string `json:"ext_info,omitempty"`
-	Sandbox *Sandbox          `json:"sandbox,omitempty"`
+	Sandbox *Sandbox          `json:"sandbox,omitempty"` // the sandbox's current state
 }
 
 func (c *Client) callForSandbox(ctx context.Context, method, path string, in any) (*Sandbox, error) {
@@ -132,11 +127,11 @@ type SandboxQuery struct {
 // SandboxListResponse contains a page of sandboxes.
 type SandboxListResponse struct {
 	Envelope `schema:"SandboxListAnswer"`
-	Data     []Sandbox `json:"data"`
+	Data     []Sandbox `json:"data"` // the sandboxes, newest first
 	// Partial lists unresponsive hosts, whose sandboxes appear in their last known state.
 	Partial []string `json:"partial,omitempty"`
 	Next    string   `json:"next,omitempty"`  // cursor of the next page; empty on the last
-	Total   *int64   `json:"total,omitempty"` // of the sandboxes that match, on all pages; only if asked for
+	Total   *int64   `json:"total,omitempty"` // number of the sandboxes that match, on all pages; only if asked for
 }
 
 // ListSandboxes returns all sandboxes that match q. Those on unresponsive hosts
@@ -165,8 +160,8 @@ func (c *Client) ListSandboxesPage(ctx context.Context, q SandboxQuery) (Sandbox
 
 // SandboxDeleteRequest deletes a sandbox.
 type SandboxDeleteRequest struct {
-	RequestID string `json:"requestID"`
-	SandboxID string `json:"sandbox_id" api:"required"`
+	RequestID string `json:"requestID"`                 // returned in the response, to identify the request
+	SandboxID string `json:"sandbox_id" api:"required"` // the sandbox's ID
 }
 
 // DeleteSandbox terminates a sandbox in any state and waits until it is removed.
@@ -179,8 +174,8 @@ func (c *Client) DeleteSandbox(ctx context.Context, id string) error {
 
 // SandboxRevokeRequest revokes the request ID of a create.
 type SandboxRevokeRequest struct {
-	RequestID       string `json:"requestID"`
-	CreateRequestID string `json:"create_request_id" api:"required"`
+	RequestID       string `json:"requestID"`                        // returned in the response, to identify the request
+	CreateRequestID string `json:"create_request_id" api:"required"` // the request ID of the create or batch, whose sandboxes are deleted
 }
 
 // DeleteSandboxByRequestID revokes the RequestID of a create or a batch for good,
@@ -196,24 +191,24 @@ func (c *Client) DeleteSandboxByRequestID(ctx context.Context, createRequestID s
 
 // SandboxUsage is the current and cumulative resource usage of a sandbox.
 type SandboxUsage struct {
-	SandboxID      string `json:"sandbox_id" schema:"Usage"`
-	At             string `json:"at"`
-	CPUMicros      int64  `json:"cpu_us"` // CPU time since the sandbox started, in microseconds
-	MilliCPULimit  int64  `json:"milli_cpu_limit"`
-	MemBytes       int64  `json:"mem_bytes"`
-	MemLimitBytes  int64  `json:"mem_limit_bytes"`
-	DiskBytes      int64  `json:"disk_bytes"`
-	DiskLimitBytes int64  `json:"disk_limit_bytes"`
-	RxBytes        int64  `json:"rx_bytes"` // received over the network
-	TxBytes        int64  `json:"tx_bytes"`
-	Processes      int64  `json:"processes"`
-	OOMKills       int64  `json:"oom_kills"`
+	SandboxID      string `json:"sandbox_id" schema:"Usage"` // the sandbox's ID
+	At             string `json:"at"`                        // time of the measurement
+	CPUMicros      int64  `json:"cpu_us"`                    // CPU time since the sandbox started, in microseconds
+	MilliCPULimit  int64  `json:"milli_cpu_limit"`           // CPU limit in thousandths of a core
+	MemBytes       int64  `json:"mem_bytes"`                 // memory in use
+	MemLimitBytes  int64  `json:"mem_limit_bytes"`           // memory limit
+	DiskBytes      int64  `json:"disk_bytes"`                // space used in the writable layer
+	DiskLimitBytes int64  `json:"disk_limit_bytes"`          // size of the writable layer
+	RxBytes        int64  `json:"rx_bytes"`                  // received over the network
+	TxBytes        int64  `json:"tx_bytes"`                  // sent over the network
+	Processes      int64  `json:"processes"`                 // number of processes
+	OOMKills       int64  `json:"oom_kills"`                 // processes killed at the memory limit
 }
 
 // UsageResponse contains the resource usage of sandboxes.
 type UsageResponse struct {
 	Envelope `schema:"UsageAnswer"`
-	Data     []SandboxUsage `json:"data"`
+	Data     []SandboxUsage `json:"data"`              // one entry for each sandbox
 	Partial  []string       `json:"partial,omitempty"` // hosts that did not respond
 }
 

@@ -8,9 +8,9 @@ import (
 
 // PauseRequest pauses a sandbox.
 type PauseRequest struct {
-	RequestID       string `json:"requestID"`
-	SandboxID       string `json:"sandbox_id,omitempty"`
-	LegacySandboxID string `json:"sandboxID,omitempty"` // legacy name of SandboxID
+	RequestID       string `json:"requestID"`            // returned in the response, to identify the request
+	SandboxID       string `json:"sandbox_id,omitempty"` // the sandbox's ID
+	LegacySandboxID string `json:"sandboxID,omitempty"`  // legacy name of SandboxID
 	// Memory saves memory as well as files, so that processes continue after a
 	// resume. Nil means true if the runtime supports it.
 	Memory *bool `json:"memory,omitempty"`
@@ -27,11 +27,11 @@ func (c *Client) PauseSandbox(ctx context.Context, r PauseRequest) (*Sandbox, er
 
 // ResumeRequest resumes a paused sandbox.
 type ResumeRequest struct {
-	RequestID       string `json:"requestID"`
-	SandboxID       string `json:"sandbox_id,omitempty"`
-	LegacySandboxID string `json:"sandboxID,omitempty"` // legacy name of SandboxID
-	Timeout         *int64 `json:"timeout,omitempty"`   // new idle timeout in seconds; -1 means none
-	Reason          string `json:"reason,omitempty"`    // "traffic" resumes the sandbox only if it has AutoResume
+	RequestID       string `json:"requestID"`            // returned in the response, to identify the request
+	SandboxID       string `json:"sandbox_id,omitempty"` // the sandbox's ID
+	LegacySandboxID string `json:"sandboxID,omitempty"`  // legacy name of SandboxID
+	Timeout         *int64 `json:"timeout,omitempty"`    // new idle timeout in seconds; -1 means none
+	Reason          string `json:"reason,omitempty"`     // "traffic" resumes the sandbox only if it has [Sandbox.AutoResume]
 	// FilesOnly starts the sandbox from its saved files and discards its saved memory.
 	FilesOnly bool `json:"files_only,omitempty"`
 	// AllowOutdated lets a sandbox whose host was lost, or has damaged state, resume from a copy that is older
@@ -45,16 +45,16 @@ func (c *Client) ResumeSandbox(ctx context.Context, r ResumeRequest) (*Sandbox, 
 	return c.callForSandbox(ctx, http.MethodPost, "/cube/sandbox/resume", r)
 }
 
-// SandboxUpdateRequest changes a sandbox. Each field that is not nil replaces
+// SandboxUpdateRequest changes a sandbox. Each field that is set replaces
 // the whole current value.
 type SandboxUpdateRequest struct {
-	RequestID       string             `json:"requestID"`
-	SandboxID       string             `json:"sandbox_id,omitempty"`
-	LegacySandboxID string             `json:"sandboxID,omitempty"` // legacy name of SandboxID
-	LegacyAction    string             `json:"action,omitempty"`    // "pause" or "resume"; excludes the fields below
-	Network         *NetworkConfig     `json:"cube_network_config,omitempty" strict:"true"`
-	Ports           *[]int32           `json:"exposed_ports,omitempty"`
-	Labels          *map[string]string `json:"labels,omitempty"`
+	RequestID       string             `json:"requestID"`                                   // returned in the response, to identify the request
+	SandboxID       string             `json:"sandbox_id,omitempty"`                        // the sandbox's ID
+	LegacySandboxID string             `json:"sandboxID,omitempty"`                         // legacy name of SandboxID
+	LegacyAction    string             `json:"action,omitempty"`                            // "pause" or "resume"; excludes the fields below
+	Network         *NetworkConfig     `json:"cube_network_config,omitempty" strict:"true"` // the new network policy, including its injection rules
+	Ports           *[]int32           `json:"exposed_ports,omitempty"`                     // the new ports; an empty list closes all but the guest's
+	Labels          *map[string]string `json:"labels,omitempty"`                            // the new labels
 }
 
 // UpdateSandbox changes a sandbox's network policy, exposed ports or labels.
@@ -70,12 +70,12 @@ const (
 
 // TimeoutRequest sets a sandbox's idle timeout.
 type TimeoutRequest struct {
-	RequestID       string `json:"requestID"`
-	SandboxID       string `json:"sandbox_id,omitempty"`
+	RequestID       string `json:"requestID"`              // returned in the response, to identify the request
+	SandboxID       string `json:"sandbox_id,omitempty"`   // the sandbox's ID
 	LegacySandboxID string `json:"sandboxID,omitempty"`    // legacy name of SandboxID
 	Timeout         int64  `json:"timeout" api:"required"` // seconds; -1 means none, and 0 expires immediately
 	OnTimeout       string `json:"on_timeout,omitempty"`   // OnTimeoutKill or OnTimeoutPause; empty means unchanged
-	AutoResume      *bool  `json:"auto_resume,omitempty"`  // nil means unchanged
+	AutoResume      *bool  `json:"auto_resume,omitempty"`  // resume the paused sandbox when traffic arrives; nil means unchanged
 }
 
 // Seconds rounds d to seconds for a timeout field. A positive d becomes at least
@@ -94,10 +94,10 @@ func (c *Client) SetSandboxTimeout(ctx context.Context, r TimeoutRequest) (*Sand
 
 // RefreshRequest keeps a sandbox from expiring for at least Duration.
 type RefreshRequest struct {
-	RequestID       string `json:"requestID"`
-	SandboxID       string `json:"sandbox_id,omitempty"`
-	LegacySandboxID string `json:"sandboxID,omitempty"` // legacy name of SandboxID
-	Duration        int64  `json:"duration,omitempty"`  // seconds, at most 3600; 0 means the sandbox's timeout
+	RequestID       string `json:"requestID"`            // returned in the response, to identify the request
+	SandboxID       string `json:"sandbox_id,omitempty"` // the sandbox's ID
+	LegacySandboxID string `json:"sandboxID,omitempty"`  // legacy name of SandboxID
+	Duration        int64  `json:"duration,omitempty"`   // seconds, at most 3600; 0 means the sandbox's timeout
 }
 
 // RefreshSandbox records activity on a sandbox, which postpones its idle timeout.
@@ -107,8 +107,8 @@ func (c *Client) RefreshSandbox(ctx context.Context, r RefreshRequest) (*Sandbox
 
 // RotateTokensRequest replaces a sandbox's tokens.
 type RotateTokensRequest struct {
-	RequestID string `json:"requestID,omitempty"`
-	SandboxID string `json:"sandbox_id" api:"required"`
+	RequestID string `json:"requestID,omitempty"`       // returned in the response, to identify the request
+	SandboxID string `json:"sandbox_id" api:"required"` // the sandbox's ID
 }
 
 // RotateSandboxTokens replaces the AccessToken and the TrafficToken of a running or

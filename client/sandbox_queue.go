@@ -11,11 +11,11 @@ const MaxWait = 24 * 60 * 60
 
 // WaitingCreates is a group of equal creates that wait for capacity or quota in one master.
 type WaitingCreates struct {
-	Tenant     string    `json:"tenant"`
-	Caller     string    `json:"caller"` // the key under which creates take turns
-	TemplateID string    `json:"template_id"`
-	Count      int       `json:"count"`
-	Resources  Resources `json:"resources"`            // of each create; for a batch, of all its sandboxes
+	Tenant     string    `json:"tenant"`               // the tenant that they belong to
+	Caller     string    `json:"caller"`               // the key under which creates take turns
+	TemplateID string    `json:"template_id"`          // the template's ID
+	Count      int       `json:"count"`                // number of creates in the group
+	Resources  Resources `json:"resources"`            // resources of each create; for a batch, of all its sandboxes
 	Since      string    `json:"since"`                // when the first began to wait
 	Code       string    `json:"code"`                 // the fault that the first would get now
 	Reason     string    `json:"reason"`               // the message of that fault
@@ -25,7 +25,7 @@ type WaitingCreates struct {
 // WaitingCreatesResponse lists at most 1000 groups, oldest first.
 type WaitingCreatesResponse struct {
 	Envelope
-	Data []WaitingCreates `json:"data"`
+	Data []WaitingCreates `json:"data"` // the groups
 }
 
 // ListWaitingCreates returns the tenant's waiting creates in all masters. An operator gets those of all tenants.

@@ -14,84 +14,83 @@ const (
 
 // Decision records one attempt of the scheduler to place a sandbox.
 type Decision struct {
-	SandboxID     string  `json:"sandbox_id,omitempty"`
-	Attempt       int     `json:"attempt,omitempty"` // starts at 1
-	At            string  `json:"at"`
-	Kind          string  `json:"kind"`
-	HostID        string  `json:"host_id,omitempty"`
-	Score         float64 `json:"score"`               // 0 to 100
-	RunnerUp      string  `json:"runner_up,omitempty"` // the second-best host
-	RunnerUpScore float64 `json:"runner_up_score,omitempty"`
-	Considered    int     `json:"considered"` // hosts evaluated
-	Feasible      int     `json:"fit"`        // hosts that passed every filter
+	SandboxID     string  `json:"sandbox_id,omitempty"`      // the sandbox's ID
+	Attempt       int     `json:"attempt,omitempty"`         // counts the attempts, from 1
+	At            string  `json:"at"`                        // when it was made
+	Kind          string  `json:"kind"`                      // DecisionPlaced, or DecisionRejected if no host was feasible
+	HostID        string  `json:"host_id,omitempty"`         // the chosen host
+	Score         float64 `json:"score"`                     // the chosen host's score, 0 to 100
+	RunnerUp      string  `json:"runner_up,omitempty"`       // the second-best host
+	RunnerUpScore float64 `json:"runner_up_score,omitempty"` // the second-best host's score
+	Considered    int     `json:"considered"`                // hosts evaluated
+	Feasible      int     `json:"fit"`                       // hosts that passed every filter
 	// Dropped lists the filters in execution order. Each rejected host counts for
 	// the first filter that rejected it.
 	Dropped []DropCount `json:"dropped"`
-	Profile string      `json:"profile"`
+	Profile string      `json:"profile"`           // the profile of the scheduler's rules that applied
 	Relaxed []string    `json:"relaxed,omitempty"` // filters that were skipped to find a host
 	// Degraded reports that the scheduler used the last known state of the hosts,
 	// because too many became unresponsive at once.
 	Degraded        bool        `json:"blind,omitempty"`
-	Nearest         *NearestFit `json:"nearest,omitempty"` // set for a rejection due to capacity
-	Code            string      `json:"code,omitempty"`    // error code of a rejection
-	Reason          string      `json:"reason,omitempty"`  // error message of a rejection
-	PreviousFailure string      `json:"after,omitempty"`   // why the previous attempt failed
-	Request         Placement   `json:"request"`
-	Truncated       []string    `json:"clipped,omitempty"` // fields that were too large to store in full
-	// Parts and RunnerUpParts break down the scores of a stored decision. A dry run has them in its response.
-	Parts         []ScorePart `json:"parts,omitempty"`
-	RunnerUpParts []ScorePart `json:"runner_up_parts,omitempty"`
+	Nearest         *NearestFit `json:"nearest,omitempty"`         // set for a rejection due to capacity
+	Code            string      `json:"code,omitempty"`            // error code of a rejection
+	Reason          string      `json:"reason,omitempty"`          // error message of a rejection
+	PreviousFailure string      `json:"after,omitempty"`           // why the previous attempt failed
+	Request         Placement   `json:"request"`                   // what was to be placed
+	Truncated       []string    `json:"clipped,omitempty"`         // fields that were too large to store in full
+	Parts           []ScorePart `json:"parts,omitempty"`           // Score by plugin, in a stored decision; a dry run has it in its response
+	RunnerUpParts   []ScorePart `json:"runner_up_parts,omitempty"` // RunnerUpScore by plugin, in a stored decision
 }
 
 // DropCount is the number of hosts that one filter rejected.
 type DropCount struct {
-	Plugin string `json:"plugin"`
-	Hosts  int    `json:"hosts"`
+	Plugin string `json:"plugin"` // the filter's name
+	Hosts  int    `json:"hosts"`  // number of hosts that it rejected
 }
 
 // NearestFit is the host with the smallest shortfall among those that lacked only capacity.
 type NearestFit struct {
-	HostID    string    `json:"host_id"`
-	Shortfall Resources `json:"short"` // additional resources that the host would need
-	Text      string    `json:"text"`
+	HostID    string    `json:"host_id"` // the host's ID
+	Shortfall Resources `json:"short"`   // additional resources that the host would need
+	Text      string    `json:"text"`    // the shortfall in words
 }
 
 // Placement is the input of a scheduling decision.
 type Placement struct {
-	TemplateID   string            `json:"template_id,omitempty"`
-	ArtifactID   string            `json:"artifact_id,omitempty"`
-	Driver       string            `json:"driver,omitempty"`
-	InstanceType string            `json:"instance_type,omitempty"`
-	Resources    Resources         `json:"resources"`
-	Labels       map[string]string `json:"labels,omitempty"`
-	Scope        []string          `json:"distribution_scope,omitempty"`
-	Affinity     *AffinityTerms    `json:"affinity,omitempty"`
-	DirectHost   string            `json:"direct_host,omitempty"` // the host that the request selected explicitly
-	Force        bool              `json:"force,omitempty"`
-	Excluded     []string          `json:"excluded,omitempty"` // hosts of failed attempts
-	Tenant       string            `json:"tenant,omitempty"`
-	Seed         string            `json:"seed"` // 64-bit number that breaks ties
+	TemplateID   string            `json:"template_id,omitempty"`        // the template's ID
+	ArtifactID   string            `json:"artifact_id,omitempty"`        // the ID of the artifact, which is a template's ext4 image
+	Driver       string            `json:"driver,omitempty"`             // the runtime: runsc, oci or microvm
+	InstanceType string            `json:"instance_type,omitempty"`      // the host type, such as "cubebox"
+	Resources    Resources         `json:"resources"`                    // what the sandbox needs
+	Labels       map[string]string `json:"labels,omitempty"`             // the sandbox's labels
+	Scope        []string          `json:"distribution_scope,omitempty"` // eligible hosts or zones
+	Affinity     *AffinityTerms    `json:"affinity,omitempty"`           // constraints on the host's labels
+	DirectHost   string            `json:"direct_host,omitempty"`        // the host that the request selected explicitly
+	Force        bool              `json:"force,omitempty"`              // accept DirectHost even if it is cordoned, full or not ready
+	Excluded     []string          `json:"excluded,omitempty"`           // hosts of failed attempts
+	Tenant       string            `json:"tenant,omitempty"`             // the key under which the create took turns in the admission queue
+	Seed         string            `json:"seed"`                         // 64-bit number that breaks ties
 }
 
 // AffinityTerms are the effective constraints on host labels in a decision.
 type AffinityTerms struct {
-	Terms     [][]LabelRequirement `json:"terms,omitempty"` // see Affinity.Required
-	Preferred []PreferredTerm      `json:"preferred,omitempty"`
-	Spread    []SpreadTerm         `json:"spread,omitempty"`
+	Terms     [][]LabelRequirement `json:"terms,omitempty"`     // alternatives, as in [Affinity.Required]
+	Preferred []PreferredTerm      `json:"preferred,omitempty"` // terms that raise a host's score
+	Spread    []SpreadTerm         `json:"spread,omitempty"`    // rules that spread sandboxes over hosts or zones
 }
 
 // SpreadTerm is an effective [SpreadConstraint].
 type SpreadTerm struct {
-	Key     string            `json:"key"`
-	MaxSkew int               `json:"max_skew"`
-	Hard    bool              `json:"hard,omitempty"`
-	Labels  map[string]string `json:"labels,omitempty"`
+	Key     string            `json:"key"`              // the host label over whose values to spread
+	MaxSkew int               `json:"max_skew"`         // how many more sandboxes one value may have than the least used one; at least 1
+	Hard    bool              `json:"hard,omitempty"`   // a requirement rather than a preference
+	Labels  map[string]string `json:"labels,omitempty"` // selects the sandboxes that count
 }
 
 // DecisionsResponse contains the scheduling decisions for one sandbox.
 type DecisionsResponse struct {
 	Envelope `schema:"DecisionsAnswer"`
-	Data     []Decision `json:"data"`
+	Data     []Decision `json:"data"` // one decision for each attempt
 }
 
 // ListDecisions returns the scheduling decisions for a sandbox, oldest first.
@@ -113,43 +112,42 @@ func (q ScheduleQuery) path() string {
 
 // ScheduleResponse is the result of a scheduling dry run.
 type ScheduleResponse struct {
-	Envelope `schema:"ScheduleAnswer"`
-	Fits     bool     `json:"fits"`
-	HostIP   string   `json:"host_ip,omitempty"`
-	Decision Decision `json:"decision"`
-	// Parts and RunnerUpParts break down the two best scores by plugin.
-	Parts         []ScorePart   `json:"parts,omitempty"`
-	RunnerUpParts []ScorePart   `json:"runner_up_parts,omitempty"`
-	Hosts         []ScoredHost  `json:"hosts"`                   // feasible hosts, best first
-	Rejected      []DroppedHost `json:"out"`                     // hosts that a filter rejected
-	BreakersOpen  []string      `json:"breakers_open,omitempty"` // hosts excluded by an open circuit breaker
+	Envelope      `schema:"ScheduleAnswer"`
+	Fits          bool          `json:"fits"`                      // a host was found
+	HostIP        string        `json:"host_ip,omitempty"`         // the host's IP address
+	Decision      Decision      `json:"decision"`                  // what the scheduler would decide
+	Parts         []ScorePart   `json:"parts,omitempty"`           // the best score by plugin
+	RunnerUpParts []ScorePart   `json:"runner_up_parts,omitempty"` // the second-best score by plugin
+	Hosts         []ScoredHost  `json:"hosts"`                     // feasible hosts, best first
+	Rejected      []DroppedHost `json:"out"`                       // hosts that a filter rejected
+	BreakersOpen  []string      `json:"breakers_open,omitempty"`   // hosts excluded by an open circuit breaker
 	Cost
 }
 
 // Cost is the duration of a dry run in microseconds.
 type Cost struct {
-	Select int64 `json:"select_cost"` // the decision alone
-	All    int64 `json:"all_cost"`    // the whole call
+	Select int64 `json:"select_cost"` // microseconds for the decision alone
+	All    int64 `json:"all_cost"`    // microseconds for the whole call
 }
 
 // ScorePart is one plugin's score, 0 to 100, and its share of the total.
 type ScorePart struct {
-	Plugin string  `json:"plugin"`
-	Score  float64 `json:"score"`
-	Weight float64 `json:"weight"`
+	Plugin string  `json:"plugin"` // the plugin's name
+	Score  float64 `json:"score"`  // 0 to 100; higher is better
+	Weight float64 `json:"weight"` // its share of the total score
 }
 
 // ScoredHost is a feasible host.
 type ScoredHost struct {
-	HostID string  `json:"host_id"`
-	Score  float64 `json:"score"`
+	HostID string  `json:"host_id"` // the host's ID
+	Score  float64 `json:"score"`   // 0 to 100; higher is better
 }
 
 // DroppedHost is a rejected host and the first filter that rejected it.
 type DroppedHost struct {
-	HostID string `json:"host_id"`
-	Plugin string `json:"plugin"`
-	Reason string `json:"reason"`
+	HostID string `json:"host_id"` // the host's ID
+	Plugin string `json:"plugin"`  // the filter's name
+	Reason string `json:"reason"`  // why the filter rejected it
 }
 
 // ScheduleDryRun reports where a sandbox would be placed, without reserving or
@@ -176,20 +174,20 @@ func (c *Client) ScheduleFleet(ctx context.Context, w io.Writer) error {
 
 // SchedulerConfig is the active scheduler configuration of one master.
 type SchedulerConfig struct {
-	Path     string   `json:"path,omitempty"` // file on the master; empty if the defaults apply
-	Hash     string   `json:"hash,omitempty"` // digest of the active version of the file
-	Since    string   `json:"since"`
-	Valid    bool     `json:"good"`            // false if the file failed to load and an earlier version is active
-	Error    string   `json:"error,omitempty"` // why it failed to load
-	ErrorAt  string   `json:"error_at,omitempty"`
-	Warnings []string `json:"warnings,omitempty"`
-	Rules    string   `json:"rules"` // the complete configuration in the file's format
+	Path     string   `json:"path,omitempty"`     // file on the master; empty if the defaults apply
+	Hash     string   `json:"hash,omitempty"`     // digest of the active version of the file
+	Since    string   `json:"since"`              // when this version became active
+	Valid    bool     `json:"good"`               // false if the file failed to load and an earlier version is active
+	Error    string   `json:"error,omitempty"`    // why it failed to load
+	ErrorAt  string   `json:"error_at,omitempty"` // when it failed to load
+	Warnings []string `json:"warnings,omitempty"` // problems that did not prevent loading
+	Rules    string   `json:"rules"`              // the complete configuration in the file's format
 }
 
 // SchedulerConfigResponse contains the scheduler configuration.
 type SchedulerConfigResponse struct {
 	Envelope `schema:"SchedulerConfigAnswer"`
-	Config   SchedulerConfig `json:"config"`
+	Config   SchedulerConfig `json:"config"` // this master's rules
 }
 
 // GetSchedulerConfig returns the master's active scheduler configuration.

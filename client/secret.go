@@ -7,14 +7,14 @@ import (
 
 // Secret describes a tenant's stored value for use in an [InjectRule]. No call returns the value.
 type Secret struct {
-	SecretID  string            `json:"secret_id"`
-	Name      string            `json:"name"`
-	Version   int64             `json:"version"`           // counts its values, from 1
-	Domains   []string          `json:"domains,omitempty"` // where it may be sent; none: anywhere
-	Headers   []string          `json:"headers,omitempty"` // in which it may be sent; none: any
-	Metadata  map[string]string `json:"metadata,omitempty"`
-	CreatedAt string            `json:"created_at"`
-	UpdatedAt string            `json:"updated_at"`
+	SecretID  string            `json:"secret_id"`          // the secret's ID
+	Name      string            `json:"name"`               // rules refer to it as ${secrets.NAME}
+	Version   int64             `json:"version"`            // counts its values, from 1
+	Domains   []string          `json:"domains,omitempty"`  // where it may be sent; none: anywhere
+	Headers   []string          `json:"headers,omitempty"`  // in which it may be sent; none: any
+	Metadata  map[string]string `json:"metadata,omitempty"` // the caller's own entries
+	CreatedAt string            `json:"created_at"`         // when it was created
+	UpdatedAt string            `json:"updated_at"`         // when it last changed
 }
 
 // SecretSetRequest creates a secret or replaces its value.
@@ -29,7 +29,7 @@ type SecretSetRequest struct {
 	// Headers are those in which a value with Domains may be sent, because servers echo some.
 	// The default is Authorization and X-Api-Key.
 	Headers  []string           `json:"headers,omitempty"`
-	Metadata *map[string]string `json:"metadata,omitempty"` // nil keeps the current entries
+	Metadata *map[string]string `json:"metadata,omitempty"` // the caller's own entries; nil keeps the current ones
 	// Exists, if set, requires that the secret exists already, or that it does not.
 	Exists *bool `json:"exists,omitempty"`
 }
@@ -37,7 +37,7 @@ type SecretSetRequest struct {
 // SecretResponse contains one secret.
 type SecretResponse struct {
 	Envelope
-	Secret *Secret `json:"secret,omitempty"`
+	Secret *Secret `json:"secret,omitempty"` // the secret, without its value
 }
 
 // SetSecret stores a secret. Running sandboxes use the value when it returns, except on
@@ -56,7 +56,7 @@ func (c *Client) GetSecret(ctx context.Context, name string) (*Secret, error) {
 // SecretListResponse contains a page of secrets, ordered by name.
 type SecretListResponse struct {
 	Envelope
-	Data []Secret `json:"data"`
+	Data []Secret `json:"data"`           // the secrets, without their values
 	Next string   `json:"next,omitempty"` // cursor of the next page; empty on the last
 }
 
@@ -70,7 +70,7 @@ func (c *Client) ListSecrets(ctx context.Context) ([]Secret, error) {
 
 // SecretDeleteRequest deletes a secret.
 type SecretDeleteRequest struct {
-	Name string `json:"name" api:"required"` // or its ID
+	Name string `json:"name" api:"required"` // the secret's name or ID
 }
 
 // DeleteSecret deletes a secret by name or ID. Sandboxes' requests that need it then get status 403.

@@ -9,35 +9,35 @@ import (
 
 // Snapshot is the saved state of a sandbox, stored on that sandbox's host.
 type Snapshot struct {
-	SnapshotID string `json:"snapshot_id"`
+	SnapshotID string `json:"snapshot_id"`      // the snapshot's ID
 	Tenant     string `json:"tenant,omitempty"` // name of its owner
-	Name       string `json:"name,omitempty"`
-	Status     string `json:"status"` // such as CREATING, READY or FAILED
-	SandboxID  string `json:"sandbox_id"`
-	TemplateID string `json:"template_id"`
-	HostID     string `json:"host_id"`
-	Driver     string `json:"driver,omitempty"`
-	Memory     bool   `json:"memory"` // the snapshot includes memory
-	SizeBytes  int64  `json:"size_bytes"`
-	Error      string `json:"error,omitempty"`
-	CreatedAt  string `json:"created_at"`
+	Name       string `json:"name,omitempty"`   // a name for display
+	Status     string `json:"status"`           // such as CREATING, READY or FAILED
+	SandboxID  string `json:"sandbox_id"`       // the sandbox that it was taken of
+	TemplateID string `json:"template_id"`      // the template's ID
+	HostID     string `json:"host_id"`          // the host's ID
+	Driver     string `json:"driver,omitempty"` // the runtime: runsc, oci or microvm
+	Memory     bool   `json:"memory"`           // the snapshot includes memory
+	SizeBytes  int64  `json:"size_bytes"`       // its size on the host; pages that snapshots share count for the oldest
+	Error      string `json:"error,omitempty"`  // why it failed
+	CreatedAt  string `json:"created_at"`       // when it was created
 	// Durable describes its copy in the object store. It is nil if there is none.
 	Durable *Durability `json:"durable,omitempty"`
 }
 
 // SnapshotRequest takes a snapshot of a sandbox.
 type SnapshotRequest struct {
-	RequestID string `json:"requestID"`
-	SandboxID string `json:"sandbox_id" api:"required"`
-	Name      string `json:"name,omitempty"`    // for display
-	Memory    *bool  `json:"memory,omitempty"`  // see PauseRequest.Memory
-	Durable   bool   `json:"durable,omitempty"` // see PauseRequest.Durable
+	RequestID string `json:"requestID"`                 // an idempotency key: repeating it returns the first result
+	SandboxID string `json:"sandbox_id" api:"required"` // the sandbox's ID
+	Name      string `json:"name,omitempty"`            // a name for display
+	Memory    *bool  `json:"memory,omitempty"`          // include memory as well as files; nil means true if the runtime supports it
+	Durable   bool   `json:"durable,omitempty"`         // wait until the snapshot is in the object store
 }
 
 // SnapshotResponse contains one snapshot.
 type SnapshotResponse struct {
 	Envelope `schema:"SnapshotAnswer"`
-	Snapshot *Snapshot `json:"snapshot,omitempty"`
+	Snapshot *Snapshot `json:"snapshot,omitempty"` // the snapshot
 }
 
 // CreateSnapshot saves the state of a sandbox, which keeps running. It returns
@@ -57,7 +57,7 @@ func (c *Client) GetSnapshot(ctx context.Context, id string) (*Snapshot, error) 
 // SnapshotListResponse contains a page of snapshots, in order of creation.
 type SnapshotListResponse struct {
 	Envelope `schema:"SnapshotListAnswer"`
-	Data     []Snapshot `json:"data"`
+	Data     []Snapshot `json:"data"`           // the snapshots
 	Next     string     `json:"next,omitempty"` // cursor of the next page; empty on the last
 }
 
@@ -88,8 +88,8 @@ func (c *Client) ListSnapshotsPage(ctx context.Context, q SnapshotQuery) (Snapsh
 
 // SnapshotDeleteRequest deletes a snapshot.
 type SnapshotDeleteRequest struct {
-	RequestID  string `json:"requestID"`
-	SnapshotID string `json:"snapshot_id" api:"required"`
+	RequestID  string `json:"requestID"`                  // returned in the response, to identify the request
+	SnapshotID string `json:"snapshot_id" api:"required"` // the snapshot's ID
 }
 
 // DeleteSnapshot deletes a snapshot. Sandboxes created from it are not affected.
@@ -100,9 +100,9 @@ func (c *Client) DeleteSnapshot(ctx context.Context, id string) error {
 
 // RollbackRequest restores a sandbox to one of its own snapshots.
 type RollbackRequest struct {
-	RequestID  string `json:"requestID"`
-	SandboxID  string `json:"sandbox_id" api:"required"`
-	SnapshotID string `json:"snapshot_id" api:"required"`
+	RequestID  string `json:"requestID"`                  // returned in the response, to identify the request
+	SandboxID  string `json:"sandbox_id" api:"required"`  // the sandbox's ID
+	SnapshotID string `json:"snapshot_id" api:"required"` // a snapshot of this sandbox, or the one that it was created from
 }
 
 // RollbackSandbox restores a sandbox to a snapshot and waits until it is ready for use.
@@ -112,12 +112,12 @@ func (c *Client) RollbackSandbox(ctx context.Context, r RollbackRequest) (*Sandb
 
 // CloneRequest copies a sandbox.
 type CloneRequest struct {
-	RequestID string `json:"requestID"`
-	SandboxID string `json:"sandbox_id" api:"required"`
-	Count     int    `json:"count,omitempty"`   // 0 means 1
-	Memory    *bool  `json:"memory,omitempty"`  // see PauseRequest.Memory
-	Timeout   *int64 `json:"timeout,omitempty"` // of the copies, in seconds; nil means the one that the sandbox was created with
-	Mode      string `json:"mode,omitempty"`    // BatchAll, the default, or BatchBestEffort
+	RequestID string `json:"requestID"`                 // an idempotency key: repeating it returns the first result
+	SandboxID string `json:"sandbox_id" api:"required"` // the sandbox's ID
+	Count     int    `json:"count,omitempty"`           // number of copies; 0 means 1
+	Memory    *bool  `json:"memory,omitempty"`          // include memory as well as files; nil means true if the runtime supports it
+	Timeout   *int64 `json:"timeout,omitempty"`         // timeout of the copies, in seconds; nil means the one that the sandbox was created with
+	Mode      string `json:"mode,omitempty"`            // BatchAll, the default, or BatchBestEffort
 }
 
 // CloneSandbox creates sandboxes from the current state of another.
@@ -129,10 +129,10 @@ func (c *Client) CloneSandbox(ctx context.Context, r CloneRequest) (SandboxBatch
 // CommitRequest builds a template from the files of a sandbox or a snapshot.
 // Exactly one of SandboxID and SnapshotID must be set.
 type CommitRequest struct {
-	RequestID  string `json:"requestID"`
-	SandboxID  string `json:"sandbox_id,omitempty"`
-	SnapshotID string `json:"snapshot_id,omitempty"`
-	Alias      string `json:"alias,omitempty"`
+	RequestID  string `json:"requestID"`             // an idempotency key: repeating it returns the first result
+	SandboxID  string `json:"sandbox_id,omitempty"`  // the sandbox's ID
+	SnapshotID string `json:"snapshot_id,omitempty"` // the snapshot's ID
+	Alias      string `json:"alias,omitempty"`       // a name for the template, which moves from any other template when this one is ready
 }
 
 // Commit submits the build of a template from a sandbox or a snapshot, and

@@ -23,7 +23,7 @@ type StreamMessage struct {
 	Ready *StreamReady `json:"ready,omitempty"`
 	// Waking is sent each second before a command's Ready, while an idle sandbox wakes or waits for room.
 	Waking bool `json:"waking,omitempty"`
-	// Start runs a command. With a Stdin in it, or with Detach, it is rejected.
+	// Start runs a command. With [ExecRequest.Stdin] or [ExecRequest.Detach], it is rejected.
 	Start *ExecRequest `json:"start,omitempty"`
 	// Input accompanies Start if input will follow.
 	Input bool   `json:"input,omitempty"`
@@ -34,18 +34,18 @@ type StreamMessage struct {
 	EOF bool `json:"eof,omitempty"`
 	// HangUp says that the client will not reattach.
 	HangUp bool         `json:"hang_up,omitempty"`
-	Exit   *ExecExit    `json:"exit,omitempty"`
-	Error  *ErrorDetail `json:"error,omitempty"`
+	Exit   *ExecExit    `json:"exit,omitempty"`  // the command has ended
+	Error  *ErrorDetail `json:"error,omitempty"` // the stream has failed
 	// Reconnect accompanies an Error that ended only this connection.
 	Reconnect bool `json:"reconnect,omitempty"`
 }
 
 // StreamReady says that a stream is open. Its fields are set for a command that can be reattached.
 type StreamReady struct {
-	CommandID   string `json:"command_id,omitempty"`
+	CommandID   string `json:"command_id,omitempty"`   // identifies the command when reattaching
 	Ticket      string `json:"ticket,omitempty"`       // to present with the next connection
 	PID         uint32 `json:"pid,omitempty"`          // 0 until the command has started
-	Offset      int64  `json:"offset,omitempty"`       // of the next output; above the requested one if some was dropped
+	Offset      int64  `json:"offset,omitempty"`       // offset of the next output; above the requested one if some was dropped
 	InputOffset int64  `json:"input_offset,omitempty"` // how much input has arrived
 }
 

@@ -10,28 +10,28 @@ import (
 
 // Template is a root file system and settings from which sandboxes start.
 type Template struct {
-	TemplateID    string        `json:"template_id,omitempty"`
-	Alias         string        `json:"alias,omitempty"`
-	DisplayName   string        `json:"display_name,omitempty"` // legacy name of Alias
-	Tenant        string        `json:"tenant,omitempty"`       // name of its owner; empty for the operator's tenant, and hidden from other tenants
-	Shared        bool          `json:"shared,omitempty"`       // every tenant may use it
-	Driver        string        `json:"driver,omitempty"`
-	Distribution  string        `json:"distribution,omitempty"` // DistributionOnDemand, or empty for an eager template
-	InstanceType  string        `json:"instance_type,omitempty"`
-	Version       string        `json:"version,omitempty"` // always "v2"
-	Status        string        `json:"status,omitempty"`  // such as READY, PARTIALLY_READY, FAILED or DELETING
-	LastError     string        `json:"last_error,omitempty"`
-	ArtifactID    string        `json:"artifact_id,omitempty"`
-	CreatedAt     string        `json:"created_at,omitempty"`
-	ImageInfo     string        `json:"image_info,omitempty"` // reference@digest
-	JobID         string        `json:"job_id,omitempty"`
+	TemplateID    string        `json:"template_id,omitempty"`     // the template's ID
+	Alias         string        `json:"alias,omitempty"`           // a name that stands for its ID
+	DisplayName   string        `json:"display_name,omitempty"`    // legacy name of Alias
+	Tenant        string        `json:"tenant,omitempty"`          // name of its owner; empty for the operator's tenant, and hidden from other tenants
+	Shared        bool          `json:"shared,omitempty"`          // every tenant may use it
+	Driver        string        `json:"driver,omitempty"`          // the runtime of its sandboxes; empty for each host's default
+	Distribution  string        `json:"distribution,omitempty"`    // DistributionOnDemand, or empty for an eager template
+	InstanceType  string        `json:"instance_type,omitempty"`   // the host type, such as "cubebox"
+	Version       string        `json:"version,omitempty"`         // always "v2"
+	Status        string        `json:"status,omitempty"`          // such as READY, PARTIALLY_READY, FAILED or DELETING
+	LastError     string        `json:"last_error,omitempty"`      // why it last failed
+	ArtifactID    string        `json:"artifact_id,omitempty"`     // the ID of the artifact, which is a template's ext4 image
+	CreatedAt     string        `json:"created_at,omitempty"`      // when it was created
+	ImageInfo     string        `json:"image_info,omitempty"`      // its source image, as reference@digest
+	JobID         string        `json:"job_id,omitempty"`          // the job that produced it
 	Backend       string        `json:"storage_backend,omitempty"` // the artifact's store: "dir" or "s3"
 	PendingHosts  []PendingHost `json:"pending_hosts,omitempty"`   // set while the status is DELETING
-	Replicas      []Replica     `json:"replicas,omitempty"`
-	CreateRequest any           `json:"create_request,omitempty"` // see Client.GetTemplateWithRequest
+	Replicas      []Replica     `json:"replicas,omitempty"`        // its copies on hosts
+	CreateRequest any           `json:"create_request,omitempty"`  // its stored settings; only with include_request
 
-	Resources *TemplateResources `json:"resources,omitempty"`
-	Image     *TemplateImage     `json:"image_config,omitempty"` // see Client.GetTemplateWithRequest
+	Resources *TemplateResources `json:"resources,omitempty"`    // the size of each of its sandboxes
+	Image     *TemplateImage     `json:"image_config,omitempty"` // its image's accounts; only with include_request
 }
 
 // TemplateImage describes the accounts of a template's image, and its settings as a dev container.
@@ -45,27 +45,26 @@ type TemplateImage struct {
 // and defaults resolved. A create can override those that the template does not set,
 // or for which it has a maximum.
 type TemplateResources struct {
-	MilliCPU  int64 `json:"milli_cpu"`
-	MemBytes  int64 `json:"mem_bytes"`
-	DiskBytes int64 `json:"disk_bytes"` // size of the writable layer
-	ShmBytes  int64 `json:"shm_bytes"`
-	// MaxMilliCPU and MaxMemBytes are 0 unless the template declares a maximum.
-	MaxMilliCPU int64 `json:"max_milli_cpu,omitempty"`
-	MaxMemBytes int64 `json:"max_mem_bytes,omitempty"`
+	MilliCPU    int64 `json:"milli_cpu"`               // CPU in thousandths of a core
+	MemBytes    int64 `json:"mem_bytes"`               // memory in bytes
+	DiskBytes   int64 `json:"disk_bytes"`              // size of the writable layer
+	ShmBytes    int64 `json:"shm_bytes"`               // size of /dev/shm
+	MaxMilliCPU int64 `json:"max_milli_cpu,omitempty"` // the most CPU that a sandbox may request; 0 if no maximum is declared
+	MaxMemBytes int64 `json:"max_mem_bytes,omitempty"` // the most memory that a sandbox may request; 0 if no maximum is declared
 }
 
 // Replica is the copy of a template on one host.
 type Replica struct {
-	NodeID          string `json:"node_id"`
-	NodeIP          string `json:"node_ip,omitempty"`
-	InstanceType    string `json:"instance_type,omitempty"`
-	Status          string `json:"status"` // READY, or FAILED in every other phase
-	Phase           string `json:"phase"`
-	ArtifactID      string `json:"artifact_id,omitempty"`
-	LastJobID       string `json:"last_job_id,omitempty"`
+	NodeID          string `json:"node_id"`                    // the host's ID
+	NodeIP          string `json:"node_ip,omitempty"`          // the host's IP address
+	InstanceType    string `json:"instance_type,omitempty"`    // the host type, such as "cubebox"
+	Status          string `json:"status"`                     // READY, or FAILED in every other phase
+	Phase           string `json:"phase"`                      // such as PENDING, DISTRIBUTING, SNAPSHOTTING, READY or FAILED
+	ArtifactID      string `json:"artifact_id,omitempty"`      // the ID of the artifact, which is a template's ext4 image
+	LastJobID       string `json:"last_job_id,omitempty"`      // the job that last worked on it
 	LastErrorPhase  string `json:"last_error_phase,omitempty"` // DISTRIBUTING or SNAPSHOTTING, after a failure
-	CleanupRequired bool   `json:"cleanup_required,omitempty"`
-	ErrorMessage    string `json:"error_message,omitempty"`
+	CleanupRequired bool   `json:"cleanup_required,omitempty"` // it is not ready, so the host may have leftovers
+	ErrorMessage    string `json:"error_message,omitempty"`    // why it last failed
 }
 
 // TemplateResponse contains one template.
@@ -101,8 +100,8 @@ type TemplateQuery struct {
 // those whose build is in progress or has failed.
 type TemplateListResponse struct {
 	Envelope   `schema:"TemplateListAnswer"`
-	Data       []Template `json:"data"`
-	NextCursor string     `json:"next_cursor,omitempty"` // empty on the last page
+	Data       []Template `json:"data"`                  // the templates
+	NextCursor string     `json:"next_cursor,omitempty"` // cursor of the next page; empty on the last
 }
 
 // ListTemplates returns all templates that match q, newest first.
@@ -130,7 +129,7 @@ func (c *Client) ListTemplatesPage(ctx context.Context, q TemplateQuery) (page [
 
 // AliasRequest sets a template's alias. An empty alias clears it.
 type AliasRequest struct {
-	Alias string `json:"alias"`
+	Alias string `json:"alias"` // the new alias, which is taken from any other template
 }
 
 // SetTemplateAlias sets the alias of a template, or clears it if alias is empty.
@@ -141,7 +140,7 @@ func (c *Client) SetTemplateAlias(ctx context.Context, name, alias string) (Temp
 
 // ShareRequest shares a template with all tenants, or stops sharing it.
 type ShareRequest struct {
-	Shared bool `json:"shared" api:"required"`
+	Shared bool `json:"shared" api:"required"` // whether every tenant may use the template
 }
 
 // ShareTemplate lets every tenant read a template and create sandboxes from it,
@@ -159,9 +158,9 @@ func (c *Client) TemplateReceipt(ctx context.Context, name string, w io.Writer) 
 
 // TemplateDeleteRequest deletes a template.
 type TemplateDeleteRequest struct {
-	RequestID    string `json:"RequestID"`
-	TemplateID   string `json:"template_id" api:"required"`
-	InstanceType string `json:"instance_type,omitempty"` // accepted for compatibility and ignored
+	RequestID    string `json:"RequestID"`                  // returned in the response, to identify the request
+	TemplateID   string `json:"template_id" api:"required"` // the template's ID or alias
+	InstanceType string `json:"instance_type,omitempty"`    // accepted for compatibility and ignored
 	// Force cancels any active job of the template. It never deletes a template
 	// that sandboxes use.
 	Force  bool `json:"force,omitempty"`
@@ -179,22 +178,22 @@ const (
 // TemplateDeleteResponse is the result or the plan of a template deletion.
 type TemplateDeleteResponse struct {
 	Envelope     `schema:"TemplateDeleteAnswer"`
-	TemplateID   string        `json:"template_id,omitempty"`
-	Outcome      string        `json:"outcome,omitempty"`
-	ArtifactID   string        `json:"artifact_id,omitempty"`
-	FreedBytes   int64         `json:"freed_bytes,omitempty"` // the artifact's size, unless it is still needed
-	PendingHosts []PendingHost `json:"pending_hosts,omitempty"`
-	Hosts        []string      `json:"hosts,omitempty"`      // dry run: hosts that have the artifact
-	Users        []string      `json:"users,omitempty"`      // sandboxes that use the template
-	Jobs         []string      `json:"jobs,omitempty"`       // active jobs of the template
-	BlockedBy    string        `json:"blocked_by,omitempty"` // dry run: the error code that a deletion would return
+	TemplateID   string        `json:"template_id,omitempty"`   // the template's ID
+	Outcome      string        `json:"outcome,omitempty"`       // DeleteDone, DeletePending while hosts clean up, or DeletePlanned in a dry run
+	ArtifactID   string        `json:"artifact_id,omitempty"`   // the ID of the artifact, which is a template's ext4 image
+	FreedBytes   int64         `json:"freed_bytes,omitempty"`   // the artifact's size, unless it is still needed
+	PendingHosts []PendingHost `json:"pending_hosts,omitempty"` // hosts that still have to clean up
+	Hosts        []string      `json:"hosts,omitempty"`         // dry run: hosts that have the artifact
+	Users        []string      `json:"users,omitempty"`         // sandboxes that use the template
+	Jobs         []string      `json:"jobs,omitempty"`          // active jobs of the template
+	BlockedBy    string        `json:"blocked_by,omitempty"`    // dry run: the error code that a deletion would return
 }
 
 // PendingHost is a host that has not removed an artifact yet. The master retries
 // until the host has, or until an operator removes the host.
 type PendingHost struct {
-	NodeID string `json:"node_id"`
-	Reason string `json:"reason,omitempty"`
+	NodeID string `json:"node_id"`          // the host's ID
+	Reason string `json:"reason,omitempty"` // why it has not
 }
 
 // DeleteTemplate deletes a template by ID or alias. Unreachable hosts are

@@ -12,32 +12,32 @@ import (
 
 // FromImageRequest builds a template from a container image.
 type FromImageRequest struct {
-	RequestID         string             `json:"requestID"`
-	SourceImageRef    string             `json:"source_image_ref" api:"required"`
-	RegistryUsername  string             `json:"registry_username,omitempty"`
-	RegistryPassword  string             `json:"registry_password,omitempty"` // never stored or logged
-	Alias             string             `json:"alias,omitempty"`
-	DisplayName       string             `json:"display_name,omitempty"`  // legacy name of Alias
-	InstanceType      string             `json:"instance_type,omitempty"` // default "cubebox"
-	Driver            string             `json:"driver,omitempty"`        // sandbox runtime; by default, that of each host
-	NetworkType       string             `json:"network_type,omitempty"`  // only "tap", the default, is supported
-	WritableLayerSize string             `json:"writable_layer_size"`     // such as "1G" or "512Mi"; a bare number means Gi
-	ExposedPorts      []int              `json:"exposed_ports,omitempty"`
-	DistributionScope []string           `json:"distribution_scope,omitempty" max:"10000"` // limits the hosts that receive the template
-	Distribution      string             `json:"distribution,omitempty"`                   // DistributionEager, the default, DistributionOnDemand or DistributionAuto
-	Overrides         *ContainerOverride `json:"container_overrides,omitempty"`
-	Priority          int                `json:"priority,omitempty"`     // -100 to 100; higher is built first
-	Envd              string             `json:"-"`                      // contents of a guest agent binary that replaces the default
-	EnvdSHA256        string             `json:"envd_sha256,omitempty"`  // digest of Envd, set by the server
-	WithCubeCA        *bool              `json:"with_cube_ca,omitempty"` // install the egress proxy's CA certificates; default true
-	Network           *NetworkConfig     `json:"cube_network_config,omitempty" strict:"true"`
-	LegacyNetwork     *NetworkConfig     `json:"cubevs_context,omitempty" strict:"true"` // legacy name of Network
-	Backend           string             `json:"backend,omitempty"`                      // only "xfs", the default, is supported
-	EnableIvshmem     *bool              `json:"enable_ivshmem,omitempty"`               // true is rejected
-	TemplateID        string             `json:"template_id,omitempty"`                  // rejected: the server assigns the ID
-	Wait              bool               `json:"wait,omitempty"`                         // ignored: use Client.WaitForJob
-	Build             *BuildSpec         `json:"build,omitempty"`                        // set by the server for a BuildRequest; rejected in a request
-	BuildSecrets      map[string][]byte  `json:"-"`                                      // set by the server from BuildRequest.Secrets
+	RequestID         string             `json:"requestID"`                                   // an idempotency key: repeating it returns the first result
+	SourceImageRef    string             `json:"source_image_ref" api:"required"`             // the container image, such as "registry.example/app:1"
+	RegistryUsername  string             `json:"registry_username,omitempty"`                 // the login for a private image
+	RegistryPassword  string             `json:"registry_password,omitempty"`                 // the password or token of that login; never stored or logged
+	Alias             string             `json:"alias,omitempty"`                             // a name for the template, which moves from any other template when this one is ready
+	DisplayName       string             `json:"display_name,omitempty"`                      // legacy name of Alias
+	InstanceType      string             `json:"instance_type,omitempty"`                     // the host type; default "cubebox"
+	Driver            string             `json:"driver,omitempty"`                            // sandbox runtime; by default, that of each host
+	NetworkType       string             `json:"network_type,omitempty"`                      // only "tap", the default, is supported
+	WritableLayerSize string             `json:"writable_layer_size"`                         // each sandbox's disk space, such as "10Gi"; a bare number means Gi
+	ExposedPorts      []int              `json:"exposed_ports,omitempty"`                     // ports that the proxy may reach
+	DistributionScope []string           `json:"distribution_scope,omitempty" max:"10000"`    // limits the hosts that receive the template
+	Distribution      string             `json:"distribution,omitempty"`                      // DistributionEager, the default, DistributionOnDemand or DistributionAuto
+	Overrides         *ContainerOverride `json:"container_overrides,omitempty"`               // the start command, size and other settings of the template's sandboxes
+	Priority          int                `json:"priority,omitempty"`                          // -100 to 100; higher is built first
+	Envd              string             `json:"-"`                                           // contents of a guest agent binary that replaces the default
+	EnvdSHA256        string             `json:"envd_sha256,omitempty"`                       // digest of a custom guest, set by the server
+	WithCubeCA        *bool              `json:"with_cube_ca,omitempty"`                      // install the egress proxy's CA certificates; default true
+	Network           *NetworkConfig     `json:"cube_network_config,omitempty" strict:"true"` // the network policy of the template's sandboxes; by default they can open no connection
+	LegacyNetwork     *NetworkConfig     `json:"cubevs_context,omitempty" strict:"true"`      // legacy name of Network
+	Backend           string             `json:"backend,omitempty"`                           // only "xfs", the default, is supported
+	EnableIvshmem     *bool              `json:"enable_ivshmem,omitempty"`                    // true is rejected
+	TemplateID        string             `json:"template_id,omitempty"`                       // rejected: the server assigns the ID
+	Wait              bool               `json:"wait,omitempty"`                              // ignored: poll the job instead
+	Build             *BuildSpec         `json:"build,omitempty"`                             // set by the server for a BuildRequest; rejected in a request
+	BuildSecrets      map[string][]byte  `json:"-"`                                           // set by the server from BuildRequest.Secrets
 }
 
 // How a template reaches its hosts.
@@ -85,22 +85,22 @@ func (c *Client) CreateTemplateFromImage(ctx context.Context, r FromImageRequest
 // TemplateCreateRequest creates a template from an existing artifact. The server
 // rejects unknown fields and settings that it would not apply.
 type TemplateCreateRequest struct {
-	RequestID    string              `json:"requestID"`
-	Alias        string              `json:"alias,omitempty"`
-	DisplayName  string              `json:"display_name,omitempty"` // legacy name of Alias
-	InstanceType string              `json:"instance_type,omitempty"`
-	Driver       string              `json:"driver,omitempty"` // sandbox runtime; by default, that of each host
-	NetworkType  string              `json:"network_type,omitempty"`
-	Scope        []string            `json:"distribution_scope,omitempty" max:"10000"`
-	Distribution string              `json:"distribution,omitempty"`    // as in FromImageRequest
-	Containers   []TemplateContainer `json:"containers" api:"required"` // exactly one
-	Volumes      []Volume            `json:"volumes,omitempty"`         // only VolumeRootfs
+	RequestID    string              `json:"requestID"`                                // an idempotency key: repeating it returns the first result
+	Alias        string              `json:"alias,omitempty"`                          // a name for the template, which moves from any other template when this one is ready
+	DisplayName  string              `json:"display_name,omitempty"`                   // legacy name of Alias
+	InstanceType string              `json:"instance_type,omitempty"`                  // the host type, such as "cubebox"
+	Driver       string              `json:"driver,omitempty"`                         // sandbox runtime; by default, that of each host
+	NetworkType  string              `json:"network_type,omitempty"`                   // only "tap", the default, is supported
+	Scope        []string            `json:"distribution_scope,omitempty" max:"10000"` // limits the template to these hosts, by ID or address
+	Distribution string              `json:"distribution,omitempty"`                   // DistributionEager, the default, DistributionOnDemand or DistributionAuto
+	Containers   []TemplateContainer `json:"containers" api:"required"`                // exactly one entry, with the artifact and its settings
+	Volumes      []Volume            `json:"volumes,omitempty"`                        // at most the writable layer, VolumeRootfs
 	// Annotations may include AnnotationPorts and AnnotationWritable. Those of other
 	// tools are stored and returned.
 	Annotations   map[string]string `json:"annotations,omitempty"`
-	Labels        map[string]string `json:"labels,omitempty"` // applied to every sandbox
-	Network       *NetworkConfig    `json:"cube_network_config,omitempty" strict:"true"`
-	LegacyNetwork *NetworkConfig    `json:"cubevs_context,omitempty" strict:"true"` // legacy name of Network
+	Labels        map[string]string `json:"labels,omitempty"`                            // applied to every sandbox
+	Network       *NetworkConfig    `json:"cube_network_config,omitempty" strict:"true"` // the network policy of the template's sandboxes; by default they can open no connection
+	LegacyNetwork *NetworkConfig    `json:"cubevs_context,omitempty" strict:"true"`      // legacy name of Network
 
 	Timeout        *int64 `json:"timeout,omitempty"`         // rejected: set it when creating a sandbox
 	SnapshotDir    string `json:"snapshot_dir,omitempty"`    // not supported; the server rejects it
@@ -119,23 +119,23 @@ const (
 
 // TemplateContainer is the artifact and the container settings of a template.
 type TemplateContainer struct {
-	Name  string         `json:"name,omitempty"`
-	Image ContainerImage `json:"image" api:"required"`
+	Name  string         `json:"name,omitempty"`       // a name for the container, which does not affect the sandbox
+	Image ContainerImage `json:"image" api:"required"` // the artifact to use
 	ContainerOverride
 }
 
 // ContainerImage identifies an artifact.
 type ContainerImage struct {
-	Image             string            `json:"image" api:"required"` // the artifact's ID
-	StorageMedia      string            `json:"storage_media,omitempty"`
-	WritableLayerSize string            `json:"writable_layer_size,omitempty"`
-	Annotations       map[string]string `json:"annotations,omitempty"`
+	Image             string            `json:"image" api:"required"`          // the artifact's ID
+	StorageMedia      string            `json:"storage_media,omitempty"`       // empty or "ext4"
+	WritableLayerSize string            `json:"writable_layer_size,omitempty"` // each sandbox's disk space, such as "10Gi"; a bare number means Gi
+	Annotations       map[string]string `json:"annotations,omitempty"`         // may state the artifact's ID, digest and size, which must match, and AnnotationWritable
 }
 
 // Volume declares a volume in a [TemplateCreateRequest].
 type Volume struct {
-	Name   string                     `json:"name"`
-	Source map[string]json.RawMessage `json:"volume_source,omitempty"` // the key "empty_dir" holds an EmptyDir
+	Name   string                     `json:"name"`                    // must be VolumeRootfs
+	Source map[string]json.RawMessage `json:"volume_source,omitempty"` // the key "empty_dir" holds an object whose "size_limit" is the size of the writable layer
 }
 
 // EmptyDir is the source of a volume that starts empty.

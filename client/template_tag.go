@@ -10,16 +10,16 @@ const tagsPath = "/cube/template/tags"
 // TemplateTag makes NAME:TAG refer to a template wherever an alias would. Tags belong to the
 // caller's tenant, and one template may have many.
 type TemplateTag struct {
-	Name       string `json:"name"`
-	Tag        string `json:"tag"`
-	TemplateID string `json:"template_id"`
-	CreatedAt  string `json:"created_at"`
+	Name       string `json:"name"`        // the part before the colon
+	Tag        string `json:"tag"`         // the part after the colon
+	TemplateID string `json:"template_id"` // the template's ID
+	CreatedAt  string `json:"created_at"`  // when it was created
 }
 
-// TagRequest assigns or removes tags of one name.
+// TagRequest names the tags to assign or remove.
 type TagRequest struct {
-	Name string   `json:"name" api:"required"` // has the form of an alias
-	Tags []string `json:"tags" api:"required" max:"100"`
+	Name string   `json:"name" api:"required"`           // the part before the colon, in the form of an alias
+	Tags []string `json:"tags" api:"required" max:"100"` // up to 100 tags
 	// TemplateID is the ID, alias or tag of the template to assign the tags to. If that is still
 	// being built, they move to it when it is ready, unless a later request has taken them.
 	TemplateID string `json:"template_id,omitempty"`
@@ -28,7 +28,7 @@ type TagRequest struct {
 // TagListResponse contains the tags of a name.
 type TagListResponse struct {
 	Envelope `schema:"TagListAnswer"`
-	Data     []TemplateTag `json:"data"`
+	Data     []TemplateTag `json:"data"` // the tags
 }
 
 // ListTemplateTags returns the tags of a name, in alphabetical order.

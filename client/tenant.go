@@ -19,12 +19,12 @@ func WithTenant(tenant string) Option {
 
 // Tenant owns keys, templates, sandboxes, snapshots, volumes and Projects.
 type Tenant struct {
-	ID        string       `json:"id"`
-	Name      string       `json:"name"`               // the slug of the Workspace API
-	Operator  bool         `json:"operator,omitempty"` // the operator's tenant, whose settings are fixed
-	Grants    TenantGrants `json:"grants"`
-	Quota     TenantQuota  `json:"quota"`
-	CreatedAt string       `json:"created_at,omitempty"`
+	ID        string       `json:"id"`                   // the tenant's ID
+	Name      string       `json:"name"`                 // the slug of the Workspace API
+	Operator  bool         `json:"operator,omitempty"`   // the operator's tenant, whose settings are fixed
+	Grants    TenantGrants `json:"grants"`               // its rights
+	Quota     TenantQuota  `json:"quota"`                // its limits
+	CreatedAt string       `json:"created_at,omitempty"` // when it was created
 }
 
 // TenantGrants are the rights that the operator gives a tenant. A host's own
@@ -42,28 +42,28 @@ type TenantGrants struct {
 
 // TenantQuota limits what a tenant uses at one time. Zero means no limit.
 type TenantQuota struct {
-	Sandboxes        int64 `json:"sandboxes"`
-	CPUMillis        int64 `json:"cpu_millis"`
-	MemoryBytes      int64 `json:"memory_bytes"`
-	DiskBytes        int64 `json:"disk_bytes"`
-	CreatesPerSecond int64 `json:"creates_per_second"`
-	StorageBytes     int64 `json:"storage_bytes"` // of templates, durable state, uploads and Revisions
+	Sandboxes        int64 `json:"sandboxes"`          // number of sandboxes, including paused ones
+	CPUMillis        int64 `json:"cpu_millis"`         // thousandths of a core, of the sandboxes that are not paused
+	MemoryBytes      int64 `json:"memory_bytes"`       // memory of the sandboxes that are not paused
+	DiskBytes        int64 `json:"disk_bytes"`         // size of all writable layers, snapshots and volumes
+	CreatesPerSecond int64 `json:"creates_per_second"` // sandboxes created in any one second
+	StorageBytes     int64 `json:"storage_bytes"`      // size of templates, durable state, uploads and Revisions
 }
 
 // TenantCreateRequest creates a tenant.
 type TenantCreateRequest struct {
-	RequestID string `json:"requestID"`
+	RequestID string `json:"requestID"` // returned in the response, to identify the request
 	// Name has 1 to 63 lowercase letters, digits and dashes, and starts with a
 	// letter or a digit.
 	Name   string        `json:"name" api:"required"`
-	Grants *TenantGrants `json:"grants,omitempty"` // nil: only Sandboxes
-	Quota  TenantQuota   `json:"quota"`
+	Grants *TenantGrants `json:"grants,omitempty"` // its rights; nil grants only "sandboxes"
+	Quota  TenantQuota   `json:"quota"`            // its limits
 }
 
 // TenantResponse contains one tenant.
 type TenantResponse struct {
 	Envelope
-	Tenant *Tenant `json:"tenant,omitempty"`
+	Tenant *Tenant `json:"tenant,omitempty"` // the tenant
 }
 
 // CreateTenant creates a tenant. It needs an operator key.
@@ -82,7 +82,7 @@ func (c *Client) GetTenant(ctx context.Context, name string) (*Tenant, error) {
 // TenantListResponse contains a page of tenants.
 type TenantListResponse struct {
 	Envelope
-	Data []Tenant `json:"data"`
+	Data []Tenant `json:"data"`           // the tenants
 	Next string   `json:"next,omitempty"` // cursor of the next page; empty on the last
 }
 
@@ -98,8 +98,8 @@ func (c *Client) ListTenants(ctx context.Context) ([]Tenant, error) {
 
 // TenantUpdateRequest changes the settings that it names and keeps the others.
 type TenantUpdateRequest struct {
-	RequestID string `json:"requestID"`
-	Name      string `json:"name" api:"required"`
+	RequestID string `json:"requestID"`           // returned in the response, to identify the request
+	Name      string `json:"name" api:"required"` // the tenant's name
 	// Grants has the JSON names of fields of [TenantGrants], such as "host_mounts".
 	Grants map[string]bool `json:"grants,omitempty"`
 	// Quota has the JSON names of fields of [TenantQuota], such as "cpu_millis".
@@ -115,8 +115,8 @@ func (c *Client) UpdateTenant(ctx context.Context, r TenantUpdateRequest) (*Tena
 
 // TenantDeleteRequest deletes a tenant.
 type TenantDeleteRequest struct {
-	RequestID string `json:"requestID"`
-	Name      string `json:"name" api:"required"`
+	RequestID string `json:"requestID"`           // returned in the response, to identify the request
+	Name      string `json:"name" api:"required"` // the tenant's name
 }
 
 // DeleteTenant deletes a tenant and revokes its keys. Its name cannot be used

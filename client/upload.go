@@ -9,16 +9,16 @@ import (
 
 // Upload describes data that the server keeps for the builds of one tenant.
 type Upload struct {
-	Ref       string `json:"ref"`    // what requests call it
-	SHA256    string `json:"sha256"` // of the data, in hex
-	SizeBytes int64  `json:"size_bytes"`
-	ExpiresAt string `json:"expires_at"` // unless it is used again; a full quota can evict it earlier
+	Ref       string `json:"ref"`        // what requests call it
+	SHA256    string `json:"sha256"`     // SHA-256 of the data, in hex
+	SizeBytes int64  `json:"size_bytes"` // size of the data
+	ExpiresAt string `json:"expires_at"` // when it is removed unless it is used again; a full quota can evict it earlier
 }
 
 // UploadResponse is the response of the upload routes.
 type UploadResponse struct {
 	Envelope
-	Upload Upload `json:"upload"`
+	Upload Upload `json:"upload"` // the stored upload
 }
 
 func uploadPath(ref string) string { return "/cube/uploads/" + url.PathEscape(ref) }
@@ -46,16 +46,16 @@ const UploadRefPrefix = "upload://"
 
 // UploadLimits says what the server accepts from the caller's tenant.
 type UploadLimits struct {
-	Platform   string `json:"platform"`    // that images must be for, such as "linux/amd64"
-	MaxBytes   int64  `json:"max_bytes"`   // of one upload
-	QuotaBytes int64  `json:"quota_bytes"` // of all uploads and cached build steps
-	UsedBytes  int64  `json:"used_bytes"`  // including what would be evicted to make room
+	Platform   string `json:"platform"`    // what images must be built for, such as "linux/amd64"
+	MaxBytes   int64  `json:"max_bytes"`   // maximum size of one upload
+	QuotaBytes int64  `json:"quota_bytes"` // maximum size of all uploads and cached build steps
+	UsedBytes  int64  `json:"used_bytes"`  // current use, including what would be evicted to make room
 }
 
-// UploadLimitsResponse is the response of [Client.UploadLimits].
+// UploadLimitsResponse contains the limits of uploads.
 type UploadLimitsResponse struct {
 	Envelope
-	Limits UploadLimits `json:"limits"`
+	Limits UploadLimits `json:"limits"` // the limits and current use
 }
 
 // UploadLimits returns the limits of the caller's uploads.

@@ -10,22 +10,22 @@ import (
 // hold now. The seconds count running time, not time spent starting or paused,
 // and sizes are those that the sandboxes were created with.
 type TenantUsage struct {
-	Tenant           string         `json:"tenant"`
-	SandboxSeconds   float64        `json:"sandbox_seconds"`
-	CPUSeconds       float64        `json:"cpu_seconds"` // cores times seconds
-	MemoryGiBSeconds float64        `json:"memory_gib_seconds"`
-	DiskGiBSeconds   float64        `json:"disk_gib_seconds"` // of writable layers, without volumes
-	Current          TenantHoldings `json:"current"`
-	Quota            TenantQuota    `json:"quota"`
+	Tenant           string         `json:"tenant"`             // the tenant's name
+	SandboxSeconds   float64        `json:"sandbox_seconds"`    // running time of all its sandboxes
+	CPUSeconds       float64        `json:"cpu_seconds"`        // cores times seconds
+	MemoryGiBSeconds float64        `json:"memory_gib_seconds"` // GiB of memory times seconds
+	DiskGiBSeconds   float64        `json:"disk_gib_seconds"`   // GiB of writable layers times seconds, without volumes
+	Current          TenantHoldings `json:"current"`            // what it holds now
+	Quota            TenantQuota    `json:"quota"`              // its limits
 }
 
 // TenantHoldings are what counts against a [TenantQuota].
 type TenantHoldings struct {
-	Sandboxes    int64 `json:"sandboxes"`     // including paused ones
-	CPUMillis    int64 `json:"cpu_millis"`    // of those that are not paused
-	MemoryBytes  int64 `json:"memory_bytes"`  // of those that are not paused
-	DiskBytes    int64 `json:"disk_bytes"`    // of all sandboxes, snapshots and volumes
-	StorageBytes int64 `json:"storage_bytes"` // of templates, durable state, uploads and Revisions
+	Sandboxes    int64 `json:"sandboxes"`     // number of sandboxes, including paused ones
+	CPUMillis    int64 `json:"cpu_millis"`    // thousandths of a core, of the sandboxes that are not paused
+	MemoryBytes  int64 `json:"memory_bytes"`  // memory of the sandboxes that are not paused
+	DiskBytes    int64 `json:"disk_bytes"`    // size of all writable layers, snapshots and volumes
+	StorageBytes int64 `json:"storage_bytes"` // size of templates, durable state, uploads and Revisions
 }
 
 // TenantUsageQuery selects a usage report. The zero value covers the last 30 days
@@ -39,9 +39,9 @@ type TenantUsageQuery struct {
 // TenantUsageResponse contains a usage report, ordered by tenant.
 type TenantUsageResponse struct {
 	Envelope
-	From string        `json:"from"`
-	To   string        `json:"to"` // never later than the time of the report
-	Data []TenantUsage `json:"data"`
+	From string        `json:"from"` // start of the range, inclusive
+	To   string        `json:"to"`   // end of the range, exclusive; never later than the time of the report
+	Data []TenantUsage `json:"data"` // one entry for each tenant
 }
 
 // GetTenantUsage returns a usage report. Only an operator key sees other tenants

@@ -21,22 +21,22 @@ const (
 
 // VerifyFinding is an object that a verification did not find intact.
 type VerifyFinding struct {
-	Status  string `json:"status"` // such as VerifyAtRisk
-	Kind    string `json:"kind"`   // such as sandbox, snapshot, volume, image or run
-	ID      string `json:"id,omitempty"`
-	Name    string `json:"name,omitempty"` // of a volume, or of an image's templates
-	Tenant  string `json:"tenant,omitempty"`
-	Message string `json:"message"`
-	Remedy  string `json:"remedy,omitempty"`
+	Status  string `json:"status"`           // VerifyRepaired, VerifyAtRisk or VerifyUnchecked
+	Kind    string `json:"kind"`             // such as sandbox, snapshot, volume, image or run
+	ID      string `json:"id,omitempty"`     // the object's ID
+	Name    string `json:"name,omitempty"`   // name of a volume, or of an image's templates
+	Tenant  string `json:"tenant,omitempty"` // the tenant that owns it
+	Message string `json:"message"`          // what is wrong
+	Remedy  string `json:"remedy,omitempty"` // what to do about it
 }
 
 // VerifyPage is the result of a few seconds of a verification.
 type VerifyPage struct {
-	Section  string          `json:"section"`         // what the page covers, such as images or copies
-	Checked  int             `json:"checked"`         // in this section so far
-	Total    int             `json:"total,omitempty"` // an estimate for the section; 0 if there is none
-	Findings []VerifyFinding `json:"findings"`
-	Cursor   string          `json:"cursor,omitempty"` // of the next page; empty on the last one
+	Section  string          `json:"section"`          // what the page covers, such as images or copies
+	Checked  int             `json:"checked"`          // objects checked in this section so far
+	Total    int             `json:"total,omitempty"`  // an estimate for the section; 0 if there is none
+	Findings []VerifyFinding `json:"findings"`         // the objects of this page that were not intact
+	Cursor   string          `json:"cursor,omitempty"` // cursor of the next page; empty on the last one
 }
 
 // VerifyResponse is a page of a verification.

@@ -18,25 +18,24 @@ const (
 // with the first sandbox that mounts it, and later sandboxes run on that host
 // unless it is durable.
 type NamedVolume struct {
-	Name      string `json:"name"`                // unique within its tenant
-	Tenant    string `json:"tenant,omitempty"`    // name of its owner
-	VolumeID  string `json:"volume_id,omitempty"` // names its data on the host; empty without a host
-	Status    string `json:"status"`              // such as VolumeAvailable
-	SizeBytes int64  `json:"size_bytes"`
-	HostID    string `json:"host_id,omitempty"`    // empty until a sandbox has mounted it
+	Name      string `json:"name"`                 // unique within its tenant
+	Tenant    string `json:"tenant,omitempty"`     // name of its owner
+	VolumeID  string `json:"volume_id,omitempty"`  // names its data on the host; empty without a host
+	Status    string `json:"status"`               // VolumeAvailable, VolumeInUse, VolumeLost or VolumeDeleting
+	SizeBytes int64  `json:"size_bytes"`           // its size limit
+	HostID    string `json:"host_id,omitempty"`    // the host that stores it; empty until a sandbox has mounted it
 	SandboxID string `json:"sandbox_id,omitempty"` // the sandbox that holds it
-	CreatedAt string `json:"created_at"`
+	CreatedAt string `json:"created_at"`           // when it was created
 	// Durable describes its copy in the object store. It is nil if there is none.
 	Durable *Durability `json:"durable,omitempty"`
-	// Version names that copy; see [NamedVolumeMount].
-	Version string `json:"version,omitempty"`
+	Version string      `json:"version,omitempty"` // names its durable copy, for read-only mounts
 }
 
 // NamedVolumeMount mounts a [NamedVolume] in a sandbox. Its top directory starts
 // empty, owned by root with mode 1777.
 type NamedVolumeMount struct {
-	Name string `json:"name" api:"required"`
-	Path string `json:"path" api:"required"` // absolute
+	Name string `json:"name" api:"required"` // the volume's name
+	Path string `json:"path" api:"required"` // absolute path in the sandbox
 	// ReadOnly mounts a stored version, which never changes. Any number of sandboxes
 	// can do so, on any host, and none of them holds the volume.
 	ReadOnly bool `json:"read_only,omitempty"`
@@ -59,7 +58,7 @@ func markReadOnly(list []NamedVolumeMount) []NamedVolumeMount {
 
 // VolumeCreateRequest creates a volume.
 type VolumeCreateRequest struct {
-	RequestID string `json:"requestID"`
+	RequestID string `json:"requestID"` // returned in the response, to identify the request
 	// Name has 1 to 128 letters, digits, dots, underscores and hyphens, and starts
 	// with a letter or a digit.
 	Name      string `json:"name" api:"required"`
@@ -69,7 +68,7 @@ type VolumeCreateRequest struct {
 // VolumeResponse contains one volume.
 type VolumeResponse struct {
 	Envelope
-	Volume *NamedVolume `json:"volume,omitempty"`
+	Volume *NamedVolume `json:"volume,omitempty"` // the volume
 }
 
 // CreateVolume creates a volume. If one has the same name and size, it returns
@@ -88,7 +87,7 @@ func (c *Client) GetVolume(ctx context.Context, name string) (*NamedVolume, erro
 // VolumeListResponse contains a page of volumes, ordered by tenant and name.
 type VolumeListResponse struct {
 	Envelope
-	Data []NamedVolume `json:"data"`
+	Data []NamedVolume `json:"data"`           // the volumes
 	Next string        `json:"next,omitempty"` // cursor of the next page; empty on the last
 }
 
@@ -113,8 +112,8 @@ func (c *Client) listVolumes(ctx context.Context, params query) ([]NamedVolume, 
 
 // VolumeDeleteRequest deletes a volume.
 type VolumeDeleteRequest struct {
-	RequestID string `json:"requestID"`
-	Name      string `json:"name" api:"required"`
+	RequestID string `json:"requestID"`           // returned in the response, to identify the request
+	Name      string `json:"name" api:"required"` // the volume's name
 }
 
 // DeleteVolume deletes a volume and waits until its host has removed the data. It

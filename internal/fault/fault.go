@@ -157,14 +157,14 @@ func holder(err error) error {
 	}
 }
 
-// Detail is how a failure is shown on every face: the same five words in
+// Detail is the description of a failure, with the same fields in
 // JSON, on the command line and in a log.
 type Detail struct {
-	Code      string `json:"code"`
-	Message   string `json:"message"`
-	Cause     string `json:"cause"`
-	Remedy    string `json:"remedy"`
-	Retryable bool   `json:"retryable"`
+	Code      string `json:"code"`      // stable identifier, such as "template_not_found"
+	Message   string `json:"message"`   // what failed, and on which object
+	Cause     string `json:"cause"`     // the underlying error, if any
+	Remedy    string `json:"remedy"`    // what to do about it
+	Retryable bool   `json:"retryable"` // the same request may succeed later
 }
 
 // Describe returns err, which must not be nil, as a Detail. The text of an

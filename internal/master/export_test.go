@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/templates/template"
@@ -197,8 +198,8 @@ func (m *Master) Routes() []Route {
 }
 
 // Document returns the document of the face.
-func (m *Master) Document() ([]byte, error) {
-	return document(m.routes(config.Config{}, &url.URL{}, http.NotFoundHandler())).YAML()
+func (m *Master) Document() openapi.Document {
+	return document(m.routes(config.Config{}, &url.URL{}, http.NotFoundHandler()))
 }
 
 // CollectEvery sets the pause between two looks for what nobody needs.

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/paddock-dev/paddock/api"
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -28,7 +29,7 @@ func (m *Master) routes(c config.Config, center *url.URL, metrics http.Handler) 
 		httpapi.Public.Route("GET", roleapi.PathReady, "Readiness check. It fails while this master cannot reach the database, and once it has begun to stop.",
 			httpapi.Handler{Serve: m.readiness.ServeHTTP, Out: openapi.JSON(serve.ReadyResponse{})}),
 		httpapi.Public.Route("GET", roleapi.PathMetrics, "Metrics in the Prometheus text format.", httpapi.Handler{Serve: metrics.ServeHTTP, Out: openapi.Bytes("text/plain")}),
-		httpapi.Public.Route("GET", roleapi.PathOpenAPI, "This document.", httpapi.Handler{Out: openapi.Bytes("application/yaml")}),
+		httpapi.Public.Route("GET", roleapi.PathOpenAPI, "This document.", httpapi.Handler{Serve: openapi.Handler(api.Master).ServeHTTP, Out: openapi.Bytes("application/yaml")}),
 	)
 	own = append(verify.Service{DB: m.db, Durable: m.durable, Images: m.verifier, Keys: m.keys}.Routes(), own...)
 	return slices.Concat(
@@ -39,10 +40,10 @@ func (m *Master) routes(c config.Config, center *url.URL, metrics http.Handler) 
 	)
 }
 
-// document describes the API.
+// document describes the API. A test renders it into [api.Master].
 func document(table []httpapi.Route) openapi.Document {
 	d := openapi.Document{
-		Title: "Paddock master", Description: "The control plane of templates, sandboxes and hosts.", ErrorBody: client.Envelope{},
+		Title: "Paddock master", Description: "The control plane of templates, sandboxes and hosts. Times are RFC 3339 in UTC.", ErrorBody: client.Envelope{},
 		Schemes: map[string]openapi.Scheme{
 			httpapi.AuthAPIKey:        {Headers: []string{roleapi.HeaderAPIKey, "Authorization"}, Description: "The operator's configured key, or a key of a tenant. With the header X-Paddock-Tenant, an operator key acts as a member of that tenant."},
 			httpapi.AuthJobToken:      {Headers: []string{roleapi.HeaderCallbackToken}, Description: "A short-lived token for one job, or the token shared by the master and the template center."},
@@ -74,9 +75,6 @@ func (m *Master) newHandler(d Deps) (http.Handler, error) {
 	}
 	mux := http.NewServeMux()
 	for _, r := range table {
-		if r.Path == roleapi.PathOpenAPI {
-			r.Handler = openapi.Handler(document(table).YAML).ServeHTTP
-		}
 		var h http.Handler
 		if r.Security == httpapi.AuthAPIKey {
 			h = m.tenants.Require(r.Access)(audit.WithActor(r.Handler))

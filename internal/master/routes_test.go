@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/paddock-dev/paddock/api"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/openapi/openapitest"
@@ -190,13 +191,13 @@ func TestTheDocumentIsThatOfTheRoutes(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, sqlite(t))
 	m := r.start()
-	text, err := m.Document()
-	must(t, err)
-	openapitest.File(t, "../../api/master.openapi.yaml", text)
+	d := m.Document()
+	d.Examples = openapitest.Examples(t, "../..", "master")
+	text := openapitest.File(t, "../..", "master", d)
 	served, err := http.Get(r.front.URL + roleapi.PathOpenAPI)
 	must(t, err)
 	defer served.Body.Close()
-	if body, err := io.ReadAll(served.Body); err != nil || string(body) != string(text) {
+	if body, err := io.ReadAll(served.Body); err != nil || string(body) != string(api.Master) {
 		t.Errorf("served: %d bytes, %v", len(body), err)
 	}
 	var calls []string
@@ -216,7 +217,7 @@ func TestTheDocumentIsThatOfTheRoutes(t *testing.T) {
 func watched(t *testing.T, m *running) http.Handler {
 	t.Helper()
 	faceOnce.Do(func() {
-		text, err := m.Document()
+		text, err := m.Document().YAML()
 		must(t, err)
 		documented = openapitest.Read(t, text)
 	})

@@ -18,10 +18,10 @@ const (
 
 // BuildSandboxRequest asks for the sandbox of a build stage. It replaces the job's previous one.
 type BuildSandboxRequest struct {
-	Holder     string `json:"holder"` // with Epoch, the builder's lease on the job
-	Epoch      int64  `json:"epoch"`
+	Holder     string `json:"holder"`      // with Epoch, the builder's lease on the job
+	Epoch      int64  `json:"epoch"`       // the epoch of the builder's lease
 	ArtifactID string `json:"artifact_id"` // the sandbox's image
-	ExtraBytes int64  `json:"extra_bytes"` // of the files that are extracted over it
+	ExtraBytes int64  `json:"extra_bytes"` // size of the files that are extracted over it
 	// Built registers the artifact after the master reported it missing. Such a request creates no sandbox.
 	Built *JobReport `json:"built,omitempty"`
 }
@@ -29,21 +29,21 @@ type BuildSandboxRequest struct {
 // BuildSandboxResponse identifies the new sandbox. If it has none, the caller repeats the request once the
 // job that distributes the image has finished.
 type BuildSandboxResponse struct {
-	SandboxID   string `json:"sandbox_id,omitempty"`
-	AccessToken string `json:"access_token,omitempty"`
-	AwaitJobID  string `json:"await_job_id,omitempty"`
+	SandboxID   string `json:"sandbox_id,omitempty"`   // the sandbox's ID
+	AccessToken string `json:"access_token,omitempty"` // authenticates to its guest
+	AwaitJobID  string `json:"await_job_id,omitempty"` // the job that distributes the image
 }
 
 // BuildSandboxRelease deletes a build's sandbox, or with Keep leaves it to the user.
 type BuildSandboxRelease struct {
-	SandboxID string `json:"sandbox_id" api:"required"`
-	Keep      bool   `json:"keep,omitempty"`
+	SandboxID string `json:"sandbox_id" api:"required"` // the sandbox's ID
+	Keep      bool   `json:"keep,omitempty"`            // leave the sandbox to the user, for debugging
 }
 
 // BuildSandboxNetwork denies a build's sandbox all egress, or restores the build's policy.
 type BuildSandboxNetwork struct {
-	SandboxID string `json:"sandbox_id" api:"required"`
-	Offline   bool   `json:"offline,omitempty"`
+	SandboxID string `json:"sandbox_id" api:"required"` // the sandbox's ID
+	Offline   bool   `json:"offline,omitempty"`         // deny all egress
 }
 
 func jobPath(pattern, jobID string) string {

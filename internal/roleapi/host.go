@@ -16,33 +16,32 @@ import (
 
 // HostRegisterRequest registers a cubelet's host with the master.
 type HostRegisterRequest struct {
-	RequestID     string            `json:"requestID"`
-	NodeID        string            `json:"node_id" api:"required"`
-	HostIP        string            `json:"host_ip" api:"required"`
-	GRPCPort      int               `json:"grpc_port" api:"required"`
-	InstanceType  string            `json:"instance_type" api:"required"`
-	Drivers       []string          `json:"drivers,omitempty"`        // available runtimes; empty means runsc
-	DefaultDriver string            `json:"default_driver,omitempty"` // for sandboxes that specify none
-	VolumeDrivers []string          `json:"volume_drivers,omitempty"` // those of Drivers that can mount volumes
-	TemplateCache bool              `json:"template_cache,omitempty"` // can cache on-demand templates
-	EgressProxy   bool              `json:"egress_proxy,omitempty"`   // can check names and inject headers
-	EgressForms   bool              `json:"egress_forms,omitempty"`   // knows NAME:PORT, query parameters and base64 in rules
-	ClusterLabel  string            `json:"cluster_label,omitempty"`
-	Zone          string            `json:"zone,omitempty"`
-	Labels        map[string]string `json:"labels,omitempty"`
-	Capacity      host.Resources    `json:"capacity"`
-	Allocatable   host.Resources    `json:"allocatable"`
-	Version       string            `json:"version"`
-	Revision      int64             `json:"revision,omitempty"` // the host's counter; lower revisions predate this registration
+	RequestID     string            `json:"requestID"`                    // returned in the response, to identify the request
+	NodeID        string            `json:"node_id" api:"required"`       // the host's ID
+	HostIP        string            `json:"host_ip" api:"required"`       // the host's IP address
+	GRPCPort      int               `json:"grpc_port" api:"required"`     // the port of the host's cubelet
+	InstanceType  string            `json:"instance_type" api:"required"` // the host type, such as "cubebox"
+	Drivers       []string          `json:"drivers,omitempty"`            // available runtimes; empty means runsc
+	DefaultDriver string            `json:"default_driver,omitempty"`     // for sandboxes that specify none
+	VolumeDrivers []string          `json:"volume_drivers,omitempty"`     // those of Drivers that can mount volumes
+	TemplateCache bool              `json:"template_cache,omitempty"`     // can cache on-demand templates
+	EgressProxy   bool              `json:"egress_proxy,omitempty"`       // can check names and inject headers
+	EgressForms   bool              `json:"egress_forms,omitempty"`       // knows NAME:PORT, query parameters and base64 in rules
+	ClusterLabel  string            `json:"cluster_label,omitempty"`      // the host's cluster, from cubelet.cluster_label
+	Zone          string            `json:"zone,omitempty"`               // the host's zone, from cubelet.zone
+	Labels        map[string]string `json:"labels,omitempty"`             // the labels that the host declares
+	Capacity      host.Resources    `json:"capacity"`                     // the machine's resources
+	Allocatable   host.Resources    `json:"allocatable"`                  // total offered to sandboxes
+	Version       string            `json:"version"`                      // the release that it runs
+	Revision      int64             `json:"revision,omitempty"`           // the host's counter; lower revisions predate this registration
 
 	// DriverCapabilities says what each of Drivers can do. Cubelets up to 0.3.0 send none.
 	DriverCapabilities map[string]host.DriverCapabilities `json:"driver_capabilities,omitempty"`
 	// Guest is the SHA-256 of the guest that the host supplies, if any.
 	Guest string `json:"guest_sha256,omitempty"`
 	// RunscCapabilities are the capabilities that sandboxes may add under the runsc driver.
-	RunscCapabilities []string `json:"runsc_capabilities,omitempty"`
-	// MicroVMCapabilities are those under the microvm driver.
-	MicroVMCapabilities []string `json:"microvm_capabilities,omitempty"`
+	RunscCapabilities   []string `json:"runsc_capabilities,omitempty"`
+	MicroVMCapabilities []string `json:"microvm_capabilities,omitempty"` // the capabilities that sandboxes may add under the microvm driver
 	// Restore is set if the host can transfer saved state.
 	Restore *host.Restore `json:"restore,omitempty"`
 	HostOrigin
@@ -50,9 +49,9 @@ type HostRegisterRequest struct {
 
 // HostOrigin says which machine reports, and to which database its data belongs. An older cubelet sends none of it.
 type HostOrigin struct {
-	Machine host.Machine `json:"machine,omitempty"`
+	Machine host.Machine `json:"machine,omitempty"`       // tells apart machines that claim one host ID, as DIRECTORY/BOOT
 	Mark    host.Mark    `json:"mark,omitempty,omitzero"` // the latest that a master has sent
-	HasData bool         `json:"has_data,omitempty"`      // any sandbox, snapshot, volume or artifact
+	HasData bool         `json:"has_data,omitempty"`      // it has a sandbox, snapshot, volume or artifact
 }
 
 // HostMarkAnswer is the master's response to a HostOrigin. An older master sends none of it.
@@ -116,13 +115,13 @@ func mib(n int64) int64 {
 // HostStatusRequest is a cubelet's heartbeat. The master rejects that of an unregistered host with
 // host_unknown, and the cubelet then registers again.
 type HostStatusRequest struct {
-	RequestID string         `json:"requestID"`
-	Ready     bool           `json:"ready"`
-	Reason    string         `json:"reason,omitempty"`
-	Allocated host.Resources `json:"allocated"`
-	Sandboxes int            `json:"sandboxes"`
-	Artifacts []string       `json:"local_templates"` // IDs of complete, verified artifacts
-	CPUUtil   float64        `json:"cpu_util"`
+	RequestID string         `json:"requestID"`        // returned in the response, to identify the request
+	Ready     bool           `json:"ready"`            // the host can take sandboxes
+	Reason    string         `json:"reason,omitempty"` // why it is not ready
+	Allocated host.Resources `json:"allocated"`        // what its sandboxes have reserved
+	Sandboxes int            `json:"sandboxes"`        // number of its sandboxes
+	Artifacts []string       `json:"local_templates"`  // IDs of complete, verified artifacts
+	CPUUtil   float64        `json:"cpu_util"`         // CPU use of the whole machine, in percent
 	// Revision increases with each admission, release and report, so a report with a lower one is out of
 	// date. Zero means that the host has no counter.
 	Revision int64 `json:"revision,omitempty"`
@@ -166,8 +165,8 @@ func (r *HostStatusRequest) UnmarshalJSON(b []byte) error {
 // HostStatusAnswer is the response to a heartbeat. It holds the host's desired settings.
 type HostStatusAnswer struct {
 	client.Envelope
-	Quota *host.Quota    `json:"quota,omitempty"`
-	Warm  []WarmTemplate `json:"warm,omitempty"` // one for each of keep_warm
+	Quota *host.Quota    `json:"quota,omitempty"` // the quota that the host should apply
+	Warm  []WarmTemplate `json:"warm,omitempty"`  // one for each of keep_warm
 	// DeletedTemplates lists the templates in the request's Warm that can no longer be used.
 	DeletedTemplates []string `json:"deleted_templates,omitempty"`
 	// Authorities is a digest of the cluster's CAs. A joined host that has others renews its certificate.
@@ -177,17 +176,17 @@ type HostStatusAnswer struct {
 
 // WarmTemplate is what a host needs to start sandboxes of a template before the first create.
 type WarmTemplate struct {
-	Name          string `json:"name"`              // as in the request
-	Refused       string `json:"refused,omitempty"` // why it cannot be kept warm; if set, the fields below are empty
-	TemplateID    string `json:"template_id,omitempty"`
-	ArtifactID    string `json:"artifact_id,omitempty"`
-	Driver        string `json:"driver,omitempty"` // absent: the host's default
-	WritableBytes int64  `json:"writable_bytes,omitempty"`
-	OpenFiles     uint64 `json:"open_files,omitempty"`
-	HostGuest     bool   `json:"host_guest,omitempty"` // the host's guest replaces the template's
+	Name          string `json:"name"`                     // as in the request
+	Refused       string `json:"refused,omitempty"`        // why it cannot be kept warm; if set, the fields below are empty
+	TemplateID    string `json:"template_id,omitempty"`    // the template's ID
+	ArtifactID    string `json:"artifact_id,omitempty"`    // the ID of the artifact, which is a template's ext4 image
+	Driver        string `json:"driver,omitempty"`         // absent: the host's default
+	WritableBytes int64  `json:"writable_bytes,omitempty"` // size of the writable layer
+	OpenFiles     uint64 `json:"open_files,omitempty"`     // each process's limit of open files
+	HostGuest     bool   `json:"host_guest,omitempty"`     // the host's guest replaces the template's
 	// The size that a plain create gets. Both are 0 from an older master.
-	MemBytes int64 `json:"mem_bytes,omitempty"`
-	MilliCPU int64 `json:"milli_cpu,omitempty"`
+	MemBytes int64 `json:"mem_bytes,omitempty"` // the memory that a plain create gets
+	MilliCPU int64 `json:"milli_cpu,omitempty"` // the CPU that a plain create gets, in thousandths of a core
 }
 
 // failoverTime lets a call reach another master. Longer outages are left to the caller's own retries.
@@ -243,14 +242,14 @@ const (
 // HostCertificateRequest joins a host or renews its certificate.
 type HostCertificateRequest struct {
 	CSR   string `json:"csr" api:"required"` // PEM; its common name is the host's id
-	Token string `json:"token,omitempty"`    // not needed if the host has joined with this key
+	Token string `json:"token,omitempty"`    // a join token; not needed if the host has joined with this key
 }
 
 // HostCertificateResponse holds PEM certificates.
 type HostCertificateResponse struct {
 	client.Envelope
-	Certificate string `json:"certificate"`
-	CA          string `json:"ca"` // every authority that the host should trust
+	Certificate string `json:"certificate"` // the host's new certificate
+	CA          string `json:"ca"`          // every authority that the host should trust
 }
 
 // Certificate returns a new certificate for a host.

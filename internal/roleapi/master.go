@@ -35,8 +35,8 @@ const (
 // HTTP status give the reason.
 type FakeCreateAnswer struct {
 	client.Envelope
-	HostID string `json:"host_id,omitempty"`
-	HostIP string `json:"host_ip,omitempty"`
+	HostID string `json:"host_id,omitempty"` // the host's ID
+	HostIP string `json:"host_ip,omitempty"` // the host's IP address
 	client.Cost
 }
 

@@ -15,11 +15,11 @@ const ProcessInterval = 5 * time.Second
 
 // ProcessReport says that a control role is running, or has stopped.
 type ProcessReport struct {
-	ID      string `json:"id" api:"required"` // new for each start
-	Role    string `json:"role" api:"required"`
-	Machine string `json:"machine,omitempty"`
-	Version string `json:"version" api:"required"`
-	Stopped bool   `json:"stopped,omitempty"`
+	ID      string `json:"id" api:"required"`      // new for each start
+	Role    string `json:"role" api:"required"`    // such as "proxy" or "controller"
+	Machine string `json:"machine,omitempty"`      // name of its machine
+	Version string `json:"version" api:"required"` // the release that it runs
+	Stopped bool   `json:"stopped,omitempty"`      // the process is ending
 }
 
 // ProcessReporter returns the function with which a role without a database reports to the master. header

@@ -23,16 +23,16 @@ const HeaderIdlePause = "X-Paddock-Idle-Pause"
 
 // Route holds a sandbox's location and access rules.
 type Route struct {
-	SandboxID  string  `json:"sandbox_id"`
-	Status     string  `json:"status"`           // RUNNING, PAUSED, TERMINATED...
-	Reason     string  `json:"reason,omitempty"` // why it ended
-	Generation int64   `json:"generation"`
-	HostID     string  `json:"host_id,omitempty"`
-	HostIP     string  `json:"host_ip,omitempty"`
-	HostPort   int     `json:"host_port,omitempty"`  // the host's gRPC port, which tunnels to its sandboxes
-	SandboxIP  string  `json:"sandbox_ip,omitempty"` // reachable only from its host
-	Ports      []int32 `json:"ports,omitempty"`      // reachable ports besides the guest's; empty means all
-	AutoResume bool    `json:"auto_resume,omitempty"`
+	SandboxID  string  `json:"sandbox_id"`            // the sandbox's ID
+	Status     string  `json:"status"`                // RUNNING, PAUSED, TERMINATED...
+	Reason     string  `json:"reason,omitempty"`      // why it ended
+	Generation int64   `json:"generation"`            // increases with each pause, resume and rollback
+	HostID     string  `json:"host_id,omitempty"`     // the host's ID
+	HostIP     string  `json:"host_ip,omitempty"`     // the host's IP address
+	HostPort   int     `json:"host_port,omitempty"`   // the host's gRPC port, which tunnels to its sandboxes
+	SandboxIP  string  `json:"sandbox_ip,omitempty"`  // reachable only from its host
+	Ports      []int32 `json:"ports,omitempty"`       // reachable ports besides the guest's; empty means all
+	AutoResume bool    `json:"auto_resume,omitempty"` // a request through the proxy resumes it from a pause
 	// IdlePause is set if the host must see each request, because it pauses the sandbox when there is none.
 	IdlePause bool `json:"idle_pause,omitempty"`
 	// TokenSHA256 is the hex digest of the token that requests must present, if any. The guest's port has a
@@ -43,34 +43,33 @@ type Route struct {
 	// GuestNeedsKey is set for a guest that has no token although its create did not
 	// opt out of one. The proxy then requires the API key for the guest's port.
 	GuestNeedsKey bool `json:"guest_needs_key,omitempty"`
-	// MaskHost, if set, replaces the Host header of proxied requests. ${PORT} expands to the port.
+	// MaskHost replaces the Host header of proxied requests. ${PORT} expands to the port.
 	MaskHost string `json:"mask_request_host,omitempty"`
 	// HostKeySHA256 is the hex digest of the key with which the host joined, if it did.
-	HostKeySHA256 string `json:"host_key_sha256,omitempty"`
-	// E2B is set for a sandbox that was created with client.E2BOptions.
-	E2B        bool    `json:"e2b,omitempty"`
-	HTTPSPorts []int32 `json:"https_ports,omitempty"` // ports that speak TLS
+	HostKeySHA256 string  `json:"host_key_sha256,omitempty"`
+	E2B           bool    `json:"e2b,omitempty"`         // the sandbox behaves as E2B's clients expect
+	HTTPSPorts    []int32 `json:"https_ports,omitempty"` // ports that speak TLS
 }
 
 // RouteAnswer is the response to a route lookup or a wake.
 type RouteAnswer struct {
 	client.Envelope
-	Route *Route `json:"route,omitempty"`
+	Route *Route `json:"route,omitempty"` // where the sandbox is, and who may reach it
 }
 
 // RouteEvents lists the sandboxes whose routes may have changed.
 type RouteEvents struct {
 	client.Envelope
 	Feed string `json:"feed"` // opaque; with Next, the position for the next request
-	Next int64  `json:"next"`
+	Next int64  `json:"next"` // the value of after for the next request
 	// Reset means that events were missed, so any route may have changed.
 	Reset      bool     `json:"reset,omitempty"`
-	SandboxIDs []string `json:"sandbox_ids"`
+	SandboxIDs []string `json:"sandbox_ids"` // the sandboxes whose routes may have changed
 }
 
 // WakeRequest resumes a paused sandbox for incoming traffic, if it allows that.
 type WakeRequest struct {
-	SandboxID string `json:"sandbox_id" api:"required"`
+	SandboxID string `json:"sandbox_id" api:"required"` // the sandbox's ID
 }
 
 // Route returns the route of a sandbox, even a terminated one. An unknown ID is fault.SandboxNotFound.
@@ -126,7 +125,7 @@ const ReasonTraffic = "traffic"
 
 // ActivityRequest reports recently used sandboxes to the master. It requires the host token.
 type ActivityRequest struct {
-	Seen []Seen `json:"seen" api:"required"` // at most MaxSeen
+	Seen []Seen `json:"seen" api:"required"` // up to 10000 sandboxes
 }
 
 // MaxSeen is the maximum number of sandboxes in an ActivityRequest.
@@ -134,8 +133,8 @@ const MaxSeen = 10_000
 
 // Seen records that a sandbox was used AgoUS microseconds before the request was sent.
 type Seen struct {
-	SandboxID string `json:"sandbox_id" api:"required"`
-	AgoUS     int64  `json:"at_us_ago"`
+	SandboxID string `json:"sandbox_id" api:"required"` // the sandbox's ID
+	AgoUS     int64  `json:"at_us_ago"`                 // microseconds since its last use
 }
 
 // Activity reports recently used sandboxes.

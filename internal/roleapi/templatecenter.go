@@ -17,69 +17,69 @@ import (
 // TCBuildRequest submits a persisted job to the template center. It is the only way in which credentials
 // reach a builder.
 type TCBuildRequest struct {
-	JobID      string                  `json:"job_id" api:"required"`
-	TemplateID string                  `json:"template_id" api:"required"`
-	Request    client.FromImageRequest `json:"request" api:"required"`
-	EnvdData   []byte                  `json:"envd_data,omitempty"` // the guest agent that the request's envd_sha256 identifies
-	Secrets    map[string][]byte       `json:"secrets,omitempty"`   // of RUN --mount=type=secret
+	JobID      string                  `json:"job_id" api:"required"`      // the job's ID
+	TemplateID string                  `json:"template_id" api:"required"` // the template's ID
+	Request    client.FromImageRequest `json:"request" api:"required"`     // the user's request, with its credentials
+	EnvdData   []byte                  `json:"envd_data,omitempty"`        // the guest agent that the request's envd_sha256 identifies
+	Secrets    map[string][]byte       `json:"secrets,omitempty"`          // values of RUN --mount=type=secret
 	// Trace carries the W3C trace context, so that the build joins the trace.
 	Trace map[string]string `json:"trace,omitempty"`
 }
 
 // TCAnswer is the template center's generic response. A failure sets the HTTP status and Error.
 type TCAnswer struct {
-	Status     string            `json:"status,omitempty"` // accepted, deleted, ok, not_ready
-	JobID      string            `json:"job_id,omitempty"`
-	ArtifactID string            `json:"artifact_id,omitempty"`
-	Error      *fault.Detail     `json:"error,omitempty"`
-	Checks     map[string]string `json:"checks,omitempty"`
+	Status     string            `json:"status,omitempty"`      // accepted, deleted, ok, not_ready
+	JobID      string            `json:"job_id,omitempty"`      // the job's ID
+	ArtifactID string            `json:"artifact_id,omitempty"` // the ID of the artifact, which is a template's ext4 image
+	Error      *fault.Detail     `json:"error,omitempty"`       // set if the call failed
+	Checks     map[string]string `json:"checks,omitempty"`      // for each dependency of a health check, "ok" or the problem
 }
 
 // TCDeleteRequest identifies an artifact whose data and row are to be deleted.
 type TCDeleteRequest struct {
-	ArtifactID string `json:"artifact_id" api:"required"`
+	ArtifactID string `json:"artifact_id" api:"required"` // the ID of the artifact, which is a template's ext4 image
 }
 
 // JobReport is the template center's report on a job to the master: progress, BUILT with the artifact, or
 // FAILED. Omitted fields keep their values.
 type JobReport struct {
-	Status             string `json:"status,omitempty"` // RUNNING, BUILT, FAILED
-	Phase              string `json:"phase,omitempty"`
-	Progress           int    `json:"progress,omitempty"`
-	ErrorMessage       string `json:"error_message,omitempty"`
-	ErrorCode          string `json:"error_code,omitempty"`
-	ArtifactID         string `json:"artifact_id,omitempty"`
-	SourceImageDigest  string `json:"source_image_digest,omitempty"`
-	SpecFingerprint    string `json:"template_spec_fingerprint,omitempty"`
-	PullTotalBytes     int64  `json:"pull_total_bytes,omitempty"`
-	PullDoneBytes      int64  `json:"pull_downloaded_bytes,omitempty"`
-	PullTotalLayers    int    `json:"pull_total_layers,omitempty"`
-	PullDoneLayers     int    `json:"pull_completed_layers,omitempty"`
-	PullBytesPerSecond int64  `json:"pull_speed_bps,omitempty"`
+	Status             string `json:"status,omitempty"`                    // RUNNING, BUILT, FAILED
+	Phase              string `json:"phase,omitempty"`                     // the current step, such as PULLING, BUILDING_EXT4 or DISTRIBUTING
+	Progress           int    `json:"progress,omitempty"`                  // percent complete
+	ErrorMessage       string `json:"error_message,omitempty"`             // why the build failed
+	ErrorCode          string `json:"error_code,omitempty"`                // the error code of a failure
+	ArtifactID         string `json:"artifact_id,omitempty"`               // the ID of the artifact, which is a template's ext4 image
+	SourceImageDigest  string `json:"source_image_digest,omitempty"`       // the digest that the image's reference resolved to
+	SpecFingerprint    string `json:"template_spec_fingerprint,omitempty"` // digest of the template's settings, by which equal requests are recognized
+	PullTotalBytes     int64  `json:"pull_total_bytes,omitempty"`          // size of the image's layers
+	PullDoneBytes      int64  `json:"pull_downloaded_bytes,omitempty"`     // how much of the layers has been pulled
+	PullTotalLayers    int    `json:"pull_total_layers,omitempty"`         // number of the image's layers
+	PullDoneLayers     int    `json:"pull_completed_layers,omitempty"`     // number of layers that have been pulled
+	PullBytesPerSecond int64  `json:"pull_speed_bps,omitempty"`            // speed of the pull, in bytes per second
 
 	// The builder's lease on the job, and its log lines since the last report. Reporters without a lease
 	// omit them.
-	Holder string     `json:"holder,omitempty"`
-	Epoch  int64      `json:"epoch,omitempty"`
-	Log    []LogEntry `json:"log,omitempty"`
-	// LogFrom is the 1-based position of Log[0] in this builder's log, or 0 if it is unknown.
+	Holder string     `json:"holder,omitempty"` // with Epoch, the builder's lease on the job
+	Epoch  int64      `json:"epoch,omitempty"`  // the epoch of the builder's lease
+	Log    []LogEntry `json:"log,omitempty"`    // log lines since the last report
+	// LogFrom is the 1-based position of the first line of Log in this builder's log, or 0 if it is unknown.
 	LogFrom int64 `json:"log_from,omitempty"`
 
 	// With BUILT only.
-	TemplateID     string       `json:"template_id,omitempty"`
-	ContentKey     string       `json:"content_key,omitempty"`
-	Ext4Path       string       `json:"ext4_path,omitempty"`
-	Ext4SHA256     string       `json:"ext4_sha256,omitempty"`
-	Ext4SizeBytes  int64        `json:"ext4_size_bytes,omitempty"`
+	TemplateID     string       `json:"template_id,omitempty"`     // the template's ID
+	ContentKey     string       `json:"content_key,omitempty"`     // digest of the build's inputs; builds with the same key share an artifact
+	Ext4Path       string       `json:"ext4_path,omitempty"`       // where the store keeps the artifact
+	Ext4SHA256     string       `json:"ext4_sha256,omitempty"`     // SHA-256 of the ext4 image, in hex
+	Ext4SizeBytes  int64        `json:"ext4_size_bytes,omitempty"` // size of the ext4 image
 	ManifestSHA256 string       `json:"manifest_sha256,omitempty"` // digest of the chunk manifest, if there is one
-	StorageBackend string       `json:"storage_backend,omitempty"`
-	ObjectKey      string       `json:"object_key,omitempty"`
-	ImageConfig    *ImageConfig `json:"image_config,omitempty"`
-	Reused         bool         `json:"reused,omitempty"`
-	Warnings       []string     `json:"warnings,omitempty"` // see Job.Warnings
+	StorageBackend string       `json:"storage_backend,omitempty"` // "dir" or "s3"
+	ObjectKey      string       `json:"object_key,omitempty"`      // the artifact's key in the store
+	ImageConfig    *ImageConfig `json:"image_config,omitempty"`    // the image's runtime configuration
+	Reused         bool         `json:"reused,omitempty"`          // an identical artifact already existed
+	Warnings       []string     `json:"warnings,omitempty"`        // parts of the image's configuration that the template does not apply
 	// From a build's EXPOSE and HEALTHCHECK, for a request that has no such setting.
-	ExposedPorts []int         `json:"exposed_ports,omitempty"`
-	Probe        *client.Probe `json:"probe,omitempty"`
+	ExposedPorts []int         `json:"exposed_ports,omitempty"` // the ports of EXPOSE
+	Probe        *client.Probe `json:"probe,omitempty"`         // the probe of HEALTHCHECK
 }
 
 // CenterStopped begins the error message of a build that a shutdown canceled.
@@ -88,36 +88,36 @@ const CenterStopped = "the template center stopped"
 // LogEntry is a line of a build log.
 type LogEntry struct {
 	AtMS int64  `json:"at_ms"` // unix milliseconds
-	Line string `json:"line"`
+	Line string `json:"line"`  // the text
 }
 
 // ImageConfig is the runtime configuration of an image.
 type ImageConfig struct {
-	Entrypoint []string `json:"entrypoint,omitempty"`
-	Cmd        []string `json:"cmd,omitempty"`
-	Env        []string `json:"env,omitempty"`
-	WorkingDir string   `json:"working_dir,omitempty"`
-	User       string   `json:"user,omitempty"`
+	Entrypoint []string `json:"entrypoint,omitempty"`  // the image's ENTRYPOINT
+	Cmd        []string `json:"cmd,omitempty"`         // the image's CMD
+	Env        []string `json:"env,omitempty"`         // its variables, as NAME=VALUE
+	WorkingDir string   `json:"working_dir,omitempty"` // the directory in which commands run
+	User       string   `json:"user,omitempty"`        // the image's USER
 
-	Devcontainer string            `json:"devcontainer,omitempty"`
-	Users        map[string]uint32 `json:"users,omitempty"`
+	Devcontainer string            `json:"devcontainer,omitempty"` // the label devcontainer.metadata
+	Users        map[string]uint32 `json:"users,omitempty"`        // uids by name, if a build made the image
 }
 
 // TCArtifactRequest names an artifact.
 type TCArtifactRequest struct {
-	ArtifactID string `json:"artifact_id"`
+	ArtifactID string `json:"artifact_id"` // the ID of the artifact, which is a template's ext4 image
 }
 
 // TCArtifactAnswer describes an artifact's stored data.
 type TCArtifactAnswer struct {
-	Status     string `json:"status"` // DataPresent, DataUploaded or DataReused
-	ArtifactID string `json:"artifact_id"`
-	Backend    string `json:"storage_backend"` // of the configured store
-	ObjectKey  string `json:"object_key"`
-	Legacy     bool   `json:"legacy,omitempty"` // the data is still in the legacy directory
-	Path       string `json:"ext4_path,omitempty"`
+	Status     string `json:"status"`                // DataPresent, DataUploaded or DataReused
+	ArtifactID string `json:"artifact_id"`           // the ID of the artifact, which is a template's ext4 image
+	Backend    string `json:"storage_backend"`       // the configured store: "dir" or "s3"
+	ObjectKey  string `json:"object_key"`            // the artifact's key in the store
+	Legacy     bool   `json:"legacy,omitempty"`      // the data is still in the legacy directory
+	Path       string `json:"ext4_path,omitempty"`   // where the store keeps the artifact
 	SHA256     string `json:"ext4_sha256,omitempty"` // set if the data was read
-	SizeBytes  int64  `json:"ext4_size_bytes"`
+	SizeBytes  int64  `json:"ext4_size_bytes"`       // size of the ext4 image
 }
 
 // Values of TCArtifactAnswer.Status.

@@ -39,7 +39,7 @@ func routes(t *testing.T) surface {
 	check(t, err)
 	center, err := templatecenter.Open(templatecenter.Deps{Config: c, Store: db, Log: log, Metrics: prometheus.NewRegistry()})
 	check(t, err)
-	workspace, err := workspacehttp.Document()
+	workspace, err := workspacehttp.Document().YAML()
 	check(t, err)
 
 	s := surface{}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -70,18 +71,24 @@ type Document struct {
 	ErrorBody  any
 	Operations []Operation
 	Enums      []Enum
+	Examples   []Example
+	// Describe, if set, returns the description of a struct's field, or of the struct if field is empty.
+	Describe func(t reflect.Type, field string) (string, error)
 }
 
 // YAML renders the document deterministically. It fails if two types have the same name, or two operations
 // the same method and path.
 func (d Document) YAML() ([]byte, error) {
+	if err := d.checkExamples(); err != nil {
+		return nil, err
+	}
 	s := newSchemas(d.Enums)
 	errorSchema := s.of(d.ErrorBody)
 	paths, err := d.paths(s)
 	if err != nil {
 		return nil, err
 	}
-	components, err := s.components()
+	components, err := s.components(d.Describe)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +100,7 @@ func (d Document) YAML() ([]byte, error) {
 			{Key: "schemas", Value: components},
 			{Key: "responses", Value: yaml.MapSlice{{Key: "Refusal", Value: yaml.MapSlice{
 				{Key: "description", Value: "The request was rejected or failed. The status gives the class of the error, and error.code identifies it."},
-				{Key: "content", Value: content("application/json", errorSchema)},
+				{Key: "content", Value: content("application/json", errorSchema, nil)},
 			}}}},
 			{Key: "securitySchemes", Value: d.schemes()},
 		}},
@@ -129,30 +136,38 @@ func (d Document) operation(o Operation, s *schemas) yaml.MapSlice {
 		op = append(op, yaml.MapItem{Key: "tags", Value: []string{o.Tag}})
 	}
 	op = append(op, yaml.MapItem{Key: "summary", Value: o.Summary})
-	if p := params(o); len(p) > 0 {
+	example := d.example(o)
+	if p := params(o, example.Parameters); len(p) > 0 {
 		op = append(op, yaml.MapItem{Key: "parameters", Value: p})
 	}
 	if o.In.present() {
 		op = append(op, yaml.MapItem{Key: "requestBody", Value: yaml.MapSlice{
 			{Key: "required", Value: !o.In.Optional},
-			{Key: "content", Value: content(o.In.media(), s.body(o.In))},
+			{Key: "content", Value: content(o.In.media(), s.body(o.In), example.Request)},
 		}})
 	}
-	statuses := o.Status
-	if len(statuses) == 0 {
-		statuses = []int{http.StatusOK}
-	}
 	var responses yaml.MapSlice
-	for _, status := range statuses {
+	for _, status := range o.statuses() {
 		a := yaml.MapSlice{{Key: "description", Value: http.StatusText(status)}}
 		if redirect := status/100 == 3; o.Out.present() && !redirect {
-			a = append(a, yaml.MapItem{Key: "content", Value: content(o.Out.media(), s.body(o.Out))})
+			var response any
+			if status == example.Status {
+				response = example.Response
+			}
+			a = append(a, yaml.MapItem{Key: "content", Value: content(o.Out.media(), s.body(o.Out), response)})
 		}
 		responses = append(responses, yaml.MapItem{Key: strconv.Itoa(status), Value: a})
 	}
 	responses = append(responses, yaml.MapItem{Key: "default", Value: yaml.MapSlice{{Key: "$ref", Value: "#/components/responses/Refusal"}}})
 	op = append(op, yaml.MapItem{Key: "responses", Value: responses}, yaml.MapItem{Key: "security", Value: d.security(o)})
 	return op
+}
+
+func (o Operation) statuses() []int {
+	if len(o.Status) == 0 {
+		return []int{http.StatusOK}
+	}
+	return o.Status
 }
 
 // security returns the alternative security requirements of o.
@@ -189,13 +204,13 @@ func (b Body) present() bool { return b.Value != nil || b.Media != "" }
 
 func (b Body) media() string { return cmp.Or(b.Media, "application/json") }
 
-func content(media string, schema yaml.MapSlice) yaml.MapSlice {
-	return yaml.MapSlice{{Key: media, Value: yaml.MapSlice{{Key: "schema", Value: schema}}}}
+func content(media string, schema yaml.MapSlice, example any) yaml.MapSlice {
+	return yaml.MapSlice{{Key: media, Value: withExample(yaml.MapSlice{{Key: "schema", Value: schema}}, example)}}
 }
 
 var pathParam = regexp.MustCompile(`\{(\w+)\}`)
 
-func params(o Operation) []yaml.MapSlice {
+func params(o Operation, examples map[string]string) []yaml.MapSlice {
 	var list []yaml.MapSlice
 	add := func(name, in, description, kind string, required bool) {
 		kind = cmp.Or(kind, "string")
@@ -203,6 +218,7 @@ func params(o Operation) []yaml.MapSlice {
 		if description != "" {
 			p = append(p, yaml.MapItem{Key: "description", Value: description})
 		}
+		p = withExample(p, examples[name])
 		list = append(list, append(p, yaml.MapItem{Key: "required", Value: required}, yaml.MapItem{Key: "schema", Value: yaml.MapSlice{{Key: "type", Value: kind}}}))
 	}
 	for _, m := range pathParam.FindAllStringSubmatch(o.Path, -1) {

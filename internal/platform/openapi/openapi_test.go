@@ -2,8 +2,7 @@ package openapi_test
 
 import (
 	"errors"
-	"net/http"
-	"net/http/httptest"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -83,27 +82,20 @@ func TestInvalidDocumentIsRejected(t *testing.T) {
 	if _, err := d.YAML(); err == nil {
 		t.Error("an unknown security scheme was accepted")
 	}
+	d = document()
+	d.Examples = []openapi.Example{{Operation: "GET /things", Status: 200}}
+	if _, err := d.YAML(); err == nil {
+		t.Error("an example without an operation was accepted")
+	}
+	d = document()
+	d.Describe = func(reflect.Type, string) (string, error) { return "", errors.New("no comment") }
+	if _, err := d.YAML(); err == nil {
+		t.Error("a field without a description was accepted")
+	}
 	type thing struct{}
 	d = document()
 	d.Operations[1].Out = openapi.JSON(thing{})
 	if _, err := d.YAML(); err == nil {
 		t.Error("two types with the same name were accepted")
-	}
-}
-
-func TestDocumentIsRenderedOnceOnDemand(t *testing.T) {
-	for status, err := range map[int]error{http.StatusOK: nil, http.StatusInternalServerError: errors.New("broken")} {
-		renders := 0
-		h := openapi.Handler(func() ([]byte, error) { renders++; return []byte("text"), err })
-		if renders != 0 {
-			t.Error("the document was rendered before any request")
-		}
-		for range 2 {
-			w := httptest.NewRecorder()
-			h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil))
-			if w.Code != status || renders != 1 || (w.Body.String() == "text") != (err == nil) {
-				t.Errorf("HTTP %d, %q, after %d renders", w.Code, w.Body, renders)
-			}
-		}
 	}
 }

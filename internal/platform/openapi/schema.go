@@ -2,6 +2,7 @@ package openapi
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -96,7 +97,7 @@ func schemaName(t reflect.Type) string {
 // name only if they have the same fields.
 func (s *schemas) ref(t reflect.Type) yaml.MapSlice {
 	name := schemaName(t)
-	if have, ok := s.types[name]; ok && !slices.Equal(fieldsOf(have), fieldsOf(t)) {
+	if have, ok := s.types[name]; ok && !slices.EqualFunc(fieldsOf(have), fieldsOf(t), field.sameSchema) {
 		s.conflict = fmt.Errorf("two types are called %s: %s and %s", name, have, t)
 	} else if !ok {
 		s.types[name] = t
@@ -113,6 +114,13 @@ type field struct {
 	kind     reflect.Type
 	required bool
 	enum     string // comma-separated values
+
+	owner  reflect.Type // the struct that declares it
+	goName string
+}
+
+func (f field) sameSchema(g field) bool {
+	return f.name == g.name && f.kind == g.kind && f.required == g.required && f.enum == g.enum
 }
 
 // fieldsOf returns the JSON fields of a struct, including those of embedded structs. A response field is
@@ -140,18 +148,29 @@ func fieldsOf(t reflect.Type) []field {
 		if strings.HasSuffix(t.Name(), "Request") {
 			required = f.Tag.Get("api") == "required"
 		}
-		list = append(list, field{name, f.Type, required, f.Tag.Get("enum")})
+		list = append(list, field{name, f.Type, required, f.Tag.Get("enum"), t, f.Name})
 	}
 	return list
 }
 
 // components returns the schemas of all registered types, sorted by name.
-func (s *schemas) components() (yaml.MapSlice, error) {
+func (s *schemas) components(describe func(reflect.Type, string) (string, error)) (yaml.MapSlice, error) {
+	problems := []error{s.conflict}
+	description := func(t reflect.Type, field string) yaml.MapSlice {
+		if describe == nil {
+			return nil
+		}
+		text, err := describe(t, field)
+		if problems = append(problems, err); text == "" {
+			return nil
+		}
+		return yaml.MapSlice{{Key: "description", Value: text}}
+	}
 	var all yaml.MapSlice
 	for _, name := range slices.Sorted(maps.Keys(s.types)) {
 		properties, required := yaml.MapSlice{}, []string{}
 		for _, f := range fieldsOf(s.types[name]) {
-			schema := s.schema(f.kind)
+			schema := append(description(f.owner, f.goName), s.schema(f.kind)...)
 			if f.enum != "" {
 				schema = append(schema, yaml.MapItem{Key: "enum", Value: strings.Split(f.enum, ",")})
 			}
@@ -164,7 +183,7 @@ func (s *schemas) components() (yaml.MapSlice, error) {
 		if len(required) > 0 {
 			one = append(one, yaml.MapItem{Key: "required", Value: required})
 		}
-		all = append(all, yaml.MapItem{Key: name, Value: one})
+		all = append(all, yaml.MapItem{Key: name, Value: append(description(s.types[name], ""), one...)})
 	}
-	return all, s.conflict
+	return all, errors.Join(problems...)
 }

@@ -38,7 +38,7 @@ type Readiness struct {
 
 // ReadyResponse is the body of a successful readiness check.
 type ReadyResponse struct {
-	Status string `json:"status"`
+	Status string `json:"status"` // always "ok"
 }
 
 // IsReadyRequest reports whether r asks for the readiness route.

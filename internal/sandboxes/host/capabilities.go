@@ -8,12 +8,12 @@ import (
 
 // DriverCapabilities is what a driver can do on one host, as far as that affects placement.
 type DriverCapabilities struct {
-	SavesFiles  bool `json:"saves_files,omitempty"` // for pauses, snapshots and commits
-	SavesMemory bool `json:"saves_memory,omitempty"`
-	Volumes     bool `json:"volumes,omitempty"`
+	SavesFiles  bool `json:"saves_files,omitempty"`  // it can save files, for pauses, snapshots and commits
+	SavesMemory bool `json:"saves_memory,omitempty"` // it can save memory too
+	Volumes     bool `json:"volumes,omitempty"`      // it can mount volumes
 
-	ReadOnlyVolumes bool `json:"read_only_volumes,omitempty"`
-	IdlePause       bool `json:"idle_pause,omitempty"`
+	ReadOnlyVolumes bool `json:"read_only_volumes,omitempty"` // it can mount stored versions of volumes
+	IdlePause       bool `json:"idle_pause,omitempty"`        // it supports idle pauses
 }
 
 // CapabilitiesOf returns the capabilities of a driver; empty: of the host's default.

@@ -12,10 +12,10 @@ type ID string
 // Resources are amounts that a host offers or a sandbox requests. They are integers so that sums are exact:
 // CPU in millicores, memory and disk in bytes.
 type Resources struct {
-	MilliCPU  int64 `json:"milli_cpu"`
-	MemBytes  int64 `json:"mem_bytes"`
-	DiskBytes int64 `json:"disk_bytes"`
-	Slots     int64 `json:"slots"`
+	MilliCPU  int64 `json:"milli_cpu"`  // CPU in thousandths of a core
+	MemBytes  int64 `json:"mem_bytes"`  // memory in bytes
+	DiskBytes int64 `json:"disk_bytes"` // disk space in bytes
+	Slots     int64 `json:"slots"`      // number of sandboxes
 }
 
 // Add returns r + o.

@@ -30,9 +30,9 @@ func (d Duplicate) Matches(m Machine, address string) bool {
 	return m != "" && m == d.Machine || address == d.Address && m.directory() == d.Machine.directory()
 }
 
-// Mark is installdb.Mark as a host stores and reports it. The zero Mark means that it has none.
+// Mark ties the data of a host to a database. An empty one means that the host has none.
 type Mark struct {
-	Installation string `json:"installation"`
-	Name         string `json:"name"`
-	Counter      int64  `json:"counter"`
+	Installation string `json:"installation"` // the installation's ID
+	Name         string `json:"name"`         // the location's name when it got the mark
+	Counter      int64  `json:"counter"`      // reveals a database that is older than the host
 }

@@ -9,20 +9,20 @@ import (
 
 // Restore describes the saved state that a host can restore.
 type Restore struct {
-	Arch        string   `json:"arch"`
-	Runtimes    []string `json:"runtimes,omitempty"` // of all drivers, and see MicroVMRuntimePrefix
-	CPUFeatures []string `json:"cpu_features,omitempty"`
-	Guests      bool     `json:"guests,omitempty"` // see Needs.Guest
+	Arch        string   `json:"arch"`                   // the CPU architecture, such as amd64
+	Runtimes    []string `json:"runtimes,omitempty"`     // versions of all drivers' runtimes whose memory it can restore
+	CPUFeatures []string `json:"cpu_features,omitempty"` // names of CPU features
+	Guests      bool     `json:"guests,omitempty"`       // it can restore memory that comes with a guest other than its template's
 	// Saves has, by driver, what memory that this host saves requires of others.
 	Saves map[string]Needs `json:"saves,omitempty"`
 }
 
 // Needs is what saved state requires of a host. Only memory needs more than an architecture.
 type Needs struct {
-	Arch        string   `json:"arch,omitempty"`
-	Runtime     string   `json:"runtime,omitempty"`
-	CPUFeatures []string `json:"cpu_features,omitempty"`
-	Guest       bool     `json:"guest,omitempty"` // the memory comes with a guest other than its template's
+	Arch        string   `json:"arch,omitempty"`         // the CPU architecture, such as amd64
+	Runtime     string   `json:"runtime,omitempty"`      // version of the runtime that saved the memory
+	CPUFeatures []string `json:"cpu_features,omitempty"` // names of CPU features
+	Guest       bool     `json:"guest,omitempty"`        // the memory comes with a guest other than its template's
 }
 
 // FilesOnly returns the needs of the same state without its memory. Its record still names the guest.

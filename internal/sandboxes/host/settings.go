@@ -21,12 +21,12 @@ type Settings struct {
 // Quota overrides the resources that a host offers to sandboxes. A nil field keeps
 // the host's own value.
 type Quota struct {
-	Revision    int64  `json:"revision"` // 0: never set
-	MilliCPU    *int64 `json:"milli_cpu,omitempty"`
-	MemBytes    *int64 `json:"mem_bytes,omitempty"`
-	DiskBytes   *int64 `json:"disk_bytes,omitempty"`
-	Slots       *int64 `json:"slots,omitempty"`
-	CreateLimit *int64 `json:"create_concurrent_num,omitempty"` // 0: none
+	Revision    int64  `json:"revision"`                        // increases with each change; 0 if no quota was ever set
+	MilliCPU    *int64 `json:"milli_cpu,omitempty"`             // CPU in thousandths of a core
+	MemBytes    *int64 `json:"mem_bytes,omitempty"`             // memory in bytes
+	DiskBytes   *int64 `json:"disk_bytes,omitempty"`            // disk space in bytes
+	Slots       *int64 `json:"slots,omitempty"`                 // number of sandboxes
+	CreateLimit *int64 `json:"create_concurrent_num,omitempty"` // maximum concurrent creates; 0 means no limit
 }
 
 // Apply applies q to a host's own resources and create limit. Negative overrides count as 0.

@@ -3,6 +3,8 @@ package templatecenter
 import (
 	"net/http"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/platform/openapi"
 )
 
 // Routes maps each "METHOD path" to its security scheme.
@@ -15,7 +17,7 @@ func (c *Center) Routes() map[string]string {
 }
 
 // Document returns the OpenAPI document.
-func (c *Center) Document() ([]byte, error) { return document(c.table(http.NotFoundHandler())).YAML() }
+func (c *Center) Document() openapi.Document { return document(c.table(http.NotFoundHandler())) }
 
 // UseFastTimings makes the queue poll and renew its leases often. A builder stops after failing to renew
 // its lease for renewTimeout, which must be below a minute.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/paddock-dev/paddock/api"
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
@@ -54,11 +55,11 @@ func (c *Center) table(metrics http.Handler) []route {
 		{openapi.Operation{Method: "POST", Path: roleapi.PathTemplateCompat, Tag: artifacts, Summary: "Rescan hosts, or adopt the current guest version for a template that has none recorded.", In: js(client.CompatRequest{}), Out: js(client.CompatActionResponse{}), Security: roleAuth}, h(c.serveCompatAction)},
 		{openapi.Operation{Method: "GET", Path: roleapi.PathTCHealth, Tag: health, Summary: "Health check: 200 if builds can run, otherwise 503 with the cause.", Out: js(roleapi.TCAnswer{}), Status: []int{http.StatusOK, http.StatusServiceUnavailable}}, h(c.serveHealth)},
 		{openapi.Operation{Method: "GET", Path: roleapi.PathMetrics, Tag: health, Summary: "Metrics in the Prometheus text format.", Out: openapi.Bytes("text/plain")}, metrics},
-		{openapi.Operation{Method: "GET", Path: roleapi.PathOpenAPI, Tag: health, Summary: "This document.", Out: openapi.Bytes("application/yaml")}, nil},
+		{openapi.Operation{Method: "GET", Path: roleapi.PathOpenAPI, Tag: health, Summary: "This document.", Out: openapi.Bytes("application/yaml")}, openapi.Handler(api.TemplateCenter)},
 	}
 }
 
-// document returns the OpenAPI document for table.
+// document returns the OpenAPI document for table. A test renders it into [api.TemplateCenter].
 func document(table []route) openapi.Document {
 	d := openapi.Document{
 		Title: "Paddock template center", Description: "Builds artifacts from images, stores them and serves them to hosts. This API is for the other roles, not for users.", ErrorBody: client.Envelope{},
@@ -83,9 +84,6 @@ func (c *Center) routes(reg *prometheus.Registry) http.Handler {
 	}
 	mux := http.NewServeMux()
 	for _, r := range table {
-		if r.Path == roleapi.PathOpenAPI {
-			r.serve = openapi.Handler(document(table).YAML)
-		}
 		mux.Handle(r.Method+" "+r.Path, gates[r.Security](r.serve))
 	}
 	return serve.NewMiddleware("templatecenter", c.log, reg).Wrap(mux)

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/paddock-dev/paddock/api"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/openapi/openapitest"
@@ -65,14 +66,10 @@ func TestRoutesMatchContract(t *testing.T) {
 
 func TestDocumentMatchesRoutes(t *testing.T) {
 	c := idleCenter(t, config.Default())
-	text, err := c.Document()
-	if err != nil {
-		t.Fatal(err)
-	}
-	openapitest.File(t, "../../../api/templatecenter.openapi.yaml", text)
+	text := openapitest.File(t, "../../..", "templatecenter", c.Document())
 	w := httptest.NewRecorder()
 	c.Handler().ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, roleapi.PathOpenAPI, nil))
-	if w.Code != http.StatusOK || w.Body.String() != string(text) {
+	if w.Code != http.StatusOK || w.Body.String() != string(api.TemplateCenter) {
 		t.Errorf("served %d, %d bytes", w.Code, w.Body.Len())
 	}
 	calls, known := slices.Sorted(maps.Keys(c.Routes())), openapitest.Read(t, text).Operations()
@@ -123,7 +120,7 @@ func TestEveryCallFailsClosed(t *testing.T) {
 func validatingHandler(t *testing.T, c *templatecenter.Center) http.Handler {
 	t.Helper()
 	documentOnce.Do(func() {
-		text, err := c.Document()
+		text, err := c.Document().YAML()
 		if err != nil {
 			t.Fatal(err)
 		}

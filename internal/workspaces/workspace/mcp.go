@@ -30,13 +30,13 @@ const (
 
 // MCPServer is a Model Context Protocol server that a run's agent may use.
 type MCPServer struct {
-	Name    string            `json:"name" api:"required"`
-	Type    string            `json:"type,omitempty"` // stdio, http or sse; default: http with a url, else stdio
-	Command string            `json:"command,omitempty"`
-	Args    []string          `json:"args,omitempty"`
-	Env     map[string]string `json:"env,omitempty"`
-	URL     string            `json:"url,omitempty"`
-	Headers map[string]string `json:"headers,omitempty"`
+	Name    string            `json:"name" api:"required"` // the name under which the agent sees it
+	Type    string            `json:"type,omitempty"`      // stdio, http or sse; default: http with a url, else stdio
+	Command string            `json:"command,omitempty"`   // the program of a stdio server, in the sandbox
+	Args    []string          `json:"args,omitempty"`      // that program's arguments
+	Env     map[string]string `json:"env,omitempty"`       // that program's variables
+	URL     string            `json:"url,omitempty"`       // the address of an http or sse server
+	Headers map[string]string `json:"headers,omitempty"`   // headers of the requests to that address
 }
 
 var (

@@ -19,23 +19,23 @@ const (
 
 // Diff is what a run changed, as its sandbox reported it. The Revision's bundle is authoritative.
 type Diff struct {
-	FilesChanged int        `json:"filesChanged"`
-	Insertions   int        `json:"insertions"`
-	Deletions    int        `json:"deletions"`
-	Files        []FileDiff `json:"files"`             // the first 200
+	FilesChanged int        `json:"filesChanged"`      // number of files added, changed or deleted
+	Insertions   int        `json:"insertions"`        // lines added
+	Deletions    int        `json:"deletions"`         // lines removed
+	Files        []FileDiff `json:"files"`             // the first 200 files
 	Warning      string     `json:"warning,omitempty"` // describes work that could not be saved
 	// OtherRefs names the first 20 pieces of work outside the branch, such as heads/topic or stash/0.
 	OtherRefs     []string `json:"otherRefs,omitempty"`
-	OtherRefCount int      `json:"otherRefCount,omitempty"`
-	Unfinished    string   `json:"unfinished,omitempty"` // a Git operation that the agent left in progress, such as rebase
+	OtherRefCount int      `json:"otherRefCount,omitempty"` // number of all pieces of work outside the branch
+	Unfinished    string   `json:"unfinished,omitempty"`    // a Git operation that the agent left in progress, such as rebase
 }
 
 // FileDiff is a file that a run added, changed or deleted.
 type FileDiff struct {
-	Path       string `json:"path"`
-	Insertions int    `json:"insertions"`
-	Deletions  int    `json:"deletions"`
-	Binary     bool   `json:"binary"`
+	Path       string `json:"path"`            // the file's path in the repository
+	Insertions int    `json:"insertions"`      // lines added
+	Deletions  int    `json:"deletions"`       // lines removed
+	Binary     bool   `json:"binary"`          // it is not text
 	Patch      string `json:"patch,omitempty"` // a unified diff; absent if it is too large or was not recorded
 }
 

@@ -34,9 +34,9 @@ type DraftRunRequest struct {
 
 // RunDraft has the fields for the request that starts the run.
 type RunDraft struct {
-	Prompt     string          `json:"prompt"`
-	Repository string          `json:"repository"` // omit it from the run's request if that has resume
-	Ref        string          `json:"ref,omitempty"`
+	Prompt     string          `json:"prompt"`           // the task, with the discussion's text
+	Repository string          `json:"repository"`       // the repository's URL; omit it from the run's request if that has resume
+	Ref        string          `json:"ref,omitempty"`    // the branch to start from
 	Resume     workspace.RunID `json:"resume,omitempty"` // the run that last published the pull request
 	Warnings   []string        `json:"warnings"`         // such as what the prompt leaves out
 }

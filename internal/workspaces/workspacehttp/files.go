@@ -46,14 +46,14 @@ func fileRoutes() []route {
 
 // Upload is an uploaded file. Its URL is valid as a repository or plugin URL in the same tenant.
 type Upload struct {
-	SHA256 string `json:"sha256"`
-	Size   int64  `json:"sizeBytes"`
-	URL    string `json:"url"`
+	SHA256 string `json:"sha256"`    // SHA-256 of the content, in hex
+	Size   int64  `json:"sizeBytes"` // size of the content
+	URL    string `json:"url"`       // the URL by which requests name it: paddock-upload://SHA256
 }
 
 // UploadList is a list of uploads, newest first.
 type UploadList struct {
-	Items []Upload `json:"items"`
+	Items []Upload `json:"items"` // the uploads
 }
 
 func showUpload(u cloud.Upload) Upload { return Upload{SHA256: u.SHA256, Size: u.Size, URL: u.URL} }

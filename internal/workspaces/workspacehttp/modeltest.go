@@ -17,12 +17,12 @@ type ModelTester func(context.Context, cloud.SessionModel) (ModelTest, error)
 
 // ModelTest is the result of a trial call. A model's failure is a result, not a failure of the request.
 type ModelTest struct {
-	API          string   `json:"api"`
-	BaseURL      string   `json:"baseUrl"`
-	Milliseconds int64    `json:"milliseconds"`
-	InputTokens  int64    `json:"inputTokens"`
-	OutputTokens int64    `json:"outputTokens"`
-	Error        *Failure `json:"error,omitempty"`
+	API          string   `json:"api"`             // the API that was called: chat, responses, messages or gemini
+	BaseURL      string   `json:"baseUrl"`         // the base URL that was called
+	Milliseconds int64    `json:"milliseconds"`    // how long the call took
+	InputTokens  int64    `json:"inputTokens"`     // tokens sent to the model
+	OutputTokens int64    `json:"outputTokens"`    // tokens that the model generated
+	Error        *Failure `json:"error,omitempty"` // absent if the model answered
 
 	EstimatedTokens int64  `json:"estimatedTokens,omitempty"` // those of the tokens that the model did not report
 	ToolCalled      bool   `json:"toolCalled,omitempty"`      // the model called the trial's tool with valid arguments

@@ -7,16 +7,16 @@ import (
 
 // Project is a repository with its Workspaces.
 type Project struct {
-	ID              workspace.ProjectID    `json:"id"`
-	TenantID        workspace.TenantID     `json:"tenantId"`
-	OwnerUserID     workspace.UserID       `json:"ownerUserId"`
-	Name            string                 `json:"name"`
-	RepositoryURL   string                 `json:"repositoryUrl"`
-	DefaultBranch   string                 `json:"defaultBranch"`
-	CredentialRefID string                 `json:"credentialRefId,omitempty"`
-	State           workspace.ProjectState `json:"state"`
-	Version         int64                  `json:"version"`
-	CreatedAt       string                 `json:"createdAt"`
+	ID              workspace.ProjectID    `json:"id"`                        // the Project's ID
+	TenantID        workspace.TenantID     `json:"tenantId"`                  // its tenant's ID
+	OwnerUserID     workspace.UserID       `json:"ownerUserId"`               // the user who created it
+	Name            string                 `json:"name"`                      // a name for display
+	RepositoryURL   string                 `json:"repositoryUrl"`             // the Git repository
+	DefaultBranch   string                 `json:"defaultBranch"`             // the branch that Workspaces start from by default
+	CredentialRefID string                 `json:"credentialRefId,omitempty"` // name of the credential for a private repository
+	State           workspace.ProjectState `json:"state"`                     // its stage, from creation to deletion
+	Version         int64                  `json:"version"`                   // increases when it changes
+	CreatedAt       string                 `json:"createdAt"`                 // when it was created
 }
 
 // ProjectList is a page of Projects.
@@ -31,9 +31,9 @@ func showProject(_ *request, p *workspace.Project) Project {
 
 // ProjectChange is a Project and the operation that was started on it.
 type ProjectChange struct {
-	Resource  Project    `json:"resource"`
+	Resource  Project    `json:"resource"`            // the Project
 	Workspace *Workspace `json:"workspace,omitempty"` // main Workspace of a new Project
-	Operation Operation  `json:"operation"`
+	Operation Operation  `json:"operation"`           // the operation; poll it for the outcome
 }
 
 func showProjectChange(r *request, a cloud.Accepted) ProjectChange {
@@ -46,10 +46,10 @@ func showProjectChange(r *request, a cloud.Accepted) ProjectChange {
 
 // CreateProjectRequest describes a new Project.
 type CreateProjectRequest struct {
-	Name            string `json:"name" api:"required"`
-	RepositoryURL   string `json:"repositoryUrl" api:"required"`
-	DefaultBranch   string `json:"defaultBranch" api:"required"`
-	CredentialRefID string `json:"credentialRefId"`
+	Name            string `json:"name" api:"required"`          // a name for display
+	RepositoryURL   string `json:"repositoryUrl" api:"required"` // the Git repository
+	DefaultBranch   string `json:"defaultBranch" api:"required"` // the branch that Workspaces start from by default
+	CredentialRefID string `json:"credentialRefId"`              // name of the credential for a private repository
 }
 
 func createProject(_ *request, in CreateProjectRequest) cloud.CreateProject {
@@ -68,18 +68,18 @@ func deleteProject(r *request, in VersionRequest) cloud.DeleteProject {
 
 // Operation is a change that a controller executes in steps.
 type Operation struct {
-	ID          workspace.OperationID    `json:"id"`
-	ProjectID   workspace.ProjectID      `json:"projectId"`
-	WorkspaceID workspace.ID             `json:"workspaceId,omitempty"` // omitted for a Project deletion
-	ActorUserID workspace.UserID         `json:"actorUserId,omitempty"`
-	Kind        workspace.OperationKind  `json:"kind"`
-	State       workspace.OperationState `json:"state"`
-	Step        workspace.Step           `json:"step"`
-	ErrorCode   workspace.Reason         `json:"errorCode,omitempty"`
-	RetryAt     string                   `json:"retryAt,omitempty"`
-	Version     int64                    `json:"version"`
-	CreatedAt   string                   `json:"createdAt"`
-	UpdatedAt   string                   `json:"updatedAt"`
+	ID          workspace.OperationID    `json:"id"`                    // the operation's ID
+	ProjectID   workspace.ProjectID      `json:"projectId"`             // the Project's ID
+	WorkspaceID workspace.ID             `json:"workspaceId,omitempty"` // the Workspace's ID; omitted for a Project deletion
+	ActorUserID workspace.UserID         `json:"actorUserId,omitempty"` // the user who requested it
+	Kind        workspace.OperationKind  `json:"kind"`                  // such as create_project, start, stop or delete_workspace
+	State       workspace.OperationState `json:"state"`                 // its progress or outcome
+	Step        workspace.Step           `json:"step"`                  // the current step: sandbox, node, clone, plugin, quiesce, terminate, cleanup or done
+	ErrorCode   workspace.Reason         `json:"errorCode,omitempty"`   // why it failed or waits
+	RetryAt     string                   `json:"retryAt,omitempty"`     // when it is tried again
+	Version     int64                    `json:"version"`               // increases when it changes
+	CreatedAt   string                   `json:"createdAt"`             // when it was created
+	UpdatedAt   string                   `json:"updatedAt"`             // when it last changed
 }
 
 // OperationList is a page of operations.

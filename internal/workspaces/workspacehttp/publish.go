@@ -7,7 +7,7 @@ import (
 
 // RunPublish makes a run open or update a draft pull request when it completes.
 type RunPublish struct {
-	AllowCIChanges bool `json:"allowCiChanges,omitempty"` // a resumed run does not inherit it
+	AllowCIChanges bool `json:"allowCiChanges,omitempty"` // publish even if the run changed CI configuration; a resumed run does not inherit it
 	Disabled       bool `json:"disabled,omitempty"`       // do not publish, although the resumed run did
 	// Branch names the pull request's branch, which must be new. The default is the resumed run's, or paddock/ID.
 	Branch string `json:"branch,omitempty"`
@@ -17,9 +17,9 @@ type RunPublish struct {
 
 // PublishRequest publishes a run that has ended. It has no effect if the publication is pending or published.
 type PublishRequest struct {
-	AllowCIChanges bool   `json:"allowCiChanges"`
-	NewBranch      bool   `json:"newBranch"`  // leave a branch that has diverged, or whose pull request is closed
-	Credential     string `json:"credential"` // default: the run's, or the only one for the host that allows pushing
+	AllowCIChanges bool   `json:"allowCiChanges"` // publish even if the run changed CI configuration
+	NewBranch      bool   `json:"newBranch"`      // leave a branch that has diverged, or whose pull request is closed
+	Credential     string `json:"credential"`     // default: the run's, or the only one for the host that allows pushing
 	// Branch names the pull request's branch, which must be new. The default is the resumed run's, or paddock/ID.
 	Branch string `json:"branch,omitempty"`
 	// AllowConfidential publishes a run that works on a confidential issue.
@@ -28,13 +28,13 @@ type PublishRequest struct {
 
 // Publication is the progress of pushing a run's Revision and opening its pull request.
 type Publication struct {
-	State    workspace.PublicationState `json:"state"` // pending, published or failed
-	Branch   string                     `json:"branch"`
-	URL      string                     `json:"url,omitempty"` // of the pull request
-	Number   int64                      `json:"number,omitempty"`
-	CommitID string                     `json:"commitId,omitempty"`
-	Error    *Failure                   `json:"error,omitempty"`
-	Waiting  *Failure                   `json:"waiting,omitempty"` // the outage or rate limit that a pending publication waits out
+	State    workspace.PublicationState `json:"state"`              // pending, published or failed
+	Branch   string                     `json:"branch"`             // the pull request's branch
+	URL      string                     `json:"url,omitempty"`      // the pull request's web page
+	Number   int64                      `json:"number,omitempty"`   // the pull request's number
+	CommitID string                     `json:"commitId,omitempty"` // the commit that was pushed
+	Error    *Failure                   `json:"error,omitempty"`    // why publishing failed
+	Waiting  *Failure                   `json:"waiting,omitempty"`  // the outage or rate limit that a pending publication waits out
 }
 
 func showPublication(p *workspace.Publication) *Publication {

@@ -8,27 +8,27 @@ import (
 
 // Model is a model endpoint. Its key is never shown.
 type Model struct {
-	Name          string             `json:"name"`
-	Protocol      workspace.Protocol `json:"protocol"`
-	URL           string             `json:"url"` // without /v1
-	Model         string             `json:"model"`
-	HasKey        bool               `json:"hasKey"`
-	TokenBudget   int64              `json:"tokenBudget"`   // per run; 0: unlimited
+	Name          string             `json:"name"`          // the name by which runs select it
+	Protocol      workspace.Protocol `json:"protocol"`      // the family of APIs that the endpoint speaks
+	URL           string             `json:"url"`           // the endpoint, without /v1
+	Model         string             `json:"model"`         // the provider's ID of the model
+	HasKey        bool               `json:"hasKey"`        // a key is stored
+	TokenBudget   int64              `json:"tokenBudget"`   // the most input and output tokens of one run; 0: unlimited
 	OperatorAdded bool               `json:"operatorAdded"` // allows loopback and private addresses
-	UpdatedAt     string             `json:"updatedAt"`
+	UpdatedAt     string             `json:"updatedAt"`     // when it last changed
 
-	Provider           string `json:"provider,omitempty"`
-	API                string `json:"api"`     // chat, responses, messages or gemini
-	BaseURL            string `json:"baseUrl"` // requests go to the API's path below it
-	KeyHeader          string `json:"keyHeader"`
-	ContextSize        int64  `json:"contextSize"` // in tokens; 0: unknown
-	OutputLimit        int64  `json:"outputLimit"` // in tokens; 0: unknown
-	ImageInput         bool   `json:"imageInput"`
-	AllowProviderTools bool   `json:"allowProviderTools"`
+	Provider           string `json:"provider,omitempty"` // the preset that it was added with
+	API                string `json:"api"`                // chat, responses, messages or gemini
+	BaseURL            string `json:"baseUrl"`            // requests go to the API's path below it
+	KeyHeader          string `json:"keyHeader"`          // the header that carries the key; "authorization" sends a bearer token
+	ContextSize        int64  `json:"contextSize"`        // the context in tokens; 0: unknown
+	OutputLimit        int64  `json:"outputLimit"`        // the most tokens of one answer; 0: unknown
+	ImageInput         bool   `json:"imageInput"`         // the model accepts images
+	AllowProviderTools bool   `json:"allowProviderTools"` // runs without internet access may have the provider run tools and fetch URLs
 
 	Protocols []workspace.Protocol `json:"protocols"`      // all in which agents can call it
-	Drop      []string             `json:"drop,omitempty"` // see the model's rules
-	Pass      []string             `json:"pass,omitempty"`
+	Drop      []string             `json:"drop,omitempty"` // fields and types to remove from every request
+	Pass      []string             `json:"pass,omitempty"` // fields and types to accept from runs without internet access
 }
 
 // ModelList is a page of models.
@@ -47,21 +47,21 @@ func showModel(_ *request, m *workspace.Model) Model {
 
 // ModelRequest replaces a model, including its key.
 type ModelRequest struct {
-	Protocol    workspace.Protocol `json:"protocol"`
-	URL         string             `json:"url"` // with or without /v1
-	Model       string             `json:"model" api:"required"`
-	Key         string             `json:"key"`
-	TokenBudget int64              `json:"tokenBudget"`
+	Protocol    workspace.Protocol `json:"protocol"`             // the family of APIs that the endpoint speaks
+	URL         string             `json:"url"`                  // the endpoint, with or without /v1
+	Model       string             `json:"model" api:"required"` // the provider's ID of the model
+	Key         string             `json:"key"`                  // the provider's API key; it is stored encrypted, and never enters a sandbox
+	TokenBudget int64              `json:"tokenBudget"`          // the most input and output tokens of one run; 0: unlimited
 
 	// Provider names a preset for the fields that are not given: anthropic, azure, gemini, ollama,
 	// openai, openrouter or vllm.
 	Provider    string `json:"provider"`
 	API         string `json:"api"`         // chat, responses, messages or gemini; it implies the protocol
 	BaseURL     string `json:"baseUrl"`     // instead of URL; no /v1 is added to it
-	KeyHeader   string `json:"keyHeader"`   // authorization sends a bearer token
-	ContextSize int64  `json:"contextSize"` // in tokens
-	OutputLimit int64  `json:"outputLimit"` // in tokens
-	ImageInput  *bool  `json:"imageInput"`
+	KeyHeader   string `json:"keyHeader"`   // the header that carries the key; "authorization" sends a bearer token
+	ContextSize int64  `json:"contextSize"` // the context in tokens
+	OutputLimit int64  `json:"outputLimit"` // the most tokens of one answer
+	ImageInput  *bool  `json:"imageInput"`  // the model accepts images
 	// AllowProviderTools lets runs without internet access have the provider run tools and fetch URLs.
 	AllowProviderTools bool `json:"allowProviderTools"`
 }
@@ -80,9 +80,9 @@ func putModel(r *request, in ModelRequest) cloud.PutModel {
 // ModelRulesRequest changes a model's rules. Each names a field of its requests, as in messages.output_config,
 // or a type, as in input.type=note.
 type ModelRulesRequest struct {
-	Drop   []string `json:"drop"`   // to remove from every request
-	Pass   []string `json:"pass"`   // to accept from runs without internet access
-	Remove []string `json:"remove"` // whose rules to remove
+	Drop   []string `json:"drop"`   // fields and types to remove from every request
+	Pass   []string `json:"pass"`   // fields and types to accept from runs without internet access
+	Remove []string `json:"remove"` // fields and types whose rules to remove
 }
 
 func changeModelRules(r *request, in ModelRulesRequest) cloud.ChangeModelRules {
@@ -100,14 +100,14 @@ func deleteModel(r *request, _ EmptyRequest) cloud.DeleteModel {
 
 // Credential is a Git credential for one host. Its password is never shown.
 type Credential struct {
-	Name      string `json:"name"`
-	Host      string `json:"host"`
-	Username  string `json:"username"`
-	Forge     string `json:"forge,omitempty"`
-	AllowPush bool   `json:"allowPush"`
-	AppID     string `json:"appId,omitempty"`
-	Committer string `json:"committer,omitempty"`
-	UpdatedAt string `json:"updatedAt"`
+	Name      string `json:"name"`                // the name by which runs select it
+	Host      string `json:"host"`                // HOST or HOST:PORT; the login is sent to no other server
+	Username  string `json:"username"`            // the login's user; default "git"
+	Forge     string `json:"forge,omitempty"`     // the kind of server: github, gitlab or gitea
+	AllowPush bool   `json:"allowPush"`           // publishing may push and open pull requests with it
+	AppID     string `json:"appId,omitempty"`     // the ID of a GitHub App
+	Committer string `json:"committer,omitempty"` // who commits the work that it publishes, as "NAME <EMAIL>"
+	UpdatedAt string `json:"updatedAt"`           // when it last changed
 }
 
 // CredentialList is a page of Git credentials.
@@ -122,9 +122,9 @@ func showCredential(_ *request, c *workspace.Credential) Credential {
 
 // CredentialRequest replaces a Git credential.
 type CredentialRequest struct {
-	Host     string `json:"host" api:"required"` // with an optional port
-	Username string `json:"username"`            // empty: git
-	Password string `json:"password" api:"required"`
+	Host     string `json:"host" api:"required"`     // HOST or HOST:PORT; the login is sent to no other server
+	Username string `json:"username"`                // the login's user; default "git"
+	Password string `json:"password" api:"required"` // a password or access token; it is stored encrypted, and never enters a sandbox
 	// Forge is the kind of server: github, gitlab, or gitea, for which forgejo is also accepted.
 	Forge     string `json:"forge"`
 	AllowPush bool   `json:"allowPush"` // publishing may push and open pull requests with it; needs forge
@@ -149,11 +149,11 @@ func deleteCredential(r *request, _ EmptyRequest) cloud.DeleteCredential {
 
 // Agent is an uploaded agent package. Its plugin ID is agent/NAME.
 type Agent struct {
-	Name      string               `json:"name"`
-	Version   string               `json:"version"`
-	SHA256    string               `json:"sha256"`
-	Protocols []workspace.Protocol `json:"protocols"`
-	UpdatedAt string               `json:"updatedAt"`
+	Name      string               `json:"name"`      // the name by which runs select it
+	Version   string               `json:"version"`   // the package's version
+	SHA256    string               `json:"sha256"`    // SHA-256 of the uploaded package, in hex
+	Protocols []workspace.Protocol `json:"protocols"` // the model protocols that it speaks; empty: any, and it needs no model
+	UpdatedAt string               `json:"updatedAt"` // when it last changed
 }
 
 // AgentList is a page of agents.
@@ -166,9 +166,9 @@ func showAgent(_ *request, a *workspace.Agent) Agent {
 
 // AgentRequest replaces an agent by an uploaded package.
 type AgentRequest struct {
-	Version   string               `json:"version" api:"required"`
-	SHA256    string               `json:"sha256" api:"required"`
-	Protocols []workspace.Protocol `json:"protocols" max:"8"` // empty: any, and the agent needs no model
+	Version   string               `json:"version" api:"required"` // the package's version
+	SHA256    string               `json:"sha256" api:"required"`  // SHA-256 of the uploaded package, in hex
+	Protocols []workspace.Protocol `json:"protocols" max:"8"`      // the model protocols that it speaks; empty: any, and it needs no model
 }
 
 func putAgent(r *request, in AgentRequest) cloud.PutAgent {

@@ -87,7 +87,7 @@ func newRig(t *testing.T, dsn string, adjust ...func(*Options)) *rig {
 	mux := http.NewServeMux()
 	check(t, Mount(t.Context(), mux, o))
 	documented.Do(func() {
-		text, err := Document()
+		text, err := Document().YAML()
 		check(t, err)
 		documented.Validator = openapitest.Read(t, text)
 		documented.StrictErrors = true

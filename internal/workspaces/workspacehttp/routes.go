@@ -193,13 +193,13 @@ func tagged(tag string, list ...route) []route {
 
 // VersionRequest is the body of a write that needs only the resource's version.
 type VersionRequest struct {
-	Version int64 `json:"version" api:"required"`
+	Version int64 `json:"version" api:"required"` // the resource's current version; a stale one gets 409
 }
 
 // page is the shape of every list. NextCursor is empty on the last page.
 type page[T any] struct {
-	Items      []T    `json:"items"`
-	NextCursor string `json:"nextCursor"`
+	Items      []T    `json:"items"`      // the items of this page
+	NextCursor string `json:"nextCursor"` // the value of after for the next page; empty on the last
 }
 
 // showPage returns a function that converts a list to the named page type L.

@@ -10,18 +10,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/api"
 	"github.com/paddock-dev/paddock/internal/platform/openapi/openapitest"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
 func TestDocument(t *testing.T) {
-	text, err := Document()
-	check(t, err)
-	openapitest.File(t, "../../../api/workspace.openapi.yaml", text)
+	d := Document()
+	d.Examples = openapitest.Examples(t, "../../..", "workspace")
+	openapitest.File(t, "../../..", "workspace", d)
 	w := httptest.NewRecorder()
 	newRig(t, sqlite(t)).handler.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/openapi.yaml", nil))
-	if !bytes.Equal(w.Body.Bytes(), text) {
+	if !bytes.Equal(w.Body.Bytes(), api.Workspace) {
 		t.Errorf("served: %d %.100s", w.Code, w.Body)
 	}
 }

@@ -16,9 +16,9 @@ const maxSearchBytes, maxSearchWords = 256, 32
 
 // ChangeCounts is the size of a Revision's diff, as its sandbox reported it.
 type ChangeCounts struct {
-	FilesChanged int `json:"filesChanged"`
-	Insertions   int `json:"insertions"`
-	Deletions    int `json:"deletions"`
+	FilesChanged int `json:"filesChanged"` // number of files added, changed or deleted
+	Insertions   int `json:"insertions"`   // lines added
+	Deletions    int `json:"deletions"`    // lines removed
 }
 
 func showEnd(r *workspace.Run) string {

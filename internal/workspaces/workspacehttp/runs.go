@@ -17,33 +17,33 @@ const (
 
 // Run is one agent session and what it delivered. Its Workspace is not shown.
 type Run struct {
-	ID           workspace.RunID       `json:"id"`
-	ProjectID    workspace.ProjectID   `json:"projectId"`
-	Kind         workspace.RunKind     `json:"kind"`
-	SubjectID    string                `json:"subjectId"` // the issue or workflow
-	ActorUserID  workspace.UserID      `json:"actorUserId"`
-	ExecutorType string                `json:"executorType"`
-	ExecutorID   string                `json:"executorId"`
-	BaseRef      string                `json:"baseRef"`
-	Status       workspace.RunStatus   `json:"status"`
-	Phase        workspace.RunState    `json:"phase"`
-	ThreadState  workspace.ThreadState `json:"threadState"`
-	EndReason    workspace.Reason      `json:"endReason,omitempty"`
-	ErrorCode    workspace.Reason      `json:"errorCode,omitempty"`
-	Residual     bool                  `json:"residual"` // the sandbox may still be running
-	Delivery     Delivery              `json:"delivery"`
-	Publication  *Publication          `json:"publication,omitempty"`
-	Version      int64                 `json:"version"`
-	CreatedAt    string                `json:"createdAt"`
+	ID           workspace.RunID       `json:"id"`                    // the run's ID
+	ProjectID    workspace.ProjectID   `json:"projectId"`             // the Project's ID
+	Kind         workspace.RunKind     `json:"kind"`                  // whether it belongs to an issue or a workflow, or stands alone
+	SubjectID    string                `json:"subjectId"`             // the issue or workflow
+	ActorUserID  workspace.UserID      `json:"actorUserId"`           // the user who requested it
+	ExecutorType string                `json:"executorType"`          // always "agent"
+	ExecutorID   string                `json:"executorId"`            // the agent: a plugin's ID, or agent/NAME
+	BaseRef      string                `json:"baseRef"`               // the ref that it started from
+	Status       workspace.RunStatus   `json:"status"`                // its progress or outcome
+	Phase        workspace.RunState    `json:"phase"`                 // the current step, which is "done" once it has been cleaned up
+	ThreadState  workspace.ThreadState `json:"threadState"`           // the state of its conversation
+	EndReason    workspace.Reason      `json:"endReason,omitempty"`   // why the session ended, such as user_ended, cancelled or agent_failed
+	ErrorCode    workspace.Reason      `json:"errorCode,omitempty"`   // why the server gave up on the run, such as sandbox_lost
+	Residual     bool                  `json:"residual"`              // the sandbox may still be running
+	Delivery     Delivery              `json:"delivery"`              // whether its work is saved
+	Publication  *Publication          `json:"publication,omitempty"` // its pull request, if publishing was requested
+	Version      int64                 `json:"version"`               // increases when it changes
+	CreatedAt    string                `json:"createdAt"`             // when it was created
 	CheckResult  *CheckResult          `json:"checkResult,omitempty"` // absent until the check starts or the run settles
 	EndedAt      string                `json:"endedAt,omitempty"`     // when its outcome became final
 	RunSettings
-	AgentVersion string   `json:"agentVersion,omitempty"`
-	SandboxID    string   `json:"sandboxId,omitempty"`    // in the sandbox API; it stays after the sandbox has ended
-	BaseCommitID string   `json:"baseCommitId,omitempty"` // once the repository is checked out
-	Usage        Usage    `json:"usage"`
-	Error        *Failure `json:"error,omitempty"`   // if the run, its delivery or the latest attempt to deliver failed
-	Warning      *Failure `json:"warning,omitempty"` // while the run is in progress and its model requests fail
+	AgentVersion string   `json:"agentVersion,omitempty"` // the version of the agent's package
+	SandboxID    string   `json:"sandboxId,omitempty"`    // its sandbox in the sandbox API; it stays after the sandbox has ended
+	BaseCommitID string   `json:"baseCommitId,omitempty"` // the starting commit, once the repository is checked out
+	Usage        Usage    `json:"usage"`                  // its use of the model
+	Error        *Failure `json:"error,omitempty"`        // set if the run, its delivery or the latest attempt to deliver failed
+	Warning      *Failure `json:"warning,omitempty"`      // set while the run is in progress and its model requests fail
 	// SetupStatus is running, succeeded, cached or failed; unavailable if the template's guest is too
 	// old to run a setup; and empty if the run has none.
 	SetupStatus string         `json:"setupStatus,omitempty"`
@@ -58,10 +58,10 @@ type EgressSummary struct {
 
 // Delivery is the progress of saving a run's work.
 type Delivery struct {
-	State     workspace.DeliveryState `json:"state"`
-	Attempts  int                     `json:"attempts"`
-	ErrorCode workspace.Reason        `json:"errorCode,omitempty"`
-	Revision  *Revision               `json:"revision,omitempty"` // in the state failed, the latest autosave, if there is one
+	State     workspace.DeliveryState `json:"state"`               // its progress or outcome
+	Attempts  int                     `json:"attempts"`            // number of attempts so far
+	ErrorCode workspace.Reason        `json:"errorCode,omitempty"` // why the latest attempt failed
+	Revision  *Revision               `json:"revision,omitempty"`  // the saved work; in the state failed, the latest autosave, if there is one
 	// AutosavedAt is the time as of which the work of a run in progress is saved.
 	AutosavedAt   string `json:"autosavedAt,omitempty"`
 	AutosaveError string `json:"autosaveError,omitempty"` // why its last autosave failed
@@ -69,22 +69,22 @@ type Delivery struct {
 
 // Revision is the verified work of a run.
 type Revision struct {
-	ID            workspace.RevisionID `json:"id"`
-	BaseCommitID  string               `json:"baseCommitId"`
-	FinalCommitID string               `json:"finalCommitId"`
-	Ref           string               `json:"ref"`
-	Bundle        *StoredObject        `json:"bundle,omitempty"` // omitted if nothing changed
-	History       StoredObject         `json:"history"`
-	Changes       *ChangeCounts        `json:"changes,omitempty"` // absent for an autosave, and if the sandbox reported none
+	ID            workspace.RevisionID `json:"id"`                // the Revision's ID
+	BaseCommitID  string               `json:"baseCommitId"`      // the commit that the run started from
+	FinalCommitID string               `json:"finalCommitId"`     // the commit that has its work
+	Ref           string               `json:"ref"`               // the bundle's only ref
+	Bundle        *StoredObject        `json:"bundle,omitempty"`  // a Git bundle of the commits after the base; omitted if nothing changed
+	History       StoredObject         `json:"history"`           // all records of the session, one JSON object per line
+	Changes       *ChangeCounts        `json:"changes,omitempty"` // the size of its diff; absent for an autosave, and if the sandbox reported none
 	// AutosavedAt is set if the run could not deliver. The Revision has its work as of that time.
 	AutosavedAt string `json:"autosavedAt,omitempty"`
 }
 
 // StoredObject is an object in the operator's store.
 type StoredObject struct {
-	Key    string `json:"key"`
-	Size   uint64 `json:"sizeBytes"`
-	SHA256 string `json:"sha256"`
+	Key    string `json:"key"`       // its key in the store
+	Size   uint64 `json:"sizeBytes"` // size of the content
+	SHA256 string `json:"sha256"`    // SHA-256 of the content, in hex
 }
 
 // RunList is a page of runs.
@@ -136,20 +136,20 @@ func showRevision(v *workspace.Revision) *Revision {
 
 // CreateRunRequest gives a task to an agent, which is a selected plugin or agent/NAME.
 type CreateRunRequest struct {
-	ExecutorType string   `json:"executorType" api:"required" enum:"agent"`
-	ExecutorID   string   `json:"executorId" api:"required"`
-	Input        RunInput `json:"input" api:"required"`
+	ExecutorType string   `json:"executorType" api:"required" enum:"agent"` // always "agent"
+	ExecutorID   string   `json:"executorId" api:"required"`                // the agent: a plugin's ID, or agent/NAME
+	Input        RunInput `json:"input" api:"required"`                     // the task
 }
 
 // RunInput is the task of a run.
 type RunInput struct {
-	ProjectID      workspace.ProjectID `json:"projectId"`
-	Prompt         string              `json:"prompt"`
-	BaseRef        string              `json:"baseRef,omitempty"`
-	ResumeRunID    workspace.RunID     `json:"resumeRunId,omitempty"` // run whose Revision to start from
-	GitName        string              `json:"gitName,omitempty"`
-	GitEmail       string              `json:"gitEmail,omitempty"`
-	ModelBindingID string              `json:"modelBindingId,omitempty"`
+	ProjectID      workspace.ProjectID `json:"projectId"`                // the Project's ID
+	Prompt         string              `json:"prompt"`                   // what the agent should do
+	BaseRef        string              `json:"baseRef,omitempty"`        // the ref to start from; empty: the default branch
+	ResumeRunID    workspace.RunID     `json:"resumeRunId,omitempty"`    // run whose Revision to start from
+	GitName        string              `json:"gitName,omitempty"`        // the author's name in the agent's commits
+	GitEmail       string              `json:"gitEmail,omitempty"`       // the author's email address in the agent's commits
+	ModelBindingID string              `json:"modelBindingId,omitempty"` // name of the model to use
 }
 
 func (r *request) subject() (workspace.RunKind, string) {
@@ -181,7 +181,7 @@ func getRun(r *request) cloud.GetRun { return cloud.GetRun{Run: r.run()} }
 
 // CancelRunRequest ends a run early; with Force, without waiting for its agent.
 type CancelRunRequest struct {
-	Force bool `json:"force"`
+	Force bool `json:"force"` // stop the sandbox at once and discard the work; for administrators
 }
 
 func cancelRun(r *request, in CancelRunRequest) cloud.CancelRun {
@@ -192,31 +192,31 @@ func deleteRun(r *request, in VersionRequest) cloud.DeleteRun {
 	return cloud.DeleteRun{Run: r.run(), Version: in.Version}
 }
 
-// Thread is a page of a run's conversation. To follow it, poll with the last entry's Seq as the cursor.
+// Thread is a page of a run's conversation. To follow it, poll with the last [Entry.Seq] as the cursor.
 type Thread struct {
-	State workspace.ThreadState `json:"state"`
+	State workspace.ThreadState `json:"state"` // the state of the conversation
 	page[Entry]
 }
 
 // Entry is a message or an agent record. A record that could break a client's JSON parser is sent as
 // RecordBase64, so that the other entries remain readable.
 type Entry struct {
-	Seq          int64                `json:"seq"`
-	Source       workspace.Source     `json:"source"`
-	Kind         string               `json:"kind"`
-	TurnID       workspace.TurnID     `json:"turnId,omitempty"`
-	Status       workspace.TurnStatus `json:"status,omitempty"` // set for user messages
-	Content      []ContentBlock       `json:"content,omitempty"`
-	Record       json.RawMessage      `json:"record,omitempty"`
-	RecordBase64 []byte               `json:"recordBase64,omitempty"`
-	Truncated    bool                 `json:"truncated,omitempty"`
-	CreatedAt    string               `json:"createdAt"`
+	Seq          int64                `json:"seq"`                    // its position, from 1 and without gaps
+	Source       workspace.Source     `json:"source"`                 // "system" for the prompt, "user" or "node"
+	Kind         string               `json:"kind"`                   // "message", or the type of the record, such as "update" or "turnEnded"
+	TurnID       workspace.TurnID     `json:"turnId,omitempty"`       // the turn that it belongs to
+	Status       workspace.TurnStatus `json:"status,omitempty"`       // for a user's message: queued, delivered or discarded
+	Content      []ContentBlock       `json:"content,omitempty"`      // the parts of a message
+	Record       json.RawMessage      `json:"record,omitempty"`       // untrusted JSON from the sandbox; its field "update" is an Agent Client Protocol session update
+	RecordBase64 []byte               `json:"recordBase64,omitempty"` // replaces Record if that is not safe to parse as JSON
+	Truncated    bool                 `json:"truncated,omitempty"`    // only the Revision's history has the whole record
+	CreatedAt    string               `json:"createdAt"`              // when it was created
 }
 
 // ContentBlock is a part of a message. Its only type is "text".
 type ContentBlock struct {
-	Type string `json:"type"`
-	Text string `json:"text"`
+	Type string `json:"type"` // always "text"
+	Text string `json:"text"` // the text
 }
 
 func showThread(_ *request, p cloud.ThreadPage) Thread {
@@ -252,7 +252,7 @@ func readThread(r *request) cloud.ReadThread {
 
 // MessageRequest is a user's turn.
 type MessageRequest struct {
-	Content []ContentBlock `json:"content" api:"required"`
+	Content []ContentBlock `json:"content" api:"required"` // the parts of the message
 }
 
 func sendMessage(r *request, in MessageRequest) cloud.SendMessage {

@@ -10,34 +10,33 @@ import (
 
 // RunSettings are the fields that the request for a standalone run shares with a Run.
 type RunSettings struct {
-	// Prompt is shortened to 200 bytes in a Run. The thread's first entry has all of it.
-	Prompt         string                `json:"prompt,omitempty"`
-	Repository     string                `json:"repository,omitempty"`     // https://... or paddock-upload://SHA256
+	Prompt         string                `json:"prompt,omitempty"`         // the agent's task; a Run has its first 200 bytes, and the thread's first entry all of it
+	Repository     string                `json:"repository,omitempty"`     // an https URL, or paddock-upload://SHA256
 	RepositoryName string                `json:"repositoryName,omitempty"` // shown instead of the URL, such as an upload's directory
 	Ref            string                `json:"ref,omitempty"`            // a branch; default HEAD
-	Credential     string                `json:"credential,omitempty"`     // default: the one for the repository's host
-	Agent          string                `json:"agent,omitempty"`          // default: the only one
-	Model          string                `json:"model,omitempty"`          // default: the only one that the agent supports
-	Template       string                `json:"template,omitempty"`
-	CPUMillis      int64                 `json:"cpuMillis,omitempty"`
-	MemoryBytes    int64                 `json:"memoryBytes,omitempty"`
-	Network        *client.NetworkConfig `json:"network,omitempty"`
-	MCP            *RunMCP               `json:"mcp,omitempty"`
-	TokenBudget    int64                 `json:"tokenBudget,omitempty"`
-	Resume         workspace.RunID       `json:"resume,omitempty"` // supplies every unset field except prompt and keepOpen
-	KeepOpen       bool                  `json:"keepOpen,omitempty"`
-	TimeoutSeconds int64                 `json:"timeoutSeconds,omitempty"` // from the start of the session
-	Publish        *RunPublish           `json:"publish,omitempty"`
-	GitName        string                `json:"gitName,omitempty"`
-	GitEmail       string                `json:"gitEmail,omitempty"`
+	Credential     string                `json:"credential,omitempty"`     // a Git credential's name; default: the one for the repository's host
+	Agent          string                `json:"agent,omitempty"`          // an agent's name; default: the only one
+	Model          string                `json:"model,omitempty"`          // a model's name; default: the only one that the agent supports
+	Template       string                `json:"template,omitempty"`       // the sandbox's template, which needs git; default: controller.template
+	CPUMillis      int64                 `json:"cpuMillis,omitempty"`      // thousandths of a core; default: controller.cpu_millis
+	MemoryBytes    int64                 `json:"memoryBytes,omitempty"`    // the sandbox's memory; default: controller.memory_mib
+	Network        *client.NetworkConfig `json:"network,omitempty"`        // the agent's network policy; the model and the repository need no rule
+	MCP            *RunMCP               `json:"mcp,omitempty"`            // MCP servers for the agent
+	TokenBudget    int64                 `json:"tokenBudget,omitempty"`    // the most input and output tokens; the model's budget is the default and the maximum
+	Resume         workspace.RunID       `json:"resume,omitempty"`         // ID of a run to continue, which supplies every unset field except prompt and keepOpen
+	KeepOpen       bool                  `json:"keepOpen,omitempty"`       // wait for messages after the agent has answered, instead of ending
+	TimeoutSeconds int64                 `json:"timeoutSeconds,omitempty"` // stops the agent this long after the start of its session
+	Publish        *RunPublish           `json:"publish,omitempty"`        // when the run completes, open or update a draft pull request
+	GitName        string                `json:"gitName,omitempty"`        // the author's name in the agent's commits
+	GitEmail       string                `json:"gitEmail,omitempty"`       // the author's email address in the agent's commits
 
 	Check               string `json:"check,omitempty"`               // a shell command that runs on the saved work; see checkResult
-	CheckTimeoutSeconds int64  `json:"checkTimeoutSeconds,omitempty"` // default 900, at most 3600
+	CheckTimeoutSeconds int64  `json:"checkTimeoutSeconds,omitempty"` // timeout of Check; default 900, at most 3600
 	NoConversation      bool   `json:"noConversation,omitempty"`      // with resume, the agent does not get the earlier conversation
 
-	DiskBytes             int64     `json:"diskBytes,omitempty"`             // default: the template's
-	SilenceTimeoutSeconds int64     `json:"silenceTimeoutSeconds,omitempty"` // default: controller.silence_timeout
-	Setup                 *RunSetup `json:"setup,omitempty"`
+	DiskBytes             int64     `json:"diskBytes,omitempty"`             // size of the writable layer; default: the template's
+	SilenceTimeoutSeconds int64     `json:"silenceTimeoutSeconds,omitempty"` // how long the agent may be silent in a turn; default: controller.silence_timeout
+	Setup                 *RunSetup `json:"setup,omitempty"`                 // how to install dependencies before the agent starts
 
 	Start         string `json:"start,omitempty"`         // a shell command that starts services, with sudo; default: the repository's .paddock/start.sh
 	StartOptional string `json:"startOptional,omitempty"` // runs before start, and only warns if it fails or does not end
@@ -45,10 +44,10 @@ type RunSettings struct {
 
 // RunSetup configures how a run prepares its sandbox before the agent starts.
 type RunSetup struct {
-	Command  string                `json:"command,omitempty"` // default: the repository's .paddock/setup.sh
-	Network  *client.NetworkConfig `json:"network,omitempty"` // merged into the run's policy while setup runs
-	NoCache  bool                  `json:"noCache,omitempty"` // run it even if it is cached, and replace its cached files
-	Disabled bool                  `json:"disabled,omitempty"`
+	Command  string                `json:"command,omitempty"`  // a shell command; default: the repository's .paddock/setup.sh
+	Network  *client.NetworkConfig `json:"network,omitempty"`  // merged into the run's policy while setup runs
+	NoCache  bool                  `json:"noCache,omitempty"`  // run it even if it is cached, and replace its cached files
+	Disabled bool                  `json:"disabled,omitempty"` // run no setup, and not the repository's start script
 }
 
 // StartRunRequest gives a prompt to an added agent.
@@ -106,9 +105,9 @@ func startRun(r *request, in StartRunRequest) cloud.StartRun {
 
 // Usage is a run's cumulative model usage.
 type Usage struct {
-	InputTokens  int64 `json:"inputTokens"`
-	OutputTokens int64 `json:"outputTokens"`
-	Requests     int64 `json:"requests"`
+	InputTokens  int64 `json:"inputTokens"`  // tokens sent to the model
+	OutputTokens int64 `json:"outputTokens"` // tokens that the model generated
+	Requests     int64 `json:"requests"`     // number of model requests
 	// EstimatedTokens is how many of the input and output tokens are estimated from the size of the
 	// text, because the model reported no count, as for a cancelled request.
 	EstimatedTokens int64 `json:"estimatedTokens,omitempty"`
@@ -116,7 +115,7 @@ type Usage struct {
 
 // Failure explains why a run, its delivery or a Workspace's operation failed.
 type Failure struct {
-	Code    string `json:"code"`
-	Message string `json:"message"`
-	Remedy  string `json:"remedy"`
+	Code    string `json:"code"`    // stable identifier of the error
+	Message string `json:"message"` // what failed
+	Remedy  string `json:"remedy"`  // what to do about it
 }

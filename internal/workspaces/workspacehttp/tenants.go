@@ -11,11 +11,11 @@ import (
 
 // Tenant is a team, with its one space.
 type Tenant struct {
-	ID             workspace.TenantID `json:"id"`
-	Name           string             `json:"name"`
-	Slug           string             `json:"slug"`
-	DefaultSpaceID workspace.TenantID `json:"defaultSpaceId"`
-	CreatedAt      string             `json:"createdAt"`
+	ID             workspace.TenantID `json:"id"`             // the tenant's ID
+	Name           string             `json:"name"`           // a name for display
+	Slug           string             `json:"slug"`           // names it in paths: 1 to 63 lowercase letters, digits and dashes
+	DefaultSpaceID workspace.TenantID `json:"defaultSpaceId"` // the ID of its space, which equals its own
+	CreatedAt      string             `json:"createdAt"`      // when it was created
 }
 
 func showTenant(_ *request, t *workspace.Tenant) Tenant {
@@ -25,8 +25,8 @@ func showTenant(_ *request, t *workspace.Tenant) Tenant {
 // CreateTenantRequest names a new tenant. A credential can create only the
 // tenant that it names.
 type CreateTenantRequest struct {
-	Name string `json:"name" api:"required"`
-	Slug string `json:"slug" api:"required"`
+	Name string `json:"name" api:"required"` // a name for display
+	Slug string `json:"slug" api:"required"` // names it in paths: 1 to 63 lowercase letters, digits and dashes
 }
 
 func createTenant(r *request, in CreateTenantRequest) cloud.CreateTenant {
@@ -49,9 +49,9 @@ const (
 
 // Member is a user's membership in a tenant.
 type Member struct {
-	UserID workspace.UserID `json:"userId"`
-	Role   string           `json:"role" enum:"admin,member"`
-	Status string           `json:"status" enum:"active,disabled"`
+	UserID workspace.UserID `json:"userId"`                        // the user's ID
+	Role   string           `json:"role" enum:"admin,member"`      // an administrator also manages members, models, agents and credentials
+	Status string           `json:"status" enum:"active,disabled"` // a disabled member has no access
 }
 
 // MemberList is a page of members.
@@ -72,8 +72,8 @@ func listMembers(r *request) cloud.ListMembers { return cloud.ListMembers{Page: 
 
 // MemberRequest replaces a member's role and status.
 type MemberRequest struct {
-	Role   string `json:"role" api:"required" enum:"admin,member"`
-	Status string `json:"status" enum:"active,disabled"` // empty: active
+	Role   string `json:"role" api:"required" enum:"admin,member"` // an administrator also manages members, models, agents and credentials
+	Status string `json:"status" enum:"active,disabled"`           // a disabled member has no access; default: active
 }
 
 func setMember(r *request, in MemberRequest) cloud.SetMember {
@@ -86,24 +86,24 @@ func setMember(r *request, in MemberRequest) cloud.SetMember {
 
 // Plugin is one version of a plugin, with either Universal or Targets.
 type Plugin struct {
-	Identifier    string              `json:"identifier"`
-	PluginVersion string              `json:"pluginVersion"`
-	Universal     *Download           `json:"universal,omitempty"`
-	Targets       []Download          `json:"targets,omitempty" max:"16"`
-	Agent         *AgentConfiguration `json:"agent,omitempty"`
+	Identifier    string              `json:"identifier"`                 // the plugin's ID
+	PluginVersion string              `json:"pluginVersion"`              // the plugin's version
+	Universal     *Download           `json:"universal,omitempty"`        // one package for all platforms
+	Targets       []Download          `json:"targets,omitempty" max:"16"` // a package for each platform
+	Agent         *AgentConfiguration `json:"agent,omitempty"`            // set if the plugin is an agent
 }
 
 // Download is a plugin's package.
 type Download struct {
-	Target string `json:"target,omitempty"`
-	URL    string `json:"url"`
-	SHA256 string `json:"sha256"`
+	Target string `json:"target,omitempty"` // the platform's target triple; empty for a universal package
+	URL    string `json:"url"`              // where to download it
+	SHA256 string `json:"sha256"`           // SHA-256 of the content, in hex
 }
 
 // AgentConfiguration identifies the declaration of an agent plugin.
 type AgentConfiguration struct {
-	AgentID           string `json:"agentId"`
-	DeclarationDigest string `json:"declarationDigest"`
+	AgentID           string `json:"agentId"`           // the agent that the plugin declares
+	DeclarationDigest string `json:"declarationDigest"` // digest of that declaration
 }
 
 // PluginList is a page of the catalog.
@@ -130,8 +130,8 @@ func publishPlugin(_ *request, in Plugin) cloud.PublishPlugin {
 
 // Selection is the set of plugins to install in every Workspace of a space.
 type Selection struct {
-	Items   []Plugin `json:"items"`
-	Version int64    `json:"version"`
+	Items   []Plugin `json:"items"`   // the selected plugins
+	Version int64    `json:"version"` // increases when it changes
 }
 
 func showSelection(_ *request, t *workspace.Tenant) Selection {
@@ -140,9 +140,9 @@ func showSelection(_ *request, t *workspace.Tenant) Selection {
 
 // SelectionRequest changes a Selection. Version is the expected Selection.Version.
 type SelectionRequest struct {
-	Identifier    string `json:"identifier" api:"required"`
-	PluginVersion string `json:"pluginVersion"` // needed to select, ignored to deselect
-	Version       int64  `json:"version" api:"required"`
+	Identifier    string `json:"identifier" api:"required"` // the plugin's ID
+	PluginVersion string `json:"pluginVersion"`             // needed to select, ignored to deselect
+	Version       int64  `json:"version" api:"required"`    // the resource's current version; a stale one gets 409
 }
 
 func selectPlugin(r *request, in SelectionRequest) cloud.SelectPlugin {

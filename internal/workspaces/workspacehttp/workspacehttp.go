@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/paddock-dev/paddock/api"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
@@ -68,7 +69,7 @@ func Mount(ctx context.Context, mux *http.ServeMux, o Options) error {
 	mux.HandleFunc("/api/", func(w http.ResponseWriter, r *http.Request) {
 		writeError(w, r, http.StatusNotFound, &fault.Error{Code: fault.NotFound, Message: "no such path", Remedy: "see /openapi.yaml"})
 	})
-	mux.Handle("GET /openapi.yaml", openapi.Handler(Document))
+	mux.Handle("GET /openapi.yaml", openapi.Handler(api.Workspace))
 	return nil
 }
 
@@ -80,8 +81,8 @@ func ensureTenant(ctx context.Context, o Options) error {
 	return ignore.Error(err, fault.AlreadyExists)
 }
 
-// Document returns the OpenAPI document of the API, as YAML.
-func Document() ([]byte, error) {
+// Document describes the API. A test renders it into [api.Workspace].
+func Document() openapi.Document {
 	d := openapi.Document{
 		Title: "Paddock Workspace API", ErrorBody: Refusal{},
 		Description: "Projects, Workspaces and agent runs. A tenant and its single space are identified by ID or slug. See docs/guides/workspaces.md.",
@@ -102,7 +103,7 @@ func Document() ([]byte, error) {
 	for _, rt := range routes() {
 		d.Operations = append(d.Operations, rt.Operation)
 	}
-	return d.YAML()
+	return d
 }
 
 // handler serves one route.
@@ -154,10 +155,10 @@ func (h handler) handle(w http.ResponseWriter, raw *http.Request) error {
 // Refusal is the body of every error response: the contract's three fields, plus the detail common to all
 // Paddock APIs.
 type Refusal struct {
-	Code      string            `json:"code"`
-	Params    map[string]string `json:"params"`
-	RequestID string            `json:"requestId"`
-	Error     fault.Detail      `json:"error"`
+	Code      string            `json:"code"`      // stable identifier of the error
+	Params    map[string]string `json:"params"`    // details; "field" names an invalid field
+	RequestID string            `json:"requestId"` // identifies the request in the server's log
+	Error     fault.Detail      `json:"error"`     // the error's message, cause and remedy
 }
 
 // fieldError names the field or query parameter that a failure is about.

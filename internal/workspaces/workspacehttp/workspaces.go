@@ -11,31 +11,31 @@ import (
 
 // Workspace is a checkout that outlives its sandboxes.
 type Workspace struct {
-	ID                workspace.ID           `json:"id"`
-	ProjectID         workspace.ProjectID    `json:"projectId"`
-	CreatorUserID     workspace.UserID       `json:"creatorUserId"`
-	Kind              workspace.Kind         `json:"kind"`
-	Title             string                 `json:"title"`
-	BaseRef           string                 `json:"baseRef"`
-	BaseCommitID      string                 `json:"baseCommitId,omitempty"`
-	DesiredState      workspace.DesiredState `json:"desiredState"`
-	ObservedState     workspace.State        `json:"observedState"`
-	RuntimeGeneration workspace.Generation   `json:"runtimeGeneration"`
-	AdmissionOpen     bool                   `json:"admissionOpen"`
-	OperationID       workspace.OperationID  `json:"operationId,omitempty"` // unfinished operation
-	SandboxID         string                 `json:"sandboxId,omitempty"`   // in the sandbox API
-	Error             *Failure               `json:"error,omitempty"`       // last reported failure, until an operation succeeds
-	Control           Control                `json:"control"`
-	Plugins           []PluginInstance       `json:"plugins"`
-	Version           int64                  `json:"version"`
-	CreatedAt         string                 `json:"createdAt"`
+	ID                workspace.ID           `json:"id"`                     // the Workspace's ID
+	ProjectID         workspace.ProjectID    `json:"projectId"`              // the Project's ID
+	CreatorUserID     workspace.UserID       `json:"creatorUserId"`          // the user who created it
+	Kind              workspace.Kind         `json:"kind"`                   // a Project has one main Workspace, and any number of isolated ones
+	Title             string                 `json:"title"`                  // a name for display
+	BaseRef           string                 `json:"baseRef"`                // the ref that it started from
+	BaseCommitID      string                 `json:"baseCommitId,omitempty"` // the starting commit, once the repository is checked out
+	DesiredState      workspace.DesiredState `json:"desiredState"`           // the state that was requested
+	ObservedState     workspace.State        `json:"observedState"`          // its actual state
+	RuntimeGeneration workspace.Generation   `json:"runtimeGeneration"`      // increases with each new sandbox
+	AdmissionOpen     bool                   `json:"admissionOpen"`          // it accepts new input
+	OperationID       workspace.OperationID  `json:"operationId,omitempty"`  // unfinished operation
+	SandboxID         string                 `json:"sandboxId,omitempty"`    // its sandbox in the sandbox API
+	Error             *Failure               `json:"error,omitempty"`        // last reported failure, until an operation succeeds
+	Control           Control                `json:"control"`                // who may send input
+	Plugins           []PluginInstance       `json:"plugins"`                // the status of its plugins
+	Version           int64                  `json:"version"`                // increases when it changes
+	CreatedAt         string                 `json:"createdAt"`              // when it was created
 }
 
 // PluginInstance is a plugin's status as last reported by a Workspace's Node.
 type PluginInstance struct {
-	Identifier    string           `json:"identifier"`
-	PluginVersion string           `json:"pluginVersion"`
-	ErrorCode     workspace.Reason `json:"errorCode,omitempty"`
+	Identifier    string           `json:"identifier"`          // the plugin's ID
+	PluginVersion string           `json:"pluginVersion"`       // the plugin's version
+	ErrorCode     workspace.Reason `json:"errorCode,omitempty"` // why its installation failed
 }
 
 // WorkspaceList is a page of Workspaces.
@@ -55,8 +55,8 @@ func showWorkspace(r *request, w *workspace.Workspace) Workspace {
 
 // WorkspaceChange is a Workspace and the operation that was started on it.
 type WorkspaceChange struct {
-	Resource  Workspace `json:"resource"`
-	Operation Operation `json:"operation"`
+	Resource  Workspace `json:"resource"`  // the Workspace
+	Operation Operation `json:"operation"` // the operation; poll it for the outcome
 }
 
 func showChange(r *request, a cloud.Accepted) WorkspaceChange {
@@ -65,8 +65,8 @@ func showChange(r *request, a cloud.Accepted) WorkspaceChange {
 
 // CreateWorkspaceRequest describes a new Workspace.
 type CreateWorkspaceRequest struct {
-	Title   string `json:"title" api:"required"`
-	BaseRef string `json:"baseRef"` // empty: the default branch
+	Title   string `json:"title" api:"required"` // a name for display
+	BaseRef string `json:"baseRef"`              // the ref to start from; empty: the default branch
 }
 
 func createWorkspace(r *request, in CreateWorkspaceRequest) cloud.CreateWorkspace {
@@ -82,8 +82,8 @@ func listWorkspaces(r *request) cloud.ListWorkspaces {
 // SessionRequest is a write by the holder of a Workspace's control. Version is Control.Version for routes
 // under /control, and Workspace.Version elsewhere.
 type SessionRequest struct {
-	Version   int64               `json:"version" api:"required"`
-	SessionID workspace.SessionID `json:"sessionId" api:"required"`
+	Version   int64               `json:"version" api:"required"`   // the resource's current version; a stale one gets 409
+	SessionID workspace.SessionID `json:"sessionId" api:"required"` // the session that holds the control
 }
 
 func change(kind workspace.OperationKind) func(*request, SessionRequest) cloud.ChangeWorkspace {
@@ -98,12 +98,12 @@ func adminStop(r *request, in VersionRequest) cloud.ChangeWorkspace {
 
 // Control describes who may send input to a Workspace.
 type Control struct {
-	State        workspace.ControlState `json:"state"`
-	ControlEpoch workspace.ControlEpoch `json:"controlEpoch"`
-	HolderUserID workspace.UserID       `json:"holderUserId,omitempty"`
-	SessionID    workspace.SessionID    `json:"sessionId,omitempty"` // shown to the holder only
-	ExpiresAt    string                 `json:"expiresAt,omitempty"`
-	Version      int64                  `json:"version"`
+	State        workspace.ControlState `json:"state"`                  // whether the control is free, held or changing hands
+	ControlEpoch workspace.ControlEpoch `json:"controlEpoch"`           // increases when control is acquired, so that earlier holders are rejected
+	HolderUserID workspace.UserID       `json:"holderUserId,omitempty"` // the user who holds it
+	SessionID    workspace.SessionID    `json:"sessionId,omitempty"`    // the holder's session; shown to the holder only
+	ExpiresAt    string                 `json:"expiresAt,omitempty"`    // when it lapses unless it is renewed
+	Version      int64                  `json:"version"`                // increases when it changes
 }
 
 func showControl(r *request, w *workspace.Workspace) Control {
@@ -136,18 +136,18 @@ func releaseControl(r *request, in SessionRequest) cloud.ReleaseControl {
 
 // ForceStop is a request to terminate a sandbox without quiescing its Node.
 type ForceStop struct {
-	ID          workspace.ForceStopID    `json:"id"`
-	ActorUserID workspace.UserID         `json:"actorUserId"`
-	Reason      string                   `json:"reason"`
-	State       workspace.ForceStopState `json:"state"`
-	Version     int64                    `json:"version"`
-	CreatedAt   string                   `json:"createdAt"`
+	ID          workspace.ForceStopID    `json:"id"`          // the force stop's ID
+	ActorUserID workspace.UserID         `json:"actorUserId"` // the user who requested it
+	Reason      string                   `json:"reason"`      // the administrator's explanation
+	State       workspace.ForceStopState `json:"state"`       // its progress
+	Version     int64                    `json:"version"`     // increases when it changes
+	CreatedAt   string                   `json:"createdAt"`   // when it was created
 }
 
 // WorkspaceForceStop is a Workspace with its latest force stop, if it had one.
 type WorkspaceForceStop struct {
-	Resource  Workspace  `json:"resource"`
-	ForceStop *ForceStop `json:"forceStop,omitempty"`
+	Resource  Workspace  `json:"resource"`            // the Workspace
+	ForceStop *ForceStop `json:"forceStop,omitempty"` // its latest force stop
 }
 
 func showForceStop(r *request, a cloud.Accepted) WorkspaceForceStop {
@@ -162,9 +162,9 @@ func showForceStop(r *request, a cloud.Accepted) WorkspaceForceStop {
 
 // ForceStopRequest accepts the loss of a Workspace's unsaved work.
 type ForceStopRequest struct {
-	Version         int64  `json:"version" api:"required"`
-	Reason          string `json:"reason" api:"required"`
-	ImpactConfirmed bool   `json:"impactConfirmed" api:"required"`
+	Version         int64  `json:"version" api:"required"`         // the resource's current version; a stale one gets 409
+	Reason          string `json:"reason" api:"required"`          // the administrator's explanation
+	ImpactConfirmed bool   `json:"impactConfirmed" api:"required"` // must be true, to accept the loss of unsaved work
 }
 
 func forceStop(r *request, in ForceStopRequest) cloud.ForceStop {

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,21 +17,6 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
-
-// File fails t unless the file at path contains text. With UPDATE=1, it writes the file instead.
-func File(t *testing.T, path string, text []byte) {
-	t.Helper()
-	if os.Getenv("UPDATE") != "" {
-		if err := os.WriteFile(path, text, 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	have, err := os.ReadFile(path)
-	if err != nil || !bytes.Equal(have, text) {
-		t.Errorf("%s does not match the route table (%v): run the test again with UPDATE=1", path, err)
-	}
-}
 
 // Validator checks responses against a document.
 type Validator struct {
@@ -163,8 +147,12 @@ func (f *Validator) validate(r *http.Request, path string, resp *tee) string {
 	if dig(f.paths, path, method, "responses", status, "content", "application/json") == nil {
 		return "the document has no JSON body for this status"
 	}
-	escape := strings.NewReplacer("~", "~0", "/", "~1")
-	return f.mismatch("#/paths/"+url.PathEscape(escape.Replace(path))+"/"+method+"/responses/"+status, body)
+	return f.mismatch(pointer(path, method)+"/responses/"+status, body)
+}
+
+// pointer returns the location of an operation in the document.
+func pointer(path, method string) string {
+	return "#/paths/" + url.PathEscape(strings.NewReplacer("~", "~0", "/", "~1").Replace(path)) + "/" + method
 }
 
 // mismatch describes how body violates a response's schema, or returns "".
