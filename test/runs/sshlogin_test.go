@@ -62,7 +62,7 @@ func sshStartupFiles(r sshRig) {
 // sshEditorInRun installs a server as Zed does: it creates a directory in the home, and uploads to a relative path.
 func sshEditorInRun(r sshRig) {
 	t := r.t
-	r = r.at(r.Detach("say ready", "--keep-open", "--setup", `echo "PATH=/from-setup:$PATH" >>"$PADDOCK_ENV"`))
+	r = r.at(r.Detach("say ready", "--keep-open", "--setup", `printf '%s\n' "PATH=/from-setup:$PATH" JAVA_HOME=setup COLOR=setup >>"$PADDOCK_ENV"`))
 	r.Must("run", "wait", "--idle", r.id)
 	r.config = filepath.Join(t.TempDir(), "config")
 	r.Check(os.WriteFile(r.config, []byte(r.Must("sandbox", "ssh-config", "--home")), 0o600))
@@ -75,9 +75,10 @@ func sshEditorInRun(r sshRig) {
 	wantEqual(t, "servers", r.must("ssh", r.host, ".editor/one; ~/.editor/two"), "/workspace/home\n/workspace/home\n")
 	wantEqual(t, "root's home", r.Must("sandbox", "ssh", "--home", "root@"+r.id, "--", "pwd"), "/root\n")
 
-	r.feed(`PATH=/bin:/usr/bin:/from-profile`, "ssh", "root@"+r.host, "cat >/etc/profile")
+	r.feed(`PATH=/bin:/usr/bin:/from-profile JAVA_HOME=profile`, "ssh", "root@"+r.host, "cat >/etc/profile")
 	wantContains(t, r.feed(`echo "<$PATH>"; exit`+"\n", "ssh", "-tt", r.host), "</from-setup:", ":/from-profile>")
 	wantContains(t, r.must("ssh", r.host, `sh -lc 'echo "<$PATH>"'`), "</from-setup:")
+	wantContains(t, r.feed(`echo "<$JAVA_HOME $COLOR>"; exit`+"\n", "ssh", "-tt", "-o", "SetEnv=COLOR=client", r.host), "<setup client>")
 	r.Must("run", "end", r.id)
 	r.WaitDone(r.id)
 }

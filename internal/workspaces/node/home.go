@@ -129,11 +129,15 @@ func (n *Node) readExports() (variables []string, _ error) {
 // writeProfile stores variables for login shells and `paddock run shell`.
 func (n *Node) writeProfile(variables []string) error {
 	var b strings.Builder
-	// An SSH session has the variables already, and keeps what its client and /etc/profile have added.
-	fmt.Fprintf(&b, "case ${SSH_CLIENT:+:$PATH:} in *:%s:*) return 0 ;; esac\n", shellQuote(getenv(variables, "PATH")))
 	for _, pair := range variables {
-		name, value, _ := strings.Cut(pair, "=")
-		fmt.Fprintf(&b, "export %s=%s\n", name, shellQuote(value))
+		name, _, _ := strings.Cut(pair, "=")
+		value := shellQuote(getenv(variables, name))
+		export := "export " + name + "=" + value
+		// An SSH session keeps what /etc/profile has added to PATH, and the variables that its client sent.
+		if name == "PATH" {
+			export = fmt.Sprintf("case ${SSH_CLIENT:+:$PATH:} in *:%s:*) ;; *) %s ;; esac", value, export)
+		}
+		fmt.Fprintf(&b, "case :${PADDOCK_SSH_SENT-}: in *:%s:*) ;; *) %s ;; esac\n", shellQuote(name), export)
 	}
 	return os.WriteFile(n.dirs.profile(), []byte(b.String()), 0o644)
 }

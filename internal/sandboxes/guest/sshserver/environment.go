@@ -1,6 +1,7 @@
 package sshserver
 
 import (
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -26,7 +27,10 @@ func (s *session) environment(shell string) environment {
 		delete(env, name)
 	}
 	env.set("SHELL="+shell, "SSH_CLIENT=127.0.0.1 0 22", "SSH_CONNECTION=127.0.0.1 0 127.0.0.1 22")
-	env.set(s.env...)
+	sent := environment{}
+	sent.set(s.env...)
+	maps.Copy(env, sent)
+	env["PADDOCK_SSH_SENT"] = strings.Join(slices.Sorted(maps.Keys(sent)), ":") // a run's profile leaves these alone
 	if t := s.terminal; t != nil {
 		env["SSH_TTY"] = t.tty.Name()
 		if t.kind != "" {
