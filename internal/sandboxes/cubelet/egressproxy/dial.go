@@ -99,10 +99,10 @@ func (c *config) candidates(ctx context.Context, to target) (ips []netip.Addr, a
 			return nil, nil, err
 		}
 	}
-	allowed, denied := c.Policy.AllowNames, c.Policy.DenyNames
+	allowed, denied, ports := c.Policy.AllowNames, c.Policy.DenyNames, c.Policy.AllowPorts
 	return a.ips, func(next *config, ip netip.Addr) bool {
 		return next.reachesResolved(to, a.aliases, ip) && (exempt(next, ip) ||
-			slices.Contains(cleared, ip) && slices.Equal(next.Policy.AllowNames, allowed) && slices.Equal(next.Policy.DenyNames, denied))
+			slices.Contains(cleared, ip) && slices.Equal(next.Policy.AllowNames, allowed) && slices.Equal(next.Policy.DenyNames, denied) && slices.Equal(next.Policy.AllowPorts, ports))
 	}, nil
 }
 

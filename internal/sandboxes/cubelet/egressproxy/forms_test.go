@@ -39,6 +39,7 @@ func TestANameWithAPortAllowsOnlyThatPort(t *testing.T) {
 		b := w.sandbox(policy)
 		b.want("GET https://cdn.test/", "cdn.test/")
 		b.want("GET http://cdn.test/", ReasonPolicy)
+		b.want("GET http://"+publicIP, ReasonPolicy)
 		b.want("GET https://api.test/", ReasonPolicy)
 		b.want("GET http://private.test/", errAddress.reason)
 	}

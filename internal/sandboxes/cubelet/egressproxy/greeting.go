@@ -20,7 +20,7 @@ const maxHeader = 64 << 10
 type greeting struct {
 	data      []byte // all that was read
 	name      netpolicy.Domain
-	tls, http bool     // whether it parsed as a ClientHello, or as a request
+	tls, http bool     // whether it parsed as a ClientHello, or starts like a request
 	http2     bool     // whether that request is the preface of HTTP/2
 	protocols []string // that a ClientHello offers
 }
@@ -40,8 +40,9 @@ func readGreeting(r io.Reader, port uint16) (g greeting) {
 		if first, err := text.Peek(1); err == nil && 'A' <= first[0] && first[0] <= 'Z' {
 			if request, err := readRequest(text); err == nil {
 				g.name, g.http = hostName(request.host, port), true
-			} else if line, _, _ := strings.Cut(http2.ClientPreface, "\n"); bytes.HasPrefix(seen.Bytes(), []byte(line)) {
-				g.http, g.http2 = true, true
+			} else if line, _, _ := strings.Cut(seen.String(), "\n"); strings.Contains(line, " HTTP/") {
+				// A server might accept a malformed request, so it must not pass as another protocol.
+				g.http, g.http2 = true, strings.HasPrefix(http2.ClientPreface, line+"\n")
 			}
 		}
 	}

@@ -50,6 +50,15 @@ type call struct {
 	release             func()
 }
 
+// endUpload notes the end of the request's body, and returns the trailer to send.
+func (x *call) endUpload(trailer fields) fields {
+	x.uploaded.Store(true)
+	return slices.DeleteFunc(trailer, func(line string) bool {
+		name, _ := cutField(line)
+		return x.injection.sets(name)
+	})
+}
+
 // serveHTTP1 serves and closes conn. first is the result of connecting to the server, if that was tried.
 func (c *client) serveHTTP1(conn stream, first probe) {
 	defer c.Close()
@@ -122,7 +131,7 @@ func (h *http1) relayRequests() (x *call, _ error) {
 		}
 		h.server.pending <- x
 		x.header.writeAfter(h.requests.out, x.method+" "+x.origin+x.target+" "+x.version)
-		if err := h.requests.copyBody(x.size, func() { x.uploaded.Store(true) }); err != nil {
+		if err := h.requests.copyBody(x.size, x.endUpload); err != nil {
 			return x, err
 		}
 		if h.requests.out.Flush() != nil {
@@ -189,6 +198,7 @@ func (h *http1) prepare(x *call) error {
 		x.header.remove("Upgrade")
 	}
 	x.header = slices.DeleteFunc(x.header, func(line string) bool { return x.injection.excludes(cutField(line)) })
+	x.injection.keepEndToEnd(&x.header)
 	x.target = x.injection.apply(x.target, x.header.set)
 	x.uploaded.Store(x.size == 0)
 	h.client.meter.note(x.name, nil, x.injection.secrets...)
@@ -247,8 +257,7 @@ func (h *http1) relayResponse(l *link, x *call) (more bool) {
 	f := l.responses
 	r, err := readResponse(f.in)
 	for ; err == nil && r.status/100 == 1 && r.status != http.StatusSwitchingProtocols; r, err = readResponse(f.in) {
-		x.injection.conceal(r.header)
-		r.header.writeAfter(f.out, r.line)
+		x.injection.concealFields(r.header).writeAfter(f.out, r.line)
 	}
 	upgrades := r.status == http.StatusSwitchingProtocols
 	if err != nil || upgrades && !(x.webSocket && r.header.upgradesToWebSocket()) {
@@ -265,17 +274,25 @@ func (h *http1) relayResponse(l *link, x *call) (more bool) {
 	if (!x.uploaded.Load() || unexpected) && !upgrades {
 		r.header.set("Connection", "close")
 	}
-	x.injection.conceal(r.header)
-	r.header.writeAfter(f.out, r.line)
-	size := r.size(x.method)
+	size, body := r.size(x.method), f
+	if x.injection.dropsBody(r.status, r.header.values("Location")) {
+		body.out = bufio.NewWriter(io.Discard)
+		for _, name := range []string{"Transfer-Encoding", "Content-Encoding", "Trailer"} {
+			r.header.remove(name)
+		}
+		if r.header.set("Content-Length", "0"); size == untilClose {
+			r.header.set("Connection", "close")
+		}
+	}
+	x.injection.concealFields(r.header).writeAfter(f.out, r.line)
 	if upgrades {
 		x.upgraded, size = true, untilClose
 		l.answered <- struct{}{}
 	}
 	if size == untilClose {
-		err = f.copyRest()
+		err = body.copyRest()
 	} else {
-		err = f.copyBody(size, func() {})
+		err = body.copyBody(size, x.injection.concealFields)
 	}
 	if f.out.Flush() != nil || err != nil && !errors.Is(err, io.EOF) {
 		reset(h.client.tcp)

@@ -65,8 +65,11 @@ func (x *http2Stream) forward(w http.ResponseWriter, r *http.Request) {
 			for _, name := range []string{"Content-Type", "Content-Length", "Date"} {
 				w.Header()[name] = nil // so that net/http does not add it
 			}
-			for _, values := range response.Header {
-				x.injection.conceal(values)
+			if x.injection.dropsBody(response.StatusCode, response.Header["Location"]) {
+				_ = response.Body.Close() // it only cancels the stream
+				response.Body, response.ContentLength, response.Trailer = http.NoBody, 0, nil
+				response.Header.Del("Content-Encoding")
+				response.Header.Set("Content-Length", "0")
 			}
 			x.hasBody = response.ContentLength != 0
 			response.Body = &download{ReadCloser: response.Body, to: http.NewResponseController(w), size: response.ContentLength}
@@ -82,7 +85,8 @@ func (x *http2Stream) forward(w http.ResponseWriter, r *http.Request) {
 			x.refuse(w, err)
 		},
 	}
-	proxy.ServeHTTP(w, r.WithContext(ctx))
+	proxy.ServeHTTP(concealingWriter{w, &x.injection}, r.WithContext(ctx))
+	x.injection.concealHeader(w.Header()) // it now has the trailer
 }
 
 func (x *http2Stream) rewrite(p *httputil.ProxyRequest) {
@@ -103,7 +107,7 @@ func (x *http2Stream) rewrite(p *httputil.ProxyRequest) {
 		out.URL.Scheme = "https"
 	}
 	if out.Trailer = nil; out.Body != nil {
-		maps.DeleteFunc(in.Trailer, func(name string, _ []string) bool { return !allowedInTrailer(name) })
+		maps.DeleteFunc(in.Trailer, func(name string, _ []string) bool { return !allowedInTrailer(name) || x.injection.sets(name) })
 		out.Body, out.Trailer = upload{out.Body, in.Body}, in.Trailer // the end of the body fills in that map
 	}
 }

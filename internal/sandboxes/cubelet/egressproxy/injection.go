@@ -79,6 +79,25 @@ func (in *injection) excludes(field, value string) bool {
 	return len(in.rules) > 0 && overrideOf(field) == overridesHost && (!strings.EqualFold(field, "Forwarded") || strings.Contains(strings.ToLower(value), "host"))
 }
 
+// sets reports whether a rule sets that header, or one that CGI treats alike.
+func (in *injection) sets(field string) bool {
+	return slices.ContainsFunc(in.rules, func(r netpolicy.Rule) bool {
+		return strings.EqualFold(strings.ReplaceAll(r.Header, "_", "-"), strings.ReplaceAll(field, "_", "-"))
+	})
+}
+
+// keepEndToEnd removes the rules' headers from Connection, which would make the server's own proxy drop them.
+func (in *injection) keepEndToEnd(header *fields) {
+	options := strings.FieldsFunc(strings.Join(header.values("Connection"), ","), func(r rune) bool { return !httpguts.IsTokenRune(r) })
+	switch kept := slices.DeleteFunc(options, in.sets); len(kept) {
+	case len(options):
+	case 0:
+		header.remove("Connection")
+	default:
+		header.set("Connection", strings.Join(kept, ","))
+	}
+}
+
 // apply sets the rules' headers, and returns the path and query to send.
 func (in *injection) apply(uri string, set func(field, value string)) string {
 	for i, rule := range in.rules {

@@ -273,7 +273,8 @@ func (f flow) awaitMessage() error {
 }
 
 // copyBody copies a body of known size or in chunks. It calls atEnd before it writes the last part.
-func (f flow) copyBody(size int64, atEnd func()) error {
+// atEnd gets the trailer, if any, and returns the one to send.
+func (f flow) copyBody(size int64, atEnd func(fields) fields) error {
 	if size == chunked {
 		return f.copyChunks(atEnd)
 	}
@@ -282,7 +283,7 @@ func (f flow) copyBody(size int64, atEnd func()) error {
 	for size > 0 {
 		n, err := f.in.Read(buffer[:min(size, bufferSize)])
 		if size -= int64(n); size == 0 {
-			atEnd()
+			atEnd(nil)
 		}
 		if _, err := f.out.Write(buffer[:n]); err != nil {
 			return errWrite
@@ -294,7 +295,7 @@ func (f flow) copyBody(size int64, atEnd func()) error {
 	return nil
 }
 
-func (f flow) copyChunks(atEnd func()) error {
+func (f flow) copyChunks(atEnd func(fields) fields) error {
 	for {
 		lines := lineReader{r: f.in}
 		line, err := lines.line()
@@ -310,8 +311,7 @@ func (f flow) copyChunks(atEnd func()) error {
 		if size == 0 {
 			trailer, err := lines.fields()
 			if err == nil {
-				atEnd()
-				slices.DeleteFunc(trailer, func(line string) bool {
+				slices.DeleteFunc(atEnd(trailer), func(line string) bool {
 					name, _ := cutField(line)
 					return invalidField(line) || !allowedInTrailer(name)
 				}).writeAfter(f.out, digits)
@@ -319,7 +319,7 @@ func (f flow) copyChunks(atEnd func()) error {
 			return err
 		}
 		writeLines(f.out, digits)
-		if err := f.copyBody(int64(size), func() {}); err != nil {
+		if err := f.copyBody(int64(size), func(fields) fields { return nil }); err != nil {
 			return err
 		}
 		if line, err = lines.line(); err != nil {

@@ -86,7 +86,11 @@ func (r *resolver) query(name netpolicy.Domain) (answer, error) {
 func (c *config) checkDenied(ctx context.Context, ip netip.Addr) error {
 	lookups, ctx := errgroup.WithContext(ctx)
 	lookups.SetLimit(maxDeniedLookups)
-	for _, name := range c.Policy.DenyNames {
+	names := slices.Clone(c.Policy.DenyNames)
+	for _, e := range c.Policy.AllowPorts { // the sandbox can resolve these even below a denied wildcard
+		names = append(names, e.Name)
+	}
+	for _, name := range names {
 		if name.Wildcard() || !c.Policy.Denies(name) {
 			continue
 		}

@@ -147,3 +147,16 @@ func TestAFailedLookupIsRepeated(t *testing.T) {
 	b.want("GET https://api.test", token)
 	b.want("GET https://missing.api.test", errLookup.reason)
 }
+
+func TestAMalformedFirstRequestIsRefused(t *testing.T) {
+	w := newWorld(t)
+	b := w.sandbox(netpolicy.Policy{Internet: true, CheckNames: true, DenyNames: []netpolicy.Domain{"*.test"}})
+	for _, rest := range []string{"1.1\r\nConnection: Host", "1.2", "1.1\r\nLong: " + strings.Repeat("a", maxHeader)} {
+		c := b.connect(publicIP + ":80")
+		fmt.Fprint(c, "GET / HTTP/", rest, "\r\nHost: neighbor.test\r\nConnection: close\r\n\r\n")
+		if got, err := io.ReadAll(c); !strings.HasPrefix(string(got), "HTTP/1.1 400 ") {
+			t.Errorf("%.30q: %q, %v", rest, got, err)
+		}
+	}
+	w.wantRequests(0)
+}

@@ -36,3 +36,25 @@ func TestANameWithAPortOpensOnlyThatPort(t *testing.T) {
 		r.reaches(n, other)
 	})
 }
+
+func TestAPortDoesNotOpenTheRestOfADeniedName(t *testing.T) {
+	withFixture(t, "f0fa", func(r *fixture) {
+		policy := network.Policy{Internet: true, DenyNames: names{"*.test"}, AllowPorts: []netpolicy.Endpoint{{Name: "a.test", Port: 7001}, {Name: "b.test", Port: 7000}}}
+		n := r.sandbox("it", policy)
+		r.resolves(n, "a.test", public)
+		r.resolves(n, "b.test", other)
+		r.reaches(n, other)
+
+		nft(t, "flush ruleset")
+		check(t, r.p.Change(t.Context(), n, r.policy("it", policy)))
+		r.reaches(n, other)
+		r.p.Stop()
+		r.start()
+		check(t, r.p.Change(t.Context(), n, r.policy("it", policy)))
+		r.reaches(n, other)
+
+		policy.DenyNames = nil
+		check(t, r.p.Change(t.Context(), n, r.policy("it", policy)))
+		r.reaches(n, public, other)
+	})
+}

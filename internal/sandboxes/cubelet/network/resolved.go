@@ -39,7 +39,13 @@ type resolved struct {
 	Allowed []record `json:"allowed,omitempty"`
 	Denied  []record `json:"denied,omitempty"`
 	Ports   []record `json:"ports,omitempty"`
+	// Restricted has the addresses that the sandbox got for denied names with an allowed port. They
+	// are not in Denied, so that its queries cannot evict those records.
+	Restricted []record `json:"restricted,omitempty"`
 }
+
+// blocked returns the records of the denied set.
+func (l resolved) blocked() []record { return slices.Concat(l.Denied, l.Restricted) }
 
 func without(list []record, drop func(record) bool) []record {
 	return slices.DeleteFunc(slices.Clone(list), drop)
@@ -48,9 +54,10 @@ func without(list []record, drop func(record) bool) []record {
 // validUnder returns the records that are still valid under policy.
 func (l resolved) validUnder(policy Policy, now time.Time) resolved {
 	return resolved{
-		Allowed: without(l.Allowed, func(r record) bool { return !r.Name.In(policy.AllowNames) || !r.Until.After(now) }),
-		Ports:   without(l.Ports, func(r record) bool { return !slices.Contains(policy.PortsOf(r.Name), r.Port) || !r.Until.After(now) }),
-		Denied:  without(l.Denied, func(r record) bool { return !slices.Contains(policy.DenyNames, r.Name) || !policy.Denies(r.Name) }),
+		Allowed:    without(l.Allowed, func(r record) bool { return !r.Name.In(policy.AllowNames) || !r.Until.After(now) }),
+		Ports:      without(l.Ports, func(r record) bool { return !slices.Contains(policy.PortsOf(r.Name), r.Port) || !r.Until.After(now) }),
+		Denied:     without(l.Denied, func(r record) bool { return !slices.Contains(policy.DenyNames, r.Name) || !policy.Denies(r.Name) }),
+		Restricted: without(l.Restricted, func(r record) bool { return len(policy.PortsOf(r.Name)) == 0 || !policy.Denies(r.Name) }),
 	}
 }
 
@@ -128,7 +135,7 @@ func (p *Pool) addressSets(slot int) addressSets {
 func (s addressSets) create(l resolved) error {
 	return s.transact(func(c *nftables.Conn) error {
 		return errors.Join(c.AddSet(s.allowed, nil), c.AddSet(s.denied, nil), c.AddSet(s.ports, nil),
-			s.fill(c, s.allowed, l.Allowed), s.fill(c, s.denied, l.Denied), s.fill(c, s.ports, l.Ports))
+			s.fill(c, s.allowed, l.Allowed), s.fill(c, s.denied, l.blocked()), s.fill(c, s.ports, l.Ports))
 	})
 }
 
@@ -138,7 +145,7 @@ func (s addressSets) script(l resolved) string {
 	for to, left := range s.lifetimes(l.Allowed) {
 		allowed = append(allowed, fmt.Sprintf("%s timeout %ds", to.Addr(), left/time.Second))
 	}
-	for to := range s.lifetimes(l.Denied) {
+	for to := range s.lifetimes(l.blocked()) {
 		denied = append(denied, to.Addr().String())
 	}
 	for to, left := range s.lifetimes(l.Ports) {
@@ -166,8 +173,8 @@ func (s addressSets) change(before, next resolved) error {
 		if !slices.Equal(before.Allowed, next.Allowed) {
 			err = s.fill(c, s.allowed, next.Allowed)
 		}
-		if err == nil && !slices.Equal(before.Denied, next.Denied) {
-			err = s.fill(c, s.denied, next.Denied)
+		if err == nil && !slices.Equal(before.blocked(), next.blocked()) {
+			err = s.fill(c, s.denied, next.blocked())
 		}
 		if err == nil && !slices.Equal(before.Ports, next.Ports) {
 			err = s.fill(c, s.ports, next.Ports)

@@ -193,7 +193,7 @@ func (r *resolver) apply(policy Policy) (<-chan struct{}, error) {
 // commitLocked writes the records of next that are valid under the policy to the kernel and the state file.
 func (r *resolver) commitLocked(next resolved) error {
 	next = next.validUnder(r.policy, time.Now())
-	if slices.Equal(next.Allowed, r.resolved.Allowed) && slices.Equal(next.Denied, r.resolved.Denied) && slices.Equal(next.Ports, r.resolved.Ports) {
+	if slices.Equal(next.Allowed, r.resolved.Allowed) && slices.Equal(next.blocked(), r.resolved.blocked()) && slices.Equal(next.Ports, r.resolved.Ports) {
 		return nil
 	}
 	if err := r.sets.change(r.resolved, next); err != nil {
@@ -269,6 +269,11 @@ func (r *resolver) allow(name netpolicy.Domain, ips []netip.Addr, ttl time.Durat
 	}
 	for _, port := range r.policy.PortsOf(name) {
 		add(&next.Ports, port)
+	}
+	// The other ports of a denied name stay closed. As in deny, only a newer response unblocks an address.
+	if linger := r.pool.timing.linger; r.policy.Denies(name) && !validUntil(next.Restricted, name, 0, ips, now.Add(ttl+linger/2)) {
+		current := without(next.Restricted, func(r record) bool { return r.Name == name && r.Until.Before(now) })
+		next.Restricted, renewed = renew(current, name, 0, ips, now.Add(ttl+linger), maxAllowed), true
 	}
 	if !renewed {
 		return nil
