@@ -37,7 +37,9 @@ interpreter_kernel() (
 )
 python_tests() (
 	PATH=$TOOLS/python/bin:$PATH
-	ruff check --no-cache test && ruff format --no-cache --diff test
+	ruff check --no-cache test && ruff format --no-cache --diff test || exit
+	others=(--no-cache --config test/ruff.toml bench/e2b internal/templates/starter/files/desktop)
+	ruff check "${others[@]}" && ruff format --diff "${others[@]}"
 )
 manual() (
 	PATH=$TOOLS/python/bin:$PATH
@@ -47,7 +49,7 @@ examples() (
 	PATH=$TOOLS/python/bin:$TOOLS/node22/bin:$TOOLS/web/node_modules/.bin:$PATH
 	ruff check --no-cache examples && ruff format --no-cache --diff examples/python &&
 		PYTHONPATH=$TOOLS/e2b-python mypy --strict --cache-dir "$ROOT/.cache/mypy" examples/python &&
-		prettier --check --config web/.prettierrc.json examples/javascript/main.js && eslint --config web/eslint.config.js examples/javascript
+		prettier --check --config web/.prettierrc.json examples/*/main.js && eslint --config web/eslint.config.js examples/{javascript,playwright}
 )
 
 quiet "format" formatted

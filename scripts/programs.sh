@@ -192,14 +192,24 @@ provide_python_sdk() {
 	cat "${wanted[@]}" "$pins" >"$dir/installed"
 }
 
-# provide_cube_sdk puts CubeSandbox's Python SDK into .tools/cubesandbox.
-provide_cube_sdk() {
-	local dir=$TOOLS/cubesandbox pins=$ROOT/test/e2b/cube/requirements.txt
+# python_packages FILE NAME WHAT: puts exactly the packages that FILE pins into .tools/NAME.
+python_packages() {
+	local pins=$ROOT/$1 dir=$TOOLS/$2
 	! cmp -s "$pins" "$dir/installed" || return 0
 	provide_pip
 	rm -rf "$dir"
-	quiet "CubeSandbox's Python SDK" "$PYTHON" -m pip install --no-deps --only-binary :all: --target "$dir" -r "$pins"
+	quiet "$3" "$PYTHON" -m pip install --no-deps --only-binary :all: --target "$dir" -r "$pins"
 	cp "$pins" "$dir/installed"
+}
+
+provide_cube_sdk() { python_packages test/e2b/cube/requirements.txt cubesandbox "CubeSandbox's Python SDK"; }
+
+# provide_desktop provides E2B's desktop SDKs, Playwright and the desktop starter's packages.
+provide_desktop() {
+	modules test/desktop desktop
+	provide_python_sdk
+	python_packages test/desktop/requirements.txt desktop-python "E2B's desktop SDK for Python"
+	quiet "packages of the desktop starter" "$ROOT/scripts/debian-mirror.sh" desktop
 }
 
 # provide_rattler puts the library of conda.py into .tools/rattler.

@@ -13,13 +13,14 @@
 #   real: run, with the agents, projects and packages of test/real
 #   harnesses: run, with the Python packages and the image of test/harnesses
 #   everyday: run, with the image of test/everyday
+#   desktop: ui, with the desktop starter's packages and E2B's desktop SDKs
 #   forge: run, with Gitea; llama: llama.cpp and a small model
 #   kubernetes: chart, with the programs of Kubernetes
 #   package: run, with nfpm; deploy: test, package and chart, with Kubernetes
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
-levels='run|demo|microvm|ui|real|harnesses|everyday|forge|llama|test|release|releases|mysql|builds|kernels|bench|check|docs|chart|kubernetes|package|deploy'
+levels='run|demo|microvm|ui|real|harnesses|everyday|desktop|forge|llama|test|release|releases|mysql|builds|kernels|bench|check|docs|chart|kubernetes|package|deploy'
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
 runsc=$ROOT/bin/runsc build_runsc=runsc.sh
@@ -71,6 +72,12 @@ everyday)
 	provide_node22
 	quiet "Go modules" go -C "$ROOT" mod download
 	quiet "image with everyday tools" "$ROOT/scripts/everyday-image.sh"
+	exit
+	;;
+desktop)
+	"$0" ui
+	quiet "Go modules" go -C "$ROOT" mod download
+	provide_desktop
 	exit
 	;;
 forge)
@@ -174,6 +181,7 @@ fi
 [ "$level" != bench ] || "$ROOT/scripts/released.sh" # for bench/build
 [ "$level" != bench ] || provide_browser # for bench/console
 [ "$level" != bench ] || provide_mitmproxy # for bench/egress
+[ "$level" != bench ] || provide_desktop # for bench/e2b
 [ "$level" = run ] || modules test/e2b e2b
 [ "$level" = run ] || provide_python_sdk
 [ "$level" = run ] || provide_cube_sdk

@@ -1,4 +1,4 @@
-// Command e2b measures the E2B API through E2B's JavaScript SDK, against `paddock up` with real
+// Command e2b measures the E2B API through E2B's SDKs, against `paddock up` with real
 // sandboxes. It runs in a network namespace of its own, because the SDK's defaults name E2B's hosts.
 package main
 
@@ -13,7 +13,10 @@ import (
 	"github.com/paddock-dev/paddock/test/cluster"
 )
 
-type options struct{ rounds, burst, stored int }
+type options struct {
+	rounds, burst, stored, desktops int
+	only, desktopImage              string
+}
 
 func main() { bench.Main("bench/e2b", run) }
 
@@ -24,19 +27,31 @@ func run(ctx context.Context) error {
 	flags.IntVar(&o.rounds, "n", 31, "rounds of the create and of each list")
 	flags.IntVar(&o.burst, "burst", 100, "creates at once")
 	flags.IntVar(&o.stored, "stored", 100_000, "sandboxes stored for the long list; the short one has a tenth")
+	flags.StringVar(&o.only, "only", "", "measure one group of figures: e2b or desktop")
+	flags.IntVar(&o.desktops, "desktops", 5, "desktops to start, and clones of one")
+	flags.StringVar(&o.desktopImage, "desktop-image", "", "directory of the desktop starter's image: imported if it exists, else written after the build")
 	_ = flags.Parse(os.Args[1:]) // it exits on an error
-	if o.rounds < 1 || o.burst < 1 || o.stored < 10*pageSize {
-		return fmt.Errorf("-n and -burst must be positive, and -stored at least %d", 10*pageSize)
+	if o.rounds < 1 || o.burst < 1 || o.desktops < 1 || o.stored < 10*pageSize {
+		return fmt.Errorf("-n, -burst and -desktops must be positive, and -stored at least %d", 10*pageSize)
+	}
+	if o.only != "" && o.only != "e2b" && o.only != "desktop" {
+		return errors.New("-only must be e2b or desktop")
 	}
 	if err := bench.Isolate(); err != nil {
 		return fmt.Errorf("enter a network namespace: %w", err)
 	}
 	var figures []bench.Figure
-	err := cluster.Standalone(ctx, func(tb cluster.TB) {
-		s := newServer(tb, o)
-		figures = append(figures, s.createVersusNative())
-		figures = append(figures, s.burstFailures())
-		figures = append(figures, s.listGrowth())
-	})
+	var err error
+	if o.only != "desktop" {
+		err = cluster.Standalone(ctx, func(tb cluster.TB) {
+			s := newServer(tb, o)
+			figures = append(figures, s.createVersusNative())
+			figures = append(figures, s.burstFailures())
+			figures = append(figures, s.listGrowth())
+		})
+	}
+	if o.only != "e2b" && err == nil {
+		err = cluster.Standalone(ctx, func(tb cluster.TB) { figures = append(figures, measureDesktops(tb, o)...) })
+	}
 	return errors.Join(err, bench.Print(os.Stdout, *asJSON, figures...))
 }

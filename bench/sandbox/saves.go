@@ -159,7 +159,7 @@ func (s *series) reportRestores(ctx context.Context, suffix string) {
 		clones = append(clones, s.add(ctx, client.SandboxCreateRequest{SnapshotID: s.last}))
 	}
 	s.compareClones(ctx, "memory", clones...)
-	read := proportionalBytes(clones)
+	read := bench.ProportionalBytes(clones)
 	s.report("sandbox.clone_memory_share_later"+suffix, float64(read)/float64(sharedClones*s.contents.memory), "x", sharedClones, fmt.Sprintf(
 		"PSS of ten sandboxes from snapshot %d that have read %d MiB, over ten copies: %d MiB; bound 0.25", len(s.took), s.contents.memory>>20, read>>20))
 }

@@ -3,10 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -32,53 +28,17 @@ func measureShare(ctx context.Context, r *rig) {
 	model := r.marked(ctx, sized("1", "1Gi"))
 	bench.Check(r.exec(ctx, model, "/bin/sh", "-c", holdString))
 	clones := r.fork(ctx, model, sharedClones, new(samples))
-	idle := proportionalBytes(clones)
+	idle := bench.ProportionalBytes(clones)
 	each(ctx, clones, func(ctx context.Context, id string) error {
 		return r.exec(ctx, id, "/bin/sh", "-c", readString, fmt.Sprint(sharedBytes))
 	})
-	read := proportionalBytes(clones)
+	read := bench.ProportionalBytes(clones)
 	if read < sharedBytes {
 		bench.Check(fmt.Errorf("the clones map only %d MiB, less than one copy of what they have read", read>>20))
 	}
 	r.report("sandbox.clone_memory_share", float64(read)/(sharedClones*sharedBytes), "x", sharedClones, fmt.Sprintf(
 		"PSS of ten clones that have read 256 MiB, over ten copies: %d MiB, %d before reading; their statistics report %d; bound %g",
 		read>>20, idle>>20, bench.Must(r.memory(ctx, clones...))>>20, r.bound(0.25, 0.35)))
-}
-
-// proportionalBytes returns the PSS of all host processes of sandboxes that did not come from a pool.
-// Unlike a cgroup's charge, it includes shared pages that another cgroup has loaded.
-func proportionalBytes(ids []string) (sum int64) {
-	var counted []int
-	for _, dir := range bench.Must(filepath.Glob("/proc/[0-9]*")) {
-		groups, _ := os.ReadFile(filepath.Join(dir, "cgroup")) // the process may have ended
-		if !slices.ContainsFunc(ids, func(id string) bool { return strings.Contains(string(groups), "/"+id) }) {
-			continue
-		}
-		var pid int
-		bench.Must(fmt.Sscan(filepath.Base(dir), &pid))
-		if slices.ContainsFunc(counted, func(other int) bool { return sameAddressSpace(pid, other) }) {
-			continue
-		}
-		counted = append(counted, pid)
-		rollup, _ := os.ReadFile(filepath.Join(dir, "smaps_rollup")) // likewise
-		if _, rest, ok := strings.Cut(string(rollup), "\nPss:"); ok {
-			var kib int64
-			bench.Must(fmt.Sscan(rest, &kib))
-			sum += kib << 10
-		}
-	}
-	return sum
-}
-
-// sameAddressSpace is true for the processes that gVisor uses as threads of one stub. Each reports the
-// PSS of them all.
-func sameAddressSpace(a, b int) bool {
-	const kcmpVM = 1
-	order, _, errno := unix.Syscall(unix.SYS_KCMP, uintptr(a), uintptr(b), kcmpVM)
-	if errno != 0 && errno != unix.ESRCH {
-		bench.Check(fmt.Errorf("kcmp: %w", errno))
-	}
-	return errno == 0 && order == 0
 }
 
 // writeFiles writes $0 files of 1 MiB.

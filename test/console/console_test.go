@@ -69,6 +69,16 @@ func TestConsoleWithSplitRolesUnderTLS(t *testing.T) {
 		if term, _ := anonymous.Login("key", key).Dial(box); term.Ready.Error.Code != code {
 			t.Errorf("got %+v, want %s", term.Ready, code)
 		}
+		for _, mode := range []string{"", "&control=true"} {
+			screen, _ := anonymous.Login("key", key).DialScreen(box + mode)
+			if last := screen.NextFrame(); last.Error.Code != code {
+				t.Errorf("screen%s: got %+v, want %s", mode, last, code)
+			}
+		}
+	}
+	screen, _ := member.DialScreen(box)
+	if got := screen.NextFrame().Error; got.Code != "display_not_found" || !strings.Contains(got.Message, "x11vnc is not installed") || got.Remedy == "" {
+		t.Errorf("the screen of an image without a desktop: %+v", got)
 	}
 
 	// The master alone knows no cloud. The session and the shell outlive the restart that tells it.

@@ -16,7 +16,7 @@ func TestMissingStarterAndBadInput(t *testing.T) {
 	t.Parallel()
 	c := cluster.Start(t, cluster.Options{})
 	vars := rig.Env(t, c)
-	for _, name := range []string{"base", "code-interpreter-v1", "docker", "other"} {
+	for _, name := range []string{"base", "code-interpreter-v1", "desktop", "docker", "other"} {
 		command := "`paddock tpl starter " + name + "`"
 		if r := c.Try("sandbox", "create", name); r.Code == 0 || strings.Contains(r.Stderr, command) == (name == "other") {
 			t.Errorf("sandbox create %s: status %d: %s", name, r.Code, r.Stderr)

@@ -3,6 +3,13 @@ import { join } from 'node:path';
 
 const packageDir = /^\0?(.*\/node_modules\/(?:@[^/]+\/)?[^/]+)\//;
 
+/** The notices that a package's license file only refers to. */
+function furtherNotices(name, version, read) {
+  if (name !== '@novnc/novnc') return [];
+  const source = `The unmodified source code is at https://www.npmjs.com/package/${name}/v/${version}.`;
+  return [source, read('docs/LICENSE.MPL-2.0'), read('vendor/pako/LICENSE'), /^\/\*.*?\*\//s.exec(read('core/crypto/des.js'))[0]];
+}
+
 /** Vite bundles each worker separately, before it finishes the application. */
 const workerModules = new Set();
 
@@ -27,7 +34,9 @@ export function notices() {
         const file = readdirSync(dir).find((entry) => /^(un)?licen[cs]e/i.test(entry));
         // The Unlicense requires no notice.
         if (!file && license !== 'Unlicense') this.error(`the package ${name} has no license file`);
-        return `======== ${name} ${version}: ${license}\n\n${file ? readFileSync(join(dir, file), 'utf8').trim() : ''}\n`;
+        const read = (path) => readFileSync(join(dir, path), 'utf8').trim();
+        const texts = [file ? read(file) : '', ...furtherNotices(name, version, read)];
+        return `======== ${name} ${version}: ${license}\n\n${texts.join('\n\n')}\n`;
       });
       const source = ["Paddock's web console contains the following software.\n", ...sections.sort()].join('\n');
       this.emitFile({ type: 'asset', fileName: 'licenses.txt', source });

@@ -340,7 +340,7 @@ spec('a read-only key is offered no changes', async ({ page, open, login }) => {
   ]) {
     await open(`/sandboxes/${id}/${name}`);
     await page.getByText(text).first().waitFor();
-    assert.equal(await changes.or(page.getByRole('link', { name: /Terminal|Files/ })).count(), 0);
+    assert.equal(await changes.or(page.getByRole('link', { name: /Terminal|Screen|Files/ })).count(), 0);
   }
   await open(`/sandboxes/i${'0'.repeat(24)}`);
   await page.getByRole('alert').getByText('sandbox_not_found', { exact: true }).waitFor();

@@ -1,5 +1,5 @@
 // Package console serves the web console at /ui/ of the master: its files, its sessions, a terminal,
-// and the master's and the Workspace API under /ui/api/.
+// a screen, and the master's and the Workspace API under /ui/api/.
 //
 // The console has no rights of its own. It turns a session back into the API key that logged in, and
 // makes every call with that key.
@@ -87,6 +87,7 @@ func New(d Deps) (*Console, error) {
 	mux.Handle("GET /ui/api/session", c.withSession(c.serveSession))
 	mux.Handle("DELETE /ui/api/session", c.withSession(c.serveLogout))
 	mux.Handle("GET /ui/api/terminal", c.withSession(c.serveTerminal))
+	mux.Handle("GET /ui/api/screen", c.withSession(c.serveScreen))
 	mux.Handle(masterPrefix+"/", c.withSession(c.forward(masterPrefix, d.Master)))
 	mux.Handle(cloudPrefix+"/api/", c.withSession(c.forward(cloudPrefix, cloud)))
 	c.handler = serve.NewMiddleware("console", d.Log, d.Metrics).Wrap(mux)

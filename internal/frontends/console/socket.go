@@ -49,19 +49,28 @@ type viewer struct {
 	*terminal
 }
 
-// serveTerminal connects a WebSocket to a new shell, or to the one that it names. Browsers hide the
-// response to a failed upgrade, so errors after authentication are sent as frames.
-func (c *Console) serveTerminal(w http.ResponseWriter, r *http.Request, s session) {
+// acceptSocket upgrades a request, or responds and returns nil. Browsers hide the response to a failed
+// upgrade, so errors after authentication are sent as frames.
+func acceptSocket(w http.ResponseWriter, r *http.Request, what string) *websocket.Conn {
 	if r.Header.Get("Upgrade") == "" {
-		serve.WriteError(w, r, &fault.Error{Code: fault.InvalidInput, Message: "the terminal needs a WebSocket", Remedy: "make the reverse proxy pass on the Upgrade and Connection headers"})
-		return
+		serve.WriteError(w, r, &fault.Error{Code: fault.InvalidInput, Message: "the " + what + " needs a WebSocket", Remedy: "make the reverse proxy pass on the Upgrade and Connection headers"})
+		return nil
 	}
 	conn, err := websocket.Accept(w, r, &websocket.AcceptOptions{InsecureSkipVerify: true}) // withSession checked the origin
 	if err != nil {
-		return // Accept has responded
+		return nil // Accept has responded
+	}
+	conn.SetReadLimit(maxFrameBytes)
+	return conn
+}
+
+// serveTerminal connects a WebSocket to a new shell, or to the one that it names.
+func (c *Console) serveTerminal(w http.ResponseWriter, r *http.Request, s session) {
+	conn := acceptSocket(w, r, "terminal")
+	if conn == nil {
+		return
 	}
 	defer conn.CloseNow() // it is usually closed already
-	conn.SetReadLimit(maxFrameBytes)
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	defer context.AfterFunc(c.running, cancel)()
@@ -115,7 +124,7 @@ func (c *Console) show(parent context.Context, v viewer, s session, query url.Va
 	}
 	// Cancelling a read or a ping closes the connection, so these outlive ctx for the last frame.
 	go func() { cancel(v.receive(parent)) }()
-	go func() { cancel(v.ping(parent, c.Timings.Ping)) }()
+	go func() { cancel(ping(parent, v.conn, c.Timings.Ping)) }()
 	for {
 		output, last, err := v.next(ctx, offset)
 		switch {
@@ -249,11 +258,11 @@ func (v viewer) resize(ctx context.Context, size client.TerminalSize) {
 }
 
 // ping keeps an idle connection open through proxies, and returns when the browser stops responding.
-func (v viewer) ping(ctx context.Context, interval time.Duration) (err error) {
+func ping(ctx context.Context, conn *websocket.Conn, interval time.Duration) (err error) {
 	for err == nil {
 		if err = backoff.Sleep(ctx, interval); err == nil {
 			bounded, cancel := context.WithTimeout(ctx, pongTimeout)
-			err = v.conn.Ping(bounded)
+			err = conn.Ping(bounded)
 			cancel()
 		}
 	}

@@ -234,7 +234,7 @@ func (s *terminalSet) add(t *terminal, start func()) error {
 	case s.closed:
 		return fault.New(fault.PeerUnavailable, "the master is stopping")
 	case ofSession >= maxTerminalsPerSession || ofKey >= maxTerminalsPerKey || len(s.all) >= maxTerminals:
-		return &fault.Error{Code: fault.TooManyRequests, Message: "too many terminals are open", Remedy: "close a terminal, or use `paddock sandbox exec`"}
+		return &fault.Error{Code: fault.TooManyRequests, Message: "too many terminals and screens are open", Remedy: "close one, or use `paddock sandbox exec`"}
 	case s.byID == nil:
 		s.all, s.byID = map[*terminal]bool{}, map[string]*terminal{}
 	}

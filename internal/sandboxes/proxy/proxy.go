@@ -430,10 +430,15 @@ func (p *Proxy) handleError(w http.ResponseWriter, r *http.Request, err error) {
 		message := "The sandbox is running but port is not open"
 		if fault.Of(err) == fault.PortLoopbackOnly {
 			message += fmt.Sprintf(": a server listens on loopback only. Bind it to 0.0.0.0, or expose it with `paddock sandbox update %s --port %d` (list every port that must stay reachable)", h.id, h.port)
+		} else if h.port == desktopStreamPort {
+			message += ". If this is a desktop's stream, it is closed: start it with `stream.start()`"
 		}
 		p.reject(w, r, h.target, rejection{http.StatusBadGateway, message, 0, fault.PortNotOpen})
 	}
 }
+
+// desktopStreamPort is where E2B's desktop SDKs serve noVNC by default.
+const desktopStreamPort = 6080
 
 // hostRejection translates an error of the sandbox's host. ok is false if the port itself failed to
 // respond.

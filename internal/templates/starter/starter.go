@@ -24,7 +24,7 @@ const (
 //go:embed files/Dockerfile
 var Dockerfile string
 
-//go:embed files/*.sh files/docker files/interpreter/*.py files/interpreter/*.js files/interpreter/*.sh files/interpreter/*/*.py
+//go:embed files/*.sh files/desktop files/docker files/interpreter/*.py files/interpreter/*.js files/interpreter/*.sh files/interpreter/*/*.py
 //go:embed files/interpreter/*.R files/interpreter/*.java
 var files embed.FS
 
@@ -55,6 +55,7 @@ var starters = []Starter{
 		},
 		packages: []string{"docker-buildx", "docker-cli", "docker-compose", "docker.io", "mount", "xz-utils"},
 	},
+	desktop,
 }
 
 // Names returns the names of all starters.

@@ -133,20 +133,33 @@ type Terminal struct {
 // nil and the status.
 func (b Browser) Dial(query string) (*Terminal, int) {
 	b.T.Helper()
+	t, status := b.dial("terminal", query)
+	if t != nil {
+		t.Ready = t.NextFrame()
+	}
+	return t, status
+}
+
+// DialScreen is like [Browser.Dial] for a screen, which has no first frame.
+func (b Browser) DialScreen(query string) (*Terminal, int) {
+	b.T.Helper()
+	return b.dial("screen", query)
+}
+
+func (b Browser) dial(route, query string) (*Terminal, int) {
+	b.T.Helper()
 	ctx, cancel := context.WithTimeout(b.T.Context(), Patience)
 	b.T.Cleanup(cancel)
 	h := b.header(nil)
-	h.Del("X-Paddock-Proof")                                                                                                                             // a WebSocket cannot have it
-	conn, resp, err := websocket.Dial(ctx, b.URL+"/ui/api/terminal?proof="+b.Proof+"&"+query, &websocket.DialOptions{HTTPClient: b.HTTP, HTTPHeader: h}) //nolint:bodyclose // Dial closes it
+	h.Del("X-Paddock-Proof")                                                                                                                              // a WebSocket cannot have it
+	conn, resp, err := websocket.Dial(ctx, b.URL+"/ui/api/"+route+"?proof="+b.Proof+"&"+query, &websocket.DialOptions{HTTPClient: b.HTTP, HTTPHeader: h}) //nolint:bodyclose // Dial closes it
 	if err != nil && resp != nil {
 		return nil, resp.StatusCode
 	}
 	b.check(err)
 	b.T.Cleanup(func() { _ = conn.CloseNow() })
 	conn.SetReadLimit(-1)
-	t := &Terminal{Browser: b, Conn: conn, ctx: ctx}
-	t.Ready = t.NextFrame()
-	return t, resp.StatusCode
+	return &Terminal{Browser: b, Conn: conn, ctx: ctx}, resp.StatusCode
 }
 
 // Type sends input.

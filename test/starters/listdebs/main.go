@@ -1,6 +1,6 @@
 // Command listdebs prints the name, version and path of each package of the starter templates.
 // Its last argument is a directory with a mirror's index. "kernels" before that selects only the code
-// interpreter, with all its languages.
+// interpreter, with all its languages. "desktop" selects only the desktop, which is otherwise left out.
 package main
 
 import (
@@ -19,6 +19,8 @@ import (
 
 func main() {
 	names, languages := starter.Names(), []string(nil)
+	desktop := slices.Contains(os.Args, template.StarterDesktop)
+	names = slices.DeleteFunc(names, func(name string) bool { return (name == template.StarterDesktop) != desktop })
 	if slices.Contains(os.Args, "kernels") {
 		names, languages = []string{template.StarterInterpreter}, starter.Languages()
 	}

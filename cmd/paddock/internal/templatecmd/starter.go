@@ -42,6 +42,7 @@ func starterCommand(a *cli.App) *cobra.Command {
 
   base                 bash, git, Git LFS, curl, make, Python with pip, Node with npm, and the user "user" with sudo
   code-interpreter-v1  also Jupyter kernels, pandas and matplotlib, for E2B's code interpreter SDKs
+  desktop              base with Xfce, Chromium and noVNC, for E2B's desktop SDKs and the console's screen
   docker               base with Docker, Buildx and Compose; a host must allow its capabilities in cubelet.runsc_capabilities_allowed,
                        or with --driver microvm in cubelet.microvm_capabilities_allowed
 
@@ -58,7 +59,7 @@ This command checks Debian's signature, and downloads and unpacks the packages. 
 		"URL of a mirror of Debian's security updates, or none (default $DEBIAN_SECURITY_MIRROR, or "+starter.DefaultSecurityMirror+")")
 	f.StringVar(&s.alias, "alias", "", "name of the template (default NAME)")
 	f.StringVar(&s.resources.CPU, "cpu", "", "CPU of each sandbox, such as 2000m or 2 (default 1)")
-	f.StringVar(&s.resources.Mem, "memory", "", "memory of each sandbox (default 512Mi; 1Gi for the code interpreter, 2Gi for docker)")
+	f.StringVar(&s.resources.Mem, "memory", "", "memory of each sandbox (default 512Mi; 1Gi for the code interpreter, 2Gi for desktop and docker)")
 	f.StringVar(&s.disk, "writable-layer-size", "", "writable disk space of each sandbox (default 2Gi; 8Gi for docker)")
 	f.StringVar(&s.driver, "driver", "", "runtime of the template's sandboxes: runsc, oci or microvm (default: the host's; runsc for docker)")
 	f.StringSliceVar(&s.with, "with", nil, "more languages for the code interpreter: r, java; Java's kernel comes from $PIP_INDEX_URL, or PyPI")

@@ -62,3 +62,18 @@ COPY --chmod=755 files/docker/runc.sh /usr/local/sbin/runc
 COPY files/docker/trust.py /usr/local/lib/runc-trust.py
 HEALTHCHECK --start-period=5m CMD test -S /run/docker.sock && exec curl --fail --silent --noproxy '*' --unix-socket /run/docker.sock http://localhost/_ping
 CMD ["start-docker"]
+
+FROM base AS before-desktop
+COPY desktop/dpkg/ files/install.sh /packages/
+RUN bash /packages/install.sh prepare
+
+FROM before-desktop AS desktop
+ADD desktop/files/*.tar.zst /
+RUN bash /packages/install.sh configure
+COPY --chmod=755 files/desktop/bin/ /usr/local/bin/
+COPY --chmod=755 files/desktop/type_text.py /usr/local/lib/
+COPY files/desktop/configure.sh /packages/
+RUN bash /packages/configure.sh
+ENV DISPLAY=:0 GDK_GL=disable NO_AT_BRIDGE=1 XDG_CURRENT_DESKTOP=XFCE
+USER user
+WORKDIR /home/user

@@ -16,6 +16,10 @@ import { hasEnded, isRunning, sandboxHref, type Sandbox } from './sandbox';
 import './sandboxes.css';
 
 const TerminalTab = lazy(() => import('./terminal/TerminalTab'));
+const ScreenTab = lazy(() => import('./screen/ScreenTab'));
+
+/** The tabs that need a running sandbox and a key that can write. */
+const purposes: Record<string, string> = { terminal: 'open a terminal', screen: 'see its screen', files: 'browse its files' };
 
 function Detail({ sandbox, tab }: { sandbox: Sandbox; tab: string }) {
   const id = sandbox.sandbox_id;
@@ -27,7 +31,7 @@ function Detail({ sandbox, tab }: { sandbox: Sandbox; tab: string }) {
   const wantsTerminal = canWrite && running && (terminalOpen || tab === 'terminal');
   if (wantsTerminal !== terminalOpen) setTerminalOpen(wantsTerminal);
 
-  const tabs = ['', ...(canWrite ? ['terminal', 'files'] : []), 'logs', 'network', 'snapshots'];
+  const tabs = ['', ...(canWrite ? Object.keys(purposes) : []), 'logs', 'network', 'snapshots'];
   if (!tabs.includes(tab)) return <Redirect to={sandboxHref(id)} replace />;
   return (
     <>
@@ -38,15 +42,18 @@ function Detail({ sandbox, tab }: { sandbox: Sandbox; tab: string }) {
       )}
       <Tabs label="Sandbox" tabs={tabs.map((name) => ({ label: humanize(name || 'overview'), href: sandboxHref(id, name) }))} />
       {tab === '' && <OverviewTab sandbox={sandbox} usage={usage} />}
-      {(tab === 'terminal' || tab === 'files') && !running && (
-        <NotRunning sandbox={sandbox} purpose={tab === 'files' ? 'browse its files' : 'open a terminal'} />
-      )}
+      {purposes[tab] && !running && <NotRunning sandbox={sandbox} purpose={purposes[tab]} />}
       {terminalOpen && (
         <div hidden={tab !== 'terminal'}>
           <Suspense fallback={<Loading />}>
             <TerminalTab key={sandbox.generation} sandboxId={id} visible={tab === 'terminal'} />
           </Suspense>
         </div>
+      )}
+      {tab === 'screen' && running && (
+        <Suspense fallback={<Loading />}>
+          <ScreenTab key={sandbox.generation} sandboxId={id} />
+        </Suspense>
       )}
       {tab === 'files' && running && <FilesTab sandboxId={id} />}
       {tab === 'logs' && <LogsTab sandbox={sandbox} />}

@@ -4,6 +4,7 @@ import { isUsable, templateHref, useTemplates } from '../template';
 const starters = [
   { name: 'base', contents: 'Debian 13 with bash, git, curl, Python, Node and a user with sudo.' },
   { name: 'code-interpreter-v1', contents: 'All of base, with pandas, matplotlib and Jupyter kernels for the code interpreter SDKs.' },
+  { name: 'desktop', contents: 'All of base, with Xfce and Chromium, for the desktop SDKs and the Screen tab.' },
   { name: 'docker', contents: 'All of base, with Docker, Buildx and Compose. A host must allow its capabilities.' },
 ];
 
