@@ -41,7 +41,7 @@ func docker(t *testing.T, driver, grant string) *cluster.Cluster {
 		"PADDOCK_RESOLV_CONF="+serveNames(t), "PADDOCK_AUTOSAVE_INTERVAL=1m",
 	)})
 	serveRegistry(t, c)
-	shell(t, c, "paddock tpl starter docker --driver "+driver)
+	shell(t, c, "paddock tpl starter docker --writable-layer-size 2Gi --driver "+driver)
 	script, err := os.ReadFile("docker.sh")
 	c.Check(err)
 	sandbox := func(args ...string) string {
