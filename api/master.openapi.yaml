@@ -784,7 +784,9 @@ paths:
           content:
             application/x-ndjson:
               schema:
-                $ref: "#/components/schemas/ExecEvent"
+                type: string
+                x-item-schema:
+                  $ref: "#/components/schemas/ExecEvent"
               example: "{\"pid\":7}\n{\"stdout\":\"aGVsbG8=\"}\n{\"exit\":{\"code\":0}}\n"
         default:
           $ref: "#/components/responses/Refusal"
@@ -875,7 +877,9 @@ paths:
           description: OK
           content:
             application/octet-stream:
-              schema: {}
+              schema:
+                type: string
+                format: binary
               example: hello
         default:
           $ref: "#/components/responses/Refusal"
@@ -928,7 +932,9 @@ paths:
         required: true
         content:
           application/octet-stream:
-            schema: {}
+            schema:
+              type: string
+              format: binary
             example: hello
       responses:
         "200":
@@ -998,13 +1004,17 @@ paths:
         required: true
         content:
           application/x-paddock-forward:
-            schema: {}
+            schema:
+              type: string
+              format: binary
       responses:
         "200":
           description: OK
           content:
             application/octet-stream:
-              schema: {}
+              schema:
+                type: string
+                format: binary
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -1210,7 +1220,8 @@ paths:
           description: OK
           content:
             text/plain:
-              schema: {}
+              schema:
+                type: string
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -1638,7 +1649,8 @@ paths:
           description: OK
           content:
             application/x-ndjson:
-              schema: {}
+              schema:
+                type: string
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -1668,7 +1680,8 @@ paths:
           description: OK
           content:
             application/x-ndjson:
-              schema: {}
+              schema:
+                type: string
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -1888,7 +1901,9 @@ paths:
           description: OK
           content:
             application/x-tar:
-              schema: {}
+              schema:
+                type: string
+                format: binary
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -2128,12 +2143,16 @@ paths:
           description: OK
           content:
             application/octet-stream:
-              schema: {}
+              schema:
+                type: string
+                format: binary
         "206":
           description: Partial Content
           content:
             application/octet-stream:
-              schema: {}
+              schema:
+                type: string
+                format: binary
         "302":
           description: Found
         default:
@@ -2623,7 +2642,9 @@ paths:
           description: OK
           content:
             application/x-tar:
-              schema: {}
+              schema:
+                type: string
+                format: binary
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -2865,7 +2886,9 @@ paths:
         required: true
         content:
           application/octet-stream:
-            schema: {}
+            schema:
+              type: string
+              format: binary
       responses:
         "200":
           description: OK
@@ -3755,7 +3778,9 @@ paths:
         required: true
         content:
           application/octet-stream:
-            schema: {}
+            schema:
+              type: string
+              format: binary
       responses:
         "200":
           description: OK
@@ -3919,13 +3944,17 @@ paths:
         required: true
         content:
           application/x-paddock-forward:
-            schema: {}
+            schema:
+              type: string
+              format: binary
       responses:
         "200":
           description: OK
           content:
             application/octet-stream:
-              schema: {}
+              schema:
+                type: string
+                format: binary
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -3970,7 +3999,8 @@ paths:
           description: OK
           content:
             text/plain:
-              schema: {}
+              schema:
+                type: string
         default:
           $ref: "#/components/responses/Refusal"
       security: []
@@ -4001,7 +4031,8 @@ paths:
           description: OK
           content:
             application/yaml:
-              schema: {}
+              schema:
+                type: string
         default:
           $ref: "#/components/responses/Refusal"
       security: []
@@ -7209,7 +7240,8 @@ components:
           type: string
         expires_at:
           description: When it expires, as an RFC 3339 string.
-          $ref: "#/components/schemas/Time"
+          type: string
+          format: date-time
       required:
         - token
         - master
@@ -10625,9 +10657,6 @@ components:
       required:
         - columns
         - rows
-    Time:
-      type: object
-      properties: {}
     TimeoutRequest:
       description: Sets a sandbox's idle timeout.
       type: object

@@ -32,12 +32,16 @@ paths:
           description: OK
           content:
             application/octet-stream:
-              schema: {}
+              schema:
+                type: string
+                format: binary
         "206":
           description: Partial Content
           content:
             application/octet-stream:
-              schema: {}
+              schema:
+                type: string
+                format: binary
         "302":
           description: Found
         default:
@@ -144,7 +148,8 @@ paths:
           description: OK
           content:
             text/plain:
-              schema: {}
+              schema:
+                type: string
         default:
           $ref: "#/components/responses/Refusal"
       security: []
@@ -159,7 +164,8 @@ paths:
           description: OK
           content:
             application/yaml:
-              schema: {}
+              schema:
+                type: string
         default:
           $ref: "#/components/responses/Refusal"
       security: []
@@ -334,7 +340,9 @@ paths:
           description: OK
           content:
             application/x-tar:
-              schema: {}
+              schema:
+                type: string
+                format: binary
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -412,7 +420,9 @@ paths:
         required: true
         content:
           application/octet-stream:
-            schema: {}
+            schema:
+              type: string
+              format: binary
       responses:
         "200":
           description: OK

@@ -1425,7 +1425,9 @@ paths:
           description: OK
           content:
             application/octet-stream:
-              schema: {}
+              schema:
+                type: string
+                format: binary
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -1493,7 +1495,8 @@ paths:
           description: OK
           content:
             application/x-ndjson:
-              schema: {}
+              schema:
+                type: string
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -1615,7 +1618,8 @@ paths:
           description: OK
           content:
             text/event-stream:
-              schema: {}
+              schema:
+                type: string
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -1955,7 +1959,9 @@ paths:
           description: OK
           content:
             application/octet-stream:
-              schema: {}
+              schema:
+                type: string
+                format: binary
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -1981,7 +1987,7 @@ paths:
         "200":
           description: OK
         default:
-          $ref: "#/components/responses/Refusal"
+          description: The request was rejected or failed.
       security:
         - user: []
         - user2: []
@@ -2005,7 +2011,9 @@ paths:
         required: true
         content:
           application/octet-stream:
-            schema: {}
+            schema:
+              type: string
+              format: binary
       responses:
         "201":
           description: Created

@@ -47,9 +47,16 @@ manual() (
 )
 examples() (
 	PATH=$TOOLS/python/bin:$TOOLS/node22/bin:$TOOLS/web/node_modules/.bin:$PATH
-	ruff check --no-cache examples && ruff format --no-cache --diff examples/python &&
+	ruff check --no-cache examples && ruff format --no-cache --diff examples/{python,openapi} &&
 		PYTHONPATH=$TOOLS/e2b-python mypy --strict --cache-dir "$ROOT/.cache/mypy" examples/python &&
 		prettier --check --config web/.prettierrc.json examples/*/main.js && eslint --config web/eslint.config.js examples/{javascript,playwright}
+)
+generated_client() (
+	out=$(mktemp -d)
+	trap 'rm -rf "$out"' EXIT
+	export PYTHONPATH=$TOOLS/openapi-python
+	cp examples/openapi/main.py "$out" && cd "$out" && PATH=/usr/bin:/bin "$ROOT/examples/openapi/generate.sh" &&
+		"$TOOLS/python/bin/mypy" --strict --follow-imports silent main.py
 )
 
 quiet "format" formatted
@@ -65,5 +72,6 @@ quiet "modules" tidy
 "$ROOT/scripts/console.sh" check
 quiet "JavaScript kernel" interpreter_kernel
 quiet "examples" examples
+quiet "generated Python client" generated_client
 quiet "golangci-lint" golangci-lint run ./... # includes vet and staticcheck
 "$ROOT/scripts/vulncheck.sh" --warn-toolchain

@@ -185,6 +185,7 @@ fi
 [ "$level" = run ] || modules test/e2b e2b
 [ "$level" = run ] || provide_python_sdk
 [ "$level" = run ] || provide_cube_sdk
+[[ $level != test && $level != check ]] || python_packages examples/openapi/requirements.txt openapi-python openapi-python-client
 [ "$level" = run ] || provide_node22
 [ "$level" != test ] || provide_chart_tools
 [[ $level != test && $level != bench ]] || provide_traefik

@@ -99,6 +99,7 @@ type schema struct {
 	Items      *schema            `yaml:"items"`
 	Values     *schema            `yaml:"additionalProperties"`
 	OneOf      []*schema          `yaml:"oneOf"`
+	StreamItem *schema            `yaml:"x-item-schema"`
 }
 
 func (d document) addTo(s surface, api string) {
@@ -139,6 +140,7 @@ func (d document) body(direction string, c content) (details []string) {
 	for media, body := range c.ByMedia {
 		if media != "application/json" {
 			details = append(details, direction+" as "+media)
+			body.Schema = body.Schema.StreamItem
 		}
 		details = append(details, d.fields(body.Schema, direction+" ", "", nil)...)
 	}

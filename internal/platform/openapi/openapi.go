@@ -158,7 +158,11 @@ func (d Document) operation(o Operation, s *schemas) yaml.MapSlice {
 		}
 		responses = append(responses, yaml.MapItem{Key: strconv.Itoa(status), Value: a})
 	}
-	responses = append(responses, yaml.MapItem{Key: "default", Value: yaml.MapSlice{{Key: "$ref", Value: "#/components/responses/Refusal"}}})
+	failure := yaml.MapSlice{{Key: "$ref", Value: "#/components/responses/Refusal"}}
+	if o.Method == http.MethodHead { // the response has no body
+		failure = yaml.MapSlice{{Key: "description", Value: "The request was rejected or failed."}}
+	}
+	responses = append(responses, yaml.MapItem{Key: "default", Value: failure})
 	op = append(op, yaml.MapItem{Key: "responses", Value: responses}, yaml.MapItem{Key: "security", Value: d.security(o)})
 	return op
 }

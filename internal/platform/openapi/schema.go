@@ -2,12 +2,15 @@ package openapi
 
 import (
 	"cmp"
+	"encoding"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/goccy/go-yaml"
 )
@@ -33,8 +36,20 @@ type Enum struct {
 // as enum:"on,off".
 func EnumOf[T ~string](values ...T) Enum { return Enum{reflect.TypeFor[T](), values} }
 
-// body returns the schema of a body.
+func ofType(name string) yaml.MapSlice { return yaml.MapSlice{{Key: "type", Value: name}} }
+
+// body returns the schema of a whole body.
 func (s *schemas) body(b Body) yaml.MapSlice {
+	switch media := b.media(); {
+	case media == "application/x-ndjson", media == "application/yaml", strings.HasPrefix(media, "text/"):
+		if b.Value == nil {
+			return ofType("string")
+		}
+		// OpenAPI 3.1 has no keyword for the items of a stream.
+		return append(ofType("string"), yaml.MapItem{Key: "x-item-schema", Value: s.of(b.Value)})
+	case b.Value == nil && media != "application/json" && media != "multipart/form-data":
+		return append(ofType("string"), yaml.MapItem{Key: "format", Value: "binary"})
+	}
 	if b.Or == nil {
 		return s.of(b.Value)
 	}
@@ -50,33 +65,38 @@ func (s *schemas) of(v any) yaml.MapSlice {
 }
 
 func (s *schemas) schema(t reflect.Type) yaml.MapSlice {
-	kind := func(name string) yaml.MapSlice { return yaml.MapSlice{{Key: "type", Value: name}} }
+	// The Go structure of a type that encodes itself says nothing about its JSON.
+	switch reflect.New(t).Interface().(type) {
+	case *time.Time:
+		return append(ofType("string"), yaml.MapItem{Key: "format", Value: "date-time"})
+	case json.Marshaler:
+		return yaml.MapSlice{} // any
+	case encoding.TextMarshaler:
+		return ofType("string")
+	}
 	switch t.Kind() {
 	case reflect.Pointer:
 		return s.schema(t.Elem())
 	case reflect.String:
 		if i := slices.IndexFunc(s.enums, func(e Enum) bool { return e.of == t }); i >= 0 {
-			return append(kind("string"), yaml.MapItem{Key: "enum", Value: s.enums[i].values})
+			return append(ofType("string"), yaml.MapItem{Key: "enum", Value: s.enums[i].values})
 		}
-		return kind("string")
+		return ofType("string")
 	case reflect.Bool:
-		return kind("boolean")
+		return ofType("boolean")
 	case reflect.Float32, reflect.Float64:
-		return kind("number")
+		return ofType("number")
 	case reflect.Int64, reflect.Uint64:
-		return append(kind("integer"), yaml.MapItem{Key: "format", Value: "int64"})
-	case reflect.Int, reflect.Int32, reflect.Uint, reflect.Uint32:
-		return kind("integer")
+		return append(ofType("integer"), yaml.MapItem{Key: "format", Value: "int64"})
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32:
+		return ofType("integer")
 	case reflect.Slice:
-		if t.Elem().Kind() == reflect.Uint8 && t.Name() != "RawMessage" {
-			return append(kind("string"), yaml.MapItem{Key: "contentEncoding", Value: "base64"})
+		if t.Elem().Kind() == reflect.Uint8 {
+			return append(ofType("string"), yaml.MapItem{Key: "contentEncoding", Value: "base64"})
 		}
-		if t.Name() == "RawMessage" {
-			return yaml.MapSlice{}
-		}
-		return append(kind("array"), yaml.MapItem{Key: "items", Value: s.schema(t.Elem())})
+		return append(ofType("array"), yaml.MapItem{Key: "items", Value: s.schema(t.Elem())})
 	case reflect.Map:
-		return append(kind("object"), yaml.MapItem{Key: "additionalProperties", Value: s.schema(t.Elem())})
+		return append(ofType("object"), yaml.MapItem{Key: "additionalProperties", Value: s.schema(t.Elem())})
 	case reflect.Struct:
 		return s.ref(t)
 	}
@@ -124,7 +144,7 @@ func (f field) sameSchema(g field) bool {
 }
 
 // fieldsOf returns the JSON fields of a struct, including those of embedded structs. A response field is
-// required unless it is omitempty. In a type whose name ends in Request, only fields tagged api:"required"
+// required unless it is omitempty or omitzero. In a type whose name ends in Request, only fields tagged api:"required"
 // are required, because the others have defaults.
 func fieldsOf(t reflect.Type) []field {
 	var list []field
@@ -144,7 +164,7 @@ func fieldsOf(t reflect.Type) []field {
 		case name == "":
 			name = f.Name
 		}
-		required := !slices.Contains(strings.Split(options, ","), "omitempty")
+		required := !strings.Contains(options, "omitempty") && !strings.Contains(options, "omitzero")
 		if strings.HasSuffix(t.Name(), "Request") {
 			required = f.Tag.Get("api") == "required"
 		}
