@@ -18,7 +18,8 @@ import (
 
 func TestDesktop(t *testing.T) {
 	tier.Long(t)
-	c := cluster.Start(t, cluster.Options{Env: []string{"PADDOCK_MEM_OVERCOMMIT=3", "PADDOCK_HOST_TOKEN=" + strings.Repeat("h", 32)}})
+	internet := greetingServer(t)
+	c := cluster.Start(t, cluster.Options{Env: append(internet, "PADDOCK_MEM_OVERCOMMIT=3", "PADDOCK_HOST_TOKEN="+strings.Repeat("h", 32))})
 	rig.AddDesktop(t, c, os.Getenv("TEST_DESKTOP_IMAGE"))
 	vars := rig.Env(t, c)
 	vars["PATH"] = service.Tool("node22", "bin") + ":" + os.Getenv("PATH")
@@ -40,6 +41,7 @@ func TestDesktop(t *testing.T) {
 			t.Error(err)
 		}
 	}
+	t.Run("trust", func(t *testing.T) { chromiumTrustsTheProxy(t, c.For(t)) })
 	t.Run("python", func(t *testing.T) { run(t, rig.DesktopPython(t, vars, "sdk_test.py", "--verbose")) })
 	t.Run("javascript", func(t *testing.T) { run(t, rig.Node(t, vars, "--test-reporter=spec", "sdk.mjs")) })
 	t.Run("playwright", func(t *testing.T) {

@@ -15,6 +15,7 @@ python3 -m venv --without-pip venv
 echo "def where(): return '$PWD/own.pem'" >"$(echo venv/lib/*/site-packages)/certifi.py"
 hello venv/bin/python -c "
 import certifi, ssl, urllib.request as r
+assert open(certifi.where()).read().startswith(open('own.pem').read())
 print(r.urlopen('$url', context=ssl.create_default_context(cafile=certifi.where())).read().decode())"
 
 programs=(/usr/bin/{curl,env,cat,mv,sleep} /bin/sh)
@@ -24,6 +25,8 @@ tar -ch "${programs[@]}" "${libraries[@]}" -C image etc | docker import - tiny
 hello docker run --rm --read-only --user 1000 tiny curl -sS "$url"
 hello docker run --rm tiny env -i /usr/bin/curl -sS "$url"
 hello docker run --rm --volume "$PWD/own.pem:$bundle" tiny curl -sS "$url"
+hello docker run --rm --volume "$PWD/own.pem:/c.pem" --env SSL_CERT_FILE=/c.pem tiny \
+	sh -c "[ \$CARGO_HTTP_CAINFO = \$SSL_CERT_FILE ] && curl -sS --cacert \$SSL_CERT_FILE $url"
 docker run --detach --init --name running --env PIP_CERT=hello tiny sleep 1d
 hello docker exec running sh -c "curl -sS --cacert \$NODE_EXTRA_CA_CERTS $url"
 hello docker exec running sh -c "echo \$PIP_CERT"
@@ -31,11 +34,16 @@ docker restart running
 hello docker exec running env -i /usr/bin/curl -sS "$url"
 docker rm --force running
 
+# The steps replace the bundle and run the hooks, as update-ca-certificates does.
 mkdir context
+cp own.pem context
 cat >context/Dockerfile <<END
 FROM tiny
 RUN env -i /usr/bin/curl -fsS $url
-RUN mv $bundle /moved && curl -fsS $url && mv /moved $bundle
+COPY own.pem /
+RUN cat /own.pem >/new && mv /new $bundle && /etc/ca-certificates/update.d/* && env -i /usr/bin/curl -fsS $url
+RUN [ \$GIT_SSL_CAINFO = $bundle ] && mv $bundle /moved
+RUN curl -fsS $url && mv /moved $bundle && /etc/ca-certificates/update.d/* && [ "\$(cat \$GIT_SSL_CAINFO)" = "\$(cat $bundle)" ]
 END
 for buildkit in 1 0; do
 	DOCKER_BUILDKIT=$buildkit docker build --no-cache --tag built context

@@ -69,11 +69,17 @@ func (g *Client) WriteFile(ctx context.Context, t *hostpb.WriteFileTarget, user 
 
 // stat describes a file, or returns nil when the guest cannot.
 func (g *Client) stat(ctx context.Context, path, user string) *envdpb.EntryInfo {
+	entry, _ := g.Stat(ctx, path, user) // nil stands for any failure
+	return entry
+}
+
+// Stat describes a file. The texts in the result are not sanitized.
+func (g *Client) Stat(ctx context.Context, path, user string) (*envdpb.EntryInfo, error) {
 	response, err := g.files().Stat(ctx, requestAs(user, &envdpb.StatRequest{Path: path}))
 	if err != nil {
-		return nil
+		return nil, RPCFault(err)
 	}
-	return response.Msg.GetEntry()
+	return response.Msg.GetEntry(), nil
 }
 
 func (g *Client) files() envdpb.FilesystemClient {

@@ -7,8 +7,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"slices"
-
-	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
 // chromiumDirs have the settings of the browsers that derive from Chromium. One may be installed later.
@@ -38,12 +36,35 @@ func (s Sandbox) extendChromium(ctx context.Context, der []byte) {
 }
 
 // extendFirefox adds the file anchor to the policies that are in effect, unless they are malformed.
+// A file that it created hides those that are installed later, so it repeats their policies until a user edits it.
 func (s Sandbox) extendFirefox(ctx context.Context, anchor string) {
-	name, file := firefoxPolicies[0], map[string]any{}
-	if i := slices.IndexFunc(firefoxPolicies, func(name string) bool { return s.exists(ctx, name) }); i >= 0 {
-		if name = firefoxPolicies[i]; json.Unmarshal(s.read(ctx, name), &file) != nil || file == nil {
-			return
+	const lastMerged = "/.paddock/trust/firefox.json"
+	name, sources, text := firefoxPolicies[0], firefoxPolicies, []byte("{}")
+	old := s.read(ctx, name)
+	own := old != nil && (bytes.Equal(old, withAnchor(text, anchor)) || bytes.Equal(old, s.read(ctx, lastMerged)))
+	if own {
+		sources = sources[1:]
+	}
+	if i := slices.IndexFunc(sources, func(name string) bool { return s.exists(ctx, name) }); i >= 0 {
+		if text = s.read(ctx, sources[i]); !own {
+			name = sources[i]
 		}
+	}
+	if text = withAnchor(text, anchor); text == nil || bytes.Equal(text, old) {
+		return
+	}
+	if !own {
+		s.offer(ctx, name, text)
+	} else if s.write(ctx, name, text) == nil {
+		s.offer(ctx, lastMerged, text)
+	}
+}
+
+// withAnchor returns Firefox's policies with anchor among them, or nil if they are malformed.
+func withAnchor(text []byte, anchor string) []byte {
+	var file map[string]any
+	if json.Unmarshal(text, &file) != nil || file == nil {
+		return nil
 	}
 	section := file
 	for _, key := range []string{"policies", "Certificates"} {
@@ -55,9 +76,9 @@ func (s Sandbox) extendFirefox(ctx context.Context, anchor string) {
 	}
 	if list, _ := section["Install"].([]any); !slices.Contains(list, any(anchor)) {
 		section["Install"] = append(list, anchor)
-		text, _ := json.Marshal(file) // it was decoded from JSON
-		s.offer(ctx, name, text)
+		text, _ = json.Marshal(file) // it was decoded from JSON
 	}
+	return text
 }
 
 // createNSS gives each user who has none a database with the CA. It serves the builds of Chromium that
@@ -73,8 +94,8 @@ func (s Sandbox) createNSS(ctx context.Context, c *x509.Certificate, homes map[s
 		name := home + "/." + file
 		old := s.read(ctx, name)
 		ofAnotherCA := bytes.HasPrefix(old, db[:headerSize]) && !bytes.Equal(old, db) // any write changes the header
-		if !s.mounted(name) && (ofAnotherCA || !s.exists(ctx, name) && !s.exists(ctx, home+"/.local/share/"+file)) {
-			_, _ = s.Files.WriteFile(ctx, &hostpb.WriteFileTarget{Path: name}, user, bytes.NewReader(db)) // as in offer
+		if ofAnotherCA || !s.exists(ctx, name) && !s.exists(ctx, home+"/.local/share/"+file) {
+			_ = s.writeAs(ctx, name, user, db) // as in offer
 		}
 	}
 }

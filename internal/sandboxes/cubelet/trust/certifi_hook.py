@@ -6,19 +6,46 @@ Every start of any Python 3 imports this, so it does little until a program impo
 import os
 import sys
 
+_ANCHORS = ["/run/paddock-ca/paddock.crt", "/usr/local/share/ca-certificates/paddock.crt"]
+
 
 def _read(path):
     with open(path, encoding="utf-8", errors="ignore") as file:
         return file.read()
 
 
+def _store(roots):
+    """Returns a file with roots, which the processes of one user share."""
+    import hashlib
+    import tempfile
+
+    folder = os.path.join(tempfile.gettempdir(), "paddock-certifi-" + str(os.geteuid()))
+    os.makedirs(folder, 0o755, exist_ok=True)
+    info = os.lstat(folder)
+    if info.st_uid != os.geteuid() or info.st_mode & 0o022:
+        raise PermissionError(folder)
+    path = os.path.join(folder, hashlib.sha256(roots).hexdigest() + ".pem")
+    if not os.path.exists(path):
+        handle, new = tempfile.mkstemp(dir=folder)
+        with open(handle, "wb") as file:
+            file.write(roots)
+        os.chmod(new, 0o644)  # the process may change its user
+        os.replace(new, path)
+    return path
+
+
 def _redirect(certifi):
     try:
-        bundle, ca = os.environ["REQUESTS_CA_BUNDLE"], _read("/usr/local/share/ca-certificates/paddock.crt")
-        if ca in _read(certifi.where()) or ca not in _read(bundle):
+        bundle, roots = os.environ["REQUESTS_CA_BUNDLE"], _read(certifi.where())
+        ca = _read(next(filter(os.path.exists, _ANCHORS), ""))
+        if ca in roots or ca not in _read(bundle):
             return
     except (AttributeError, KeyError, OSError):
         return
+    from contextlib import suppress
+
+    with suppress(OSError):  # without a temporary directory, the system's roots must do
+        bundle = _store((roots + "\n" + ca).encode())
     for module in certifi, getattr(certifi, "core", certifi):
         module.where = lambda: bundle
         module.contents = lambda: _read(bundle).encode("ascii", "ignore").decode()

@@ -83,7 +83,7 @@ func (s Sandbox) extendPythons(ctx context.Context, ca []byte, homes []string) {
 		name := library + "/sitecustomize.py"
 		if !s.exists(ctx, name) {
 			s.offer(ctx, name, []byte(importHook+importHidden))
-		} else if text := s.read(ctx, name); text != nil && !bytes.Contains(text, []byte(importHook)) {
+		} else if text := s.read(ctx, name); (text != nil || s.empty(ctx, name)) && !bytes.Contains(text, []byte(importHook)) {
 			s.offer(ctx, name, append(text, importHook...))
 		}
 	}

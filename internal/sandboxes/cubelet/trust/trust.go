@@ -9,7 +9,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -18,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
@@ -27,6 +27,7 @@ const (
 	// envFile lists the variables as NAME=VALUE lines, for programs that were already running.
 	envFile     = "/.paddock/trust/env"
 	sudoersFile = "/etc/sudoers.d/paddock-trust"
+	runDir      = "/run/paddock-ca"
 	anchorName  = "paddock.crt"
 )
 
@@ -40,8 +41,8 @@ var systemStores = []struct{ bundle, anchors string }{
 }
 
 // ownDirs are tried in order for the files that Install adds. From the first, Debian's and Alpine's
-// packages take *.crt, even if they are installed later. The second is for a read-only root.
-var ownDirs = []string{"/usr/local/share/ca-certificates", "/run/paddock-ca"}
+// packages take *.crt, even if they are installed later. The second is for when the first is read-only or a user's.
+var ownDirs = []string{"/usr/local/share/ca-certificates", runDir}
 
 var (
 	// bundleVariables replace a program's roots, and extraVariables add to them.
@@ -50,10 +51,16 @@ var (
 		"HTTPLIB2_CA_CERTS", "CARGO_HTTP_CAINFO", "NIX_SSL_CERT_FILE", "HEX_CACERTS_PATH", "PERL_LWP_SSL_CA_FILE", "CLOUDSDK_CORE_CUSTOM_CA_CERTS_FILE",
 	}
 	extraVariables = []string{"NODE_EXTRA_CA_CERTS", "DENO_CERT"}
+	// overrides has the variable, earlier in the list, that a program reads when its own is not set.
+	overrides = map[string]string{
+		"CARGO_HTTP_CAINFO": "SSL_CERT_FILE", "NIX_SSL_CERT_FILE": "SSL_CERT_FILE", "PERL_LWP_SSL_CA_FILE": "SSL_CERT_FILE",
+		"CLOUDSDK_CORE_CUSTOM_CA_CERTS_FILE": "REQUESTS_CA_BUNDLE",
+	}
 )
 
 // Files is the file API of a guest.
 type Files interface {
+	Stat(ctx context.Context, path, user string) (*envdpb.EntryInfo, error)
 	ReadFile(context.Context, *hostpb.ReadFileRequest) (io.ReadCloser, *hostpb.ReadFileResponse, error)
 	WriteFile(ctx context.Context, t *hostpb.WriteFileTarget, user string, data io.Reader) (*hostpb.WriteFileResponse, error)
 	ListDirectory(context.Context, *hostpb.ListDirectoryRequest) (*hostpb.ListDirectoryResponse, error)
@@ -67,6 +74,8 @@ type Sandbox struct {
 	// Fresh says that no program has run yet. Only then does Install write where other users than root
 	// may have put a symbolic link, which the file API would follow with root's rights.
 	Fresh bool
+
+	seen map[string]*envdpb.EntryInfo // by path, during one Install; nil for what was missing
 }
 
 // Install adds a PEM certificate to the sandbox's trust stores, and returns the environment variables
@@ -81,6 +90,7 @@ func (s Sandbox) Install(ctx context.Context, ca []byte) (envs map[string]string
 		return nil, err
 	}
 	ca = pem.EncodeToMemory(block) // nothing else may enter the sandbox
+	s.seen = map[string]*envdpb.EntryInfo{}
 	anchor, err := s.writeOwn(ctx, anchorName, ca)
 	if err != nil {
 		return nil, err
@@ -101,7 +111,7 @@ func (s Sandbox) Install(ctx context.Context, ca []byte) (envs map[string]string
 		case slices.Contains(extraVariables, name):
 			envs[name] = anchor
 		default:
-			envs[name] = bundle
+			envs[name] = cmp.Or(envs[overrides[name]], bundle)
 		}
 	}
 	for _, name := range s.javaStores(ctx) {
@@ -214,7 +224,7 @@ func (s Sandbox) exists(ctx context.Context, name string) bool {
 	return !errors.Is(err, fault.FileNotFound)
 }
 
-// read returns nil if name is not the absolute path of a readable file of a plausible size.
+// read returns nil if name is not the absolute path of a readable, non-empty file of a plausible size.
 func (s Sandbox) read(ctx context.Context, name string) []byte {
 	if !path.IsAbs(name) {
 		return nil
@@ -231,25 +241,9 @@ func (s Sandbox) read(ctx context.Context, name string) []byte {
 	return data
 }
 
-func (s Sandbox) mounted(name string) bool {
-	return slices.ContainsFunc(s.Mounts, func(dir string) bool { return strings.HasPrefix(name+"/", dir+"/") })
-}
-
-func (s Sandbox) write(ctx context.Context, name string, data []byte) error {
-	if s.mounted(name) {
-		return fmt.Errorf("%s is on a mount", name)
-	}
-	target := &hostpb.WriteFileTarget{Path: name}
-	if name == sudoersFile {
-		target.Mode = new(uint32(0o440))
-	}
-	_, err := s.Files.WriteFile(ctx, target, "root", bytes.NewReader(data))
-	return err
-}
-
 // offer writes a file that only some programs need, unless it is current.
 func (s Sandbox) offer(ctx context.Context, name string, data []byte) {
-	if !bytes.Equal(s.read(ctx, name), data) {
+	if s.Fresh && s.empty(ctx, name) || !bytes.Equal(s.read(ctx, name), data) { // the write reuses what empty finds
 		_ = s.write(ctx, name, data) // it may be read-only, which must not stop other programs
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing/fstest"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
@@ -30,9 +31,9 @@ func (m image) ReadFile(_ context.Context, r *hostpb.ReadFileRequest) (io.ReadCl
 	return f, nil, nil
 }
 
-func (m image) WriteFile(_ context.Context, t *hostpb.WriteFileTarget, _ string, data io.Reader) (*hostpb.WriteFileResponse, error) {
+func (m image) WriteFile(_ context.Context, t *hostpb.WriteFileTarget, owner string, data io.Reader) (*hostpb.WriteFileResponse, error) {
 	b, err := io.ReadAll(data)
-	m[t.GetPath()[1:]] = &fstest.MapFile{Data: b}
+	m[t.GetPath()[1:]] = &fstest.MapFile{Data: b, Sys: owner}
 	return nil, err
 }
 
@@ -43,6 +44,22 @@ func (m image) ListDirectory(_ context.Context, r *hostpb.ListDirectoryRequest) 
 		page.Entries = append(page.Entries, &hostpb.DirectoryEntry{Name: e.Name()})
 	}
 	return page, err
+}
+
+// Stat takes the owner from the field Sys.
+func (m image) Stat(_ context.Context, name, _ string) (*envdpb.EntryInfo, error) {
+	info, err := fstest.MapFS(m).Lstat(name[1:])
+	if err != nil {
+		return nil, fault.Wrap(fault.FileNotFound, err, "stat")
+	}
+	e := &envdpb.EntryInfo{Owner: "root", Group: "root", Mode: uint32(info.Mode().Perm()), Size: info.Size()}
+	if owner, ok := info.Sys().(string); ok {
+		e.Owner, e.Group, _ = strings.Cut(owner, ":")
+	}
+	if target, err := fstest.MapFS(m).ReadLink(name[1:]); err == nil {
+		e.SymlinkTarget = &target
+	}
+	return e, nil
 }
 
 func testdata(tb testing.TB, name string) []byte {

@@ -1,7 +1,8 @@
 """Runs runc so that a container or a build step trusts the egress proxy. usage: trust.py VERB RUNC-ARGUMENT...
 
-The container gets variables that lead to files below /dev, which is in no image. The CA is also appended to the
-image's bundles until the container ends. A mount over them would break update-ca-certificates.
+The CA is appended to the image's bundles until the container ends. A mount over them would break
+update-ca-certificates, and from an anchor that would copy the CA to other stores, so a hook appends it again.
+For a bundle that is missing or mounted, the variables lead to a copy below /dev, which is in no image.
 """
 
 import contextlib
@@ -22,6 +23,26 @@ BUNDLES = [
     "/etc/ssl/ca-bundle.pem",
     "/etc/ssl/cert.pem",
 ]
+ANCHORS = ["/run/paddock-ca/paddock.crt", "/usr/local/share/ca-certificates/paddock.crt"]
+ROOTS = f"{MOUNT}/roots.pem"
+HOOK = Path("/etc/ca-certificates/update.d/paddock-trust")
+HOOK_SCRIPT = f"""#!/bin/sh
+[ -r {MOUNT}/ca.pem ] || exit 0
+cat {MOUNT}/ca.pem >>{BUNDLES[0]}
+cat {BUNDLES[0]} >{ROOTS}
+"""
+# What a program reads when its own variable is not set.
+OVERRIDES = {
+    "CURL_CA_BUNDLE": ["SSL_CERT_FILE"],
+    "GIT_SSL_CAINFO": ["SSL_CERT_FILE"],
+    "CARGO_HTTP_CAINFO": ["SSL_CERT_FILE"],
+    "NIX_SSL_CERT_FILE": ["SSL_CERT_FILE"],
+    "PERL_LWP_SSL_CA_FILE": ["SSL_CERT_FILE"],
+    "REQUESTS_CA_BUNDLE": ["CURL_CA_BUNDLE"],
+    "PIP_CERT": ["REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"],
+    "AWS_CA_BUNDLE": ["REQUESTS_CA_BUNDLE"],
+    "CLOUDSDK_CORE_CUSTOM_CA_CERTS_FILE": ["REQUESTS_CA_BUNDLE"],
+}
 verb, args = sys.argv[1], sys.argv[2:]
 state = Path("/run/docker/paddock-trust", os.path.basename(args[-1]))  # the container's ID
 
@@ -59,50 +80,92 @@ def save(path: Path, value: Any) -> None:
     new.replace(path)
 
 
-def add_variables(process: dict[str, Any]) -> list[str]:
-    """Returns the bundles that the process names itself."""
+def variables(process: dict[str, Any]) -> dict[str, str | None]:
+    """Returns the bundle that the process chooses for each variable, if any."""
     own = dict(entry.partition("=")[::2] for entry in process.get("env") or [])
     names = [line.partition("=")[0] for line in Path("/.paddock/trust/env").read_text().splitlines()]
-    added = dict.fromkeys(names, f"{MOUNT}/roots.pem")
-    process["env"] = [f"{name}={value}" for name, value in (added | own).items()]
-    return [own[name] for name in names if name in own]
+    return {name: own.get(name, next(filter(None, map(own.get, OVERRIDES.get(name, []))), None)) for name in names}
+
+
+def add_variables(process: dict[str, Any]) -> None:
+    default, copies = json.loads((state / "paths").read_bytes())
+    added = {name: default if path is None else copies.get(path, path) for name, path in variables(process).items()}
+    others = [entry for entry in process.get("env") or [] if entry.partition("=")[0] not in added]
+    process["env"] = others + [f"{name}={path}" for name, path in added.items()]
+
+
+def read_mounted(root: str, mounts: list[dict[str, Any]], name: str) -> bytes | None:
+    """Returns None for a file that is on no mount."""
+    for mount in reversed(mounts):
+        with inside(root):
+            path, target = Path(os.path.realpath(name)), os.path.realpath(mount["destination"])
+        if path.is_relative_to(target):
+            source = mount.get("source", "")
+            if not (os.path.isabs(source) and os.path.isdir(source)):
+                return read(source)
+            with inside(source):
+                return read(f"/{path.relative_to(target)}")
+    return None
+
+
+def share(name: str, data: bytes) -> str:
+    (state / name).write_bytes(data)
+    (state / name).chmod(0o644)
+    return f"{MOUNT}/{name}"
 
 
 def prepare(bundle: Path) -> None:
     spec = json.loads((bundle / "config.json").read_bytes())
-    root, names = str(bundle.absolute() / spec["root"]["path"]), BUNDLES + add_variables(spec["process"])
-    addition = "\n# Paddock's egress proxy\n" + Path("/usr/local/share/ca-certificates/paddock.crt").read_text()
-    mounted = [
-        read(mount.get("source", "") + name.removeprefix(mount["destination"]))
-        for name in BUNDLES
-        for mount in spec["mounts"]
-        if Path(name).is_relative_to(mount["destination"])
-    ]
+    root = str(bundle.absolute() / spec["root"]["path"])
+    chosen = {path for path in variables(spec["process"]).values() if path and os.path.isabs(path)}
+    addition = b"\n# Paddock's egress proxy\n" + (read(ANCHORS[0]) or Path(ANCHORS[1]).read_bytes())
+    mounted = {name: read_mounted(root, spec["mounts"], name) for name in [*BUNDLES, *chosen]}
     with inside(root):
-        own = [read(name) for name in BUNDLES]
+        own = {name: read(name) for name in mounted if mounted[name] is None}
+        folders = [str(folder) for folder in HOOK.parents if not folder.exists()]
     state.mkdir(parents=True, exist_ok=True)
     state.chmod(0o755)
-    (state / "roots.pem").write_bytes(next(filter(None, mounted + own), read(BUNDLES[0])) + addition.encode())
-    (state / "roots.pem").chmod(0o644)
-    save(state / "undo", [root, names, addition])
-    spec["mounts"].append({"destination": MOUNT, "type": "bind", "source": str(state), "options": ["bind", "ro"]})
-    save(bundle / "config.json", spec)
+    save(state / "undo", [root, list(own), addition.decode(), folders])
     with inside(root):
-        for name in names:
-            if (roots := read(name)) and addition.encode() not in roots:
+        for name in own:
+            if (roots := read(name)) and addition not in roots:
                 with contextlib.suppress(OSError):  # it may be read-only
-                    replace_tail(name, len(roots), addition.encode())
+                    replace_tail(name, len(roots), addition)
+        extended = [name for name in own if addition in read(name)]
+        if BUNDLES[0] in own:
+            with contextlib.suppress(OSError):
+                for folder in reversed(folders):
+                    os.mkdir(folder)
+                    os.chmod(folder, 0o755)
+                HOOK.write_text(HOOK_SCRIPT)
+                HOOK.chmod(0o755)
+    found = {name: text for name, text in [*mounted.items(), *own.items()] if text}
+    system = next((name for name in found if name in BUNDLES), "")
+    share("ca.pem", addition)
+    share("roots.pem", (found.get(system) or read(BUNDLES[0])) + addition)
+    copies = {name: share(f"{i}.pem", found[name] + addition) for i, name in enumerate(found) if name not in extended}
+    save(state / "paths", [system if system in extended else ROOTS, copies])
+    add_variables(spec["process"])
+    for target, source, access in (MOUNT, state, "ro"), (ROOTS, state / "roots.pem", "rw"):
+        options = ["bind", access]
+        spec["mounts"].append({"destination": target, "type": "bind", "source": str(source), "options": options})
+    save(bundle / "config.json", spec)
 
 
 def undo() -> None:
     if not (state / "undo").exists():
         return
-    root, names, addition = json.loads((state / "undo").read_bytes())
+    root, names, addition, folders = json.loads((state / "undo").read_bytes())
     with contextlib.suppress(FileNotFoundError), inside(root):
         for name in names:
             before, found, after = read(name).partition(addition.encode())
             if found:
-                replace_tail(name, len(before), after)
+                replace_tail(name, len(before), after.replace(found, b""))
+        with contextlib.suppress(OSError):  # the container may have removed the hook, or added others
+            HOOK.unlink()
+            if not os.path.exists("/etc/ca-certificates.conf"):  # its package owns the directories
+                for folder in folders:
+                    os.rmdir(folder)
     for file in state.iterdir():
         file.unlink()
     state.rmdir()
