@@ -166,7 +166,8 @@ is_node() {
 
 # modules DIR NAME: what its package-lock.json names, once for each lock.
 modules() {
-	local from=$ROOT/$1 to=$TOOLS/$2
+	local from=$ROOT/$1 to
+	to=$(realpath -m "$TOOLS")/$2 # npm rejects the lock file if its prefix has a symbolic link
 	cmp -s "$from/package-lock.json" "$to/installed" && return
 	rm -rf "$to"
 	mkdir -p "$to"
