@@ -1,15 +1,29 @@
+import { useState } from 'react';
 import { Link, useLocation } from 'wouter';
 import { body, faultOf, master, useAction, useSession, type Master } from '../../api';
-import { Async, Checkbox, Dialog, Empty, Form, LinkButton, Loading, SelectField, TextArea, TextField } from '../../components';
+import { Async, Checkbox, Dialog, Empty, Form, LinkButton, Loading, SelectField, TextArea, TextField, toastError } from '../../components';
 import { formatBytes, formatCpu, plural } from '../../lib/format';
 import { parseList, parsePairs, parsePorts } from '../../lib/parse';
 import { useFields } from '../../lib/useFields';
 import { isUsable, templateName, useTemplates, type Template } from '../templates/template';
+import { SecretFields, VolumeFields, type Injection, type Mount } from './AttachmentFields';
 import { createdIds, sandboxHref } from './sandbox';
 import './sandboxes.css';
 import { TimeoutFields, timeoutForm, timeoutRequest } from './TimeoutFields';
 
-const blank = { template: '', count: '1', labels: '', environment: '', ports: '', internet: '', allow: '', private: '', ...timeoutForm() };
+const sizeForm = { cpu: '', memory: '', disk: '' };
+const blank = {
+  template: '',
+  count: '1',
+  labels: '',
+  environment: '',
+  ports: '',
+  internet: '',
+  allow: '',
+  private: '',
+  ...sizeForm,
+  ...timeoutForm(),
+};
 
 const internetChoices = [
   ['', 'As in the template'],
@@ -17,22 +31,34 @@ const internetChoices = [
   ['block', 'Blocked'],
 ] as const;
 
-async function create(fields: typeof blank): Promise<string[]> {
+/** A warning, such as that the template's size replaced the requested one, stays until the user dismisses it. */
+function showWarnings<Body extends { warnings?: string[] }>(response: Body): Body {
+  if (response.warnings?.length) toastError({ code: '', message: 'Created with a warning', cause: response.warnings.join('; ') });
+  return response;
+}
+
+async function create(fields: typeof blank, mounts: Mount[], injections: Injection[]): Promise<string[]> {
+  const [cpu, mem, disk] = [fields.cpu, fields.memory, fields.disk].map((text) => text.trim() || undefined);
   const request: Master['SandboxCreateRequest'] = {
     template_id: fields.template,
     ...timeoutRequest(fields),
     labels: parsePairs(fields.labels, 'Labels'),
     create_time_env_vars: parsePairs(fields.environment, 'Environment'),
     exposed_ports: parsePorts(fields.ports),
+    containers: (cpu ?? mem) ? [{ resources: { cpu, mem } }] : undefined,
+    writable_layer_size: disk,
+    named_volumes: mounts.map((mount) => ({ ...mount, path: mount.path.trim() })),
     cube_network_config: {
+      inject:
+        injections.length > 0 ? injections.map(({ domain, header, value }) => ({ domain: domain.trim(), header: header.trim(), value })) : undefined,
       allowInternetAccess: fields.internet ? fields.internet === 'allow' : undefined,
       allowOut: parseList(fields.allow),
       allowPublicTraffic: fields.private ? false : undefined,
     },
   };
   const count = Number(fields.count);
-  if (count > 1) return createdIds(await body(master.POST('/cube/sandbox/batch', { body: { ...request, count } })));
-  return [(await body(master.POST('/cube/sandbox', { body: request }))).sandbox_id ?? ''];
+  if (count > 1) return createdIds(showWarnings(await body(master.POST('/cube/sandbox/batch', { body: { ...request, count } }))));
+  return [showWarnings(await body(master.POST('/cube/sandbox', { body: request }))).sandbox_id ?? ''];
 }
 
 function CreateForm({ templates, initial, onClose }: { templates: Template[]; initial: string; onClose: () => void }) {
@@ -40,7 +66,12 @@ function CreateForm({ templates, initial, onClose }: { templates: Template[]; in
   const [, navigate] = useLocation();
   const chosen = templates.find((each) => each.template_id === initial) ?? templates.find((each) => each.alias === initial) ?? templates[0];
   const [fields, bind] = useFields({ ...blank, template: chosen?.template_id ?? '' });
-  const action = useAction(() => create(fields), { inline: true, done: (ids) => `Created ${plural(ids.length, 'sandbox', 'sandboxes')}` });
+  const [mounts, setMounts] = useState<Mount[]>([]);
+  const [injections, setInjections] = useState<Injection[]>([]);
+  const action = useAction(() => create(fields, mounts, injections), {
+    inline: true,
+    done: (ids) => `Created ${plural(ids.length, 'sandbox', 'sandboxes')}`,
+  });
   const show = ([first, second]: string[]) => {
     onClose();
     navigate(first && !second ? sandboxHref(first) : '/sandboxes');
@@ -62,6 +93,28 @@ function CreateForm({ templates, initial, onClose }: { templates: Template[]; in
         <TextField label="Count" type="number" required min={1} max={1000} {...bind('count')} />
       </div>
       <TimeoutFields bind={bind} />
+      <details>
+        <summary>Size, volumes and secrets</summary>
+        <div className="stack details-body">
+          <div className="fields">
+            <TextField
+              label="CPUs"
+              placeholder="2 or 500m"
+              hint={size?.max_milli_cpu ? `At most ${formatCpu(size.max_milli_cpu)}.` : 'Unless the template sets it.'}
+              {...bind('cpu')}
+            />
+            <TextField
+              label="Memory"
+              placeholder="2Gi"
+              hint={size?.max_mem_bytes ? `At most ${formatBytes(size.max_mem_bytes)}.` : 'Unless the template sets it.'}
+              {...bind('memory')}
+            />
+            <TextField label="Writable disk" placeholder="10Gi" {...bind('disk')} />
+          </div>
+          <VolumeFields rows={mounts} onChange={setMounts} />
+          <SecretFields rows={injections} onChange={setInjections} />
+        </div>
+      </details>
       <details>
         <summary>Labels, environment and network</summary>
         <div className="stack details-body">
