@@ -1963,6 +1963,66 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/sso:
+    get:
+      operationId: getCubeSso
+      tags:
+        - tenants
+      summary: Get whether single sign-on is configured.
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SSOResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security: []
+  /cube/sso/finish:
+    post:
+      operationId: postCubeSsoFinish
+      tags:
+        - tenants
+      summary: Exchange a login at the identity provider for an expiring API key.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SSOFinishRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SSOFinishResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security: []
+  /cube/sso/start:
+    post:
+      operationId: postCubeSsoStart
+      tags:
+        - tenants
+      summary: Start a login at the identity provider.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SSOStartRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SSOStartResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security: []
   /cube/stats:
     get:
       operationId: getCubeStats
@@ -8557,6 +8617,132 @@ components:
         - feed
         - next
         - sandbox_ids
+    SSOFinishRequest:
+      description: Exchanges a login for an API key. It has either a device code, or a code with its state and redirect URI.
+      type: object
+      properties:
+        verifier:
+          description: From the start of the login.
+          type: string
+        device_code:
+          description: From the start of the login.
+          type: string
+        code:
+          description: From the provider's redirect.
+          type: string
+        state:
+          description: From the provider's redirect.
+          type: string
+        redirect_uri:
+          description: As at the start of the login.
+          type: string
+        tenant:
+          description: One of the person's tenants; by default, that of the first matching rule.
+          type: string
+      required:
+        - verifier
+    SSOFinishResponse:
+      description: Contains the key of a login.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        key:
+          description: With its secret; absent until the person approves a device grant.
+          $ref: "#/components/schemas/Key"
+        slow_down:
+          description: Add five seconds to the interval.
+          type: boolean
+      required:
+        - requestID
+        - ret
+    SSOResponse:
+      description: Says whether the master offers single sign-on.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        enabled:
+          description: An identity provider is configured; it may be down.
+          type: boolean
+      required:
+        - requestID
+        - ret
+        - enabled
+    SSOStartRequest:
+      description: Starts a login at the identity provider.
+      type: object
+      properties:
+        redirect_uri:
+          description: Where the provider sends the browser with a code. It must be registered there. Without it, the login uses the device grant.
+          type: string
+    SSOStartResponse:
+      description: A login in progress. The master stores none of it.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        url:
+          description: The provider's page, which the person opens.
+          type: string
+        verifier:
+          description: The secret that finishes this login.
+          type: string
+        device_code:
+          description: The secret that identifies a device grant.
+          type: string
+        user_code:
+          description: What the person enters or confirms on that page.
+          type: string
+        interval_seconds:
+          description: The least time between attempts to finish a device grant.
+          type: integer
+          format: int64
+        expires_in_seconds:
+          description: The lifetime of the device code.
+          type: integer
+          format: int64
+      required:
+        - requestID
+        - ret
+        - url
+        - verifier
     Sandbox:
       description: An isolated environment that runs on one host.
       type: object

@@ -44,6 +44,7 @@ ui)
 	"$0" run
 	provide_browser
 	provide_node22
+	modules test/oidc oidc
 	quiet "base image" "$ROOT/scripts/image.sh"
 	exit
 	;;

@@ -32,7 +32,7 @@ var layers = map[string][][]string{
 		{"."},
 	},
 	"internal/master": {
-		{"background", "deletion", "httpapi", "masterdb", "spec", "sweep", "fleet"},
+		{"background", "deletion", "httpapi", "masterdb", "spec", "sso", "sweep", "fleet"},
 		{"audit", "grants", "quota", "hostconn", "masterkey", "outbox", "retention"},
 		{"egress", "placement", "routing", "tenants", "transfer"},
 		{"backlog", "durable", "rotation"},

@@ -46,6 +46,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/retention"
 	"github.com/paddock-dev/paddock/internal/master/rotation"
 	"github.com/paddock-dev/paddock/internal/master/routing"
+	"github.com/paddock-dev/paddock/internal/master/sso"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/master/templates"
 	"github.com/paddock-dev/paddock/internal/master/tenants"
@@ -90,6 +91,7 @@ type Master struct {
 	sweeper     *sweep.Sweeper
 	audit       *audit.Log
 	tenants     *tenants.Service
+	signOn      *tenants.SignOn
 	hostConns   *hostconn.Pool
 	fleet       *fleet.Cache
 	outbox      *outbox.Dispatcher
@@ -123,8 +125,8 @@ type Master struct {
 	versions    recovery.Versions
 }
 
-// New returns a master. It reads the scheduler's rules file and does no other I/O. Each component is
-// created after those that it depends on.
+// New returns a master. It reads the scheduler's rules file and sso.ca_file, and does no other I/O.
+// Each component is created after those that it depends on.
 func New(d Deps) (m *Master, err error) {
 	m = &Master{failpoint: fail.Point, readiness: cmp.Or(d.Readiness, &serve.Readiness{})}
 	c := d.Config
@@ -146,6 +148,10 @@ func New(d Deps) (m *Master, err error) {
 	m.sweeper = sweep.New(d.Store, d.Log, c.Master.SweepInterval)
 	m.audit = audit.NewLog(m.db, d.Log)
 	m.tenants = tenants.New(m.db, c.Auth, c.WorkspaceAPI.User)
+	m.signOn = &tenants.SignOn{Tenants: m.tenants, Config: c.SSO}
+	if m.signOn.Party, err = sso.New(c.SSO, d.Log); err != nil {
+		return nil, err
+	}
 	m.hostConns = hostconn.NewPool(m.db, c.Auth.HostToken, d.TLS)
 	m.fleet = fleet.NewCache(fleet.FromStore(d.Store, c.Master.HostStaleAfter), c.Master.HostStaleAfter)
 	m.outbox = outbox.New(m.db, d.Log)

@@ -41,6 +41,8 @@ func (k Key) Check(now time.Time) error {
 	switch {
 	case !k.RevokedAt.IsZero():
 		return invalidKey("was revoked")
+	case k.Expired(now) && k.User.IsSSO():
+		return &fault.Error{Code: fault.Unauthenticated, Message: "the login has expired", Remedy: "log in again with `paddock login URL --sso`"}
 	case k.Expired(now):
 		return invalidKey("has expired")
 	}

@@ -97,7 +97,11 @@ var masterRoutes = map[string]probe{
 	"GET /cube/keys":                                        {operator, ""},
 	"POST /cube/key/revoke":                                 {operator, `{"id":"key-000000000000"}`},
 
-	"GET /cube/tenant": {anyKey, "?name=first"},
+	"GET /cube/tenant":      {anyKey, "?name=first"},
+	"GET /cube/sso":         {public, ""},
+	"POST /cube/sso/start":  {bodyOnly, "{}"},
+	"POST /cube/sso/finish": {bodyOnly, `{"verifier":"none"}`},
+
 	"GET /cube/whoami": {ownKey, ""},
 	"GET /cube/stats":  {list, ""},
 	"GET /cube/lookup": {list, "?q=SANDBOX"},

@@ -83,6 +83,8 @@ func New(d Deps) (*Console, error) {
 	mux := http.NewServeMux()
 	mux.Handle(Path, newAssets(d.Config.AssetsDir))
 	mux.HandleFunc("POST /ui/api/links", c.serveLink)
+	mux.HandleFunc("GET /ui/api/sso", c.serveSSO)
+	mux.HandleFunc("POST /ui/api/sso", c.serveSSOStart)
 	mux.HandleFunc("POST /ui/api/session", c.serveLogin)
 	mux.Handle("GET /ui/api/session", c.withSession(c.serveSession))
 	mux.Handle("DELETE /ui/api/session", c.withSession(c.serveLogout))

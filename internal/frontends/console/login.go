@@ -23,10 +23,11 @@ const (
 
 var errBadLink = &fault.Error{Code: fault.Unauthenticated, Message: "the login link was already used, has expired or is incomplete", Remedy: "run `paddock ui` for a new link"}
 
-// loginRequest has an API key or the token of a link.
+// loginRequest has an API key, the token of a link, or a single sign-on.
 type loginRequest struct {
-	Key   string `json:"key"`
-	Token string `json:"token"`
+	Key   string    `json:"key"`
+	Token string    `json:"token"`
+	SSO   *ssoLogin `json:"sso"`
 }
 
 // sessionResponse tells the page who is logged in and what the installation offers.
@@ -81,6 +82,10 @@ func (c *Console) login(r *http.Request) (caller client.Caller, s session, err e
 		}
 		if !ok {
 			return caller, s, errBadLink
+		}
+	} else if req.SSO != nil {
+		if s.key, err = c.finishSSO(r, *req.SSO); err != nil {
+			return caller, s, err
 		}
 	}
 	if caller, err = c.identify(r, s.key); err != nil {

@@ -61,6 +61,8 @@ const (
 	ActionSecretDelete = "secret.delete"
 	ActionKeyCreate    = "key.create"
 	ActionKeyRevoke    = "key.revoke"
+	ActionSSOLogin     = "sso.login"
+	ActionSSORefuse    = "sso.refuse"
 
 	ActionSandboxCreate   = "sandbox.create"
 	ActionSandboxDelete   = "sandbox.delete"
@@ -152,6 +154,7 @@ func Record(ctx context.Context, tx *store.Tx, action, subject string, detail ..
 func auditEntry(ctx context.Context, action, subject string, detail ...string) (e template.AuditEntry, ok bool) {
 	actor, ok := ctx.Value(actorKey{}).(string)
 	e = template.AuditEntry{Tenant: ownerOf(ctx), Actor: actor, Action: action, Subject: subject, RequestID: logs.RequestID(ctx)}
+	detail = append([]string{"person", auth.PrincipalOf(ctx).Person}, detail...)
 	for i := 0; i+1 < len(detail); i += 2 {
 		if detail[i+1] == "" {
 			continue

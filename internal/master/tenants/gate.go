@@ -80,6 +80,9 @@ func (svc *Service) principalOf(ctx context.Context, tx *store.Tx, secret string
 	}
 	t, err := svc.DB.TenantOf(ctx, tx, key.Tenant)
 	p := auth.Principal{Tenant: key.Tenant, TenantName: t.Slug, Role: key.Role, KeyID: key.ID, Grants: t.Grants, Quota: t.Quota}
+	if key.User.IsSSO() {
+		p.Person = key.Name
+	}
 	if p.IsOperator() {
 		p.Grants = tenant.AllGrants()
 	}

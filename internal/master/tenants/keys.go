@@ -63,6 +63,8 @@ func (svc *Service) checkKeyRequest(req client.KeyCreateRequest) error {
 		return fault.New(fault.InvalidInput, "tenant: required for a %s key (--tenant)", role)
 	case role == tenant.RoleReadOnly && req.Admin:
 		return fault.New(fault.InvalidInput, "admin: a read-only key cannot be an administrator's")
+	case tenant.UserID(req.User).IsSSO():
+		return fault.New(fault.InvalidInput, "user: %s gets keys only by single sign-on", req.User)
 	case req.ExpiresIn < 0 || req.ExpiresIn > int64(maxKeyLifetime/time.Second):
 		return fault.New(fault.InvalidInput, "expires_in_seconds: must be 0 (never) to 100 years")
 	}

@@ -15,6 +15,7 @@ type Principal struct {
 	TenantName string // the tenant's slug, for messages
 	Role       tenant.Role
 	KeyID      string // empty for auth.api_key
+	Person     string // who got the key by single sign-on, or empty
 	Grants     tenant.Grants
 	Quota      tenant.Quota
 

@@ -54,6 +54,7 @@ func (c *Config) check() []error {
 	c.checkMaster(k)
 	c.CubeMaster.check(k)
 	c.Console.check(k)
+	c.SSO.check(k)
 	c.checkCenter(k)
 	c.checkCubelet(k)
 	c.checkProxy(k)

@@ -18,6 +18,7 @@ type Config struct {
 	Database         Database       `yaml:"database"`
 	Redis            Redis          `yaml:"redis"`
 	Auth             Auth           `yaml:"auth"`
+	SSO              SSO            `yaml:"sso"`
 	TLS              TLS            `yaml:"tls"`
 	ArtifactStore    ArtifactStore  `yaml:"artifact_store"`
 	Master           Master         `yaml:"master"`

@@ -88,6 +88,7 @@ func Default() Config {
 		WorkspaceAPI: defaultWorkspaceAPI(),
 		E2B:          defaultE2B(),
 		Console:      defaultConsole(),
+		SSO:          defaultSSO(),
 		Objects:      defaultObjects(),
 		Controller:   defaultController(),
 		Proxy: Proxy{

@@ -154,7 +154,5 @@ func (k *checker) jwksURL(key, v string) {
 	if v == "" {
 		return
 	}
-	u, err := url.Parse(v)
-	ok := err == nil && u.Host != "" && u.User == nil && (u.Scheme == "https" || u.Scheme == "http" && loopback(net.JoinHostPort(u.Hostname(), "80")))
-	k.require(ok, key, redacted(v), "must be an https:// URL, or an http:// URL on loopback, without a username or password")
+	k.require(IsSecureURL(v), key, redacted(v), "must be an https:// URL, or an http:// URL on loopback, without a username or password")
 }

@@ -79,6 +79,12 @@ func RevokeKey(ctx context.Context, tx *store.Tx, id string) (k tenant.Key, chan
 	return k, n > 0, err
 }
 
+// DeleteExpiredKeys deletes the expired keys of one user of a tenant.
+func DeleteExpiredKeys(ctx context.Context, tx *store.Tx, owner string, user tenant.UserID) error {
+	_, err := tx.Exec(ctx, `DELETE FROM api_key WHERE tenant = ? AND user_id = ? AND expires_us BETWEEN 1 AND ?`, owner, []byte(user), tx.Now.UnixMicro())
+	return err
+}
+
 // GetKey returns the key with an ID, or fault.KeyNotFound.
 func GetKey(ctx context.Context, tx *store.Tx, id string) (tenant.Key, error) {
 	k, found, err := store.First(ctx, tx, scanKey, selectKeys+` WHERE id = ?`, id)

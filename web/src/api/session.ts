@@ -1,8 +1,10 @@
 import { createContext, use } from 'react';
+import { backoff, sleep } from '../lib/sleep';
 import { createStore } from '../lib/store';
-import { hasStatus } from './errors';
+import { faultOf, hasStatus } from './errors';
 import { apiFetch, connected, proofKey, rejections } from './http';
 import { queryClient } from './query';
+import { takeSsoResponse, type SsoLogin } from './sso';
 
 type Grant = 'sandboxes' | 'hosts' | 'drivers' | 'host_mounts' | 'capabilities' | 'run_templates' | 'private_networks';
 
@@ -46,7 +48,7 @@ async function check() {
   }
 }
 
-export async function logIn(credential: { key: string } | { token: string }) {
+export async function logIn(credential: { key: string } | { token: string } | { sso: SsoLogin }) {
   const response = await apiFetch('/session', { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(credential) });
   const { proof, ...session } = (await response.json()) as Session & { proof: string };
   localStorage.setItem(proofKey, proof);
@@ -75,16 +77,34 @@ function redeemLink(): boolean {
   const token = new URLSearchParams(location.hash.slice(1)).get('token');
   if (!token) return false;
   history.replaceState(null, '', location.pathname + location.search);
-  logInByLink(token).catch((error: unknown) => {
-    change({ state: 'out', error });
-    void check(); // an earlier session may still be valid
-  });
+  logInByLink(token).catch(loginFailed);
   return true;
+}
+
+function loginFailed(error: unknown) {
+  change({ state: 'out', error });
+  void check(); // an earlier session may still be valid
+}
+
+/** Waits for a master that is restarting, because the provider's code is still valid. */
+async function logInBySso(sso: SsoLogin) {
+  for (let attempt = 0; ; attempt++) {
+    try {
+      await logIn({ sso });
+      return;
+    } catch (error) {
+      if (!hasStatus(error, 0) && faultOf(error).code !== 'server_stopping') throw error;
+    }
+    await sleep(backoff(attempt));
+  }
 }
 
 /** Finds out who is logged in, and checks again whenever that may have changed. */
 export function watchSession() {
-  if (!redeemLink()) void check();
+  const response = takeSsoResponse();
+  if (response && 'sso' in response) logInBySso(response.sso).catch(loginFailed);
+  else if (response) loginFailed(response.error);
+  else if (!redeemLink()) void check();
   addEventListener('hashchange', redeemLink);
   addEventListener('storage', (event) => event.key === proofKey && void check()); // another tab logged in or out
   rejections.subscribe(() => void check());

@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { fileURLToPath } from 'node:url';
+import { ssoPorts } from './paddock.js';
 
 const self = fileURLToPath(import.meta.url);
 
@@ -19,17 +20,16 @@ async function relay(from, to) {
 
 /** Returns the options with which Playwright starts this file in place of Chromium. */
 export async function isolatedBrowser(url) {
-  const { port } = new URL(url);
+  const ports = [new URL(url).port, ...Object.values(ssoPorts).map(String)];
   const dir = mkdtempSync(join(tmpdir(), 'paddock-ui-relay-'));
   process.on('exit', () => rmSync(dir, { recursive: true }));
-  const path = join(dir, 'socket');
-  await relay({ path }, { host: '127.0.0.1', port });
-  return { executablePath: self, env: { ...process.env, RELAY_PORT: port, RELAY_SOCKET: path } };
+  for (const port of ports) await relay({ path: join(dir, port) }, { host: '127.0.0.1', port });
+  return { executablePath: self, env: { ...process.env, RELAY_PORTS: ports.join(), RELAY_DIR: dir } };
 }
 
 if (process.argv[1] === self) {
   execFileSync('ip', ['link', 'set', 'lo', 'up']);
-  await relay({ host: '127.0.0.1', port: process.env.RELAY_PORT }, { path: process.env.RELAY_SOCKET });
+  for (const port of process.env.RELAY_PORTS.split(',')) await relay({ host: '127.0.0.1', port }, { path: join(process.env.RELAY_DIR, port) });
   const stdio = [0, 1, 2, 3, 4]; // Playwright talks to the browser on the last two
   const [status] = await once(spawn(process.env.CHROMIUM ?? 'chromium', process.argv.slice(2), { stdio }), 'exit');
   process.exit(status ?? 1);

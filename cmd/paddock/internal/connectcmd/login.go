@@ -31,20 +31,27 @@ type loginResult struct {
 	Role       string `json:"role,omitempty"` // empty if only the Workspace API accepts the key
 	Workspaces bool   `json:"workspaces"`     // the Workspace API accepts the key at this address
 	File       string `json:"file"`
+	Person     string `json:"person,omitempty"` // only after a single sign-on
+	ExpiresAt  string `json:"expires_at,omitempty"`
 }
 
 // LoginCommand returns `paddock login`.
 func LoginCommand(a *cli.App) *cobra.Command {
-	var keyStdin bool
+	var keyStdin, sso bool
+	var tenant string
 	c := &cobra.Command{
 		Use: "login URL", Short: "Save a server's address and API key for later commands", Args: cli.Args(1, 1),
 		Long: `Check the master's URL and an API key, and save them in your configuration directory, replacing any
 earlier login. The key comes from --key-stdin, --api-key, PADDOCK_API_KEY or a hidden prompt. If the
 server has a private CA, pass its certificate with --ca-file; it is saved too.
 
+With single sign-on, you approve the login in a browser on any machine, and get a key that expires.
+If the master offers it, it replaces the prompt.
+
 Later commands use the login, unless a flag or variable names another address, a data directory or
 a configuration file. The saved key is sent only to the saved address.`,
 		Example: `  paddock login https://paddock.example.com
+  paddock login https://paddock.example.com --sso --tenant acme
   paddock login https://10.0.0.1:8089 --ca-file ca.crt --key-stdin < key`,
 		RunE: func(c *cobra.Command, args []string) error {
 			switch f := c.Flags(); {
@@ -54,14 +61,26 @@ a configuration file. The saved key is sent only to the saved address.`,
 				return fault.New(fault.InvalidInput, "--address cannot be combined with the URL of a login")
 			case keyStdin && f.Changed("api-key"):
 				return fault.New(fault.InvalidInput, "--key-stdin cannot be combined with --api-key")
+			case sso && (keyStdin || f.Changed("api-key")):
+				return fault.New(fault.InvalidInput, "--sso cannot be combined with --key-stdin or --api-key")
+			case tenant != "" && !sso:
+				return fault.New(fault.InvalidInput, "--tenant needs --sso, because an API key has its own tenant")
 			}
 			l, err := findServer(c.Context(), a, args[0])
 			if err != nil {
 				return err
 			}
-			if l.APIKey, err = readKey(c.Context(), a, keyStdin); err != nil {
+			var key client.Key
+			master := client.New(l.Address, "", client.WithTLSConfig(l.TLS()), client.WithRetryTime(0))
+			if sso || !keyStdin && !c.Flags().Changed("sso") && prefersSSO(c.Context(), a, master) {
+				key, err = signOn(c.Context(), a, master, tenant)
+			} else {
+				key.Secret, err = readKey(c.Context(), a, keyStdin)
+			}
+			if err != nil {
 				return err
 			}
+			l.APIKey = key.Secret
 			result, err := checkKey(c.Context(), a, l)
 			if err != nil {
 				return err
@@ -69,13 +88,19 @@ a configuration file. The saved key is sent only to the saved address.`,
 			if result.File, err = l.Save(); err != nil {
 				return err
 			}
+			result.Person, result.ExpiresAt = key.Name, key.ExpiresAt
 			warnOfOverrides(a, l)
 			return a.Show(result, func(w io.Writer) {
 				cli.Printf(w, "logged in:\t%s\ntenant:\t%s\nrole:\t%s\nsaved in:\t%s\n", result.Address, cli.OrDash(result.Tenant), cli.OrDash(result.Role), result.File)
+				if result.Person != "" {
+					cli.Printf(w, "person:\t%s\nexpires:\t%s\n", result.Person, result.ExpiresAt)
+				}
 			})
 		},
 	}
 	c.Flags().BoolVar(&keyStdin, "key-stdin", false, "read the API key from standard input")
+	c.Flags().BoolVar(&sso, "sso", false, "use single sign-on, even without a terminal; --sso=false prompts for a key")
+	c.Flags().StringVar(&tenant, "tenant", "", "with --sso, the tenant to log in to, if you belong to several")
 	return c
 }
 

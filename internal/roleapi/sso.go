@@ -1,0 +1,8 @@
+package roleapi
+
+// The master's paths for single sign-on.
+const (
+	PathSSO       = "/cube/sso"
+	PathSSOStart  = "/cube/sso/start"
+	PathSSOFinish = "/cube/sso/finish"
+)
