@@ -207,7 +207,7 @@ if [ "$level" = check ]; then
 	if ! [ -x "$TOOLS/node_modules/.bin/buf" ]; then
 		mkdir -p "$TOOLS"
 		cp "$ROOT/tools/package.json" "$ROOT/tools/package-lock.json" "$TOOLS/"
-		quiet "tool buf" npm ci --prefix "$TOOLS" --no-audit --no-fund
+		quiet "tool buf" npm ci --prefix "$(realpath "$TOOLS")" --no-audit --no-fund
 	fi
 fi
 [ -z "$images_job" ] || wait "$images_job"
