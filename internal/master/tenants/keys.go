@@ -79,6 +79,12 @@ func checkText(field, text string) error {
 }
 
 func (svc *Service) serveKeyCreate(r *http.Request, req client.KeyCreateRequest) (resp client.KeyResponse, err error) {
+	if auth.PrincipalOf(r.Context()).Person != "" { // the new key would outlast the person's access, and not name them
+		return resp, &fault.Error{
+			Code: fault.PermissionDenied, Message: "a key from single sign-on cannot create keys",
+			Remedy: "use auth.api_key, or an operator key from `paddock key create`",
+		}
+	}
 	req.Role = cmp.Or(req.Role, client.RoleMember)
 	if err := svc.checkKeyRequest(req); err != nil {
 		return resp, err

@@ -24,6 +24,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/sso"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/storetest"
@@ -199,5 +200,27 @@ func TestSSOMembership(t *testing.T) {
 	keys, err := store.Read(ctx, db, func(tx *store.Tx) ([]tenant.Key, error) { return tenantdb.ListKeys(ctx, tx, nil, "", 10) })
 	if err != nil || len(keys) != 2 || keys[0].User == keys[1].User {
 		t.Errorf("got %+v, %v; want the second key and the other person's", keys, err)
+	}
+}
+
+func TestSSOKeyCannotCreateKeys(t *testing.T) {
+	t.Parallel()
+	s, _ := newSignOn(t)
+	create := func(secret string, req client.KeyCreateRequest) error {
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
+		r.Header.Set("Authorization", "Bearer "+secret)
+		p, err := s.Tenants.authenticate(r, secret)
+		must(t, err)
+		_, err = s.Tenants.serveKeyCreate(r.WithContext(auth.WithPrincipal(t.Context(), p)), req)
+		return err
+	}
+	s.Tenants.Auth.APIKey = "configured"
+	key, err := logIn(t, s, claims{"groups": "cn=ops,dc=example"})
+	must(t, err)
+	for _, req := range []client.KeyCreateRequest{{Role: "operator"}, {Role: "operator", ExpiresIn: 60}, {Tenant: "default"}} {
+		if err := create(key.Secret, req); !errors.Is(err, fault.PermissionDenied) {
+			t.Errorf("%+v: got %v, want a refusal", req, err)
+		}
+		must(t, create("configured", req))
 	}
 }

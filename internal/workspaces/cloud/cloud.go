@@ -106,6 +106,7 @@ type txn struct {
 	verdict workspace.Verdict       // result of verifying the call's Revision
 	changes *workspace.ChangeCounts // from the history of that Revision
 	caller  workspace.Member        // set for user requests
+	person  string                  // see Caller.Person
 }
 
 func (s *Store) logDamage(ctx context.Context, err error) {

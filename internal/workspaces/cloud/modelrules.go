@@ -39,6 +39,9 @@ func (c ChangeModelRules) run(ctx context.Context, t *txn) (*workspace.Model, er
 			detail[verb] = strings.Join(elements, " ")
 		}
 	}
+	if t.person != "" {
+		detail["person"] = t.person
+	}
 	shown := *m
 	shown.Key.Data = nil
 	return &shown, templatedb.AddAudit(ctx, t.tx, template.AuditEntry{

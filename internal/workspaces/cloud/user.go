@@ -18,6 +18,10 @@ type Caller struct {
 	Tenant workspace.TenantID
 	User   workspace.UserID
 	Key    string // idempotency key; required for writes
+
+	// Person is who got the credential by single sign-on, or empty. It is omitted from the JSON, whose
+	// stored digest identifies a request.
+	Person string `json:"-"`
 }
 
 // access specifies whether a request writes, and who may send it.
@@ -132,7 +136,7 @@ func (t *txn) admit(ctx context.Context, caller Caller, required access) error {
 	case required.admin && !m.Admin:
 		return fault.New(fault.AdminRequired, "user %q", caller.User)
 	}
-	t.caller = *m
+	t.caller, t.person = *m, caller.Person
 	return nil
 }
 

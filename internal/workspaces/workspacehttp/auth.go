@@ -39,6 +39,7 @@ type identity struct {
 	tenant   workspace.TenantID // empty, only behind a gateway, allows any of the user's tenants
 	operator bool               // the credential is an operator key, or auth.insecure_open makes it unnecessary
 	readOnly bool
+	person   string // who got the key by single sign-on, or empty
 }
 
 // authenticator verifies configured credentials and the API keys that the master issued.
@@ -149,10 +150,14 @@ func (a *authenticator) issuedKey(ctx context.Context, secret string) (identity,
 	if err != nil {
 		return identity{}, err
 	}
-	return identity{
+	id := identity{
 		user: key.User, tenant: a.operatorTenant.IDOfOwner(key.Tenant),
 		operator: key.Role == tenant.RoleOperator, readOnly: key.Role == tenant.RoleReadOnly,
-	}, nil
+	}
+	if key.User.IsSSO() {
+		id.person = key.Name
+	}
+	return id, nil
 }
 
 func (a *authenticator) throughGateway(serviceToken, userToken string) (identity, error) {

@@ -131,7 +131,7 @@ func (h handler) handle(w http.ResponseWriter, raw *http.Request) error {
 	if principal.readOnly && (h.Method != http.MethodGet || h.files) {
 		return fault.New(fault.PermissionDenied, "the API key is read-only")
 	}
-	r := &request{Request: raw, store: h.store, principal: principal, maxBody: h.maxBody, caller: cloud.Caller{User: principal.user, Key: raw.Header.Get(headerKey)}}
+	r := &request{Request: raw, store: h.store, principal: principal, maxBody: h.maxBody, caller: cloud.Caller{User: principal.user, Person: principal.person, Key: raw.Header.Get(headerKey)}}
 	if name := raw.PathValue("tenant"); name != "" {
 		r.caller.Tenant = r.tenant(name)
 		r.inOperatorTenant = r.caller.Tenant == h.auth.operatorTenant.ID()
