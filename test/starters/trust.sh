@@ -34,7 +34,7 @@ docker restart running
 hello docker exec running env -i /usr/bin/curl -sS "$url"
 docker rm --force running
 
-# The steps replace the bundle and run the hooks, as update-ca-certificates does.
+# The steps replace the bundle and run the hooks, as update-ca-certificates does. A moved bundle would keep the CA.
 mkdir context
 cp own.pem context
 cat >context/Dockerfile <<END
@@ -42,7 +42,7 @@ FROM tiny
 RUN env -i /usr/bin/curl -fsS $url
 COPY own.pem /
 RUN cat /own.pem >/new && mv /new $bundle && /etc/ca-certificates/update.d/* && env -i /usr/bin/curl -fsS $url
-RUN [ \$GIT_SSL_CAINFO = $bundle ] && mv $bundle /moved
+RUN [ \$GIT_SSL_CAINFO = $bundle ] && mv $bundle /moved && cat /own.pem >/moved
 RUN curl -fsS $url && mv /moved $bundle && /etc/ca-certificates/update.d/* && [ "\$(cat \$GIT_SSL_CAINFO)" = "\$(cat $bundle)" ]
 END
 for buildkit in 1 0; do

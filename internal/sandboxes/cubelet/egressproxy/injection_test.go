@@ -130,6 +130,18 @@ func TestCertificatesPassStrictVerificationOnASlowClock(t *testing.T) {
 		"-purpose", "sslserver", "-verify_hostname", name, "-CAfile", ca, "-attime", fmt.Sprint(time.Now().Add(-50*time.Minute).Unix())))
 }
 
+// Browsers abandon connections that they opened in advance.
+func TestAnAbandonedHandshakeIsNotCalledARejection(t *testing.T) {
+	w := newWorld(t)
+	b := w.sandbox(usualPolicy())
+	c, config := b.connect("api.test:443"), b.tls("api.test")
+	config.VerifyConnection = func(tls.ConnectionState) error { return c.Close() }
+	if tls.Client(c, config).Handshake() == nil {
+		t.Fatal("the handshake succeeded")
+	}
+	eventually(t, "the hint", func() bool { return w.logged("api.test", errUnused.reason).Connections == 1 })
+}
+
 func TestAProgramWithItsOwnRootsIsExplainedInTheLog(t *testing.T) {
 	w := newWorld(t)
 	c := w.sandbox(usualPolicy()).connect("api.test:443")

@@ -54,10 +54,14 @@ func refusalOf(err error) *refusal {
 }
 
 // handshakeRefusal explains a failed handshake with a program. One that rejects the certificate sends an
-// alert, which may be unreadable, or just closes the connection.
+// alert, which may be unreadable, or just closes the connection, as one does that no longer needs it.
 func handshakeRefusal(err error) error {
-	if _, ok := errors.AsType[*net.OpError](err); ok && !os.IsTimeout(err) && !errors.Is(err, net.ErrClosed) || errors.Is(err, io.EOF) {
+	op, ok := errors.AsType[*net.OpError](err)
+	switch {
+	case ok && (op.Op == "remote error" || op.Op == "local error"):
 		return errDistrust
+	case ok && !os.IsTimeout(err) && !errors.Is(err, net.ErrClosed), errors.Is(err, io.EOF):
+		return errUnused
 	}
 	return errHandshake
 }
