@@ -107,6 +107,73 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/events:
+    get:
+      operationId: getCubeEvents
+      tags:
+        - events
+      summary: List events, newest first, or follow them from a cursor.
+      parameters:
+        - name: type
+          in: query
+          description: filter by a type such as sandbox.paused, or a kind such as sandbox; may be repeated
+          required: false
+          schema:
+            type: string
+        - name: subject
+          in: query
+          description: filter by an object's ID
+          required: false
+          schema:
+            type: string
+        - name: own
+          in: query
+          description: "true: filter by the key's own tenant"
+          required: false
+          schema:
+            type: boolean
+        - name: limit
+          in: query
+          description: page size, 1 to 1000; the default is 100
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: a cursor; list the events after it, oldest first
+          required: false
+          schema:
+            type: string
+        - name: wait
+          in: query
+          description: with after, the seconds to wait for an event, up to 60
+          required: false
+          schema:
+            type: integer
+        - name: oldest_first
+          in: query
+          description: "true: without after, start at the oldest retained event"
+          required: false
+          schema:
+            type: boolean
+        - name: offset
+          in: query
+          description: without after, the number of events to skip
+          required: false
+          schema:
+            type: integer
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/EventsResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/installation:
     get:
       operationId: getCubeInstallation
@@ -3203,6 +3270,255 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/webhooks:
+    get:
+      operationId: getCubeWebhooks
+      tags:
+        - events
+      summary: List the tenant's webhooks.
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WebhookListResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    post:
+      operationId: postCubeWebhooks
+      tags:
+        - events
+      summary: Add a webhook.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/WebhookSettings"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WebhookResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/webhooks/{webhook_id}:
+    delete:
+      operationId: deleteCubeWebhooksWebhookId
+      tags:
+        - events
+      summary: Delete a webhook.
+      parameters:
+        - name: webhook_id
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Envelope"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    get:
+      operationId: getCubeWebhooksWebhookId
+      tags:
+        - events
+      summary: Get a webhook.
+      parameters:
+        - name: webhook_id
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WebhookResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    post:
+      operationId: postCubeWebhooksWebhookId
+      tags:
+        - events
+      summary: Change a webhook.
+      parameters:
+        - name: webhook_id
+          in: path
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/WebhookSettings"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WebhookResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/webhooks/{webhook_id}/deliveries:
+    get:
+      operationId: getCubeWebhooksWebhookIdDeliveries
+      tags:
+        - events
+      summary: List a webhook's delivery attempts, newest first.
+      parameters:
+        - name: webhook_id
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: result
+          in: query
+          description: filter by success or failed
+          required: false
+          schema:
+            type: string
+        - name: type
+          in: query
+          description: filter by a type such as sandbox.paused, or a kind such as sandbox; may be repeated
+          required: false
+          schema:
+            type: string
+        - name: since
+          in: query
+          description: filter by earliest time, in RFC 3339
+          required: false
+          schema:
+            type: string
+        - name: until
+          in: query
+          description: omit attempts at or after this time
+          required: false
+          schema:
+            type: string
+        - name: oldest_first
+          in: query
+          description: "true: reverse the order"
+          required: false
+          schema:
+            type: boolean
+        - name: limit
+          in: query
+          description: page size, 1 to 1000; the default is 100
+          required: false
+          schema:
+            type: integer
+        - name: cursor
+          in: query
+          description: the value of next_cursor from the previous page
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WebhookDeliveriesResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/webhooks/{webhook_id}/redeliver:
+    post:
+      operationId: postCubeWebhooksWebhookIdRedeliver
+      tags:
+        - events
+      summary: Send an event to a webhook again.
+      parameters:
+        - name: webhook_id
+          in: path
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/RedeliverRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Envelope"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/webhooks/{webhook_id}/stats:
+    get:
+      operationId: getCubeWebhooksWebhookIdStats
+      tags:
+        - events
+      summary: Sum up a webhook's delivery attempts by hour.
+      parameters:
+        - name: webhook_id
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: since
+          in: query
+          description: filter by earliest time, in RFC 3339
+          required: false
+          schema:
+            type: string
+        - name: until
+          in: query
+          description: omit attempts at or after this time
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WebhookStatsResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/whoami:
     get:
       operationId: getCubeWhoami
@@ -5628,6 +5944,92 @@ components:
       required:
         - requestID
         - ret
+    Event:
+      description: Records a change of a sandbox, template, template job, host or run.
+      type: object
+      properties:
+        id:
+          description: A UUID.
+          type: string
+        sequence:
+          description: Position among all events; a later change of an object has a higher one.
+          type: integer
+          format: int64
+        cursor:
+          description: Continues after this event.
+          type: string
+        type:
+          description: The object's kind and its new state, such as "sandbox.terminated".
+          type: string
+        timestamp:
+          description: Time of the change, in RFC 3339.
+          type: string
+        subject:
+          description: ID of the object.
+          type: string
+        tenant:
+          description: Name of the object's owner; empty for a host.
+          type: string
+        tenant_id:
+          description: ID of that owner.
+          type: string
+        from:
+          description: The previous state, if the state changed.
+          type: string
+        reason:
+          description: Why it changed, such as "request" or "timeout".
+          type: string
+        detail:
+          description: Further facts, such as template_id and host_id.
+          type: object
+          additionalProperties:
+            type: string
+        labels:
+          description: Of a sandbox, except while it starts, pauses, resumes or rolls back.
+          type: object
+          additionalProperties:
+            type: string
+        e2b_type:
+          description: The type in E2B's API, if that reports the change.
+          type: string
+      required:
+        - id
+        - sequence
+        - cursor
+        - type
+        - timestamp
+        - subject
+    EventsResponse:
+      description: Contains a page of events.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        cursor:
+          description: Pass it as the parameter after to get the events that are newer than this page.
+          type: string
+        data:
+          description: The events.
+          type: array
+          items:
+            $ref: "#/components/schemas/Event"
+      required:
+        - requestID
+        - ret
+        - cursor
+        - data
     ExecEvent:
       description: One line of the newline-delimited JSON response to an ExecRequest. Exactly one field is set. `exit` or `error` ends the stream.
       type: object
@@ -8148,6 +8550,16 @@ components:
       required:
         - action
         - id
+    RedeliverRequest:
+      description: Sends an event to a webhook again.
+      type: object
+      properties:
+        sequence:
+          description: Of a retained event that matches the webhook.
+          type: integer
+          format: int64
+      required:
+        - sequence
     RedoAnswer:
       description: Contains the job of a redo, or the plan of a dry run.
       type: object
@@ -11372,6 +11784,260 @@ components:
           format: int64
       required:
         - name
+    Webhook:
+      description: A URL to which the master posts events.
+      type: object
+      properties:
+        webhook_id:
+          description: A UUID.
+          type: string
+        tenant_id:
+          description: ID of its owner.
+          type: string
+        name:
+          description: A description for people.
+          type: string
+        url:
+          description: The receiver; a read-only key sees only its scheme and host.
+          type: string
+        types:
+          description: "types or kinds of the events that it gets; none: all."
+          type: array
+          items:
+            type: string
+        all_tenants:
+          description: Whether it gets the events of hosts and of every tenant.
+          type: boolean
+        enabled:
+          description: Whether events are sent.
+          type: boolean
+        failing:
+          description: Whether its latest attempts all failed.
+          type: boolean
+        dropped:
+          description: Events that expired or ran out of attempts before they were delivered.
+          type: integer
+          format: int64
+        created_at:
+          description: In RFC 3339.
+          type: string
+        secret:
+          description: A generated signing secret; only the create returns it.
+          type: string
+      required:
+        - webhook_id
+        - tenant_id
+        - url
+        - all_tenants
+        - enabled
+        - failing
+        - dropped
+        - created_at
+    WebhookDeliveriesResponse:
+      description: Contains a page of a delivery log.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        data:
+          description: The attempts.
+          type: array
+          items:
+            $ref: "#/components/schemas/WebhookDelivery"
+        next_cursor:
+          description: Empty on the last page.
+          type: string
+      required:
+        - requestID
+        - ret
+        - data
+    WebhookDelivery:
+      description: One attempt to send an event to a webhook.
+      type: object
+      properties:
+        delivery_id:
+          description: A UUID.
+          type: string
+        event:
+          description: What was sent.
+          $ref: "#/components/schemas/Event"
+        url:
+          description: Where it was sent.
+          type: string
+        at:
+          description: When the attempt began, in RFC 3339.
+          type: string
+        duration_ms:
+          description: How long it took, in milliseconds.
+          type: integer
+          format: int64
+        status:
+          description: HTTP status of the response, if there was one.
+          type: integer
+        error_class:
+          description: Empty for a success, or else http_error, dns_error, timeout, transport_error, request_error or signature_error.
+          type: string
+        error:
+          description: Why it failed.
+          type: string
+        retry_at:
+          description: Earliest time of the event's next attempt, if one is planned.
+          type: string
+      required:
+        - delivery_id
+        - event
+        - url
+        - at
+        - duration_ms
+    WebhookHour:
+      description: Sums up the delivery attempts of one hour.
+      type: object
+      properties:
+        start:
+          description: Of the hour, in RFC 3339.
+          type: string
+        total:
+          description: Number of attempts.
+          type: integer
+          format: int64
+        failed:
+          description: Number of failed attempts.
+          type: integer
+          format: int64
+        min_ms:
+          description: Shortest duration, in milliseconds.
+          type: integer
+          format: int64
+        max_ms:
+          description: Longest duration.
+          type: integer
+          format: int64
+        sum_ms:
+          description: Sum of the durations.
+          type: integer
+          format: int64
+      required:
+        - start
+        - total
+        - failed
+        - min_ms
+        - max_ms
+        - sum_ms
+    WebhookListResponse:
+      description: Contains a tenant's webhooks.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        data:
+          description: Oldest first.
+          type: array
+          items:
+            $ref: "#/components/schemas/Webhook"
+      required:
+        - requestID
+        - ret
+        - data
+    WebhookResponse:
+      description: Contains one webhook.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        webhook:
+          description: Its current state.
+          $ref: "#/components/schemas/Webhook"
+      required:
+        - requestID
+        - ret
+        - webhook
+    WebhookSettings:
+      description: creates or changes a webhook. An absent field keeps its value.
+      type: object
+      properties:
+        url:
+          description: An http or https URL; a create requires it.
+          type: string
+        name:
+          description: A description of up to 256 bytes.
+          type: string
+        types:
+          description: "Event types such as \"sandbox.terminated\", or kinds such as \"run\"; none: all. A webhook with E2B's types, such as \"sandbox.lifecycle.killed\", gets E2B's payload."
+          type: array
+          items:
+            type: string
+        secret:
+          description: "Signs the requests: whsec_ and a key in base64, or any other text. By default a create generates one."
+          type: string
+        enabled:
+          description: True by default; when enabled again, it starts with the next event.
+          type: boolean
+        all_tenants:
+          description: Also send the events of hosts and other tenants; needs an operator key.
+          type: boolean
+    WebhookStatsResponse:
+      description: Contains a webhook's statistics.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        data:
+          description: The hours that had attempts, oldest first.
+          type: array
+          items:
+            $ref: "#/components/schemas/WebhookHour"
+      required:
+        - requestID
+        - ret
+        - data
   responses:
     Refusal:
       description: The request was rejected or failed. The status gives the class of the error, and error.code identifies it.

@@ -27,6 +27,7 @@ type options struct {
 	n, hosts int
 	each     int
 	clients  int
+	changes  int
 	profile  string
 	only     string
 }
@@ -39,9 +40,10 @@ func main() {
 	flag.IntVar(&o.n, "n", 3, "rounds")
 	flag.IntVar(&o.hosts, "hosts", 100, "hosts")
 	flag.IntVar(&o.each, "each", 300, "creates of each round")
+	flag.IntVar(&o.changes, "changes", 10_000, "changes of sandboxes for events.missed")
 	flag.StringVar(&o.profile, "cpuprofile", "", "write profiles of the master to files whose names begin so")
 	flag.IntVar(&o.clients, "clients", 0, "measure only with 1, 16 or 64 clients (default: all three)")
-	flag.StringVar(&o.only, "only", "", "measure only creates on sqlite or mariadb, from an image (image; needs root), or waiting creates: backlog (needs root), fleet or growth")
+	flag.StringVar(&o.only, "only", "", "measure only creates on sqlite or mariadb, with followers (events), from an image (image; needs root), or waiting creates: backlog (needs root), fleet or growth")
 	flag.Parse()
 	bench.Main("bench/create", func(ctx context.Context) error {
 		switch {
@@ -75,6 +77,8 @@ func measure(ctx context.Context, o options) (all []bench.Figure) {
 	part("backlog", func() []bench.Figure { return realBacklog(ctx) })
 	part("fleet", func() []bench.Figure { return []bench.Figure{fleetBacklog(ctx, o)} })
 	part("growth", func() []bench.Figure { return waitingGrowth(ctx, o) })
+	part("events", func() []bench.Figure { return eventsCost(ctx, o) })
+	part("events", func() []bench.Figure { return []bench.Figure{eventsMissed(ctx, o)} })
 	part("image", func() []bench.Figure { return []bench.Figure{imageVsTemplate(ctx, o)} })
 	if len(all) == 0 {
 		bench.Check(fmt.Errorf("-only %q: no such part", o.only))

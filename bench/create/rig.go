@@ -19,7 +19,7 @@ import (
 // rig is a database, a master on it, and hosts.
 type rig struct {
 	db       *store.Store
-	url      string
+	dsn, url string
 	template string
 	master   *child
 	names    atomic.Int64
@@ -32,7 +32,7 @@ func newRig(ctx context.Context, o options, db string) *rig {
 	} else {
 		dsn = "sqlite:" + filepath.Join(bench.TempDir(""), "paddock.db")
 	}
-	r := &rig{db: workload.Store(ctx, dsn)}
+	r := &rig{dsn: dsn, db: workload.Store(ctx, dsn)}
 	r.template = string(bench.Must(cubelets.AddTemplate(ctx, r.db, o.hosts)))
 	r.master = spawn(ctx, "master", []string{envDSN + "=" + dsn}, profileName(o.profile, db)...)
 	r.url = r.master.said

@@ -46,6 +46,7 @@ func master(ctx context.Context, profile string) error {
 	c := config.Default()
 	c.Auth = config.Auth{APIKey: config.Secret(apiKey), CallbackToken: "callback", HostToken: hostToken}
 	c.Master.Addr, c.Master.DownloadBaseURL = url, url
+	c.WorkspaceAPI.EncryptionKey, c.Controller.AllowedAddresses = "bench", []string{"127.0.0.1"} // for webhooks
 	c.Master.SchedulerConfig = os.Getenv(envRules)
 	m := bench.Must(paddock.New(paddock.Deps{Config: c, Store: db, Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()}))
 	if profile != "" {
@@ -110,7 +111,15 @@ func spawn(ctx context.Context, role string, env []string, args ...string) *chil
 	return c
 }
 
+func (c *child) kill() {
+	bench.Check(c.cmd.Process.Kill())
+	_ = c.cmd.Wait() // reports the signal
+}
+
 func (c *child) end() error {
+	if c.cmd.ProcessState != nil { // killed
+		return nil
+	}
 	force := time.AfterFunc(time.Minute, func() { _ = c.cmd.Process.Kill() }) // Wait tells
 	defer force.Stop()
 	return errors.Join(c.stdin.Close(), c.cmd.Wait())

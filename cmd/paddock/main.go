@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/connectcmd"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/ctlcmd"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/eventcmd"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/hostcmd"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/keycmd"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/mcpcmd"
@@ -76,7 +77,7 @@ func commandTree(a *cli.App, s serverCommands) *cobra.Command {
 		cli.Group{Title: "Build templates and images", Commands: append(s.build, templatecmd.Command(a))},
 		cli.Group{Title: "Run Paddock", Commands: s.run},
 		cli.Group{Title: "Run a single role", Commands: s.roles},
-		cli.Group{Title: "Operate a cluster", Commands: append(s.operate, tenantcmd.Command(a), tenantcmd.KeyCommand(a), keycmd.Command(a), hostcmd.Command(a), schedulecmd.Command(a), schedulecmd.SimCommand(a), reportcmd.UsageCommand(a), reportcmd.AuditCommand(a), recovercmd.UpgradeCommand(a))},
+		cli.Group{Title: "Operate a cluster", Commands: append(s.operate, tenantcmd.Command(a), tenantcmd.KeyCommand(a), keycmd.Command(a), hostcmd.Command(a), schedulecmd.Command(a), schedulecmd.SimCommand(a), reportcmd.UsageCommand(a), reportcmd.AuditCommand(a), eventcmd.Command(a), eventcmd.WebhookCommand(a), recovercmd.UpgradeCommand(a))},
 		cli.Group{Title: "Back up and diagnose", Commands: append(s.diagnose, recovercmd.RecoverCommand(a), reportcmd.VerifyCommand(a))},
 		cli.Group{Title: "Develop a controller", Commands: append(s.develop, ctlcmd.Command(a))},
 	)

@@ -30,6 +30,7 @@ func (m *Master) Quicken(outboxPoll time.Duration) {
 	m.distributor.OutageWait = 0
 	m.distributor.PeerWait = 100 * time.Millisecond
 	m.distributor.TrialCapacityWait = 200 * time.Millisecond
+	m.webhooks.RetryDelay = 10 * time.Millisecond
 	m.gc.Interval = 50 * time.Millisecond
 	m.gc.OrphanRowGrace = 300 * time.Millisecond
 	m.lifecycle.Timings.CreateGrace = 200 * time.Millisecond

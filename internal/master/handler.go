@@ -35,6 +35,7 @@ func (m *Master) routes(c config.Config, center *url.URL, metrics http.Handler) 
 	return slices.Concat(
 		m.templates.Routes(center), m.templates.TagRoutes(), m.builds.Routes(), m.gc.Routes(), m.create.Routes(), m.lifecycle.Routes(), m.access.Routes(),
 		m.volumes.Routes(), m.placer.Routes(), m.backlog.Routes(), m.hosts.Routes(), m.reconciler.Routes(), m.tenants.Routes(), quota.Reporter{DB: m.db}.Routes(), m.audit.Routes(), m.overview.Routes(),
+		m.events.Routes(), m.webhooks.Routes(),
 		(&recovery.Service{DB: m.db, Keys: m.keys, Durable: m.durable, Lifecycle: m.lifecycle, Versions: m.versions}).Routes(),
 		m.egress.Routes(), m.rotation.Routes(), m.signOn.Routes(), endpointRoutes(c), own,
 	)

@@ -31,6 +31,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/egress"
+	"github.com/paddock-dev/paddock/internal/master/events"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/hosts"
@@ -52,6 +53,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/tenants"
 	"github.com/paddock-dev/paddock/internal/master/transfer"
 	"github.com/paddock-dev/paddock/internal/master/volumes"
+	"github.com/paddock-dev/paddock/internal/master/webhooks"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
@@ -121,6 +123,8 @@ type Master struct {
 	superseded  *templates.SupersededPruner
 	repairer    *templates.Repairer
 	reconciler  *reconcile.Reconciler
+	events      *events.Feed
+	webhooks    *webhooks.Service
 	pruner      *retention.Pruner
 	versions    recovery.Versions
 }
@@ -258,6 +262,10 @@ func New(d Deps) (m *Master, err error) {
 		DB: m.db, Log: d.Log, Hosts: m.hostConns, Lifecycle: m.lifecycle, ReconcileArtifacts: m.gc.ReconcileArtifacts, Routing: m.routing,
 		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout, Deletion: onHosts,
 	})
+	m.events = events.New(m.db, d.Log, c.Master.HostStaleAfter)
+	if m.webhooks, err = webhooks.New(m.db, d.Log, m.events, m.egress, c.Controller.AllowedAddresses); err != nil {
+		return nil, err
+	}
 	m.pruner = retention.New(m.db, d.Metrics, c.Master.AuditRetention)
 	m.versions = recovery.Versions{DB: m.db, Uptime: uptime, SweepInterval: c.Master.SweepInterval}
 	if d.Store != nil { // tests of the scheduler's rules have none
@@ -290,6 +298,8 @@ func (m *Master) Run(ctx context.Context) error {
 	loops.Go(func() { m.placer.Run(ctx) })
 	loops.Go(func() { m.backlog.Run(ctx) })
 	loops.Go(func() { m.audit.Run(ctx) })
+	loops.Go(func() { m.events.Run(ctx) })
+	loops.Go(func() { m.webhooks.Run(ctx) })
 	loops.Wait()
 
 	m.tasks.Stop()
@@ -313,6 +323,7 @@ func (m *Master) sweepSteps() []sweep.Step {
 		m.gc.SweepSteps(),
 		m.cleaner.SweepSteps(),
 		m.reconciler.SweepSteps(),
+		m.events.SweepSteps(),
 		m.pruner.SweepSteps(),
 		m.versions.SweepSteps(),
 		m.routing.SweepSteps(),

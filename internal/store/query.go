@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 )
@@ -28,6 +29,18 @@ func (tx *Tx) ExecVersioned(ctx context.Context, query string, args ...any) erro
 		return fault.VersionConflict
 	}
 	return err
+}
+
+// DeleteByID deletes rows by their integer primary key id, without waiting for locks on other rows. It returns
+// ErrLostRace if one is missing.
+func (tx *Tx) DeleteByID(ctx context.Context, table string, ids []any) error {
+	in, args := In(ids)
+	query := "DELETE FROM " + table + " WHERE id" + in
+	if !tx.d.singleWriter { // for a list, MariaDB scans a small table despite any hint
+		wanted := "(SELECT CAST(? AS SIGNED) AS id" + strings.Repeat(" UNION SELECT CAST(? AS SIGNED)", len(args)-1) + ") wanted"
+		query = "DELETE t FROM " + wanted + " STRAIGHT_JOIN " + table + " t" + tx.ByKey() + " ON t.id = wanted.id"
+	}
+	return tx.ExecAll(ctx, len(ids), query, args...)
 }
 
 // ScanValue scans a row of one column.

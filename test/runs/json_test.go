@@ -17,7 +17,7 @@ import (
 // withoutResult matches the commands that TestEveryChangePrintsJSON does not run.
 var withoutResult = regexp.MustCompile(`^(` + strings.Join([]string{
 	// These change nothing.
-	`.* (list|info|show|logs|wait)|(schedule|completion) .*|help|audit|usage|doctor|env|sim|image inspect|run (diff|egress)|sandbox (metrics|egress|queue|ssh-config)|model test|encryption-key status`,
+	`.* (list|info|show|logs|wait)|(schedule|completion) .*|help|audit|events|webhook deliveries|usage|doctor|env|sim|image inspect|run (diff|egress)|sandbox (metrics|egress|queue|ssh-config)|model test|encryption-key status`,
 	`tpl (status|watch|build-status|build-watch|receipt|render)`,
 	// These are servers, or their output is that of another program.
 	`up|master|templatecenter|cubelet|proxy|e2b|cloud|controller|mcp|sandbox (port-forward|ssh)|(run|workspace) shell|workspace exec`,
@@ -42,6 +42,10 @@ volume persist data
 volume delete data
 secret set key --value-stdin
 secret delete key
+HOOK=webhook_id webhook add http://localhost:1 --all-tenants
+webhook redeliver $HOOK 1
+webhook set $HOOK --enabled=false
+webhook delete $HOOK
 ID=sandbox_id sandbox create base
 sandbox exec --detach $ID -- sh -c :
 sandbox cp Dockerfile $ID:/tmp/

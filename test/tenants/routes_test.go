@@ -38,6 +38,16 @@ var masterRoutes = map[string]probe{
 	"GET /ready":         {public, ""},
 	"GET /openapi.yaml":  {public, ""},
 
+	"GET /cube/events":                           {list, ""},
+	"GET /cube/webhooks":                         {list, ""},
+	"POST /cube/webhooks":                        {writeOwn, `{"url":"http://localhost:1","enabled":false}`},
+	"GET /cube/webhooks/{webhook_id}":            {read, ""},
+	"POST /cube/webhooks/{webhook_id}":           {write, "{}"},
+	"DELETE /cube/webhooks/{webhook_id}":         {write, ""},
+	"GET /cube/webhooks/{webhook_id}/deliveries": {read, ""},
+	"GET /cube/webhooks/{webhook_id}/stats":      {read, ""},
+	"POST /cube/webhooks/{webhook_id}/redeliver": {write, `{"sequence":1}`},
+
 	"GET /cube/route":                                     {tokenOnly, sandboxQuery},
 	"GET /cube/route/events":                              {tokenOnly, ""},
 	"POST /cube/route/wake":                               {tokenOnly, sandboxBody},
@@ -253,6 +263,16 @@ var e2bRoutes = map[string]probe{
 	"POST /templates/tags":                        {writeOwn, `{"target":"ALIAS","tags":["v1"]}`},
 	"DELETE /templates/tags":                      {writeOwn, `{"name":"ALIAS","tags":["v1"]}`},
 
+	"GET /events/sandboxes":                     {list, ""},
+	"GET /events/sandboxes/{sandbox}":           {list, ""},
+	"POST /events/webhooks":                     {writeOwn, `{"url":"http://localhost:1","events":["sandbox.lifecycle.killed"],"signatureSecret":"s","enabled":false}`},
+	"GET /events/webhooks":                      {list, ""},
+	"GET /events/webhooks/{webhook}":            {read, ""},
+	"PATCH /events/webhooks/{webhook}":          {write, "{}"},
+	"DELETE /events/webhooks/{webhook}":         {write, ""},
+	"GET /events/webhooks/{webhook}/deliveries": {read, ""},
+	"GET /events/webhooks/{webhook}/stats":      {read, ""},
+
 	"GET /secrets":           {list, ""},
 	"POST /secrets":          {writeOwn, `{"name":"through-e2b","value":"v"}`},
 	"GET /secrets/{name}":    {read, ""},
@@ -361,7 +381,7 @@ var workspaceRoutes = map[string]probe{
 // pathObjects maps a parameter of a path, or the segment before it, to what the parameter names.
 var pathObjects = map[string]string{
 	"template": "TEMPLATE", "templates": "TEMPLATE", "aliases": "ALIAS", "jobs": "JOB", "build": "JOB", "builds": "JOB", "TEMPLATE": "tags",
-	"sandboxes": "SANDBOX", "volumes": "VOLUME", "volumecontent": "VOLUME", "secrets": "SECRET",
+	"sandboxes": "SANDBOX", "volumes": "VOLUME", "volumecontent": "VOLUME", "secrets": "SECRET", "webhooks": "WEBHOOK",
 	"tenants": "TENANT", "spaces": "TENANT", "projects": "PROJECT", "workspaces": "WORKSPACE", "operations": "OPERATION", "runs": "RUN",
 	"models": "MODEL", "credentials": "CREDENTIAL", "agents": "AGENT", "uploads": "UPLOAD", "repositories": "UPLOAD", "{ref}": "sha256:UPLOAD",
 }

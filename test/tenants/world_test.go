@@ -85,8 +85,10 @@ func (w *world) addSandboxObjects(t *testing.T, image string) {
 	}
 	snapshot, err := api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: box.SandboxID})
 	check(t, err)
+	hook, err := api.CreateWebhook(ctx, client.WebhookSettings{URL: new("http://localhost:1"), Types: &[]string{"sandbox.lifecycle.killed"}, Enabled: new(false)})
+	check(t, err)
 	maps.Copy(w.objects, map[string]string{
-		"TEMPLATE": job.TemplateID, "ALIAS": "alias-of-first", "JOB": job.JobID, "ARTIFACT": job.ArtifactID,
+		"WEBHOOK": hook.WebhookID, "TEMPLATE": job.TemplateID, "ALIAS": "alias-of-first", "JOB": job.JobID, "ARTIFACT": job.ArtifactID,
 		"SANDBOX": box.SandboxID, "SNAPSHOT": snapshot.SnapshotID, "VOLUME": "volume-of-first", "SECRET": "secret-of-first",
 	})
 }

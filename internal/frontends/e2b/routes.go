@@ -75,6 +75,16 @@ var routes = []route{
 	{"GET /secrets/{name}", onSecret((*call).getSecret)},
 	{"POST /secrets/{name}", onSecret((*call).updateSecret)},
 	{"DELETE /secrets/{name}", onSecret((*call).deleteSecret)},
+
+	{"GET /events/sandboxes", (*call).listEvents},
+	{"GET /events/sandboxes/{sandbox}", (*call).listEvents},
+	{"POST /events/webhooks", (*call).createWebhook},
+	{"GET /events/webhooks", (*call).listWebhooks},
+	{"GET /events/webhooks/{webhook}", onWebhook((*call).getWebhook)},
+	{"PATCH /events/webhooks/{webhook}", onWebhook((*call).updateWebhook)},
+	{"DELETE /events/webhooks/{webhook}", onWebhook((*call).deleteWebhook)},
+	{"GET /events/webhooks/{webhook}/deliveries", onWebhook((*call).listDeliveries)},
+	{"GET /events/webhooks/{webhook}/stats", onWebhook((*call).webhookStats)},
 }
 
 const oldBuilds = "this generation of template builds is not supported: update the SDK, or use `paddock tpl build`"
@@ -91,7 +101,6 @@ var unserved = map[string][]string{
 	"teams are not supported: use `paddock tenant` and `paddock usage`":       {"/teams/{id}/{rest...}", "/unstable/teams/", "/admin/"},
 	"this API does not manage keys: use `paddock key`":                        {"/api-keys", "/api-keys/", "/access-tokens", "/access-tokens/"},
 	"this API does not manage nodes: use `paddock host`":                      {"/nodes", "/nodes/"},
-	"events and webhooks are not supported":                                   {"/events/"},
 }
 
 func (s *server) newMux() *http.ServeMux {

@@ -93,6 +93,11 @@ const (
 	ActionRecover         = "installation.recover"
 	ActionUpgradeFinalize = "upgrade.finalize"
 
+	ActionWebhookCreate    = "webhook.create"
+	ActionWebhookUpdate    = "webhook.update"
+	ActionWebhookDelete    = "webhook.delete"
+	ActionWebhookRedeliver = "webhook.redeliver"
+
 	ActionOrphanRemove     = "orphan.remove"
 	ActionOrphanQuarantine = "orphan.quarantine"
 	ActionOrphanRecover    = "orphan.recover"

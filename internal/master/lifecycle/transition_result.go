@@ -204,7 +204,7 @@ func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, s sandbox.San
 			l.Pending.CountedFailures++
 		}
 	}
-	s, err := sandboxdb.MoveSandbox(ctx, tx, s, on)
+	s, err := sandboxdb.FinishTransition(ctx, tx, s, on, pending)
 	if err != nil {
 		return s, err
 	}

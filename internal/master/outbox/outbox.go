@@ -26,6 +26,7 @@ const (
 	TopicResize         = "resize"
 	TopicSnapshot       = "snapshot"
 	TopicVolumeDelete   = "volume_delete"
+	TopicWebhook        = "webhook"
 )
 
 const deliverBatch = 16

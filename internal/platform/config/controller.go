@@ -26,7 +26,7 @@ type Controller struct {
 	CPUMillis        int           `yaml:"cpu_millis" env:"PADDOCK_CONTROLLER_CPU_MILLIS" doc:"CPU of a sandbox in thousandths of a core, unless the run or the template sets it"`
 	MemoryMiB        int           `yaml:"memory_mib" env:"PADDOCK_CONTROLLER_MEMORY_MIB" doc:"memory of a sandbox in MiB, unless the run or the template sets it"`
 	VolumeMiB        int           `yaml:"volume_mib" env:"PADDOCK_CONTROLLER_VOLUME_MIB" doc:"size in MiB of the volume that holds a Workspace's checkout; a run has no volume"`
-	AllowedAddresses []string      `yaml:"allowed_addresses" env:"PADDOCK_CONTROLLER_ALLOWED_ADDRESSES" doc:"loopback or private destinations that users' repository, plugin and model URLs may reach, each an IP address, CIDR block, host or host:port"`
+	AllowedAddresses []string      `yaml:"allowed_addresses" env:"PADDOCK_CONTROLLER_ALLOWED_ADDRESSES" doc:"loopback or private destinations that users' repository, plugin, model and webhook URLs may reach, each an IP address, CIDR block, host or host:port; the master reads it for webhooks"`
 	UpstreamCAFile   string        `yaml:"upstream_ca_file" env:"PADDOCK_CONTROLLER_UPSTREAM_CA_FILE" doc:"PEM file of CA certificates to trust, in addition to the system's, for Git, package, model and object store URLs"`
 	ModelTimeout     time.Duration `yaml:"model_timeout" env:"PADDOCK_CONTROLLER_MODEL_TIMEOUT" doc:"longest time that a model may send nothing before its request fails"`
 	ModelRetryTime   time.Duration `yaml:"model_retry_time" env:"PADDOCK_CONTROLLER_MODEL_RETRY_TIME" doc:"how long a model that is rate limited or failing is retried before its run fails"`

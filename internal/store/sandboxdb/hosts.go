@@ -25,13 +25,16 @@ func PutHost(ctx context.Context, tx *store.Tx, r host.Registration) error {
 		return err
 	}
 	now := tx.Now.UnixMicro()
-	n, err := tx.Exec(ctx, `UPDATE host SET ip = ?, registration = ?, status = ?, revision = ?, registered_us = ?, heard_us = ? WHERE id = ?`, []byte(r.IP), registration, status, r.Revision, now, now, []byte(r.ID))
-	if err != nil || n > 0 {
+	n, err := tx.Exec(ctx, `UPDATE host SET readiness = '', ip = ?, registration = ?, status = ?, revision = ?, registered_us = ?, heard_us = ? WHERE id = ?`, []byte(r.IP), registration, status, r.Revision, now, now, []byte(r.ID))
+	if err == nil && n == 0 {
+		err = tx.Insert(ctx, fault.New(fault.VersionConflict, "host %s", r.ID),
+			`INSERT INTO host (id, ip, registration, status, revision, registered_us, cordoned, heard_us, created_us) VALUES (?, ?, ?, ?, ?, ?, 0, ?, ?)`,
+			[]byte(r.ID), []byte(r.IP), registration, status, r.Revision, now, now, now)
+	}
+	if err != nil {
 		return err
 	}
-	return tx.Insert(ctx, fault.New(fault.VersionConflict, "host %s", r.ID),
-		`INSERT INTO host (id, ip, registration, status, revision, registered_us, cordoned, heard_us, created_us) VALUES (?, ?, ?, ?, ?, ?, 0, ?, ?)`,
-		[]byte(r.ID), []byte(r.IP), registration, status, r.Revision, now, now, now)
+	return addHostEvent(ctx, tx, r.ID, "registered", reasonRequest)
 }
 
 // RecordHeartbeat stores a host's status. A report with an older revision than the stored one arrived out
@@ -42,9 +45,17 @@ func RecordHeartbeat(ctx context.Context, tx *store.Tx, id host.ID, s host.Statu
 	if err != nil {
 		return err
 	}
-	n, err := tx.Exec(ctx, `UPDATE host SET status = ?, revision = ?, heard_us = ? WHERE id = ? AND revision <= ?`, status, s.Usage.Revision, tx.Now.UnixMicro(), []byte(id), s.Usage.Revision)
+	const update = `UPDATE host SET status = ?, revision = ?, heard_us = ? WHERE id = ? AND revision <= ?`
+	args := []any{status, s.Usage.Revision, tx.Now.UnixMicro(), []byte(id), s.Usage.Revision}
+	n, err := tx.Exec(ctx, update+` AND readiness = ?`, append(args, readinessOf(s))...) // the usual case takes one statement
 	if err != nil || n > 0 {
 		return err
+	}
+	if n, err = tx.Exec(ctx, update, args...); err != nil {
+		return err
+	}
+	if n > 0 {
+		return announceReadiness(ctx, tx, id, s)
 	}
 	n, err = tx.Exec(ctx, `UPDATE host SET heard_us = ? WHERE id = ?`, tx.Now.UnixMicro(), []byte(id))
 	return requireHost(id, n, err)
@@ -143,6 +154,10 @@ func PutHostSettings(ctx context.Context, tx *store.Tx, f host.Record) error {
 	if err != nil {
 		return err
 	}
+	was, _, err := store.First(ctx, tx, scanHost, `SELECT `+hostColumns+` FROM host WHERE id = ?`, []byte(f.ID))
+	if err != nil {
+		return err
+	}
 	cordoned := 0
 	if f.Cordoned {
 		cordoned = 1
@@ -151,7 +166,10 @@ func PutHostSettings(ctx context.Context, tx *store.Tx, f host.Record) error {
 	if err == nil && n == 0 {
 		err = fault.New(fault.VersionConflict, "host %.128q", f.ID)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return addSettingsEvent(ctx, tx, was, f)
 }
 
 // CountOnHost counts the sandboxes assigned to a host that have not terminated.
@@ -163,6 +181,9 @@ func CountOnHost(ctx context.Context, tx *store.Tx, id host.ID) (int, error) {
 // DeleteHost deletes a host's row, or returns fault.HostUnknown.
 func DeleteHost(ctx context.Context, tx *store.Tx, id host.ID) error {
 	n, err := tx.Exec(ctx, `DELETE FROM host WHERE id = ?`, []byte(id))
+	if n > 0 {
+		err = addHostEvent(ctx, tx, id, "removed", reasonRequest)
+	}
 	return requireHost(id, n, err)
 }
 

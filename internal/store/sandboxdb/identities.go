@@ -62,6 +62,9 @@ func MarkNotReady(ctx context.Context, tx *store.Tx, f host.Record, reason strin
 	if err == nil {
 		_, err = tx.Exec(ctx, `UPDATE host SET status = ? WHERE id = ?`, status, []byte(f.ID))
 	}
+	if err == nil {
+		err = announceReadiness(ctx, tx, f.ID, f.Status)
+	}
 	return err
 }
 

@@ -25,7 +25,7 @@ func LockExpiry(ctx context.Context, tx *store.Tx, id sandbox.ID) (time.Time, er
 // ClearIdle turns an idle pause into an ordinary one. It returns fault.VersionConflict if s is stale.
 func ClearIdle(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
 	s.Lifecycle.Pending, s.ExpiresAt = sandbox.Transition{}, time.Time{}
-	return updateSandbox(ctx, tx, s, `wish = ?, expires_us = 0`, []byte{})
+	return updateWithEvent(ctx, tx, s, sandboxEvent(s, "updated", "paused", "its idle pause became an ordinary one"), `wish = ?, expires_us = 0`, []byte{})
 }
 
 // mergeInterval moves the previous interval of an idle sandbox up to the one that ends now, and joins them,

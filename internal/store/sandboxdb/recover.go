@@ -5,6 +5,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/eventdb"
 )
 
 // RecoverSandbox stores a running or paused sandbox that its host already has, in place of a row that
@@ -13,7 +14,10 @@ func RecoverSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error 
 	if _, err := tx.Exec(ctx, `DELETE FROM sandbox WHERE id = ? AND (state = ? OR state = ? AND LENGTH(host_id) = 0)`, string(s.ID), string(sandbox.Terminated), string(sandbox.Paused)); err != nil {
 		return err
 	}
-	added, err := AddSandbox(ctx, tx, s)
+	added, err := insertSandbox(ctx, tx, s)
+	if err == nil {
+		err = eventdb.Add(ctx, tx, sandboxEvent(s, string(s.State), "", "recovered"))
+	}
 	if err != nil {
 		return err
 	}
@@ -29,7 +33,7 @@ func RecoverSnapshot(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) erro
 	}
 	n, err := AddSnapshot(ctx, tx, n)
 	if err == nil {
-		_, err = MoveSnapshot(ctx, tx, n, sandbox.OnSnapSaved)
+		_, err = moveSnapshot(ctx, tx, n, sandbox.OnSnapSaved)
 	}
 	return err
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/eventdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -28,6 +29,14 @@ const sandboxColumns = `id, template_id, host_id, state, version, milli_cpu, mem
 
 // AddSandbox stores a new sandbox in its initial state.
 func AddSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
+	s, err := insertSandbox(ctx, tx, s)
+	if err != nil {
+		return s, err
+	}
+	return s, eventdb.Add(ctx, tx, sandboxEvent(s, string(s.State), "", reasonRequest))
+}
+
+func insertSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
 	s.State, s.Version, s.CreatedAt, s.ChangedAt = sandbox.Machine.Initial(), 1, tx.Now, tx.Now
 	metadata, err := json.Marshal(s.Metadata)
 	if err != nil {
@@ -267,6 +276,11 @@ func ChangedSince(ctx context.Context, tx *store.Tx, since time.Time, limit int)
 // MoveSandbox applies an event to a sandbox's state. It also writes the host, address, reason, expiry,
 // generation, driver, snapshot, saved state and pending transition of s, and records running time.
 func MoveSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event) (sandbox.Sandbox, error) {
+	return FinishTransition(ctx, tx, s, on, s.Lifecycle.Pending)
+}
+
+// FinishTransition is MoveSandbox for a sandbox that no longer holds t, the transition that explains the change.
+func FinishTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, t sandbox.Transition) (sandbox.Sandbox, error) {
 	to, err := sandbox.Machine.Step(s.State, on, fsm.None{})
 	if err != nil {
 		return s, fmt.Errorf("sandbox %s: %w", s.ID, err)
@@ -311,6 +325,9 @@ func MoveSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbo
 		err = fault.VersionConflict
 	}
 	if err == nil {
+		err = addMoveEvent(ctx, tx, before, on, to, t)
+	}
+	if err == nil {
 		err = closeInterval(ctx, tx, before, to)
 	}
 	if err != nil {
@@ -337,14 +354,18 @@ func ChangeSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbo
 	if err != nil {
 		return s, err
 	}
-	return updateSandbox(ctx, tx, s, `metadata = ?, network = ?, revision = ?, access_token = ?, traffic_token = ?`,
+	return updateWithEvent(ctx, tx, s, updatedEvent(s, "settings changed"), `metadata = ?, network = ?, revision = ?, access_token = ?, traffic_token = ?`,
 		metadata, s.Lifecycle.Network, s.Lifecycle.Revision, []byte(s.Lifecycle.AccessToken), []byte(s.Lifecycle.TrafficToken))
 }
 
 // SetTimeout writes a sandbox's idle timeout, timeout action, auto-resume flag and expiry. It returns
 // fault.VersionConflict if s is stale.
 func SetTimeout(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
-	return updateSandbox(ctx, tx, s, `expires_us = ?, timeout_us = ?, on_timeout = ?, auto_resume = ?`, micros(s.ExpiresAt), s.Lifecycle.Timeout.Microseconds(), string(s.Lifecycle.OnTimeout), s.Lifecycle.AutoResume)
+	e := updatedEvent(s, "timeout set")
+	if !s.ExpiresAt.IsZero() {
+		e.Detail["expires_at"] = s.ExpiresAt.UTC().Format(time.RFC3339Nano)
+	}
+	return updateWithEvent(ctx, tx, s, e, `expires_us = ?, timeout_us = ?, on_timeout = ?, auto_resume = ?`, micros(s.ExpiresAt), s.Lifecycle.Timeout.Microseconds(), string(s.Lifecycle.OnTimeout), s.Lifecycle.AutoResume)
 }
 
 // updateSandbox sets columns if the row still has the state and version of s.

@@ -19,7 +19,7 @@ func SetSize(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, size host.Res
 	if split {
 		next.RunningSince = tx.Now
 	}
-	next, err := updateSandbox(ctx, tx, next, `milli_cpu = ?, mem_bytes = ?, running_since_us = ?`, size.MilliCPU, size.MemBytes, micros(next.RunningSince))
+	next, err := updateWithEvent(ctx, tx, next, updatedEvent(s, "resized"), `milli_cpu = ?, mem_bytes = ?, running_since_us = ?`, size.MilliCPU, size.MemBytes, micros(next.RunningSince))
 	if err == nil && split {
 		err = closeInterval(ctx, tx, s, sandbox.Paused) // as if it had stopped
 	}

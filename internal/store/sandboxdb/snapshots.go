@@ -84,6 +84,14 @@ func ListSnapshots(ctx context.Context, tx *store.Tx, f SnapshotFilter) ([]sandb
 // MoveSnapshot is the only function that changes a snapshot's state. It also writes the driver, size,
 // memory flag and error.
 func MoveSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, on sandbox.SnapshotEvent) (sandbox.Snapshot, error) {
+	s, err := moveSnapshot(ctx, tx, s, on)
+	if err == nil && on == sandbox.OnSnapSaved {
+		err = addSnapshotEvent(ctx, tx, s)
+	}
+	return s, err
+}
+
+func moveSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, on sandbox.SnapshotEvent) (sandbox.Snapshot, error) {
 	to, err := sandbox.SnapshotMachine.Step(s.State, on, fsm.None{})
 	if err != nil {
 		return s, fmt.Errorf("snapshot %s: %w", s.ID, err)

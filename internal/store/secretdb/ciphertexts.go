@@ -8,10 +8,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
-// Owners returns the tenants that have an authority or a secret, in order, starting at from.
+// WebhookPrefix precedes a webhook's ID in the name of its ciphertext. No secret's name has a colon.
+const WebhookPrefix = "webhook:"
+
+// Owners returns the tenants that have an authority, a secret or a webhook, in order, starting at from.
 func Owners(ctx context.Context, tx *store.Tx, from string, limit int) ([]string, error) {
 	return store.Collect(ctx, tx, store.ScanValue[string],
-		`SELECT tenant_id FROM tenant_authority WHERE tenant_id >= ? UNION SELECT tenant_id FROM tenant_secret WHERE tenant_id >= ? ORDER BY 1 LIMIT ?`, from, from, limit)
+		`SELECT tenant_id FROM tenant_authority WHERE tenant_id >= ? UNION SELECT tenant_id FROM tenant_secret WHERE tenant_id >= ?
+		UNION SELECT tenant_id FROM webhook WHERE tenant_id >= ? ORDER BY 1 LIMIT ?`, from, from, from, limit)
 }
 
 // Ciphertexts returns a tenant's encrypted values with their bindings. The one without a name is the key of
@@ -26,6 +30,15 @@ func Ciphertexts(ctx context.Context, tx *store.Tx, owner string) ([]tenant.Secr
 	if err != nil {
 		return nil, err
 	}
+	webhooks, err := store.Collect(ctx, tx, func(r store.Scanner) (s tenant.Secret, err error) {
+		err = r.Scan(&s.Name, &s.Sealed)
+		s.Owner, s.Name = owner, WebhookPrefix+s.Name
+		return s, err
+	}, `SELECT id, sealed FROM webhook WHERE tenant_id = ? AND LENGTH(sealed) > 0 ORDER BY id`, owner)
+	if err != nil {
+		return nil, err
+	}
+	list = append(list, webhooks...)
 	a, err := GetAuthority(ctx, tx, owner)
 	if a.SecretsVersion != 0 {
 		list = append(list, tenant.Secret{Owner: owner, Sealed: a.SealedKey})
@@ -35,6 +48,10 @@ func Ciphertexts(ctx context.Context, tx *store.Tx, owner string) ([]tenant.Secr
 
 // ReplaceCiphertext stores another encryption of one of Ciphertexts, unless that has changed.
 func ReplaceCiphertext(ctx context.Context, tx *store.Tx, s tenant.Secret, sealed []byte) (err error) {
+	if id, ok := strings.CutPrefix(s.Name, WebhookPrefix); ok {
+		_, err = tx.Exec(ctx, `UPDATE webhook SET sealed = ? WHERE id = ? AND sealed = ?`, sealed, id, s.Sealed)
+		return err
+	}
 	if s.Name == "" {
 		_, err = tx.Exec(ctx, `UPDATE tenant_authority SET sealed_key = ? WHERE tenant_id = ? AND sealed_key = ?`, sealed, s.Owner, s.Sealed)
 	} else {
@@ -45,6 +62,9 @@ func ReplaceCiphertext(ctx context.Context, tx *store.Tx, s tenant.Secret, seale
 
 // DeleteCiphertext removes the row of one of Ciphertexts, unless that has changed.
 func DeleteCiphertext(ctx context.Context, tx *store.Tx, s tenant.Secret) (err error) {
+	if strings.HasPrefix(s.Name, WebhookPrefix) { // the webhook stays, and needs a new secret
+		return ReplaceCiphertext(ctx, tx, s, []byte{})
+	}
 	if s.Name == "" {
 		_, err = tx.Exec(ctx, `DELETE FROM tenant_authority WHERE tenant_id = ? AND sealed_key = ?`, s.Owner, s.Sealed)
 	} else {

@@ -63,6 +63,7 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{33, `ALTER TABLE installation DROP COLUMN finalized_step`},
 		{33, `ALTER TABLE sandbox DROP COLUMN unconfirmed`},
 		{35, `ALTER TABLE durable_manifest DROP COLUMN size_bytes`},
+		{37, `ALTER TABLE host DROP COLUMN readiness`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {

@@ -21,9 +21,13 @@ const definitionColumns = `id, alias, instance_type, state, version, artifact_id
 // ClaimAlias gives it one.
 func AddDefinition(ctx context.Context, tx *store.Tx, d template.Definition) (template.Definition, error) {
 	d.State, d.Version, d.Alias, d.CreatedAt, d.ChangedAt = template.Definitions.Initial(), 1, "", tx.Now, tx.Now
-	return d, tx.Insert(ctx, fault.New(fault.AlreadyExists, "template %s", d.ID),
+	err := tx.Insert(ctx, fault.New(fault.AlreadyExists, "template %s", d.ID),
 		`INSERT INTO definition (`+definitionColumns+`) VALUES (?, NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		string(d.ID), []byte(d.InstanceType), string(d.State), d.Version, string(d.ArtifactID), string(d.JobID), []byte(d.ImageRef), []byte(d.Digest), store.NotNull(d.Request), []byte(d.Error), d.CreatedAt.UnixMicro(), d.ChangedAt.UnixMicro(), []byte(d.Tenant), d.Shared, d.OnDemand)
+	if err != nil {
+		return d, err
+	}
+	return d, addTemplateEvent(ctx, tx, d, "")
 }
 
 func scanDefinition(r store.Scanner) (d template.Definition, err error) {
@@ -125,8 +129,9 @@ func MoveDefinition(ctx context.Context, tx *store.Tx, d template.Definition, on
 		return d, fmt.Errorf("template %s: %s: %w", d.ID, on, err)
 	}
 	tx.LogTransition("template", string(d.ID), string(on), string(d.State), string(to))
+	from := d.State
 	d.State, d.Version, d.ChangedAt = to, d.Version+1, tx.Now
-	return d, nil
+	return d, addTemplateEvent(ctx, tx, d, from)
 }
 
 // ClaimAlias assigns an alias to d and returns its previous holder, if any, as from. The latest request

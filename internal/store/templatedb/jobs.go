@@ -28,8 +28,12 @@ func AddJob(ctx context.Context, tx *store.Tx, j template.Job) (template.Job, er
 	if err != nil {
 		return j, err
 	}
-	return j, tx.Insert(ctx, fault.New(fault.AlreadyExists, "job of request %s", j.RequestID),
+	err = tx.Insert(ctx, fault.New(fault.AlreadyExists, "job of request %s", j.RequestID),
 		`INSERT INTO job (`+jobColumns+`, private) VALUES (?`+strings.Repeat(`, ?`, len(args))+`)`, append(args, privateFlag(j))...)
+	if err != nil {
+		return j, err
+	}
+	return j, addJobEvent(ctx, tx, j, "")
 }
 
 // privateFlag returns 1 if only the builder with the job's credentials can run it. The column lets other
@@ -169,6 +173,7 @@ func MoveJob(ctx context.Context, tx *store.Tx, j template.Job, on template.JobE
 	from := j.State
 	if j, err = writeJob(ctx, tx, j, to); err == nil {
 		tx.LogTransition("job", string(j.ID), string(on), string(from), string(to))
+		err = addJobEvent(ctx, tx, j, from)
 	}
 	return j, err
 }

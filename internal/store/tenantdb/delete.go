@@ -38,7 +38,7 @@ func LiveObjects(ctx context.Context, tx *store.Tx, id tenant.ID) (owned []strin
 }
 
 // Delete marks a tenant that tx has locked as deleted. It revokes the tenant's keys, and removes
-// its grants, members, agents and stored secrets. The template center removes its retired uploads.
+// its grants, members, agents, webhooks and stored secrets. The template center removes its retired uploads.
 func Delete(ctx context.Context, tx *store.Tx, id tenant.ID) error {
 	if err := SaveSettings(ctx, tx, tenant.Tenant{ID: id}); err != nil {
 		return err
@@ -54,7 +54,7 @@ func Delete(ctx context.Context, tx *store.Tx, id tenant.ID) error {
 	if _, err := tx.Exec(ctx, `UPDATE template_upload SET ref = NULL, used_us = 0 WHERE tenant = ?`, []byte(id)); err != nil {
 		return err
 	}
-	for _, table := range []string{"tenant_member", "agent", "model", "git_credential", "tenant_authority", "tenant_secret"} {
+	for _, table := range []string{"tenant_member", "agent", "model", "git_credential", "tenant_authority", "tenant_secret", "webhook"} {
 		if _, err := tx.Exec(ctx, `DELETE FROM `+table+` WHERE tenant_id = ?`, id); err != nil {
 			return err
 		}

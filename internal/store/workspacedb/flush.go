@@ -83,7 +83,10 @@ func Flush(ctx context.Context, tx *store.Tx, writes []Write, fence *lease.Fence
 	if err := execute(ctx, tx, changed, update, fenceExpr); err != nil {
 		return err
 	}
-	return execute(ctx, tx, added, insert, fenceExpr)
+	if err := execute(ctx, tx, added, insert, fenceExpr); err != nil {
+		return err
+	}
+	return addEvents(ctx, tx, writes)
 }
 
 // statementBuilder builds the statement for a batch of writes to one table.

@@ -40,6 +40,8 @@ type row struct {
 	rev     int64    // 0 for a new row
 	stored  *decoded // nil for a new row; its record aliases record unless the unit has a Cache
 	removed bool
+
+	progress runProgress // when it was read
 }
 
 type column struct {
@@ -80,7 +82,7 @@ func (u *Unit) read(t anyTable, id string, rev int64, body []byte) error {
 		u.damaged[k] = fault.Wrap(fault.RecordDamaged, err, "%s %q", t, id)
 		return u.damaged[k]
 	}
-	r := &row{key: k, schema: t, record: stored.record, rev: rev, stored: stored}
+	r := &row{key: k, schema: t, record: stored.record, rev: rev, stored: stored, progress: progressOf(stored.record)}
 	if u.cache != nil {
 		r.record = clone(r.record)
 	}

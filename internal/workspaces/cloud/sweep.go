@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
+	"github.com/paddock-dev/paddock/internal/store/eventdb"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
@@ -82,8 +83,10 @@ func (t *txn) sweepWorkspace(ctx context.Context, id workspace.ID) error {
 func (s *Store) pruneSubmissions(ctx context.Context) (err error) {
 	for n, pages := int64(sweepPage), 0; err == nil && n == sweepPage && pages < sweepPages; pages++ {
 		err = s.transact(ctx, true, func(ctx context.Context, t *txn) (err error) {
-			n, err = t.tx.PruneSubmissions(ctx, sweepPage)
-			return err
+			if n, err = t.tx.PruneSubmissions(ctx, sweepPage); err != nil {
+				return err
+			}
+			return eventdb.PruneUnpublished(ctx, t.tx, sweepPage)
 		})
 	}
 	return err
