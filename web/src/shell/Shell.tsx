@@ -1,6 +1,7 @@
 import { Suspense, useEffect, useRef } from 'react';
 import { Redirect, Route, Switch, useLocation } from 'wouter';
 import { useAction, useSession } from '../api';
+import { followEvents } from '../api/events';
 import { logOut } from '../api/session';
 import { Badge, Button, Loading } from '../components';
 import { cancelConfirm, ConfirmHost } from '../components/Dialog';
@@ -35,6 +36,7 @@ export function Shell() {
   const main = useRef<HTMLElement>(null);
 
   useEffect(() => clearToasts, []);
+  useEffect(() => followEvents(), []);
   useEffect(
     () => () => {
       cancelConfirm();
