@@ -58,7 +58,12 @@ function SecretDialog({ secret, onClose }: { secret?: Secret; onClose: () => voi
           hint="One on each line. Without any, a member can send the secret anywhere."
           {...bind('domains')}
         />
-        <TextField label="Headers" placeholder="Authorization, X-Api-Key" hint="A bound secret is sent only in these. ?key is a query parameter." {...bind('headers')} />
+        <TextField
+          label="Headers"
+          placeholder="Authorization, X-Api-Key"
+          hint="A bound secret is sent only in these. ?key is a query parameter."
+          {...bind('headers')}
+        />
       </Form>
     </Dialog>
   );
