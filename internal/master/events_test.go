@@ -2,6 +2,7 @@ package master_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -9,8 +10,14 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
+	"github.com/paddock-dev/paddock/internal/store/eventdb"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
 func eventsRig(t *testing.T, dsn string) (*rig, tenantUser) {
@@ -121,4 +128,103 @@ func TestCurrentFollowersDoNotReadTheDatabase(t *testing.T) {
 		_, _, err := r.api.ListEvents(ctx, q)
 		return err == nil
 	})
+}
+
+// addEvents writes n events sandbox.terminated of the operator's tenant, with a label of a size.
+func (r *rig) addEvents(n, size int) {
+	e := eventdb.Event{Owner: tenant.OperatorOwner, Type: "sandbox.terminated", Subject: "added", Labels: map[string]string{"k": strings.Repeat("v", size)}}
+	must(r.t, r.db.Update(r.t.Context(), func(tx *store.Tx) (err error) {
+		for i := 0; err == nil && i < n; i++ {
+			err = eventdb.Add(r.t.Context(), tx, e)
+		}
+		return err
+	}))
+}
+
+func (r *rig) eventsOf(id string, types ...string) []client.Event {
+	r.t.Helper()
+	list, _, err := r.api.ListEvents(r.t.Context(), client.EventQuery{Subject: id, Types: types})
+	must(r.t, err)
+	return list
+}
+
+func TestPagesOfLargeEventsAreBounded(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(t *testing.T, dsn string) {
+		const total = 120
+		r, ctx := newRig(t, dsn), t.Context()
+		r.start()
+		r.addEvents(total, 147_000)
+		eventually(t, "the events are published", func() bool {
+			list, _, err := r.api.ListEvents(ctx, client.EventQuery{Limit: 1})
+			return err == nil && len(list) == 1 && list[0].Sequence == total
+		})
+		r.view(func(ctx context.Context, tx *store.Tx) error {
+			list, next, err := eventdb.List(ctx, tx, eventdb.Filter{}, eventdb.Page{Limit: 1000})
+			if len(list) != 8 || next.Seq != 8 {
+				t.Errorf("read %d events, up to %d", len(list), next.Seq)
+			}
+			return err
+		})
+		for q, seen := (client.EventQuery{After: "0", Limit: 1000, Wait: time.Minute}), int64(0); seen < total; {
+			list, next, err := r.api.ListEvents(ctx, q)
+			if len(list) == 0 || list[0].Sequence != seen+1 {
+				t.Fatalf("a gap after %d: %v", seen, err)
+			}
+			q.After, seen = next, seen+int64(len(list))
+		}
+		if n := len(r.eventsOf("")); n != 100 {
+			t.Errorf("the default page has %d events", n)
+		}
+		_, _, err := r.api.ListEvents(ctx, client.EventQuery{Limit: 1000})
+		refused(t, err, fault.InvalidInput)
+	})
+}
+
+func TestTimeoutEventsOmitLargeLabels(t *testing.T) {
+	t.Parallel()
+	r, acme := eventsRig(t, sqlite(t))
+	for value, omitted := range map[string]bool{"ann": false, strings.Repeat("<", 256): true} {
+		id := acme.sandbox(client.SandboxCreateRequest{TemplateID: "app", Labels: map[string]string{"user": value}})
+		must(t, errOf(acme.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: id, Timeout: 3600})))
+		if e := r.eventsOf(id, "sandbox.updated")[0]; (e.Labels == nil) != omitted || (e.Detail["labels_omitted"] == "true") != omitted {
+			t.Errorf("%+v", e)
+		}
+	}
+}
+
+func TestEventOfAnIdleSandboxThatLosesItsHost(t *testing.T) {
+	t.Parallel()
+	r, _ := lively(t, sqlite(t))
+	ctx := t.Context()
+	var state *durable.Service
+	r.crash()
+	r.start(func(p *running) { state = p.DurableService() })
+	for idle, want := range map[bool]string{false: "", true: "sandbox.lifecycle.paused"} {
+		id := r.live()
+		must(t, errOf(r.api.PauseSandbox(ctx, client.PauseRequest{SandboxID: id})))
+		must(t, r.db.Update(ctx, func(tx *store.Tx) error {
+			s, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(id))
+			s.Lifecycle.Pending.Idle = idle
+			c := sandbox.Copy{Object: s.Object(), Manifest: id, Writer: s.ID, Generation: s.Lifecycle.Generation}
+			return errors.Join(err, durabledb.Put(ctx, tx, c), errOf(state.ReleaseSandbox(ctx, tx, s)))
+		}))
+		if list := r.eventsOf(id, "sandbox.updated"); len(list) != 1 || list[0].E2BType != want {
+			t.Errorf("idle %t: %+v", idle, list)
+		}
+	}
+}
+
+func TestEventsOfAPauseByTheHost(t *testing.T) {
+	t.Parallel()
+	r, h := lively(t, sqlite(t))
+	id := r.live()
+	h.set(func(h *fakeHost) { h.boxes[id].State = boxPaused })
+	r.stands(id, "PAUSED")
+	must(t, errOf(r.api.ResumeSandbox(t.Context(), client.ResumeRequest{SandboxID: id})))
+	for name, want := range map[string]string{"sandbox.pausing": "host", "sandbox.paused": "host", "sandbox.resuming": "request"} {
+		if e := r.eventsOf(id, name)[0]; e.Reason != want {
+			t.Errorf("%+v", e)
+		}
+	}
 }

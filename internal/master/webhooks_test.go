@@ -2,6 +2,7 @@ package master_test
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
@@ -22,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/frontends/e2b"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/eventdb"
 )
 
 // receiver records the requests that it accepts.
@@ -214,5 +216,94 @@ func TestWebhooksThroughE2B(t *testing.T) {
 		expect("PATCH", hook, `{"enabled":false}`, 200, `"name":"n".*"enabled":false`)
 		expect("DELETE", hook, "", 200, ``)
 		expect("GET", hook, "", 404, `webhook_not_found`)
+	})
+}
+
+func (r *rig) operatorWebhook(address string) string {
+	h, err := r.api.CreateWebhook(r.t.Context(), client.WebhookSettings{URL: &address, Types: &[]string{"sandbox.terminated"}})
+	must(r.t, err)
+	return h.WebhookID
+}
+
+// awaitWebhook waits until the row of the only webhook meets a condition, and returns its failures.
+func (r *rig) awaitWebhook(condition string, args ...any) (failures int) {
+	r.t.Helper()
+	eventually(r.t, condition, func() (found bool) {
+		r.view(func(ctx context.Context, tx *store.Tx) (err error) {
+			found, err = tx.Row(ctx, `SELECT failures FROM webhook WHERE `+condition, args, &failures)
+			return err
+		})
+		return found
+	})
+	return failures
+}
+
+const attemptedEvents = `(SELECT COUNT(DISTINCT event_seq) FROM webhook_attempt) = ?`
+
+func TestWebhookLogPagesLargeEvents(t *testing.T) {
+	t.Parallel()
+	rc := newReceiver(t)
+	r, _ := eventsRig(t, sqlite(t))
+	id, seen := r.operatorWebhook(rc.url), map[string]bool{}
+	r.addEvents(10, 200_000)
+	r.awaitWebhook(attemptedEvents, 10)
+	for cursor := ""; len(seen) < 10; {
+		list, next, err := r.api.ListWebhookDeliveries(t.Context(), id, client.DeliveryQuery{Cursor: cursor})
+		for _, d := range list {
+			seen[d.Event.ID] = true
+		}
+		if cursor = next; len(list) > 6 || next == "" && len(seen) < 10 {
+			t.Fatalf("a page of %d, and %d in all: %v", len(list), len(seen), err)
+		}
+	}
+}
+
+func TestWebhooksWaitForTheGrant(t *testing.T) {
+	t.Parallel()
+	rc := newReceiver(t)
+	r, acme := eventsRig(t, sqlite(t))
+	grant := func(given bool) {
+		must(t, errOf(r.api.UpdateTenant(t.Context(), client.TenantUpdateRequest{Name: "acme", Grants: map[string]bool{"sandboxes": given}})))
+	}
+	id := acme.sandbox(client.SandboxCreateRequest{TemplateID: "app"})
+	acme.webhook(rc.url)
+	grant(false)
+	must(t, r.api.DeleteSandbox(t.Context(), id))
+	eventually(t, "the event", func() bool { return len(r.eventsOf(id, "sandbox.terminated")) > 0 })
+	r.execSQL(`UPDATE webhook SET due_us = 1`)
+	if r.awaitWebhook(`due_us > 1 OR `+attemptedEvents, 1); len(rc.accepted) > 0 {
+		t.Fatal("an event was sent without the grant")
+	}
+	grant(true)
+	rc.await(t, id)
+}
+
+func TestWhichFailuresSlowAWebhook(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(t *testing.T, dsn string) {
+		rc := newReceiver(t)
+		r, _ := eventsRig(t, dsn)
+		id, total := r.operatorWebhook(rc.url), 0
+		expect := func(status int64, events, slowed int) {
+			t.Helper()
+			rc.status.Store(status)
+			r.addEvents(events, 1)
+			total += events
+			const retried = `(SELECT COUNT(*) FROM (SELECT event_seq FROM webhook_attempt GROUP BY event_seq HAVING COUNT(*) > 1) twice) = ?`
+			if got := r.awaitWebhook(retried, total) - 1; got != slowed {
+				t.Fatalf("after status %d, %d rounds have slowed the webhook, want %d", status, got, slowed)
+			}
+		}
+		expect(http.StatusBadRequest, 10, 0)
+		expect(http.StatusRequestTimeout, 1, 1)
+		expect(http.StatusTooManyRequests, 1, 2)
+		expect(http.StatusBadGateway, 1, 3)
+		must(t, r.db.Update(t.Context(), func(tx *store.Tx) (err error) {
+			for seq := int64(1000); err == nil && seq < 2000; seq++ {
+				err = eventdb.PlanRetry(t.Context(), tx, id, seq, 1, tx.Now.AddDate(0, 0, 1))
+			}
+			return err
+		}))
+		expect(http.StatusBadRequest, 1, 4)
 	})
 }

@@ -28,8 +28,6 @@ const (
 	maxPage        = 1000
 	maxWaitSeconds = 60
 	maxOffset      = 1_000_000
-	// maxPageBytes ends a page early if its cursor can continue it.
-	maxPageBytes = 1 << 20
 )
 
 // Routes returns the route of the event log.
@@ -121,7 +119,7 @@ func (f *Feed) list(r *http.Request) (p page, _ error) {
 		_ = f.Publish(ctx) // shows the caller's own changes at once; with a full disk, the log can still be read
 	}
 	if !q.Has("after") {
-		return f.read(ctx, filter, nil, eventdb.Page{NewestFirst: !oldestFirst, Offset: offset, Limit: limit})
+		return f.read(ctx, filter, nil, eventdb.Page{NewestFirst: !oldestFirst, Offset: offset, Limit: limit, Whole: true})
 	}
 	after, err := parseCursor(q.Get("after"))
 	if err != nil {
@@ -159,7 +157,7 @@ func pageOf(entries []entry, filter eventdb.Filter, limit int, end eventdb.Curso
 	p, size := page{next: end}, 0
 	for i := range entries {
 		if e := &entries[i]; filter.Matches(&e.Event) {
-			if p.encoded, size = append(p.encoded, e.encoded), size+len(e.encoded); len(p.encoded) == limit || size > maxPageBytes {
+			if p.encoded, size = append(p.encoded, e.encoded), size+len(e.encoded); len(p.encoded) == limit || size > eventdb.MaxPageBytes {
 				p.next = e.Cursor
 				break
 			}

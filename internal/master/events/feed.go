@@ -103,8 +103,9 @@ func (f *Feed) advance(ctx context.Context) error {
 		old := f.recent.Load()
 		end, next := old.at(len(old.entries)), *old
 		var added []eventdb.Event
-		err := f.db.View(ctx, func(tx *store.Tx) error {
-			head, err := eventdb.Head(ctx, tx)
+		var head eventdb.Cursor
+		err := f.db.View(ctx, func(tx *store.Tx) (err error) {
+			head, err = eventdb.Head(ctx, tx)
 			if err != nil || head == end {
 				return err
 			}
@@ -128,7 +129,7 @@ func (f *Feed) advance(ctx context.Context) error {
 		next.replaced = make(chan struct{})
 		f.recent.Store(&next)
 		close(old.replaced)
-		if len(added) < maxPage {
+		if next.at(len(next.entries)) == head {
 			return nil
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,6 +29,8 @@ const (
 	pollInterval = 500 * time.Millisecond
 	roundSize    = 8  // new events that one round sends at once, and as many retries
 	maxTries     = 10 // of one event, over about a day
+	// maxRetries is how many events may await a retry before rejections also slow the webhook.
+	maxRetries = 1000
 	// turnTime is when a delivery gives up its message, well within the outbox's timeout.
 	turnTime = 30 * time.Second
 )
@@ -114,11 +117,15 @@ type round struct {
 	at      time.Time
 	pending []eventdb.Pending
 	sent    int64 // the webhook's position afterwards
+	revoked bool  // its tenant lacks the grant for sandboxes
 }
 
 func (svc *Service) deliver(ctx context.Context, id string) error {
 	for start := time.Now(); time.Since(start) < turnTime; {
-		r, err := store.Read(ctx, svc.db, func(tx *store.Tx) (round, error) { return plan(ctx, tx, id) })
+		r, err := store.Read(ctx, svc.db, func(tx *store.Tx) (round, error) { return svc.plan(ctx, tx, id) })
+		if err == nil && r.revoked {
+			return svc.db.Update(ctx, func(tx *store.Tx) error { return svc.postpone(ctx, tx, id) })
+		}
 		if err != nil || len(r.pending) == 0 && r.sent <= r.hook.Sent {
 			return err
 		}
@@ -133,13 +140,29 @@ func (svc *Service) deliver(ctx context.Context, id string) error {
 	return nil
 }
 
-func plan(ctx context.Context, tx *store.Tx, id string) (r round, _ error) {
+// maxDelay is the longest time between the rounds of a webhook that has work.
+func (svc *Service) maxDelay() time.Duration { return 12 * svc.RetryDelay }
+
+// postpone keeps a webhook that may not send from being due at every poll.
+func (svc *Service) postpone(ctx context.Context, tx *store.Tx, id string) error {
+	h, found, err := eventdb.LockWebhook(ctx, tx, id)
+	if !found {
+		return err
+	}
+	h.DueAt = tx.Now.Add(svc.maxDelay())
+	return eventdb.SaveWebhook(ctx, tx, h)
+}
+
+func (svc *Service) plan(ctx context.Context, tx *store.Tx, id string) (r round, _ error) {
 	h, found, err := eventdb.LockWebhook(ctx, tx, id)
 	if !found || !h.Enabled || h.DueAt.After(tx.Now) {
 		return r, err
 	}
+	if t, err := svc.db.TenantOf(ctx, tx, h.Owner); err != nil || !t.Grants.Sandboxes {
+		return round{revoked: true}, err
+	}
 	limit := roundSize
-	if h.Failures > 0 { // the backlog of a dead receiver stays in the log
+	if h.Failures > 1 { // the backlog of a dead receiver stays in the log
 		limit = 1
 	}
 	fresh, next, err := eventdb.List(ctx, tx, h.Filter(), eventdb.Page{After: h.Sent, Limit: limit})
@@ -179,7 +202,20 @@ func (svc *Service) record(ctx context.Context, tx *store.Tx, r round, attempts 
 	if h.Sent = max(h.Sent, r.sent); succeeded {
 		h.Failures = 0
 	} else if len(attempts) > 0 {
-		h.Failures, h.DueAt = h.Failures+1, tx.Now.Add(backoff.Delay(svc.RetryDelay/20, 12*svc.RetryDelay, h.Failures))
+		full, err := eventdb.HasRetries(ctx, tx, h.ID, maxRetries)
+		if err != nil {
+			return err
+		}
+		// Only new events count, because a retry has its own delay.
+		slows := func(a eventdb.Attempt) bool { return a.Event.Seq > r.hook.Sent && (full || !rejectsEvent(a.Status)) }
+		if h.Failures = max(h.Failures, 1); slices.ContainsFunc(attempts, slows) {
+			h.Failures, h.DueAt = h.Failures+1, tx.Now.Add(backoff.Delay(svc.RetryDelay/20, svc.maxDelay(), h.Failures-1))
+		}
 	}
 	return eventdb.SaveWebhook(ctx, tx, h)
+}
+
+// rejectsEvent reports whether a status comes from a receiver that works, and may accept other events.
+func rejectsEvent(status int) bool {
+	return status/100 == 4 && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests
 }

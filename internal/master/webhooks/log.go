@@ -42,11 +42,12 @@ func (svc *Service) serveDeliveries(r *http.Request) (client.WebhookDeliveriesRe
 		if err := cmp.Or(err, errLimit, errOrder); err != nil {
 			return nil, err
 		}
-		return eventdb.ListAttempts(ctx, tx, f, cursor, oldestFirst, limit+1)
+		list, more, err := eventdb.ListAttempts(ctx, tx, f, cursor, oldestFirst, limit)
+		if more {
+			resp.NextCursor = list[len(list)-1].ID
+		}
+		return list, err
 	})
-	if len(list) > limit {
-		list, resp.NextCursor = list[:limit], list[limit-1].ID
-	}
 	view := svc.feed.Viewer(ctx)
 	for _, a := range list {
 		resp.Data = append(resp.Data, client.WebhookDelivery{

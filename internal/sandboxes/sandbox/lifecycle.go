@@ -52,6 +52,7 @@ type Transition struct {
 	Snapshot        SnapshotID `json:"snapshot,omitempty"`   // the snapshot to roll back to
 	FilesOnly       bool       `json:"files_only,omitempty"` // resume from the files, without the saved memory
 	Timeout         bool       `json:"timeout,omitempty"`    // triggered by the idle timeout, not by a request
+	ByHost          bool       `json:"by_host,omitempty"`    // follows a change that the host has already made
 	Failures        int        `json:"tries,omitempty"`      // consecutive failed pauses on timeout
 	CountedFailures int        `json:"strikes,omitempty"`    // the failures that count towards deleting the sandbox
 	RetryUS         int64      `json:"retry_us,omitempty"`   // the expiry set by the last failure, in Unix microseconds

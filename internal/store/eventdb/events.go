@@ -8,6 +8,7 @@ package eventdb
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
@@ -29,6 +31,11 @@ const NoOwner = "-"
 const (
 	maxReason  = 1024
 	maxSubject = 255
+
+	// MaxPageBytes ends a page early if a cursor can continue it.
+	MaxPageBytes = 1 << 20
+	// maxWholeBytes holds 100 events with the largest labels: a default page, and E2B's largest.
+	maxWholeBytes = 16 << 20
 )
 
 // Event is a change of an object. Its JSON is stored.
@@ -44,6 +51,8 @@ type Event struct {
 	Reason  string            `json:"reason,omitempty"`
 	Detail  map[string]string `json:"detail,omitempty"`
 	Labels  map[string]string `json:"labels,omitempty"`
+
+	size int // of the stored JSON
 }
 
 // Kind returns the kind of the event's object.
@@ -79,9 +88,27 @@ func scanEventWith(r store.Scanner, more ...any) (e Event, _ error) {
 	if err := r.Scan(append([]any{&e.Seq, &e.ID, &at, &body}, more...)...); err != nil {
 		return e, err
 	}
-	e.At = time.UnixMicro(at)
+	e.At, e.size = time.UnixMicro(at), len(body)
 	err := json.Unmarshal(body, &e)
 	return e, err
+}
+
+var errPageFull = errors.New("the page is full")
+
+// collectPage reads rows until their events exceed a budget of bytes. cut reports that rows remain.
+func collectPage[T any](ctx context.Context, tx *store.Tx, budget int, scan func(store.Scanner) (T, int, error), query string, args ...any) (list []T, cut bool, _ error) {
+	_, err := store.Collect(ctx, tx, func(r store.Scanner) (none struct{}, _ error) {
+		if cut = budget < 0; cut {
+			return none, errPageFull
+		}
+		row, size, err := scan(r)
+		list, budget = append(list, row), budget-size
+		return none, err
+	}, query, args...)
+	if err := ignore.Error(err, errPageFull); err != nil {
+		return nil, false, err
+	}
+	return list, cut, nil
 }
 
 const eventColumns = `e.seq, e.id, e.at_us, e.body`
@@ -171,6 +198,7 @@ type Page struct {
 	After         int64
 	NewestFirst   bool
 	Offset, Limit int
+	Whole         bool // fail instead of ending early, which would look like the end of the log; NewestFirst needs it
 }
 
 // List returns a page of events, and the position from which newer ones follow. tx must be a View.
@@ -179,11 +207,21 @@ func List(ctx context.Context, tx *store.Tx, f Filter, p Page) ([]Event, Cursor,
 	if w.And("e.seq > ?", p.After); p.NewestFirst {
 		order += " DESC"
 	}
-	list, err := store.Collect(ctx, tx, scanEvent, `SELECT `+eventColumns+` FROM event_log e`+w.SQL()+` ORDER BY `+order+` LIMIT ? OFFSET ?`, append(w.Args, p.Limit, p.Offset)...)
+	budget := MaxPageBytes
+	if p.Whole {
+		budget = maxWholeBytes
+	}
+	list, cut, err := collectPage(ctx, tx, budget, func(r store.Scanner) (Event, int, error) {
+		e, err := scanEvent(r)
+		return e, e.size, err
+	}, `SELECT `+eventColumns+` FROM event_log e`+w.SQL()+` ORDER BY `+order+` LIMIT ? OFFSET ?`, append(w.Args, p.Limit, p.Offset)...)
 	if err != nil {
 		return nil, Cursor{}, err
 	}
-	if len(list) == p.Limit && !p.NewestFirst {
+	if cut && p.Whole {
+		return nil, Cursor{}, fault.New(fault.InvalidInput, "limit %d: these events exceed %d MiB; ask for at most %d", p.Limit, budget>>20, len(list))
+	}
+	if cut || len(list) == p.Limit && !p.NewestFirst {
 		return list, list[len(list)-1].Cursor, nil
 	}
 	head, err := Head(ctx, tx)

@@ -19,7 +19,7 @@ type Webhook struct {
 	CreatedAt            time.Time
 
 	Sent     int64     // every matching event up to this one has had an attempt
-	Failures int       // consecutive rounds without a success
+	Failures int       // 0 after a success; otherwise 1 plus the rounds since then that slowed the webhook
 	DueAt    time.Time // of the next round
 	Dropped  int64
 }
@@ -96,6 +96,11 @@ func DueRetries(ctx context.Context, tx *store.Tx, webhook string, limit int) ([
 	}, `SELECT `+eventColumns+`, r.tries FROM webhook_retry r JOIN event_log e ON e.seq = r.event_seq WHERE r.webhook_id = ? AND r.due_us <= ? ORDER BY r.due_us LIMIT ?`, webhook, tx.Now.UnixMicro(), limit)
 }
 
+// HasRetries reports whether more than n of a webhook's events await a retry.
+func HasRetries(ctx context.Context, tx *store.Tx, webhook string, n int) (bool, error) {
+	return tx.Row(ctx, `SELECT 1 FROM webhook_retry WHERE webhook_id = ? LIMIT 1 OFFSET ?`, []any{webhook, n}, new(int))
+}
+
 // PlanRetry plans an attempt. Only a redelivery, which has no tries, replaces one that is planned already.
 func PlanRetry(ctx context.Context, tx *store.Tx, webhook string, seq int64, tries int, due time.Time) error {
 	found, err := tx.Row(ctx, `SELECT 1 FROM webhook_retry WHERE webhook_id = ? AND event_seq = ?`, []any{webhook, seq}, new(int))
@@ -146,21 +151,23 @@ func (f AttemptFilter) from() (string, []any) {
 }
 
 // ListAttempts returns up to limit attempts that follow the one with the ID after, if that is not empty.
-func ListAttempts(ctx context.Context, tx *store.Tx, f AttemptFilter, after string, oldestFirst bool, limit int) ([]Attempt, error) {
+// more reports that others follow.
+func ListAttempts(ctx context.Context, tx *store.Tx, f AttemptFilter, after string, oldestFirst bool, limit int) (list []Attempt, more bool, err error) {
 	from, args := f.from()
 	page := ` AND a.id > ? ORDER BY a.id`
 	if !oldestFirst {
 		page, after = ` AND a.id < ? ORDER BY a.id DESC`, cmp.Or(after, "~")
 	}
-	return store.Collect(ctx, tx, func(r store.Scanner) (a Attempt, err error) {
+	list, more, err = collectPage(ctx, tx, MaxPageBytes, func(r store.Scanner) (a Attempt, size int, err error) {
 		var at, retry int64
 		a.Event, err = scanEventWith(r, &a.ID, &at, &a.DurationMS, &a.Status, &a.URL, &a.ErrorClass, &a.Error, &retry)
 		if a.At = time.UnixMicro(at); retry > 0 {
 			a.RetryAt = time.UnixMicro(retry)
 		}
-		return a, err
+		return a, a.Event.size, err
 	}, `SELECT `+eventColumns+`, a.id, a.at_us, a.duration_ms, a.status, a.url, a.error_class, a.error,
-		COALESCE((SELECT due_us FROM webhook_retry r WHERE r.webhook_id = a.webhook_id AND r.event_seq = a.event_seq), 0)`+from+page+` LIMIT ?`, append(args, after, limit)...)
+		COALESCE((SELECT due_us FROM webhook_retry r WHERE r.webhook_id = a.webhook_id AND r.event_seq = a.event_seq), 0)`+from+page+` LIMIT ?`, append(args, after, limit+1)...)
+	return list[:min(len(list), limit)], more || len(list) > limit, err
 }
 
 // Hour sums up the attempts of one hour.

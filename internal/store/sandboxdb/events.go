@@ -18,6 +18,8 @@ import (
 const (
 	reasonRequest = "request"
 	e2bPrefix     = "sandbox.lifecycle."
+	// maxTimeoutLabels limits the bytes of labels in the event of a timeout call, which clients repeat often.
+	maxTimeoutLabels = 1024
 )
 
 // sandboxEvent returns the event sandbox.WHAT. e2b is the last word of its type in E2B's API, or empty.
@@ -37,13 +39,18 @@ func sandboxEvent(s sandbox.Sandbox, what, e2b, reason string) eventdb.Event {
 
 // addMoveEvent records that s goes to a state, as part of the transition t.
 func addMoveEvent(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, to sandbox.State, t sandbox.Transition) error {
-	if s.State == to {
-		return eventdb.Add(ctx, tx, sandboxEvent(s, "updated", "", cmp.Or(s.Reason, string(on))))
-	}
 	reason, e2b := reasonRequest, ""
+	if s.State == to {
+		if to == sandbox.Paused && t.Idle && !s.Idle() {
+			e2b = "paused"
+		}
+		return eventdb.Add(ctx, tx, sandboxEvent(s, "updated", e2b, cmp.Or(s.Reason, string(on))))
+	}
 	switch {
 	case on == sandbox.OnRescheduled:
 		reason = "rescheduled"
+	case t.ByHost:
+		reason = "host"
 	case t.Idle:
 		reason = sandbox.ReasonIdle
 	case t.Move.From != "":

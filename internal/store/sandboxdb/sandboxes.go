@@ -362,6 +362,9 @@ func ChangeSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbo
 // fault.VersionConflict if s is stale.
 func SetTimeout(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
 	e := updatedEvent(s, "timeout set")
+	if labels, err := json.Marshal(e.Labels); err != nil || len(labels) > maxTimeoutLabels {
+		e.Labels, e.Detail["labels_omitted"] = nil, "true"
+	}
 	if !s.ExpiresAt.IsZero() {
 		e.Detail["expires_at"] = s.ExpiresAt.UTC().Format(time.RFC3339Nano)
 	}
