@@ -135,7 +135,8 @@ func AnnounceSilentHosts(ctx context.Context, tx *store.Tx, before time.Time) er
 }
 
 func addSettingsEvent(ctx context.Context, tx *store.Tx, was, now host.Record) error {
-	drain, what := now.Settings.Drain, ""
+	drain := now.Settings.Drain
+	var what string
 	switch {
 	case !drain.RequestedAt.IsZero() && was.Settings.Drain.RequestedAt.IsZero():
 		what = "draining"
