@@ -33,7 +33,8 @@ func TestRemediesNameWhatExists(t *testing.T) {
 		for _, m := range quoted.FindAllStringSubmatch(c.Remedy, -1) {
 			found, rest, err := root.Find(strings.Fields(m[1]))
 			onlyGroups := found.HasSubCommands() && found.Use == found.Name() && !slices.Equal(rest, []string{"--help"})
-			// A flag or a placeholder such as RUN may follow the command.
+			// A flag, a listed argument or a placeholder such as RUN may follow the command.
+			rest = slices.DeleteFunc(rest, func(arg string) bool { return slices.Contains(found.ValidArgs, arg) })
 			if err != nil || onlyGroups || len(rest) > 0 && !strings.HasPrefix(rest[0], "-") && rest[0] != strings.ToUpper(rest[0]) {
 				t.Errorf("%s: there is no `paddock %s`", c.Name, m[1])
 			}
