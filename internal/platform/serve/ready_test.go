@@ -43,6 +43,7 @@ func TestReadinessFollowsItsCheck(t *testing.T) {
 				}()
 			}
 			<-time.After(time.Minute)
+			synctest.Wait() // unlike the timer, this orders the check before the next write of result
 			if n := checks.Swap(0); n != 1 {
 				t.Errorf("step %d: %d checks", i, n)
 			}
