@@ -14,7 +14,7 @@ type SandboxCreateRequest struct {
 	TemplateID   string `json:"template_id,omitempty"`   // the template's ID, alias or NAME:TAG
 	Namespace    string `json:"namespace,omitempty"`     // key for fair queuing, unless the X-Caller header is set
 	InstanceType string `json:"instance_type,omitempty"` // host type; by default, the template's
-	Timeout      *int64 `json:"timeout,omitempty"`       // idle timeout in seconds; nil or -1 means none
+	Timeout      *int64 `json:"timeout,omitempty"`       // idle timeout in seconds; -1 means none, and nil a snapshot's or else none
 	OnTimeout    string `json:"on_timeout,omitempty"`    // OnTimeoutKill, the default, or OnTimeoutPause
 	AutoResume   bool   `json:"auto_resume,omitempty"`   // resume the paused sandbox when traffic arrives
 	SnapshotID   string `json:"snapshot_id,omitempty"`   // create from this snapshot instead of a template
@@ -22,6 +22,10 @@ type SandboxCreateRequest struct {
 	// IdlePauseMS pauses the sandbox after that many milliseconds without use, at least
 	// 100. Its next use wakes it. -1 turns off the idle pause of a snapshot's sandbox.
 	IdlePauseMS int64 `json:"idle_pause_ms,omitempty"`
+	// NoInherit lists settings that are not taken from the snapshot, since a false or empty
+	// field counts as unset: auto_resume, distribution_scope, allowOut, denyOut,
+	// no_new_privs, readonly_rootfs, capabilities or volume_mounts.
+	NoInherit []string `json:"no_inherit,omitempty" max:"16"`
 	// Wait is how many seconds the create may wait for capacity or quota, up to
 	// a day. It then fails with "wait_expired".
 	Wait int64 `json:"wait,omitempty"`
@@ -58,6 +62,18 @@ type SandboxCreateRequest struct {
 	LegacyNetwork *NetworkConfig `json:"cubevs_context,omitempty" strict:"true"` // legacy name of Network
 	E2B           *E2BOptions    `json:"e2b,omitempty"`                          // makes the sandbox behave as E2B's clients expect
 }
+
+// Values of [SandboxCreateRequest.NoInherit].
+const (
+	SettingAutoResume     = "auto_resume"
+	SettingScope          = "distribution_scope"
+	SettingAllowOut       = "allowOut"
+	SettingDenyOut        = "denyOut"
+	SettingNoNewPrivs     = "no_new_privs"
+	SettingReadonlyRootfs = "readonly_rootfs"
+	SettingCapabilities   = "capabilities"
+	SettingVolumeMounts   = "volume_mounts"
+)
 
 // E2BOptions are options that give a sandbox the behavior of E2B's:
 //

@@ -116,8 +116,12 @@ type CloneRequest struct {
 	SandboxID string `json:"sandbox_id" api:"required"` // the sandbox's ID
 	Count     int    `json:"count,omitempty"`           // number of copies; 0 means 1
 	Memory    *bool  `json:"memory,omitempty"`          // include memory as well as files; nil means true if the runtime supports it
-	Timeout   *int64 `json:"timeout,omitempty"`         // timeout of the copies, in seconds; nil means the one that the sandbox was created with
+	Timeout   *int64 `json:"timeout,omitempty"`         // timeout of the copies, in seconds; -1 means none, and nil the sandbox's current one
 	Mode      string `json:"mode,omitempty"`            // BatchAll, the default, or BatchBestEffort
+
+	OnTimeout   string `json:"on_timeout,omitempty"`    // OnTimeoutKill or OnTimeoutPause; empty means the sandbox's current action
+	AutoResume  *bool  `json:"auto_resume,omitempty"`   // resume a paused copy when traffic arrives; nil means the sandbox's current setting
+	IdlePauseMS int64  `json:"idle_pause_ms,omitempty"` // idle pause of the copies, at least 100; -1 means none, and 0 the sandbox's
 }
 
 // CloneSandbox creates sandboxes from the current state of another.

@@ -27,6 +27,7 @@ var inheritanceOf = map[string]inheritance{
 	"RequestID":     notInherited,
 	"TemplateID":    notInherited, // the snapshot's row has it
 	"SnapshotID":    notInherited,
+	"NoInherit":     notInherited,
 	"Wait":          notInherited,
 	"Namespace":     notInherited,
 	"Labels":        notInherited,
