@@ -54,6 +54,8 @@ type KeyCreateRequest struct {
 type KeyResponse struct {
 	Envelope
 	Key *Key `json:"key,omitempty"` // the key
+	// WebhookIDs are the webhooks that a revoked key has made. They keep sending, and a warning names each.
+	WebhookIDs []string `json:"webhook_ids,omitempty"`
 }
 
 // CreateKey creates a key. Only this call returns its secret. It needs an

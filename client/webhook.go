@@ -21,6 +21,18 @@ type Webhook struct {
 	Dropped    int64    `json:"dropped"`          // events that expired or ran out of attempts before they were delivered
 	CreatedAt  string   `json:"created_at"`       // in RFC 3339
 	Secret     string   `json:"secret,omitempty"` // a generated signing secret; only the create returns it
+
+	Tenant    string        `json:"tenant,omitempty"`     // name of its owner
+	CreatedBy *WebhookMaker `json:"created_by,omitempty"` // who added it, or last set its URL; absent if release 0.4.0 added it
+	Suspended bool          `json:"suspended,omitempty"`  // nothing is sent, because that user is disabled
+}
+
+// WebhookMaker is who chose the receiver of a webhook.
+type WebhookMaker struct {
+	User      string `json:"user,omitempty"`       // the key's user; empty for the server's configured key
+	Name      string `json:"name,omitempty"`       // the person of a single sign-on, or "auth.api_key" for the configured key
+	KeyID     string `json:"key_id,omitempty"`     // the key's ID; empty for the configured key
+	KeyStatus string `json:"key_status,omitempty"` // KeyActive, KeyExpired or KeyRevoked; the webhook outlasts its key
 }
 
 // WebhookSettings creates or changes a webhook. An absent field keeps its value.
@@ -42,7 +54,7 @@ type WebhookResponse struct {
 	Webhook Webhook `json:"webhook"` // its current state
 }
 
-// WebhookListResponse contains a tenant's webhooks.
+// WebhookListResponse contains the webhooks that the caller may see.
 type WebhookListResponse struct {
 	Envelope
 	Data []Webhook `json:"data"` // oldest first
@@ -71,7 +83,7 @@ func (c *Client) GetWebhook(ctx context.Context, id string) (Webhook, error) {
 	return resp.Webhook, err
 }
 
-// ListWebhooks returns the webhooks of the key's own tenant.
+// ListWebhooks returns the webhooks of the key's tenant, or for an operator key, of all tenants.
 func (c *Client) ListWebhooks(ctx context.Context) ([]Webhook, error) {
 	resp, err := callFor[WebhookListResponse](ctx, c, http.MethodGet, webhooksPath, nil)
 	return resp.Data, err

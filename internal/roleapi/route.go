@@ -16,6 +16,7 @@ const (
 	PathRoute       = "/cube/route"
 	PathRouteEvents = "/cube/route/events"
 	PathRouteWake   = "/cube/route/wake"
+	PathRouteKnown  = "/cube/route/known"
 )
 
 // HeaderIdlePause marks the route lookups of a proxy that honors Route.IdlePause.
@@ -84,6 +85,27 @@ func (c *HostClient) Route(ctx context.Context, id string) (Route, error) {
 		return Route{}, err
 	}
 	return *resp.Route, nil
+}
+
+// MaxKnown is the maximum number of IDs in a KnownRequest.
+const MaxKnown = 1000
+
+// KnownRequest asks which sandboxes have a route.
+type KnownRequest struct {
+	SandboxIDs []string `json:"sandbox_ids" api:"required" max:"1000"` // up to 1000 IDs
+}
+
+// KnownResponse is the response to a KnownRequest.
+type KnownResponse struct {
+	client.Envelope
+	SandboxIDs []string `json:"sandbox_ids,omitempty"` // those that exist, even if they have terminated
+}
+
+// Known returns those of the IDs for which Route would find a sandbox. Masters before 0.5.0 lack this call.
+func (c *HostClient) Known(ctx context.Context, ids []string) ([]string, error) {
+	var resp KnownResponse
+	err := c.Repeating(apicall.OnFailover).Call(ctx, http.MethodPost, PathRouteKnown, KnownRequest{SandboxIDs: ids}, &resp)
+	return resp.SandboxIDs, err
 }
 
 // RouteEvents long-polls for up to wait for the changes after a position in feed. An empty feed starts a

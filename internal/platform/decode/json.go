@@ -27,7 +27,9 @@ func JSON(text []byte, v any) (unknown []string, err error) {
 		return s.unknown, err
 	}
 	if s.shouldReserve() {
-		reserve(&cursor{text: text}, root, target)
+		var made reservedMaps
+		defer made.trim()
+		reserve(&cursor{text: text}, root, target, &made)
 	}
 	err = json.Unmarshal(text, v)
 	if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok { // from a type's own decoder
@@ -66,9 +68,32 @@ func checkSyntax(text []byte) error {
 	return fault.Wrap(fault.InvalidInput, err, "request body is not valid JSON for this endpoint")
 }
 
+// smallMap is the number of entries for which every map has room.
+const smallMap = 8
+
+type reservedMap struct {
+	value   reflect.Value
+	entries int
+}
+
+type reservedMaps []reservedMap
+
+// trim frees the capacity that repeated keys have left unused, so that a map's length tells what it holds.
+func (made *reservedMaps) trim() {
+	for _, m := range *made {
+		if n := m.value.Len(); n < m.entries-m.entries/16 {
+			fitted := reflect.MakeMapWithSize(m.value.Type(), n)
+			for key, value := range m.value.Seq2() {
+				fitted.SetMapIndex(key, value)
+			}
+			m.value.Set(fitted)
+		}
+	}
+}
+
 // reserve gives the lists and maps in v the capacity that the next value needs.
 // json.Unmarshal reuses pointers, maps and the elements within a slice's capacity.
-func reserve(c *cursor, s *shape, v reflect.Value) {
+func reserve(c *cursor, s *shape, v reflect.Value, made *reservedMaps) {
 	if first := c.peek(); s.growing || s.kind < kindList || first != '[' && first != '{' {
 		c.skip()
 		return
@@ -81,7 +106,10 @@ func reserve(c *cursor, s *shape, v reflect.Value) {
 	switch s.kind {
 	case kindMap:
 		if v.IsNil() {
-			v.Set(reflect.MakeMapWithSize(v.Type(), c.entries()))
+			n := c.entries()
+			if v.Set(reflect.MakeMapWithSize(v.Type(), n)); n > smallMap {
+				*made = append(*made, reservedMap{v, n})
+			}
 		}
 		c.skip()
 	case kindList:
@@ -90,13 +118,13 @@ func reserve(c *cursor, s *shape, v reflect.Value) {
 		v.SetLen(n)
 		c.enter()
 		for i := 0; c.more(); i++ {
-			reserve(c, s.elem, v.Index(i))
+			reserve(c, s.elem, v.Index(i), made)
 		}
 	default:
 		for c.enter(); c.more(); {
 			var buf [maxName]byte
 			if i, ok := s.field(unquote(c.token(), buf[:])); ok {
-				reserve(c, s.fields[i].shape, v.FieldByIndex(s.fields[i].index))
+				reserve(c, s.fields[i].shape, v.FieldByIndex(s.fields[i].index), made)
 			} else {
 				c.skip()
 			}

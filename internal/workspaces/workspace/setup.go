@@ -134,3 +134,7 @@ func (a *Aggregate) RecordSetup(e *Execution, next Setup) error {
 	}
 	return nil
 }
+
+// DevContainerHeading is the first line of the setup and start commands that are generated from a dev
+// container. They contain the values of its variables.
+const DevContainerHeading = "# dev container"
