@@ -28,7 +28,7 @@ type createRequest struct {
 	AutoPause       bool              `json:"autoPause"`
 	AutoPauseMemory *bool             `json:"autoPauseMemory"`
 	AutoResume      struct {
-		Enabled bool `json:"enabled"`
+		Enabled *bool `json:"enabled"`
 	} `json:"autoResume"`
 	VolumeMounts []volumeMount `json:"volumeMounts" max:"8"`
 	sandboxSize
@@ -55,7 +55,7 @@ func (r createRequest) check() error {
 		return unsupported("iam")
 	case isFalse(r.AutoPauseMemory) && !r.AutoPause:
 		return fault.New(fault.InvalidInput, "autoPauseMemory: false requires autoPause")
-	case isFalse(r.AutoPauseMemory) && r.AutoResume.Enabled:
+	case isFalse(r.AutoPauseMemory) && isTrue(r.AutoResume.Enabled):
 		return fault.New(fault.InvalidInput, "autoPauseMemory: false cannot be combined with autoResume")
 	case isFalse(r.Secure) && isFalse(r.Network.AllowPublicTraffic):
 		return fault.New(fault.InvalidInput, "network.allowPublicTraffic: false requires secure")
@@ -66,7 +66,7 @@ func (r createRequest) check() error {
 // native returns the master's form of the request, without its template and timeout.
 func (r createRequest) native(internetByDefault bool) (client.SandboxCreateRequest, error) {
 	out := client.SandboxCreateRequest{
-		OnTimeout: onTimeout(r.AutoPause), AutoResume: r.AutoResume.Enabled, Secure: new(!isFalse(r.Secure)),
+		OnTimeout: onTimeout(r.AutoPause), AutoResume: isTrue(r.AutoResume.Enabled), Secure: new(!isFalse(r.Secure)),
 		Labels: r.Metadata, Envs: r.EnvVars,
 		E2B: &client.E2BOptions{InternetByDefault: internetByDefault, PauseFilesOnly: isFalse(r.AutoPauseMemory), HTTPSPorts: r.Network.HTTPSPorts},
 	}
@@ -82,6 +82,24 @@ func (r createRequest) native(internetByDefault bool) (client.SandboxCreateReque
 	}
 	return out, err
 }
+
+// turnedOff returns the settings that the request gives as false or empty, and so takes from no snapshot.
+func (r createRequest) turnedOff() (settings []string) {
+	if isFalse(r.AutoResume.Enabled) || r.Lifecycle != nil && isFalse(r.Lifecycle.AutoResume) {
+		settings = append(settings, client.SettingAutoResume)
+	}
+	ifEmpty := func(list []string, setting string) {
+		if list != nil && len(list) == 0 {
+			settings = append(settings, setting)
+		}
+	}
+	ifEmpty(r.Network.AllowOut, client.SettingAllowOut)
+	ifEmpty(r.Network.DenyOut, client.SettingDenyOut)
+	ifEmpty(r.Scope, client.SettingScope)
+	return settings
+}
+
+func isTrue(b *bool) bool { return b != nil && *b }
 
 func (c *call) create(defaultTimeout int64) error {
 	var in createRequest
@@ -104,7 +122,7 @@ func (c *call) create(defaultTimeout int64) error {
 	if req.RequestID, err = c.requestID(); err != nil {
 		return err
 	}
-	created, err := c.createFrom(in.TemplateID, in.sandboxSize, req)
+	created, err := c.createFrom(in, req)
 	switch err = ruleError(err); {
 	case errors.Is(err, fault.TemplateNotFound), errors.Is(err, fault.SnapshotNotFound):
 		return templateNotFound(in.TemplateID, err)
@@ -137,9 +155,9 @@ func (c *call) requestID() (string, error) {
 	return "e2b:" + hex.EncodeToString(sum[:]), nil
 }
 
-// createFrom creates a sandbox from the template or snapshot with the given name.
-func (c *call) createFrom(given string, size sandboxSize, req client.SandboxCreateRequest) (client.SandboxResponse, error) {
-	name, err := parseName(given)
+// createFrom creates a sandbox from the template or snapshot that in names.
+func (c *call) createFrom(in createRequest, req client.SandboxCreateRequest) (client.SandboxResponse, error) {
+	name, err := parseName(in.TemplateID)
 	if err != nil {
 		return client.SandboxResponse{}, err
 	}
@@ -151,17 +169,17 @@ func (c *call) createFrom(given string, size sandboxSize, req client.SandboxCrea
 		if err := c.checkRestriction(req); err != nil {
 			return err
 		}
-		created, err = c.createSized(req, size)
+		created, err = c.createSized(req, in.sandboxSize)
 		return err
 	})
 	if len(found) == 0 {
 		return created, err
 	}
-	req.TemplateID, req.SnapshotID = "", found[len(found)-1].SnapshotID
+	req.TemplateID, req.SnapshotID, req.NoInherit = "", found[len(found)-1].SnapshotID, in.turnedOff()
 	if err := c.checkRestriction(req); err != nil {
 		return created, err
 	}
-	return c.createSized(req, size)
+	return c.createSized(req, in.sandboxSize)
 }
 
 func templateNotFound(name string, err error) error {

@@ -17,7 +17,7 @@ const noTimeout = -1
 type cubeCreateFields struct {
 	Lifecycle *struct {
 		OnTimeout  string `json:"onTimeout"`
-		AutoResume bool   `json:"autoResume"`
+		AutoResume *bool  `json:"autoResume"`
 	} `json:"lifecycle"`
 	Scope []string `json:"distributionScope"`
 }
@@ -31,7 +31,7 @@ func (c *call) applyCubeFields(f cubeCreateFields, req *client.SandboxCreateRequ
 		if req.OnTimeout == client.OnTimeoutPause || req.AutoResume {
 			return fault.New(fault.InvalidInput, "lifecycle cannot be combined with autoPause or autoResume")
 		}
-		req.OnTimeout, req.AutoResume = cmp.Or(l.OnTimeout, req.OnTimeout), l.AutoResume
+		req.OnTimeout, req.AutoResume = cmp.Or(l.OnTimeout, req.OnTimeout), isTrue(l.AutoResume)
 	}
 	c.allowRuleHosts(req.Network)
 	if err := cmp.Or(c.applyNetworkMetadata(req), c.applyMountMetadata(req)); err != nil {

@@ -38,7 +38,7 @@ func (svc *Service) serveClone(w http.ResponseWriter, r *http.Request) {
 		err = fault.New(fault.InvalidInput, "mode %.64q: must be %s or %s", req.Mode, client.BatchAll, client.BatchBestEffort)
 	}
 	if err == nil {
-		err = spec.CheckTimeout(req.Timeout)
+		err = checkCreate(new(cloneSettings(req)))
 	}
 	var members []*member
 	if err == nil {
@@ -61,8 +61,8 @@ func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, 
 	if err != nil {
 		return nil, err
 	}
-	batch := client.SandboxBatchRequest{Count: max(1, req.Count), Mode: req.Mode}
-	batch.Labels, batch.Timeout = maps.Clone(s.Metadata), req.Timeout
+	batch := client.SandboxBatchRequest{SandboxCreateRequest: cloneSettings(req), Count: max(1, req.Count), Mode: req.Mode}
+	batch.Labels = maps.Clone(s.Metadata)
 	queue, err := queueOf(r, &batch.SandboxCreateRequest)
 	if err != nil {
 		return nil, err
@@ -92,6 +92,15 @@ func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, 
 	}
 	b.sub = sub
 	return svc.admitBatch(ctx, queue, &batch, b)
+}
+
+// cloneSettings returns the settings in which clones differ from their source.
+func cloneSettings(req client.CloneRequest) client.SandboxCreateRequest {
+	r := client.SandboxCreateRequest{Timeout: req.Timeout, OnTimeout: req.OnTimeout, IdlePauseMS: req.IdlePauseMS}
+	if req.AutoResume != nil {
+		r.AutoResume, r.NoInherit = *req.AutoResume, []string{client.SettingAutoResume}
+	}
+	return r
 }
 
 // cloneSubmission identifies a clone by its own request and not by that of its batch, whose

@@ -12,13 +12,3 @@ func (p *plan) applyE2B(t spec.StoredTemplate) {
 		p.req.Network = netpolicy.DefaultToInternet(t.Network, p.req.Network)
 	}
 }
-
-// inheritEgress keeps a snapshot's egress rules where the request's own network settings leave them
-// unset. E2B's default would otherwise open the internet to the copy of a restricted sandbox.
-func (p *plan) inheritEgress(was spec.StoredSnapshot) {
-	from := was.Network
-	if was.Current != nil {
-		from = was.Current.Config
-	}
-	p.req.Network = netpolicy.InheritEgress(from, p.req.Network)
-}

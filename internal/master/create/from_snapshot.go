@@ -9,7 +9,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -34,9 +33,12 @@ func (p *plan) readSnapshot(ctx context.Context, tx *store.Tx) (err error) {
 	return p.inherit()
 }
 
-// inherit fills the request's unset fields from the snapshot's sandbox: program, size, network and
-// timeout. Labels are not inherited.
+// inherit fills the request's unset fields from the snapshot's sandbox: program, size, privileges,
+// network and timeout. Labels are not inherited.
 func (p *plan) inherit() error {
+	if p.inherited { // a retried transaction would take the inherited values for the request's own
+		return nil
+	}
 	was, err := spec.DecodeSnapshot(p.from)
 	if err != nil {
 		return err
@@ -47,40 +49,58 @@ func (p *plan) inherit() error {
 	if p.from.Tenant != p.owner {
 		was.DropInjections()
 	}
-	p.sizeFrom = was.Size
+	was.Clear(p.req.NoInherit)
+	p.sizeFrom, p.networkFrom.current = was.Size, was.Current
 	r := &p.req
 	if len(r.Containers) == 0 {
 		r.Containers = was.Containers
-	} else if len(r.Containers) == 1 && len(was.Containers) == 1 {
-		r.Containers = []client.Container{inheritContainer(r.Containers[0], was.Containers[0])}
+	} else {
+		for _, e := range r.Containers[0].Envs { // the snapshot's Envs would override them
+			delete(was.Envs, e.Key)
+		}
+		if len(was.Containers) == 1 {
+			r.Containers = []client.Container{inheritContainer(r.Containers[0], was.Containers[0])}
+		}
 	}
-	if _, own := r.Annotations[client.AnnotationPorts]; !own && len(r.Ports) == 0 {
-		r.Ports, p.portsFrom = was.Ports, was.Current
+	if err := p.inheritPorts(was); err != nil {
+		return err
 	}
-	if r.E2B = cmp.Or(r.E2B, was.E2B); r.E2B != nil && r.Network != nil {
-		p.inheritEgress(was)
-	}
-	if r.Network == nil {
-		r.Network, p.policyFrom = was.Network, was.Current
-	} else if was.Network != nil && r.Network.AllowPublicTraffic == nil { // a private sandbox's copies stay private by default
-		r.Network = netpolicy.Merge(r.Network, &client.NetworkConfig{AllowPublicTraffic: was.Network.AllowPublicTraffic})
-	}
+	p.inheritLifecycle(was)
+	p.inheritPolicy(was)
 	if p.scopeFrom = was.Scope; was.Affinity != nil && len(was.Affinity.Required) > 0 {
 		p.affinityFrom = &client.Affinity{Required: was.Affinity.Required}
 	}
 	if len(r.NamedVolumes) == 0 {
 		r.NamedVolumes = was.NamedVolumes // all are read-only
 	}
-	r.Timeout, r.IdlePauseMS = cmp.Or(r.Timeout, was.Timeout), cmp.Or(r.IdlePauseMS, was.IdlePauseMS)
-	r.OnTimeout, r.Driver, r.InstanceType = cmp.Or(r.OnTimeout, was.OnTimeout), cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType)
-	r.AutoResume, r.Secure = r.AutoResume || was.AutoResume, cmp.Or(r.Secure, was.Secure)
+	r.Driver, r.InstanceType, r.Secure = cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType), cmp.Or(r.Secure, was.Secure)
 	r.Envs, r.Annotations = spec.Overlay(was.Envs, r.Envs), spec.Overlay(was.Annotations, r.Annotations)
 	delete(r.Annotations, client.AnnotationTemplate)
+	p.inherited = true
 	return nil
 }
 
-// inheritContainer fills in the program and size that c leaves unset. A request with its own
-// container gets only the privileges and mounts that it names.
+// inheritLifecycle fills in when and how the sandbox is paused. A pause of only the files excludes an
+// idle pause, so the one that the request asks for displaces the other.
+func (p *plan) inheritLifecycle(was spec.StoredSnapshot) {
+	r := &p.req
+	if r.E2B != nil && r.E2B.PauseFilesOnly {
+		was.IdlePauseMS, was.AutoResume = 0, false
+	}
+	switch {
+	case was.E2B == nil:
+	case r.E2B == nil:
+		r.E2B = was.E2B
+		r.E2B.PauseFilesOnly = r.E2B.PauseFilesOnly && r.IdlePauseMS <= 0
+	case len(r.E2B.HTTPSPorts) == 0:
+		r.E2B = new(*r.E2B) // the members of a batch share it
+		r.E2B.HTTPSPorts = was.E2B.HTTPSPorts
+	}
+	r.Timeout, r.OnTimeout = cmp.Or(r.Timeout, was.Timeout), cmp.Or(r.OnTimeout, was.OnTimeout)
+	r.IdlePauseMS, r.AutoResume = cmp.Or(r.IdlePauseMS, was.IdlePauseMS), r.AutoResume || was.AutoResume
+}
+
+// inheritContainer fills in what c leaves unset.
 func inheritContainer(c, was client.Container) client.Container {
 	if len(c.Command) == 0 {
 		c.Command = was.Command
@@ -92,6 +112,10 @@ func inheritContainer(c, was client.Container) client.Container {
 		c.Envs = was.Envs
 	}
 	c.WorkingDir, c.DNS, c.RLimit = cmp.Or(c.WorkingDir, was.WorkingDir), cmp.Or(c.DNS, was.DNS), cmp.Or(c.RLimit, was.RLimit)
+	if len(c.VolumeMounts) == 0 {
+		c.VolumeMounts = was.VolumeMounts
+	}
+	c.Security = inheritSecurity(c.Security, was.Security)
 	switch own, old := c.Resources, was.Resources; {
 	case own == nil:
 		c.Resources = old
@@ -99,6 +123,20 @@ func inheritContainer(c, was client.Container) client.Container {
 		c.Resources = &client.ResourceSpec{CPU: cmp.Or(own.CPU, old.CPU), Mem: cmp.Or(own.Mem, old.Mem), Shm: cmp.Or(own.Shm, old.Shm), Limit: own.Limit}
 	}
 	return c
+}
+
+// inheritSecurity fills in what own leaves unset.
+func inheritSecurity(own, was *client.SecurityContext) *client.SecurityContext {
+	if own == nil || was == nil {
+		return cmp.Or(own, was)
+	}
+	c := *own
+	c.NoNewPrivs, c.ReadonlyRootfs = c.NoNewPrivs || was.NoNewPrivs, c.ReadonlyRootfs || was.ReadonlyRootfs
+	c.Capabilities = cmp.Or(c.Capabilities, was.Capabilities)
+	if c.RunAsUser == nil && c.RunAsUsername == "" {
+		c.RunAsUser, c.RunAsUsername, c.RunAsGroup = was.RunAsUser, was.RunAsUsername, cmp.Or(c.RunAsGroup, was.RunAsGroup)
+	}
+	return &c
 }
 
 // confined returns the request with the limits on hosts that it inherits from a snapshot.
@@ -136,22 +174,4 @@ func (p *plan) inheritDisk(was spec.StoredSnapshot) error {
 		Code: fault.InvalidInput, Message: "a sandbox from snapshot " + string(p.from.ID) + " keeps its disk size of " + sandbox.FormatBytes(saved),
 		Remedy: "leave the size out, or commit the snapshot to a template and create the sandbox from that",
 	}
-}
-
-// inheritNetwork replaces the resolved policy and ports with those that inherit took from the snapshot.
-func (p *plan) inheritNetwork() (err error) {
-	if p.portsFrom != nil {
-		p.spec.Ports = p.portsFrom.Ports
-	}
-	if p.policyFrom == nil {
-		return nil
-	}
-	p.spec.Network = p.policyFrom.Config
-	if p.spec.Egress, err = p.policyFrom.DecodeEgress(); err != nil {
-		return err
-	}
-	if p.spec.Egress != nil && len(netpolicy.Injections(p.spec.Network)) == 0 { // see DropInjections
-		p.spec.Egress.Inject = nil
-	}
-	return nil
 }

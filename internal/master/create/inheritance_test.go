@@ -69,8 +69,15 @@ var inheritanceOf = map[string]inheritance{
 	"Containers.Resources.Shm":   inherited,
 	"Containers.Resources.Limit": withEnclosing,
 	"Containers.Name":            withEnclosing,
-	"Containers.Security":        withEnclosing,
-	"Containers.VolumeMounts":    withEnclosing,
+	"Containers.VolumeMounts":    inherited,
+
+	"Containers.Security.Capabilities":   inherited,
+	"Containers.Security.RunAsUser":      inherited,
+	"Containers.Security.RunAsGroup":     inherited,
+	"Containers.Security.RunAsUsername":  inherited,
+	"Containers.Security.NoNewPrivs":     inherited,
+	"Containers.Security.ReadonlyRootfs": inherited,
+	"Containers.Security.Privileged":     withEnclosing, // always rejected
 
 	"Network.AllowPublicTraffic":  inherited,
 	"Network.AllowInternetAccess": withEnclosing,
@@ -78,7 +85,7 @@ var inheritanceOf = map[string]inheritance{
 	"Network.DenyOut":             withEnclosing,
 	"Network.Inject":              withEnclosing,
 	"Network.Rules":               withEnclosing,
-	"Network.MaskRequestHost":     withEnclosing,
+	"Network.MaskRequestHost":     inherited,
 }
 
 func TestEveryFieldIsClassifiedForInheritance(t *testing.T) {
@@ -107,7 +114,7 @@ func TestEveryFieldIsClassifiedForInheritance(t *testing.T) {
 			if _, err := copyOf(original, overriding); !errors.Is(err, fault.InvalidInput) {
 				t.Errorf("another value is not rejected: %v", err)
 			}
-		} else if !reflect.DeepEqual(own, unset) { // false cannot override true
+		} else if !reflect.DeepEqual(own, unset) { // false needs NoInherit
 			expect("a request with its own value", overriding, own)
 		}
 	})
@@ -121,6 +128,10 @@ func copyOf(original, req client.SandboxCreateRequest) (_ client.SandboxCreateRe
 	}
 	if row.Lifecycle.Network, err = spec.EncodeNetwork(original.Network, nil, original.Ports); err != nil {
 		return req, err
+	}
+	row.Lifecycle.OnTimeout, row.Lifecycle.AutoResume = sandbox.OnTimeout(original.OnTimeout), original.AutoResume
+	if original.Timeout != nil {
+		row.Lifecycle.Timeout = spec.Timeout(*original.Timeout)
 	}
 	p := plan{req: req, from: sandbox.Snapshot{Driver: original.Driver}}
 	p.template.Request = []byte("{}")

@@ -53,9 +53,9 @@ type plan struct {
 	portable      *portable // nil unless its saved state can move between hosts
 	templateScope []string  // the hosts that may have the template; empty: all
 
-	from sandbox.Snapshot // zero unless created from a snapshot
-	// The snapshot's network, if the request gives none. Like an update, it replaces the template's.
-	policyFrom, portsFrom *spec.StoredNetwork
+	from        sandbox.Snapshot // zero unless created from a snapshot
+	inherited   bool             // req includes the snapshot's settings
+	networkFrom networkSource
 	// The hosts that the snapshot's sandbox was confined to, if the request names none. They need no grant.
 	scopeFrom    []string
 	affinityFrom *client.Affinity
@@ -135,7 +135,7 @@ func (p *plan) instanceType() string { return cmp.Or(p.req.InstanceType, p.templ
 
 // checkCreate validates the parts of a request that do not depend on its template.
 func checkCreate(r *client.SandboxCreateRequest) (err error) {
-	if err := cmp.Or(spec.CheckRequestID(r.RequestID), checkImageFields(r)); err != nil {
+	if err := cmp.Or(spec.CheckRequestID(r.RequestID), checkImageFields(r), spec.CheckNoInherit(r.NoInherit)); err != nil {
 		return err
 	}
 	if r.Network, r.LegacyNetwork, err = spec.NormalizeNetwork(r.Network, r.LegacyNetwork); err != nil {
@@ -199,12 +199,13 @@ func (p *plan) merge() error {
 	if p.onDemand = nil; spec.OnDemand(t.FromImageRequest) {
 		p.onDemand = new(t.FromImageRequest)
 	}
+	t.Network = p.networkFrom.restrict(t.Network)
 	p.applyE2B(t)
 	t.ReplaceSize(p.sizeFrom)
 	if p.spec, err = spec.Resolve(image, t, p.req); err != nil {
 		return err
 	}
-	if err := p.inheritNetwork(); err != nil {
+	if err := p.networkFrom.apply(&p.spec); err != nil {
 		return err
 	}
 	p.spec.Egress = egress.WithFilter(p.spec.Egress, p.checkNames)

@@ -2,7 +2,6 @@ package spec
 
 import (
 	"encoding/json"
-	"errors"
 
 	"google.golang.org/protobuf/encoding/protojson"
 
@@ -56,12 +55,20 @@ func (n StoredNetwork) DecodeEgress() (*hostpb.Egress, error) {
 	return e, nil
 }
 
-// StoredSnapshot is what a snapshot stores of its sandbox: the create request, and
-// the network as updates have left it. Older snapshots lack the latter.
+// StoredSnapshot is what a snapshot stores of its sandbox: the create request with the current
+// timeout settings, and the network as updates have left it. Older snapshots lack the latter.
 type StoredSnapshot struct {
 	client.SandboxCreateRequest
 	Current *StoredNetwork `json:"current_network,omitempty"`
 	Size    Size           `json:"current_size,omitzero"` // see WithSize
+}
+
+// Policy returns the latest network policy that the snapshot records.
+func (s *StoredSnapshot) Policy() *client.NetworkConfig {
+	if s.Current != nil {
+		return s.Current.Config
+	}
+	return s.Network
 }
 
 // DropInjections removes the injection rules. For a new owner, they would send its secrets to
@@ -83,12 +90,18 @@ func DecodeSnapshot(n sandbox.Snapshot) (was StoredSnapshot, err error) {
 
 // EncodeSnapshot returns the StoredSnapshot of a sandbox as JSON.
 func EncodeSnapshot(s sandbox.Sandbox) ([]byte, error) {
-	if len(s.Lifecycle.Network) == 0 {
-		return s.Request, nil
-	}
 	var r StoredSnapshot
-	if err := errors.Join(json.Unmarshal(s.Request, &r.SandboxCreateRequest), json.Unmarshal(s.Lifecycle.Network, &r.Current)); err != nil {
+	l := s.Lifecycle
+	err := json.Unmarshal(s.Request, &r.SandboxCreateRequest)
+	if err == nil && len(l.Network) > 0 {
+		err = json.Unmarshal(l.Network, &r.Current)
+	}
+	if err != nil {
 		return nil, fault.Wrap(fault.Internal, err, "stored request of sandbox %s", s.ID)
+	}
+	r.Timeout, r.OnTimeout, r.AutoResume = nil, string(l.OnTimeout), l.AutoResume
+	if l.Timeout > 0 {
+		r.Timeout = new(client.Seconds(l.Timeout))
 	}
 	return json.Marshal(r)
 }

@@ -85,7 +85,7 @@ func ListSnapshots(ctx context.Context, tx *store.Tx, f SnapshotFilter) ([]sandb
 // memory flag and error.
 func MoveSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, on sandbox.SnapshotEvent) (sandbox.Snapshot, error) {
 	s, err := moveSnapshot(ctx, tx, s, on)
-	if err == nil && on == sandbox.OnSnapSaved {
+	if err == nil && on == sandbox.OnSnapSaved && s.ExpiresAt.IsZero() { // one that expires is internal to a clone or a commit
 		err = addSnapshotEvent(ctx, tx, s)
 	}
 	return s, err

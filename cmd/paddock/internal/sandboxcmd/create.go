@@ -10,7 +10,6 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 func createCommand(a *cli.App) *cobra.Command {
@@ -27,7 +26,8 @@ func createCommand(a *cli.App) *cobra.Command {
 	var volumes []string
 	c := &cobra.Command{
 		Use: "create [TEMPLATE|SNAPSHOT]", Short: "Create a sandbox from a template, snapshot or image", Args: source.args,
-		Long: "Create a sandbox from a template (by ID or alias), a snapshot or an image, and print its ID.",
+		Long: "Create a sandbox from a template (by ID or alias), a snapshot or an image, and print its ID.\n" +
+			"A sandbox from a snapshot inherits the settings that no flag gives, except labels.",
 		Example: `  id=$(paddock sandbox create app)
   paddock sandbox create app --timeout 15m --on-timeout pause --auto-resume
   paddock sandbox create app --wait 10m
@@ -41,22 +41,18 @@ func createCommand(a *cli.App) *cobra.Command {
 			if c.Flags().Changed("secure") {
 				r.Secure = &secure
 			}
-			if timeout.Duration > 0 {
-				r.Timeout = new(a.Seconds(timeout.Duration))
-			} else if timeout.Given && timeout.Duration == 0 {
-				a.Warnf("--timeout 0 means that the sandbox never times out")
+			r.Timeout = timeoutOf(a, timeout, r.SnapshotID != "")
+			if r.SnapshotID != "" {
+				overrideSnapshot(c, &r)
 			}
 			if wait < 0 || wait > client.MaxWait*time.Second {
 				return fault.New(fault.InvalidInput, "--wait %s: must be 0 to 24h", wait)
 			} else if wait > 0 {
 				r.Wait = a.Seconds(wait)
 			}
-			if c.Flags().Changed("idle-pause") {
-				if r.IdlePauseMS = idle.Milliseconds(); idle == 0 {
-					r.IdlePauseMS = -1
-				} else if err := sandbox.CheckIdlePause(idle); err != nil {
-					return err
-				}
+			var err error
+			if r.IdlePauseMS, err = idlePauseOf(c, idle); err != nil {
+				return err
 			}
 			a.WarnUnitlessShm(res.Shm)
 			if res != (client.ResourceSpec{}) {
@@ -65,7 +61,6 @@ func createCommand(a *cli.App) *cobra.Command {
 			if err := privileges.apply(&r); err != nil {
 				return err
 			}
-			var err error
 			if r.NamedVolumes, err = parseVolumeFlags(volumes); err != nil {
 				return err
 			}
@@ -106,8 +101,8 @@ func createCommand(a *cli.App) *cobra.Command {
 	f.IntVar(&batch.count, "count", 1, "number of sandboxes to create in one batch")
 	f.BoolVar(&batch.all, "all-or-nothing", false, "with --count: if any sandbox fails, create none")
 	f.DurationVar(&wait, "wait", 0, "how long to wait for capacity, quota or the build of --image, such as 10m; with --count, it implies --all-or-nothing")
-	f.Var(&timeout, "timeout", "idle timeout, such as 15m or 1d; never, 0 or unset means no timeout")
-	f.StringVar(&r.OnTimeout, "on-timeout", "", "action when the idle timeout expires: kill (the default) or pause")
+	f.Var(&timeout, "timeout", "idle timeout, such as 15m or 1d; never or 0 means no timeout (default: a snapshot's, else never)")
+	f.StringVar(&r.OnTimeout, "on-timeout", "", "action when the idle timeout expires: kill or pause (default: a snapshot's, else kill)")
 	f.BoolVar(&r.AutoResume, "auto-resume", false, "resume the paused sandbox when it receives traffic")
 	f.DurationVar(&idle, "idle-pause", 0, "pause the sandbox after this long without use, such as 1s, and wake it at the next use; 0 means never (default: a snapshot's, else never)")
 	f.StringVar(&r.Driver, "driver", "", "runtime: runsc, oci or microvm (default: the template's, else the host's)")

@@ -2,6 +2,7 @@ package sandboxcmd
 
 import (
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -55,19 +56,35 @@ func rollbackCommand(a *cli.App) *cobra.Command {
 
 func cloneCommand(a *cli.App) *cobra.Command {
 	var memory func() *bool
-	var count int
+	var r client.CloneRequest
+	var timeout cli.TimeoutFlag
+	var idle time.Duration
+	var autoResume bool
 	c := &cobra.Command{
 		Use: "clone SANDBOX", Short: "Create copies of a sandbox in its current state", Args: cli.Args(1, 1),
-		Example: "  paddock sandbox clone $id --count 2",
+		Example: "  paddock sandbox clone $id --count 2\n  paddock sandbox clone $id --timeout 10m --on-timeout kill",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
-			resp, err := api.CloneSandbox(c.Context(), client.CloneRequest{SandboxID: args[0], Count: count, Memory: memory()})
+			r.SandboxID, r.Memory, r.Timeout = args[0], memory(), timeoutOf(a, timeout, true)
+			if c.Flags().Changed("auto-resume") {
+				r.AutoResume = &autoResume
+			}
+			var err error
+			if r.IdlePauseMS, err = idlePauseOf(c, idle); err != nil {
+				return err
+			}
+			resp, err := api.CloneSandbox(c.Context(), r)
 			if err != nil {
 				return err
 			}
 			return showBatch(a, resp)
 		}),
 	}
-	c.Flags().IntVar(&count, "count", 1, "number of clones")
+	f := c.Flags()
+	f.IntVar(&r.Count, "count", 1, "number of clones")
+	f.Var(&timeout, "timeout", "idle timeout, such as 15m or 1d; never or 0 means no timeout (default: the sandbox's)")
+	f.StringVar(&r.OnTimeout, "on-timeout", "", "action when the idle timeout expires: kill or pause (default: the sandbox's)")
+	f.BoolVar(&autoResume, "auto-resume", false, "resume a paused clone when it receives traffic (default: the sandbox's)")
+	f.DurationVar(&idle, "idle-pause", 0, "pause a clone after this long without use, and wake it at the next use; 0 means never (default: the sandbox's)")
 	memory = memoryFlag(c)
 	return c
 }

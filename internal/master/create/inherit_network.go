@@ -1,0 +1,101 @@
+package create
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
+)
+
+// networkSource is the network of a snapshot's sandbox, and how a copy uses it.
+type networkSource struct {
+	current *spec.StoredNetwork // nil without a snapshot, and for the oldest ones
+
+	ownRules bool                  // the request's destinations replace the snapshot's
+	amended  *client.NetworkConfig // otherwise the snapshot's policy with the request's changes, if any
+
+	ownPorts bool
+	ports    []int32 // those that the request names
+}
+
+// inheritPorts gives the request the snapshot's ports, unless it has its own.
+func (p *plan) inheritPorts(was spec.StoredSnapshot) (err error) {
+	r, n := &p.req, &p.networkFrom
+	_, annotated := r.Annotations[client.AnnotationPorts]
+	if n.ownPorts = annotated || len(r.Ports) > 0; !n.ownPorts {
+		r.Ports = was.Ports
+		return nil
+	}
+	n.ports, err = spec.MergePorts(spec.StoredTemplate{}, r.Annotations, r.Ports)
+	return err
+}
+
+// inheritPolicy fills in the request's network policy. Internet access and the two lists only make
+// sense together, so a request that sets one replaces all three, and the injection rules that depend
+// on them. So does an empty policy.
+func (p *plan) inheritPolicy(was spec.StoredSnapshot) {
+	r, n := &p.req, &p.networkFrom
+	cleared := slices.Contains(r.NoInherit, client.SettingAllowOut) || slices.Contains(r.NoInherit, client.SettingDenyOut)
+	if r.Network == nil && !cleared {
+		r.Network = was.Network
+		return
+	}
+	own, from := cmp.Or(r.Network, &client.NetworkConfig{}), *cmp.Or(was.Policy(), &client.NetworkConfig{})
+	amends := cleared || len(own.Inject) > 0 || own.AllowPublicTraffic != nil || own.MaskRequestHost != ""
+	if n.ownRules = !amends || own.AllowInternetAccess != nil || len(own.AllowOut)+len(own.DenyOut) > 0; n.ownRules {
+		if r.E2B != nil { // E2B's default would otherwise open the internet to the copy of a restricted sandbox
+			own = netpolicy.InheritEgress(&from, own)
+		}
+		r.Network = new(*own)
+		r.Network.AllowPublicTraffic = cmp.Or(own.AllowPublicTraffic, from.AllowPublicTraffic)
+		r.Network.MaskRequestHost = cmp.Or(own.MaskRequestHost, from.MaskRequestHost)
+		return
+	}
+	if len(own.Inject) > 0 {
+		from.Inject = nil
+	}
+	if r.E2B != nil {
+		from.AllowInternetAccess = cmp.Or(from.AllowInternetAccess, new(false))
+	}
+	r.Network = netpolicy.Merge(&from, own)
+	n.amended = r.Network
+}
+
+// restrict returns a template's policy without the access that the snapshot's sandbox had given up.
+func (n networkSource) restrict(template *client.NetworkConfig) *client.NetworkConfig {
+	if !n.ownRules || n.current == nil || n.current.Config == nil || template == nil {
+		return template
+	}
+	policy, now := *template, n.current.Config
+	policy.AllowOut = slices.DeleteFunc(slices.Clone(policy.AllowOut), func(entry string) bool { return !slices.Contains(now.AllowOut, entry) })
+	if policy.MaskRequestHost = now.MaskRequestHost; !netpolicy.HasInternet(now) {
+		policy.AllowInternetAccess = new(false)
+	}
+	return &policy
+}
+
+// apply puts the inherited policy and ports in place of the template's, as an update does.
+func (n networkSource) apply(r *spec.Resolved) (err error) {
+	if n.current == nil {
+		return nil
+	}
+	if n.ownPorts {
+		r.Ports = slices.DeleteFunc(r.Ports, func(port int32) bool {
+			return !slices.Contains(n.ports, port) && !slices.Contains(n.current.Ports, port)
+		})
+	} else {
+		r.Ports = n.current.Ports
+	}
+	switch {
+	case n.amended != nil:
+		r.Network, r.Egress = n.amended, netpolicy.ToProto(n.amended)
+	case !n.ownRules:
+		r.Network = n.current.Config
+		if r.Egress, err = n.current.DecodeEgress(); r.Egress != nil && len(netpolicy.Injections(r.Network)) == 0 { // see DropInjections
+			r.Egress.Inject = nil
+		}
+	}
+	return err
+}
