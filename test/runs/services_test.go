@@ -25,7 +25,7 @@ sudo -u '#7' sh -c "$serve" b & sudo -u '#7' sh -c "$serve" d &`)
 	}
 	for _, status := range []string{"succeeded", "cached"} {
 		id := r.want(status, ask("a", "b")+"; cat /tmp/starts; echo $FROM_START; command -v sudo; ls /.paddock/node/sudo; sleep 9876 >/dev/null 2>&1 &", "1000 7 once yes",
-			"--setup-allow-out", mirrorAddress, "--deny-out", "203.0.113.99", "--check", ask("c", "d")+"; test $FROM_START = yes; ! grep -q '987[6]' /proc/*/cmdline")
+			"--setup-allow-out", mirrorAddress, "--deny-out", "203.0.113.99", "--check", ask("c", "d")+"; test $FROM_START = yes; ! grep -qw '987[6]' /proc/*/cmdline")
 		run := c.WaitDone(id)
 		if !run.CheckPassed() {
 			t.Errorf("the check with the setup %s: %+v", status, run.CheckResult)

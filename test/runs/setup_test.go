@@ -146,7 +146,7 @@ func cachedSetupFollowsItsSources(t *testing.T, c *cluster.Cluster) {
 	r := newSetupRepo(t, c, `find sch?ma -type f | while read -r f; do cat "$f"; done >deps
 git config core.hooksPath hooks; echo 192.0.2.1 db | sudo sh -c 'cat >>/etc/hosts'; echo 'export LOST=1' >>~/.bashrc`)
 	r.commit("schema/one", "a\n")
-	const look = "cat deps; git config core.hooksPath; grep -c db$ /etc/hosts; test deps -nt schema/one && git diff-files --quiet && echo fresh"
+	const look = "cat deps; git config core.hooksPath; grep -cw db /etc/hosts; test deps -nt schema/one && git diff-files --quiet && echo fresh"
 	r.want("succeeded", look, "a hooks 1 fresh")
 	r.commit("code.txt", "second\n")
 	wantContains(t, c.Output(r.want("cached", look, "a hooks 1 fresh")), "LOST in /workspace/home/.bashrc", "PADDOCK_ENV")
@@ -197,7 +197,7 @@ id -u; bash -lc 'sudo -n id -u'; sudo -Hu '#7' id -u; sudo --user=8 -- id -u; su
 echo piped | sudo A=b -E sh -c 'cat; echo $A $HOME $PWD'; sudo sh -c 'echo $HOME; exit 5' || echo $?
 sudo missing || echo $?; sudo --bad true || echo $?; env | grep -c MODEL || true
 sudo sh -c '(sleep 9876 &) >/dev/null'; sleep 9876 &`)
-	r.want("succeeded", "cat deps; grep -l '987[6]' /proc/*/cmdline; ls /.paddock/node/sudo", "1000 0 7 8 piped b /workspace/home /workspace/repo /root 5 127 1 0")
+	r.want("succeeded", "cat deps; grep -lw '987[6]' /proc/*/cmdline; ls /.paddock/node/sudo", "1000 0 7 8 piped b /workspace/home /workspace/repo /root 5 127 1 0")
 }
 
 func setupIsCancelled(t *testing.T, c *cluster.Cluster) {

@@ -21,7 +21,7 @@ func (r *rig) daemon() string {
 func (r *rig) wantDaemonGone() {
 	r.Helper()
 	status, err := os.ReadFile("/proc/" + r.read(r.shared("daemon")) + "/status")
-	if err == nil && strings.Contains(string(status), strconv.Itoa(r.uid)) && !strings.Contains(string(status), "zombie") {
+	if err == nil && strings.Contains(string(status), "Uid:\t"+strconv.Itoa(r.uid)+"\t") && !strings.Contains(string(status), "zombie") {
 		r.Fatalf("the agent's daemon is still running:\n%s", status)
 	}
 }
