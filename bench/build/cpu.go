@@ -12,7 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/test/cluster"
 )
 
-const baseline = "0.3.0"
+const baseline = cluster.NewestRelease
 
 // cachedCPU compares the CPU time of cached builds of the apt Dockerfile, each until the host has the template.
 // This build and the baseline take turns. Both have the default intervals, because the roles' loops count too.

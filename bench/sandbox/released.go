@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
@@ -25,16 +24,6 @@ type build struct {
 	rig   *rig
 	idle  []int64 // bytes
 	pause samples
-}
-
-// noUpgrades makes the client send what the release's own does. A refused WebSocket would slow each of its commands.
-type noUpgrades struct{ http.RoundTripper }
-
-func (t noUpgrades) RoundTrip(r *http.Request) (*http.Response, error) {
-	if r.Header.Get("Upgrade") != "" {
-		return &http.Response{StatusCode: http.StatusMethodNotAllowed, Body: http.NoBody}, nil
-	}
-	return t.RoundTripper.RoundTrip(r)
 }
 
 // measureReleased compares this build with the last release, each with its own defaults,
@@ -64,7 +53,6 @@ func alternate(ctx context.Context, o options, warm bool) (builds [2]build) {
 	released.bin = o.released
 	withRig(ctx, o, []string{"up"}, env("10.236.0.0/22"), func(ours *rig) {
 		withRig(ctx, released, []string{"up"}, env("10.236.4.0/22"), func(theirs *rig) {
-			theirs.Master = theirs.Master.With(client.WithRetryTime(0), client.WithHTTPClient(&http.Client{Transport: noUpgrades{&http.Transport{}}}))
 			builds[0].rig, builds[1].rig = ours, theirs
 			standing := [2]string{ours.add(ctx, plain), theirs.add(ctx, plain)} // these stay, so that the template is mounted and cached
 			for turn := range 2 * o.rounds {

@@ -228,7 +228,7 @@ func measureSmallFiles(ctx context.Context, o options) {
 			}
 		}, "PADDOCK_SANDBOX_SUBNET=10.236.4.0/22")
 		o.ratio("sandbox.small_files_snapshot", cpu[0], cpu[1], fmt.Sprintf(
-			"CPU time of the cubelet, its commands and the sandbox for a later snapshot with %d files, over the last release; bound 0.3", c.files))
+			"CPU time of the cubelet, its commands and the sandbox for a later snapshot with %d files, over the last release; bound 1.1", c.files))
 		ours.reportCost(ctx, ".small_files")
 	}, "PADDOCK_SANDBOX_SUBNET=10.236.0.0/22")
 }

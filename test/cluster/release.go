@@ -10,10 +10,10 @@ import (
 )
 
 // NewestRelease is the version that scripts/released.sh builds by default.
-const NewestRelease = "0.3.0"
+const NewestRelease = "0.4.0"
 
 // releases has the directory of each release in .tools.
-var releases = map[string]string{"0.1.0": "released", "0.2.0": "released-0c01bd3c", "0.3.0": "released-a708f9d6"}
+var releases = map[string]string{"0.1.0": "released", "0.2.0": "released-0c01bd3c", "0.3.0": "released-a708f9d6", "0.4.0": "released-42bf08af"}
 
 // choosePrograms sets Bin. A release is copied, so that an upgrade can replace it.
 func (c *Cluster) choosePrograms(o Options) {
@@ -28,14 +28,20 @@ func (c *Cluster) choosePrograms(o Options) {
 		c.Bin = c.current
 		return
 	}
-	dir, ok := releases[o.Release]
-	if !ok {
-		c.tb.Fatalf("unknown release %q", o.Release)
-	}
 	c.Bin = filepath.Join(c.Dir, "bin")
 	c.Check(os.Mkdir(c.Bin, 0o755))
 	if o.Driver == "microvm" {
 		c.linkMachine(c.current)
+	}
+	c.InstallRelease(o.Release)
+}
+
+// InstallRelease is the reverse of [Cluster.InstallCurrent].
+func (c *Cluster) InstallRelease(version string) {
+	c.tb.Helper()
+	dir, ok := releases[version]
+	if !ok {
+		c.tb.Fatalf("unknown release %q", version)
 	}
 	c.install(service.Tool(dir), "scripts/released.sh all")
 }

@@ -68,12 +68,8 @@ func Start(tb testing.TB, s *site.Site) *Load {
 		id := m.CreateSandbox()
 		l.written[id] = nil
 		l.repeat(func(ctx context.Context, n int) { l.write(ctx, id, fmt.Sprint("w", n)) })
-		session := l.converse
-		if s.Release != "" {
-			session = l.listen
-		}
-		session(id, nil)
-		session(id, &client.TerminalSize{Columns: 80, Rows: 24})
+		l.converse(id, nil)
+		l.converse(id, &client.TerminalSize{Columns: 80, Rows: 24})
 	}
 	l.startRun()
 	l.startSDK()

@@ -51,21 +51,6 @@ func (l *Load) converse(id string, terminal *client.TerminalSize) {
 	}
 }
 
-// listen is converse without input, which version 0.3.0 cannot receive through Traefik.
-func (l *Load) listen(id string, terminal *client.TerminalSize) {
-	l.workers.Go(func() {
-		<-l.stop
-		_, err := l.site.Master.WriteFile(l.tb.Context(), id, "/tmp/end", strings.NewReader(""))
-		l.count("write", err)
-	})
-	l.workers.Go(func() {
-		script := "until [ -e /tmp/end ]; do echo waiting; sleep 1; done"
-		r := client.ExecRequest{SandboxID: id, Command: []string{"sh", "-c", script}, Terminal: terminal, TimeoutMS: time.Hour.Milliseconds()}
-		_, err := l.site.Master.Exec(l.tb.Context(), r, nil, nil)
-		l.count(fmt.Sprint("session, terminal ", terminal != nil), err)
-	})
-}
-
 // startRun starts a run whose agent waits until the work ends, and then asks the model and changes a file.
 func (l *Load) startRun() {
 	s, repo := l.site, l.tb.TempDir()

@@ -44,8 +44,6 @@ var readyAt = map[string]string{"master": "8089", "templatecenter": "8090", "pro
 type Site struct {
 	*cluster.Cluster
 	Control, Hosts []*Machine
-	// Release is the version with which it started, or empty for this build.
-	Release string
 	// CertificateFile has the balancer's self-signed certificate.
 	CertificateFile string
 	// Direct reaches the roles without the balancer.
@@ -59,7 +57,7 @@ type Site struct {
 func Start(tb testing.TB, release string) *Site {
 	tb.Helper()
 	dir := networktest.TempDir(tb, "host0", "host1")
-	s := &Site{tb: tb, Release: release, CertificateFile: dir + "/etc/traefik/tls.crt"}
+	s := &Site{tb: tb, CertificateFile: dir + "/etc/traefik/tls.crt"}
 	s.Cluster = cluster.Prepare(tb, cluster.Options{Dir: dir, Release: release, Defaults: true})
 	s.Env = append(os.Environ(), "PATH="+s.Bin+":"+os.Getenv("PATH"), "HOME="+dir, "XDG_CONFIG_HOME="+dir)
 	s.addNetwork()
@@ -69,9 +67,9 @@ func Start(tb testing.TB, release string) *Site {
 		s.Hosts = append(s.Hosts, s.addMachine(fmt.Sprint("host", i), fmt.Sprint("192.0.2.2", i+1)))
 	}
 	s.Shell(s.Script("paddock certs ca"))
-	s.startBalancer(release)
+	s.startBalancer()
 	tb.Cleanup(s.stop)
-	s.startControl(release)
+	s.startControl()
 	s.joinHosts()
 	return s
 }
@@ -90,18 +88,8 @@ func (s *Site) startServices() {
 		"192.0.2.5:9000", reachable(strings.TrimPrefix(s.S3.Endpoint, "http://")), "ACCESS_KEY", s.S3.AccessKey, "SECRET_KEY", s.S3.SecretKey)
 }
 
-func (s *Site) startBalancer(release string) {
-	var oldnew []string
-	if release != "" { // it has no readiness route, and its proxy no route of its own
-		oldnew = []string{"path: /ready", "path: /notify/health"}
-	}
-	routes := s.file("/etc/traefik/paddock.yaml", oldnew...)
-	if release != "" {
-		text, err := os.ReadFile(routes)
-		s.Check(err)
-		unchecked := regexp.MustCompile(`(:300\d"}]\n.*\n).*healthCheck.*\n`).ReplaceAll(text, []byte("$1"))
-		s.Check(os.WriteFile(routes, unchecked, 0o600))
-	}
+func (s *Site) startBalancer() {
+	s.file("/etc/traefik/paddock.yaml")
 	s.run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=balancer", "-out", s.CertificateFile, "-keyout", s.adapt.Replace("/etc/traefik/tls.key"),
 		"-addext", "subjectAltName=IP:"+balancerIP, "-addext", "basicConstraints=critical,CA:FALSE")
 	program, err := service.Program("traefik")
@@ -118,14 +106,10 @@ func (s *Site) startBalancer(release string) {
 	})
 }
 
-func (s *Site) startControl(release string) {
-	var oldnew []string
-	if release != "" {
-		oldnew = []string{"trusted_balancers", "# trusted_balancers"}
-	}
+func (s *Site) startControl() {
 	secrets, err := os.ReadFile(s.adapt.Replace("/etc/paddock/paddock.env"))
 	s.Check(err)
-	env := append(strings.Fields(string(secrets)), "PADDOCK_CONFIG="+s.file("/etc/paddock/control.yaml", oldnew...),
+	env := append(strings.Fields(string(secrets)), "PADDOCK_CONFIG="+s.file("/etc/paddock/control.yaml"),
 		"PADDOCK_INSECURE_REGISTRIES="+s.Registry, "PADDOCK_CONTROLLER_ALLOWED_ADDRESSES="+servicesIP,
 		"PADDOCK_CONTROLLER_CPU_MILLIS=500", "PADDOCK_CONTROLLER_MEMORY_MIB=256", "PADDOCK_CONTROLLER_VOLUME_MIB=512")
 	s.APIKey = strings.TrimPrefix(env[0], "PADDOCK_API_KEY=")
@@ -239,7 +223,7 @@ func (m *Machine) Start(role string) {
 			return err == nil && p.IsHealthy(host.Health, host.RegisteredAt)
 		}
 		status := m.Ready(role)
-		return status == http.StatusOK || status/100 == 4 // a release without the route
+		return status == http.StatusOK
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // durable is a paused sandbox with a volume, a snapshot and a free volume, which all hold their name.
@@ -101,7 +102,7 @@ func countFiles(t *testing.T, dir, part string) (n int) {
 	return n
 }
 
-// startWithDurable starts the newest release, with a template in chunks below store and with durable state.
+// startWithDurable starts the release, with a template in chunks below store and with durable state.
 func startWithDurable(in *installation, store string) durable {
 	in.start()
 	addBox(in, busybox(in.t))
@@ -134,9 +135,10 @@ func (d durable) checkNewFormat(in *installation, store string) {
 }
 
 func TestSeparateRolesWaitForFinalize(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	s3 := service.S3(t)
-	in := newInstallation(t, cluster.Options{Release: cluster.NewestRelease, Database: cluster.MariaDB, Env: s3.Env()})
+	in := newInstallation(t, cluster.Options{Release: third, Database: cluster.MariaDB, Env: s3.Env()})
 	in.roles = []string{"master", "templatecenter", "cubelet", "cloud"}
 	in.Setenv("PADDOCK_ARTIFACT_LAYOUT=chunks")
 	old := startWithDurable(in, s3.Dir)

@@ -9,7 +9,17 @@ import (
 
 func TestUpgradeMicroVMs(t *testing.T) {
 	tier.Long(t)
-	in := newInstallation(t, cluster.Options{Release: cluster.NewestRelease, Driver: "microvm"})
+	upgradeMicroVMs(t, cluster.NewestRelease)
+}
+
+// The microVMs of 0.3.0 have no record of their CPU model.
+func TestUpgradeOlderMicroVMs(t *testing.T) {
+	tier.Long(t)
+	upgradeMicroVMs(t, third)
+}
+
+func upgradeMicroVMs(t *testing.T, version string) {
+	in := newInstallation(t, cluster.Options{Release: version, Driver: "microvm"})
 	in.start()
 	s := populate(in, busybox(t))
 	in.want("the sandbox", in.run("sandbox", "info", s.running), "microvm")

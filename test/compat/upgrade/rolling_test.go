@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -14,9 +15,20 @@ import (
 // TestRollingUpgrade follows the order of docs/upgrading.md, and uses the cluster in each mix of versions.
 func TestRollingUpgrade(t *testing.T) {
 	tier.Long(t)
+	fromRollingReleases(t, upgradeInOrder)
+}
+
+// fromRollingReleases runs a test for each release that supports a rolling upgrade.
+func fromRollingReleases(t *testing.T, test func(t *testing.T, version string)) {
 	t.Parallel()
+	for _, version := range []string{cluster.NewestRelease, third} {
+		t.Run(version, func(t *testing.T) { test(t, version) })
+	}
+}
+
+func upgradeInOrder(t *testing.T, version string) {
 	c := cluster.Start(t, cluster.Options{
-		Release: cluster.NewestRelease, Masters: 2, Hosts: 2, Database: cluster.MariaDB, Balancer: service.HAProxy,
+		Release: version, Masters: 2, Hosts: 2, Database: cluster.MariaDB, Balancer: service.HAProxy,
 		Roles: []string{"master", "templatecenter", "cubelet", "proxy"}, Env: []string{"PADDOCK_ON_STOP=keep"},
 	})
 	defer func() { // so that their last stop cleans up
@@ -69,18 +81,24 @@ func TestRollingUpgrade(t *testing.T) {
 			report := newMaster.Try("doctor").Stdout
 			return strings.Contains(report, "mixed: ") && strings.Contains(report, process)
 		})
-		if r := newMaster.Try("upgrade", "finalize"); !strings.Contains(r.Stderr, "older_version_running") || !strings.Contains(r.Stderr, process+" runs 0.3.0") {
+		if r := newMaster.Try("upgrade", "finalize"); !strings.Contains(r.Stderr, "older_version_running") || !strings.Contains(r.Stderr, process+" runs "+version) {
 			t.Fatalf("finalizing beside %s: exit %d: %s", process, r.Code, r.Stderr)
 		}
 	}
 
 	c.InstallCurrent()
-	if report := c.Try("doctor").Stdout; !strings.Contains(report, "runs 0.3.0 or earlier") {
+	if report := c.Try("doctor").Stdout; !strings.Contains(report, "runs "+version) {
 		t.Errorf("doctor does not note the old masters:\n%s", report)
 	}
 	replace("master0")
 	newMaster.Setenv("PADDOCK_ADDRESS=http://" + c.GetenvOf("master0", "PADDOCK_MASTER_LISTEN"))
-	refusedFor("master or cloud")
+	if version == third {
+		refusedFor("master or cloud")
+	} else {
+		machine, err := os.Hostname()
+		check(t, err)
+		refusedFor("master " + machine)
+	}
 	replace("master1")
 	c.AddTemplate("old-center", image, "--writable-layer-size", "32Mi", "--memory", "129Mi", "--cpu", "100m")
 	replace("templatecenter")
@@ -113,8 +131,11 @@ func TestRollingUpgrade(t *testing.T) {
 // The chart replaces the pods of all roles at once, so the masters may well be last.
 func TestMastersMayBeUpgradedLast(t *testing.T) {
 	tier.Long(t)
-	t.Parallel()
-	in := newInstallation(t, cluster.Options{Release: cluster.NewestRelease})
+	fromRollingReleases(t, upgradeMastersLast)
+}
+
+func upgradeMastersLast(t *testing.T, version string) {
+	in := newInstallation(t, cluster.Options{Release: version})
 	in.roles = cluster.SandboxRoles
 	in.start()
 	image := busybox(t)

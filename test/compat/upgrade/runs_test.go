@@ -135,18 +135,20 @@ func (in *installation) releasedRun(id string) (record string) {
 }
 
 // addCachedSetup caches a setup whose file would differ if it ran again. It needs the agent of addRuns.
-func addCachedSetup(in *installation, clone process) func() {
+func addCachedSetup(in *installation, clone process, version string) func() {
 	run := func(status string) (diff string) {
 		id := in.runWith(clone, "run", "--detach", "--memory", "256Mi", "--model", "openai", "--setup", "echo setup $RANDOM$RANDOM >~/installed", "run cp ~/installed found")
 		in.run("run", "wait", id)
 		in.want("the run", in.releasedRun(id), `"setupStatus":"`+status+`"`)
 		return in.runWith(clone, "run", "diff", id)
 	}
-	in.want("the diff", run("succeeded"), "+setup ")
-	// The release did not record what a setup read, so its entry may not fit the commit.
+	diff := run("succeeded")
+	in.want("the diff", diff, "+setup ")
 	return func() {
-		after := run("succeeded")
-		in.want("the diff with a cached setup", run("cached"), after)
+		if version == third { // it did not record what a setup read, so its entry may not fit the commit
+			diff = run("succeeded")
+		}
+		in.want("the diff with a cached setup", run("cached"), diff)
 	}
 }
 

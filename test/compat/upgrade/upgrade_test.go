@@ -48,29 +48,41 @@ var (
 	second = release{"0.2.0", true, (*stored).addTenantAndRuns, (*stored).checkNewGuestsAreClosed}
 )
 
+// third is the last release without packs, events and reports of versions.
+const third = "0.3.0"
+
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	upgradeNewest(t, cluster.SQLite)
+	upgradeRecent(t, cluster.NewestRelease, cluster.SQLite)
 }
 
 // TestUpgradeOnMariaDB is not parallel, because a process can have one Internet at a time.
 func TestUpgradeOnMariaDB(t *testing.T) {
 	tier.Long(t)
-	upgradeNewest(t, cluster.MariaDB)
+	upgradeRecent(t, cluster.NewestRelease, cluster.MariaDB)
 }
 
-func upgradeNewest(t *testing.T, database cluster.Database) {
-	internet, in := newInternet(t), newInstallation(t, cluster.Options{Release: cluster.NewestRelease, Database: database})
+// upgradeRecent upgrades 0.3.0 or a later release.
+func upgradeRecent(t *testing.T, version string, database cluster.Database) {
+	internet, in := newInternet(t), newInstallation(t, cluster.Options{Release: version, Database: database})
 	in.Setenv(internet.Env...)
+	hooks := newReceiver(in)
 	add := func(s *stored, in *installation) func() {
 		clone := prepareRuns(in, internet.Files()...)
-		return inOrder(s.addTenant(in), addSecrets(in), s.addForks(in), s.addRuns(in, clone), addCachedSetup(in, clone))
+		checks := inOrder(s.addTenant(in), addSecrets(in), s.addForks(in), s.addRuns(in, clone), addCachedSetup(in, clone, version))
+		if version == third {
+			return checks
+		}
+		return inOrder(addFormat4(in, hooks, "released"), checks)
 	}
-	testUpgrade(in, release{cluster.NewestRelease, false, add, (*stored).checkNewGuestsAreClosed}, busybox(t))
+	testUpgrade(in, release{version, false, add, (*stored).checkNewGuestsAreClosed}, busybox(t))
 }
 
 func TestUpgradeFromOlderReleases(t *testing.T) {
 	tier.Long(t)
+	for _, database := range []cluster.Database{cluster.SQLite, cluster.MariaDB} {
+		t.Run(third+"/"+string(database), func(t *testing.T) { upgradeRecent(t, third, database) })
+	}
 	onBothDatabases(t, second)
 	onBothDatabases(t, first)
 }
@@ -268,20 +280,20 @@ func lost(path string, was, is any) (differences []string) {
 func (s *stored) checkState(in *installation, id, origin string, process bool) {
 	in.t.Helper()
 	// After a start from files, this shell may get the process's pid: the pattern must not match itself.
-	script := `cat /root/file; echo $FROM $OWN; case "$(cat /proc/` + s.processes[origin] + `/cmdline)" in *8640[0]*) echo true;; *) echo false;; esac`
+	script := `cat /root/file; echo $FROM $OWN; case "$(cat /proc/` + s.processes[origin] + `/cmdline)" in *sleep*8640[0]*) echo true;; *) echo false;; esac`
 	if got, want := in.shell(id, script), fmt.Sprintf("%s\ntemplate value\n%t", origin, process); got != want {
 		in.t.Errorf("sandbox %s has %q, want %q", id, got, want)
 	}
 }
 
-// checkGuest checks whether a sandbox runs today's guest.
+// checkGuest checks whether a sandbox runs the installed guest.
 func (in *installation) checkGuest(id string, current bool) {
 	in.t.Helper()
-	guest, err := os.ReadFile(filepath.Join(os.Getenv("PADDOCK_BIN"), "paddock-guest"))
+	guest, err := os.ReadFile(filepath.Join(in.Bin, "paddock-guest"))
 	check(in.t, err)
 	in.run("sandbox", "cp", id+":/.paddock/guest", in.path("guest"))
 	if got, err := os.ReadFile(in.path("guest")); err != nil || bytes.Equal(got, guest) != current {
-		in.t.Errorf("sandbox %s: want today's guest: %t (%v)", id, current, err)
+		in.t.Errorf("sandbox %s: want the installed guest: %t (%v)", id, current, err)
 	}
 }
 
