@@ -72,7 +72,10 @@ func (s *Server) serveApp(c *call, path []string) bool {
 }
 
 func (s *Server) mint(c *call) {
-	var in struct{ Permissions map[string]string }
+	var in struct {
+		Permissions   map[string]string
+		RepositoryIDs []int `json:"repository_ids"`
+	}
 	if !decodeGitHub(c, &in) {
 		return
 	} else if len(in.Permissions) == 0 {
@@ -85,6 +88,7 @@ func (s *Server) mint(c *call) {
 		}
 	}
 	token := "ghs_" + rand.Text()
+	s.appScopes[token] = in.RepositoryIDs
 	switch p := in.Permissions; {
 	case p["contents"] == "write" && p["pull_requests"] == "write":
 		s.appTokens[token] = write

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -41,6 +42,10 @@ func (s *Server) serveGitHub(c *call) {
 func (s *Server) serveGitHubRepo(c *call, may rights, name string, path []string) {
 	r := s.repos[name]
 	route, number := c.route(path)
+	_, token, _ := strings.Cut(c.Header.Get("Authorization"), " ")
+	if scope := s.appScopes[token]; r != nil && len(scope) > 0 && !slices.Contains(scope, r.id) {
+		may = anonymous
+	}
 	switch {
 	case s.moved[name] != nil:
 		status := http.StatusTemporaryRedirect

@@ -46,6 +46,7 @@ type Server struct {
 	noGraphQL bool
 	appKey    *rsa.PublicKey
 	appTokens map[string]rights
+	appScopes map[string][]int // by token: the IDs of its repositories; none: all
 	lose      bool
 	requests  []string
 }
@@ -61,7 +62,7 @@ func New(tb testing.TB, kind string) *Server {
 	}
 	s := &Server{
 		Kind: kind, WriteToken: "write-" + rand.Text(), ReadToken: "read-" + rand.Text(), FetchToken: "fetch-" + rand.Text(),
-		git: git, root: tb.TempDir(), repos: map[string]*Repo{}, moved: map[string]*Repo{}, appTokens: map[string]rights{},
+		git: git, root: tb.TempDir(), repos: map[string]*Repo{}, moved: map[string]*Repo{}, appTokens: map[string]rights{}, appScopes: map[string][]int{},
 	}
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasPrefix(r.URL.Path, "/api/") {

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -70,7 +71,7 @@ func (a App) sign(now time.Time) (string, error) {
 }
 
 // Token mints a token of the App's installation for a repository. It lasts an hour, and has those of the
-// wanted permissions that the installation has.
+// wanted permissions that the installation has. One that can write is valid for that repository only.
 func (a App) Token(ctx context.Context, repository string, wanted Permissions, hc *http.Client) (string, error) {
 	signed, err := a.sign(time.Now())
 	if err != nil {
@@ -80,10 +81,7 @@ func (a App) Token(ctx context.Context, repository string, wanted Permissions, h
 	if err != nil {
 		return "", err
 	}
-	var installation struct {
-		ID          int64
-		Permissions Permissions
-	}
+	var installation appInstallation
 	if _, err := c.call(ctx, http.MethodGet, "/installation", nil, &installation); errors.Is(err, fault.ForgeNotFound) {
 		return "", &fault.Error{
 			Code: fault.ForgeNotFound, Message: fmt.Sprintf("use GitHub App %s for %s", a.ID, webURL(c.host, c.path...)), Cause: ErrNotInstalled,
@@ -92,6 +90,32 @@ func (a App) Token(ctx context.Context, repository string, wanted Permissions, h
 	} else if err != nil {
 		return "", appError(err)
 	}
+	if !slices.Contains(slices.Collect(maps.Values(wanted)), "write") {
+		return c.mint(ctx, installation, wanted)
+	}
+	// The name in the URL may be a former one, which only a lookup follows.
+	token, err := c.mint(ctx, installation, toFetch)
+	if err != nil {
+		return "", err
+	}
+	reader, err := New(GitHub, repository, token, hc)
+	if err != nil {
+		return "", err
+	}
+	var repo struct{ ID int64 }
+	if _, err := reader.call(ctx, http.MethodGet, "", nil, &repo); err != nil {
+		return "", appError(err)
+	}
+	return c.mint(ctx, installation, wanted, repo.ID)
+}
+
+type appInstallation struct {
+	ID          int64
+	Permissions Permissions
+}
+
+// mint returns a token for the repositories with the given IDs, or without any, for all of the installation's.
+func (c *Client) mint(ctx context.Context, installation appInstallation, wanted Permissions, repositories ...int64) (string, error) {
 	granted := Permissions{"metadata": "read"} // without any, the token would get all
 	for name, level := range installation.Permissions {
 		if wanted[name] != "" {
@@ -100,8 +124,12 @@ func (a App) Token(ctx context.Context, repository string, wanted Permissions, h
 	}
 	root, _, _ := strings.Cut(c.apiURL(), "/repos/")
 	address := fmt.Sprintf("%s/app/installations/%d/access_tokens", root, installation.ID)
+	in := map[string]any{"permissions": granted}
+	if len(repositories) > 0 {
+		in["repository_ids"] = repositories
+	}
 	var out struct{ Token string }
-	resp, err := c.send(ctx, http.MethodPost, address, map[string]any{"permissions": granted})
+	resp, err := c.send(ctx, http.MethodPost, address, in)
 	if err = c.decode("POST "+address, resp, err, &out); err == nil && (out.Token == "" || len(out.Token) > 8<<10) {
 		err = fault.New(fault.ForgeUnavailable, "POST %s: the response has no token", address)
 	}

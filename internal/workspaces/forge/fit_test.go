@@ -129,6 +129,15 @@ func TestGitHubApp(t *testing.T) {
 	wantFault(t, try(tokens.Get(t.Context(), forge.App{ID: "1", Key: app.Key}, repo.URL)), fault.ForgeAuthFailed, "App's ID")
 	wantFault(t, forge.App{ID: "1", Key: app.Key[:900]}.Check(), fault.InvalidInput, "PEM")
 
+	sibling := s.Create(t, "other/library", mockforge.Options{})
+	if try(app.Token(t.Context(), sibling.URL, forge.ToPublish, s.Client)) == nil {
+		t.Error("the token for one repository published to another")
+	}
+	repo.Move("other/renamed")
+	if err := try(app.Token(t.Context(), repo.URL, forge.ToPublish, s.Client)); err != nil {
+		t.Errorf("after a rename: %v", err)
+	}
+
 	other := s.Create(t, "other/site", mockforge.Options{NoApp: true})
 	if _, err := app.Token(t.Context(), other.URL, forge.ToPublish, s.Client); !errors.Is(err, forge.ErrNotInstalled) {
 		t.Error(err)
