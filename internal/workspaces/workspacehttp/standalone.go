@@ -71,6 +71,9 @@ func showSettings(req *request, r *workspace.Run) RunSettings {
 		out.Setup = &RunSetup{Command: s.Command, NoCache: s.NoCache, Disabled: s.Disabled}
 		out.Setup.Network, _ = netpolicy.Decode(s.Network) // likewise
 	}
+	if req.principal.readOnly {
+		out.hideValues()
+	}
 	return out
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/jsonc"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
+	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
 )
 
 const (
@@ -18,7 +19,7 @@ const (
 	// failuresFile lists the failed creation commands of the image and its features. It is cached with the
 	// setup, and the start command turns it into a warning.
 	failuresFile = `"$HOME/.paddock-failed"`
-	heading      = "# dev container"
+	heading      = workspace.DevContainerHeading
 )
 
 // tryFunction runs a creation command of the image or a feature. Those never fail a run.
