@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"regexp"
 	"strconv"
@@ -18,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/eventdb"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
@@ -195,11 +197,18 @@ func (svc *Service) serveKeyRevoke(r *http.Request, req client.KeyRevokeRequest)
 		if err != nil {
 			return err
 		}
+		if resp.WebhookIDs, err = eventdb.WebhooksOfKey(ctx, tx, k.ID); err != nil {
+			return err
+		}
 		t, err := svc.DB.TenantOf(ctx, tx, k.Tenant)
 		if key = viewKey(k, t.Slug, tx.Now); err != nil || !changed {
 			return err
 		}
-		return audit.Record(ctx, tx, audit.ActionKeyRevoke, k.ID, "tenant", t.Slug)
+		return audit.Record(ctx, tx, audit.ActionKeyRevoke, k.ID, "tenant", t.Slug, "webhooks", strings.Join(resp.WebhookIDs, ","))
 	})
-	return client.KeyResponse{Envelope: httpapi.OK(r, req.RequestID), Key: &key}, err
+	resp.Envelope, resp.Key = httpapi.OK(r, req.RequestID), &key
+	for _, id := range resp.WebhookIDs {
+		resp.Warnings = append(resp.Warnings, fmt.Sprintf("%s made webhook %s, which remains: run `paddock webhook delete %[2]s`, or disable the user %q", key.ID, id, key.User))
+	}
+	return resp, err
 }

@@ -36,7 +36,7 @@ func (svc *Service) Routes() []httpapi.Route {
 	since, until := httpapi.Query("since", "filter by earliest time, in RFC 3339"), httpapi.Query("until", "omit attempts at or after this time")
 	return httpapi.Tagged("events",
 		httpapi.Write.Route("POST", roleapi.PathWebhooks, "Add a webhook.", httpapi.JSON(httpapi.Strict, svc.serveCreate)),
-		httpapi.Read.Route("GET", roleapi.PathWebhooks, "List the tenant's webhooks.", httpapi.NoBody(svc.serveList)),
+		httpapi.Read.Route("GET", roleapi.PathWebhooks, "List the tenant's webhooks; for an operator key, those of all tenants.", httpapi.NoBody(svc.serveList)),
 		httpapi.Read.Route("GET", one, "Get a webhook.", httpapi.NoBody(svc.serveGet)),
 		httpapi.Write.Route("POST", one, "Change a webhook.", httpapi.JSON(httpapi.Strict, svc.serveUpdate)),
 		httpapi.Write.Route("DELETE", one, "Delete a webhook.", httpapi.NoBody(svc.serveDelete)),
@@ -51,7 +51,7 @@ func (svc *Service) Routes() []httpapi.Route {
 // visible hides the webhooks for all tenants from the other keys of the operator's tenant.
 func visible(ctx context.Context, h eventdb.Webhook) bool {
 	p := auth.PrincipalOf(ctx)
-	return h.Owner == p.Tenant && (!h.AllTenants || p.IsOperator())
+	return p.IsOperator() || h.Owner == p.Tenant && !h.AllTenants
 }
 
 // find returns the webhook that a request's path names.
@@ -86,19 +86,24 @@ func visibleURL(ctx context.Context, address string) string {
 	return originOf(address)
 }
 
-func (svc *Service) view(ctx context.Context, h eventdb.Webhook) client.Webhook {
+func (svc *Service) view(ctx context.Context, tx *store.Tx, h eventdb.Webhook) (client.Webhook, error) {
+	owner, errOwner := svc.db.TenantOf(ctx, tx, h.Owner)
+	maker, errMaker := viewMaker(ctx, tx, h.Maker)
+	stopped, err := suspended(ctx, tx, h.Maker)
 	return client.Webhook{
 		WebhookID: h.ID, TenantID: string(svc.db.Operator.IDOfOwner(h.Owner)), Name: h.Name, URL: visibleURL(ctx, h.URL), Types: h.Types,
 		AllTenants: h.AllTenants, Enabled: h.Enabled, Failing: h.Failures > 0, Dropped: h.Dropped, CreatedAt: httpapi.Timestamp(h.CreatedAt),
-	}
+		Tenant: owner.Slug, CreatedBy: maker, Suspended: stopped,
+	}, cmp.Or(errOwner, errMaker, err)
 }
 
-func (svc *Service) respond(r *http.Request, h eventdb.Webhook) client.WebhookResponse {
-	return client.WebhookResponse{Envelope: httpapi.OK(r, ""), Webhook: svc.view(r.Context(), h)}
+func (svc *Service) respond(r *http.Request, tx *store.Tx, h eventdb.Webhook) (client.WebhookResponse, error) {
+	v, err := svc.view(r.Context(), tx, h)
+	return client.WebhookResponse{Envelope: httpapi.OK(r, ""), Webhook: v}, err
 }
 
 // prepare does the part of a change that precedes its transaction, and returns the encrypted secret, if any.
-func (svc *Service) prepare(ctx context.Context, id string, s client.WebhookSettings) (sealed []byte, _ error) {
+func (svc *Service) prepare(ctx context.Context, h eventdb.Webhook, s client.WebhookSettings) (sealed []byte, _ error) {
 	if s.URL != nil {
 		u, err := url.Parse(*s.URL)
 		if err != nil || len(*s.URL) > maxURL || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil {
@@ -115,7 +120,7 @@ func (svc *Service) prepare(ctx context.Context, id string, s client.WebhookSett
 	if len(*s.Secret) > maxText || len(signingKey(*s.Secret)) == 0 {
 		return nil, fault.New(fault.InvalidInput, "secret: must have 1 to %d bytes, and only base64 may follow %s", maxText, secretPrefix)
 	}
-	return svc.secrets.SealWebhookSecret(ctx, auth.PrincipalOf(ctx).Tenant, id, *s.Secret)
+	return svc.secrets.SealWebhookSecret(ctx, h.Owner, h.ID, *s.Secret)
 }
 
 func set[T any](field, value *T) {
@@ -129,7 +134,12 @@ func hasE2BPayload(h eventdb.Webhook) bool {
 }
 
 // apply returns h with the settings, and ends its backoff.
-func apply(ctx context.Context, tx *store.Tx, h eventdb.Webhook, s client.WebhookSettings) (eventdb.Webhook, error) {
+func (svc *Service) apply(ctx context.Context, tx *store.Tx, h eventdb.Webhook, s client.WebhookSettings) (_ eventdb.Webhook, err error) {
+	if s.URL != nil { // otherwise a user could redirect a colleague's webhook, and keep its events
+		if h.Maker, err = svc.callerAsMaker(ctx, tx); err != nil {
+			return h, err
+		}
+	}
 	wasEnabled := h.Enabled
 	set(&h.URL, s.URL)
 	set(&h.Name, s.Name)
@@ -157,7 +167,8 @@ func apply(ctx context.Context, tx *store.Tx, h eventdb.Webhook, s client.Webhoo
 }
 
 func auditChange(ctx context.Context, tx *store.Tx, action string, h eventdb.Webhook) error {
-	return audit.Record(ctx, tx, action, h.ID, "origin", originOf(h.URL), "types", strings.Join(h.Types, ","), "enabled", strconv.FormatBool(h.Enabled))
+	return audit.Record(audit.For(ctx, h.Owner), tx, action, h.ID, "origin", originOf(h.URL), "types", strings.Join(h.Types, ","), "enabled", strconv.FormatBool(h.Enabled),
+		"all_tenants", strconv.FormatBool(h.AllTenants), "created_by", cmp.Or(string(h.Maker.User), h.Maker.Name))
 }
 
 func (svc *Service) serveCreate(r *http.Request, s client.WebhookSettings) (resp client.WebhookResponse, err error) {
@@ -171,18 +182,21 @@ func (svc *Service) serveCreate(r *http.Request, s client.WebhookSettings) (resp
 		s.Secret = &generated
 	}
 	blank := eventdb.Webhook{ID: uuid.NewString(), Owner: auth.PrincipalOf(ctx).Tenant}
-	if blank.Sealed, err = svc.prepare(ctx, blank.ID, s); err != nil {
+	if blank.Sealed, err = svc.prepare(ctx, blank, s); err != nil {
 		return resp, err
 	}
 	err = svc.db.Update(ctx, func(tx *store.Tx) error {
-		h, err := apply(ctx, tx, blank, s)
+		h, err := svc.apply(ctx, tx, blank, s)
 		if err == nil {
 			err = svc.checkRoom(ctx, tx, h.Owner)
 		}
 		if h.CreatedAt = tx.Now; err == nil {
 			err = eventdb.AddWebhook(ctx, tx, h)
 		}
-		if resp = svc.respond(r, h); err != nil {
+		if err == nil {
+			resp, err = svc.respond(r, tx, h)
+		}
+		if err != nil {
 			return err
 		}
 		return auditChange(ctx, tx, audit.ActionWebhookCreate, h)
@@ -199,7 +213,7 @@ func (svc *Service) checkRoom(ctx context.Context, tx *store.Tx, owner string) e
 	if t, err := svc.db.TenantOf(ctx, tx, owner); err != nil || t.Deleted {
 		return cmp.Or(err, fault.New(fault.TenantNotFound, "tenant %s was deleted", t.Slug))
 	}
-	list, err := eventdb.ListWebhooks(ctx, tx, owner)
+	list, err := eventdb.ListWebhooks(ctx, tx, &owner)
 	if len(list) >= maxWebhooks {
 		return fault.New(fault.WebhookLimitReached, "a tenant can have at most %d webhooks", maxWebhooks)
 	}
@@ -218,12 +232,16 @@ func (svc *Service) change(r *http.Request, do func(context.Context, *store.Tx, 
 }
 
 func (svc *Service) serveUpdate(r *http.Request, s client.WebhookSettings) (resp client.WebhookResponse, _ error) {
-	sealed, err := svc.prepare(r.Context(), r.PathValue("webhook_id"), s)
+	found, err := store.Read(r.Context(), svc.db, func(tx *store.Tx) (eventdb.Webhook, error) { return find(r, tx) })
+	if err != nil {
+		return resp, err
+	}
+	sealed, err := svc.prepare(r.Context(), found, s)
 	if err != nil {
 		return resp, err
 	}
 	err = svc.change(r, func(ctx context.Context, tx *store.Tx, was eventdb.Webhook) error {
-		h, err := apply(ctx, tx, was, s)
+		h, err := svc.apply(ctx, tx, was, s)
 		switch {
 		case err != nil:
 			return err
@@ -235,7 +253,9 @@ func (svc *Service) serveUpdate(r *http.Request, s client.WebhookSettings) (resp
 		if err := eventdb.SaveWebhook(ctx, tx, h); err != nil {
 			return err
 		}
-		resp = svc.respond(r, h)
+		if resp, err = svc.respond(r, tx, h); err != nil {
+			return err
+		}
 		return auditChange(ctx, tx, audit.ActionWebhookUpdate, h)
 	})
 	return resp, err
@@ -251,19 +271,25 @@ func (svc *Service) serveDelete(r *http.Request) (client.Envelope, error) {
 }
 
 func (svc *Service) serveGet(r *http.Request) (client.WebhookResponse, error) {
-	h, err := store.Read(r.Context(), svc.db, func(tx *store.Tx) (eventdb.Webhook, error) { return find(r, tx) })
-	return svc.respond(r, h), err
+	return store.Read(r.Context(), svc.db, func(tx *store.Tx) (client.WebhookResponse, error) {
+		h, err := find(r, tx)
+		if err != nil {
+			return client.WebhookResponse{}, err
+		}
+		return svc.respond(r, tx, h)
+	})
 }
 
 func (svc *Service) serveList(r *http.Request) (client.WebhookListResponse, error) {
-	ctx, resp := r.Context(), client.WebhookListResponse{Envelope: httpapi.OK(r, ""), Data: []client.Webhook{}}
-	list, err := store.Read(ctx, svc.db, func(tx *store.Tx) ([]eventdb.Webhook, error) {
-		return eventdb.ListWebhooks(ctx, tx, auth.PrincipalOf(ctx).Tenant)
-	})
-	for _, h := range list {
-		if visible(ctx, h) {
-			resp.Data = append(resp.Data, svc.view(ctx, h))
+	ctx := r.Context()
+	views, err := store.Read(ctx, svc.db, func(tx *store.Tx) ([]client.Webhook, error) {
+		list, err := eventdb.ListWebhooks(ctx, tx, httpapi.TenantFilter(ctx))
+		list = slices.DeleteFunc(list, func(h eventdb.Webhook) bool { return !visible(ctx, h) })
+		views := make([]client.Webhook, len(list))
+		for i := 0; err == nil && i < len(list); i++ {
+			views[i], err = svc.view(ctx, tx, list[i])
 		}
-	}
-	return resp, err
+		return views, err
+	})
+	return client.WebhookListResponse{Envelope: httpapi.OK(r, ""), Data: views}, err
 }

@@ -93,19 +93,23 @@ func (svc *Service) warn(ctx context.Context, err error) {
 
 // enqueueDue gives each webhook that has work a message, and reports whether any message exists.
 func (svc *Service) enqueueDue(ctx context.Context) (pending bool, _ error) {
-	due, err := store.Read(ctx, svc.db, func(tx *store.Tx) ([]string, error) {
+	due, err := store.Read(ctx, svc.db, func(tx *store.Tx) ([]eventdb.Webhook, error) {
 		messages, err := tx.Undelivered(ctx, outbox.TopicWebhook, "")
 		if pending = len(messages) > 0; err != nil {
 			return nil, err
 		}
-		return eventdb.DueWebhooks(ctx, tx)
+		due, err := eventdb.DueWebhooks(ctx, tx)
+		return slices.DeleteFunc(due, func(h eventdb.Webhook) bool {
+			stopped, _ := suspended(ctx, tx, h.Maker) // plan reports a failure, which then stops no other webhook
+			return stopped
+		}), err
 	})
 	if err != nil || len(due) == 0 {
 		return pending, err
 	}
 	return true, svc.db.Update(ctx, func(tx *store.Tx) (err error) {
 		for i := 0; err == nil && i < len(due); i++ {
-			err = outbox.EnqueueOnce(ctx, tx, outbox.TopicWebhook, due[i])
+			err = outbox.EnqueueOnce(ctx, tx, outbox.TopicWebhook, due[i].ID)
 		}
 		return err
 	})
@@ -161,6 +165,9 @@ func (svc *Service) plan(ctx context.Context, tx *store.Tx, id string) (r round,
 	if t, err := svc.db.TenantOf(ctx, tx, h.Owner); err != nil || !t.Grants.Sandboxes {
 		return round{revoked: true}, err
 	}
+	if stopped, err := suspended(ctx, tx, h.Maker); err != nil || stopped {
+		return r, err
+	}
 	limit := roundSize
 	if h.Failures > 1 { // the backlog of a dead receiver stays in the log
 		limit = 1
@@ -183,11 +190,12 @@ func (svc *Service) record(ctx context.Context, tx *store.Tx, r round, attempts 
 	if !found {
 		return err
 	}
+	if err := eventdb.AddAttempts(ctx, tx, h, attempts); err != nil {
+		return err
+	}
 	succeeded := false
 	for i, a := range attempts {
-		err := eventdb.AddAttempt(ctx, tx, h.ID, a)
 		switch tries := r.pending[i].Tries + 1; {
-		case err != nil:
 		case a.ErrorClass == "":
 			succeeded = true
 		case tries >= maxTries:

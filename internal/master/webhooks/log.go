@@ -91,6 +91,6 @@ func (svc *Service) serveRedeliver(r *http.Request, req client.RedeliverRequest)
 		if err := eventdb.PlanRetry(ctx, tx, h.ID, req.Sequence, 0, tx.Now); err != nil {
 			return err
 		}
-		return audit.Record(ctx, tx, audit.ActionWebhookRedeliver, h.ID, "event", list[0].ID)
+		return audit.Record(audit.For(ctx, h.Owner), tx, audit.ActionWebhookRedeliver, h.ID, "event", list[0].ID)
 	})
 }

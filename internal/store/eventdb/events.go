@@ -71,6 +71,9 @@ type Cursor struct {
 // Add queues an event. Call it after the write to the object's row, whose lock orders that object's events.
 func Add(ctx context.Context, tx *store.Tx, e Event) error {
 	e.Reason = fault.Clip(e.Reason, maxReason)
+	if e.isUpdate() && e.hasLargeLabels() {
+		e.omitLabels()
+	}
 	maps.DeleteFunc(e.Detail, func(_, value string) bool { return value == "" })
 	body, err := json.Marshal(e)
 	if err != nil {
@@ -120,7 +123,7 @@ func Queued(ctx context.Context, tx *store.Tx) (bool, error) {
 
 // Publish moves up to limit events to the log, and returns how many. Concurrent calls collide on the
 // next number, so numbers become visible in order. Runs name the operator's tenant by its ID, which
-// Publish replaces with the owner that the master uses.
+// Publish replaces with the owner that the master uses. It applies the tenants' budgets, so no change waits for one.
 func Publish(ctx context.Context, tx *store.Tx, operator tenant.ID, limit int) (int, error) {
 	head, err := Head(ctx, tx) // before the queue, so that an outdated queue implies a collision
 	if err != nil {
@@ -130,23 +133,32 @@ func Publish(ctx context.Context, tx *store.Tx, operator tenant.ID, limit int) (
 	if err != nil || len(queued) == 0 {
 		return 0, err
 	}
-	ids, rows := make([]any, len(queued)), make([][]any, len(queued))
+	ids, rows, all := make([]any, len(queued)), make([][]any, 0, len(queued)), budgets{}
 	for i, e := range queued {
 		if e.Owner == string(operator) {
 			e.Owner = tenant.OperatorOwner
+		}
+		ids[i] = e.Seq
+		if keep, err := all.fit(ctx, tx, &e); err != nil {
+			return 0, err
+		} else if !keep {
+			continue
 		}
 		body, err := json.Marshal(e)
 		if err != nil {
 			return 0, err
 		}
 		subject := e.Subject[:min(len(e.Subject), maxSubject)]
-		ids[i], rows[i] = e.Seq, []any{body, head.Seq + int64(i) + 1, uuid.NewString(), e.At.UnixMicro(), e.Owner, e.Kind(), e.Type, e.E2BType, []byte(subject)}
+		rows = append(rows, []any{body, head.Seq + int64(len(rows)) + 1, uuid.NewString(), e.At.UnixMicro(), e.Owner, e.Kind(), e.Type, e.E2BType, []byte(subject)})
 	}
 	for batch := range store.Batches(rows, func(row []any) int { return len(row[0].([]byte)) }) {
 		values := strings.Repeat(", ("+store.Placeholders(len(batch[0]))+")", len(batch))[1:]
 		if err := tx.ExecAll(ctx, len(batch), `INSERT INTO event_log (body, seq, id, at_us, tenant_id, kind, type, e2b_type, subject) VALUES`+values, slices.Concat(batch...)...); err != nil {
 			return 0, err
 		}
+	}
+	if err := all.save(ctx, tx); err != nil {
+		return 0, err
 	}
 	return len(ids), tx.DeleteByID(ctx, "event_queue", ids)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
 // Webhook is a receiver of events. Its backlog is the part of the log after Sent, so it takes no storage.
@@ -17,11 +18,21 @@ type Webhook struct {
 	AllTenants, Enabled  bool
 	Sealed               []byte // the signing secret; empty after a reset of the encryption key
 	CreatedAt            time.Time
+	Maker                Maker
 
 	Sent     int64     // every matching event up to this one has had an attempt
 	Failures int       // 0 after a success; otherwise 1 plus the rounds since then that slowed the webhook
 	DueAt    time.Time // of the next round
 	Dropped  int64
+}
+
+// Maker is who chose a webhook's receiver. It is zero for a webhook of release 0.4.0, and has only a name
+// for the configured key.
+type Maker struct {
+	KeyID  string
+	Tenant tenant.ID // of the key, which may have acted for another
+	User   tenant.UserID
+	Name   string
 }
 
 // Filter selects the webhook's events.
@@ -32,16 +43,20 @@ func (h Webhook) Filter() Filter {
 	return Filter{Owner: &h.Owner, Types: h.Types}
 }
 
-const webhookColumns = `name, url, types, all_tenants, enabled, sealed, sent_seq, failures, due_us, dropped, created_us, tenant_id, id`
+const webhookColumns = `name, url, types, all_tenants, enabled, sealed, sent_seq, failures, due_us, dropped, created_us, maker_key, maker_tenant, maker_user, maker_name, tenant_id, id`
 
 func (h Webhook) values() []any {
-	return []any{[]byte(h.Name), []byte(h.URL), strings.Join(h.Types, " "), h.AllTenants, h.Enabled, store.NotNull(h.Sealed), h.Sent, h.Failures, h.DueAt.UnixMicro(), h.Dropped, h.CreatedAt.UnixMicro(), h.Owner, h.ID}
+	return []any{
+		[]byte(h.Name), []byte(h.URL), strings.Join(h.Types, " "), h.AllTenants, h.Enabled, store.NotNull(h.Sealed), h.Sent, h.Failures, h.DueAt.UnixMicro(), h.Dropped, h.CreatedAt.UnixMicro(),
+		h.Maker.KeyID, string(h.Maker.Tenant), []byte(h.Maker.User), []byte(h.Maker.Name), h.Owner, h.ID,
+	}
 }
 
 func scanWebhook(r store.Scanner) (h Webhook, err error) {
 	var types string
 	var due, created int64
-	err = r.Scan(&h.Name, &h.URL, &types, &h.AllTenants, &h.Enabled, &h.Sealed, &h.Sent, &h.Failures, &due, &h.Dropped, &created, &h.Owner, &h.ID)
+	err = r.Scan(&h.Name, &h.URL, &types, &h.AllTenants, &h.Enabled, &h.Sealed, &h.Sent, &h.Failures, &due, &h.Dropped, &created,
+		&h.Maker.KeyID, &h.Maker.Tenant, &h.Maker.User, &h.Maker.Name, &h.Owner, &h.ID)
 	h.Types, h.DueAt, h.CreatedAt = strings.Fields(types), time.UnixMicro(due), time.UnixMicro(created)
 	return h, err
 }
@@ -62,9 +77,18 @@ func LockWebhook(ctx context.Context, tx *store.Tx, id string) (h Webhook, found
 	return store.First(ctx, tx, scanWebhook, `SELECT `+webhookColumns+` FROM webhook WHERE id = ?`+tx.ForUpdate(), id)
 }
 
-// ListWebhooks returns a tenant's webhooks, oldest first.
-func ListWebhooks(ctx context.Context, tx *store.Tx, owner string) ([]Webhook, error) {
-	return store.Collect(ctx, tx, scanWebhook, `SELECT `+webhookColumns+` FROM webhook WHERE tenant_id = ? ORDER BY created_us, id`, owner)
+// ListWebhooks returns a tenant's webhooks, oldest first. owner is nil for those of all tenants.
+func ListWebhooks(ctx context.Context, tx *store.Tx, owner *string) ([]Webhook, error) {
+	var w store.Where
+	if owner != nil {
+		w.And("tenant_id = ?", *owner)
+	}
+	return store.Collect(ctx, tx, scanWebhook, `SELECT `+webhookColumns+` FROM webhook`+w.SQL()+` ORDER BY created_us, id`, w.Args...)
+}
+
+// WebhooksOfKey returns the IDs of the webhooks that a key has made, oldest first.
+func WebhooksOfKey(ctx context.Context, tx *store.Tx, keyID string) ([]string, error) {
+	return store.Collect(ctx, tx, store.ScanValue[string], `SELECT id FROM webhook WHERE maker_key = ? ORDER BY created_us, id`, keyID)
 }
 
 // DeleteWebhook deletes a webhook. Its retries and attempts expire with their events.
@@ -73,10 +97,10 @@ func DeleteWebhook(ctx context.Context, tx *store.Tx, id string) error {
 	return err
 }
 
-// DueWebhooks returns the IDs of the webhooks that may have something to send now.
-func DueWebhooks(ctx context.Context, tx *store.Tx) ([]string, error) {
+// DueWebhooks returns the webhooks that may have something to send now.
+func DueWebhooks(ctx context.Context, tx *store.Tx) ([]Webhook, error) {
 	now := tx.Now.UnixMicro()
-	return store.Collect(ctx, tx, store.ScanValue[string], `SELECT id FROM webhook h WHERE enabled = 1 AND due_us <= ? AND (
+	return store.Collect(ctx, tx, scanWebhook, `SELECT `+webhookColumns+` FROM webhook h WHERE enabled = 1 AND due_us <= ? AND (
 		sent_seq < (SELECT MAX(seq) FROM event_log) AND (all_tenants = 1 OR
 			sent_seq < (SELECT seq FROM event_log e`+tx.ByIndex("event_log_tenant")+` WHERE e.tenant_id = h.tenant_id ORDER BY e.tenant_id DESC, seq DESC LIMIT 1))
 		OR EXISTS (SELECT 1 FROM webhook_retry r WHERE r.webhook_id = h.id AND r.due_us <= ?))`, now, now)
@@ -122,14 +146,24 @@ type Attempt struct {
 	RetryAt                time.Time // only read; zero if no attempt is planned
 }
 
-// AddAttempt logs an attempt, and removes the retry that was due when it began.
-func AddAttempt(ctx context.Context, tx *store.Tx, webhook string, a Attempt) error {
-	if _, err := tx.Exec(ctx, `DELETE FROM webhook_retry WHERE webhook_id = ? AND event_seq = ? AND due_us <= ?`, webhook, a.Event.Seq, a.At.UnixMicro()); err != nil {
-		return err
+// AddAttempts removes the retries that were due when the attempts began, and logs as many attempts as the
+// tenant's budget allows.
+func AddAttempts(ctx context.Context, tx *store.Tx, h Webhook, attempts []Attempt) error {
+	all := budgets{}
+	for _, a := range attempts {
+		b, err := all.open(ctx, tx, h.Owner, forAttempts)
+		if err == nil {
+			_, err = tx.Exec(ctx, `DELETE FROM webhook_retry WHERE webhook_id = ? AND event_seq = ? AND due_us <= ?`, h.ID, a.Event.Seq, a.At.UnixMicro())
+		}
+		if a.Error = fault.Clip(a.Error, maxReason); err == nil && b.take(tx.Now, rowBytes+len(a.URL)+len(a.Error)) {
+			_, err = tx.Exec(ctx, `INSERT INTO webhook_attempt (webhook_id, id, event_seq, at_us, duration_ms, status, url, error_class, error) VALUES (`+store.Placeholders(9)+`)`,
+				h.ID, a.ID, a.Event.Seq, a.At.UnixMicro(), a.DurationMS, a.Status, []byte(a.URL), a.ErrorClass, []byte(a.Error))
+		}
+		if err != nil {
+			return err
+		}
 	}
-	_, err := tx.Exec(ctx, `INSERT INTO webhook_attempt (webhook_id, id, event_seq, at_us, duration_ms, status, url, error_class, error) VALUES (`+store.Placeholders(9)+`)`,
-		webhook, a.ID, a.Event.Seq, a.At.UnixMicro(), a.DurationMS, a.Status, []byte(a.URL), a.ErrorClass, []byte(fault.Clip(a.Error, maxReason)))
-	return err
+	return all.save(ctx, tx)
 }
 
 // AttemptFilter selects attempts of one webhook. Other zero fields are ignored.

@@ -18,8 +18,6 @@ import (
 const (
 	reasonRequest = "request"
 	e2bPrefix     = "sandbox.lifecycle."
-	// maxTimeoutLabels limits the bytes of labels in the event of a timeout call, which clients repeat often.
-	maxTimeoutLabels = 1024
 )
 
 // sandboxEvent returns the event sandbox.WHAT. e2b is the last word of its type in E2B's API, or empty.

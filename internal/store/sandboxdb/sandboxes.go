@@ -263,6 +263,15 @@ type Change struct {
 	At      time.Time
 }
 
+// Known returns those of the IDs that have a row.
+func Known(ctx context.Context, tx *store.Tx, ids []string) ([]string, error) {
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	in, args := store.In(store.Strings(ids))
+	return store.Collect(ctx, tx, store.ScanValue[string], `SELECT id FROM sandbox WHERE id`+in, args...)
+}
+
 // ChangedSince returns up to limit rows that changed at or after since, oldest change first.
 func ChangedSince(ctx context.Context, tx *store.Tx, since time.Time, limit int) ([]Change, error) {
 	return store.Collect(ctx, tx, func(r store.Scanner) (c Change, err error) {
@@ -348,23 +357,29 @@ func createDuration(tx *store.Tx, s sandbox.Sandbox, on sandbox.Event) int64 {
 }
 
 // ChangeSandbox writes a sandbox's labels, network settings and tokens. It returns fault.VersionConflict if
-// s is stale.
+// s is stale. There is no event if they are unchanged.
 func ChangeSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
 	metadata, err := json.Marshal(s.Metadata)
 	if err != nil {
 		return s, err
 	}
-	return updateWithEvent(ctx, tx, s, updatedEvent(s, "settings changed"), `metadata = ?, network = ?, revision = ?, access_token = ?, traffic_token = ?`,
+	was, err := GetSandbox(ctx, tx, s.ID)
+	if err != nil {
+		return s, err
+	}
+	s, err = updateSandbox(ctx, tx, s, `metadata = ?, network = ?, revision = ?, access_token = ?, traffic_token = ?`,
 		metadata, s.Lifecycle.Network, s.Lifecycle.Revision, []byte(s.Lifecycle.AccessToken), []byte(s.Lifecycle.TrafficToken))
+	a, b := was.Lifecycle, s.Lifecycle
+	if err != nil || maps.Equal(was.Metadata, s.Metadata) && slices.Equal(a.Network, b.Network) && a.AccessToken == b.AccessToken && a.TrafficToken == b.TrafficToken {
+		return s, err
+	}
+	return s, eventdb.Add(ctx, tx, updatedEvent(s, "settings changed"))
 }
 
 // SetTimeout writes a sandbox's idle timeout, timeout action, auto-resume flag and expiry. It returns
 // fault.VersionConflict if s is stale.
 func SetTimeout(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
 	e := updatedEvent(s, "timeout set")
-	if labels, err := json.Marshal(e.Labels); err != nil || len(labels) > maxTimeoutLabels {
-		e.Labels, e.Detail["labels_omitted"] = nil, "true"
-	}
 	if !s.ExpiresAt.IsZero() {
 		e.Detail["expires_at"] = s.ExpiresAt.UTC().Format(time.RFC3339Nano)
 	}

@@ -54,7 +54,7 @@ func Delete(ctx context.Context, tx *store.Tx, id tenant.ID) error {
 	if _, err := tx.Exec(ctx, `UPDATE template_upload SET ref = NULL, used_us = 0 WHERE tenant = ?`, []byte(id)); err != nil {
 		return err
 	}
-	for _, table := range []string{"tenant_member", "agent", "model", "git_credential", "tenant_authority", "tenant_secret", "webhook"} {
+	for _, table := range []string{"tenant_member", "agent", "model", "git_credential", "tenant_authority", "tenant_secret", "webhook", "event_budget"} {
 		if _, err := tx.Exec(ctx, `DELETE FROM `+table+` WHERE tenant_id = ?`, id); err != nil {
 			return err
 		}

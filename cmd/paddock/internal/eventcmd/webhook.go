@@ -71,7 +71,7 @@ func addCommand(a *cli.App) *cobra.Command {
 
 func setCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "set ID", Short: "Change a webhook", Args: cli.Args(1, 1), Example: "  paddock webhook set $ID --enabled=false"}
-	address := c.Flags().String("url", "", "the receiver, also of the events that still wait")
+	address := c.Flags().String("url", "", "the receiver, also of the events that still wait; makes you the webhook's maker")
 	return withSettings(a, c, func(api *client.Client, id string, s client.WebhookSettings) (client.Webhook, error) {
 		s.URL = given(c, "url", address)
 		return api.UpdateWebhook(c.Context(), id, s)
@@ -83,17 +83,34 @@ func listCommand(a *cli.App) *cobra.Command {
 		Use: "list", Aliases: []string{"ls"}, Short: "List webhooks", Args: cli.Args(0, 0), Example: "  paddock webhook list",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
 			list, err := api.ListWebhooks(c.Context())
-			return a.ShowResult(list, err, cli.Table("ID\tNAME\tSTATE\tDROPPED\tTYPES\tURL", list, func(w io.Writer, h client.Webhook) {
+			return a.ShowResult(list, err, cli.Table("ID\tNAME\tSTATE\tDROPPED\tTYPES\tURL\tTENANT\tCREATED_BY", list, func(w io.Writer, h client.Webhook) {
 				state := "enabled"
 				if !h.Enabled {
 					state = "disabled"
+				} else if h.Suspended {
+					state = "suspended"
 				} else if h.Failing {
 					state = "failing"
 				}
-				cli.Printf(w, "%s\t%s\t%s\t%d\t%s\t%s\n", h.WebhookID, cli.OrDash(h.Name), state, h.Dropped, cmp.Or(strings.Join(h.Types, ","), "(all)"), h.URL)
+				tenant := cli.OrDash(h.Tenant)
+				if h.AllTenants {
+					tenant = "(all)"
+				}
+				cli.Printf(w, "%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\n", h.WebhookID, cli.OrDash(h.Name), state, h.Dropped, cmp.Or(strings.Join(h.Types, ","), "(all)"), h.URL, tenant, makerText(h.CreatedBy))
 			}))
 		}),
 	}
+}
+
+func makerText(m *client.WebhookMaker) string {
+	if m == nil {
+		return "-"
+	}
+	text := cmp.Or(m.Name, m.User)
+	if m.KeyID != "" && m.KeyStatus != client.KeyActive {
+		text += " (" + m.KeyID + " " + m.KeyStatus + ")"
+	}
+	return text
 }
 
 func deliveriesCommand(a *cli.App) *cobra.Command {

@@ -9,10 +9,12 @@ type Key = Master['Key'];
 
 function Revoke({ apiKey: { id, name } }: { apiKey: Key }) {
   const own = useSession().key_id === id;
-  const revoke = useAction(() => master.POST('/cube/key/revoke', { body: { id } }), { done: `Revoked ${id}` });
+  const revoke = useAction(() => body(master.POST('/cube/key/revoke', { body: { id } })), {
+    done: ({ warnings = [] }) => [`Revoked ${id}`, ...warnings].join('; '),
+  });
   const ask = async () => {
-    const body = `It stops working at once, and cannot be restored. Its sandboxes and runs continue.${own ? ' You logged in with it, so this logs you out.' : ''}`;
-    if (await confirmAction({ title: `Revoke ${name ?? id}?`, body, action: 'Revoke' })) revoke.mutate();
+    const text = `It stops working at once, and cannot be restored. Its sandboxes, runs and webhooks continue.${own ? ' You logged in with it, so this logs you out.' : ''}`;
+    if (await confirmAction({ title: `Revoke ${name ?? id}?`, body: text, action: 'Revoke' })) revoke.mutate();
   };
   return (
     <Button small variant="danger" aria-label={`Revoke ${name ?? id}`} busy={revoke.isPending} onClick={() => void ask()}>
