@@ -74,11 +74,12 @@ func (m *Master) newHandler(d Deps) (http.Handler, error) {
 		httpapi.AuthArtifactToken: func(h http.Handler) http.Handler { return h },
 		"":                        func(h http.Handler) http.Handler { return h },
 	}
+	memory := new(httpapi.Memory)
 	mux := http.NewServeMux()
 	for _, r := range table {
 		var h http.Handler
 		if r.Security == httpapi.AuthAPIKey {
-			h = m.tenants.Require(r.Access)(audit.WithActor(r.Handler))
+			h = m.tenants.Require(r.Access)(audit.WithActor(memory.Track(r.Handler)))
 		} else {
 			h = gates[r.Security](r.Handler)
 		}

@@ -298,6 +298,7 @@ func (m *Master) Run(ctx context.Context) error {
 	loops.Go(func() { m.placer.Run(ctx) })
 	loops.Go(func() { m.backlog.Run(ctx) })
 	loops.Go(func() { m.audit.Run(ctx) })
+	loops.Go(func() { m.access.Reaper.Run(ctx) })
 	loops.Go(func() { m.events.Run(ctx) })
 	loops.Go(func() { m.webhooks.Run(ctx) })
 	loops.Wait()

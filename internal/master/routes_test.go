@@ -158,6 +158,7 @@ var contract = []string{
 	"DELETE /internal/meta/nodes/{node_id}/revocation apiKey",
 	"GET /cube/route hostToken",
 	"GET /cube/route/events hostToken",
+	"POST /cube/route/known hostToken",
 	"POST /cube/route/wake hostToken",
 	"PUT /cube/sandbox/files apiKey",
 	"PUT /cube/template/{template_id}/alias apiKey",

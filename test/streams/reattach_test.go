@@ -31,6 +31,7 @@ func TestCutConnections(t *testing.T) {
 		{"a client hangs up", clientHangsUp},
 		{"the timeout holds", timeoutHolds},
 		{"another client takes over", takeOver},
+		{"a command ends with its key", endsWithItsKey},
 		{"pause, fork and rollback", lifecycle},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -168,6 +169,34 @@ func takeOver(t *testing.T, direct, r rig, _ *relay) {
 	var out strings.Builder
 	if _, err := r.Master.ReattachExec(t.Context(), id, from, client.ExecStreams{Stdin: stdin, Stdout: &out}); err != nil || out.String() != "e\ntwo\n" {
 		t.Errorf("the second client: %q, %v", out.String(), err)
+	}
+}
+
+func endsWithItsKey(t *testing.T, direct, r rig, wire *relay) {
+	ctx, id := t.Context(), direct.create()
+	key, err := direct.Master.CreateKey(ctx, client.KeyCreateRequest{Tenant: "default"})
+	r.Check(err)
+	r.Master = client.New("http://"+r.address, key.Secret)
+	start := func() (pid string, _ client.ExecPosition) {
+		request, attached := script(id, "echo $$; exec sleep 3600"), make(chan client.ExecPosition, 100)
+		request.TimeoutMS = 3_600_000
+		p, _ := r.exec(ctx, request, client.ExecStreams{Attached: func(at client.ExecPosition) { attached <- at }})
+		pid, err := p.out.ReadString('\n')
+		r.Check(err)
+		return strings.TrimSpace(pid), client.ExecPosition{CommandID: (<-attached).CommandID, Offset: int64(len(pid))}
+	}
+	taken, from := start()
+	left, _ := start()
+	wire.cut(true)
+	go func() { _, _ = direct.Master.ReattachExec(ctx, id, from, client.ExecStreams{}) }()
+	r.Eventually("the takeover is audited", func() bool {
+		list, _, _ := direct.Master.ListAuditPage(ctx, client.AuditQuery{Subject: id, Action: "sandbox.reattach"})
+		return len(list) == 1 && list[0].Detail["takeover"] == "true" && !strings.HasPrefix(list[0].Actor, key.ID)
+	})
+	_, err = direct.Master.RevokeKey(ctx, key.ID)
+	r.Check(err)
+	if got := direct.shell(id, "while kill -0 "+left+" 2>/dev/null; do sleep 0.1; done; kill "+taken+" && echo ran"); got != "ran\n" {
+		t.Errorf("the command that another key took over: %q", got)
 	}
 }
 

@@ -50,6 +50,7 @@ var masterRoutes = map[string]probe{
 
 	"GET /cube/route":                                     {tokenOnly, sandboxQuery},
 	"GET /cube/route/events":                              {tokenOnly, ""},
+	"POST /cube/route/known":                              {tokenOnly, "{}"},
 	"POST /cube/route/wake":                               {tokenOnly, sandboxBody},
 	"POST /cube/sandbox/activity":                         {tokenOnly, "{}"},
 	"POST /internal/template/jobs/{job_id}/sandbox":       {tokenOnly, "{}"},

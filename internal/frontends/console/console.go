@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/throttle"
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
@@ -82,10 +83,10 @@ func New(d Deps) (*Console, error) {
 
 	mux := http.NewServeMux()
 	mux.Handle(Path, newAssets(d.Config.AssetsDir))
-	mux.HandleFunc("POST /ui/api/links", c.serveLink)
+	mux.HandleFunc("POST /ui/api/links", throttle.New(10, 300).Wrap(c.serveLink))
 	mux.HandleFunc("GET /ui/api/sso", c.serveSSO)
 	mux.HandleFunc("POST /ui/api/sso", c.serveSSOStart)
-	mux.HandleFunc("POST /ui/api/session", c.serveLogin)
+	mux.HandleFunc("POST /ui/api/session", throttle.New(10, 300).Wrap(c.serveLogin))
 	mux.Handle("GET /ui/api/session", c.withSession(c.serveSession))
 	mux.Handle("DELETE /ui/api/session", c.withSession(c.serveLogout))
 	mux.Handle("GET /ui/api/terminal", c.withSession(c.serveTerminal))

@@ -67,7 +67,7 @@ func (c *Console) runScreen(ctx context.Context, r *http.Request, s session, inp
 		return fault.New(fault.InvalidInput, "control %.20q: must be true or false", control)
 	}
 	slot := newTerminal(s, id) // screens count toward the limits of terminals
-	if err := c.terminals.add(slot, func() {}); err != nil {
+	if err := c.addTerminal(ctx, c.masterClient(r, s.key), slot, func() {}); err != nil {
 		return err
 	}
 	defer c.terminals.remove(slot)

@@ -3,6 +3,7 @@ package console_test
 import (
 	"bytes"
 	"crypto/sha256"
+	"io"
 	"net/http"
 	"strings"
 	"sync"
@@ -214,4 +215,21 @@ func TestStoredTokensAreDigestsAndBounded(t *testing.T) {
 			t.Errorf("%d sessions are stored", len(digests()))
 		}
 	})
+}
+
+func TestLoginsAreThrottledAndSessionsAreNot(t *testing.T) {
+	anonymous := newRig(t).browser()
+	b := anonymous.Login("key", operatorKey)
+	for _, call := range []string{login, "POST /ui/api/links", "POST /ui/api/sso"} {
+		n := 0
+		for status := 0; status != http.StatusTooManyRequests && n < 5000; n++ {
+			var body io.Reader
+			status, _, body = anonymous.Open(call, "{}")
+			_, _ = io.Copy(io.Discard, body)
+		}
+		if n < 300 || n == 5000 {
+			t.Errorf("%s admitted %d requests", call, n)
+		}
+	}
+	b.Expect(200, listVolumes, "")
 }

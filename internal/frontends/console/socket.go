@@ -162,6 +162,16 @@ func newTerminal(s session, sandboxID string) *terminal {
 	return &terminal{id: rand.Text(), sessionToken: s.token, key: s.key, sandboxID: sandboxID, changed: make(chan struct{})}
 }
 
+// addTerminal is terminalSet.add for a terminal whose tenant is not known yet.
+func (c *Console) addTerminal(ctx context.Context, master *client.Client, t *terminal, start func()) error {
+	caller, err := master.WhoAmI(ctx)
+	if err != nil {
+		return err
+	}
+	t.tenant = caller.Tenant
+	return c.terminals.add(t, start)
+}
+
 // resumeShell returns the terminal that a request names, or nil if its shell is lost. If this process
 // lacks the terminal, it reattaches to the shell in the sandbox.
 func (c *Console) resumeShell(ctx context.Context, master *client.Client, s session, query url.Values, offset int64) (*terminal, error) {
@@ -220,7 +230,7 @@ func (c *Console) runShell(master *client.Client, s session, t *terminal, exec f
 		<-ctx.Done()
 		c.terminals.remove(t)
 	}
-	err := c.terminals.add(t, func() { c.shells.Go(run) })
+	err := c.addTerminal(ctx, master, t, func() { c.shells.Go(run) })
 	if err != nil {
 		cancel()
 	}

@@ -31,6 +31,7 @@ const (
 // shell's exec reads and writes it. Offsets count output bytes from the shell's start.
 type terminal struct {
 	id, sessionToken, key, sandboxID string
+	tenant                           string
 	hangUp                           context.CancelFunc
 
 	mu      sync.Mutex
@@ -217,11 +218,12 @@ type terminalSet struct {
 	closed bool
 }
 
-// add stores t and calls start, unless a limit is reached or the set is closed.
+// add stores t and calls start, unless a limit is reached or the set is closed. Each single sign-on makes a key,
+// so a tenant is limited too: to as many terminals as it leaves free.
 func (s *terminalSet) add(t *terminal, start func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	ofSession, ofKey := 0, 0
+	ofSession, ofKey, ofTenant := 0, 0, 0
 	for other := range s.all {
 		if other.sessionToken == t.sessionToken {
 			ofSession++
@@ -229,11 +231,14 @@ func (s *terminalSet) add(t *terminal, start func()) error {
 		if other.key == t.key {
 			ofKey++
 		}
+		if other.tenant == t.tenant {
+			ofTenant++
+		}
 	}
 	switch {
 	case s.closed:
 		return fault.New(fault.PeerUnavailable, "the master is stopping")
-	case ofSession >= maxTerminalsPerSession || ofKey >= maxTerminalsPerKey || len(s.all) >= maxTerminals:
+	case ofSession >= maxTerminalsPerSession || ofKey >= maxTerminalsPerKey || ofTenant >= maxTerminals-len(s.all):
 		return &fault.Error{Code: fault.TooManyRequests, Message: "too many terminals and screens are open", Remedy: "close one, or use `paddock sandbox exec`"}
 	case s.byID == nil:
 		s.all, s.byID = map[*terminal]bool{}, map[string]*terminal{}

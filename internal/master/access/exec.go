@@ -51,8 +51,12 @@ func (svc *Service) serveExec(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	hostClient, s, done, err := svc.use(r.Context(), c.SandboxID) // a wake-up does not count toward the timeout
+	release, err := svc.holdInput(r.Context(), c.SandboxID, c.ExecRequest)
 	if err != nil {
+		return err
+	}
+	hostClient, s, done, err := svc.use(r.Context(), c.SandboxID) // a wake-up does not count toward the timeout
+	if release(); err != nil {
 		return err
 	}
 	defer done()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
@@ -143,6 +144,15 @@ func (c *socketCommand) attach(a *hostpb.ExecAttach) error {
 	if c.pid = at.GetPid(); at == nil {
 		return fault.New(fault.RuntimeFailed, "the guest of sandbox %s did not identify the command", c.sandbox.ID)
 	}
+	if a.GetCommandId() != "" {
+		c.svc.Audit.RecordAccess(audit.For(ctx, c.sandbox.Tenant), audit.ActionSandboxReattach, a.GetSandboxId(),
+			"pid", strconv.Itoa(int(c.pid)), "takeover", strconv.FormatBool(a.GetTicket() == ""))
+	}
+	defer func() {
+		if !c.exited && !c.hungUp.Load() {
+			c.svc.Reaper.watch(ctx, c.sandbox.ID, at)
+		}
+	}()
 	ready := &client.StreamReady{CommandID: at.GetCommandId(), Ticket: at.GetTicket(), PID: c.pid, Offset: at.GetOffset(), InputOffset: at.GetInputOffset()}
 	if c.ready = true; c.Send(client.StreamMessage{Ready: ready}) != nil {
 		return errDisconnected

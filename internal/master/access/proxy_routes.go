@@ -31,6 +31,16 @@ func (svc *Service) serveRoute(r *http.Request) (resp roleapi.RouteAnswer, err e
 	return roleapi.RouteAnswer{Envelope: httpapi.OK(r, ""), Route: &route}, err
 }
 
+func (svc *Service) serveKnown(r *http.Request, req roleapi.KnownRequest) (resp roleapi.KnownResponse, err error) {
+	for _, id := range req.SandboxIDs {
+		if err := spec.CheckSandboxID(id); err != nil {
+			return resp, err
+		}
+	}
+	ids, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]string, error) { return sandboxdb.Known(r.Context(), tx, req.SandboxIDs) })
+	return roleapi.KnownResponse{Envelope: httpapi.OK(r, ""), SandboxIDs: ids}, err
+}
+
 func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route roleapi.Route, err error) {
 	err = svc.DB.View(ctx, func(tx *store.Tx) error {
 		s, err := sandboxdb.GetSandbox(ctx, tx, id)

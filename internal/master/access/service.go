@@ -31,6 +31,7 @@ type Config struct {
 // proxies.
 type Service struct {
 	Config
+	Reaper *Reaper
 
 	feed *changeFeed
 }
@@ -39,6 +40,7 @@ type Service struct {
 func New(c Config) *Service {
 	return &Service{
 		Config: c,
+		Reaper: &Reaper{db: c.DB, hosts: c.Hosts, byKey: map[string][]unattended{}},
 		feed:   newFeed(),
 	}
 }
@@ -82,6 +84,7 @@ func (svc *Service) Routes() []httpapi.Route {
 				httpapi.Upload(svc.servePreload), httpapi.Required("sandbox_id"), httpapi.Boolean("only_if_shared", "true: only if the host has a second sandbox of this kind")),
 			httpapi.HostToken.Route("GET", roleapi.PathRoute, "Get a sandbox's route. For proxies.", httpapi.NoBody(svc.serveRoute),
 				httpapi.Required("sandbox_id")),
+			httpapi.HostToken.Route("POST", roleapi.PathRouteKnown, "Find out which of several sandboxes have a route. For proxies.", httpapi.JSON(httpapi.Lenient, svc.serveKnown)),
 			httpapi.HostToken.Route("GET", roleapi.PathRouteEvents, "Wait for route changes after a position in the feed. For proxies.",
 				httpapi.NoBody(svc.serveRouteEvents), httpapi.Query("feed", "the value of feed from the last response; omit it at first"),
 				httpapi.Integer("after", "the value of next from the last response"),

@@ -84,7 +84,7 @@ func (svc *Service) serveSocket(w http.ResponseWriter, r *http.Request, sandboxI
 	closed := make(chan struct{})
 	go func() {
 		defer close(closed)
-		s.receive()
+		s.receive(func(m message) (func(), error) { return svc.holdInput(s.ctx, sandboxID, m.StreamMessage, m.input) })
 	}()
 	if err = run(s); err != nil && s.ctx.Err() != nil {
 		err = context.Cause(s.ctx)
@@ -108,8 +108,9 @@ func (svc *Service) serveSocket(w http.ResponseWriter, r *http.Request, sandboxI
 func (s *socket) abortSoon() { time.AfterFunc(abortDelay, s.Abort) }
 
 // receive passes on the client's messages until s.ctx ends, and discards them until the connection does.
-func (s *socket) receive() {
-	for {
+// Only the first can wait for the sandbox to wake, and hold counts it meanwhile.
+func (s *socket) receive(hold func(message) (release func(), _ error)) {
+	for first := true; ; first = false {
 		channel, data, err := s.Receive()
 		var m message
 		switch {
@@ -127,6 +128,10 @@ func (s *socket) receive() {
 		default:
 			err = fault.New(fault.InvalidInput, "a client sends data only on channel %d", wsstream.Input)
 		}
+		release := func() {}
+		if first && err == nil {
+			release, err = hold(m)
+		}
 		if err != nil {
 			s.cancel(err)
 			continue
@@ -142,6 +147,7 @@ func (s *socket) receive() {
 			}
 		case <-s.Done():
 		}
+		release()
 	}
 }
 

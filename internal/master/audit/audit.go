@@ -67,6 +67,7 @@ const (
 	ActionSandboxCreate   = "sandbox.create"
 	ActionSandboxDelete   = "sandbox.delete"
 	ActionSandboxExec     = "sandbox.exec"
+	ActionSandboxReattach = "sandbox.reattach"
 	ActionFileRead        = "sandbox.file_read"
 	ActionFileWrite       = "sandbox.file_write"
 	ActionSandboxPause    = "sandbox.pause"

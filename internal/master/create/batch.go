@@ -57,9 +57,9 @@ type batch struct {
 func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	var req client.SandboxBatchRequest
-	r, err := httpapi.Warn.UpTo(maxBatchBody).Read(r, &req)
+	r, err := readHeld(httpapi.Warn.UpTo(maxBatchBody), r, &req)
 	var members []*member
-	job := &waitable{requestID: req.RequestID}
+	job := &waitable{requestID: req.RequestID, bestEffort: req.Mode == client.BatchBestEffort}
 	job.plan = func(ctx context.Context) ([]*plan, error) {
 		members = nil // those of a failed attempt
 		return svc.dryBatch(ctx, req)
@@ -143,6 +143,11 @@ func (svc *Service) newBatch(ctx context.Context, req *client.SandboxBatchReques
 	}
 	if err := spec.CheckRequestID(req.RequestID); err != nil {
 		return nil, err
+	}
+	if len(req.Requests) > 0 { // no member has the batch's own fields, so nothing else checks them
+		if err := checkCreate(new(req.SandboxCreateRequest)); err != nil {
+			return nil, err
+		}
 	}
 	if req.RequestID != "" {
 		body, err := json.Marshal(req)
@@ -245,8 +250,12 @@ func (svc *Service) mergeBatch(ctx context.Context, b *batch) (earlier []string,
 		}
 		b.versions = map[client.NamedVolumeMount]volumes.Version{}
 		known := map[string]*plan{}
+		var pending error
 		for i, p := range b.members {
-			if err := b.mergeOne(ctx, tx, p, known); err != nil {
+			if err := b.mergeOne(ctx, tx, p, known); errors.Is(err, errImagePending) {
+				pending = err // a later member may rule out the build
+				continue
+			} else if err != nil {
 				return fmt.Errorf("requests[%d]: %w", i, err)
 			}
 			// Equal requests share what is large, so that count does not multiply it.
@@ -256,7 +265,7 @@ func (svc *Service) mergeBatch(ctx context.Context, b *batch) (earlier []string,
 				return fmt.Errorf("requests[%d]: %w", i, err)
 			}
 		}
-		return nil
+		return pending
 	})
 	return earlier, err
 }

@@ -27,7 +27,7 @@ import (
 func (svc *Service) serveClone(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	var req client.CloneRequest
-	r, err := httpapi.Warn.Read(r, &req)
+	r, err := readHeld(httpapi.Warn, r, &req)
 	if err == nil {
 		err = cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckRequestID(req.RequestID))
 	}

@@ -34,7 +34,7 @@ import (
 func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	var req client.SandboxCreateRequest
-	r, err := httpapi.Warn.Read(r, &req)
+	r, err := readHeld(httpapi.Warn, r, &req)
 	var s sandbox.Sandbox
 	var created *hostpb.Sandbox
 	var f host.Record

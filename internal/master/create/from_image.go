@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/apicall"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
@@ -84,7 +85,7 @@ func (w *waitable) takeMemberImages(req *client.SandboxBatchRequest) error {
 }
 
 // pendingImage returns the error of a plan that still names an image: errImagePending, unless no template would make
-// its request valid.
+// its request valid and permitted. It sets the least size that the sandbox will have.
 func (p *plan) pendingImage(ctx context.Context, tx *store.Tx) error {
 	_, writable := p.volumes().Check(ctx, tx)
 	for _, err := range []error{writable, p.resolveVersions(ctx, tx, nil)} {
@@ -92,8 +93,29 @@ func (p *plan) pendingImage(ctx context.Context, tx *store.Tx) error {
 			return err
 		}
 	}
-	_, err := spec.Resolve(template.ImageConfig{}, spec.StoredTemplate{FromImageRequest: client.FromImageRequest{WritableLayerSize: "1Gi"}}, p.req)
-	return cmp.Or(err, fault.Wrap(fault.Unsupported, errImagePending, "image"))
+	// The template of an image sets nothing that needs a grant, and no size but that of the disk.
+	trial, blank := *p, spec.StoredTemplate{FromImageRequest: client.FromImageRequest{WritableLayerSize: "1Gi"}}
+	trial.template = template.Definition{Tenant: p.owner, Request: []byte("{}")}
+	var err error
+	if trial.spec, err = spec.Resolve(template.ImageConfig{}, blank, p.req); err != nil {
+		return err
+	}
+	if p.row.Resources = trial.spec.Resources; p.req.WritableLayerSize == "" {
+		p.row.Resources.DiskBytes = 0
+	}
+	return cmp.Or(trial.checkGrants(ctx, tx), fault.Wrap(fault.Unsupported, errImagePending, "image"))
+}
+
+// checkLimits rejects a create that exceeds even an unused quota. Of a best-effort batch, one member must fit.
+func (w *waitable) checkLimits(ctx context.Context, plans []*plan) error {
+	var sum quota.Demand
+	for _, p := range plans {
+		one := quota.ForCreate(p.row.Resources)
+		if sum = sum.Add(one, 1); w.bestEffort && quota.CheckLimits(ctx, one) == nil {
+			return nil
+		}
+	}
+	return quota.CheckLimits(ctx, sum)
 }
 
 // createWhenBuilt is createWhenRoom for a create that may name images. Their builds count toward its wait.
@@ -102,16 +124,24 @@ func (svc *Service) createWhenBuilt(r *http.Request, w *waitable) error {
 		return svc.createWhenRoom(r, w)
 	}
 	ctx, start := r.Context(), time.Now()
-	// Neither a repeated request nor an invalid one needs the registry.
+	// Neither a repeated request nor a refused one needs the registry.
 	repeated, err := svc.isRepeated(ctx, w.requestID)
-	if err == nil && repeated {
-		err = svc.explainRevoked(ctx, w.requestID, w.create(ctx, nil))
-	} else if err == nil {
-		if err = svc.storeVersions(ctx, w.readOnly); err == nil { // plans need them
-			_, err = w.plan(ctx)
+	if err != nil {
+		return err
+	}
+	if repeated {
+		if err := svc.explainRevoked(ctx, w.requestID, w.create(ctx, nil)); !errors.Is(err, errImagePending) && !lacksRoom(err) {
+			return err
 		}
 	}
-	if !errors.Is(err, errImagePending) && !lacksRoom(err) {
+	if err := svc.storeVersions(ctx, w.readOnly); err != nil { // plans need them
+		return err
+	}
+	plans, err := w.plan(ctx)
+	if !errors.Is(err, errImagePending) {
+		return err
+	}
+	if err := w.checkLimits(ctx, plans); err != nil {
 		return err
 	}
 	return svc.buildAndCreate(r, w, start)

@@ -30,6 +30,8 @@ type waitable struct {
 	queue, requestID string
 	readOnly         []string // see readVolumes
 	wait, waited     time.Duration
+	bestEffort       bool
+	needsHeld        bool // see holdNeeds
 	images           []spec.Image
 	plan             func(context.Context) ([]*plan, error) // stores nothing
 	create           func(context.Context, *backlog.Room) error
@@ -153,6 +155,9 @@ func (svc *Service) awaitRoom(ctx context.Context, w *waitable, deadline time.Ti
 	request, valid := w.needs(ctx)
 	if !valid {
 		return nil, nil
+	}
+	if err := w.holdNeeds(ctx, request); err != nil {
+		return nil, err
 	}
 	serving, cancel := serve.UntilShutdown(ctx)
 	defer cancel()

@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
+	"github.com/paddock-dev/paddock/internal/platform/throttle"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -80,7 +81,7 @@ func (svc *Service) Routes() []httpapi.Route {
 		httpapi.Operator.Route("PUT", roleapi.PathHostRevocation, "Revoke a host's identity.", httpapi.NoBody(svc.serveRevoke)),
 		httpapi.Operator.Route("DELETE", roleapi.PathHostRevocation, "Let a revoked host join again, or a refused machine replace a stopped host.", httpapi.NoBody(svc.serveReadmit)),
 		httpapi.Public.Route("POST", roleapi.PathHostCertificate, "Join a host or renew its certificate. For cubelets; the body holds the credentials.",
-			httpapi.JSON(httpapi.Lenient.UpTo(maxJoinBytes), svc.serveCertificate)),
+			httpapi.JSON(httpapi.Lenient.UpTo(maxJoinBytes), svc.serveCertificate).Throttled(throttle.New(50, 1000))),
 		httpapi.HostToken.Route("POST", roleapi.PathHostRegister, "Register a host. For cubelets.",
 			httpapi.JSON(httpapi.Lenient, svc.serveRegister)),
 		httpapi.HostToken.Route("POST", roleapi.PathHostStatus, "Send a host's heartbeat. For cubelets.",

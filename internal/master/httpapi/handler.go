@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/decode"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/throttle"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 )
 
@@ -20,6 +21,12 @@ type Handler struct {
 	In, Out openapi.Body
 	Status  []int // of a success; none: 200
 	Mode    Mode
+}
+
+// Throttled returns h with a limit on its rate.
+func (h Handler) Throttled(l *throttle.Limiter) Handler {
+	h.Serve = l.Wrap(h.Serve)
+	return h
 }
 
 // Decoding says how a JSON request body is read.
@@ -42,6 +49,8 @@ func (d Decoding) UpTo(bytes int64) Decoding {
 	return d
 }
 
+func (d Decoding) maxBytes() int64 { return cmp.Or(d.limit, MaxBodyBytes) }
+
 // OrAbsent returns d for a body that may be absent.
 func (d Decoding) OrAbsent() Decoding {
 	d.optional = true
@@ -53,8 +62,7 @@ type unknownFields struct{}
 
 // Read decodes the body of r. Pass the returned request to OK.
 func (d Decoding) Read(r *http.Request, into any) (*http.Request, error) {
-	limit := cmp.Or(d.limit, MaxBodyBytes)
-	body, err := decode.ReadBody(r.Body, limit)
+	body, err := decode.ReadBody(r.Body, d.maxBytes())
 	if err != nil || d.optional && len(bytes.TrimSpace(body)) == 0 {
 		return r, err
 	}
@@ -90,7 +98,7 @@ func NoBody[Out any](f func(*http.Request) (Out, error)) Handler {
 func JSON[In, Out any](d Decoding, f func(*http.Request, In) (Out, error)) Handler {
 	h := NoBody(func(r *http.Request) (none Out, err error) {
 		var req In
-		if r, err = d.Read(r, &req); err != nil {
+		if r, err = Calls.Read(d, r, &req, func() int { return FootprintOf(&req).Heap }); err != nil {
 			return none, err
 		}
 		return f(r, req)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/time/rate"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -24,9 +25,12 @@ var (
 
 // Metrics returns a collector of the cluster's state. It reads the database on each scrape, so all masters
 // report the same values, and omits them while the database is down.
-func (svc Service) Metrics() prometheus.Collector { return collector{svc} }
+func (svc Service) Metrics() prometheus.Collector { return collector{svc, rate.NewLimiter(10, 100)} }
 
-type collector struct{ Service }
+type collector struct {
+	Service
+	pace *rate.Limiter // anyone may scrape; those who do so meanwhile share the result
+}
 
 func (collector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{hostsDesc, unreachableDesc, allocatableDesc, allocatedDesc, copiesDesc} {
@@ -68,6 +72,9 @@ func (c collector) read(ctx context.Context, tx *store.Tx) (s clusterState, _ er
 func (c collector) Collect(to chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 	defer cancel()
+	if c.pace.Wait(ctx) != nil {
+		return
+	}
 	s, err := store.Read(ctx, c.DB, func(tx *store.Tx) (clusterState, error) { return c.read(ctx, tx) })
 	if err != nil {
 		return

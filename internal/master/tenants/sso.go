@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/sso"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/throttle"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
@@ -36,7 +37,7 @@ type SignOn struct {
 // Routes returns the routes of single sign-on.
 func (s *SignOn) Routes() []httpapi.Route {
 	small := httpapi.Strict.UpTo(16 << 10)
-	finish := noStore(httpapi.JSON(small, s.serveFinish))
+	finish := noStore(httpapi.JSON(small, s.throttledFinish()))
 	withActor := audit.WithActor(finish.Serve)
 	finish.Serve = func(w http.ResponseWriter, r *http.Request) {
 		r = r.Clone(r.Context())
@@ -46,7 +47,7 @@ func (s *SignOn) Routes() []httpapi.Route {
 	}
 	return httpapi.Tagged("tenants",
 		httpapi.Public.Route("GET", roleapi.PathSSO, "Get whether single sign-on is configured.", httpapi.NoBody(s.serveEnabled)),
-		httpapi.Public.Route("POST", roleapi.PathSSOStart, "Start a login at the identity provider.", noStore(httpapi.JSON(small, s.serveStart))),
+		httpapi.Public.Route("POST", roleapi.PathSSOStart, "Start a login at the identity provider.", noStore(httpapi.JSON(small, s.serveStart)).Throttled(throttle.New(10, 300))),
 		httpapi.Public.Route("POST", roleapi.PathSSOFinish, "Exchange a login at the identity provider for an expiring API key.", finish),
 	)
 }
@@ -62,6 +63,22 @@ func (s *SignOn) serveStart(r *http.Request, req client.SSOStartRequest) (resp c
 	resp, err = s.Party.Start(r.Context(), req.RedirectURI)
 	resp.Envelope = httpapi.OK(r, "")
 	return resp, err
+}
+
+// throttledFinish limits the rate of serveFinish. Devices poll, so they have a limit of their own, at which
+// they slow down instead of failing.
+func (s *SignOn) throttledFinish() func(*http.Request, client.SSOFinishRequest) (client.SSOFinishResponse, error) {
+	codes, polls := throttle.New(10, 300), throttle.New(50, 300)
+	return func(r *http.Request, req client.SSOFinishRequest) (client.SSOFinishResponse, error) {
+		if req.DeviceCode == "" {
+			if err := codes.Check(r); err != nil {
+				return client.SSOFinishResponse{}, err
+			}
+		} else if tooFast := polls.Check(r) != nil; tooFast {
+			return client.SSOFinishResponse{Envelope: httpapi.OK(r, ""), SlowDown: true}, nil
+		}
+		return s.serveFinish(r, req)
+	}
 }
 
 func (s *SignOn) serveFinish(r *http.Request, req client.SSOFinishRequest) (resp client.SSOFinishResponse, err error) {

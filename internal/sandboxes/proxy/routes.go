@@ -31,6 +31,7 @@ const (
 	notFoundTTL     = time.Second
 	pausedTTL       = 250 * time.Millisecond // for requests without a token to a paused E2B sandbox
 	maxRoutes       = 50_000
+	maxUnknown      = 4096 // cached IDs of no sandbox, in addition
 	watchTimeout    = 20 * time.Second
 	watchRetryDelay = time.Second
 
@@ -63,9 +64,11 @@ type routeCache struct {
 	log     *slog.Logger
 	changed func(id string, all bool) // called after an invalidation
 	lookups singleflight.Group
+	screen  screen
 
 	mu       sync.Mutex
 	entries  map[string]cacheEntry
+	unknown  []string         // the latest IDs that were not found, oldest first
 	watching bool             // the change feed works
 	heardAt  time.Time        // of the feed's last response
 	failing  bool             // a lookup has failed, and nothing has succeeded since
@@ -74,7 +77,7 @@ type routeCache struct {
 }
 
 func newRouteCache(s Source, log *slog.Logger) *routeCache {
-	return &routeCache{source: s, log: log, changed: func(string, bool) {}, entries: map[string]cacheEntry{}, count: map[string]int64{}}
+	return &routeCache{source: s, screen: screen{source: s}, log: log, changed: func(string, bool) {}, entries: map[string]cacheEntry{}, count: map[string]int64{}}
 }
 
 // get returns a sandbox's route from the cache, or from the source on a miss.
@@ -136,10 +139,20 @@ func (r *routeCache) startLookup(ctx context.Context, id string) <-chan singlefl
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupTimeout)
 		defer cancel()
 		routeVersion := r.version(id)
-		route, err := r.source.Route(ctx, id)
+		route, err := r.lookUp(ctx, id)
 		r.put(id, route, err, routeVersion)
 		return lookup{route, routeVersion}, err
 	})
+}
+
+func (r *routeCache) lookUp(ctx context.Context, id string) (roleapi.Route, error) {
+	r.mu.Lock()
+	exists := r.entries[id].route.Status != "" || r.count[id] > 0
+	r.mu.Unlock()
+	if exists {
+		return r.source.Route(ctx, id)
+	}
+	return r.screen.route(ctx, id)
 }
 
 // fetch waits for a lookup.
@@ -167,10 +180,37 @@ func (r *routeCache) put(id string, route roleapi.Route, err error, routeVersion
 	if routeVersion.before(version{r.epoch, r.count[id]}) {
 		return
 	}
-	if len(r.entries) >= maxRoutes {
-		clear(r.entries)
+	if err != nil {
+		r.noteUnknownLocked(id)
+	} else if len(r.entries) >= maxRoutes+maxUnknown {
+		r.evictLocked()
 	}
 	r.entries[id] = cacheEntry{route: route, err: err, at: time.Now()}
+}
+
+// noteUnknownLocked makes room for an ID that was not found. Anyone can make those up, so they displace only each other.
+func (r *routeCache) noteUnknownLocked(id string) {
+	if r.unknown = append(r.unknown, id); len(r.unknown) <= maxUnknown {
+		return
+	}
+	if oldest := r.unknown[0]; r.entries[oldest].err != nil {
+		delete(r.entries, oldest)
+	}
+	r.unknown = r.unknown[1:]
+}
+
+// evictLocked reduces the cache to maxRoutes. The routes that would be served during an outage go last.
+func (r *routeCache) evictLocked() {
+	for _, all := range []bool{false, true} {
+		for id := range r.entries {
+			if len(r.entries) <= maxRoutes {
+				return
+			}
+			if _, usable := r.fallbackLocked(id); all || !usable {
+				delete(r.entries, id)
+			}
+		}
+	}
 }
 
 // invalidate drops the routes that are known to have changed. With all, any other route may have.
