@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,14 +19,15 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/clientfile"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
 // Options say what to back up.
 type Options struct {
 	Config  *config.Loaded
 	Version string
-	// Strict makes it an error to leave out a running sandbox or an attached volume.
+	// Strict makes it an error to leave out a sandbox, a snapshot or a volume of this host.
 	Strict bool
 }
 
@@ -36,13 +37,13 @@ type creator struct {
 	manifest Manifest
 	pins     map[string]pin // by the name of the manifest
 	release  func()         // ends the hold on packs, or is nil
+	pool     filePool
+	volumes  map[string]*lockedVolume // by ID
+	database string                   // the SQLite file
+	scratch  string                   // the directory of its copy
 }
 
-// Create writes an archive to out. The roles may be running.
-//
-// The order makes the parts fit together without stopping them. Sandboxes come before the
-// database, because the master repairs a host that is behind it but not one that is ahead.
-// Artifacts and objects come after it, so that every row finds its file.
+// Create writes an archive to out. The roles may be running, and out may be slow.
 func Create(ctx context.Context, out io.Writer, o Options) (Manifest, error) {
 	cfg := o.Config
 	secrets := filepath.Join(cfg.DataDir, "secrets")
@@ -56,10 +57,10 @@ func Create(ctx context.Context, out io.Writer, o Options) (Manifest, error) {
 	if err != nil {
 		return Manifest{}, err
 	}
-	c := &creator{o, w, Manifest{
+	c := &creator{Options: o, writer: w, pins: map[string]pin{}, pool: filePool{}, volumes: map[string]*lockedVolume{}, manifest: Manifest{
 		Format: format, Version: o.Version, CreatedAt: time.Now().UTC().Truncate(time.Second), DataDir: cfg.DataDir, NodeID: cfg.Cubelet.NodeID, Omitted: []string{},
-	}, map[string]pin{}, nil}
-	defer c.unpinDurable()
+	}}
+	defer c.close()
 	// The cubelet may get its ID from a variable that this command does not have.
 	if id, err := os.ReadFile(c.local("cubelet/" + config.NodeIDFile)); err == nil && len(id) > 0 {
 		c.manifest.NodeID = string(id)
@@ -67,19 +68,82 @@ func Create(ctx context.Context, out io.Writer, o Options) (Manifest, error) {
 	if s3 := cfg.ArtifactStore.S3; cfg.ArtifactStore.Backend == "s3" {
 		c.omit("the artifacts, durable state, Revisions and uploads in the S3 bucket %s: use the bucket's versioning or replication", s3.Bucket)
 	}
+	if err := c.create(); err != nil {
+		return Manifest{}, coded(orFileLimit(err), fault.BackupFailed, "back up "+cfg.DataDir)
+	}
+	return c.manifest, nil
+}
+
+func (c *creator) close() {
+	c.unlockVolumes()
+	c.pool.closeExcept(nil)
+	c.unpinDurable()
+	_ = os.RemoveAll(c.scratch) // it remains only after an error
+}
+
+// create reads the stores after the database, so that every row finds its file, and before the held files, which can wait.
+func (c *creator) create() error {
+	if err := c.findDatabase(); err != nil {
+		return err
+	}
+	m, err := c.capture()
+	if err != nil {
+		return err
+	}
+	if err := c.reportGaps(m.gaps); err != nil {
+		return err
+	}
+	c.pool.closeExcept(m.files)
+	c.manifest.Sandboxes, c.manifest.Snapshots, c.manifest.Volumes = len(m.boxes), m.snapshots, len(c.volumes)
+	stopYielding := c.yieldOnDemand()
+	defer stopYielding()
+	notHeld := func(base string) bool { return stored(base) && m.files[path.Join(artifactsDir, base)].File == nil }
 	for _, step := range []func() error{
-		c.sandboxes, c.snapshots, c.volumes, c.pinDurable, c.database, c.pinDurable, c.durable, c.hostFiles, c.settings,
-		func() error { return c.tree("secrets", secrets, complete) },
-		func() error { return c.tree("artifacts", cfg.ArtifactStore.Dir, stored) },
-		func() error { return c.tree("objects", cfg.Objects.Dir, complete) },
+		func() error { return c.holdDatabase(m) },
+		func() error { return c.tree("secrets", c.local("secrets"), complete) },
+		c.settings, c.hostQuota,
+		func() error { defer stopYielding(); return c.addVolumes() },
+		func() error { return c.tree(artifactsDir, c.Config.ArtifactStore.Dir, notHeld) },
+		func() error { return c.tree("objects", c.Config.Objects.Dir, complete) },
+		c.durable,
+		func() error { return c.held(m.files) },
+		func() error { return c.addEntries(m.boxes) },
 		func() error { return c.json(manifestName, c.manifest) },
 		c.finish,
 	} {
 		if err := step(); err != nil {
-			return Manifest{}, coded(err, fault.BackupFailed, "back up "+cfg.DataDir)
+			return err
 		}
 	}
-	return c.manifest, nil
+	return nil
+}
+
+func (c *creator) reportGaps(gaps []gap) error {
+	for _, g := range gaps {
+		if c.Strict {
+			return &fault.Error{Code: fault.BackupFailed, Message: "the backup would lack " + g.what, Remedy: g.remedy + ", or omit --strict"}
+		}
+		c.omit("%s: %s to include it", g.what, g.remedy)
+	}
+	return nil
+}
+
+// addEntries adds the journal of the restored host, on which every sandbox is paused.
+func (c *creator) addEntries(boxes []*box) error {
+	for _, b := range boxes {
+		switch b.source {
+		case lastPause:
+			c.manifest.AsOfLastPause = append(c.manifest.AsOfLastPause, b.ID)
+		case autosave:
+			if err := c.json(path.Join(b.name, b.state.Dir, savedstate.MetadataFile), b.state); err != nil {
+				return err
+			}
+		}
+		if err := c.json(path.Join(b.name, journal.EntryFile), b.paused()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // complete excludes the temporary files of writes in progress, and the mark of a store's owner, which
@@ -93,30 +157,6 @@ func stored(base string) bool { return complete(base) && !chunks.IsPending(base)
 
 func (c *creator) omit(format string, args ...any) {
 	c.manifest.Omitted = append(c.manifest.Omitted, fmt.Sprintf(format, args...))
-}
-
-func (c *creator) database() error {
-	file, ok := strings.CutPrefix(c.Config.Database.DSN.Reveal(), "sqlite:")
-	if !ok {
-		c.omit("the MySQL database: dump it now, for example with mariadb-dump --single-transaction")
-		return nil
-	}
-	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-		c.omit("a database, because there is none at %s: back up the master's machine after this one", file)
-		return nil
-	}
-	dir, err := os.MkdirTemp(c.Config.DataDir, ".backup-")
-	if err != nil {
-		return err
-	}
-	copied := filepath.Join(dir, databaseName)
-	if err = store.CopySQLite(c.ctx, file, copied); err == nil {
-		c.manifest.Database, err = true, c.path(databaseName, copied)
-	}
-	if err = errors.Join(err, os.RemoveAll(dir)); err != nil {
-		return fmt.Errorf("copy the database: %w", err)
-	}
-	return nil
 }
 
 // settings adds the configuration, and the certificates, keys and rules that it names.

@@ -51,6 +51,8 @@ type Manifest struct {
 	Volumes   int       `json:"volumes"`
 	// DurableCopies counts the copies that have all of their chunks.
 	DurableCopies int `json:"durable_copies"`
+	// AsOfLastPause names the idle-pause sandboxes that were awake. They lack what they did since they woke or were rolled back.
+	AsOfLastPause []string `json:"as_of_last_pause,omitempty"`
 	// Omitted says what the backup lacks, and what to do about it.
 	Omitted []string `json:"omitted"`
 }

@@ -40,6 +40,11 @@ type inode struct {
 	modified       int64
 }
 
+func inodeOf(info fs.FileInfo) inode {
+	st := info.Sys().(*syscall.Stat_t)
+	return inode{st.Dev, st.Ino, info.ModTime().UnixNano()}
+}
+
 func newWriter(ctx context.Context, out io.Writer) (*writer, error) {
 	w := &writer{ctx: ctx, out: out, sum: sha256.New(), linked: map[inode]string{}}
 	var err error
@@ -79,25 +84,30 @@ func (w *writer) file(name string, f *os.File) error {
 	if err != nil {
 		return err
 	}
-	h := &tar.Header{Name: name, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime()}
-	if st := info.Sys().(*syscall.Stat_t); st.Nlink > 1 {
-		id := inode{st.Dev, st.Ino, info.ModTime().UnixNano()}
-		if h.Linkname = w.linked[id]; h.Linkname != "" {
-			h.Typeflag = tar.TypeLink
-			return w.tar.WriteHeader(h)
-		}
-		w.linked[id] = name
+	if info.Sys().(*syscall.Stat_t).Nlink > 1 {
+		return w.linkOrCopy(name, f, info, info.Size())
 	}
-	extents := extentsOf(f, info.Size())
-	for _, e := range extents {
-		h.Size += e.Length
+	return w.copy(name, f, info, info.Size(), extentsOf(f, info.Size()))
+}
+
+// linkOrCopy adds the first size bytes of a file that may have several names.
+func (w *writer) linkOrCopy(name string, f *os.File, info fs.FileInfo, size int64) error {
+	if first := w.linked[inodeOf(info)]; first != "" {
+		return w.tar.WriteHeader(&tar.Header{Name: name, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime(), Typeflag: tar.TypeLink, Linkname: first})
 	}
-	sparse := h.Size < info.Size()
+	w.linked[inodeOf(info)] = name
+	return w.copy(name, f, info, size, extentsOf(f, size))
+}
+
+// copy adds a file of the given size, which has data only in the extents.
+func (w *writer) copy(name string, f io.ReaderAt, info fs.FileInfo, size int64, extents []extent) error {
+	h := &tar.Header{Name: name, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime(), Size: dataBytes(extents)}
+	sparse := h.Size < size
 	if sparse {
-		h.Name, h.PAXRecords = name+sparseSuffix, map[string]string{sizeRecord: strconv.FormatInt(info.Size(), 10)}
+		h.Name, h.PAXRecords = name+sparseSuffix, map[string]string{sizeRecord: strconv.FormatInt(size, 10)}
 		h.Size += int64(len(extents) * binary.Size(extent{}))
 	}
-	err = w.tar.WriteHeader(h)
+	err := w.tar.WriteHeader(h)
 	for _, e := range extents {
 		if err == nil && sparse {
 			err = binary.Write(w.tar, binary.BigEndian, e)
@@ -107,9 +117,16 @@ func (w *writer) file(name string, f *os.File) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("copy %s: %w", f.Name(), err)
+		return fmt.Errorf("copy %s: %w", name, err)
 	}
 	return nil
+}
+
+func dataBytes(extents []extent) (n int64) {
+	for _, e := range extents {
+		n += e.Length
+	}
+	return n
 }
 
 // extentsOf returns the parts of f that are not holes, or all of it if the file system cannot tell.

@@ -130,6 +130,7 @@ func (s *Runner) release(ctx context.Context) error {
 	parts.Go(func() error {
 		return errors.Join(os.RemoveAll(filepath.Join(s.boxDir(), "runtime")), os.RemoveAll(s.guestDir()), os.RemoveAll(s.env.saved.Origin(s.box.ID)))
 	})
+	parts.Go(func() error { return os.RemoveAll(s.env.saved.LastPause(s.box.ID)) })
 	parts.Go(func() error { return s.env.saved.RemoveAutosave(s.box.ID) })
 	var err error
 	if s.mounted {

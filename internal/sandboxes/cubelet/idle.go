@@ -136,6 +136,17 @@ func (l *ledger) reportIdleLocked() map[string]int64 {
 	return idle
 }
 
+// keepLastPause keeps the state that s wakes from for backups, unless its origin does, or that would take
+// reserved disk space. The caller holds s.opMu.
+func (s *Runner) keepLastPause() {
+	if s.spec.IdlePause <= 0 || len(s.spec.Volumes) > 0 || s.filesOnly || s.env.saved.HasOwnOrigin(s.box.ID) {
+		return
+	}
+	if s.ledger.checkSpare(s, s.status.Saved.Bytes) == nil {
+		_ = s.env.saved.LinkLastPause(s.box.ID, s.status.Saved) // a backup reports that it is missing
+	}
+}
+
 var errInUseAgain = errors.New("it is in use again")
 
 // rejectIdlePause moves a sandbox to the generation of the pause, and leaves it running.

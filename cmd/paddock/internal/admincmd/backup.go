@@ -24,8 +24,11 @@ func BackupCommand(a *cli.App) *cobra.Command {
 sandboxes, snapshots and volumes in a new file, or with "-" on standard output. Paddock may be
 running. Use the server's configuration, environment and user.
 
-Running sandboxes, their volumes, a MySQL database and an S3 bucket are not included, and a warning
-names each. The archive holds every secret unencrypted, and only its owner can read it.`,
+All that it saves of a sandbox is from one moment. An awake idle-pause sandbox without writable
+volumes is saved as of its last pause. Other running sandboxes, their volumes, a MySQL database and
+an S3 bucket are not included, and a warning names each.
+
+The archive holds every secret unencrypted, and only its owner can read it.`,
 		Example: `  paddock backup /backup/paddock.tar.zst
   paddock backup --strict - | ssh vault 'cat > paddock.tar.zst'`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -47,7 +50,7 @@ names each. The archive holds every secret unencrypted, and only its owner can r
 			return a.Show(m, func(w io.Writer) { cli.Printf(w, "Saved %s in %s.\n", contents(m), args[0]) })
 		},
 	}
-	c.Flags().BoolVar(&strict, "strict", false, "fail instead of leaving out a running sandbox or an attached volume")
+	c.Flags().BoolVar(&strict, "strict", false, "fail instead of leaving out a sandbox, a snapshot or a volume")
 	return c
 }
 
@@ -96,7 +99,11 @@ func contents(m backup.Manifest) string {
 	if m.Database {
 		what = "the database and files"
 	}
-	return fmt.Sprintf("%s (sandboxes: %d, snapshots: %d, volumes: %d, durable copies: %d)", what, m.Sandboxes, m.Snapshots, m.Volumes, m.DurableCopies)
+	var awake string
+	if n := len(m.AsOfLastPause); n > 0 {
+		awake = fmt.Sprintf(", of which as of their last pause: %d", n)
+	}
+	return fmt.Sprintf("%s (sandboxes: %d%s, snapshots: %d, volumes: %d, durable copies: %d)", what, m.Sandboxes, awake, m.Snapshots, m.Volumes, m.DurableCopies)
 }
 
 func warnOmitted(a *cli.App, m backup.Manifest) {

@@ -33,6 +33,13 @@ const (
 	DraftSuffix  = ".tmp"
 )
 
+// Directories of a running sandbox with links to the state that it started from. They have a MetadataFile
+// if that is the sandbox's own state.
+const (
+	OriginDir    = "origin"     // the sandbox reads its unchanged pages from it
+	LastPauseDir = "last-pause" // only backups read it
+)
+
 // IsData reports whether a relative path names the layer or a part of the memory image.
 func IsData(path string) bool {
 	return path == LayerFile || strings.HasPrefix(path, MemoryDir+"/") && fs.ValidPath(path)

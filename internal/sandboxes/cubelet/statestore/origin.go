@@ -12,19 +12,35 @@ import (
 
 // Origin returns the directory with links to the packed state from which a running sandbox reads its
 // unchanged pages. It is not synced, because it is useless once the sandbox has ended with its host.
-func (b Boxes) Origin(box string) string { return filepath.Join(b.Journal.Path(box), "origin") }
+func (b Boxes) Origin(box string) string {
+	return filepath.Join(b.Journal.Path(box), savedstate.OriginDir)
+}
 
 // LinkOrigin makes a state the origin of a box. own describes it if it is the sandbox's own saved state.
 func (b Boxes) LinkOrigin(box, from string, own *savedstate.State) error {
-	err := savedstate.Link(from, b.Origin(box))
+	return linkState(from, b.Origin(box), own)
+}
+
+// LastPause returns the directory that stands in for the origin in a backup of an idle-pause sandbox.
+func (b Boxes) LastPause(box string) string {
+	return filepath.Join(b.Journal.Path(box), savedstate.LastPauseDir)
+}
+
+// LinkLastPause keeps the saved state of a box as its last pause.
+func (b Boxes) LinkLastPause(box string, saved *savedstate.State) error {
+	return linkState(b.Source(box, saved).Path, b.LastPause(box), saved)
+}
+
+func linkState(from, to string, own *savedstate.State) error {
+	err := savedstate.Link(from, to)
 	if err == nil && own != nil {
 		var metadata []byte
 		if metadata, err = json.Marshal(own); err == nil {
-			err = os.WriteFile(filepath.Join(b.Origin(box), savedstate.MetadataFile), metadata, 0o600)
+			err = os.WriteFile(filepath.Join(to, savedstate.MetadataFile), metadata, 0o600)
 		}
 	}
 	if err != nil {
-		return errors.Join(err, os.RemoveAll(b.Origin(box)))
+		return errors.Join(err, os.RemoveAll(to))
 	}
 	return nil
 }

@@ -1,0 +1,12 @@
+// Package backups tests backups of an installation that is in use.
+package backups
+
+import (
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/networktest"
+	"github.com/paddock-dev/paddock/test/tier"
+)
+
+func init() {
+	tier.IntegrationPackage()
+	networktest.IsolateProcess()
+}
