@@ -39,7 +39,7 @@ type Sandbox struct {
 	Generation int64             `json:"generation"`                    // increases with each pause, resume and rollback
 	Timeout    int64             `json:"timeout"`                       // idle timeout in seconds; -1 means none
 	OnTimeout  string            `json:"on_timeout,omitempty"`          // what the timeout does: OnTimeoutKill or OnTimeoutPause
-	AutoResume bool              `json:"auto_resume,omitempty"`         // a request through the proxy resumes it from a pause
+	AutoResume bool              `json:"auto_resume,omitempty"`         // a request through the proxy resumes it from any pause, and a command or a file transfer from a pause on timeout
 	Driver     string            `json:"driver,omitempty"`              // the runtime: runsc, oci or microvm
 	SnapshotID string            `json:"snapshot_id,omitempty"`         // the snapshot it was created from
 	Memory     bool              `json:"memory,omitempty"`              // its saved state includes memory
@@ -49,6 +49,9 @@ type Sandbox struct {
 	// Unreachable is set while its host sends no heartbeats. Status is then the last
 	// known state: the sandbox may still run, and continues if the host returns.
 	Unreachable bool `json:"unreachable,omitempty"`
+	// Phase refines Status with why the sandbox has it: starting, running, rolling_back, idling, idle, idle_moving, waking,
+	// moving, pausing, paused, timed_out, damaged, stored, resuming, terminating or terminated. Later releases may add values.
+	Phase string `json:"phase,omitempty"`
 	// Moving is set while a drain has paused the sandbox to resume it on another host.
 	Moving bool `json:"moving,omitempty"`
 	// IdlePauseMS is the value from its create, or 0 if it has no idle pause.

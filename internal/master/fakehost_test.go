@@ -61,6 +61,7 @@ type fakeHost struct {
 	volumeDrivers  []string
 	restore        *host.Restore
 	vmCapabilities []string
+	abilities      map[string]host.DriverCapabilities
 	egressForms    bool
 	egressProxy    bool
 	secrets        sync.Map // by sandbox ID
@@ -252,7 +253,7 @@ func (h *fakeHost) register(ctx context.Context) error {
 	h.locked(func(h *fakeHost) { origin = h.origin })
 	answer, err := h.tell.RegisterWithAnswer(ctx, roleapi.HostRegisterRequest{
 		Zone: h.zone, NodeID: string(h.id), HostIP: "127.0.0.1", GRPCPort: h.port, InstanceType: "cubebox", Capacity: h.room, Allocatable: h.room, Version: "test", EgressProxy: h.egressProxy, EgressForms: h.egressForms, Revision: h.count64(),
-		Drivers: h.drivers, DefaultDriver: h.defaultDriver, VolumeDrivers: h.volumeDrivers, TemplateCache: h.templateCache, RunscCapabilities: h.capabilities, MicroVMCapabilities: h.vmCapabilities, Restore: h.restore, HostOrigin: origin,
+		Drivers: h.drivers, DefaultDriver: h.defaultDriver, VolumeDrivers: h.volumeDrivers, TemplateCache: h.templateCache, RunscCapabilities: h.capabilities, MicroVMCapabilities: h.vmCapabilities, DriverCapabilities: h.abilities, Restore: h.restore, HostOrigin: origin,
 	})
 	h.keepMark(answer.Mark)
 	return err

@@ -143,7 +143,7 @@ func TestALostSnapshotThatTurnsUpOutlivesItsRow(t *testing.T) {
 	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	id := r.snapshot(r.live()).SnapshotID
-	r.execSQL(`UPDATE snapshot SET state = 'failed', changed_us = 1, error = CAST('` + lifecycle.ReasonLost + `' AS BLOB)`)
+	r.execSQL(`UPDATE snapshot SET state = 'failed', changed_us = 1, error = CAST('` + sandbox.ReasonLost + `' AS BLOB)`)
 	eventually(t, "the row expires", func() bool {
 		_, err := r.api.GetSnapshot(t.Context(), id)
 		return errors.Is(err, fault.SnapshotNotFound)

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // The paths of events and webhooks.
@@ -40,6 +40,8 @@ type E2BEvent struct {
 	TeamID      string         `json:"sandbox_team_id"`
 }
 
+var e2bKillReasons = map[sandbox.Cause]string{sandbox.CauseRequest: "request", sandbox.CauseTimeout: "timeout", sandbox.CauseDrain: "admin", sandbox.CauseLost: "orphaned"}
+
 // E2BEventOf translates an event that has an E2BType.
 func E2BEventOf(e client.Event) E2BEvent {
 	labels := map[string]string{}
@@ -49,8 +51,8 @@ func E2BEventOf(e client.Event) E2BEvent {
 		data["set_timeout"] = at
 	}
 	if e.E2BType == "sandbox.lifecycle.killed" {
-		word, _, _ := strings.Cut(e.Reason, ":")
-		data["kill_reason"] = cmp.Or(map[string]string{"request": "request", "timeout": "timeout", "drained": "admin", "lost": "orphaned"}[word], "unknown")
+		cause := cmp.Or(sandbox.Cause(e.Detail["cause"]), sandbox.ReadEnding(e.Reason))
+		data["kill_reason"] = cmp.Or(e2bKillReasons[cause], "unknown")
 	}
 	if since := e.Detail["running_since"]; since != "" {
 		number := func(name string) int64 {

@@ -363,3 +363,15 @@ spec('waiting creates are shown with their reason', async ({ page, open, check }
   await cli('sandbox', 'delete', await second);
   await cli('tpl', 'unshare', template);
 });
+
+spec('an idle sandbox is shown as idle, and stays asleep', async ({ page, open }) => {
+  const id = await create({ idle_pause_ms: 100 });
+  await open(`/sandboxes?template=${template}`);
+  await page.getByRole('row').filter({ hasText: id }).getByText('Idle', { exact: true }).waitFor();
+  const { generation } = await info(id);
+  await open(`/sandboxes/${id}`);
+  await state(page, 'Idle');
+  await button(page, 'Pause').click();
+  await state(page, 'Paused');
+  assert.equal((await info(id)).generation, generation);
+});

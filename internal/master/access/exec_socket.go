@@ -51,7 +51,7 @@ func (svc *Service) serveExecSocket(w http.ResponseWriter, r *http.Request) erro
 		c := &socketCommand{socket: s, svc: svc}
 		var done func()
 		stop := periodic.Start(s.ctx, time.Second, func(ctx context.Context) {
-			if row, err := svc.DB.Sandbox(ctx, sandbox.ID(id)); err == nil && row.Idle() && s.Send(client.StreamMessage{Waking: true}) != nil {
+			if row, err := svc.DB.Sandbox(ctx, sandbox.ID(id)); err == nil && row.WakesOnUse() && s.Send(client.StreamMessage{Waking: true}) != nil {
 				s.cancel(errDisconnected)
 			}
 		})

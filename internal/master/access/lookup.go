@@ -10,23 +10,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
-// runningHost returns the host client and the row of a running sandbox, which it wakes if it is idle. No idle
+// runningHost returns the host client and the row of a running sandbox, which it wakes if need be. No idle
 // pause begins until release is called.
 func (svc *Service) runningHost(ctx context.Context, id string) (client hostpb.HostServiceClient, s sandbox.Sandbox, release func(), err error) {
 	if err := spec.CheckSandboxID(id); err != nil {
 		return nil, s, nil, err
 	}
-	s, release, err = svc.Lifecycle.Hold(ctx, sandbox.ID(id))
-	if err == nil && s.Moving() {
-		if _, err = svc.Lifecycle.AwaitMove(ctx, s.ID); err == nil {
-			return svc.runningHost(ctx, id)
-		}
-	}
-	if err != nil {
+	if s, release, err = svc.Lifecycle.Hold(ctx, sandbox.ID(id), sandbox.ForUse, nil); err != nil {
 		return nil, s, nil, err
-	}
-	if s.State != sandbox.Running {
-		return nil, s, nil, lifecycle.StateError(s)
 	}
 	if err = lifecycle.CheckNotBuilding(ctx, s); err == nil {
 		client, err = svc.Hosts.ClientByID(ctx, s.HostID)

@@ -53,9 +53,9 @@ func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route roleapi
 		}
 		route = roleapi.Route{
 			SandboxID: string(s.ID), Status: roleapi.SandboxStatus.WireName(s.State), Reason: s.Reason, Generation: int64(s.Lifecycle.Generation), HostID: string(s.HostID), SandboxIP: s.IP,
-			AutoResume: s.Lifecycle.AutoResume || s.Moving(), // the proxy then holds requests until the sandbox runs
+			AutoResume: s.Lifecycle.AutoResume || s.Moving() || s.WakesOnUse(), // the proxy then holds requests until the sandbox runs
 		}
-		if route.IdlePause = spec.IdlePauseMS(s) > 0; route.IdlePause && (s.Idle() || s.State == sandbox.Running) {
+		if route.IdlePause = spec.IdlePauseMS(s) > 0; route.IdlePause && s.State == sandbox.Running {
 			route.AutoResume = true
 		}
 		for _, p := range n.Ports {

@@ -65,18 +65,8 @@ type flow struct {
 	waiting int
 	turn    float64 // the flow with the lowest is served first
 	holder  *ticket // may have left
-	quota   quotaBlock
-}
-
-// quotaBlock stops a flow's creates from the one that exceeds the quota, so that smaller ones cannot starve it.
-type quotaBlock struct {
-	cause   error
-	first   *ticket
-	recheck time.Time
-}
-
-func (q quotaBlock) stops(t *ticket, now time.Time) bool {
-	return q.first != nil && q.first.element != nil && (t.number > q.first.number || t == q.first && now.Before(q.recheck))
+	creates quotaBlock
+	wakes   quotaBlock
 }
 
 // line holds equal creates in order. Only the first is tried, so its length costs no time.
@@ -117,6 +107,7 @@ func New(c Config) *Backlog {
 // the create itself will report. A create that has lost its room passes that as lost, and gets its place back.
 func (b *Backlog) Wait(ctx context.Context, r Request, deadline time.Time, lost *Room) (*Room, error) {
 	switch err := b.checkPossible(ctx, r); {
+	case errors.Is(err, errIneligible) && r.Wake: // it may still have to wait for quota
 	case errors.Is(err, errIneligible):
 		return nil, nil
 	case err != nil:
@@ -169,7 +160,7 @@ func (b *Backlog) enqueue(r Request, lost *Room) (*ticket, error) {
 		f = &flow{flowKey: key, lines: map[string]*line{}, turn: b.clock}
 	}
 	switch n := len(r.Sandboxes); {
-	case lost != nil:
+	case lost != nil, r.Wake: // a sandbox has at most one wake-up here
 	case f.waiting > 0 && f.waiting+n > limits.PerTenant:
 		return nil, b.Placer.Admission.Shed(scheduler.ShedTenant, "%d creates of tenant %q already wait for room", f.waiting, r.Queue)
 	case b.waiting > 0 && b.waiting+n > limits.Total:

@@ -76,14 +76,13 @@ func (b *Backlog) candidates(blocked map[*line]bool) (list []*ticket) {
 func (b *Backlog) try(ctx context.Context, t *ticket) bool {
 	b.refreshForeign(ctx)
 	l, f, now := t.line, t.line.flow, time.Now()
+	at, _ := b.Fleet.Now() // a view was loaded before t was enqueued
 	b.mu.Lock()
-	overQuota, lackedQuota, paused := f.quota.stops(t, now), f.quota.first == t, now.Before(l.paused)
-	if overQuota {
-		l.cause = f.quota.cause
-	}
-	room := &Room{backlog: b, ticket: t, held: b.heldAgainst(t)}
+	overQuota, lackedQuota, paused := f.stoppedByQuota(t, at), f.blockFor(t).first == t, now.Before(l.paused)
+	l.cause = cmp.Or(overQuota, l.cause)
+	room := &Room{backlog: b, ticket: t, held: b.heldAgainst(t, at)}
 	b.mu.Unlock()
-	if overQuota || paused {
+	if overQuota != nil || paused {
 		return false
 	}
 	err := b.reserve(ctx, room, lackedQuota)
@@ -93,18 +92,14 @@ func (b *Backlog) try(ctx context.Context, t *ticket) bool {
 	if t.Wake && err != nil && !errors.Is(err, fault.NoCapacity) && !errors.Is(err, fault.QuotaExceeded) {
 		err = errIneligible
 	}
-	at, _ := b.Fleet.Now() // a view was loaded before t was enqueued
+	block := b.blockOf(ctx, t, err)
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if f.quota.first == t {
-		f.quota = quotaBlock{}
-	}
+	f.blockFor(t).update(t, block)
 	switch {
 	case err != nil && !errors.Is(err, errIneligible):
-		if l.cause = err; errors.Is(err, fault.QuotaExceeded) {
-			f.quota = quotaBlock{err, t, time.Now().Add(b.PollInterval)}
-		} else if errors.Is(err, fault.NoCapacity) {
+		if l.cause = err; errors.Is(err, fault.NoCapacity) {
 			offerHolder(t, at)
 		}
 		return false
@@ -149,6 +144,8 @@ func (b *Backlog) reserve(ctx context.Context, room *Room, lackedQuota bool) err
 		if err = b.checkQuota(ctx, r); err != nil {
 			r.release(b.Fleet.Ledger)
 		}
+	case !errors.Is(err, fault.NoCapacity) && r.Wake:
+		return b.checkQuota(ctx, r) // its host takes no creates, and decides on its capacity alone
 	case !errors.Is(err, fault.NoCapacity) && b.fitVacant(view, r) != nil:
 		return errIneligible // its template or its host has gone
 	}

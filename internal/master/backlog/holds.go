@@ -22,6 +22,8 @@ type hold struct {
 	Since time.Time      `json:"since"` // when it became its tenant's oldest create without capacity, by the database's clock
 	Size  host.Resources `json:"size"`
 	Hosts []host.ID      `json:"hosts"`
+	// DiskOnly means that the create lacks only disk space, of which a wake-up takes none.
+	DiskOnly bool `json:"disk_only,omitempty"`
 
 	began  time.Time // when it first had hosts
 	lapses int
@@ -44,9 +46,15 @@ func (h *hold) update(hosts []host.ID, now time.Time) {
 
 // heldAgainst returns the hosts that t may not use. Only earlier holds count, so two creates never block each
 // other. The caller holds b.mu.
-func (b *Backlog) heldAgainst(t *ticket) (hosts []host.ID) {
+func (b *Backlog) heldAgainst(t *ticket, at time.Time) (hosts []host.ID) {
+	if !t.yields(at) {
+		return nil
+	}
 	size := t.size()
 	for _, h := range append(b.ownHolds(), b.foreign...) {
+		if t.Wake && h.DiskOnly {
+			continue
+		}
 		if !h.Size.Fits(size) && (t.hold.Since.IsZero() || h.Since.Before(t.hold.Since)) {
 			hosts = append(hosts, h.Hosts...)
 		}
@@ -97,7 +105,9 @@ func (b *Backlog) updateHolds(ctx context.Context) error {
 			return err
 		}
 		now, _ := b.Fleet.Now()
+		diskOnly := len(hosts) > 0 && b.fitsWithoutDisk(ctx, t.Request)
 		b.mu.Lock()
+		t.hold.DiskOnly = diskOnly
 		t.hold.update(hosts, now)
 		b.mu.Unlock()
 	}
@@ -129,4 +139,18 @@ func (b *Backlog) hostsToHold(ctx context.Context, t *ticket) ([]host.ID, error)
 	hosts, _ := packing{rules.Scheduler, v.With(now, relieved), scheduler.NewLedger(), rules.Breakers, now, nil}.reserve(t.Request) // none if it does not fit
 	slices.Sort(hosts)
 	return slices.Compact(hosts), nil
+}
+
+func (b *Backlog) fitsWithoutDisk(ctx context.Context, r Request) bool {
+	v, now, err := b.Fleet.View(ctx)
+	if err != nil || r.Wake {
+		return false
+	}
+	r.Sandboxes = slices.Clone(r.Sandboxes)
+	for i := range r.Sandboxes {
+		r.Sandboxes[i].Resources.DiskBytes = 0
+	}
+	rules := b.Placer.Rules.Load()
+	_, err = packing{rules.Scheduler, v, scheduler.NewLedger(), rules.Breakers, now, nil}.reserve(r)
+	return err == nil
 }

@@ -276,14 +276,14 @@ func (svc *Service) abandonTx(ctx context.Context, tx *store.Tx, p *plan, cause 
 		if s.HostID == "" {
 			return nil
 		}
-		return lifecycle.EnqueueRemoval(ctx, tx, lifecycle.Removal{SandboxID: s.ID, HostID: s.HostID, Reason: lifecycle.ReasonRequest}, 0)
+		return lifecycle.EnqueueRemoval(ctx, tx, lifecycle.Removal{SandboxID: s.ID, HostID: s.HostID, Cause: sandbox.CauseRequest, Reason: sandbox.ReasonRequest}, 0)
 	}
 	if p.rejected != nil {
 		if err := placement.RecordChoice(ctx, tx, *p.rejected); err != nil {
 			return err
 		}
 	}
-	_, err = svc.Lifecycle.TerminateTx(ctx, tx, s.ID, lifecycle.ReasonFailedPrefix+cause.Error(), 0)
+	_, err = svc.Lifecycle.TerminateTx(ctx, tx, s.ID, sandbox.CauseFailed, sandbox.ReasonFailedPrefix+cause.Error(), 0)
 	return err
 }
 

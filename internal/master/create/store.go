@@ -6,13 +6,11 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
-	"strings"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/deletion"
-	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
@@ -184,10 +182,4 @@ func (svc *Service) follow(ctx context.Context, id sandbox.ID) (sandbox.Sandbox,
 	}
 }
 
-// ReasonLost is stored in rows and matched by failedCreate, so its text must not change.
-const ReasonLost = "its create was lost"
-
-func failedCreate(s sandbox.Sandbox) bool {
-	ended := s.State == sandbox.Terminating || s.State == sandbox.Terminated
-	return ended && (s.Reason == ReasonLost || strings.HasPrefix(s.Reason, lifecycle.ReasonFailedPrefix))
-}
+func failedCreate(s sandbox.Sandbox) bool { return s.Ended() && s.Cause() == sandbox.CauseFailed }

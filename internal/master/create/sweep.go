@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -46,14 +45,14 @@ func (svc *Service) terminateAbandoned(ctx context.Context, id sandbox.ID, lostA
 		if lost = lost && verdict.Reported; !lost {
 			return err
 		}
-		reason := ReasonLost
+		cause, reason := sandbox.CauseFailed, sandbox.ReasonAbandoned
 		if !verdict.Trusts(s.CreatedAt) { // the create may have succeeded, so its sandbox is left to the quarantine
-			reason = lifecycle.ReasonRestored
+			cause, reason = sandbox.CauseLost, sandbox.ReasonRestored
 			if err := (volumes.Mounts{Tenant: s.Tenant, List: spec.Writable(spec.NamedVolumes(s))}).Confirm(ctx, tx, id); err != nil {
 				return err
 			}
 		}
-		_, err = svc.Lifecycle.TerminateTx(ctx, tx, id, reason, 0)
+		_, err = svc.Lifecycle.TerminateTx(ctx, tx, id, cause, reason, 0)
 		return err
 	})
 	if err != nil || !lost {

@@ -62,6 +62,11 @@ func (svc *Service) Check(ctx context.Context, c sandbox.Copy) error {
 	return svc.Inspect(false).check(ctx, c)
 }
 
+// Read is like Check, but reads all of the copy's data.
+func (svc *Service) Read(ctx context.Context, c sandbox.Copy) error {
+	return svc.Inspect(true).check(ctx, c)
+}
+
 func (in *Inspection) check(ctx context.Context, c sandbox.Copy) error {
 	err := in.examine(ctx, c)
 	switch {

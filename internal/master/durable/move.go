@@ -92,8 +92,8 @@ func (svc *Service) Stranded(ctx context.Context, s sandbox.Sandbox) (stranded, 
 		}
 	}
 	c, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(ctx, tx, s.ID) })
-	if err != nil || s.HostID == "" || !c.Durable() && c.HostGeneration <= s.Lifecycle.Generation {
-		return s.HostID == "", c.Durable(), err
+	if err != nil || s.Detached() || !c.Durable() && c.HostGeneration <= s.Lifecycle.Generation {
+		return s.Detached(), c.Durable(), err
 	}
 	// A resume would cancel a move in progress. This needs no slot, so it brings its own.
 	if err := svc.withLock(ctx, make(chan struct{}, 1), moveLock(c.ID), func(context.Context) error { return nil }); err != nil {

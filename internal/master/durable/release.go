@@ -2,7 +2,6 @@ package durable
 
 import (
 	"context"
-	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -78,13 +77,9 @@ func (svc *Service) ReleaseSandbox(ctx context.Context, tx *store.Tx, s sandbox.
 	if err := leaveBehind(ctx, tx, s.Object(), s.HostID, int64(l.Generation)); err != nil {
 		return c, err
 	}
-	pending := l.Pending
-	s.Reason, l.Pending = "host "+string(s.HostID)+" no longer has it", sandbox.Transition{Move: l.Pending.Move}
-	if c.Outdated() {
-		s.Reason, l.Pending = s.Reason+", and its durable copy is outdated", sandbox.Transition{}
-	}
-	s.HostID, s.IP, s.ExpiresAt, l.WithMemory, l.SavedBytes = "", "", time.Time{}, c.WithMemory, c.Bytes
-	if _, err := sandboxdb.FinishTransition(ctx, tx, s, sandbox.OnHostLost, pending); err != nil {
+	was := s
+	s.Detach(c)
+	if _, err := sandboxdb.FinishTransition(ctx, tx, s, sandbox.OnHostLost, was); err != nil {
 		return c, err
 	}
 	return c, svc.Routing.Enqueue(ctx, tx, s.ID)

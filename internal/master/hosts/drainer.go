@@ -17,8 +17,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-const reasonDrained = "drained"
-
 // Drainer terminates the sandboxes that remain on a host when its forced drain is
 // due.
 type Drainer struct {
@@ -27,7 +25,7 @@ type Drainer struct {
 	Outbox    *outbox.Dispatcher
 	Deletion  deletion.Guard
 	Lifecycle interface {
-		TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, reason string, after time.Duration) (sandbox.Sandbox, error)
+		TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, cause sandbox.Cause, reason string, after time.Duration) (sandbox.Sandbox, error)
 	}
 }
 
@@ -97,7 +95,7 @@ func (dr *Drainer) terminate(ctx context.Context, id sandbox.ID, at host.ID) err
 			return err
 		}
 		if ended = s.HostID == at && s.State != sandbox.Terminating && s.State != sandbox.Terminated; ended {
-			_, err = dr.Lifecycle.TerminateTx(ctx, tx, id, reasonDrained, 0)
+			_, err = dr.Lifecycle.TerminateTx(ctx, tx, id, sandbox.CauseDrain, sandbox.ReasonDrained, 0)
 		}
 		return err
 	})

@@ -84,7 +84,7 @@ func moveView(ctx context.Context, tx *store.Tx, f host.Record, items []client.H
 	view := &client.HostMove{Total: max(report.Total, len(items))}
 	moving := map[string]bool{}
 	for _, s := range marked {
-		if s.Lifecycle.Pending.Move.From == string(f.ID) {
+		if s.MovingFrom() == f.ID {
 			moving[string(s.ID)] = true
 		}
 	}

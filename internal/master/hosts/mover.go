@@ -158,7 +158,7 @@ func (mv *Mover) plan(ctx context.Context, tx *store.Tx) (moves []*move, _ error
 		moves, skip[item.ID] = append(moves, m), true
 	}
 	for _, s := range marked {
-		add(host.ID(s.Lifecycle.Pending.Move.From), sandboxItem(s))
+		add(s.MovingFrom(), sandboxItem(s))
 	}
 	for _, f := range hosts {
 		items, err := contents(ctx, tx, f.ID)

@@ -202,7 +202,7 @@ func restoreCommand(ctx context.Context, tx *store.Tx, id sandbox.VolumeID) (com
 // markLost terminates a sandbox of a removed host.
 func (svc *Service) markLost(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (err error) {
 	if s.State != sandbox.Terminating {
-		s.Reason = "lost: its host was removed"
+		s.End(sandbox.CauseLost, sandbox.ReasonHostRemoved)
 		if s, err = sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnTerminateRequested); err != nil {
 			return err
 		}

@@ -1,48 +1,41 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
-	"strings"
+	"errors"
 
-	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// isDamage reports whether a sandbox's reason is its host's report of damaged saved state.
-func isDamage(reason string) bool { return strings.HasPrefix(reason, sandbox.DamagePrefix) }
-
-// abandonDamagedState takes a paused sandbox from its host if its state there is damaged and it has a
-// durable copy, which the resume then uses. The user has consented to the loss of later writes.
-func (svc *Service) abandonDamagedState(ctx context.Context, id sandbox.ID) error {
-	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		s, err := sandboxdb.GetSandbox(ctx, tx, id)
-		if err != nil || s.State != sandbox.Paused || s.HostID == "" || s.Moving() || !strings.Contains(s.Reason, fault.MemoryImageDamaged.Name) {
+// discard takes a sandbox from the host on which its state is damaged, so that its durable copy replaces that. The host
+// may still have intact files, so it first reads the whole copy.
+func (r *resumer) discard(ctx context.Context) error {
+	r.Discarded, r.Known = true, false
+	c, err := store.Read(ctx, r.svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(ctx, tx, r.id) })
+	if err != nil || c.Manifest == "" || c.Damage != "" || !c.Current && !r.call.AllowOutdated {
+		return err
+	}
+	if err := r.svc.Durable.Read(ctx, c); err != nil {
+		return errors.Join(r.failure, err)
+	}
+	err = r.svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		s, err := sandboxdb.GetSandbox(ctx, tx, r.id)
+		if err != nil || !sameSituation(s, r.row) {
 			return err
 		}
-		if c, err := durabledb.Get(ctx, tx, s.ID); err != nil || c.Manifest == "" || c.Damage != "" {
-			return err
+		if !c.Current { // a refused resume must not cost the later writes
+			if err := r.admit(ctx, tx, s); err != nil {
+				return err
+			}
 		}
-		if err := admitResume(ctx, tx, s, false); err != nil {
-			return err
-		}
-		_, err = svc.Durable.ReleaseSandbox(ctx, tx, s)
+		_, err = r.svc.Durable.ReleaseSandbox(ctx, tx, s)
 		return err
 	})
-}
-
-// endIdleIfDamaged makes an ordinary pause of an idle one whose wake-up has met damage. Its timeout would
-// otherwise delete the intact files and the durable copy.
-func (svc *Service) endIdleIfDamaged(ctx context.Context, id sandbox.ID) error {
-	ctx, cancel := svc.Tasks.Detach(ctx, svc.TransitionTimeout) // the caller may have left
-	defer cancel()
-	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		s, err := sandboxdb.GetSandbox(ctx, tx, id)
-		if err == nil && s.Asleep() && strings.Contains(s.Reason, fault.MemoryImageDamaged.Name) {
-			_, err = sandboxdb.ClearIdle(ctx, tx, s)
-		}
-		return err
-	})
+	r.Moves = 0
+	r.meet(sandbox.NoObstacle, nil)
+	return cmp.Or(err, r.read(ctx))
 }

@@ -26,7 +26,7 @@ type Expirer struct {
 	DB        *masterdb.DB
 	Outbox    *outbox.Dispatcher
 	Lifecycle interface {
-		TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, reason string, after time.Duration) (sandbox.Sandbox, error)
+		TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, cause sandbox.Cause, reason string, after time.Duration) (sandbox.Sandbox, error)
 		beginTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration) (sandbox.Sandbox, error)
 		pauseAttemptsExhausted(attempts int) bool
 		reconcileState(ctx context.Context, row sandbox.Sandbox, reported *hostpb.Sandbox) error
@@ -73,7 +73,8 @@ func (ex *Expirer) sweepExpired(ctx context.Context) error { return ex.expireAll
 func (ex *Expirer) expireAll(ctx context.Context, deadlinesOnly bool) error {
 	list, err := store.Read(ctx, ex.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
 		// Several batches, because the rows of an unreachable host remain.
-		return sandboxdb.ListExpired(ctx, tx, ex.Uptime.HeardSince(tx.Now), deadlinesOnly, sweep.MaxPages*sweep.BatchSize)
+		list, err := sandboxdb.ListExpired(ctx, tx, ex.Uptime.HeardSince(tx.Now), deadlinesOnly, sweep.MaxPages*sweep.BatchSize)
+		return slices.DeleteFunc(list, func(s sandbox.Sandbox) bool { return s.Wanted(tx.Now) }), err
 	})
 	byHost := map[host.ID][]sandbox.Sandbox{}
 	for _, s := range list {
@@ -138,7 +139,7 @@ func mayExpire(s sandbox.Sandbox, verdict deletion.Verdict) bool {
 func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 	return ex.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		s, err := sandboxdb.GetSandbox(ctx, tx, id)
-		if err != nil || !idleTimerRuns(s) || isTransitional(s.State) {
+		if err != nil || !s.Expires() || s.Wanted(tx.Now) || s.State.InTransition() {
 			return err
 		}
 		verdict, err := ex.Deletion.Check(ctx, tx, s.HostID)
@@ -149,8 +150,8 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 		if err != nil || !over {
 			return err
 		}
-		if s.Lifecycle.OnTimeout == sandbox.Pause && s.Idle() {
-			_, err = sandboxdb.ClearIdle(ctx, tx, s)
+		if s.Idle() && (s.Lifecycle.OnTimeout == sandbox.Pause || s.Loss().IsDamage()) { // 0.4.0 can leave a damaged one idle
+			_, err = sandboxdb.StayPaused(ctx, tx, s, sandbox.CauseTimeout)
 			return err
 		}
 		if s.Lifecycle.OnTimeout != sandbox.Pause || s.State != sandbox.Running {
@@ -160,10 +161,10 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 				_, err = sandboxdb.SetTimeout(ctx, tx, s)
 				return err
 			}
-			_, err = ex.Lifecycle.TerminateTx(ctx, tx, id, reasonTimeout, 0)
+			_, err = ex.Lifecycle.TerminateTx(ctx, tx, id, sandbox.CauseTimeout, sandbox.ReasonTimeout, 0)
 			return err
 		}
-		s.Lifecycle.Pending = s.Lifecycle.Pending.TimedOut(s.ExpiresAt)
+		s.BeginPause(sandbox.CauseTimeout, false, tx.Now)
 		// The last attempt drops the memory to save the files. The first attempt never does.
 		last := s.Lifecycle.Pending.Failures > 0 && ex.Lifecycle.pauseAttemptsExhausted(s.Lifecycle.Pending.Failures+1)
 		e2b := spec.E2B(s)

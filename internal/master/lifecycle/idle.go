@@ -2,21 +2,16 @@ package lifecycle
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"time"
 
-	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
 // PauseIdle pauses, in the background, the sandboxes that a host reports as idle in the given generations.
@@ -34,13 +29,17 @@ func (svc *Service) PauseIdle(ctx context.Context, on host.ID, idle map[string]i
 func (svc *Service) pauseIdle(ctx context.Context, on host.ID, id sandbox.ID, generation sandbox.Generation) error {
 	ctx, cancel := context.WithTimeout(ctx, svc.TransitionTimeout)
 	defer cancel()
-	s, raced, err := svc.requestTransition(ctx, id, sandbox.OnPauseRequested, func(_ *store.Tx, s *sandbox.Sandbox) error {
+	s, raced, err := svc.requestTransition(ctx, id, sandbox.OnPauseRequested, func(tx *store.Tx, s *sandbox.Sandbox) error {
 		l := &s.Lifecycle
 		// A sandbox that fails to pause on its timeout must keep its count of attempts.
 		if s.HostID != on || l.Generation != generation || spec.IdlePauseMS(*s) == 0 || l.Pending.TimedOut(s.ExpiresAt).Failures > 0 {
 			return fault.StateConflict
 		}
-		l.WithMemory, l.Pending = true, sandbox.Transition{Memory: true, Idle: true, UsageUS: l.Pending.UsageUS}
+		if s.Overdue(tx.Now) && s.Wanted(tx.Now) { // each further wake-up would hold off its expiry again
+			return fault.StateConflict
+		}
+		l.WithMemory = true
+		s.BeginPause(sandbox.CauseIdle, true, tx.Now)
 		return nil
 	})
 	if err == nil && !raced {
@@ -49,52 +48,31 @@ func (svc *Service) pauseIdle(ctx context.Context, on host.ID, id sandbox.ID, ge
 	return err
 }
 
-// applyIdleResult completes applyResult for an idle pause or a wake-up, neither of which moves the expiry.
-func applyIdleResult(ctx context.Context, tx *store.Tx, s *sandbox.Sandbox, pending sandbox.Transition, on sandbox.Event, cause error) (err error) {
-	paused := on == sandbox.OnPaused || on == sandbox.OnResumeFailed
-	if paused && !s.Lifecycle.WithMemory || on == sandbox.OnPaused && s.Reason != "" {
-		return nil // it has lost state, which a wake-up would hide from its user
-	}
-	if on == sandbox.OnPauseFailed && errors.Is(cause, fault.StateConflict) {
-		s.Reason = "" // a call arrived first
-	}
-	s.Lifecycle.Pending = sandbox.Transition{Idle: paused, UsageUS: pending.UsageUS}
-	s.ExpiresAt, err = sandboxdb.LockExpiry(ctx, tx, s.ID)
-	return err
+// Hold returns a sandbox when it is usable for a purpose, which for sandbox.ForState includes a paused one. If it runs,
+// no idle pause stops it until release is called or ctx ends. check, if not nil, can refuse the call before a wake-up.
+func (svc *Service) Hold(ctx context.Context, id sandbox.ID, purpose sandbox.Purpose, check func(*store.Tx, sandbox.Sandbox) error) (_ sandbox.Sandbox, release func(), _ error) {
+	r := resumer{svc: svc, id: id, call: sandbox.Call{Purpose: purpose, Hold: true}, check: check}
+	err := r.run(ctx)
+	return r.row, r.release, err
 }
 
-// pauseAsleep handles a user's pause during an idle pause. Unless the result is paused, the caller must pause it.
-func (svc *Service) pauseAsleep(ctx context.Context, s sandbox.Sandbox, memory *bool) (next sandbox.Sandbox, err error) {
-	if memory != nil && !*memory {
-		return svc.awaken(ctx, s.ID)
+// hold keeps idle pauses away from a running sandbox.
+func (r *resumer) hold(ctx context.Context) error {
+	if r.Held = true; spec.IdlePauseMS(r.row) == 0 {
+		return nil
 	}
-	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		if next, err = sandboxdb.GetSandbox(ctx, tx, s.ID); err != nil || !next.Asleep() {
-			return err
-		}
-		if next, err = sandboxdb.ClearIdle(ctx, tx, next); err != nil {
-			return err
-		}
-		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxPause, string(s.ID), "memory", "true")
-	})
-	return next, err
-}
-
-// Hold wakes a sandbox if it is idle, and returns its row. If that is running, no idle pause stops it until
-// release is called or ctx ends.
-func (svc *Service) Hold(ctx context.Context, id sandbox.ID) (s sandbox.Sandbox, release func(), err error) {
-	for {
-		if s, err = svc.awaken(ctx, id); err != nil || s.State != sandbox.Running || spec.IdlePauseMS(s) == 0 {
-			return s, func() {}, err
-		}
-		if release, err = svc.holdOnHost(ctx, s); err == nil {
-			return s, release, nil
-		}
-		// A pause is in the row before it reaches the host.
-		if now, failed := svc.DB.Sandbox(ctx, id); failed != nil || now.Lifecycle.Generation == s.Lifecycle.Generation {
-			return s, nil, err
-		}
+	release, err := r.svc.holdOnHost(ctx, r.row)
+	if err == nil {
+		r.release = release
+		return nil
 	}
+	// A pause is in the row before it reaches the host.
+	if tried := r.row.Lifecycle.Generation; r.read(ctx) == nil && r.row.Lifecycle.Generation != tried {
+		r.Held = false
+	} else if r.call.Purpose != sandbox.ForResume { // which needs nothing more of the host
+		return err
+	}
+	return nil
 }
 
 func (svc *Service) holdOnHost(ctx context.Context, s sandbox.Sandbox) (release func(), _ error) {
@@ -113,33 +91,4 @@ func (svc *Service) holdOnHost(ctx context.Context, s sandbox.Sandbox) (release 
 		return nil, hostconn.Error(ctx, err, s.HostID)
 	}
 	return cancel, nil
-}
-
-// Resume returns a sandbox when it is usable, with warnings for its user. It wakes an idle sandbox and then
-// treats it as one that was running, unless the request is one to recover saved state.
-func (svc *Service) Resume(ctx context.Context, req client.ResumeRequest) (sandbox.Sandbox, []string, error) {
-	s, err := svc.DB.Sandbox(ctx, sandbox.ID(req.SandboxID))
-	if err != nil {
-		return s, nil, err
-	}
-	if spec.IdlePauseMS(s) == 0 || req.FilesOnly || req.AllowOutdated {
-		return svc.resumeOrMove(ctx, req)
-	}
-	if s.Idle() && req.Timeout != nil { // it must not expire while it waits for room
-		if s, err = svc.extendTimeout(ctx, s.ID, *req.Timeout); err != nil {
-			return s, nil, err
-		}
-	}
-	if req.Reason == roleapi.ReasonTraffic && req.Timeout == nil {
-		if s, err = svc.awaken(ctx, s.ID); err != nil || s.State == sandbox.Running {
-			return s, nil, err
-		}
-	}
-	s, release, err := svc.Hold(ctx, s.ID)
-	if err == nil {
-		defer release()
-	} else if s.State != sandbox.Running { // otherwise its host may have paused it, which resume notices
-		return s, nil, err
-	}
-	return svc.resumeOrMove(ctx, req)
 }

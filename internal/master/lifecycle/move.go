@@ -2,16 +2,12 @@ package lifecycle
 
 import (
 	"context"
-	"time"
 
-	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
-
-const reasonDrain = "drain"
 
 // PauseForMove pauses a running sandbox with its memory, and marks it as one that a drain must
 // resume. An idle sandbox only gets the mark. It returns a sandbox in any other state unchanged.
@@ -19,8 +15,9 @@ func (svc *Service) PauseForMove(ctx context.Context, id sandbox.ID) (sandbox.Sa
 	ctx, cancel := context.WithTimeout(ctx, svc.TransitionTimeout)
 	defer cancel()
 	s, raced, err := svc.requestTransition(ctx, id, sandbox.OnPauseRequested, func(tx *store.Tx, s *sandbox.Sandbox) error {
-		s.Lifecycle.WithMemory, s.Lifecycle.Pending = true, sandbox.Transition{Memory: true, Move: moveOf(*s, tx.Now)}
-		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxPause, string(id), "memory", "true", "by", reasonDrain)
+		s.Lifecycle.WithMemory = true
+		s.BeginPause(sandbox.CauseDrain, true, tx.Now)
+		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxPause, string(id), "memory", "true", "by", string(sandbox.CauseDrain))
 	})
 	if err == nil && raced && s.Asleep() {
 		return svc.markAsleep(ctx, id)
@@ -31,30 +28,23 @@ func (svc *Service) PauseForMove(ctx context.Context, id sandbox.ID) (sandbox.Sa
 	return svc.awaitTransition(ctx, s, sandbox.Paused)
 }
 
-func moveOf(s sandbox.Sandbox, now time.Time) sandbox.Move {
-	move := sandbox.Move{From: string(s.HostID)}
-	if !s.ExpiresAt.IsZero() {
-		move.Remaining = max(s.ExpiresAt.Sub(now), time.Second)
-	}
-	return move
-}
-
 // markAsleep makes the calls to an idle sandbox wait for its move, which each wake-up would abort.
 func (svc *Service) markAsleep(ctx context.Context, id sandbox.ID) (s sandbox.Sandbox, err error) {
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err == nil && s.Asleep() {
-			s, err = sandboxdb.SetMove(ctx, tx, s, moveOf(s, tx.Now))
+			s.BeginMove(tx.Now)
+			s, err = sandboxdb.SetMarks(ctx, tx, s)
 		}
 		return err
 	})
 	return s, err
 }
 
-// ResumeAfterMove resumes a sandbox that has the mark of PauseForMove. Its tenant's quota does not
-// apply, because the tenant did not pause it.
+// ResumeAfterMove resumes a sandbox that has the mark of PauseForMove. It has kept its share of its tenant's quota.
 func (svc *Service) ResumeAfterMove(ctx context.Context, id sandbox.ID) error {
-	s, _, err := svc.resumeOrMove(ctx, client.ResumeRequest{SandboxID: string(id), Reason: reasonDrain})
-	if s.ID == id && !s.Moving() {
+	r := resumer{svc: svc, id: id, call: sandbox.Call{Purpose: sandbox.ForDrain}}
+	err := r.run(ctx)
+	if r.row.ID == id && !r.row.Moving() {
 		return nil // it runs, or its user has paused or deleted it
 	}
 	return err
@@ -64,7 +54,8 @@ func (svc *Service) ResumeAfterMove(ctx context.Context, id sandbox.ID) error {
 func (svc *Service) KeepPaused(ctx context.Context, id sandbox.ID) (s sandbox.Sandbox, err error) {
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err == nil && s.State == sandbox.Paused && s.Moving() {
-			s, err = sandboxdb.SetMove(ctx, tx, s, sandbox.Move{})
+			s.EndMove()
+			s, err = sandboxdb.SetMarks(ctx, tx, s)
 		}
 		return err
 	})

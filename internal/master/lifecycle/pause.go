@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
 // alreadyDone is the prefix of the warning for a request that had nothing to do. Clients match it.
@@ -44,16 +45,16 @@ func (svc *Service) pause(parent context.Context, id sandbox.ID, memory *bool) (
 		}
 		switch s.State {
 		case sandbox.Paused:
-			switch {
-			case s.Idle():
-				s, err = svc.pauseAsleep(ctx, s, memory)
-			case s.Moving():
-				s, err = svc.KeepPaused(ctx, id)
-			default:
-				return s, true, nil
+			already = !s.Idle() && !s.Moving()
+			if s.Idle() && memory != nil && !*memory { // only a new pause leaves the memory out
+				r := resumer{svc: svc, id: id, call: sandbox.Call{Purpose: sandbox.ForChange}}
+				err = r.run(ctx)
+				s = r.row
+			} else if s.MayResumeUnasked() {
+				s, err = svc.stayPaused(ctx, id)
 			}
 			if err != nil || s.State == sandbox.Paused {
-				return s, false, err
+				return s, already, err
 			}
 			continue
 		case sandbox.Running:
@@ -63,7 +64,7 @@ func (svc *Service) pause(parent context.Context, id sandbox.ID, memory *bool) (
 		var raced bool
 		s, raced, err = svc.requestTransition(ctx, id, sandbox.OnPauseRequested, func(tx *store.Tx, s *sandbox.Sandbox) error {
 			s.Lifecycle.WithMemory = memory == nil || *memory
-			s.Lifecycle.Pending = sandbox.Transition{Memory: memory != nil && *memory}
+			s.BeginPause(sandbox.CauseRequest, memory != nil && *memory, tx.Now)
 			return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxPause, string(id), "memory", strconv.FormatBool(s.Lifecycle.WithMemory))
 		})
 		if err == nil && !raced {
@@ -73,4 +74,18 @@ func (svc *Service) pause(parent context.Context, id sandbox.ID, memory *bool) (
 			return s, false, err
 		}
 	}
+}
+
+// stayPaused makes a requested pause of any other. Unless the result is paused, the caller must pause it.
+func (svc *Service) stayPaused(ctx context.Context, id sandbox.ID) (s sandbox.Sandbox, err error) {
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil || s.State != sandbox.Paused || !s.MayResumeUnasked() {
+			return err
+		}
+		if s, err = sandboxdb.StayPaused(ctx, tx, s, sandbox.CauseRequest); err != nil {
+			return err
+		}
+		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxPause, string(id), "memory", strconv.FormatBool(s.Lifecycle.WithMemory))
+	})
+	return s, err
 }

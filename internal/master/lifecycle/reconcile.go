@@ -134,7 +134,7 @@ func (svc *Service) reconcileState(ctx context.Context, row sandbox.Sandbox, rep
 		if err != nil || s.State != row.State || s.HostID != row.HostID || s.Lifecycle.Generation != row.Lifecycle.Generation {
 			return err
 		}
-		s.Lifecycle.Pending.ByHost = true
+		s.FollowHost()
 		_, err = svc.beginTransition(ctx, tx, s, on, 0)
 		return err
 	})

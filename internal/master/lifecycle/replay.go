@@ -1,8 +1,8 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
-	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/deletion"
@@ -14,17 +14,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// ReasonRestored ends a create that a restored database shows as unfinished.
-const ReasonRestored = "lost: the database was restored from before its create finished"
-
-// WasLost reports whether a row ended with this reason because its host or its data was missing. That is no
-// intent to delete: if the data turns up, it is quarantined.
-func WasLost(reason string) bool { return strings.HasPrefix(reason, "lost") }
-
 // remove carries out a recorded removal, which may be old. A termination is final, so repeating it is safe. But
 // a lost sandbox can turn up, and a sandbox can move to a host on which its create had failed.
 func (svc *Service) remove(ctx context.Context, r Removal) error {
-	if lost := WasLost(r.Reason); lost || !r.Last && r.Reason != ReasonRequest {
+	cause := cmp.Or(r.Cause, sandbox.ReadEnding(r.Reason))
+	if lost := cause == sandbox.CauseLost; lost || !r.Last && cause != sandbox.CauseRequest {
 		there, err := svc.findOnHost(ctx, r.SandboxID, r.HostID)
 		if err != nil || lost && there.GetState() != hostpb.SandboxState_SANDBOX_STATE_EXITED || !lost && there.GetGeneration() > 1 {
 			return err

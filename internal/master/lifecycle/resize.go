@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
 // A resize first raises the size in the row, which takes the quota, and then calls the host. If the host
@@ -48,7 +49,17 @@ func (svc *Service) serveResize(r *http.Request, req client.SandboxResizeRequest
 }
 
 func (svc *Service) resize(ctx context.Context, id sandbox.ID, want spec.Size) (s sandbox.Sandbox, err error) {
-	_, release, err := svc.Hold(ctx, id)
+	_, release, err := svc.Hold(ctx, id, sandbox.ForChange, func(tx *store.Tx, s sandbox.Sandbox) error {
+		size := want.Over(s.Resources)
+		if err := checkSize(ctx, tx, s, size); err != nil || size == s.Resources || s.Tenant == tenant.OperatorOwner {
+			return err
+		}
+		more := size
+		if s.Phase().Rule().Charge == sandbox.ChargeAll {
+			more = size.Sub(s.Resources)
+		}
+		return quota.Check(ctx, tx, s.Tenant, quota.Demand{}, quota.ForResume(more))
+	})
 	if err != nil {
 		return s, err
 	}
@@ -101,12 +112,6 @@ func (svc *Service) awaitResizable(ctx context.Context, id sandbox.ID) (sandbox.
 // beginResize stores the new size. raced reports that the row no longer has the state and size of checked.
 func (svc *Service) beginResize(ctx context.Context, checked sandbox.Sandbox, want spec.Size) (s sandbox.Sandbox, raced bool, err error) {
 	size := want.Over(checked.Resources)
-	if !checked.Resources.Fits(size) {
-		return s, false, &fault.Error{
-			Code: fault.Unsupported, Remedy: "request at least that, or create a smaller sandbox",
-			Message: fmt.Sprintf("sandbox %s cannot shrink: it has %s and %s of memory", checked.ID, sandbox.FormatCPU(checked.Resources.MilliCPU), sandbox.FormatBytes(checked.Resources.MemBytes)),
-		}
-	}
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		account, err := quota.Open(ctx, tx, checked.Tenant)
 		if err != nil {
@@ -119,10 +124,10 @@ func (svc *Service) beginResize(ctx context.Context, checked sandbox.Sandbox, wa
 			return nil
 		}
 		more := size.Sub(s.Resources)
-		if err := cmp.Or(checkMaximum(ctx, tx, s, size), account.Take(quota.Demand{MilliCPU: more.MilliCPU, MemBytes: more.MemBytes})); err != nil {
+		if err := cmp.Or(checkSize(ctx, tx, s, size), account.Take(quota.Demand{MilliCPU: more.MilliCPU, MemBytes: more.MemBytes})); err != nil {
 			return err
 		}
-		if s, err = saveSize(ctx, tx, s, size, ReasonRequest); err != nil {
+		if s, err = saveSize(ctx, tx, s, size, sandbox.ReasonRequest); err != nil {
 			return err
 		}
 		return outbox.Enqueue(ctx, tx, outbox.TopicResize, s.ID, outboxDelay)
@@ -130,7 +135,13 @@ func (svc *Service) beginResize(ctx context.Context, checked sandbox.Sandbox, wa
 	return s, raced, err
 }
 
-func checkMaximum(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, size host.Resources) error {
+func checkSize(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, size host.Resources) error {
+	if !s.Resources.Fits(size) {
+		return &fault.Error{
+			Code: fault.Unsupported, Remedy: "request at least that, or create a smaller sandbox",
+			Message: fmt.Sprintf("sandbox %s cannot shrink: it has %s and %s of memory", s.ID, sandbox.FormatCPU(s.Resources.MilliCPU), sandbox.FormatBytes(s.Resources.MemBytes)),
+		}
+	}
 	d, err := templatedb.GetDefinition(ctx, tx, s.TemplateID)
 	if err != nil {
 		return ignore.Error(err, fault.TemplateNotFound) // a recovered sandbox may have none

@@ -39,83 +39,112 @@ func (svc *Service) serveResume(r *http.Request, req client.ResumeRequest) (resp
 	return svc.sandboxResponse(r, req.RequestID, s, err, warnings...)
 }
 
-// resume resumes a sandbox on the host that has its saved state, and returns when it is usable. It
-// first waits for a pause in progress. Traffic resumes only sandboxes with auto_resume.
-func (svc *Service) resume(parent context.Context, req client.ResumeRequest) (s sandbox.Sandbox, warnings []string, err error) {
-	id, timeout, traffic := sandbox.ID(req.SandboxID), req.Timeout, req.Reason == roleapi.ReasonTraffic
-	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
-	defer cancel()
-	for first := true; ; first = false {
-		if s, err = svc.awaitStable(ctx, id); err != nil {
-			return s, nil, err
-		}
-		switch s.State {
-		case sandbox.Running:
-			if first && svc.noticeStop(ctx, s) {
-				continue
-			}
-			if req.AllowOutdated {
-				err = svc.checkHostResponds(ctx, s)
-			}
-			if err == nil && timeout != nil {
-				s, err = svc.extendTimeout(ctx, id, *timeout)
-			}
-			return s, []string{alreadyDone + "the sandbox is running"}, err
-		case sandbox.Paused:
-			if s.Reason == reasonCrashed || isDamage(s.Reason) {
-				warnings = []string{s.Reason}
-			}
-		default:
-			return s, nil, StateError(s)
-		}
-		var raced bool
-		s, raced, err = svc.requestTransition(ctx, id, sandbox.OnResumeRequested, func(tx *store.Tx, s *sandbox.Sandbox) (err error) {
-			if traffic && s.Idle() && !req.FilesOnly { // a wake-up is not audited, and leaves the timeout alone
-				return admitResume(ctx, tx, *s, traffic)
-			}
-			s.Lifecycle.Pending.Idle = false
-			by := ReasonRequest
-			if traffic {
-				if by = roleapi.ReasonTraffic; !s.Lifecycle.AutoResume {
-					return fault.New(fault.SandboxNotReady, "sandbox %s is paused and does not resume on traffic, because auto_resume is off", id)
-				}
-			}
-			if req.Reason == reasonDrain {
-				if by = reasonDrain; !s.Moving() {
-					return StateError(*s) // its user has paused it since
-				}
-			} else if err := admitResume(ctx, tx, *s, traffic); err != nil {
-				return err
-			}
-			if s.HostID == "" {
-				return StateError(*s)
-			}
-			timeout := timeout
-			if traffic && timeout == nil && s.Lifecycle.Timeout > 0 && s.Lifecycle.Timeout < minWakeSeconds*time.Second && spec.HasDeadline(*s) {
-				timeout = new(int64(minWakeSeconds))
-			}
-			if timeout != nil {
-				s.Lifecycle.Timeout = spec.Timeout(*timeout)
-				if *s, err = sandboxdb.SetTimeout(ctx, tx, *s); err != nil {
-					return err
-				}
-			}
-			detail := []string{"by", by}
-			if s.Lifecycle.Pending.FilesOnly = req.FilesOnly; req.FilesOnly {
-				detail = append(detail, "files_only", "true")
-			}
-			return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxResume, string(id), detail...)
-		})
-		if err == nil && !raced {
-			s, err = svc.awaitTransition(ctx, s, sandbox.Running)
-			if isDamage(s.Reason) {
-				warnings = append(warnings, s.Reason)
-			}
-		}
-		if err != nil || !raced {
-			return s, warnings, capacityError(s, err)
+// Resume returns a sandbox when it is usable, with warnings for its user. It wakes an idle sandbox and then
+// treats it as one that was running, unless the request is one to recover saved state.
+func (svc *Service) Resume(ctx context.Context, req client.ResumeRequest) (sandbox.Sandbox, []string, error) {
+	r := resumer{svc: svc, id: sandbox.ID(req.SandboxID), timeout: req.Timeout}
+	r.call = sandbox.Call{Purpose: sandbox.ForResume, FilesOnly: req.FilesOnly, AllowOutdated: req.AllowOutdated, Hold: !req.AllowOutdated}
+	if req.Reason == roleapi.ReasonTraffic {
+		r.call = sandbox.Call{Purpose: sandbox.ForTraffic, FilesOnly: req.FilesOnly}
+	}
+	err := r.run(ctx)
+	defer r.release()
+	if err != nil || r.Resumed {
+		return r.row, r.warnings, err
+	}
+	if req.AllowOutdated {
+		err = svc.checkHostResponds(ctx, r.row)
+	}
+	if err == nil && req.Timeout != nil {
+		r.row, err = svc.extendTimeout(ctx, r.id, *req.Timeout)
+	}
+	return r.row, []string{alreadyDone + "the sandbox is running"}, err
+}
+
+var errSituationChanged = errors.New("the sandbox has changed since the step was chosen")
+
+// start resumes the sandbox on the host that has its saved state.
+func (r *resumer) start(ctx context.Context) error {
+	s, raced, err := r.svc.requestTransition(ctx, r.id, sandbox.OnResumeRequested, func(tx *store.Tx, s *sandbox.Sandbox) error { return r.prepare(ctx, tx, s) })
+	switch {
+	case errors.Is(err, fault.QuotaExceeded):
+		r.meet(sandbox.QuotaIsFull, err)
+		return nil
+	case raced, errors.Is(err, errSituationChanged):
+		r.see(s)
+		return nil
+	case err != nil:
+		return err
+	}
+	if loss := r.row.Loss(); loss == sandbox.LossCrash || loss == sandbox.LossSalvaged {
+		r.warnings = []string{r.row.Reason}
+	}
+	r.room.Stored()
+	r.see(s)
+	return r.finish(ctx)
+}
+
+// prepare admits and records a resume, in the transaction that begins it.
+func (r *resumer) prepare(ctx context.Context, tx *store.Tx, s *sandbox.Sandbox) (err error) {
+	switch {
+	case !sameSituation(*s, r.row):
+		return errSituationChanged
+	case s.Detached():
+		return StateError(*s)
+	}
+	if err := r.admit(ctx, tx, *s); err != nil {
+		return err
+	}
+	cause := r.call.Cause(*s)
+	if s.BeginResume(cause, r.call.FilesOnly); cause == sandbox.CauseIdle {
+		return nil // it is not audited, and leaves the timeout alone
+	}
+	timeout := r.timeout
+	if cause == sandbox.CauseTraffic && timeout == nil && s.Lifecycle.Timeout > 0 && s.Lifecycle.Timeout < minWakeSeconds*time.Second && spec.HasDeadline(*s) {
+		timeout = new(int64(minWakeSeconds))
+	}
+	if timeout != nil {
+		s.Lifecycle.Timeout = spec.Timeout(*timeout)
+		if *s, err = sandboxdb.SetTimeout(ctx, tx, *s); err != nil {
+			return err
 		}
 	}
+	detail := []string{"by", string(cause)}
+	if r.call.FilesOnly {
+		detail = append(detail, "files_only", "true")
+	}
+	return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxResume, string(s.ID), detail...)
+}
+
+// finish sends the pending resume to the host, and notes its result.
+func (r *resumer) finish(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, r.svc.TransitionTimeout)
+	defer cancel()
+	wasIdle := r.row.Idle()
+	s, err := r.svc.awaitTransition(ctx, r.row, sandbox.Running)
+	if r.see(s); s.State == sandbox.Resuming && errors.Is(err, fault.HostBusy) {
+		r.meet(sandbox.HostIsBusy, err)
+		return nil
+	}
+	r.releaseRoom()
+	switch {
+	case err == nil:
+		r.meet(sandbox.NoObstacle, nil)
+		if r.Resumed = !wasIdle; s.Loss() == sandbox.LossSalvaged {
+			r.warnings = append(r.warnings, s.Reason)
+		}
+	case errors.Is(err, fault.InsufficientCapacity):
+		r.meet(sandbox.HostIsFull, capacityError(s, err))
+	case s.State != sandbox.Paused:
+		return err
+	case errors.Is(err, fault.ResumeFailed), s.Loss() == sandbox.LossDamage:
+		r.meet(sandbox.RestoreFailed, err)
+	case errors.Is(err, fault.SandboxNotReady) && r.call.Wakes(s): // the host is still releasing it, or the outbox met the full host first
+		r.meet(sandbox.HostIsFull, err)
+	default:
+		return err
+	}
+	return nil
 }
 
 // noticeStop records that a running sandbox has crashed or that its host has paused it, which the
@@ -126,7 +155,7 @@ func (svc *Service) noticeStop(ctx context.Context, s sandbox.Sandbox) bool {
 	resp, err := hostconn.CallByID(asking, svc.Hosts, s.HostID, hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
 	reported := resp.GetSandbox()
 	pausedByHost := reported.GetState() == hostpb.SandboxState_SANDBOX_STATE_PAUSED && reported.GetGeneration() == int64(s.Lifecycle.Generation)
-	return err == nil && (pausedByHost || reported.GetReason() == sandbox.ExitCrashed) && svc.ReconcileSandbox(ctx, s, reported, time.Now()) == nil
+	return err == nil && (pausedByHost || sandbox.HostNote(reported.GetReason()).Loss() == sandbox.LossCrash) && svc.ReconcileSandbox(ctx, s, reported, time.Now()) == nil
 }
 
 // checkHostResponds keeps a request for the outdated copy of a running sandbox from succeeding, with no
@@ -153,10 +182,17 @@ func (svc *Service) checkHostResponds(ctx context.Context, s sandbox.Sandbox) er
 	}
 }
 
-// admitResume checks the grants of a paused sandbox, and counts its CPU and memory against the quota
-// of its tenant, whoever resumes it.
-func admitResume(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, traffic bool) error {
-	if err := grants.CheckRestart(ctx, tx, s, traffic); err != nil {
+// checkAccess checks the caller's grants. Traffic has no caller, and gets those of the sandbox's tenant.
+func (r *resumer) checkAccess(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
+	return cmp.Or(CheckNotBuilding(ctx, s), grants.CheckRestart(ctx, tx, s, r.call.Purpose == sandbox.ForTraffic))
+}
+
+// admit checks access to a paused sandbox, and counts its CPU and memory against the quota of its tenant.
+func (r *resumer) admit(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
+	if s.Phase().Rule().Charge == sandbox.ChargeAll {
+		return nil // it was admitted before a drain paused it
+	}
+	if err := r.checkAccess(ctx, tx, s); err != nil {
 		return err
 	}
 	account, err := quota.Open(ctx, tx, s.Tenant)
@@ -177,8 +213,5 @@ func admitResume(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, traffic b
 
 // capacityError reports a full host as no_capacity, as a create does.
 func capacityError(s sandbox.Sandbox, err error) error {
-	if !errors.Is(err, fault.InsufficientCapacity) {
-		return err
-	}
 	return &fault.Error{Code: fault.NoCapacity, Message: "sandbox " + string(s.ID) + " is paused on host " + string(s.HostID) + ", which has insufficient capacity", Cause: err, Remedy: "delete or pause other sandboxes on that host, or try again later; the sandbox stays paused"}
 }

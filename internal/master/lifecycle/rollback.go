@@ -27,7 +27,7 @@ func (svc *Service) serveRollback(r *http.Request, req client.RollbackRequest) (
 // rollback restores a running sandbox to one of its snapshots, or to the snapshot that it was
 // created from.
 func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.SnapshotID) (s sandbox.Sandbox, err error) {
-	_, release, err := svc.Hold(parent, id)
+	_, release, err := svc.Hold(parent, id, sandbox.ForChange, func(tx *store.Tx, s sandbox.Sandbox) error { return checkRollback(parent, tx, s, to) })
 	if err != nil {
 		return s, err
 	}
@@ -46,12 +46,8 @@ func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.S
 		}
 		var raced bool
 		s, raced, err = svc.requestTransition(ctx, id, sandbox.OnRollbackRequested, func(tx *store.Tx, s *sandbox.Sandbox) error {
-			n, err := masterdb.ReadySnapshot(ctx, tx, to)
-			if err != nil {
+			if err := checkRollback(ctx, tx, *s, to); err != nil {
 				return err
-			}
-			if !mayRollBack(*s, n) {
-				return fault.New(fault.InvalidInput, "snapshot %s belongs to sandbox %s: a sandbox can roll back only to its own snapshots or to the one that it was created from", to, n.SandboxID)
 			}
 			if err := grants.CheckRestart(ctx, tx, *s, false); err != nil {
 				return err
@@ -69,6 +65,14 @@ func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.S
 			return s, err
 		}
 	}
+}
+
+func checkRollback(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, to sandbox.SnapshotID) error {
+	n, err := masterdb.ReadySnapshot(ctx, tx, to)
+	if err == nil && !mayRollBack(s, n) {
+		err = fault.New(fault.InvalidInput, "snapshot %s belongs to sandbox %s: a sandbox can roll back only to its own snapshots or to the one that it was created from", to, n.SandboxID)
+	}
+	return err
 }
 
 func mayRollBack(s sandbox.Sandbox, n sandbox.Snapshot) bool {

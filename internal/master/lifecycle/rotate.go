@@ -28,22 +28,21 @@ func (svc *Service) serveRotate(r *http.Request, req client.RotateTokensRequest)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), svc.TransitionTimeout)
 	defer cancel()
-	_, release, err := svc.Hold(ctx, sandbox.ID(req.SandboxID))
+	s, release, err := svc.Hold(ctx, sandbox.ID(req.SandboxID), sandbox.ForState, nil)
 	if err != nil {
 		return resp, err
 	}
 	defer release()
-	s, err := svc.awaitStable(ctx, sandbox.ID(req.SandboxID))
-	if err == nil {
-		err = svc.checkRotation(ctx, s)
-	}
-	if err == nil {
-		s, err = svc.replaceTokens(ctx, s)
-	}
+	err = svc.whenStable(ctx, s.ID, func(now sandbox.Sandbox) (err error) {
+		if err = svc.checkRotation(ctx, now); err == nil {
+			s, err = svc.replaceTokens(ctx, now)
+		}
+		return err
+	})
 	if err != nil {
 		return resp, err
 	}
-	if err := svc.SendNetwork(ctx, s); err != nil {
+	if err := svc.whenStable(ctx, s.ID, func(now sandbox.Sandbox) error { return svc.SendNetwork(ctx, now) }); err != nil {
 		return resp, fmt.Errorf("sandbox %s has new tokens, but its guest may accept the old one until a retry succeeds: %w", s.ID, err)
 	}
 	if resp, err = svc.sandboxResponse(r, req.RequestID, s, backoff.Sleep(ctx, proxyDelay)); err == nil {

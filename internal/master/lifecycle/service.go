@@ -64,8 +64,7 @@ type Service struct {
 	Timings Timings
 
 	pauseFailures *prometheus.CounterVec
-	resuming      sync.Map // sandbox.ID to a channel that closes when its resumeAnywhere ends
-	waking        sync.Map // likewise for wakeWhenRoom
+	resuming      sync.Map // leadKey to a channel that closes when its call gives up the lead
 }
 
 // New returns a Service and registers its metrics and outbox handlers.

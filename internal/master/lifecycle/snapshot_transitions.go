@@ -52,12 +52,19 @@ func (svc *Service) takeSnapshot(ctx context.Context, n sandbox.Snapshot, requir
 		return n, err
 	}
 	record := spec.SnapshotRecord(n).Encode()
-	resp, err := client.CreateSnapshot(ctx, &hostpb.CreateSnapshotRequest{SnapshotId: string(n.ID), SandboxId: string(n.SandboxID), WithMemory: n.WithMemory, Clones: int32(clones), Record: record})
-	err = hostconn.Error(ctx, err, n.HostID)
-	if errors.Is(err, fault.Unsupported) && n.WithMemory && !requireMemory {
-		n.WithMemory = false
-		resp, err = client.CreateSnapshot(ctx, &hostpb.CreateSnapshotRequest{SnapshotId: string(n.ID), SandboxId: string(n.SandboxID), Record: record})
-		err = hostconn.Error(ctx, err, n.HostID)
+	var resp *hostpb.CreateSnapshotResponse
+	call := func(sandbox.Sandbox) error {
+		resp, err = client.CreateSnapshot(ctx, &hostpb.CreateSnapshotRequest{SnapshotId: string(n.ID), SandboxId: string(n.SandboxID), WithMemory: n.WithMemory, Clones: int32(clones), Record: record})
+		if err = hostconn.Error(ctx, err, n.HostID); errors.Is(err, fault.Unsupported) && n.WithMemory && !requireMemory {
+			n.WithMemory = false
+			resp, err = client.CreateSnapshot(ctx, &hostpb.CreateSnapshotRequest{SnapshotId: string(n.ID), SandboxId: string(n.SandboxID), Record: record})
+			err = hostconn.Error(ctx, err, n.HostID)
+		}
+		return err
+	}
+	// A wake-up may have begun since the sandbox was seen asleep.
+	if err := call(sandbox.Sandbox{}); errors.Is(err, fault.SandboxNotReady) || errors.Is(err, fault.SandboxGone) {
+		_ = svc.whenStable(ctx, n.SandboxID, call) // call keeps the host's latest error
 	}
 	if err == nil {
 		if err := svc.Failpoint("master.snapshot.after_host"); err != nil {
@@ -146,7 +153,7 @@ func (svc *Service) expireSnapshot(ctx context.Context, tx *store.Tx, n sandbox.
 	deleting, err := svc.DeleteSnapshotTx(ctx, tx, n, 0)
 	switch {
 	case err != nil:
-	case WasLost(n.Error): // only the row goes
+	case sandbox.ReadEnding(n.Error) == sandbox.CauseLost: // only the row goes
 		_, err = sandboxdb.MoveSnapshot(ctx, tx, deleting, sandbox.OnSnapRemoved)
 	case n.State == sandbox.SnapReady:
 		err = auditAutomatic(ctx, tx, n.Tenant, audit.ActionSnapshotDelete, string(n.ID), n.HostID, "expired")

@@ -110,20 +110,11 @@ func (svc *Service) CreateSnapshotForClones(parent context.Context, req client.S
 			return n, err
 		}
 	}
-	_, release, err := svc.Hold(ctx, sandbox.ID(req.SandboxID))
-	// A commit recovers the files of a sandbox that cannot wake.
-	if commit := ttl > 0 && clones == 0 && req.Memory != nil && !*req.Memory; err == nil {
-		defer release()
-	} else if !commit || !errors.Is(err, fault.ResumeFailed) {
-		return n, err
-	}
-	s, err := svc.awaitStable(ctx, sandbox.ID(req.SandboxID))
+	s, release, err := svc.Hold(ctx, sandbox.ID(req.SandboxID), sandbox.ForState, nil)
 	if err != nil {
 		return n, err
 	}
-	if s.State != sandbox.Running && s.State != sandbox.Paused {
-		return n, StateError(s)
-	}
+	defer release()
 	if err := CheckNotBuilding(ctx, s); err != nil {
 		return n, err
 	}

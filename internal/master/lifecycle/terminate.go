@@ -22,16 +22,9 @@ import (
 )
 
 const (
-	// ReasonFailedPrefix starts the reason of a sandbox whose create failed.
-	ReasonFailedPrefix = "failed: "
-
-	// Other reasons for termination.
-	ReasonRequest = "request"
-	reasonTimeout = "timeout"
-	ReasonLost    = "lost: no longer on its host"
 	// reasonMissing is for a sandbox that vanished outside a transition. A host records every other
 	// termination.
-	reasonMissing = ReasonLost + "; the host was stopped with cubelet.on_stop=kill, or lost its data directory"
+	reasonMissing = sandbox.ReasonLost + "; the host was stopped with cubelet.on_stop=kill, or lost its data directory"
 
 	// outboxDelay gives a request time to call the host itself before the outbox takes over.
 	outboxDelay = 2 * time.Second
@@ -39,15 +32,16 @@ const (
 
 // Removal is the payload of a sandbox_delete message.
 type Removal struct {
-	SandboxID sandbox.ID `json:"sandbox_id"`
-	HostID    host.ID    `json:"host_id"`
-	Reason    string     `json:"reason"`
+	SandboxID sandbox.ID    `json:"sandbox_id"`
+	HostID    host.ID       `json:"host_id"`
+	Cause     sandbox.Cause `json:"cause,omitempty"` // empty from 0.4.0 and earlier
+	Reason    string        `json:"reason"`
 	// Last is set for the sandbox's current host, whose removal proves that the sandbox is gone.
 	Last bool `json:"last"`
 }
 
 func removalOf(s sandbox.Sandbox) Removal {
-	return Removal{SandboxID: s.ID, HostID: s.HostID, Reason: s.Reason, Last: true}
+	return Removal{SandboxID: s.ID, HostID: s.HostID, Cause: s.Cause(), Reason: s.Reason, Last: true}
 }
 
 // auditAutomatic records a deletion that no user has requested.
@@ -68,12 +62,12 @@ func EnqueueRemoval(ctx context.Context, tx *store.Tx, r Removal, after time.Dur
 // TerminateTx starts the termination of a sandbox in any state, unless it has started already.
 // After the given delay, the outbox calls the host until it confirms. A sandbox that never had a
 // host is terminated at once.
-func (svc *Service) TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, reason string, after time.Duration) (sandbox.Sandbox, error) {
+func (svc *Service) TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, cause sandbox.Cause, reason string, after time.Duration) (sandbox.Sandbox, error) {
 	s, err := sandboxdb.GetSandbox(ctx, tx, id)
 	if err != nil || s.State == sandbox.Terminated || s.State == sandbox.Terminating {
 		return s, err
 	}
-	s.Reason = reason
+	s.End(cause, reason)
 	ran := s.State != sandbox.Allocating && s.State != sandbox.Starting
 	if s, err = sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnTerminateRequested); err != nil {
 		return s, err
@@ -83,7 +77,7 @@ func (svc *Service) TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID
 			return s, err
 		}
 	}
-	if ran && reason != ReasonRequest {
+	if ran && cause != sandbox.CauseRequest {
 		if err := auditAutomatic(ctx, tx, s.Tenant, audit.ActionSandboxDelete, string(id), s.HostID, reason); err != nil {
 			return s, err
 		}
@@ -187,7 +181,7 @@ func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {
 		return fault.New(fault.SandboxNotFound, "sandbox %s has terminated (reason: %s)", id, s.Reason)
 	}
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		if s, err = svc.TerminateTx(ctx, tx, id, ReasonRequest, outboxDelay); err != nil {
+		if s, err = svc.TerminateTx(ctx, tx, id, sandbox.CauseRequest, sandbox.ReasonRequest, outboxDelay); err != nil {
 			return err
 		}
 		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxDelete, string(id))
@@ -203,7 +197,7 @@ func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {
 	if err := svc.Failpoint("master.sandbox_delete.after_commit"); err != nil {
 		return err
 	}
-	return svc.finish(ctx, id, svc.RemoveFromHost(ctx, id, s.HostID, ReasonRequest))
+	return svc.finish(ctx, id, svc.RemoveFromHost(ctx, id, s.HostID, sandbox.ReasonRequest))
 }
 
 // DeleteTx is TerminateTx for a user's request that goes on to call ConfirmRemoval.
@@ -212,7 +206,7 @@ func (svc *Service) DeleteTx(ctx context.Context, tx *store.Tx, id sandbox.ID) e
 	if err != nil || s.State == sandbox.Terminating || s.State == sandbox.Terminated {
 		return err
 	}
-	if _, err := svc.TerminateTx(ctx, tx, id, ReasonRequest, outboxDelay); err != nil {
+	if _, err := svc.TerminateTx(ctx, tx, id, sandbox.CauseRequest, sandbox.ReasonRequest, outboxDelay); err != nil {
 		return err
 	}
 	return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxDelete, string(id))

@@ -80,11 +80,6 @@ func (svc *Service) updateTimeout(ctx context.Context, id sandbox.ID, change fun
 	return s, err
 }
 
-// idleTimerRuns reports whether a sandbox can expire in its state. A paused one does only in an idle pause.
-func idleTimerRuns(s sandbox.Sandbox) bool {
-	return s.State == sandbox.Running || s.State == sandbox.Starting || s.State == sandbox.Allocating || s.Idle()
-}
-
 // checkPausable rejects on_timeout: pause for a sandbox that its host cannot pause.
 func checkPausable(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, onTimeout string) error {
 	if onTimeout != client.OnTimeoutPause || !s.State.Runs() {
@@ -105,7 +100,7 @@ func (svc *Service) setTimeout(ctx context.Context, id sandbox.ID, req client.Ti
 		if req.Timeout != 0 { // 0 expires it now, and keeps the timeout for after a resume
 			s.Lifecycle.Timeout = spec.Timeout(req.Timeout)
 		}
-		if idleTimerRuns(*s) {
+		if s.Expires() {
 			if s.ExpiresAt = spec.ExpiresAt(tx.Now, s.Lifecycle.Timeout); req.Timeout == 0 {
 				s.ExpiresAt = tx.Now
 			}
@@ -129,7 +124,7 @@ func (svc *Service) extendTimeout(ctx context.Context, id sandbox.ID, seconds in
 	return svc.updateTimeout(ctx, id, func(tx *store.Tx, s *sandbox.Sandbox) error {
 		end := s.ExpiresAt
 		s.Lifecycle.Timeout = spec.Timeout(seconds)
-		if idleTimerRuns(*s) {
+		if s.Expires() {
 			if s.ExpiresAt = spec.ExpiresAt(tx.Now, s.Lifecycle.Timeout); end.IsZero() || !s.ExpiresAt.IsZero() && end.After(s.ExpiresAt) {
 				s.ExpiresAt = end
 			}
@@ -154,7 +149,7 @@ func (svc *Service) serveRefresh(r *http.Request, req client.RefreshRequest) (re
 func (svc *Service) refresh(ctx context.Context, id sandbox.ID, seconds int64) (sandbox.Sandbox, error) {
 	return svc.updateTimeout(ctx, id, func(tx *store.Tx, s *sandbox.Sandbox) error {
 		switch {
-		case !idleTimerRuns(*s) || s.ExpiresAt.IsZero():
+		case !s.Expires() || s.ExpiresAt.IsZero():
 		case seconds == spec.NoTimeout:
 			s.ExpiresAt = time.Time{}
 		default:

@@ -1,7 +1,6 @@
 package lifecycle
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -11,7 +10,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
-	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -82,7 +80,7 @@ func (svc *Service) finishTransition(ctx context.Context, s sandbox.Sandbox, rep
 
 func (svc *Service) finishTransitionTx(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, reported *hostpb.Sandbox, cause error) (sandbox.Sandbox, error) {
 	if reported == nil {
-		return svc.endOrRelease(ctx, tx, s, nil, ReasonLost)
+		return svc.endOrRelease(ctx, tx, s, nil, sandbox.ReasonLost)
 	}
 	if reported.GetState() == hostpb.SandboxState_SANDBOX_STATE_EXITED {
 		return svc.endOrRelease(ctx, tx, s, reported, exitReason(reported, cause))
@@ -101,7 +99,7 @@ func (svc *Service) finishTransitionTx(ctx context.Context, tx *store.Tx, s sand
 		// A sandbox can make its own pause fail, and must not outlive its timeout that way.
 		svc.Log.WarnContext(ctx, "failed to pause a timed-out sandbox; deleting it",
 			slog.String("sandbox_id", string(s.ID)), slog.String("host_id", string(s.HostID)), slog.String("error", s.Reason))
-		return svc.TerminateTx(ctx, tx, s.ID, reasonTimeout+": "+s.Reason, 0)
+		return svc.TerminateTx(ctx, tx, s.ID, sandbox.CauseTimeout, sandbox.ReasonTimeout+": "+s.Reason, 0)
 	}
 	if err != nil || !filesOnly {
 		return s, err
@@ -116,7 +114,7 @@ func exitReason(reported *hostpb.Sandbox, cause error) string {
 	case reported.GetReason() != "":
 		return reported.GetReason()
 	case cause != nil:
-		return ReasonFailedPrefix + cause.Error()
+		return sandbox.ReasonFailedPrefix + cause.Error()
 	}
 	return "exited unexpectedly"
 }
@@ -143,57 +141,24 @@ func resultEvent(s sandbox.State, reported hostpb.SandboxState, cause error) (on
 	return "", false
 }
 
-// failureReasons are the prefixes of a sandbox's reason after a failed transition.
-var failureReasons = map[sandbox.Event]string{
-	sandbox.OnPauseFailed:    "last pause failed",
-	sandbox.OnResumeFailed:   "last resume failed",
-	sandbox.OnRollbackFailed: "last rollback failed",
-	sandbox.OnRollbackPaused: "rolled back, but not resumed",
-}
-
-// reasonCrashed is the reason of a sandbox that its host has paused after a crash.
-const reasonCrashed = sandbox.ExitCrashed + "; its files are those of its last autosave"
-
 // applyResult moves a sandbox to a stable state and stores what its host reports.
-func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, reported *hostpb.Sandbox, cause error) (sandbox.Sandbox, error) {
-	pending := s.Lifecycle.Pending
-	l := &s.Lifecycle
-	l.Pending, s.Reason = sandbox.Transition{}, ""
+func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, was sandbox.Sandbox, on sandbox.Event, reported *hostpb.Sandbox, cause error) (s sandbox.Sandbox, err error) {
 	// After a lost response, the sandbox may have run and been paused again by its host.
-	if on == sandbox.OnResumeFailed && isDefinitive(cause) && reported.GetGeneration() <= int64(l.Generation) {
-		if err := durabledb.Carry(ctx, tx, s.ID, l.Generation-1, l.Generation); err != nil {
-			return s, err
+	if generation := was.Lifecycle.Generation; on == sandbox.OnResumeFailed && isDefinitive(cause) && reported.GetGeneration() <= int64(generation) {
+		if err := durabledb.Carry(ctx, tx, was.ID, generation-1, generation); err != nil {
+			return was, err
 		}
 	}
-	l.Generation = max(l.Generation, sandbox.Generation(reported.GetGeneration()))
-	l.Driver = cmp.Or(reported.GetDriver(), l.Driver)
-	if what, failed := failureReasons[on]; failed && cause != nil {
-		s.Reason = what + ": " + cause.Error()
-	} else if on == sandbox.OnPaused && errors.Is(cause, fault.MemoryImageDamaged) {
-		s.Reason = cause.Error()
-	} else if on == sandbox.OnPaused && reported.GetReason() == sandbox.ExitCrashed {
-		s.Reason = reasonCrashed
-	} else if isDamage(reported.GetReason()) {
-		s.Reason = httpapi.Clip(reported.GetReason())
-	}
-	if on == sandbox.OnPaused || on == sandbox.OnResumeFailed || on == sandbox.OnRollbackPaused {
-		// A paused sandbox does not expire.
-		s.IP, s.ExpiresAt, l.SavedBytes, l.WithMemory = "", time.Time{}, reported.GetKeptBytes(), reported.GetWithMemory()
-		l.Pending.Move = pending.Move
-	} else {
-		s.IP, l.SavedBytes, l.WithMemory = reported.GetIp(), 0, false
-		if s.ExpiresAt = spec.ExpiresAt(tx.Now, l.Timeout); pending.Move.From != "" {
-			s.ExpiresAt = spec.ExpiresAt(tx.Now, pending.Move.Remaining)
+	if was.Idle() {
+		if was.ExpiresAt, err = sandboxdb.LockExpiry(ctx, tx, was.ID); err != nil {
+			return was, err
 		}
 	}
-	switch {
-	case pending.Idle:
-		if err := applyIdleResult(ctx, tx, &s, pending, on, cause); err != nil {
-			return s, err
-		}
-	case on == sandbox.OnRolledBack, on == sandbox.OnRollbackPaused:
-		l.Snapshot = pending.Snapshot
-	case on == sandbox.OnPauseFailed && pending.Timeout:
+	s = was.Apply(sandbox.Result{
+		On: on, Err: cause, Note: sandbox.HostNote(httpapi.Clip(reported.GetReason())), Generation: sandbox.Generation(reported.GetGeneration()),
+		Driver: reported.GetDriver(), IP: reported.GetIp(), SavedBytes: reported.GetKeptBytes(), WithMemory: reported.GetWithMemory(),
+	}, tx.Now)
+	if l, pending := &s.Lifecycle, was.Lifecycle.Pending; on == sandbox.OnPauseFailed && was.Cause() == sandbox.CauseTimeout {
 		// The timeout still applies: retry the failed pause with exponential backoff.
 		l.Pending.Failures = pending.Failures + 1
 		s.ExpiresAt = tx.Now.Add(backoff.Delay(svc.Timings.PauseMinBackoff, svc.Timings.PauseMaxBackoff, pending.Failures))
@@ -204,8 +169,7 @@ func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, s sandbox.San
 			l.Pending.CountedFailures++
 		}
 	}
-	s, err := sandboxdb.FinishTransition(ctx, tx, s, on, pending)
-	if err != nil {
+	if s, err = sandboxdb.FinishTransition(ctx, tx, s, on, was); err != nil {
 		return s, err
 	}
 	return s, svc.Routing.Enqueue(ctx, tx, s.ID)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"strconv"
 	"time"
 
@@ -32,19 +31,15 @@ import (
 // only one result.
 var transitional = []sandbox.State{sandbox.Pausing, sandbox.Resuming, sandbox.RollingBack}
 
-func isTransitional(s sandbox.State) bool { return slices.Contains(transitional, s) }
-
 const (
 	// maxTransitionPoll caps the delay between polls of a sandbox in transition.
 	maxTransitionPoll = 250 * time.Millisecond
-	// busyBackoff is the initial backoff after a host responds with host_busy.
-	busyBackoff = 20 * time.Millisecond
 )
 
 // beginTransition moves a sandbox to a transitional state. The outbox calls its host after the
 // given delay.
 func (svc *Service) beginTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration) (sandbox.Sandbox, error) {
-	if s.Lifecycle.Pending.Idle {
+	if s.Idle() || s.Cause() == sandbox.CauseIdle {
 		var err error
 		if s.ExpiresAt, err = sandboxdb.LockExpiry(ctx, tx, s.ID); err != nil {
 			return s, err
@@ -102,7 +97,7 @@ func (svc *Service) awaitTransition(ctx context.Context, s sandbox.Sandbox, want
 	if err == nil && next.State == s.State && next.Lifecycle.Generation == s.Lifecycle.Generation {
 		next, err = svc.awaitStable(ctx, s.ID) // the host is still working on it
 	}
-	if next.State == sandbox.Paused && next.HostID == "" {
+	if next.Detached() {
 		return next, StateError(next) // its host was lost meanwhile
 	}
 	if next.Lifecycle.Generation == s.Lifecycle.Generation {
@@ -136,7 +131,7 @@ func (svc *Service) handleTransition(ctx context.Context, msg store.Message) err
 	if errors.Is(err, fault.SandboxNotFound) {
 		return nil
 	}
-	if err != nil || !isTransitional(s.State) || strconv.FormatInt(int64(s.Lifecycle.Generation), 10) != string(msg.Payload) {
+	if err != nil || !s.State.InTransition() || strconv.FormatInt(int64(s.Lifecycle.Generation), 10) != string(msg.Payload) {
 		return err
 	}
 	if s.State == sandbox.RollingBack {
@@ -145,10 +140,10 @@ func (svc *Service) handleTransition(ctx context.Context, msg store.Message) err
 		}
 	}
 	next, err := svc.attemptTransition(ctx, s)
-	if err != nil && s.State == sandbox.Pausing && s.Lifecycle.Pending.Timeout {
+	if err != nil && s.State == sandbox.Pausing && s.Cause() == sandbox.CauseTimeout {
 		svc.reportPauseFailure(ctx, s, next, err)
 	}
-	if !isTransitional(next.State) || next.Lifecycle.Generation != s.Lifecycle.Generation {
+	if !next.State.InTransition() || next.Lifecycle.Generation != s.Lifecycle.Generation {
 		svc.Outbox.Notify(outbox.TopicTransition) // for a follow-up transition, if any
 		return nil                                // the result is recorded, whether success or failure
 	}
@@ -183,6 +178,9 @@ func (svc *Service) attemptTransition(ctx context.Context, s sandbox.Sandbox) (s
 		next, err := svc.finishTransition(ctx, s, reported, nil)
 		svc.updateFleet(next, usage)
 		return next, err
+	}
+	if s.State == sandbox.Resuming && errors.Is(err, fault.HostBusy) {
+		return s, err // it keeps its reservation for the next attempt
 	}
 	svc.Fleet.Ledger.Release(s.ID)
 	svc.Fleet.ObserveUsage(s.HostID, serve.HostUsageOf(err))
@@ -221,30 +219,36 @@ func (svc *Service) callHost(ctx context.Context, client hostpb.HostServiceClien
 	svc.Fleet.WithView(func(_ *scheduler.View, now time.Time) {
 		svc.Fleet.Ledger.Reserve(scheduler.Reservation{Sandbox: s.ID, Host: s.HostID, Template: s.TemplateID, Resources: s.Resources, At: now})
 	})
-	for retry := backoff.New(busyBackoff, masterdb.MaxPollInterval); ; {
-		a, err := client.ResumeSandbox(ctx, &hostpb.ResumeSandboxRequest{SandboxId: id, Generation: generation, FilesOnly: s.Lifecycle.Pending.FilesOnly, Secrets: secrets, HostGuest: hostGuest})
-		if err = hostconn.Error(ctx, err, s.HostID); !errors.Is(err, fault.HostBusy) {
-			return a.GetSandbox(), a.GetTruth(), err
-		}
-		if retry.Wait(ctx) != nil {
-			return nil, nil, err
-		}
-	}
+	a, err := client.ResumeSandbox(ctx, &hostpb.ResumeSandboxRequest{SandboxId: id, Generation: generation, FilesOnly: s.Lifecycle.Pending.FilesOnly, Secrets: secrets, HostGuest: hostGuest})
+	return a.GetSandbox(), a.GetTruth(), hostconn.Error(ctx, err, s.HostID)
 }
 
+// pauseReason returns one of the reasons that hosts know.
 func pauseReason(s sandbox.Sandbox) string {
-	if s.Idle() {
-		return sandbox.ReasonIdle
+	if cause := s.Cause(); cause == sandbox.CauseIdle || cause == sandbox.CauseTimeout {
+		return string(cause)
 	}
-	if s.Lifecycle.Pending.Timeout {
-		return reasonTimeout
+	return sandbox.ReasonRequest
+}
+
+// whenStable runs do on a sandbox that is not in transition, and again if it fails because a transition has begun.
+func (svc *Service) whenStable(ctx context.Context, id sandbox.ID, do func(sandbox.Sandbox) error) error {
+	s, err := svc.awaitStable(ctx, id)
+	for err == nil {
+		failure, tried := do(s), s.Lifecycle.Generation
+		if failure == nil {
+			return nil
+		}
+		if s, err = svc.awaitStable(ctx, id); err != nil || s.Lifecycle.Generation == tried {
+			return failure
+		}
 	}
-	return ReasonRequest
+	return err
 }
 
 // awaitStable waits until a sandbox is not in transition, and returns its row.
 func (svc *Service) awaitStable(ctx context.Context, id sandbox.ID) (sandbox.Sandbox, error) {
-	return svc.awaitWhile(ctx, id, func(s sandbox.Sandbox) bool { return isTransitional(s.State) })
+	return svc.awaitWhile(ctx, id, func(s sandbox.Sandbox) bool { return s.State.InTransition() })
 }
 
 func (svc *Service) awaitWhile(ctx context.Context, id sandbox.ID, busy func(sandbox.Sandbox) bool) (sandbox.Sandbox, error) {
@@ -254,9 +258,13 @@ func (svc *Service) awaitWhile(ctx context.Context, id sandbox.ID, busy func(san
 			return s, err
 		}
 		if retry.Wait(ctx) != nil {
-			return s, fault.Wrap(fault.SandboxNotReady, ctx.Err(), "sandbox %s is still %s on host %s", id, s.State, s.HostID)
+			return s, stillBusy(s, ctx.Err())
 		}
 	}
+}
+
+func stillBusy(s sandbox.Sandbox, cause error) error {
+	return fault.Wrap(fault.SandboxNotReady, cause, "sandbox %s is still %s on host %s", s.ID, s.State, s.HostID)
 }
 
 // StateError returns the error for an operation that the sandbox's state does not allow.

@@ -101,7 +101,7 @@ func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client
 		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil {
 			return err
 		}
-		if !slices.Contains(stable, s.State) && !isTransitional(s.State) {
+		if !slices.Contains(stable, s.State) && !s.State.InTransition() {
 			return StateError(s)
 		}
 		if err := CheckNotBuilding(ctx, s); err != nil {
@@ -222,7 +222,7 @@ func (svc *Service) handleNetwork(ctx context.Context, msg store.Message) error 
 	if errors.Is(err, fault.SandboxNotFound) {
 		return nil
 	}
-	if err != nil || !slices.Contains(stable, s.State) && !isTransitional(s.State) {
+	if err != nil || !slices.Contains(stable, s.State) && !s.State.InTransition() {
 		return err
 	}
 	return svc.SendNetwork(ctx, s)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
@@ -13,14 +12,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/backlog"
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
-	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/durabledb"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
@@ -29,75 +26,83 @@ const wakePoll = 500 * time.Millisecond
 
 var errWakeOutdated = errors.New("the sandbox was woken, paused, moved or deleted meanwhile")
 
-// awaken returns a sandbox's row once it is not idle.
-func (svc *Service) awaken(ctx context.Context, id sandbox.ID) (sandbox.Sandbox, error) {
-	s, err := svc.DB.Sandbox(ctx, id)
-	if err != nil || !s.Idle() {
-		return s, err
+// authorize checks a wake-up before it waits or changes anything, and then keeps the sandbox from expiring.
+func (r *resumer) authorize(ctx context.Context) error {
+	var endangered bool
+	err := r.svc.DB.View(ctx, func(tx *store.Tx) error {
+		endangered = r.row.Overdue(tx.Now.Add(sandbox.WantedFor))
+		if err := r.checkAccess(ctx, tx, r.row); err != nil || r.check == nil {
+			return err
+		}
+		return r.check(tx, r.row)
+	})
+	if err == nil && endangered {
+		err = r.svc.want(ctx, r.id)
 	}
-	defer svc.KeepAlive(ctx, s)()
-	for deadline := time.Now().Add(svc.TransitionTimeout); ; {
-		bounded, cancel := context.WithTimeout(ctx, svc.TransitionTimeout)
-		s, err = svc.awaitWhile(bounded, id, func(s sandbox.Sandbox) bool { return s.Idle() && (!s.Asleep() || s.Moving()) })
-		if cancel(); err != nil || !s.Idle() {
-			return s, err
-		}
-		// Concurrent calls share one place in the queue.
-		done := make(chan struct{})
-		if other, busy := svc.waking.LoadOrStore(id, done); busy {
-			select {
-			case <-other.(chan struct{}): // the map has no other type
-				continue
-			case <-ctx.Done():
-				return s, context.Cause(ctx)
-			}
-		}
-		err = svc.wakeWhenRoom(ctx, s, deadline)
-		if errors.Is(err, fault.ResumeFailed) {
-			err = cmp.Or(svc.endIdleIfDamaged(ctx, id), err)
-		}
-		svc.waking.Delete(id)
-		close(done)
-		if err != nil && !errors.Is(err, errWakeOutdated) {
-			return s, fmt.Errorf("wake idle sandbox %s: %w", id, err)
-		}
-	}
-}
-
-// wakeWhenRoom resumes an idle sandbox when it is its turn among the creates that wait.
-func (svc *Service) wakeWhenRoom(ctx context.Context, s sandbox.Sandbox, deadline time.Time) error {
-	attempt := func() (full bool, _ error) {
-		now, _, err := svc.resumeOrMove(ctx, client.ResumeRequest{SandboxID: string(s.ID), Reason: roleapi.ReasonTraffic})
-		// The host may still be releasing it, or the outbox may have met the full host first.
-		return errors.Is(err, fault.InsufficientCapacity) || errors.Is(err, fault.SandboxNotReady) && now.Asleep(), err
-	}
-	stored, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(ctx, tx, s.ID) })
 	if err != nil {
 		return err
 	}
-	if stored.Durable() { // another host may take it
-		if full, err := attempt(); !full && !errors.Is(err, fault.QuotaExceeded) {
-			return err
-		}
+	r.Authorized, r.deadline = true, time.Now().Add(r.svc.TransitionTimeout)
+	r.stopWanting = periodic.Start(ctx, wakePoll, func(ctx context.Context) {
+		_ = r.svc.want(ctx, r.id) // the next poll retries
+	})
+	return nil
+}
+
+// want holds off the expiry of an idle sandbox on all masters. It writes only if that needs renewal.
+func (svc *Service) want(ctx context.Context, id sandbox.ID) error {
+	var s sandbox.Sandbox
+	isDue := func(tx *store.Tx) (_ bool, err error) {
+		s, err = sandboxdb.GetSandbox(ctx, tx, id)
+		return err == nil && s.Idle() && !s.ExpiresAt.IsZero() && !s.Wanted(tx.Now.Add(sandbox.WantedFor*2/3)), err
 	}
-	var room *backlog.Room
-	for delays := backoff.New(50*time.Millisecond, 2*time.Second); ; {
-		if room, err = svc.awaitRoom(ctx, s, deadline, room); err != nil {
-			return err
-		}
-		full, err := attempt()
-		room.Release()
-		switch {
-		case !full && (room == nil || !errors.Is(err, fault.QuotaExceeded)):
-			return err
-		case time.Now().After(deadline):
-			return backlog.Expired(err)
-		case room != nil:
-			room.Lose(err, delays.Next())
-		case delays.Wait(ctx) != nil:
-			return err
-		}
+	if due, err := store.Read(ctx, svc.DB, isDue); !due {
+		return err
 	}
+	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		if due, err := isDue(tx); !due {
+			return err
+		}
+		s.Want(tx.Now)
+		if _, err := sandboxdb.SetMarks(ctx, tx, s); err != nil {
+			return err
+		}
+		return sandboxdb.ExtendExpiry(ctx, tx, id, tx.Now) // which a master of 0.4.0 sees too
+	})
+}
+
+// queue waits until it is the wake-up's turn among the creates that wait.
+func (r *resumer) queue(ctx context.Context) error {
+	r.releaseRoom()
+	switch {
+	case r.Obstacle == sandbox.NoObstacle:
+	case r.Obstacle == sandbox.QuotaIsFull && r.unqueued:
+		return r.failure // it would not fit an unused quota
+	case time.Now().After(r.deadline):
+		return backlog.Expired(r.failure)
+	case r.room != nil:
+		r.room.Lose(r.failure, r.delays.Next())
+	case r.unqueued && r.delays.Wait(ctx) != nil:
+		return r.failure
+	}
+	room, err := r.svc.awaitRoom(ctx, r.row, r.deadline, r.room)
+	if err != nil && !errors.Is(err, errWakeOutdated) {
+		return err
+	}
+	if r.Durable || r.Stranded { // its host may have gone or returned meanwhile
+		r.Known = false
+	}
+	r.room, r.HasRoom, r.unqueued, r.Moves, r.NoTarget = room, err == nil, err == nil && room == nil, 0, false
+	r.meet(sandbox.NoObstacle, nil)
+	return r.read(ctx)
+}
+
+// releaseRoom frees what the queue has set aside. r.room still marks the call's place in it.
+func (r *resumer) releaseRoom() {
+	if r.HasRoom {
+		r.room.Release()
+	}
+	r.HasRoom = false
 }
 
 // awaitRoom is Backlog.Wait for a wake-up.
@@ -107,7 +112,7 @@ func (svc *Service) awaitRoom(ctx context.Context, s sandbox.Sandbox, deadline t
 	needed, cancel := context.WithCancelCause(serving)
 	defer cancel(nil)
 	defer periodic.Start(needed, wakePoll, func(ctx context.Context) {
-		if now, err := svc.DB.Sandbox(ctx, s.ID); err == nil && (!now.Idle() || now.HostID != s.HostID) {
+		if now, err := svc.DB.Sandbox(ctx, s.ID); err == nil && (!now.WakesOnUse() || now.HostID != s.HostID) {
 			cancel(errWakeOutdated)
 		}
 	})()

@@ -11,12 +11,11 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/create"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
@@ -27,7 +26,7 @@ const (
 	maxFailures = 10
 )
 
-var failureReasons = sandboxdb.FailureReasons{lifecycle.ReasonFailedPrefix, create.ReasonLost}
+var failureReasons = sandboxdb.FailureReasons{sandbox.ReasonFailedPrefix, sandbox.ReasonAbandoned}
 
 func (svc Service) serveStats(r *http.Request) (resp client.StatsResponse, err error) {
 	given := cmp.Or(r.URL.Query().Get("window"), "3600")
@@ -107,7 +106,7 @@ func addCreates(ctx context.Context, tx *store.Tx, s *client.Stats) error {
 	failed, err := sandboxdb.FailedCreates(ctx, tx, since, failureReasons, maxFailures)
 	for _, f := range failed {
 		s.Failures = append(s.Failures, client.CreateFailure{
-			SandboxID: string(f.ID), TemplateID: string(f.TemplateID), At: httpapi.Timestamp(f.CreatedAt), Reason: strings.TrimPrefix(f.Reason, lifecycle.ReasonFailedPrefix),
+			SandboxID: string(f.ID), TemplateID: string(f.TemplateID), At: httpapi.Timestamp(f.CreatedAt), Reason: strings.TrimPrefix(f.Reason, sandbox.ReasonFailedPrefix),
 		})
 	}
 	return err

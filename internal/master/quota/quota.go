@@ -93,6 +93,17 @@ type TooLargeError struct{ error }
 
 func (e TooLargeError) Unwrap() error { return e.error }
 
+// ExceededError is Check's error for a demand that does not fit now.
+type ExceededError struct {
+	error
+	account Account
+}
+
+func (e ExceededError) Unwrap() error { return e.error }
+
+// Fits reports whether another demand would have fit.
+func (e ExceededError) Fits(d Demand) bool { return e.account.Take(d) == nil }
+
 // Check returns the error that Take would now return for d after pending. It takes and locks nothing.
 func Check(ctx context.Context, tx *store.Tx, owner string, pending, d Demand) error {
 	t, err := tenantdb.OfOwner(ctx, tx, owner)
@@ -107,7 +118,10 @@ func Check(ctx context.Context, tx *store.Tx, owner string, pending, d Demand) e
 		return err
 	}
 	a.add(pending)
-	return a.Take(d)
+	if err := a.Take(d); err != nil {
+		return ExceededError{err, *a}
+	}
+	return nil
 }
 
 // CheckLimits returns fault.QuotaExceeded if d alone exceeds the caller's quota.

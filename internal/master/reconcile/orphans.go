@@ -12,7 +12,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
-	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -71,7 +70,7 @@ func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []
 					return nil, err
 				}
 				known, o.disposable = row.HostID == f.ID && row.State != sandbox.Terminated, isDisposable(o.sandbox, f.ID, row)
-				o.superseded = row.State == sandbox.Paused && row.HostID == ""
+				o.superseded = row.Detached()
 				known = known || o.superseded && o.disposable // a delete would bar its copy from this host
 			case client.HostItemSnapshot:
 				row, err := sandboxdb.GetSnapshot(ctx, tx, sandbox.SnapshotID(o.ID))
@@ -79,7 +78,7 @@ func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []
 					return nil, err
 				}
 				ended := row.State == sandbox.SnapFailed || row.State == sandbox.SnapGone
-				known, o.disposable = row.HostID == f.ID && !ended, ended && !lifecycle.WasLost(row.Error) && (row.HostID == f.ID || row.Error == "")
+				known, o.disposable = row.HostID == f.ID && !ended, ended && sandbox.ReadEnding(row.Error) != sandbox.CauseLost && (row.HostID == f.ID || row.Error == "")
 			default:
 				known = slices.ContainsFunc(volumes, func(v sandbox.Volume) bool { return string(v.ID) == o.ID })
 			}
@@ -98,7 +97,7 @@ func isDisposable(s *hostpb.Sandbox, on host.ID, row sandbox.Sandbox) bool {
 		return true
 	case hostpb.SandboxState_SANDBOX_STATE_RUNNING:
 		// An automatic termination covers only what the row knew of.
-		meant := row.Reason == lifecycle.ReasonRequest || row.HostID == on && !lifecycle.WasLost(row.Reason)
+		meant := row.Cause() == sandbox.CauseRequest || row.HostID == on && row.Cause() != sandbox.CauseLost
 		return sandbox.IsValidation(s.GetSandboxId()) || row.State == sandbox.Terminated && meant
 	default:
 		return sandbox.IsValidation(s.GetSandboxId())

@@ -11,7 +11,6 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
-	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -54,7 +53,7 @@ func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Record) (or
 			errs = append(errs, rc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return sandboxdb.SetSnapshotSize(ctx, tx, n, size) }))
 		}
 		// A failed snapshot exists on the host if only the response was lost. It becomes an orphan.
-		if n.State != sandbox.SnapFailed || !lifecycle.WasLost(n.Error) && now.Sub(n.ChangedAt) < rc.OrphanGrace {
+		if n.State != sandbox.SnapFailed || sandbox.ReadEnding(n.Error) != sandbox.CauseLost && now.Sub(n.ChangedAt) < rc.OrphanGrace {
 			delete(onHost, string(n.ID))
 		}
 	}
@@ -75,7 +74,7 @@ func (rc *Reconciler) markSnapshotLost(ctx context.Context, n sandbox.Snapshot) 
 		if c, err := durable.ReleaseSnapshot(ctx, tx, now); err != nil || c.Manifest != "" {
 			return err
 		}
-		now.Error = lifecycle.ReasonLost
+		now.Error = sandbox.ReasonLost
 		_, err = sandboxdb.MoveSnapshot(ctx, tx, now, sandbox.OnSnapFailed)
 		return err
 	})

@@ -12,7 +12,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -91,7 +90,7 @@ func (a *adoption) adoptSandbox(ctx context.Context, r durable.Record) error {
 	switch {
 	case ignore.Error(err, fault.SandboxNotFound) != nil:
 		return err
-	case ended && row.Reason == lifecycle.ReasonRequest:
+	case ended && row.Cause() == sandbox.CauseRequest:
 		return errDeleted
 	case row.ID == "" && r.Sandbox.ID == "":
 		return errNoRows

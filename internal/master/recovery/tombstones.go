@@ -8,7 +8,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/durable"
-	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -58,7 +57,7 @@ func (rc *run) applyTombstones(ctx context.Context) error {
 func (rc *run) delete(ctx context.Context, tx *store.Tx, o sandbox.Object) (err error) {
 	switch o.Kind {
 	case sandbox.KindSandbox:
-		_, err = rc.Lifecycle.TerminateTx(ctx, tx, sandbox.ID(o.ID), lifecycle.ReasonRequest, 0)
+		_, err = rc.Lifecycle.TerminateTx(ctx, tx, sandbox.ID(o.ID), sandbox.CauseRequest, sandbox.ReasonRequest, 0)
 	case sandbox.KindSnapshot:
 		var n sandbox.Snapshot
 		if n, err = sandboxdb.GetSnapshot(ctx, tx, sandbox.SnapshotID(o.ID)); err == nil {

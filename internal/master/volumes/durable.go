@@ -75,7 +75,7 @@ func RestoreCommand(ctx context.Context, tx *store.Tx, v sandbox.Volume) (comman
 	if v.Holder != "" {
 		holder, err = sandboxdb.GetSandbox(ctx, tx, v.Holder)
 	}
-	if holder.State == sandbox.Paused && holder.HostID == "" {
+	if holder.Detached() {
 		return "`paddock sandbox resume --allow-outdated " + string(v.Holder) + "`", true, err
 	}
 	return "`paddock volume restore " + v.Name + "`", false, ignore.Error(err, fault.SandboxNotFound)

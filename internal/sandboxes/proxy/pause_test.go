@@ -167,3 +167,13 @@ func TestRouteIsCurrentAfterATransition(t *testing.T) {
 		})
 	}
 }
+
+func TestRefusedRequestWakesNothing(t *testing.T) {
+	sum := sha256.Sum256([]byte("token"))
+	for port, want := range map[string]int{"9000": http.StatusForbidden, "49983": http.StatusUnauthorized} {
+		p, source := proxyOf(roleapi.Route{Status: "PAUSED", AutoResume: true, Ports: []int32{8000}, AccessSHA256: hex.EncodeToString(sum[:])})
+		if w := post(p, port, "wrong"); w.Code != want || source.route.Status != "PAUSED" {
+			t.Errorf("port %s: status %d, and the sandbox is %s; want %d and no wake-up", port, w.Code, source.route.Status, want)
+		}
+	}
+}

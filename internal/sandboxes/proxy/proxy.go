@@ -159,7 +159,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.reject(w, r, t, *rej)
 		return
 	}
-	first := &hop{target: t, route: route, mayResend: route.AutoResume && authorized(route, r, t.port)}
+	first := &hop{target: t, route: route, mayResend: route.AutoResume && authorized(route, r, t.port) && !guestRefuses(route, r, t.port)}
 	if p.send(w, r, first, routeVersion); first.resend {
 		p.resendAfterPause(w, r, t)
 	}
@@ -217,7 +217,13 @@ func (p *Proxy) resolve(r *http.Request, t target) (roleapi.Route, *rejection) {
 		return route, &rejection{http.StatusForbidden, "The sandbox requires its traffic token in header " + trafficTokenHeaders[0], 0, fault.TrafficTokenRejected}
 	}
 	if err == nil && inPause(route) && route.AutoResume && authorized(route, r, t.port) {
-		route, err = p.wake(ctx, t.id)
+		// A request that would be refused wakes nothing.
+		if rej := notExposed(route, t.port); rej != nil {
+			return route, rej
+		}
+		if err = fault.Unauthenticated; !guestRefuses(route, r, t.port) {
+			route, err = p.wake(ctx, t.id)
+		}
 	}
 	return route, p.unreachable(ctx, t, route, err)
 }
@@ -240,11 +246,19 @@ func (p *Proxy) unreachable(ctx context.Context, t target, route roleapi.Route, 
 	if rej := notRunning(route); rej != nil {
 		return rej
 	}
-	if len(route.Ports) > 0 && t.port != guestPort && !slices.Contains(route.Ports, int32(t.port)) { // checked: 1 to 65535
-		return &rejection{http.StatusForbidden, fmt.Sprintf("Port %d of the sandbox is not exposed", t.port), 0, fault.PortNotOpen}
+	if rej := notExposed(route, t.port); rej != nil {
+		return rej
 	}
 	if !isLocal(route.HostIP) && route.HostPort == 0 {
 		return &rejection{http.StatusServiceUnavailable, "The host " + route.HostID + " of the sandbox is not known", retryAfterSeconds, fault.HostUnreachable}
+	}
+	return nil
+}
+
+// notExposed returns the rejection for a port that the sandbox does not expose, or nil.
+func notExposed(route roleapi.Route, port int) *rejection {
+	if len(route.Ports) > 0 && port != guestPort && !slices.Contains(route.Ports, int32(port)) { // checked: 1 to 65535
+		return &rejection{http.StatusForbidden, fmt.Sprintf("Port %d of the sandbox is not exposed", port), 0, fault.PortNotOpen}
 	}
 	return nil
 }

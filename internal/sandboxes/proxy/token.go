@@ -26,6 +26,14 @@ func authorized(route roleapi.Route, r *http.Request, port int) bool {
 		port == guestPort && hasToken(r, route.AccessSHA256, headerGuestToken)
 }
 
+// guestRefuses reports whether a request to the guest's port lacks the guest's token. Only the guest can check a signature.
+func guestRefuses(route roleapi.Route, r *http.Request, port int) bool {
+	if port != guestPort || route.AccessSHA256 == "" || r.URL.Path == "/health" || r.URL.Path == "/files" && r.URL.Query().Has("signature") {
+		return false
+	}
+	return !hasToken(r, route.AccessSHA256, headerGuestToken)
+}
+
 // hasAnyToken reports whether the request has one of the sandbox's tokens.
 func hasAnyToken(route roleapi.Route, r *http.Request) bool {
 	return hasToken(r, route.AccessSHA256, headerGuestToken) || hasToken(r, route.TokenSHA256, trafficTokenHeaders...)

@@ -22,15 +22,3 @@ func CheckIdlePause(d time.Duration) error {
 	}
 	return nil
 }
-
-// Idle reports whether the sandbox is between the start of an idle pause and the end of its wake-up.
-// To its users it still runs: any use wakes it, and its timeout applies.
-func (s Sandbox) Idle() bool {
-	return s.Lifecycle.Pending.Idle && (s.State == Pausing || s.State == Paused || s.State == Resuming)
-}
-
-// PausedForMove reports whether a drain must resume the sandbox.
-func (s Sandbox) PausedForMove() bool { return s.Moving() && !s.Idle() }
-
-// Asleep reports whether the sandbox is idle and not in transition.
-func (s Sandbox) Asleep() bool { return s.Idle() && s.State == Paused }

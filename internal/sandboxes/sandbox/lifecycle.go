@@ -46,8 +46,14 @@ type Lifecycle struct {
 	Pending Transition
 }
 
-// Transition holds the parameters of a pending pause, resume or rollback.
+// Transition holds the parameters of a pending pause, resume or rollback, and the marks from which Sandbox.Phase
+// is derived. Only this package reads or writes the marks.
 type Transition struct {
+	Cause    Cause `json:"cause,omitempty"`     // of the latest transition; empty if 0.4.0 or earlier wrote the row
+	PausedBy Cause `json:"paused_by,omitempty"` // lasts until the sandbox runs again
+	Loss     Loss  `json:"loss,omitempty"`
+	WantedUS int64 `json:"wanted_us,omitempty"` // see Sandbox.Wanted
+
 	Memory          bool       `json:"memory,omitempty"`     // fail the pause if memory cannot be saved
 	Snapshot        SnapshotID `json:"snapshot,omitempty"`   // the snapshot to roll back to
 	FilesOnly       bool       `json:"files_only,omitempty"` // resume from the files, without the saved memory
@@ -68,11 +74,6 @@ type Transition struct {
 type Move struct {
 	From      string        `json:"from"`                // ID of the drained host
 	Remaining time.Duration `json:"remaining,omitempty"` // of the sandbox's timeout at the pause
-}
-
-// Moving reports whether a drain must resume the sandbox.
-func (s Sandbox) Moving() bool {
-	return s.Lifecycle.Pending.Move.From != "" && (s.State == Pausing || s.State == Paused || s.State == Resuming)
 }
 
 // TimedOut returns the transition for the pause that became due at expiry. Earlier failures count only if

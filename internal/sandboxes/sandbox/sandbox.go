@@ -39,6 +39,9 @@ const (
 // Runs reports whether time in this state counts as running time.
 func (s State) Runs() bool { return s == Running || s == Pausing || s == RollingBack }
 
+// InTransition reports whether a pause, resume or rollback is in progress.
+func (s State) InTransition() bool { return s == Pausing || s == Resuming || s == RollingBack }
+
 // Describe returns a state with its reason, if there is one, for messages.
 func Describe[S ~string](state S, reason string) string {
 	if reason == "" {
@@ -113,7 +116,7 @@ type Sandbox struct {
 	Metadata   map[string]string
 	Lifecycle  Lifecycle
 	Request    []byte    // the expanded request as JSON
-	Reason     string    // termination reason: request, timeout, orphaned, failed or lost
+	Reason     string    // for people: why it ended, or what failed last; decisions use Cause and Loss
 	ExpiresAt  time.Time // when the timeout expires; zero: never
 	CreatedAt  time.Time
 	ChangedAt  time.Time

@@ -353,7 +353,12 @@ func resourceFilter(dim int, name, unit string) filter {
 	return filter{
 		capacity: true,
 		direct:   true,
-		pass:     func(c *cycle, m uint64) uint64 { return c.fits(dim, m) },
+		pass: func(c *cycle, m uint64) uint64 {
+			if c.requested[dim] == 0 && c.req.Direct != "" {
+				return m // a wake-up needs no disk, even if its host has less than it has promised
+			}
+			return c.fits(dim, m)
+		},
 		why: func(c *cycle, i int) string {
 			free, requested := max(0, c.available(dim, i)), c.requested[dim]
 			amount := func(n int64) string { return fmt.Sprintf("%d%s", n, unit) }

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
 const copyColumns = `id, kind, tenant, name, manifest, writer, generation, host_generation, as_of_us, size_bytes, with_memory, artifact_id, needs, damage, error, failures, retry_us`
@@ -169,7 +170,7 @@ func Due(ctx context.Context, tx *store.Tx, on host.ID, limit int) (due []sandbo
 	args := []any{[]byte(on), tx.Now.Add(-idleUploadInterval).UnixMicro()}
 	for _, q := range []struct{ objects, current string }{
 		{`'sandbox', s.id, s.tenant, '' FROM sandbox s LEFT JOIN durable_copy c ON c.id = s.id WHERE s.host_id = ? AND s.state = 'paused'
-			AND (INSTR(s.wish, '"idle":true') = 0 OR COALESCE(NULLIF(c.as_of_us, 0), s.created_us) < ?)`, sandboxCurrent},
+			AND (NOT ` + sandboxdb.HasIdleMark + ` OR COALESCE(NULLIF(c.as_of_us, 0), s.created_us) < ?)`, sandboxCurrent},
 		{`'snapshot', n.id, n.tenant, '' FROM snapshot n LEFT JOIN durable_copy c ON c.id = n.id WHERE n.host_id = ? AND n.state = 'ready' AND n.expires_us = 0`, `1 = 1`},
 		{`'volume', v.id, v.tenant, v.name FROM volume v LEFT JOIN durable_copy c ON c.id = v.id LEFT JOIN sandbox s ON s.id = v.sandbox_id
 			WHERE v.host_id = ? AND v.state = 'ready' AND COALESCE(s.state, 'terminated') = 'terminated'`, volumeCurrent},

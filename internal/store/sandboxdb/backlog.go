@@ -32,12 +32,13 @@ type HostLoad struct {
 	host.Resources
 }
 
-// LoadSince returns the capacity in use by the sandboxes that were created or woken after the given time.
+// LoadSince returns the capacity in use by the sandboxes that were created or woken after the given time. A
+// woken one had its disk before.
 func LoadSince(ctx context.Context, tx *store.Tx, since time.Time) ([]HostLoad, error) {
 	return store.Collect(ctx, tx, func(r store.Scanner) (l HostLoad, err error) {
 		err = r.Scan(&l.Host, &l.Slots, &l.MilliCPU, &l.MemBytes, &l.DiskBytes)
 		return l, err
-	}, `SELECT host_id, COUNT(*), SUM(milli_cpu), SUM(mem_bytes), SUM(disk_bytes) FROM sandbox`+tx.ByIndex("sandbox_changed")+`
+	}, `SELECT host_id, COUNT(*), SUM(milli_cpu), SUM(mem_bytes), SUM(CASE WHEN created_us > ? THEN disk_bytes ELSE 0 END) FROM sandbox`+tx.ByIndex("sandbox_changed")+`
 		WHERE state IN (?, ?, ?) AND changed_us > ? AND (created_us > ? OR running_since_us > ? AND INSTR(request, ?) > 0) GROUP BY host_id`,
-		string(sandbox.Starting), string(sandbox.Running), string(sandbox.Terminating), since.UnixMicro(), since.UnixMicro(), since.UnixMicro(), []byte(`"idle_pause_ms":`))
+		since.UnixMicro(), string(sandbox.Starting), string(sandbox.Running), string(sandbox.Terminating), since.UnixMicro(), since.UnixMicro(), since.UnixMicro(), []byte(`"idle_pause_ms":`))
 }

@@ -35,11 +35,11 @@ func sandboxEvent(s sandbox.Sandbox, what, e2b, reason string) eventdb.Event {
 	return e
 }
 
-// addMoveEvent records that s goes to a state, as part of the transition t.
-func addMoveEvent(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, to sandbox.State, t sandbox.Transition) error {
-	reason, e2b := reasonRequest, ""
+// addMoveEvent records that s goes to a state. was is its row before its marks changed.
+func addMoveEvent(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, to sandbox.State, was sandbox.Sandbox) error {
+	reason, e2b := string(s.Cause()), ""
 	if s.State == to {
-		if to == sandbox.Paused && t.Idle && !s.Idle() {
+		if to == sandbox.Paused && was.Idle() && !s.Idle() {
 			e2b = "paused"
 		}
 		return eventdb.Add(ctx, tx, sandboxEvent(s, "updated", e2b, cmp.Or(s.Reason, string(on))))
@@ -47,27 +47,19 @@ func addMoveEvent(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandb
 	switch {
 	case on == sandbox.OnRescheduled:
 		reason = "rescheduled"
-	case t.ByHost:
-		reason = "host"
-	case t.Idle:
-		reason = sandbox.ReasonIdle
-	case t.Move.From != "":
-		reason = "drain"
-	case t.Timeout:
-		reason = "timeout"
-	}
-	switch {
 	case on == sandbox.OnStarted:
 		e2b = "created"
 	case to == sandbox.Terminating && s.State != sandbox.Allocating && s.State != sandbox.Starting:
 		e2b = "killed"
-	case on == sandbox.OnResumed && !t.Idle: // E2B's API shows an idle sandbox as running
+	case on == sandbox.OnResumed && !was.Idle(): // E2B's API shows an idle sandbox as running
 		e2b = "resumed"
-	case to == sandbox.Paused && !s.Lifecycle.Pending.Idle && (s.State != sandbox.Resuming || t.Idle):
+	case to == sandbox.Paused && !s.Idle() && (s.State != sandbox.Resuming || was.Idle()):
 		e2b = "paused"
 	}
 	e := sandboxEvent(s, string(to), e2b, cmp.Or(s.Reason, reason))
-	e.From = string(s.State)
+	if e.From = string(s.State); e.Reason != reason {
+		e.Detail["cause"] = reason
+	}
 	if !s.RunningSince.IsZero() && (to == sandbox.Paused || to == sandbox.Terminating) {
 		e.Detail["running_since"], e.Detail["running_ms"] = s.RunningSince.UTC().Format(time.RFC3339Nano), strconv.FormatInt(max(0, tx.Now.Sub(s.RunningSince).Milliseconds()), 10)
 		e.Detail["milli_cpu"], e.Detail["mem_bytes"] = strconv.FormatInt(s.Resources.MilliCPU, 10), strconv.FormatInt(s.Resources.MemBytes, 10)

@@ -9,9 +9,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// isIdle is Sandbox.Idle in SQL.
-const isIdle = `(state IN ('pausing', 'paused', 'resuming') AND INSTR(wish, '"idle":true') > 0)`
-
 // LockExpiry returns a sandbox's expiry, and blocks ExtendExpiry until tx ends. A transition that keeps
 // the expiry would otherwise overwrite an extension.
 func LockExpiry(ctx context.Context, tx *store.Tx, id sandbox.ID) (time.Time, error) {
@@ -20,12 +17,6 @@ func LockExpiry(ctx context.Context, tx *store.Tx, id sandbox.ID) (time.Time, er
 		return time.Time{}, err
 	}
 	return time.UnixMicro(us), nil
-}
-
-// ClearIdle turns an idle pause into an ordinary one. It returns fault.VersionConflict if s is stale.
-func ClearIdle(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
-	s.Lifecycle.Pending, s.ExpiresAt = sandbox.Transition{}, time.Time{}
-	return updateWithEvent(ctx, tx, s, sandboxEvent(s, "updated", "paused", "its idle pause became an ordinary one"), `wish = ?, expires_us = 0`, []byte{})
 }
 
 // mergeInterval moves the previous interval of an idle sandbox up to the one that ends now, and joins them,

@@ -29,8 +29,8 @@ func ReleaseQuota(ctx context.Context, tx *store.Tx, id sandbox.ID) error {
 // QuotaUsage is the resources that count against a tenant's quota. Deletes that wait for a host do not.
 type QuotaUsage struct {
 	Sandboxes int64 // excluding terminated ones
-	MilliCPU  int64 // excluding paused sandboxes
-	MemBytes  int64 // excluding paused sandboxes
+	MilliCPU  int64 // excluding paused sandboxes, unless a drain will resume them
+	MemBytes  int64 // excluding paused sandboxes, unless a drain will resume them
 	DiskBytes int64 // of sandboxes, snapshots and volumes
 }
 
@@ -51,8 +51,8 @@ var (
 	runningStates = stateList(sandbox.State.Runs)
 )
 
-// unlessPaused begins the SQL sum of a column over the sandboxes that are not paused.
-const unlessPaused = `COALESCE(SUM(CASE WHEN state = '` + string(sandbox.Paused) + `' OR ended_paused = 1 THEN 0 ELSE `
+// unlessPaused begins the SQL sum of a column over the sandboxes whose CPU and memory count.
+const unlessPaused = `COALESCE(SUM(CASE WHEN ` + chargesOnlySpace + ` OR ended_paused = 1 THEN 0 ELSE `
 
 // QuotaUsageOf sums a tenant's rows. Its cost grows with the tenant's live sandboxes, its
 // snapshots and its volumes only.
@@ -80,4 +80,12 @@ func CountCreatedAfter(ctx context.Context, tx *store.Tx, tenant string, after t
 	_, err = tx.Row(ctx, `SELECT COUNT(*) FROM sandbox`+tx.ByIndex("sandbox_tenant")+` WHERE tenant = ? AND state IN `+allStates+` AND created_us > ?`,
 		[]any{[]byte(tenant), after.UnixMicro()}, &n)
 	return n, err
+}
+
+// StartedSince sums the CPU and memory of the sandboxes that a tenant has started or woken after the given time.
+func StartedSince(ctx context.Context, tx *store.Tx, tenant string, since time.Time) (h QuotaUsage, err error) {
+	_, err = tx.Row(ctx, `SELECT COALESCE(SUM(milli_cpu), 0), COALESCE(SUM(mem_bytes), 0) FROM sandbox`+tx.ByIndex("sandbox_tenant")+`
+		WHERE tenant = ? AND state IN ('running', 'pausing', 'resuming') AND (state = 'resuming' OR running_since_us > ?)`,
+		[]any{[]byte(tenant), since.UnixMicro()}, &h.MilliCPU, &h.MemBytes)
+	return h, err
 }

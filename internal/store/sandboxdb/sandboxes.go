@@ -285,11 +285,11 @@ func ChangedSince(ctx context.Context, tx *store.Tx, since time.Time, limit int)
 // MoveSandbox applies an event to a sandbox's state. It also writes the host, address, reason, expiry,
 // generation, driver, snapshot, saved state and pending transition of s, and records running time.
 func MoveSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event) (sandbox.Sandbox, error) {
-	return FinishTransition(ctx, tx, s, on, s.Lifecycle.Pending)
+	return FinishTransition(ctx, tx, s, on, s)
 }
 
-// FinishTransition is MoveSandbox for a sandbox that no longer holds t, the transition that explains the change.
-func FinishTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, t sandbox.Transition) (sandbox.Sandbox, error) {
+// FinishTransition is MoveSandbox for a sandbox whose marks have changed. was is its row before that.
+func FinishTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, was sandbox.Sandbox) (sandbox.Sandbox, error) {
 	to, err := sandbox.Machine.Step(s.State, on, fsm.None{})
 	if err != nil {
 		return s, fmt.Errorf("sandbox %s: %w", s.ID, err)
@@ -334,7 +334,7 @@ func FinishTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on s
 		err = fault.VersionConflict
 	}
 	if err == nil {
-		err = addMoveEvent(ctx, tx, before, on, to, t)
+		err = addMoveEvent(ctx, tx, before, on, to, was)
 	}
 	if err == nil {
 		err = closeInterval(ctx, tx, before, to)

@@ -34,6 +34,7 @@ func Run(t *testing.T, fresh, migrated Fresh) {
 		{"SpecsAreHeldByActiveJobs", specsAreHeldByActiveJobs},
 		{"ListsAreInOrder", listsAreInOrder},
 		{"SandboxPagesSeek", sandboxPagesSeek},
+		{"PhasesInSQL", phasesInSQL},
 		{"IdlePauses", idlePauses},
 		{"IdleAmongPaused", idleAmongPaused},
 		{"TenantPagesSeek", tenantPagesSeek},

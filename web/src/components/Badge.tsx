@@ -9,7 +9,7 @@ export function Badge({ tone = 'neutral', children }: { tone?: Tone; children: R
 
 const tones: [RegExp, Tone][] = [
   [/^(running|ready|healthy|active|ok|completed|succeeded)$/, 'ok'],
-  [/^(failed|error|lost|unhealthy|dead|missing|timed_out|revoked)$/, 'bad'],
+  [/^(failed|error|lost|damaged|unhealthy|dead|missing|timed_out|revoked)$/, 'bad'],
   [/^(paused|cordoned|draining|stale|degraded|suspect|unknown|expired|partially_ready)$/, 'warn'],
   [/ing$|^(queued|built)$/, 'info'],
 ];

@@ -103,7 +103,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	f.DurationVar(&wait, "wait", 0, "how long to wait for capacity, quota or the build of --image, such as 10m; with --count, it implies --all-or-nothing")
 	f.Var(&timeout, "timeout", "idle timeout, such as 15m or 1d; never or 0 means no timeout (default: a snapshot's, else never)")
 	f.StringVar(&r.OnTimeout, "on-timeout", "", "action when the idle timeout expires: kill or pause (default: a snapshot's, else kill)")
-	f.BoolVar(&r.AutoResume, "auto-resume", false, "resume the paused sandbox when it receives traffic")
+	f.BoolVar(&r.AutoResume, "auto-resume", false, "resume the paused sandbox on traffic, and after its timeout also on commands, files and SSH")
 	f.DurationVar(&idle, "idle-pause", 0, "pause the sandbox after this long without use, such as 1s, and wake it at the next use; 0 means never (default: a snapshot's, else never)")
 	f.StringVar(&r.Driver, "driver", "", "runtime: runsc, oci or microvm (default: the template's, else the host's)")
 	f.BoolVar(&secure, "secure", true, "require the sandbox's token (shown by -o json) for its guest API; --secure=false lets anyone who knows the id use it")

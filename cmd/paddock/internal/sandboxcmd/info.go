@@ -30,6 +30,9 @@ func printSandbox(w io.Writer, s client.Sandbox) {
 		cli.Printf(w, "kept:\t%d MiB, memory: %t\n", s.SavedBytes>>20, s.Memory)
 	}
 	printDurable(w, s.Durable)
+	if !strings.EqualFold(s.Phase, s.Status) {
+		cli.Field(w, "phase", s.Phase)
+	}
 	if s.Unreachable {
 		cli.Field(w, "unreachable", "its host sends no heartbeats; the status is the last known one")
 	}

@@ -100,7 +100,7 @@ restarts the timer. "never" disables the timeout, and 0 expires it immediately.`
 		},
 	}
 	c.Flags().StringVar(&onTimeout, "on-timeout", "", "action when the idle timeout expires: kill or pause (default: unchanged)")
-	c.Flags().BoolVar(&autoResume, "auto-resume", false, "resume the paused sandbox when it receives traffic (default: unchanged)")
+	c.Flags().BoolVar(&autoResume, "auto-resume", false, "resume the paused sandbox on traffic, and after its timeout also on commands, files and SSH (default: unchanged)")
 	return c
 }
 

@@ -12,7 +12,7 @@ import { OverviewTab } from './detail/OverviewTab';
 import { SnapshotsTab } from './detail/SnapshotsTab';
 import { useUsage } from './detail/useUsage';
 import { FilesTab } from './files/FilesTab';
-import { hasEnded, isRunning, sandboxHref, type Sandbox } from './sandbox';
+import { hasEnded, isRunning, sandboxHref, shownState, type Sandbox } from './sandbox';
 import './sandboxes.css';
 
 const TerminalTab = lazy(() => import('./terminal/TerminalTab'));
@@ -80,7 +80,7 @@ export default function SandboxPage() {
         meta={
           <>
             <CopyButton text={id} label="Copy ID" />
-            {sandbox && <StatusBadge status={sandbox.status} />}
+            {sandbox && <StatusBadge status={shownState(sandbox)} />}
           </>
         }
         actions={sandbox && <HeaderActions key={id} sandbox={sandbox} />}

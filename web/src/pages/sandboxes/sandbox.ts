@@ -7,6 +7,11 @@ export const sandboxHref = (id: string, tab?: string) => `/sandboxes/${encodeURI
 /** An idle sandbox counts as running, because any use wakes it. */
 export const isRunning = (sandbox: Sandbox) => sandbox.status === 'RUNNING' || sandbox.idle === true;
 export const isPaused = (sandbox: Sandbox) => sandbox.status === 'PAUSED' && !sandbox.idle;
+
+const phaseLabels: Record<string, string> = { idling: 'idle', idle_moving: 'idle', timed_out: 'paused', stored: 'paused' };
+
+/** What a sandbox's badge says. */
+export const shownState = ({ phase, status }: Pick<Sandbox, 'phase' | 'status'>) => phaseLabels[phase ?? ''] ?? phase ?? status;
 export const hasEnded = (sandbox: Sandbox) => sandbox.status === 'TERMINATING' || sandbox.status === 'TERMINATED';
 
 export const pauseSandbox = (id: string) => body(master.POST('/cube/sandbox/pause', { body: { sandbox_id: id } }));

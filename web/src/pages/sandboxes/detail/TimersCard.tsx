@@ -64,6 +64,7 @@ export function TimersCard({ sandbox }: { sandbox: Sandbox }) {
           ['Idle timeout', timed ? formatDuration(sandbox.timeout * 1000) : 'None'],
           ['Expires', expiry(sandbox)],
           ['When it expires', timed && (sandbox.on_timeout === 'pause' ? 'It is paused' : 'It is deleted')],
+          ['Idle pause', sandbox.idle_pause_ms ? `After ${sandbox.idle_pause_ms / 1000} s without use` : 'None'],
           ['Resumes on traffic', sandbox.auto_resume ? 'Yes' : 'No'],
         ]}
       />

@@ -4,7 +4,7 @@ import { Badge, Button, Id, RelativeTime, StatusBadge, type Column } from '../..
 import { TemplateLink } from '../../templates/TemplateLink';
 import { isDurable } from '../Durability';
 import { Labels, RunLink, runOf } from '../Labels';
-import { hasEnded, isPaused, isRunning, sandboxHref, type Sandbox } from '../sandbox';
+import { hasEnded, isPaused, isRunning, sandboxHref, shownState, type Sandbox } from '../sandbox';
 import { useSandboxActions } from '../useSandboxActions';
 
 /** An operator's list has every tenant's sandboxes. */
@@ -17,9 +17,10 @@ export const columns: Column<Sandbox>[] = [
   { header: 'Sandbox', cell: ({ sandbox_id }) => <Id id={sandbox_id} href={sandboxHref(sandbox_id)} /> },
   {
     header: 'State',
-    cell: ({ status, reason, durable, unreachable }) => (
+    cell: ({ phase, status, reason, durable, unreachable }) => (
       <span title={reason}>
-        <StatusBadge status={status} /> {unreachable && <Badge tone="warn">Unreachable</Badge>} {isDurable(durable) && <Badge>Durable</Badge>}
+        <StatusBadge status={shownState({ phase, status })} /> {unreachable && <Badge tone="warn">Unreachable</Badge>}{' '}
+        {isDurable(durable) && <Badge>Durable</Badge>}
       </span>
     ),
   },

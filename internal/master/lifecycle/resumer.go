@@ -1,0 +1,188 @@
+package lifecycle
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/backlog"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// resumer is one call that needs a usable sandbox. Every resume and wake-up is one.
+type resumer struct {
+	svc     *Service
+	id      sandbox.ID
+	call    sandbox.Call
+	timeout *int64                                 // replaces the sandbox's, if not nil
+	check   func(*store.Tx, sandbox.Sandbox) error // see Service.Hold
+
+	sandbox.Progress
+	row      sandbox.Sandbox
+	failure  error // that goes with Obstacle
+	warnings []string
+	release  func() // ends the hold
+
+	waitingSince time.Time // zero unless the previous step was a wait
+	polls        *backoff.Backoff
+	endLead      func()
+
+	// Only wake-ups use these.
+	deadline    time.Time
+	delays      *backoff.Backoff
+	room        *backlog.Room
+	unqueued    bool // the queue cannot help
+	stopWanting func()
+}
+
+// run takes the steps that sandbox.NextStep chooses, until one ends the call.
+func (r *resumer) run(ctx context.Context) error {
+	r.release, r.delays = func() {}, backoff.New(50*time.Millisecond, 2*time.Second)
+	defer r.end(ctx)
+	err := r.read(ctx)
+	r.Confirmed = r.row.State != sandbox.Running
+	for err == nil {
+		step := sandbox.NextStep(r.row, r.call, r.Progress)
+		if step != sandbox.StepWait && step != sandbox.StepRetry {
+			r.waitingSince = time.Time{}
+		}
+		switch step {
+		case sandbox.StepDone:
+			return nil
+		case sandbox.StepRefuse:
+			return r.refusal()
+		case sandbox.StepFail:
+			err = r.failure
+		case sandbox.StepWait:
+			err = r.wait(ctx)
+		case sandbox.StepAuthorize:
+			err = r.authorize(ctx)
+		case sandbox.StepLead:
+			err = r.lead(ctx)
+		case sandbox.StepLocate:
+			err = r.locate(ctx)
+		case sandbox.StepQueue:
+			err = r.queue(ctx)
+		case sandbox.StepDiscard:
+			err = r.discard(ctx)
+		case sandbox.StepMove:
+			err = r.move(ctx)
+		case sandbox.StepStart:
+			err = r.start(ctx)
+		case sandbox.StepRetry:
+			if err = r.failure; r.sleep(ctx) == nil {
+				err = r.finish(ctx)
+			}
+		case sandbox.StepConfirm:
+			if r.Confirmed = true; r.svc.noticeStop(ctx, r.row) {
+				err = r.read(ctx)
+			}
+		case sandbox.StepHold:
+			err = r.hold(ctx)
+		}
+	}
+	if r.Authorized {
+		return fmt.Errorf("wake sandbox %s: %w", r.id, err)
+	}
+	return err
+}
+
+func (r *resumer) end(ctx context.Context) {
+	if r.yield(); !r.Authorized {
+		return
+	}
+	if r.stopWanting(); r.row.Lifecycle.Timeout > 0 {
+		r.svc.recordActivity(context.WithoutCancel(ctx), r.id)
+	}
+}
+
+func (r *resumer) read(ctx context.Context) error {
+	s, err := r.svc.DB.Sandbox(ctx, r.id)
+	if err == nil {
+		r.see(s)
+	}
+	return err
+}
+
+// see replaces the row, and forgets what was true only of the earlier one.
+func (r *resumer) see(s sandbox.Sandbox) {
+	if !sameSituation(s, r.row) {
+		r.Location = sandbox.Location{}
+	}
+	r.row = s
+}
+
+// sameSituation reports whether a step that was chosen for one row of a sandbox is also right for another.
+func sameSituation(a, b sandbox.Sandbox) bool {
+	return a.Lifecycle.Generation == b.Lifecycle.Generation && a.HostID == b.HostID && a.Phase() == b.Phase() &&
+		a.WakesOnUse() == b.WakesOnUse() && a.Lifecycle.AutoResume == b.Lifecycle.AutoResume
+}
+
+func (r *resumer) meet(o sandbox.Obstacle, failure error) { r.Obstacle, r.failure = o, failure }
+
+func (r *resumer) refusal() error {
+	switch {
+	case r.row.State != sandbox.Paused:
+	case r.Obstacle == sandbox.RestoreFailed:
+		return r.failure
+	case r.call.Purpose == sandbox.ForTraffic && !r.row.WakesOnUse():
+		return fault.New(fault.SandboxNotReady, "sandbox %s is paused and does not resume on traffic, because auto_resume is off", r.id)
+	}
+	return StateError(r.row)
+}
+
+// wait leaves the sandbox to another call or to a drain, and then reads it again.
+func (r *resumer) wait(ctx context.Context) error {
+	r.yield()
+	r.meet(sandbox.NoObstacle, nil)
+	if err := r.sleep(ctx); err != nil {
+		return stillBusy(r.row, err)
+	}
+	return r.read(ctx)
+}
+
+// sleep backs off. Successive sleeps end with an error after TransitionTimeout.
+func (r *resumer) sleep(ctx context.Context) error {
+	if r.waitingSince.IsZero() {
+		r.waitingSince, r.polls = time.Now(), backoff.New(masterdb.MinPollInterval, maxTransitionPoll)
+	}
+	if time.Since(r.waitingSince) > r.svc.TransitionTimeout {
+		return context.DeadlineExceeded
+	}
+	return r.polls.Wait(ctx)
+}
+
+// leadKey groups calls. A resume that does not wait for room must not wait for a wake-up that does.
+type leadKey struct {
+	id   sandbox.ID
+	wake bool
+}
+
+// lead lets one call at a time go on. So calls share one place in the queue, and no attempt on the old host cancels
+// the move of another call.
+func (r *resumer) lead(ctx context.Context) error {
+	key, done := leadKey{r.id, r.call.Wakes(r.row)}, make(chan struct{})
+	other, busy := r.svc.resuming.LoadOrStore(key, done)
+	if !busy {
+		r.Leads, r.endLead = true, func() { r.svc.resuming.Delete(key); close(done) }
+		return r.read(ctx) // another call may have just finished
+	}
+	select {
+	case <-other.(chan struct{}): // the map has no other type
+		return r.read(ctx)
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// yield gives up the call's room and its lead.
+func (r *resumer) yield() {
+	if r.releaseRoom(); r.Leads {
+		r.endLead()
+	}
+	r.Leads = false
+}

@@ -1,0 +1,56 @@
+package sandbox
+
+// Cause is why a sandbox changes its state. Its values are stored, and are the reasons of events.
+type Cause string
+
+// The causes.
+const (
+	CauseRequest Cause = "request"
+	CauseTraffic Cause = "traffic" // a use resumed it from an ordinary pause
+	CauseIdle    Cause = "idle"    // an idle pause, or the wake-up from one
+	CauseTimeout Cause = "timeout"
+	CauseDrain   Cause = "drain"
+	CauseHost    Cause = "host"   // its host made the change, or the sandbox exited there
+	CauseFailed  Cause = "failed" // it did not start
+	// CauseLost means that its host or its data was missing. That is no intent to delete: if the data turns up,
+	// it is quarantined.
+	CauseLost Cause = "lost"
+)
+
+// Loss is harm that a sandbox's state has suffered. Sandbox.Reason has the details. Its values are stored.
+type Loss string
+
+// The losses.
+const (
+	LossNone     Loss = ""
+	LossCrash    Loss = "crash"    // it crashed, and has the files of its last autosave
+	LossDamage   Loss = "damage"   // a pause or a start met damaged state
+	LossSalvaged Loss = "salvaged" // its host has kept what was intact of damaged state
+)
+
+// IsDamage reports whether saved state did not match its checksums.
+func (l Loss) IsDamage() bool { return l == LossDamage || l == LossSalvaged }
+
+// Why returns the cause of a transition.
+func (t Transition) Why() Cause {
+	if t.Cause != "" {
+		return t.Cause
+	}
+	return t.releasedCause()
+}
+
+// Cause returns why the sandbox has ended, or why it is in transition.
+func (s Sandbox) Cause() Cause {
+	if s.Ended() && s.Lifecycle.Pending.Cause == "" {
+		return ReadEnding(s.Reason)
+	}
+	return s.Lifecycle.Pending.Why()
+}
+
+// Loss returns the harm that the sandbox's latest transition found.
+func (s Sandbox) Loss() Loss {
+	if t := s.Lifecycle.Pending; t.Cause != "" {
+		return t.Loss
+	}
+	return readLoss(s.Reason)
+}

@@ -1,0 +1,95 @@
+package sandbox
+
+import "time"
+
+// The methods in this file and Sandbox.Apply are the only writers of the marks that Phase reads.
+
+// BeginPause prepares the row for a pause. With requireMemory, the pause fails if memory cannot be saved.
+func (s *Sandbox) BeginPause(cause Cause, requireMemory bool, now time.Time) {
+	var t Transition
+	switch before := s.Lifecycle.Pending; cause {
+	case CauseIdle:
+		t.Idle, t.UsageUS = true, before.UsageUS
+	case CauseTimeout:
+		t = before.TimedOut(s.ExpiresAt)
+	case CauseDrain:
+		t.Move = s.moveAt(now)
+	default:
+	}
+	t.Cause, t.PausedBy, t.Memory = cause, cause, requireMemory
+	s.Lifecycle.Pending = t
+}
+
+// BeginResume prepares the row for a resume. With any cause but CauseIdle, an idle pause ends here.
+func (s *Sandbox) BeginResume(cause Cause, filesOnly bool) {
+	t := &s.Lifecycle.Pending
+	t.Loss = s.Loss()
+	t.Cause, t.Idle, t.FilesOnly = cause, cause == CauseIdle, filesOnly
+}
+
+// FollowHost prepares the row for a pause or a resume that its host has already made.
+func (s *Sandbox) FollowHost() {
+	s.Lifecycle.Pending.Cause, s.Lifecycle.Pending.ByHost = CauseHost, true
+}
+
+// End prepares the row for its termination.
+func (s *Sandbox) End(cause Cause, reason string) {
+	s.Lifecycle.Pending.Cause, s.Reason = cause, reason
+}
+
+// StayPaused makes an ordinary pause of a paused sandbox, as if cause had paused it.
+func (s *Sandbox) StayPaused(cause Cause) {
+	s.Lifecycle.Pending, s.ExpiresAt = Transition{Cause: cause, PausedBy: cause, Loss: s.Loss()}, time.Time{}
+}
+
+// MayResumeUnasked reports whether a use or a drain can end the sandbox's pause, now or once it has AutoResume.
+func (s Sandbox) MayResumeUnasked() bool {
+	s.Lifecycle.AutoResume = true
+	return s.WakesOnUse() || s.Moving()
+}
+
+// BeginMove marks a sleeping sandbox as one that a drain is moving.
+func (s *Sandbox) BeginMove(now time.Time) { s.Lifecycle.Pending.Move = s.moveAt(now) }
+
+// EndMove removes a drain's mark.
+func (s *Sandbox) EndMove() { s.Lifecycle.Pending.Move = Move{} }
+
+func (s Sandbox) moveAt(now time.Time) Move {
+	move := Move{From: string(s.HostID)}
+	if !s.ExpiresAt.IsZero() {
+		move.Remaining = max(s.ExpiresAt.Sub(now), time.Second)
+	}
+	return move
+}
+
+// Detach takes the sandbox from its host, which leaves only its copy. If that is outdated, only its user resumes it.
+func (s *Sandbox) Detach(c Copy) {
+	l, t := &s.Lifecycle, Transition{Cause: CauseLost}
+	reason := "host " + string(s.HostID) + " no longer has it"
+	switch {
+	case c.Outdated():
+		reason += ", and its durable copy is outdated"
+	case s.Idle(): // with a drain's mark, it would resume outside its quota
+		t.PausedBy = CauseIdle
+	default:
+		t.PausedBy, t.Move = l.Pending.PausedBy, l.Pending.Move
+	}
+	s.HostID, s.IP, s.Reason, s.ExpiresAt = "", "", reason, time.Time{}
+	l.Pending, l.WithMemory, l.SavedBytes = t, c.WithMemory, c.Bytes
+}
+
+// Reinstalled records that a host has installed the sandbox's durable copy, which has none of its earlier damage.
+func (s *Sandbox) Reinstalled() { s.Reason, s.Lifecycle.Pending.Loss = "", LossNone }
+
+// WantedFor is how long a call that waits for a wake-up holds off the sandbox's expiry, unless it renews that. It is
+// also the time that the call gets in a sandbox whose expiry has passed meanwhile.
+const WantedFor = 10 * time.Second
+
+// Want holds off the sandbox's expiry for WantedFor.
+func (s *Sandbox) Want(now time.Time) { s.Lifecycle.Pending.WantedUS = now.Add(WantedFor).UnixMicro() }
+
+// Wanted reports whether a call holds off the sandbox's expiry at a time.
+func (s Sandbox) Wanted(at time.Time) bool { return at.UnixMicro() < s.Lifecycle.Pending.WantedUS }
+
+// Overdue reports whether the sandbox's expiry has passed at a time.
+func (s Sandbox) Overdue(at time.Time) bool { return !s.ExpiresAt.IsZero() && !s.ExpiresAt.After(at) }

@@ -1,0 +1,94 @@
+package sandbox
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// This file is the only reader of reasons. Releases up to 0.4.0 have no typed causes: they decide by these texts, and
+// drop Transition.Cause from each row that they change. So the texts are still written, and must not change.
+
+// The reasons of terminations.
+const (
+	ReasonRequest      = "request"
+	ReasonTimeout      = "timeout"
+	ReasonDrained      = "drained"
+	ReasonFailedPrefix = "failed: "
+	ReasonAbandoned    = "its create was lost"
+	ReasonLost         = "lost: no longer on its host"
+	ReasonHostRemoved  = "lost: its host was removed"
+	ReasonRestored     = "lost: the database was restored from before its create finished"
+)
+
+// reasonCrashed is the reason of a sandbox that its host has paused after a crash.
+const reasonCrashed = ExitCrashed + "; its files are those of its last autosave"
+
+// ReadEnding returns the cause of a termination that was recorded only as text.
+func ReadEnding(reason string) Cause {
+	switch word, _, _ := strings.Cut(reason, ":"); {
+	case reason == ReasonRequest:
+		return CauseRequest
+	case word == ReasonTimeout:
+		return CauseTimeout
+	case word == ReasonDrained:
+		return CauseDrain
+	case strings.HasPrefix(reason, "lost"):
+		return CauseLost
+	case reason == ReasonAbandoned, strings.HasPrefix(reason, ReasonFailedPrefix):
+		return CauseFailed
+	}
+	return CauseHost
+}
+
+func (t Transition) releasedCause() Cause {
+	switch {
+	case t.ByHost:
+		return CauseHost
+	case t.Idle:
+		return CauseIdle
+	case t.Move.From != "":
+		return CauseDrain
+	case t.Timeout:
+		return CauseTimeout
+	}
+	return CauseRequest
+}
+
+func readLoss(reason string) Loss {
+	switch {
+	case reason == reasonCrashed:
+		return LossCrash
+	case strings.HasPrefix(reason, DamagePrefix):
+		return LossSalvaged
+	case strings.Contains(reason, fault.MemoryImageDamaged.Name):
+		return LossDamage
+	}
+	return LossNone
+}
+
+// HostNote is the reason in a host's report of a sandbox.
+type HostNote string
+
+// Loss returns the harm that the host reports.
+func (n HostNote) Loss() Loss {
+	switch {
+	case n == ExitCrashed:
+		return LossCrash
+	case strings.HasPrefix(string(n), DamagePrefix):
+		return LossSalvaged
+	}
+	return LossNone
+}
+
+// BlamesHost reports whether the host, and not the sandbox, caused an exit.
+func (n HostNote) BlamesHost() bool {
+	return n == ExitHostRestarted || n == ExitImageDamaged || n == ExitCrashed
+}
+
+// MetDamage reports whether a host's call failed on damaged state. Released hosts name the cause of a failed
+// resume only in its message.
+func MetDamage(err error) bool {
+	return errors.Is(err, fault.MemoryImageDamaged) || err != nil && strings.Contains(err.Error(), ": "+fault.MemoryImageDamaged.Name)
+}

@@ -1,0 +1,107 @@
+package sandbox
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// Result is how a pause, resume or rollback has ended on the sandbox's host.
+type Result struct {
+	On         Event
+	Err        error // of the call, which may have succeeded nevertheless
+	Note       HostNote
+	Generation Generation
+	Driver     string
+	IP         string
+	SavedBytes int64
+	WithMemory bool
+}
+
+// failureReasons are the prefixes of a sandbox's reason after a failed transition.
+var failureReasons = map[Event]string{
+	OnPauseFailed:    "last pause failed",
+	OnResumeFailed:   "last resume failed",
+	OnRollbackFailed: "last rollback failed",
+	OnRollbackPaused: "rolled back, but not resumed",
+}
+
+func (r Result) paused() bool {
+	return r.On == OnPaused || r.On == OnResumeFailed || r.On == OnRollbackPaused
+}
+
+// explain returns the sandbox's reason and loss after the transition t.
+func (r Result) explain(t Transition) (string, Loss) {
+	switch what, failed := failureReasons[r.On]; {
+	case t.Idle && r.On == OnPauseFailed && errors.Is(r.Err, fault.StateConflict):
+		return "", LossNone // a call arrived first
+	case failed && r.paused() && MetDamage(r.Err):
+		return what + ": " + r.Err.Error(), LossDamage
+	case r.On == OnResumeFailed && r.Err != nil && t.Loss.IsDamage():
+		return what + ": " + r.Err.Error(), LossDamage // a full host has not repaired it
+	case failed && r.Err != nil:
+		return what + ": " + r.Err.Error(), LossNone
+	case r.On == OnPaused && errors.Is(r.Err, fault.MemoryImageDamaged):
+		return r.Err.Error(), LossDamage
+	case r.On == OnPaused && r.Note.Loss() == LossCrash:
+		return reasonCrashed, LossCrash
+	case r.Note.Loss() == LossSalvaged:
+		return string(r.Note), LossSalvaged
+	}
+	return "", LossNone
+}
+
+// Apply returns the row that follows from the result of its pending transition. Machine sets its state.
+func (s Sandbox) Apply(r Result, now time.Time) Sandbox {
+	l := &s.Lifecycle
+	t, next := l.Pending, Transition{Cause: l.Pending.Why()}
+	s.Reason, next.Loss = r.explain(t)
+	l.Pending, l.Generation, l.Driver = next, max(l.Generation, r.Generation), cmp.Or(r.Driver, l.Driver)
+	if r.On == OnRolledBack || r.On == OnRollbackPaused {
+		l.Snapshot = t.Snapshot
+	}
+	if r.paused() {
+		s.applyPaused(r, t)
+	} else {
+		s.applyRunning(r, t, now)
+	}
+	return s
+}
+
+func (s *Sandbox) applyPaused(r Result, t Transition) {
+	l, next := &s.Lifecycle, &s.Lifecycle.Pending
+	s.IP, l.SavedBytes, l.WithMemory = "", r.SavedBytes, r.WithMemory
+	next.Move, next.PausedBy = t.Move, t.PausedBy
+	switch {
+	case r.On == OnPaused && next.Loss != LossNone, t.Idle && !r.WithMemory:
+		next.PausedBy = CauseHost // it has lost state, which a wake-up would hide from its user
+	case t.Idle && next.Loss.IsDamage():
+		next.PausedBy = CauseIdle // its timeout must not delete the intact files and the durable copy
+	case t.Idle:
+		next.Idle, next.UsageUS, next.WantedUS = true, t.UsageUS, t.WantedUS
+		return
+	case r.On == OnPaused:
+		next.PausedBy = t.Why()
+	}
+	s.ExpiresAt = time.Time{}
+}
+
+func (s *Sandbox) applyRunning(r Result, t Transition, now time.Time) {
+	l := &s.Lifecycle
+	s.IP, l.SavedBytes, l.WithMemory = r.IP, 0, false
+	if t.Idle { // neither an idle pause nor a wake-up moves the expiry
+		if l.Pending.UsageUS = t.UsageUS; t.WantedUS != 0 && s.Overdue(now) {
+			s.Want(now)
+		}
+		return
+	}
+	remaining := l.Timeout
+	if t.Move.From != "" {
+		remaining = t.Move.Remaining
+	}
+	if s.ExpiresAt = (time.Time{}); remaining > 0 {
+		s.ExpiresAt = now.Add(remaining)
+	}
+}

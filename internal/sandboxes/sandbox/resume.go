@@ -1,0 +1,181 @@
+package sandbox
+
+// Purpose is what a call needs a sandbox for. It decides which pauses the call ends.
+type Purpose int
+
+// The purposes.
+const (
+	ForResume  Purpose = iota // a user's resume: any pause
+	ForTraffic                // a request through the proxy: as ForUse, and with AutoResume any pause
+	ForUse                    // a command, a file or a connection: see Sandbox.WakesOnUse
+	ForChange                 // a rollback or a resize: only an idle pause
+	ForState                  // what works on saved state too, such as a snapshot: none
+	ForDrain                  // only the drain's own pause
+)
+
+// Call is a request for a usable sandbox.
+type Call struct {
+	Purpose       Purpose
+	FilesOnly     bool
+	AllowOutdated bool
+	Hold          bool // no idle pause may begin until the caller is done
+}
+
+// Obstacle is why a call's latest attempt failed.
+type Obstacle int
+
+// The obstacles.
+const (
+	NoObstacle    Obstacle = iota
+	HostIsBusy             // the resume is still pending
+	HostIsFull             // no host that it tried had room
+	QuotaIsFull            // its tenant had no room
+	RestoreFailed          // the host could not start it from its saved state
+)
+
+// Location is where a paused sandbox can resume.
+type Location struct {
+	Known    bool
+	Stranded bool // its host is gone or unreachable
+	Durable  bool // its copy is current, so another host can take it
+}
+
+// Progress is what a call has done and learned so far.
+type Progress struct {
+	Location
+	Obstacle   Obstacle
+	Authorized bool
+	Leads      bool // other calls of this master wait for this one
+	HasRoom    bool // the queue has let it go ahead
+	Moves      int
+	NoTarget   bool // no other host can take the sandbox
+	Discarded  bool // it has tried to replace damaged state
+	Resumed    bool // it has ended an ordinary pause
+	Confirmed  bool // there is no need to ask the host whether the sandbox really runs
+	Held       bool
+}
+
+// maxMoves limits the moves of one resume, whose new host may turn out to be full.
+const maxMoves = 3
+
+// Step is what a call does next.
+type Step string
+
+// The steps.
+const (
+	StepDone      Step = "done"
+	StepRefuse    Step = "refuse"    // the phase does not allow the call
+	StepFail      Step = "fail"      // nothing overcomes the obstacle
+	StepWait      Step = "wait"      // for a transition or a drain's move
+	StepAuthorize Step = "authorize" // check the call before it has any effect
+	StepLead      Step = "lead"      // become the call that resumes it, or wait for that one
+	StepLocate    Step = "locate"
+	StepQueue     Step = "queue"   // for capacity and quota
+	StepDiscard   Step = "discard" // give up damaged state for the durable copy
+	StepMove      Step = "move"
+	StepStart     Step = "start"
+	StepRetry     Step = "retry"   // call a busy host again
+	StepConfirm   Step = "confirm" // ask the host whether it has stopped the sandbox
+	StepHold      Step = "hold"
+)
+
+// isResume reports whether the call's whole job is to resume the sandbox.
+func (c Call) isResume() bool {
+	return c.Purpose == ForResume || c.Purpose == ForTraffic || c.Purpose == ForDrain
+}
+
+// Wakes reports whether the call is a wake-up of s. Unlike other resumes, a wake-up waits for room.
+func (c Call) Wakes(s Sandbox) bool {
+	switch {
+	case c.FilesOnly, c.AllowOutdated, c.Purpose == ForState, c.Purpose == ForDrain:
+		return false
+	case c.Purpose == ForResume:
+		return s.Idle()
+	case c.Purpose == ForChange:
+		s.Lifecycle.AutoResume = false
+	}
+	return s.WakesOnUse()
+}
+
+// insists reports whether the call resumes s even if that is no wake-up.
+func (c Call) insists(s Sandbox) bool {
+	return c.Purpose == ForResume || c.Purpose == ForTraffic && s.Lifecycle.AutoResume || c.Purpose == ForDrain && s.PausedForMove()
+}
+
+// Cause returns the cause with which the call resumes s.
+func (c Call) Cause(s Sandbox) Cause {
+	switch {
+	case c.Wakes(s) && s.Idle():
+		return CauseIdle
+	case c.Purpose == ForDrain:
+		return CauseDrain
+	case c.Purpose == ForTraffic, c.Purpose == ForUse:
+		return CauseTraffic
+	}
+	return CauseRequest
+}
+
+// NextStep decides what a call does next with the sandbox s.
+func NextStep(s Sandbox, c Call, p Progress) Step {
+	wakes := c.Wakes(s)
+	switch {
+	case p.Resumed && c.isResume(): // even if another call has paused it again
+		return StepDone
+	case s.State == Running:
+		return c.whileRunning(p)
+	case s.State == Resuming && p.Obstacle == HostIsBusy:
+		return StepRetry
+	case wakes && !p.Authorized:
+		return StepAuthorize
+	case s.Moving() && c.Purpose != ForDrain, s.State.InTransition() && (wakes || c.Purpose != ForUse):
+		return StepWait
+	case s.State == Paused && c.Purpose == ForState:
+		return StepDone
+	case s.State != Paused, !wakes && !c.insists(s):
+		return StepRefuse
+	case !p.Leads:
+		return StepLead
+	case !p.Known:
+		return StepLocate
+	case p.Obstacle != NoObstacle:
+		return c.afterObstacle(s, p)
+	}
+	return c.whilePaused(s, p)
+}
+
+func (c Call) whileRunning(p Progress) Step {
+	switch {
+	case c.isResume() && !p.Confirmed:
+		return StepConfirm
+	case c.Hold && !p.Held:
+		return StepHold
+	}
+	return StepDone
+}
+
+func (c Call) whilePaused(s Sandbox, p Progress) Step {
+	switch damaged := s.Phase() == PhaseDamaged; {
+	case damaged && c.AllowOutdated && !c.FilesOnly && !p.Discarded:
+		return StepDiscard
+	case damaged && !p.Durable && !c.insists(s):
+		return StepRefuse
+	case p.Stranded && p.Moves < maxMoves:
+		return StepMove
+	case c.Wakes(s) && !p.HasRoom && !p.Durable: // a durable one first tries any host
+		return StepQueue
+	}
+	return StepStart
+}
+
+func (c Call) afterObstacle(s Sandbox, p Progress) Step {
+	mayMove := p.Durable && !p.NoTarget && p.Moves < maxMoves
+	switch failed := p.Obstacle == RestoreFailed; {
+	case failed && s.Loss().IsDamage() && (p.Durable || c.AllowOutdated && !c.FilesOnly) && !p.Discarded:
+		return StepDiscard
+	case failed && mayMove && p.Moves == 0, p.Obstacle == HostIsFull && mayMove:
+		return StepMove
+	case !failed && c.Wakes(s):
+		return StepQueue
+	}
+	return StepFail
+}

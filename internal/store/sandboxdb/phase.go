@@ -1,0 +1,49 @@
+package sandboxdb
+
+import (
+	"context"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// The conditions on a sandbox's phase, in SQL. storetest compares them with sandbox.Sandbox.Phase.
+const (
+	inPause = `state IN ('pausing', 'paused', 'resuming')`
+	hasMove = `INSTR(wish, '"move":{') > 0`
+	// HasIdleMark is Sandbox.Idle for a row that is known to be paused.
+	HasIdleMark = `(INSTR(wish, '"idle":true') > 0)`
+
+	isIdle = `(` + inPause + ` AND ` + HasIdleMark + `)`
+	// chargesOnlySpace matches the phases with sandbox.ChargeSpace.
+	chargesOnlySpace = `(state = 'paused' AND (` + HasIdleMark + ` OR NOT (` + hasMove + `)))`
+)
+
+// ListMoving returns the sandboxes that a drain is moving. It reads all paused sandboxes.
+func ListMoving(ctx context.Context, tx *store.Tx) ([]sandbox.Sandbox, error) {
+	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox WHERE `+inPause+` AND `+hasMove)
+}
+
+// SetMarks writes a sandbox's marks. It returns fault.VersionConflict if s is stale.
+func SetMarks(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
+	pending, err := marshalPending(s)
+	if err != nil {
+		return s, err
+	}
+	return updateSandbox(ctx, tx, s, `wish = ?`, pending)
+}
+
+// StayPaused stores sandbox.Sandbox.StayPaused. It returns fault.VersionConflict if s is stale.
+func StayPaused(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, cause sandbox.Cause) (sandbox.Sandbox, error) {
+	e := sandboxEvent(s, "updated", "", "it stays paused")
+	if s.Idle() {
+		e = sandboxEvent(s, "updated", "paused", "its idle pause became an ordinary one")
+	}
+	e.Detail["cause"] = string(cause)
+	s.StayPaused(cause)
+	pending, err := marshalPending(s)
+	if err != nil {
+		return s, err
+	}
+	return updateWithEvent(ctx, tx, s, e, `wish = ?, expires_us = 0`, pending)
+}
