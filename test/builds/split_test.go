@@ -63,3 +63,25 @@ func testImageLimit(t *testing.T, r rig) {
 		return err == nil && len(list) == limit
 	})
 }
+
+// The outage outlasts the builder's lease, and only the builder still has the secret.
+func TestBuildWithASecretSurvivesADatabaseRestart(t *testing.T) {
+	tier.Slice(t)
+	t.Parallel()
+	db := service.OwnMariaDB(t)
+	r := start(t, cluster.Options{Roles: cluster.SplitRoles, Env: []string{"PADDOCK_DATABASE_DSN=" + db.DSN}})
+	req := r.request("FROM IMAGE\nRUN --mount=type=secret,id=token echo waiting; until test -e /dev/shm/go; do sleep 0.2; done; test -s /run/secrets/token\n")
+	req.Secrets = map[string][]byte{"token": []byte("s3cret")}
+	j := r.submit(req)
+	r.awaitLine(j, "waiting", 1)
+	db.Kill(t)
+	r.Eventually("the end of the attempt", func() bool {
+		return r.Metric(r.Getenv("CUBE_TEMPLATE_CENTER_LISTEN"), `paddock_build_seconds_count{outcome="stale_controller"}`) == 1
+	})
+	db.Start(t)
+	r.WaitReady()
+	r.awaitLine(j, "waiting", 2)
+	r.release(j)
+	r.succeed(j)
+	r.checkReleased()
+}

@@ -160,9 +160,12 @@ func (c *Center) build(ctx context.Context, j claim) {
 		err = cause // more specific than context.Canceled
 	}
 	rep.close()
-	outcome, reported := "built", true
+	outcome, reported, retry := "built", true, false
 	if err != nil && c.queue.requeue(ctx, j) {
 		outcome = "returned"
+	} else if retry = j.mayRetry(err); retry {
+		outcome = fault.Of(err).Name
+		c.log.WarnContext(ctx, "an outage interrupted the build; will retry", slog.String("job_id", string(j.job.ID)), slog.String("error", err.Error()))
 	} else if err != nil {
 		outcome = fault.Of(err).Name
 		span.RecordError(err)
@@ -173,7 +176,9 @@ func (c *Center) build(ctx context.Context, j claim) {
 		}
 	}
 	stop()
-	if reported || ctx.Err() != nil {
+	if retry {
+		c.queue.retry(j)
+	} else if reported || ctx.Err() != nil {
 		c.queue.release(ctx, j.Fence)
 	} // otherwise the lease runs out, which gives the master time to recover before the next attempt
 	c.metrics.build.WithLabelValues(outcome).Observe(time.Since(start).Seconds())
@@ -276,7 +281,7 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 	}
 	id := template.ArtifactIDOf(im.ContentKey())
 	for {
-		locked, err := c.db.WithLock(ctx, lockOf(id), 0, func(ctx context.Context) error { return c.buildAndReport(ctx, j, im, settings, rep) })
+		locked, err := c.withBuildLock(ctx, j, id, 0, func(ctx context.Context) error { return c.buildAndReport(ctx, j, im, settings, rep) })
 		if err != nil || locked {
 			return err
 		}

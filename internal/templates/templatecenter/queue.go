@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
@@ -59,13 +60,15 @@ type queue struct {
 
 	mu          sync.Mutex
 	submissions map[template.JobID]submission
-	running     map[template.JobID]bool // jobs that this process is building
+	running     map[template.JobID]bool  // jobs that this process is building
+	interrupted map[template.JobID]claim // builds that wait to return to the queue
 	claims      int
 	builds      sync.WaitGroup
 
 	presence        lease.Fence // lease on template.CentersSubject; owned by the run loop
 	presenceRenewed time.Time
 	swept           time.Time
+	outage          time.Time // when a poll last found the database unavailable
 }
 
 // submission holds the inputs of a job that are never persisted. The queue drops it when the job starts or
@@ -84,12 +87,15 @@ type claim struct {
 	inputs submission
 	lease.Fence
 	sent time.Time // local time at which the lease was requested
+	// cutOff is set once the build has lost its lock, or could not renew its lease.
+	cutOff *atomic.Bool
 }
 
 func newQueue(c *Center, limit int) *queue {
 	machine, _ := os.Hostname() // without it, the directory alone identifies the center
 	center := fmt.Sprintf("tc-%.4x-", sha256.Sum256([]byte(machine+":"+c.cfg.TemplateCenter.WorkDir)))
 	q := &queue{c: c, center: center, holder: id.New(center), limit: max(1, limit), timings: defaultTimings, wake: wake.New(), submissions: map[template.JobID]submission{}, running: map[template.JobID]bool{}}
+	q.interrupted = map[template.JobID]claim{}
 	q.ctx, q.cancel = context.WithCancel(context.Background())
 	return q
 }
@@ -103,7 +109,7 @@ func (q *queue) submit(job template.JobID, h submission) error {
 	switch {
 	case q.ctx.Err() != nil:
 		return fault.New(fault.PeerUnavailable, "the template center is shutting down")
-	case q.running[job]:
+	case q.ownsLocked(job):
 		return fault.New(fault.AttemptInProgress, "job %s", job)
 	case !known && len(h.envd) > 0 && !q.canBufferGuest(len(h.envd)):
 		return fault.New(fault.TooManyWaiting, "template center: envd of job %s", job)
@@ -140,8 +146,12 @@ func (q *queue) run(ctx context.Context) {
 func (q *queue) poll(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, q.timings.leaseTTL)
 	defer cancel()
-	errs := []error{q.renewPresence(ctx), q.fill(ctx)}
-	if time.Since(q.swept) >= q.timings.lostCheck {
+	errs := []error{q.renewPresence(ctx), q.returnInterrupted(ctx), q.fill(ctx)}
+	if err := errors.Join(errs...); errors.Is(err, fault.StoreUnavailable) || ctx.Err() != nil {
+		q.outage = time.Now()
+	}
+	// After an outage, live builders need time to return the jobs whose leases have expired.
+	if time.Since(q.swept) >= q.timings.lostCheck && time.Since(q.outage) >= q.timings.leaseTTL {
 		q.swept = time.Now()
 		errs = append(errs, q.c.failLost(ctx, q.hasCredentials), q.pruneSubmissions(ctx))
 	}
@@ -196,14 +206,14 @@ func (q *queue) fill(ctx context.Context) error {
 func (q *queue) freeSlots() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return max(0, q.limit-len(q.running))
+	return max(0, q.limit-len(q.running)-len(q.interrupted))
 }
 
 // hasCredentials reports whether this process has the credentials that j needs, if any.
 func (q *queue) hasCredentials(j template.Job) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return !isPrivate(j) || q.submissions[j.ID].private
+	return !isPrivate(j) || q.submissions[j.ID].private || q.ownsLocked(j.ID)
 }
 
 // next returns some jobs that this process may build, starting with the one whose turn it is, and
@@ -244,7 +254,7 @@ func (q *queue) next(ctx context.Context) (list, exhausted []template.Job, err e
 		return err
 	})
 	slices.SortFunc(list, func(a, b template.Job) int {
-		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(slices.Index(turns, a.Tenant), slices.Index(turns, b.Tenant)),
+		return cmp.Or(urgency(b)-urgency(a), cmp.Compare(b.Priority, a.Priority), cmp.Compare(slices.Index(turns, a.Tenant), slices.Index(turns, b.Tenant)),
 			a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.ID, b.ID))
 	})
 	return list, exhausted, err
@@ -281,11 +291,11 @@ func (q *queue) privateJobs() (ids []template.JobID) {
 	return ids
 }
 
-// isRunning reports whether this process is building the job.
+// isRunning reports whether this process is building the job, or is about to retry it.
 func (q *queue) isRunning(job template.JobID) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.running[job]
+	return q.ownsLocked(job)
 }
 
 // claim checks that a job is still claimable and acquires its lease, in one transaction. ok is false if the
@@ -316,7 +326,7 @@ func (q *queue) claim(ctx context.Context, job template.JobID) (c claim, ok bool
 		if j, err = templatedb.TouchJob(ctx, tx, j); err != nil { // fails if the job was ended concurrently
 			return err
 		}
-		c, ok, waited = claim{job: j, Fence: l.Fence(), sent: sent}, true, tx.Now.Sub(j.CreatedAt)
+		c, ok, waited = claim{job: j, Fence: l.Fence(), sent: sent, cutOff: new(atomic.Bool)}, true, tx.Now.Sub(j.CreatedAt)
 		return templatedb.TakeTurn(ctx, tx, j.Tenant)
 	})
 	if errors.Is(err, fault.LeaseHeld) || errors.Is(err, fault.VersionConflict) || errors.Is(err, fault.JobNotFound) {
@@ -364,6 +374,7 @@ func (q *queue) freeMemoryIfIdle() {
 func (q *queue) keepAlive(ctx context.Context, c claim, cancel context.CancelCauseFunc) (stop func()) {
 	ctx, stopRenewing := context.WithCancel(context.WithoutCancel(ctx))
 	expiry := time.AfterFunc(time.Until(q.stopDeadline(c.sent)), func() {
+		c.cutOff.Store(true)
 		cancel(fault.New(fault.StaleController, "job %s: the builder's lease could not be renewed in time", c.job.ID))
 	})
 	done := make(chan struct{})
@@ -407,6 +418,7 @@ func (q *queue) renew(ctx context.Context, c claim, cancel context.CancelCauseFu
 		case err == nil:
 			expiry.Reset(time.Until(q.stopDeadline(sent)))
 		case ctx.Err() == nil:
+			c.cutOff.Store(true)
 			q.c.log.WarnContext(ctx, "failed to renew the build lease", slog.String("job_id", string(c.job.ID)), slog.String("error", err.Error()))
 		}
 	}
@@ -434,23 +446,7 @@ func (q *queue) requeue(ctx context.Context, c claim) bool {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
-	err := q.c.db.Update(ctx, func(tx *store.Tx) error {
-		if err := tx.Guard(ctx, c.Fence); err != nil {
-			return err
-		}
-		j, err := templatedb.LockJob(ctx, tx, c.job.ID) // the master may still be storing a report
-		if err != nil {
-			return err
-		}
-		j.Plan.Return(c.Epoch)
-		if _, err = templatedb.MoveJob(ctx, tx, j, template.OnJobReturned); err != nil {
-			return err
-		}
-		if err := templatedb.AddLog(ctx, tx, j.ID, templatedb.LogLine{At: tx.Now, Source: logSource, Line: "template center " + c.Holder + " is shutting down and returns the job to the queue"}); err != nil {
-			return err
-		}
-		return tx.Release(ctx, c.Fence)
-	})
+	err := q.returnJob(ctx, c, "is shutting down")
 	if err != nil && !isObsolete(err) {
 		q.c.log.WarnContext(ctx, "failed to return the job to the queue; another builder takes it when the lease expires", slog.String("job_id", string(c.job.ID)), slog.String("error", err.Error()))
 	}
@@ -495,6 +491,7 @@ func (q *queue) stop() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	clear(q.submissions)
+	clear(q.interrupted)
 }
 
 // request returns the job's stored request with the submitted credentials.

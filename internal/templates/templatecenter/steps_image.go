@@ -71,7 +71,7 @@ func (im *sandboxImage) close() (err error) {
 // build holds the artifact's lock, it returns an empty response after a short wait.
 func (c *Center) storeSandboxImage(ctx context.Context, j claim, rep *reporter, im *sandboxImage) (resp roleapi.BuildSandboxResponse, err error) {
 	im.artifact = template.ArtifactIDOf(im.ContentKey())
-	_, err = c.db.WithLock(ctx, lockOf(im.artifact), lockPoll, func(ctx context.Context) error {
+	_, err = c.withBuildLock(ctx, j, im.artifact, lockPoll, func(ctx context.Context) error {
 		done, err := c.ensureArtifact(ctx, j, im.Image, func(format string, args ...any) { rep.logf("  "+format, args...) }, func() {})
 		if err != nil {
 			return err
