@@ -64,6 +64,10 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{33, `ALTER TABLE sandbox DROP COLUMN unconfirmed`},
 		{35, `ALTER TABLE durable_manifest DROP COLUMN size_bytes`},
 		{37, `ALTER TABLE host DROP COLUMN readiness`},
+		{38, `ALTER TABLE webhook DROP COLUMN maker_key`},
+		{38, `ALTER TABLE webhook DROP COLUMN maker_tenant`},
+		{38, `ALTER TABLE webhook DROP COLUMN maker_user`},
+		{38, `ALTER TABLE webhook DROP COLUMN maker_name`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {
