@@ -19,7 +19,7 @@ type Snapshot struct {
 	Driver     string `json:"driver,omitempty"` // the runtime: runsc, oci or microvm
 	Memory     bool   `json:"memory"`           // the snapshot includes memory
 	SizeBytes  int64  `json:"size_bytes"`       // its size on the host; pages that snapshots share count for the oldest
-	Error      string `json:"error,omitempty"`  // why it failed
+	Error      string `json:"error,omitempty"`  // why it failed, or the unrepaired damage of a READY snapshot
 	CreatedAt  string `json:"created_at"`       // when it was created
 	// Durable describes its copy in the object store. It is nil if there is none.
 	Durable *Durability `json:"durable,omitempty"`

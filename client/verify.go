@@ -49,6 +49,7 @@ type VerifyResponse struct {
 // VerifyOptions configure [Client.Verify].
 type VerifyOptions struct {
 	Quick    bool             // check that the data exists, without reading it
+	Hosts    bool             // also check the saved state on hosts, and repair it from durable copies
 	Cloud    *Client          // has the address of the cloud role, if the master does not forward to it
 	Progress func(VerifyPage) // if set, receives each page
 }
@@ -72,6 +73,12 @@ func (c *Client) Verify(ctx context.Context, o VerifyOptions) (VerifyReport, err
 	if err != nil {
 		return report, err
 	}
+	if _, checked := report.Checked["hosts"]; o.Hosts && !checked {
+		report.Findings = append(report.Findings, VerifyFinding{
+			Status: VerifyUnchecked, Kind: "hosts", Message: "the master cannot check hosts", Remedy: "upgrade all masters; then verify again",
+		})
+	}
+	o.Hosts = false
 	_, err = cmp.Or(o.Cloud, c).verifyPages(ctx, http.MethodGet, "/api/v1/verify", o, &report)
 	if noCloud := errors.Is(err, fault.Unsupported) && !last.CloudObjects; err != nil && !noCloud {
 		report.Findings = append(report.Findings, VerifyFinding{
@@ -87,7 +94,7 @@ func (c *Client) Verify(ctx context.Context, o VerifyOptions) (VerifyReport, err
 func (c *Client) verifyPages(ctx context.Context, method, path string, o VerifyOptions, report *VerifyReport) (VerifyResponse, error) {
 	const maxFailures = 10
 	for cursor, failures := "", 0; ; {
-		page, err := callFor[VerifyResponse](ctx, c, method, query{}.set("cursor", cursor).flag("quick", o.Quick).on(path), nil)
+		page, err := callFor[VerifyResponse](ctx, c, method, query{}.set("cursor", cursor).flag("quick", o.Quick).flag("hosts", o.Hosts).on(path), nil)
 		if err != nil {
 			if failures++; cursor == "" || failures > maxFailures || backoff.Sleep(ctx, backoff.Delay(100*time.Millisecond, 5*time.Second, failures)) != nil {
 				return page, err

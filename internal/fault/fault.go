@@ -109,6 +109,17 @@ func Wrap(c *Code, cause error, format string, args ...any) error {
 	return &Error{Code: c, Message: fmt.Sprintf(format, args...), Cause: cause}
 }
 
+// WithCause returns err with the same text and outermost code, but errors.Is finds c too. It restores
+// the code of a cause, which a Detail lacks.
+func WithCause(err error, c *Code) error { return &caused{err, c} }
+
+type caused struct {
+	error
+	code *Code
+}
+
+func (e *caused) Unwrap() []error { return []error{e.error, e.code} }
+
 // Of returns the outermost code in err. Errors without one are Bug, except
 // the context's own: they are Cancelled and DeadlineExceeded.
 func Of(err error) *Code {

@@ -110,7 +110,9 @@ func GRPCError(err error) error {
 		return err
 	}
 	d := fault.DetailOf(err)
-	details := []protoadapt.MessageV1{&hostpb.ErrorDetail{Code: d.Code, Message: d.Message, Cause: d.Cause, Remedy: d.Remedy, Retryable: d.Retryable}}
+	details := []protoadapt.MessageV1{&hostpb.ErrorDetail{
+		Code: d.Code, Message: d.Message, Cause: d.Cause, Remedy: d.Remedy, Retryable: d.Retryable, Damaged: errors.Is(err, fault.MemoryImageDamaged),
+	}}
 	if t := HostUsageOf(err); t != nil {
 		details = append(details, t)
 	}
@@ -135,6 +137,9 @@ func FromGRPC(err error) error {
 		switch d := d.(type) {
 		case *hostpb.ErrorDetail:
 			remote = fault.Parse(fault.Detail{Code: d.GetCode(), Message: d.GetMessage(), Cause: d.GetCause(), Remedy: d.GetRemedy(), Retryable: d.GetRetryable()}, httpStatus(s.Code()))
+			if d.GetDamaged() {
+				remote = fault.WithCause(remote, fault.MemoryImageDamaged)
+			}
 		case *hostpb.HostTruth:
 			usage = d
 		}

@@ -42,6 +42,7 @@ const (
 	HostService_RollbackSandbox_FullMethodName = "/paddock.host.v1.HostService/RollbackSandbox"
 	HostService_TransferState_FullMethodName   = "/paddock.host.v1.HostService/TransferState"
 	HostService_DropState_FullMethodName       = "/paddock.host.v1.HostService/DropState"
+	HostService_VerifyState_FullMethodName     = "/paddock.host.v1.HostService/VerifyState"
 	HostService_ExportRoot_FullMethodName      = "/paddock.host.v1.HostService/ExportRoot"
 	HostService_ReadLogs_FullMethodName        = "/paddock.host.v1.HostService/ReadLogs"
 	HostService_Exec_FullMethodName            = "/paddock.host.v1.HostService/Exec"
@@ -135,6 +136,8 @@ type HostServiceClient interface {
 	// its return. It succeeds if there is none, and fails with stale_generation if the
 	// copy's generation is higher than the request's.
 	DropState(ctx context.Context, in *DropStateRequest, opts ...grpc.CallOption) (*DropStateResponse, error)
+	// VerifyState compares saved state with its checksums. Damage is a result, not an error.
+	VerifyState(ctx context.Context, in *VerifyStateRequest, opts ...grpc.CallOption) (*VerifyStateResponse, error)
 	// ExportRoot streams the root file system of a sandbox or snapshot, both the
 	// template's files and the changes, as one tar archive.
 	ExportRoot(ctx context.Context, in *ExportRootRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportRootResponse], error)
@@ -409,6 +412,16 @@ func (c *hostServiceClient) DropState(ctx context.Context, in *DropStateRequest,
 	return out, nil
 }
 
+func (c *hostServiceClient) VerifyState(ctx context.Context, in *VerifyStateRequest, opts ...grpc.CallOption) (*VerifyStateResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(VerifyStateResponse)
+	err := c.cc.Invoke(ctx, HostService_VerifyState_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *hostServiceClient) ExportRoot(ctx context.Context, in *ExportRootRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportRootResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[2], HostService_ExportRoot_FullMethodName, cOpts...)
@@ -659,6 +672,8 @@ type HostServiceServer interface {
 	// its return. It succeeds if there is none, and fails with stale_generation if the
 	// copy's generation is higher than the request's.
 	DropState(context.Context, *DropStateRequest) (*DropStateResponse, error)
+	// VerifyState compares saved state with its checksums. Damage is a result, not an error.
+	VerifyState(context.Context, *VerifyStateRequest) (*VerifyStateResponse, error)
 	// ExportRoot streams the root file system of a sandbox or snapshot, both the
 	// template's files and the changes, as one tar archive.
 	ExportRoot(*ExportRootRequest, grpc.ServerStreamingServer[ExportRootResponse]) error
@@ -773,6 +788,9 @@ func (UnimplementedHostServiceServer) TransferState(grpc.BidiStreamingServer[Sta
 }
 func (UnimplementedHostServiceServer) DropState(context.Context, *DropStateRequest) (*DropStateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DropState not implemented")
+}
+func (UnimplementedHostServiceServer) VerifyState(context.Context, *VerifyStateRequest) (*VerifyStateResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method VerifyState not implemented")
 }
 func (UnimplementedHostServiceServer) ExportRoot(*ExportRootRequest, grpc.ServerStreamingServer[ExportRootResponse]) error {
 	return status.Error(codes.Unimplemented, "method ExportRoot not implemented")
@@ -1191,6 +1209,24 @@ func _HostService_DropState_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _HostService_VerifyState_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(VerifyStateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).VerifyState(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_VerifyState_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).VerifyState(ctx, req.(*VerifyStateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _HostService_ExportRoot_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(ExportRootRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -1406,6 +1442,10 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DropState",
 			Handler:    _HostService_DropState_Handler,
+		},
+		{
+			MethodName: "VerifyState",
+			Handler:    _HostService_VerifyState_Handler,
 		},
 		{
 			MethodName: "Signal",

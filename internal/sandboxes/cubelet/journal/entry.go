@@ -2,6 +2,7 @@ package journal
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
@@ -155,12 +156,19 @@ type Failure struct {
 	Generation int64        `json:"generation"`
 	Detail     fault.Detail `json:"detail"`
 	HTTP       int          `json:"http"`
+	Damaged    bool         `json:"damaged,omitempty"` // its cause is fault.MemoryImageDamaged
 }
 
 // NewFailure returns the stored form of the error of a transition.
 func NewFailure(generation int64, err error) *Failure {
-	return &Failure{Generation: generation, Detail: fault.Describe(err), HTTP: fault.Of(err).Class.HTTP}
+	return &Failure{Generation: generation, Detail: fault.Describe(err), HTTP: fault.Of(err).Class.HTTP, Damaged: errors.Is(err, fault.MemoryImageDamaged)}
 }
 
 // Err returns the stored error.
-func (f *Failure) Err() error { return fault.Parse(f.Detail, f.HTTP) }
+func (f *Failure) Err() error {
+	err := fault.Parse(f.Detail, f.HTTP)
+	if f.Damaged {
+		return fault.WithCause(err, fault.MemoryImageDamaged)
+	}
+	return err
+}
