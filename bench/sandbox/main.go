@@ -96,6 +96,7 @@ var families = []family{
 	{"density", anyDriver, onUp(measureDensity)},
 	{"proxy", anyDriver, onUp(measureProxy)},
 	{"released", anyDriver, measureReleased},
+	{"paired", gVisor, measurePaired},
 	{"leaks", anyDriver, measureLeaks},
 }
 

@@ -40,8 +40,8 @@ func measureReleased(ctx context.Context, o options) {
 	o.report("sandbox.idle_growth_mb", ours-theirs, "MB", o.rounds, fmt.Sprintf("%.1f less %.1f MB: an idle sandbox, less one of the last release; bound 3", ours, theirs))
 }
 
-// alternate returns the samples of this build and of the release, in that order.
-func alternate(ctx context.Context, o options, warm bool) (builds [2]build) {
+// withBoth runs do on rigs of this build and of the release, in that order.
+func withBoth(ctx context.Context, o options, warm bool, do func([2]*rig)) {
 	env := func(subnet string) []string {
 		list := []string{"PADDOCK_SANDBOX_SUBNET=" + subnet}
 		if warm {
@@ -52,20 +52,26 @@ func alternate(ctx context.Context, o options, warm bool) (builds [2]build) {
 	released := o
 	released.bin = o.released
 	withRig(ctx, o, []string{"up"}, env("10.236.0.0/22"), func(ours *rig) {
-		withRig(ctx, released, []string{"up"}, env("10.236.4.0/22"), func(theirs *rig) {
-			builds[0].rig, builds[1].rig = ours, theirs
-			standing := [2]string{ours.add(ctx, plain), theirs.add(ctx, plain)} // these stay, so that the template is mounted and cached
-			for turn := range 2 * o.rounds {
-				for _, b := range builds { // neither is timed while a pool is refilled
-					b.rig.awaitPool(ctx, warm)
-				}
-				builds[whose(turn)].sample(ctx, warm)
+		withRig(ctx, released, []string{"up"}, env("10.236.4.0/22"), func(theirs *rig) { do([2]*rig{ours, theirs}) })
+	})
+}
+
+// alternate returns the samples of this build and of the release, in that order.
+func alternate(ctx context.Context, o options, warm bool) (builds [2]build) {
+	withBoth(ctx, o, warm, func(rigs [2]*rig) {
+		ours, theirs := rigs[0], rigs[1]
+		builds[0].rig, builds[1].rig = ours, theirs
+		standing := [2]string{ours.add(ctx, plain), theirs.add(ctx, plain)} // these stay, so that the template is mounted and cached
+		for turn := range 2 * o.rounds {
+			for _, b := range builds { // neither is timed while a pool is refilled
+				b.rig.awaitPool(ctx, warm)
 			}
-			for turn := 0; !warm && turn < 2*execsPerRound*o.rounds; turn++ {
-				b, id := &builds[whose(turn)], standing[whose(turn)]
-				b.exec.take(func() { bench.Check(b.rig.answers(ctx, id)) })
-			}
-		})
+			builds[whose(turn)].sample(ctx, warm)
+		}
+		for turn := 0; !warm && turn < 2*execsPerRound*o.rounds; turn++ {
+			b, id := &builds[whose(turn)], standing[whose(turn)]
+			b.exec.take(func() { bench.Check(b.rig.answers(ctx, id)) })
+		}
 	})
 	return builds
 }
