@@ -183,7 +183,7 @@ func (svc *Service) createOnHost(ctx context.Context, p *plan, f host.Record, t 
 		attempt, end := telemetry.Step(ctx, "create.host", p.attributes()...)
 		err := svc.provide(attempt, p, t)
 		if err == nil {
-			created, err = svc.createWithVersions(attempt, p, f)
+			created, err = svc.createOrRepair(attempt, p, f)
 		}
 		end(err)
 		if err == nil || ctx.Err() == nil {

@@ -96,7 +96,7 @@ func (p *plan) elsewhere(r scheduler.Request, cause error) (scheduler.Request, b
 	switch fault.Of(cause) {
 	case fault.NoCapacity, fault.InsufficientCapacity:
 		return p.anyHost(r), true
-	case fault.NoHost, fault.HostUnreachable, fault.SnapshotNotFound:
+	case fault.NoHost, fault.HostUnreachable, fault.SnapshotNotFound, fault.MemoryImageDamaged:
 		return p.anyHost(r), p.portable.stored
 	}
 	return r, false

@@ -212,6 +212,9 @@ func moveSnapshot(ctx context.Context, tx *store.Tx, n sandbox.Snapshot, to host
 	if err := leaveBehind(ctx, tx, n.Object(), n.HostID, 0); err != nil {
 		return err
 	}
+	if err := sandboxdb.SetSnapshotDamage(ctx, tx, n, ""); err != nil { // it stays with the former holder
+		return err
+	}
 	return sandboxdb.SetSnapshotHost(ctx, tx, n, to)
 }
 

@@ -30,6 +30,7 @@ func SnapshotNeeds(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) (_ *ho
 
 // SnapshotHost returns the host of a snapshot. It first installs a snapshot that is on none.
 func (svc *Service) SnapshotHost(ctx context.Context, n sandbox.Snapshot) (host.ID, error) {
+	svc.RepairBeforeUse(ctx, n.Object())
 	sub, err := svc.read(ctx, n.Object())
 	if err == nil {
 		sub, err = svc.releaseIfMissing(ctx, sub)

@@ -275,6 +275,11 @@ func (svc *Service) uploadFailed(ctx context.Context, sub subject, cause error) 
 		if err := sub.track(ctx, tx); err != nil {
 			return err
 		}
+		if sub.Kind == sandbox.KindSnapshot && errors.Is(cause, fault.MemoryImageDamaged) {
+			if err := sandboxdb.SetSnapshotDamage(ctx, tx, sub.snapshot, cause.Error()); err != nil {
+				return err
+			}
+		}
 		return durabledb.RecordFailure(ctx, tx, sub.ID, cause.Error(), backoff.Delay(svc.Interval, limit, sub.stored.Failures))
 	})
 	if class := fault.Of(err).Class; err != nil && (class == fault.ClassConflict || class == fault.ClassNotFound) {

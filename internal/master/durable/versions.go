@@ -48,19 +48,23 @@ func (svc *Service) ProvideVersions(ctx context.Context, s sandbox.Sandbox, to h
 		if !m.ReadOnly {
 			continue
 		}
-		err := svc.shared(ctx, s.Tenant+"/"+m.Version+"@"+string(to), func(ctx context.Context) error {
-			row, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (durabledb.Manifest, error) { return durabledb.GetManifest(ctx, tx, m.Version) })
-			if err != nil {
-				return err
-			}
-			o := sandbox.Object{Kind: sandbox.KindVolume, ID: row.Object, Tenant: s.Tenant, Name: m.Name}
-			return svc.install(ctx, sandbox.Copy{Object: o, Manifest: m.Version}, to, transfer.Install{ReadOnly: true})
-		})
-		if err != nil {
+		if err := svc.provideVersion(ctx, s.Tenant, m.Name, m.Version, to); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// provideVersion also replaces a version that the host has found damaged.
+func (svc *Service) provideVersion(ctx context.Context, tenant, name, version string, to host.ID) error {
+	return svc.shared(ctx, tenant+"/"+version+"@"+string(to), func(ctx context.Context) error {
+		row, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (durabledb.Manifest, error) { return durabledb.GetManifest(ctx, tx, version) })
+		if err != nil {
+			return err
+		}
+		o := sandbox.Object{Kind: sandbox.KindVolume, ID: row.Object, Tenant: tenant, Name: name}
+		return svc.install(ctx, sandbox.Copy{Object: o, Manifest: version}, to, transfer.Install{ReadOnly: true})
+	})
 }
 
 // versions checks the versions that a sandbox or snapshot mounts.

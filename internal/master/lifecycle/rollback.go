@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 
 	"github.com/paddock-dev/paddock/client"
@@ -35,6 +36,21 @@ func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.S
 	if err := svc.provideSnapshot(parent, id, to); err != nil {
 		return s, err
 	}
+	if s, err = svc.attemptRollback(parent, id, to); s.State != sandbox.Running || !errors.Is(err, fault.MemoryImageDamaged) {
+		return s, err
+	}
+	if err := svc.Durable.RepairLocal(parent, sandbox.Snapshot{ID: to, Tenant: s.Tenant}.Object(), s.HostID, err); err != nil {
+		return s, errNotRolledBack(s, err)
+	}
+	return svc.attemptRollback(parent, id, to)
+}
+
+// errNotRolledBack is the error of a rollback that the host has refused.
+func errNotRolledBack(s sandbox.Sandbox, cause error) error {
+	return &fault.Error{Code: fault.RollbackFailed, Message: "sandbox " + string(s.ID) + " is still running unchanged", Cause: cause, Remedy: fault.Describe(cause).Remedy}
+}
+
+func (svc *Service) attemptRollback(parent context.Context, id sandbox.ID, to sandbox.SnapshotID) (s sandbox.Sandbox, err error) {
 	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
 	for {

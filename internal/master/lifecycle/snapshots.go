@@ -67,7 +67,7 @@ func (svc *Service) serveSnapshot(r *http.Request, req client.SnapshotRequest) (
 	if err == nil && req.Durable {
 		_, err = svc.Durable.Persist(r.Context(), n.Object())
 	}
-	if e, ok := errors.AsType[*fault.Error](err); ok && e.Code == fault.NotDurable {
+	if e, ok := errors.AsType[*fault.Error](err); ok && e.Code == fault.NotDurable && !errors.Is(err, fault.MemoryImageDamaged) {
 		e.Remedy = "the snapshot is usable; fix the cause and run `paddock snapshot persist " + string(n.ID) + "`"
 	}
 	return svc.snapshotResponse(r, req.RequestID, n, err)
@@ -79,7 +79,11 @@ func (svc *Service) serveSnapshotPersist(r *http.Request, req client.SnapshotPer
 	}
 	n, err := svc.DB.Snapshot(r.Context(), sandbox.SnapshotID(req.SnapshotID))
 	if err == nil {
+		svc.Durable.RepairBeforeUse(r.Context(), n.Object())
 		_, err = svc.Durable.Persist(r.Context(), n.Object())
+	}
+	if err == nil {
+		n, err = svc.DB.Snapshot(r.Context(), n.ID) // the repair may have changed its error
 	}
 	return svc.snapshotResponse(r, req.RequestID, n, err)
 }
@@ -124,6 +128,9 @@ func (svc *Service) CreateSnapshotForClones(parent context.Context, req client.S
 			Message: fmt.Sprintf("sandbox %s mounts volume %s, whose data a snapshot, clone or commit cannot include", s.ID, mounts[0].Name),
 			Remedy:  "mount the volume read-only, or copy the files out with `paddock sandbox cp`",
 		}
+	}
+	if s.State == sandbox.Paused { // the snapshot would share its damage
+		svc.Durable.RepairBeforeUse(ctx, s.Object())
 	}
 	// Ask the host for the artifact: the template may have been rebuilt since the create.
 	reported, err := hostconn.CallByID(ctx, svc.Hosts, s.HostID, hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})

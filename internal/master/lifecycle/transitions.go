@@ -103,6 +103,9 @@ func (svc *Service) awaitTransition(ctx context.Context, s sandbox.Sandbox, want
 	if next.Lifecycle.Generation == s.Lifecycle.Generation {
 		switch next.State {
 		case want:
+			if s.State == sandbox.RollingBack && err != nil && isDefinitive(err) {
+				return next, errNotRolledBack(next, err)
+			}
 			return next, nil
 		case sandbox.Terminating, sandbox.Terminated:
 			return next, errors.Join(StateError(next), err)

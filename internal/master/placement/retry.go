@@ -65,6 +65,7 @@ func (pl *Placer) ReportAttempt(r *Rules, h host.ID, s sandbox.ID, err error) {
 	case err == nil:
 		o = scheduler.Succeeded
 	case errors.Is(err, fault.TemplateFetchFailed), IsStateFailure(err): // an outage of the store must not exclude hosts
+	case errors.Is(err, fault.MemoryImageDamaged): // nor must one damaged snapshot
 	case transport, r.Retry.Breaks(ret):
 		o = scheduler.TransportFailed
 	case r.Retry.Class(ret, false) == scheduler.RetryRuntime, errors.Is(err, fault.DataDirUnusable):

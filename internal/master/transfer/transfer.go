@@ -72,6 +72,7 @@ type Install struct {
 	VolumeGenerations map[string]int64
 	FilesOnly         bool
 	ReadOnly          bool
+	Repair            bool
 }
 
 // Install puts a copy on a host, which must have its artifact. A sandbox is then paused there. It is idempotent.
@@ -80,7 +81,7 @@ func (s *Service) Install(ctx context.Context, to host.Record, i Install) (truth
 	if err != nil {
 		return nil, err
 	}
-	install := &hostpb.StateInstall{Name: i.Name, Generation: i.Generation, VolumeGenerations: i.VolumeGenerations, FilesOnly: i.FilesOnly, ReadOnly: i.ReadOnly}
+	install := &hostpb.StateInstall{Name: i.Name, Generation: i.Generation, VolumeGenerations: i.VolumeGenerations, FilesOnly: i.FilesOnly, ReadOnly: i.ReadOnly, Repair: i.Repair}
 	err = s.withLink(ctx, to, s.installs, func(ctx context.Context, link *statelink.Link) error {
 		state, f, err := v.read(ctx, i.Name)
 		if err != nil {

@@ -32,9 +32,16 @@ func (svc Service) checkCopy(ctx context.Context, in *durable.Inspection, id str
 		return nil
 	}
 	f := client.VerifyFinding{Kind: cmp.Or(string(v.Kind), "copy"), ID: id, Name: v.Name, Tenant: svc.DB.TenantNamer(ctx)(v.Tenant)}
+	return finding(f, v, err)
+}
+
+// finding completes f with the result of a check. It is nil for an intact object.
+func finding(f client.VerifyFinding, v durable.Verdict, err error) *client.VerifyFinding {
 	switch {
 	case err != nil:
 		return verification.Unchecked(f, err)
+	case v.Problem == nil:
+		return nil
 	case v.Remedy == "":
 		return verification.Found(f, client.VerifyRepaired, v.Problem, "")
 	}

@@ -67,7 +67,7 @@ func (c *Cubelet) startCreate(ctx context.Context, s *Runner) {
 	s.goOperation(ctx, c.cfg.Cubelet.StartTimeout+s.spec.Probe.Limit(), func(opCtx context.Context) {
 		start := time.Now()
 		s.opMu.Lock()
-		err := s.timed(opCtx, "total", func() error { return s.orDamage(s.runCreate(opCtx)) })
+		err := s.timed(opCtx, "total", func() error { return s.orDamage(opCtx, s.runCreate(opCtx)) })
 		s.opMu.Unlock()
 		s.releaseSource()
 		c.recordStart(s, err)

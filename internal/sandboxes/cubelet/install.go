@@ -28,6 +28,7 @@ type install struct {
 	sandbox    *journal.Entry       // nil for other kinds
 	snapshot   *statestore.Snapshot // likewise
 	withMemory bool
+	damaged    *statestore.Source // what a repair is for
 
 	draft string                       // the directory for all but volumes
 	paths map[*hostpb.StateFile]string // the drafts of the files to download
@@ -72,6 +73,9 @@ func (in *install) admitLocked() (work bool, _ error) {
 	c, id, node := in.c, in.state.GetId(), in.c.cfg.Cubelet.NodeID
 	if i := slices.IndexFunc(in.ids, c.ledger.tombstones.has); i >= 0 {
 		return false, fault.New(fault.StateConflict, "%s was deleted from host %s", in.ids[i], node)
+	}
+	if in.request.GetRepair() {
+		return in.admitRepairLocked()
 	}
 	if snap, ok := c.ledger.snapshots.GetLocked(id); ok && snap.ReadyLocked() {
 		return false, nil
@@ -164,6 +168,8 @@ func (in *install) commit(ctx context.Context) error {
 		return err
 	}
 	switch {
+	case in.damaged != nil:
+		return in.commitRepair(ctx)
 	case in.snapshot != nil:
 		return in.c.ledger.snapshots.Install(in.snapshot, in.stateDraft())
 	case in.sandbox != nil:

@@ -35,6 +35,9 @@ func (in *install) parse() (err error) {
 	if err != nil {
 		return err
 	}
+	if in.request.GetRepair() {
+		in.ids = in.ids[:1] // it leaves the volumes alone
+	}
 	return cmp.Or(in.parseFiles(volumes), in.checkNeeds())
 }
 
@@ -102,6 +105,8 @@ func (in *install) parseFiles(volumes []string) error {
 	var found []string
 	for _, f := range in.state.GetFiles() {
 		switch id, path := f.GetVolumeId(), f.GetPath(); {
+		case id != "" && in.request.GetRepair():
+			found = append(found, id)
 		case id != "" && in.request.GetVolumeGenerations()[id] < 1:
 			return in.errInvalid("the request has no generation for volume " + id)
 		case id != "":

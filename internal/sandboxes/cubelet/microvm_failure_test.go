@@ -80,7 +80,18 @@ func vmDamagedImage(t *testing.T, f *fixture) {
 		wantFault(t, "a resume with a damaged "+name, f.resume(id, generation), fault.ResumeFailed)
 		flipBit(t, f.path("snapshots", snapshot, "memory", name))
 	}
-	check(t, f.resume(id, generation+1))
+	generation++
+	check(t, f.resume(id, generation))
+	target := f.snapshot(id, true).GetSnapshotId()
+	defer f.dropSnapshot(target)
+	for _, name := range []string{"memory/memory.img", "memory/disk.img", "layer.tar"} {
+		flipBit(t, f.path("snapshots", target, name))
+		generation++
+		if err := f.rollback(id, target, generation); !errors.Is(err, fault.MemoryImageDamaged) {
+			t.Errorf("a rollback with a damaged %s: %v", name, err)
+		}
+		flipBit(t, f.path("snapshots", target, name))
+	}
 	f.mustHaveNote(id, "precious")
 }
 

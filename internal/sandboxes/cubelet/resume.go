@@ -51,7 +51,7 @@ func (c *Cubelet) Resume(ctx context.Context, id string, generation int64, files
 // resume starts n from the saved state of s. If that fails, the sandbox stays paused.
 func (s *Runner) resume(ctx context.Context, n *Runner, code *fault.Code) error {
 	n.opMu.Lock()
-	err := n.orDamage(n.restore(ctx))
+	err := n.orDamage(ctx, n.restore(ctx))
 	n.opMu.Unlock()
 	s.ledger.Lock()
 	if err == nil && !n.removingLocked() {

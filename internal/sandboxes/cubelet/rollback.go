@@ -9,7 +9,7 @@ import (
 )
 
 // Rollback restores a running or paused sandbox to a snapshot, under the same ID. It first
-// validates the request and installs the snapshot as the sandbox's saved state; a failure up to
+// verifies all of the snapshot and installs it as the sandbox's saved state; a failure up to
 // there leaves the sandbox as it was. It then resumes the sandbox; a failure there leaves it paused
 // with the snapshot's state. Both are fault.RollbackFailed.
 func (c *Cubelet) Rollback(ctx context.Context, id, snapshotID string, generation int64, hostGuest bool) error {
@@ -29,7 +29,8 @@ func (c *Cubelet) Rollback(ctx context.Context, id, snapshotID string, generatio
 		return err
 	}
 	if owner {
-		c.runTransition(ctx, s, t, saveTimeout+c.cfg.Cubelet.StartTimeout+s.spec.Probe.Limit(), func(ctx context.Context) error { return c.rollBack(ctx, s, snap, previous, hostGuest) })
+		limit := saveTimeout + s.transferTime() + c.cfg.Cubelet.StartTimeout + s.spec.Probe.Limit()
+		c.runTransition(ctx, s, t, limit, func(ctx context.Context) error { return c.rollBack(ctx, s, snap, previous, hostGuest) })
 	}
 	return t.wait(ctx)
 }
@@ -60,7 +61,10 @@ func (s *Runner) prepareRollbackLocked(snapshotID string) (*statestore.Snapshot,
 
 func (c *Cubelet) rollBack(ctx context.Context, s *Runner, snap *statestore.Snapshot, previous state, hostGuest bool) error {
 	s.opMu.Lock()
-	err := s.installSnapshot(ctx, snap)
+	err := c.verifyRollback(ctx, snap)
+	if err == nil {
+		err = s.installSnapshot(ctx, snap)
+	}
 	if err != nil {
 		err = transitionError(ctx, fault.RollbackFailed, s, err)
 		if previous == running {
@@ -100,7 +104,6 @@ func (c *Cubelet) rollBack(ctx context.Context, s *Runner, snap *statestore.Snap
 		close(n.started)
 		return fault.Wrap(fault.HostUnreachable, errStopping, "sandbox %s", s.id)
 	}
-	defer c.verifyOrigin(n)
 	return s.resume(ctx, n, fault.RollbackFailed)
 }
 

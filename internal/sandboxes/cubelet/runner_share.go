@@ -3,6 +3,7 @@ package cubelet
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -43,9 +44,16 @@ func (s *Runner) footprint(wait time.Duration) (f footprint) {
 func (s *Runner) endedOnDamage() bool { return s.driver.EndedOnDamage(s.box) }
 
 // orDamage makes fault.MemoryImageDamaged the outermost code of a failed start that the image caused.
-func (s *Runner) orDamage(err error) error {
+func (s *Runner) orDamage(ctx context.Context, err error) error {
 	if err != nil && (errors.Is(err, fault.MemoryImageDamaged) || s.endedOnDamage()) {
 		return fault.Wrap(fault.MemoryImageDamaged, err, "restore")
+	}
+	if err == nil || s.source == nil || s.source.Cached || errors.Is(err, fault.ProbeFailed) {
+		return err
+	}
+	// A missing file can fail a start before the driver has verified anything.
+	if damage := s.env.verifySource(ctx, s.spec.Driver, s.source, true); ctx.Err() == nil && errors.Is(damage, fault.MemoryImageDamaged) {
+		return fmt.Errorf("%w; %w", damage, err)
 	}
 	return err
 }

@@ -200,6 +200,11 @@ func (s *Runner) launch(ctx context.Context) (runtime.Process, error) {
 	if savedstate.IsDir(box.Layer) {
 		return s.startFromPacks(ctx, box)
 	}
+	if box.Layer != "" {
+		if err := s.checkLayer(ctx, box.Layer); err != nil {
+			return runtime.Process{}, err
+		}
+	}
 	return s.driver.Start(ctx, box)
 }
 

@@ -107,22 +107,30 @@ func (u *upload) addImage(id, image string) error {
 	return u.Add(&hostpb.StateFile{VolumeId: id, VolumeVersion: version}, image)
 }
 
+// addSource refuses damaged state, which must not replace a copy. Packs are verified as they are read.
+func (u *upload) addSource(ctx context.Context, driver string, from *statestore.Source) error {
+	if err := u.c.verifySource(ctx, driver, from, savedstate.IsPacked(from.Path)); err != nil {
+		return err
+	}
+	return u.AddState(ctx, from.Path, from.Memory, !from.NoLayer)
+}
+
 func (u *upload) addSnapshot(ctx context.Context, snap *statestore.Snapshot) error {
 	defer func() {
 		u.c.ledger.Lock()
 		defer u.c.ledger.Unlock()
 		u.c.ledger.snapshots.UnrefLocked(snap.ID)
 	}()
-	if err := u.AddState(ctx, snap.Path(), snap.WithMemory, !snap.NoLayer); err != nil {
+	if err := u.addSource(ctx, snap.Driver, snap.Source()); err != nil {
 		return err
 	}
 	u.State.SavedAt = timestamppb.New(snap.CreatedAt)
-	return u.describe(snap.Spec(), &statestore.Source{Path: snap.Path(), Memory: snap.WithMemory, Guest: snap.Guest}, snap)
+	return u.describe(snap.Spec(), snap.Source(), snap)
 }
 
 func (u *upload) addPaused(ctx context.Context, _ *Runner, e journal.Entry) error {
 	source := u.c.saved.Source(e.BoxID(), e.Saved)
-	if err := u.AddState(ctx, source.Path, source.Memory, true); err != nil {
+	if err := u.addSource(ctx, e.Driver, source); err != nil {
 		return err
 	}
 	if len(e.Volumes) > 0 && e.Kernel.PID != 0 { // a virtual machine can write its volumes until it exits
@@ -158,7 +166,11 @@ func (u *upload) addAutosave(ctx context.Context, s *Runner, e journal.Entry) er
 			return err
 		}
 	}
-	if err := u.AddLayer(ctx, c.saved.Autosave(e.BoxID())); err != nil {
+	files := c.saved.Autosave(e.BoxID())
+	if err := statestore.VerifyFiles(ctx, files, savedstate.IsDir(files)); err != nil {
+		return err
+	}
+	if err := u.AddLayer(ctx, files); err != nil {
 		return err
 	}
 	e.Saved = &savedstate.State{Token: e.AccessToken}

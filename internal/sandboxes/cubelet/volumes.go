@@ -30,7 +30,7 @@ func (s *Runner) attachVolumes(ctx context.Context) error {
 		}
 	}
 	for _, m := range s.spec.ReadOnlyVolumes {
-		if err := s.attachVersion(m); errors.Is(err, fault.VolumeRejected) {
+		if err := s.attachVersion(ctx, m); errors.Is(err, fault.VolumeRejected) {
 			return err
 		} else if err != nil {
 			return fault.Wrap(fault.RuntimeFailed, err, "read-only volume %s", m.ID)

@@ -3,9 +3,12 @@ package cubelet
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"os"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
@@ -16,7 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
 )
 
-// installVersion caches a stored copy of a volume for read-only mounts, unless the host has it.
+// installVersion caches a stored copy of a volume for read-only mounts, unless the host has it intact.
 func (c *Cubelet) installVersion(ctx context.Context, link *statelink.Link, state statelink.State, name string) error {
 	m, files := volume.ReadOnly{ID: state.GetId(), Version: name}, state.GetFiles()
 	if err := cmp.Or(sandbox.CheckVolumeID(m.ID), sandbox.CheckVolumeVersion(name)); err != nil {
@@ -27,8 +30,9 @@ func (c *Cubelet) installVersion(ctx context.Context, link *statelink.Link, stat
 	}
 	t := &transfer{ids: []string{m.File()}, writes: true, abort: link.Abort}
 	_, t.bytes = state.Index.Size()
+	damage := c.ledger.versions.Verify(ctx, m, true)
 	end, err := c.beginTransfer(ctx, t, func() (bool, error) {
-		if c.ledger.versions.Use(m.File(), time.Now()) {
+		if c.ledger.versions.Use(m.File(), time.Now()) && damage == nil {
 			return false, nil
 		}
 		return true, c.ledger.admitTransferLocked(t)
@@ -129,7 +133,10 @@ func (d *diskCache) evictVersionLocked(file string) bool {
 
 // attachVersion gives a sandbox a version as a read-only disk, or else binds the host's one mount of it. A bind
 // keeps the file system mounted, so a sandbox that is adopted after a restart needs no reference.
-func (s *Runner) attachVersion(m volume.ReadOnly) error {
+func (s *Runner) attachVersion(ctx context.Context, m volume.ReadOnly) error {
+	if err := s.ledger.versions.Verify(ctx, m, true); err != nil {
+		return err
+	}
 	image := s.ledger.versions.Path(m.File())
 	if s.can.Machine {
 		f, err := os.Open(image)
@@ -138,11 +145,16 @@ func (s *Runner) attachVersion(m volume.ReadOnly) error {
 		}
 		return err
 	}
-	at, err := s.env.mounts.Acquire(m.File(), image)
+	var st unix.Stat_t
+	if err := unix.Stat(image, &st); err != nil {
+		return err
+	}
+	name := fmt.Sprint(st.Ino, ".", m.File()) // after a repair, earlier readers still mount the damaged file
+	at, err := s.env.mounts.Acquire(name, image)
 	if err != nil {
 		return err
 	}
-	s.versions = append(s.versions, m.File())
+	s.versions = append(s.versions, name)
 	return s.env.roots.BindVersion(&s.box, m, at)
 }
 

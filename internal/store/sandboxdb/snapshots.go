@@ -118,6 +118,12 @@ func SetSnapshotSize(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, byte
 	return err
 }
 
+// SetSnapshotDamage sets or clears the error of a ready snapshot, unless the row has changed.
+func SetSnapshotDamage(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, damage string) error {
+	_, err := tx.Exec(ctx, `UPDATE snapshot`+tx.ByKey()+` SET error = ? WHERE id = ? AND version = ?`, []byte(fault.Clip(damage, maxReason)), string(s.ID), s.Version)
+	return err
+}
+
 // CountSnapshots counts a host's snapshots, including those being created.
 func CountSnapshots(ctx context.Context, tx *store.Tx, id host.ID) (n int, err error) {
 	_, err = tx.Row(ctx, `SELECT COUNT(*) FROM snapshot WHERE host_id = ? AND state <> ?`, []any{[]byte(id), string(sandbox.SnapGone)}, &n)

@@ -19,7 +19,7 @@ func VerifyCommand(a *cli.App) *cobra.Command {
 		Use: "verify", Short: "Check and repair the installation's stored data", Args: cli.Args(0, 0),
 		Long: "Read the images of templates, the durable copies, and the Revisions and uploads of all tenants, and\n" +
 			"repair what a host still has. Exits with status 1 if anything is at risk or could not be checked.\nNeeds an operator key.",
-		Example: "  paddock verify\n  paddock verify --quick -o json",
+		Example: "  paddock verify\n  paddock verify --hosts\n  paddock verify --quick -o json",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) (err error) {
 			if o.Cloud, err = a.SeparateCloud(); err != nil {
 				return err
@@ -37,6 +37,7 @@ func VerifyCommand(a *cli.App) *cobra.Command {
 		}),
 	}
 	c.Flags().BoolVar(&o.Quick, "quick", false, "check that the data exists, without reading it")
+	c.Flags().BoolVar(&o.Hosts, "hosts", false, "also check the saved state on hosts, and repair it from durable copies")
 	return c
 }
 

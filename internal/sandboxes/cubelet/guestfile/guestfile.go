@@ -105,6 +105,21 @@ func (s *Supply) Place(dir, digest, saved string) error {
 	return cmp.Or(os.RemoveAll(dir), os.MkdirAll(parent, 0o700), os.Chmod(parent, 0o755), Link(from, to), os.Chmod(to, 0o755))
 }
 
+// Verify returns fault.MemoryImageDamaged unless the guest of saved memory is intact, or Place can do without it.
+// With quick, it trusts an earlier result for an unmodified file.
+func (s *Supply) Verify(saved, digest string, quick bool) error {
+	var st unix.Stat_t
+	if !quick && unix.Stat(saved, &st) == nil {
+		s.mu.Lock()
+		delete(s.digests, fileVersion{st.Dev, st.Ino, st.Size, st.Mtim})
+		s.mu.Unlock()
+	}
+	if err := s.verify(saved, digest); err != nil && digest != s.digest {
+		return savedstate.Damaged(filepath.Base(saved), err)
+	}
+	return nil
+}
+
 // Link is os.Link, but copies a file that has reached its limit of links.
 func Link(from, to string) error {
 	if err := os.Link(from, to); !errors.Is(err, unix.EMLINK) {

@@ -37,3 +37,9 @@ func (s *Server) DropState(ctx context.Context, r *hostpb.DropStateRequest) (*ho
 	err := s.c.DropState(ctx, r.GetId(), r.GetGeneration())
 	return &hostpb.DropStateResponse{Truth: s.c.Usage()}, serve.GRPCError(err)
 }
+
+// VerifyState compares saved state with its checksums.
+func (s *Server) VerifyState(ctx context.Context, r *hostpb.VerifyStateRequest) (*hostpb.VerifyStateResponse, error) {
+	resp, err := s.c.VerifyState(ctx, r.GetId(), r.GetQuick())
+	return resp, serve.GRPCError(err)
+}

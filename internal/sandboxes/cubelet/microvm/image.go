@@ -73,6 +73,11 @@ func (d *Driver) Seal(ctx context.Context, dir string) error {
 	return d.verifier.Seal(ctx, dir, imageFiles)
 }
 
+// Verify implements runtime.Driver.
+func (d *Driver) Verify(ctx context.Context, dir string, quick bool) error {
+	return d.verifier.Verify(ctx, dir, imageFiles, quick)
+}
+
 // fingerprints hashes the superblocks of the template and the volumes. That of a frozen file system
 // changes before anything else does.
 func (r record) fingerprints() (list []string, _ error) {

@@ -125,15 +125,23 @@ func errTooLarge(limit int64) error {
 
 // eachEntry reads an intact copy of the list.
 func (a *Area) eachEntry(ctx context.Context, visit func(entry) error) error {
+	f, err := a.intactList()
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return readList(ctx, f, visit)
+}
+
+func (a *Area) intactList() (*os.File, error) {
 	f, err := a.openList(savedstate.ListFile)
 	if err != nil {
 		f, err = a.openList(savedstate.ListFile + copySuffix)
 	}
 	if err != nil {
-		return savedstate.Damaged(savedstate.ListFile, err)
+		return nil, savedstate.Damaged(savedstate.ListFile, err)
 	}
-	defer f.Close()
-	return readList(ctx, f, visit)
+	return f, nil
 }
 
 func (a *Area) openList(name string) (*os.File, error) {

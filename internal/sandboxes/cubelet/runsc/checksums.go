@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/packs"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
@@ -133,6 +134,21 @@ func readChecksums(dir string) (all map[string]checksum, _ error) {
 		return nil, savedstate.Damaged(checksumsFile, err)
 	}
 	return all, nil
+}
+
+// Verify implements runtime.Driver.
+func (d *Driver) Verify(ctx context.Context, dir string, quick bool) error {
+	if !isPacked(dir) && !hasChecksums(dir) {
+		if _, err := os.Stat(filepath.Join(dir, checkpointFile)); err != nil {
+			return savedstate.Damaged(checkpointFile, err)
+		}
+		return nil
+	}
+	err := verify(ctx, dir, quick)
+	if errors.Is(err, fault.MemoryImageDamaged) && !isPacked(dir) {
+		distrust(dir)
+	}
+	return err
 }
 
 // verify returns fault.MemoryImageDamaged unless the checkpoint in dir matches its checksums. For a

@@ -79,6 +79,11 @@ func Flatten(ctx context.Context, dir string, image packs.Image) (f Flat, _ erro
 	return f, err
 }
 
+// RepairPages is packs.Repair for image, given the directory of a flat checkpoint of the same state.
+func RepairPages(ctx context.Context, image packs.Image, flat string) error {
+	return packs.Repair(ctx, image.Pages(), filepath.Join(flat, pagesFile))
+}
+
 // writeFlat copies a packed checkpoint, for a program that does not know packs.
 func writeFlat(ctx context.Context, dir, to string) error {
 	image, err := packs.OpenImage(filepath.Dir(dir))

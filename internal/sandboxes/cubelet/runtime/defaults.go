@@ -25,6 +25,9 @@ func (Defaults) Export(context.Context, string, string, Sink) error { return err
 // Seal fails.
 func (Defaults) Seal(context.Context, string) error { return errors.ErrUnsupported }
 
+// Verify fails.
+func (Defaults) Verify(context.Context, string, bool) error { return errors.ErrUnsupported }
+
 // HasNestedNetworks reports none.
 func (Defaults) HasNestedNetworks(context.Context, string) bool { return false }
 

@@ -64,6 +64,9 @@ type memorySaver interface {
 	Export(ctx context.Context, id, dir string, to Sink) error
 	// Seal completes the checkpoint in dir with checksums. It does not use the sandbox, which may run again.
 	Seal(ctx context.Context, dir string) error
+	// Verify returns fault.MemoryImageDamaged unless the files that Seal covers are intact. With quick, it may skip
+	// those that were neither modified nor found damaged.
+	Verify(ctx context.Context, dir string, quick bool) error
 	// HasNestedNetworks reports whether a sandbox has networks of containers that a checkpoint would damage.
 	HasNestedNetworks(ctx context.Context, id string) bool
 	// Restore is like Start, but starts s from the checkpoint in dir. It does not modify dir, so many

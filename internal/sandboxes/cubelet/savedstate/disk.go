@@ -89,9 +89,16 @@ func OrDiskFault(err error) error {
 }
 
 // Damaged blames a file of a memory image for err, unless the host has only run out of descriptors or memory.
-func Damaged(name string, err error) error {
+func Damaged(name string, err error) error { return damaged("the memory image is damaged: "+name, err) }
+
+// DamagedFile is Damaged for any other file.
+func DamagedFile(path string, err error) error {
+	return damaged(filepath.Base(path)+" is damaged", err)
+}
+
+func damaged(message string, err error) error {
 	if errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM) {
 		return err
 	}
-	return fault.Wrap(fault.MemoryImageDamaged, err, "the memory image is damaged: %s", name)
+	return fault.Wrap(fault.MemoryImageDamaged, err, "%s", message)
 }

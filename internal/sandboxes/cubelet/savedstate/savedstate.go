@@ -18,6 +18,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/durable"
 )
 
@@ -86,6 +87,18 @@ func Commit(s *State, draft, path string, metadata any) (err error) {
 	}
 	if err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "%s", path)
+	}
+	return nil
+}
+
+// Replace puts the committed state at from in the place of the damaged one at path, which it moves to aside. A crash
+// may leave neither at path, so the state must have a durable copy.
+func Replace(path, from, aside string) error {
+	if err := ignore.NotExist(os.Rename(path, aside)); err != nil {
+		return err
+	}
+	if err := os.Rename(from, path); err != nil {
+		return errors.Join(err, os.Rename(aside, path))
 	}
 	return nil
 }

@@ -67,3 +67,21 @@ func (s *Set) AddState(ctx context.Context, dir string, withMemory, withLayer bo
 	}
 	return err
 }
+
+// RepairPacks rewrites the damaged pages of the packed state in dir from a received copy, as far as it can.
+func RepairPacks(ctx context.Context, dir, received string) error {
+	if image, err := packs.OpenImage(dir); err == nil {
+		defer image.Close()
+		return runsc.RepairPages(ctx, image, filepath.Join(received, savedstate.MemoryDir))
+	}
+	area, err := packs.Open(savedstate.Files(dir))
+	if err != nil {
+		return err
+	}
+	defer area.Close()
+	layer, err := area.Layer(ctx, received)
+	if err != nil {
+		return err
+	}
+	return packs.Repair(ctx, layer, filepath.Join(received, savedstate.LayerFile))
+}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
 )
@@ -38,7 +39,11 @@ func Receive(ctx context.Context, link *statelink.Link, state statelink.State, p
 	for i, f := range state.GetFiles() {
 		if file := files[i]; file != nil {
 			// The time dates a layer, and spares a shared memory image a full verification.
-			if err := errors.Join(os.Chtimes(file.Name(), time.Time{}, f.GetModifiedAt().AsTime()), file.Sync()); err != nil {
+			err := os.Chtimes(file.Name(), time.Time{}, f.GetModifiedAt().AsTime())
+			if err == nil && f.GetPath() == savedstate.LayerFile {
+				err = savedstate.AddChecksum(ctx, file.Name())
+			}
+			if err := errors.Join(err, file.Sync()); err != nil {
 				return err
 			}
 		}

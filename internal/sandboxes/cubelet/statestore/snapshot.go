@@ -48,6 +48,8 @@ type Snapshot struct {
 	inodes  savedstate.Inodes
 	shared  int64 // the part of Bytes that counts for older snapshots
 	err     error // why the save failed
+
+	replacing bool // Replace is waiting for refs to reach 0
 }
 
 var snapshotIDPattern = lazyregexp.New(`^snap-[0-9a-f]{24}$`)
@@ -57,6 +59,11 @@ func IsSnapshotID(id string) bool { return snapshotIDPattern.MatchString(id) }
 
 // Path returns the directory of s.
 func (s *Snapshot) Path() string { return s.path }
+
+// Source locates the state of s.
+func (s *Snapshot) Source() *Source {
+	return &Source{Path: s.path, Memory: s.WithMemory, Token: s.Token, Guest: s.Guest, Runtime: s.Runtime, NoLayer: s.NoLayer}
+}
 
 // Spec returns the ID of s with what it needs of a host.
 func (s *Snapshot) Spec() journal.Spec {
@@ -107,7 +114,7 @@ func (s *Snapshot) commit(draft string, write func(draft string) (savedstate.Sta
 	saved, err := write(draft)
 	if err == nil {
 		metadata.Token, metadata.Runtime, metadata.Guest = saved.Token, saved.Runtime, saved.Guest
-		err = savedstate.Commit(&metadata.State, draft, s.path, &metadata)
+		err = commitSnapshot(&metadata, draft, s.path)
 	}
 	if err != nil {
 		err = errors.Join(err, os.RemoveAll(draft))

@@ -2,9 +2,7 @@ package statestore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -14,6 +12,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
@@ -31,6 +30,9 @@ type Snapshots struct {
 
 	all     map[string]*Snapshot
 	holders map[uint64][]*Snapshot // of each inode, oldest first
+
+	unreadable map[string]bool // the directories that Open skipped
+	rewriting  sync.Mutex      // serializes RepairMetadata
 }
 
 func (s *Snapshots) newSnapshot(id string) *Snapshot {
@@ -39,7 +41,7 @@ func (s *Snapshots) newSnapshot(id string) *Snapshot {
 
 // Open loads the snapshots of an earlier process and removes its drafts.
 func (s *Snapshots) Open() error {
-	s.all, s.holders = map[string]*Snapshot{}, map[uint64][]*Snapshot{}
+	s.all, s.holders, s.unreadable = map[string]*Snapshot{}, map[uint64][]*Snapshot{}, map[string]bool{}
 	names, err := os.ReadDir(s.Dir)
 	if err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "snapshots")
@@ -53,15 +55,12 @@ func (s *Snapshots) Open() error {
 			continue
 		}
 		snap := s.newSnapshot(n.Name())
-		b, err := os.ReadFile(filepath.Join(path, savedstate.MetadataFile))
-		if err == nil {
-			err = json.Unmarshal(b, snap)
-		}
-		if err == nil && snap.ID != n.Name() {
-			err = fmt.Errorf("its metadata has the ID %q", snap.ID)
-		}
-		if err != nil {
-			return fault.Wrap(fault.DataDirUnusable, err, "snapshot %s is unreadable; move the directory away to start the host without it", path)
+		if err := snap.load(); errors.Is(err, fault.MemoryImageDamaged) {
+			s.Log.Error("a snapshot's metadata is unreadable; keeping its files", slog.String("dir", path), slog.String("error", err.Error()))
+			s.unreadable[n.Name()] = true
+			continue
+		} else if err != nil {
+			return fault.Wrap(fault.DataDirUnusable, err, "snapshot %s", path)
 		}
 		snap.Driver = journal.DriverOrDefault(snap.Driver)
 		close(snap.done)
@@ -86,7 +85,10 @@ func (s *Snapshots) BeginLocked(id string, of journal.Spec, withMemory bool, rec
 func (s *Snapshots) Install(snap *Snapshot, draft string) error {
 	empty := s.newSnapshot(snap.ID)
 	snap.path, snap.done, snap.removed = empty.path, empty.done, empty.removed
-	if err := savedstate.Commit(&snap.State, draft, snap.path, snap); err != nil {
+	if err := s.removeUnreadable(snap.ID); err != nil {
+		return err
+	}
+	if err := commitSnapshot(snap, draft, snap.path); err != nil {
 		return err
 	}
 	close(snap.done)
@@ -165,11 +167,13 @@ func (s *Snapshots) SourceLocked(e journal.Entry) (*Source, error) {
 		return nil, fault.New(fault.SnapshotNotFound, "snapshot %s on host %s", e.Snapshot, s.NodeID)
 	case !snap.ReadyLocked():
 		return nil, fault.New(fault.SnapshotNotReady, "snapshot %s", e.Snapshot)
+	case snap.replacing:
+		return nil, fault.New(fault.MemoryImageDamaged, "snapshot %s is being repaired", e.Snapshot)
 	}
 	if err := snap.checkCompatible(e); err != nil {
 		return nil, err
 	}
-	return &Source{Path: snap.path, Memory: snap.WithMemory, Token: snap.Token, Guest: snap.Guest, Runtime: snap.Runtime, NoLayer: snap.NoLayer}, nil
+	return snap.Source(), nil
 }
 
 // RefLocked keeps the files of a snapshot until UnrefLocked. SourceLocked must have accepted the
@@ -224,7 +228,7 @@ func (s *Snapshots) Delete(ctx context.Context, id string) (existed bool, err er
 	snap, ok := s.all[id]
 	s.Mu.Unlock()
 	if !ok {
-		return false, nil
+		return false, s.removeUnreadable(id)
 	}
 	select {
 	case <-snap.done:
@@ -232,6 +236,9 @@ func (s *Snapshots) Delete(ctx context.Context, id string) (existed bool, err er
 		return true, ctx.Err()
 	}
 	s.Mu.Lock()
+	if now, ok := s.all[id]; ok && now.removed == snap.removed {
+		snap = now // Replace may have run
+	}
 	if snap.err == nil && !snap.deleted {
 		snap.deleted = true
 		if snap.refs == 0 {
@@ -264,4 +271,16 @@ func (s *Snapshots) remove(snap *Snapshot) {
 	delete(s.all, snap.ID)
 	s.ChangedLocked()
 	close(snap.removed)
+}
+
+// removeUnreadable removes the directory of a snapshot, if Open skipped it.
+func (s *Snapshots) removeUnreadable(id string) (err error) {
+	aside := s.ExportPath()
+	s.Mu.Lock()
+	if s.unreadable[id] {
+		err = ignore.NotExist(os.Rename(filepath.Join(s.Dir, id), aside))
+		s.unreadable[id] = err != nil
+	}
+	s.Mu.Unlock()
+	return errors.Join(err, os.RemoveAll(aside))
 }

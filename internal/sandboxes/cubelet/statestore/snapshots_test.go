@@ -93,8 +93,11 @@ func TestOpenLoadsSnapshotsAndRemovesDrafts(t *testing.T) {
 	mustHold(t, b.Source(spec.ID, &installed).LayerPath(), "files")
 
 	check(t, os.Truncate(filepath.Join(s.Dir, "a", "kept.json"), 1))
-	if err := s.Open(); !errors.Is(err, fault.DataDirUnusable) {
+	if err := s.Open(); err != nil || len(s.List()) > 0 {
 		t.Errorf("with damaged metadata: %v", err)
 	}
 	mustHold(t, filepath.Join(s.Dir, "a", "layer.tar"), "files")
+	_, err = s.Delete(t.Context(), "a")
+	check(t, err)
+	mustList(t, s.Dir)
 }

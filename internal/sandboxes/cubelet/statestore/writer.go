@@ -94,7 +94,7 @@ func (w Writer) writeFlat(ctx context.Context, disk, draft string, withMemory bo
 	if err := w.CheckLayer(ctx, filepath.Join(draft, savedstate.LayerFile), limit); err != nil {
 		return false, fault.Wrap(fault.RuntimeFailed, err, "layer of sandbox %s", w.Spec.ID)
 	}
-	return hasMemory, nil
+	return hasMemory, savedstate.AddChecksum(ctx, filepath.Join(draft, savedstate.LayerFile))
 }
 
 func (w Writer) freeze(ctx context.Context, withMemory bool) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
 // CachedSuffix ends the file name of a stored version of a volume, which sandboxes share.
@@ -36,7 +37,7 @@ type ReadOnly struct {
 // File returns the name of the version in a Cache.
 func (m ReadOnly) File() string { return m.ID + "." + m.Version + CachedSuffix }
 
-// Cache lists the versions in a Store's directory. The caller serializes all calls but Path.
+// Cache lists the versions in a Store's directory. The caller serializes all calls but Path and Verify.
 type Cache struct {
 	dir   string
 	files map[string]*cachedFile
@@ -76,6 +77,9 @@ func (s Store) Seal(ctx context.Context, m ReadOnly, draft string) error {
 			err = &fault.Error{Code: fault.VolumeRejected, Message: "the journal of volume " + m.ID + " cannot be replayed", Remedy: "mount the volume for writing once, and retry"}
 		}
 	}
+	if err == nil {
+		err = savedstate.AddChecksum(ctx, draft)
+	}
 	if err := cmp.Or(err, image.Sync()); err != nil {
 		return err
 	}
@@ -84,6 +88,20 @@ func (s Store) Seal(ctx context.Context, m ReadOnly, draft string) error {
 
 // Path returns the path of a file.
 func (c Cache) Path(file string) string { return filepath.Join(c.dir, file) }
+
+// Verify is savedstate.VerifyFile for a version. One without a checksum need only exist.
+func (c Cache) Verify(ctx context.Context, m ReadOnly, quick bool) error {
+	return ignore.Error(savedstate.VerifyFile(ctx, c.Path(m.File()), quick), savedstate.ErrNoChecksum)
+}
+
+// List returns the cached versions, without targets.
+func (c Cache) List() (list []ReadOnly) {
+	for file := range c.files {
+		id, version, _ := strings.Cut(strings.TrimSuffix(file, CachedSuffix), ".")
+		list = append(list, ReadOnly{ID: id, Version: version})
+	}
+	return list
+}
 
 // Empty reports whether nothing is cached.
 func (c Cache) Empty() bool { return len(c.files) == 0 }

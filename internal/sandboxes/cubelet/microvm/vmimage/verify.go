@@ -3,10 +3,8 @@ package vmimage
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -89,7 +87,7 @@ func (v *Verifier) sum(ctx context.Context, path string, quick bool) (uint32, er
 	if ok && quick {
 		return sum, nil
 	}
-	if sum, err = checksum(ctx, path, id.Size); err != nil {
+	if sum, err = sparse.Checksum(ctx, path, id.Size); err != nil {
 		return 0, err
 	}
 	v.mu.Lock()
@@ -99,29 +97,4 @@ func (v *Verifier) sum(ctx context.Context, path string, quick bool) (uint32, er
 	}
 	v.known[id] = sum
 	return sum, nil
-}
-
-// checksum is the CRC-32C of the size, and of the offset and data of each block that is not all zeros. It
-// therefore survives a copy that has other holes.
-func checksum(ctx context.Context, path string, size int64) (uint32, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return 0, err
-	}
-	defer f.Close()
-	table, block, at := crc32.MakeTable(crc32.Castagnoli), make([]byte, 8+blockBytes), int64(0)
-	sum := crc32.Checksum(binary.BigEndian.AppendUint64(nil, uint64(size)), table)
-	err = sparse.EachExtent(f, size, func(from, to int64) error {
-		for at = max(at, from&^(blockBytes-1)); at < to; at += blockBytes {
-			if err := cmp.Or(ctx.Err(), readBlock(f, block[8:], at)); err != nil {
-				return err
-			}
-			if !isZero(block[8:]) {
-				binary.BigEndian.PutUint64(block, uint64(at))
-				sum = crc32.Update(sum, table, block)
-			}
-		}
-		return nil
-	})
-	return sum, err
 }
