@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"io"
@@ -13,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	_ "modernc.org/sqlite"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/test/cluster"
@@ -238,7 +241,13 @@ func (r *repairs) idle() {
 	r.run("volume", "create", "own", "--size", "16Mi")
 	r.start("--idle-pause", "100ms", "--volume", "own:/data")
 	r.shell(r.id, "cat /file >/dev/shm/file; cat /file >/data/file")
+	db, err := sql.Open("sqlite", filepath.Join(r.DataDir, "paddock.db")+"?_pragma=busy_timeout(60000)")
+	r.Check(err)
+	defer db.Close()
 	for _, path := range []string{"/dev/shm/file", "/data/file"} {
+		// An idle sandbox is uploaded only every few minutes.
+		_, err := db.Exec(`UPDATE sandbox SET created_us = 1 WHERE id = ?1; UPDATE durable_copy SET as_of_us = 1 WHERE id = ?1`, r.id)
+		r.Check(err)
 		r.Eventually("a durable idle pause", func() bool {
 			s, err := r.Master.GetSandbox(r.t.Context(), r.id)
 			return err == nil && s.Idle && s.Durable != nil && s.Durable.Status == client.DurableStored

@@ -5,11 +5,21 @@ import (
 	"context"
 	"errors"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
+
+// repair restores the sandbox's saved state and read-only volumes on its host. If it cannot, the obstacle remains.
+func (r *resumer) repair(ctx context.Context) error {
+	r.Verified = true
+	if r.Intact = r.svc.Durable.RepairLocal(ctx, r.row.Object(), r.row.HostID, fault.MemoryImageDamaged) == nil; r.Intact {
+		r.meet(sandbox.NoObstacle, nil)
+	}
+	return r.read(ctx)
+}
 
 // discard takes a sandbox from the host on which its state is damaged, so that its durable copy replaces that. The host
 // may still have intact files, so it first reads the whole copy.

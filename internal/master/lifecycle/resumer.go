@@ -67,6 +67,8 @@ func (r *resumer) run(ctx context.Context) error {
 			err = r.locate(ctx)
 		case sandbox.StepQueue:
 			err = r.queue(ctx)
+		case sandbox.StepRepair:
+			err = r.repair(ctx)
 		case sandbox.StepDiscard:
 			err = r.discard(ctx)
 		case sandbox.StepMove:

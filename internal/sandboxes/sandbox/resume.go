@@ -49,6 +49,8 @@ type Progress struct {
 	HasRoom    bool // the queue has let it go ahead
 	Moves      int
 	NoTarget   bool // no other host can take the sandbox
+	Verified   bool // StepRepair was taken
+	Intact     bool // and left no damage
 	Discarded  bool // it has tried to replace damaged state
 	Resumed    bool // it has ended an ordinary pause
 	Confirmed  bool // there is no need to ask the host whether the sandbox really runs
@@ -71,6 +73,7 @@ const (
 	StepLead      Step = "lead"      // become the call that resumes it, or wait for that one
 	StepLocate    Step = "locate"
 	StepQueue     Step = "queue"   // for capacity and quota
+	StepRepair    Step = "repair"  // verify its state on its host, and repair that from current copies
 	StepDiscard   Step = "discard" // give up damaged state for the durable copy
 	StepMove      Step = "move"
 	StepStart     Step = "start"
@@ -154,7 +157,9 @@ func (c Call) whileRunning(p Progress) Step {
 }
 
 func (c Call) whilePaused(s Sandbox, p Progress) Step {
-	switch damaged := s.Phase() == PhaseDamaged; {
+	switch damaged := s.Phase() == PhaseDamaged && !p.Intact; {
+	case c.FilesOnly && p.Durable && !p.Stranded && !p.Verified: // the start would accept damaged files
+		return StepRepair
 	case damaged && c.AllowOutdated && !c.FilesOnly && !p.Discarded:
 		return StepDiscard
 	case damaged && !p.Durable && !c.insists(s):
@@ -170,6 +175,8 @@ func (c Call) whilePaused(s Sandbox, p Progress) Step {
 func (c Call) afterObstacle(s Sandbox, p Progress) Step {
 	mayMove := p.Durable && !p.NoTarget && p.Moves < maxMoves
 	switch failed := p.Obstacle == RestoreFailed; {
+	case failed && s.Loss().IsDamage() && !p.Verified:
+		return StepRepair
 	case failed && s.Loss().IsDamage() && (p.Durable || c.AllowOutdated && !c.FilesOnly) && !p.Discarded:
 		return StepDiscard
 	case failed && mayMove && p.Moves == 0, p.Obstacle == HostIsFull && mayMove:

@@ -24,6 +24,8 @@ func walk(s sandbox.Sandbox, c sandbox.Call, durable bool, obstacle sandbox.Obst
 			if p.HasRoom = true; p.Obstacle != sandbox.NoObstacle {
 				return steps
 			}
+		case sandbox.StepRepair:
+			p.Verified = true
 		case sandbox.StepDiscard:
 			p.Discarded, p.Stranded, p.Obstacle = true, true, sandbox.NoObstacle
 		case sandbox.StepMove:
@@ -81,7 +83,7 @@ func TestStepsOfAWakeUp(t *testing.T) {
 		{idle, true, sandbox.HostIsFull, "start move start move start move start queue"},
 		{idle, true, sandbox.QuotaIsFull, "start queue"},
 		{damaged, false, sandbox.RestoreFailed, "refuse"},
-		{damaged, true, sandbox.RestoreFailed, "start discard move start fail"},
+		{damaged, true, sandbox.RestoreFailed, "start repair discard move start fail"},
 	} {
 		s := sandbox.Sandbox{State: sandbox.Paused, HostID: "a", Lifecycle: sandbox.Lifecycle{Pending: tc.marks}}
 		if got := fmt.Sprint(walk(s, sandbox.Call{Purpose: sandbox.ForUse}, tc.durable, tc.obstacle)); got != "[authorize lead locate "+tc.want+"]" {
