@@ -458,6 +458,29 @@ paths:
           $ref: "#/components/responses/Refusal"
       security:
         - hostToken: []
+  /cube/route/known:
+    post:
+      operationId: postCubeRouteKnown
+      tags:
+        - lifecycle
+      summary: Find out which of several sandboxes have a route. For proxies.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/KnownRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/KnownResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - hostToken: []
   /cube/route/wake:
     post:
       operationId: postCubeRouteWake
@@ -3277,7 +3300,7 @@ paths:
       operationId: getCubeWebhooks
       tags:
         - events
-      summary: List the tenant's webhooks.
+      summary: List the tenant's webhooks; for an operator key, those of all tenants.
       responses:
         "200":
           description: OK
@@ -4990,12 +5013,22 @@ components:
           description: Include memory as well as files; absent means true if the runtime supports it.
           type: boolean
         timeout:
-          description: Timeout of the copies, in seconds; absent means the one that the sandbox was created with.
+          description: Timeout of the copies, in seconds; -1 means none, and absent the sandbox's current one.
           type: integer
           format: int64
         mode:
           description: "`all`, the default, or `best_effort`."
           type: string
+        on_timeout:
+          description: "`kill` or `pause`; empty means the sandbox's current action."
+          type: string
+        auto_resume:
+          description: Resume a paused copy when traffic arrives; absent means the sandbox's current setting.
+          type: boolean
+        idle_pause_ms:
+          description: Idle pause of the copies, at least 100; -1 means none, and 0 the sandbox's.
+          type: integer
+          format: int64
       required:
         - sandbox_id
     CommitRequest:
@@ -7869,6 +7902,11 @@ components:
         key:
           description: The key.
           $ref: "#/components/schemas/Key"
+        webhook_ids:
+          description: The webhooks that a revoked key has made. They keep sending, and a warning names each.
+          type: array
+          items:
+            type: string
       required:
         - requestID
         - ret
@@ -7897,6 +7935,43 @@ components:
       required:
         - key
         - value
+    KnownRequest:
+      description: Asks which sandboxes have a route.
+      type: object
+      properties:
+        sandbox_ids:
+          description: Up to 1000 IDs.
+          type: array
+          items:
+            type: string
+      required:
+        - sandbox_ids
+    KnownResponse:
+      description: The response to a KnownRequest.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        sandbox_ids:
+          description: Those that exist, even if they have terminated.
+          type: array
+          items:
+            type: string
+      required:
+        - requestID
+        - ret
     Limit:
       description: The maximum CPU and memory of a sandbox.
       type: object
@@ -9219,7 +9294,7 @@ components:
           description: "What the timeout does: `kill` or `pause`."
           type: string
         auto_resume:
-          description: A request through the proxy resumes it from a pause.
+          description: A request through the proxy resumes it from any pause, and a command or a file transfer from a pause on timeout.
           type: boolean
         driver:
           description: "The runtime: runsc, oci or microvm."
@@ -9245,6 +9320,9 @@ components:
         unreachable:
           description: "Set while its host sends no heartbeats. `status` is then the last known state: the sandbox may still run, and continues if the host returns."
           type: boolean
+        phase:
+          description: "Refines `status` with why the sandbox has it: starting, running, rolling_back, idling, idle, idle_moving, waking, moving, pausing, paused, timed_out, damaged, stored, resuming, terminating or terminated. Later releases may add values."
+          type: string
         moving:
           description: Set while a drain has paused the sandbox to resume it on another host.
           type: boolean
@@ -9385,7 +9463,7 @@ components:
           description: Host type; by default, the template's.
           type: string
         timeout:
-          description: Idle timeout in seconds; absent or -1 means none.
+          description: Idle timeout in seconds; -1 means none, and absent a snapshot's or else none.
           type: integer
           format: int64
         on_timeout:
@@ -9404,6 +9482,11 @@ components:
           description: Pauses the sandbox after that many milliseconds without use, at least 100. Its next use wakes it. -1 turns off the idle pause of a snapshot's sandbox.
           type: integer
           format: int64
+        no_inherit:
+          description: "Lists settings that are not taken from the snapshot, since a false or empty field counts as unset: auto_resume, distribution_scope, allowOut, denyOut, no_new_privs, readonly_rootfs, capabilities or volume_mounts."
+          type: array
+          items:
+            type: string
         wait:
           description: How many seconds the create may wait for capacity or quota, up to a day. It then fails with "wait_expired".
           type: integer
@@ -9504,7 +9587,7 @@ components:
           description: Host type; by default, the template's.
           type: string
         timeout:
-          description: Idle timeout in seconds; absent or -1 means none.
+          description: Idle timeout in seconds; -1 means none, and absent a snapshot's or else none.
           type: integer
           format: int64
         on_timeout:
@@ -9523,6 +9606,11 @@ components:
           description: Pauses the sandbox after that many milliseconds without use, at least 100. Its next use wakes it. -1 turns off the idle pause of a snapshot's sandbox.
           type: integer
           format: int64
+        no_inherit:
+          description: "Lists settings that are not taken from the snapshot, since a false or empty field counts as unset: auto_resume, distribution_scope, allowOut, denyOut, no_new_privs, readonly_rootfs, capabilities or volume_mounts."
+          type: array
+          items:
+            type: string
         wait:
           description: How many seconds the create may wait for capacity or quota, up to a day. It then fails with "wait_expired".
           type: integer
@@ -11828,6 +11916,15 @@ components:
         secret:
           description: A generated signing secret; only the create returns it.
           type: string
+        tenant:
+          description: Name of its owner.
+          type: string
+        created_by:
+          description: Who added it, or last set its URL; absent if release 0.4.0 added it.
+          $ref: "#/components/schemas/WebhookMaker"
+        suspended:
+          description: Nothing is sent, because that user is disabled.
+          type: boolean
       required:
         - webhook_id
         - tenant_id
@@ -11940,7 +12037,7 @@ components:
         - max_ms
         - sum_ms
     WebhookListResponse:
-      description: Contains a tenant's webhooks.
+      description: Contains the webhooks that the caller may see.
       type: object
       properties:
         requestID:
@@ -11966,6 +12063,22 @@ components:
         - requestID
         - ret
         - data
+    WebhookMaker:
+      description: Who chose the receiver of a webhook.
+      type: object
+      properties:
+        user:
+          description: The key's user; empty for the server's configured key.
+          type: string
+        name:
+          description: The person of a single sign-on, or "auth.api_key" for the configured key.
+          type: string
+        key_id:
+          description: The key's ID; empty for the configured key.
+          type: string
+        key_status:
+          description: "`ACTIVE`, `EXPIRED` or `REVOKED`; the webhook outlasts its key."
+          type: string
     WebhookResponse:
       description: Contains one webhook.
       type: object
