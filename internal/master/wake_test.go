@@ -147,11 +147,14 @@ func TestCallsThatNeedNoWakeUp(t *testing.T) {
 	refused(t, errOf(r.u.RollbackSandbox(ctx, client.RollbackRequest{SandboxID: id, SnapshotID: foreign})), fault.InvalidInput)
 	refused(t, errOf(r.u.ResizeSandbox(ctx, client.SandboxResizeRequest{SandboxID: id, CPU: "500m"})), fault.Unsupported)
 	refused(t, errOf(r.u.ResizeSandbox(ctx, client.SandboxResizeRequest{SandboxID: id, CPU: "1500m"})), fault.QuotaExceeded)
+	if end := r.info(id).EndAt; end != before.EndAt {
+		t.Errorf("refused calls moved the expiry from %s to %s", before.EndAt, end)
+	}
 	refused(t, errOf(r.u.CloneSandbox(ctx, client.CloneRequest{SandboxID: id})), fault.QuotaExceeded)
 	must(t, errOf(r.u.RotateSandboxTokens(ctx, client.RotateTokensRequest{SandboxID: id})))
 	must(t, errOf(r.u.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})))
-	if after := r.info(id); !after.Idle || after.Generation != before.Generation || after.EndAt != before.EndAt {
-		t.Errorf("got %+v, want it asleep as before: %+v", after, before)
+	if after := r.info(id); !after.Idle || after.Generation != before.Generation || after.EndAt == before.EndAt {
+		t.Errorf("got %+v, want it asleep as before, with a later expiry: %+v", after, before)
 	}
 }
 
@@ -222,5 +225,37 @@ func TestDamagedIdleSandboxDoesNotExpire(t *testing.T) {
 	r.start() // its outbox finishes the wake-up
 	if s := r.stands(id, client.SandboxPaused); s.Idle || s.EndAt != "" {
 		t.Errorf("got %+v, want an ordinary pause", s)
+	}
+}
+
+func TestResumeSetsItsTimeoutBeforeItWaits(t *testing.T) {
+	t.Parallel()
+	r := newWakeRig(t, sqlite(t), client.TenantQuota{CPUMillis: 1000})
+	id := r.sleeper("1000m", func(q *client.SandboxCreateRequest) { q.Timeout = new(int64(600)) })
+	other, done := r.u.sandbox(waitingCreate("1000m")), make(chan error, 1)
+	go func() {
+		done <- errOf(r.u.ResumeSandbox(t.Context(), client.ResumeRequest{SandboxID: id, Timeout: new(int64(3600))}))
+	}()
+	if awaitWaiting(t, r.api, 1); r.info(id).Timeout != 3600 {
+		t.Errorf("the timeout is %d while the resume waits", r.info(id).Timeout)
+	}
+	must(t, r.u.DeleteSandbox(t.Context(), other))
+	must(t, <-done)
+}
+
+func TestCloneDoesNotExpireBeforeItsSource(t *testing.T) {
+	t.Parallel()
+	r, ctx := newWakeRig(t, sqlite(t), client.TenantQuota{}), t.Context()
+	id := r.u.sandbox(client.SandboxCreateRequest{TemplateID: "app", Timeout: new(int64(86400))})
+	inherited := func() int64 {
+		return r.info(r.u.sandbox(client.SandboxCreateRequest{SnapshotID: r.snapshot(id).SnapshotID})).Timeout
+	}
+	must(t, errOf(r.u.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: id, Timeout: new(int64(300))})))
+	if got := inherited(); got < 80000 {
+		t.Errorf("the copy of a sandbox that has a day left has the timeout %d", got)
+	}
+	must(t, errOf(r.u.RefreshSandbox(ctx, client.RefreshRequest{SandboxID: id, Duration: -1})))
+	if got := inherited(); got != -1 {
+		t.Errorf("the copy of a sandbox that never expires has the timeout %d", got)
 	}
 }

@@ -27,10 +27,13 @@ func TestIdlePause(t *testing.T) {
 
 func anyUseWakes(r rig) {
 	ctx, id := r.t.Context(), r.createIdle(client.SandboxCreateRequest{})
-	var snapshot string
+	r.asleep(id)
+	r.shell(id, "echo one >/dev/shm/step")
+	sleeping := r.asleep(id).Generation
+	snapshot := strings.TrimSpace(r.Must("sandbox", "snapshot", id))
+	r.Must("sandbox", "rotate-tokens", id)
+	r.want("the generation after a snapshot and a rotation", r.info(id).Generation, sleeping)
 	for _, use := range []func(){
-		func() { r.shell(id, "echo one >/dev/shm/step") },
-		func() { snapshot = strings.TrimSpace(r.Must("sandbox", "snapshot", id)) },
 		func() {
 			_, err := r.Master.WriteFile(ctx, id, "/dev/shm/step", strings.NewReader("two"))
 			r.Check(err)

@@ -26,11 +26,16 @@ type quotaBlock struct {
 	overtaken bool
 }
 
+// active reports whether the first request is still being tried, which keeps the block up to date.
+func (q quotaBlock) active() bool {
+	return q.first != nil && q.first.element != nil && q.first == q.first.line.first()
+}
+
 // stops reports whether t need not be tried. A create takes from every quota, so all later ones wait. A wake-up
 // waits only if it does not fit either, or if other wake-ups are what keeps the first from fitting.
 func (q quotaBlock) stops(t *ticket, at time.Time) bool {
 	switch {
-	case q.first == nil, q.first.element == nil, t.number < q.first.number:
+	case !q.active(), t.number < q.first.number:
 		return false
 	case t == q.first:
 		return time.Now().Before(q.recheck)
@@ -60,7 +65,7 @@ func (f *flow) stoppedByQuota(t *ticket, at time.Time) error {
 // update takes in the result of trying t. next is zero unless t exceeds the quota. The caller holds b.mu.
 func (q *quotaBlock) update(t *ticket, next quotaBlock) {
 	switch {
-	case q.first == nil, q.first.element == nil, q.first == t, next.first != nil && t.number < q.first.number:
+	case !q.active(), q.first == t, next.first != nil && t.number < q.first.number:
 		*q = next
 	case next.first != nil:
 		q.cause = next.cause // it has the later usage

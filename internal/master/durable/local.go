@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,7 +73,7 @@ func (svc *Service) VerifyLocal(ctx context.Context, o sandbox.Object, on host.I
 			svc.reportRepair(ctx, &v, err)
 		}
 	}
-	if err := svc.markSnapshot(ctx, sub, on, v); err != nil {
+	if err := cmp.Or(svc.markSnapshot(ctx, sub, on, v), svc.markSleeper(ctx, sub, on, v)); err != nil {
 		return v, err
 	}
 	err = svc.repairVersions(ctx, &v, on, found.GetDamagedVersions())
@@ -110,6 +111,18 @@ func (svc *Service) RepairBeforeUse(ctx context.Context, o sandbox.Object) {
 	if sub, err := svc.read(ctx, o); err == nil && sub.holder != "" && (sub.hasIntactCopy() || sub.snapshot.Error != "") {
 		_ = svc.ensureIntact(ctx, o, sub.holder) // reportRepair has logged a failure
 	}
+}
+
+// CheckBeforeCopy returns the damage, if no repair removes it, that a snapshot of a paused sandbox would have. Without read,
+// it makes only the quick check.
+func (svc *Service) CheckBeforeCopy(ctx context.Context, s sandbox.Sandbox, read bool) error {
+	if found, _ := svc.askHost(ctx, s.HostID, string(s.ID), read); found.GetDamage() == "" { // the snapshot reports a host's failure
+		return nil
+	}
+	if err := svc.ensureIntact(ctx, s.Object(), s.HostID); errors.Is(err, fault.MemoryImageDamaged) {
+		return err
+	}
+	return nil
 }
 
 func (svc *Service) ensureIntact(ctx context.Context, o sandbox.Object, on host.ID) error {
@@ -188,4 +201,19 @@ func (svc *Service) markSnapshot(ctx context.Context, sub subject, on host.ID, v
 		return nil
 	}
 	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return sandboxdb.SetSnapshotDamage(ctx, tx, sub.snapshot, damage) })
+}
+
+// markSleeper ends the idle pause of a sandbox that has unrepaired damage.
+func (svc *Service) markSleeper(ctx context.Context, sub subject, on host.ID, v Verdict) error {
+	if v.Remedy == "" || !sub.sandbox.Asleep() {
+		return nil
+	}
+	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		s, err := sandboxdb.GetSandbox(ctx, tx, sub.sandbox.ID)
+		if err == nil && s.Asleep() && s.HostID == on && s.Lifecycle.Generation == sub.generation() {
+			s.MarkDamaged(v.Problem.Error())
+			_, err = sandboxdb.StayPaused(ctx, tx, s, sandbox.CauseIdle)
+		}
+		return err
+	})
 }

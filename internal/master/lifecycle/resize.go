@@ -50,15 +50,7 @@ func (svc *Service) serveResize(r *http.Request, req client.SandboxResizeRequest
 
 func (svc *Service) resize(ctx context.Context, id sandbox.ID, want spec.Size) (s sandbox.Sandbox, err error) {
 	_, release, err := svc.Hold(ctx, id, sandbox.ForChange, func(tx *store.Tx, s sandbox.Sandbox) error {
-		size := want.Over(s.Resources)
-		if err := checkSize(ctx, tx, s, size); err != nil || size == s.Resources || s.Tenant == tenant.OperatorOwner {
-			return err
-		}
-		more := size
-		if s.Phase().Rule().Charge == sandbox.ChargeAll {
-			more = size.Sub(s.Resources)
-		}
-		return quota.Check(ctx, tx, s.Tenant, quota.Demand{}, quota.ForResume(more))
+		return checkBeforeWake(ctx, tx, s, want.Over(s.Resources))
 	})
 	if err != nil {
 		return s, err
@@ -133,6 +125,18 @@ func (svc *Service) beginResize(ctx context.Context, checked sandbox.Sandbox, wa
 		return outbox.Enqueue(ctx, tx, outbox.TopicResize, s.ID, outboxDelay)
 	})
 	return s, raced, err
+}
+
+// checkBeforeWake refuses a resize that would fail after the wake-up. If that must wait for quota, it is too early to tell.
+func checkBeforeWake(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, size host.Resources) error {
+	if err := checkSize(ctx, tx, s, size); err != nil || s.State != sandbox.Paused || s.Tenant == tenant.OperatorOwner {
+		return err
+	}
+	err := quota.Check(ctx, tx, s.Tenant, quota.Demand{}, quota.ForResume(size))
+	if full, ok := errors.AsType[quota.ExceededError](err); ok && !full.Fits(quota.ForResume(s.Resources)) {
+		return nil
+	}
+	return err
 }
 
 func checkSize(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, size host.Resources) error {

@@ -132,12 +132,18 @@ func (svc *Service) CreateSnapshotForClones(parent context.Context, req client.S
 	if s.State == sandbox.Paused { // the snapshot would share its damage
 		svc.Durable.RepairBeforeUse(ctx, s.Object())
 	}
+	if s.Asleep() {
+		commit := ttl > 0 && clones == 0 && req.Memory != nil && !*req.Memory // it recovers the intact files
+		if err := svc.Durable.CheckBeforeCopy(ctx, s, commit); err != nil && !commit {
+			return n, err
+		}
+	}
 	// Ask the host for the artifact: the template may have been rebuilt since the create.
 	reported, err := hostconn.CallByID(ctx, svc.Hosts, s.HostID, hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
 	if err != nil {
 		return n, err
 	}
-	request, err := spec.EncodeSnapshot(s)
+	request, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]byte, error) { return spec.EncodeSnapshot(s.WithEffectiveTimeout(tx.Now)) })
 	if err != nil {
 		return n, err
 	}
@@ -183,6 +189,9 @@ func (svc *Service) CreateSnapshotForClones(parent context.Context, req client.S
 	}
 	if err := svc.Failpoint("master.snapshot.after_commit"); err != nil {
 		return n, err
+	}
+	if s.Idle() {
+		defer svc.KeepAlive(ctx, s)()
 	}
 	return svc.takeSnapshot(ctx, n, req.Memory != nil && *req.Memory, clones)
 }

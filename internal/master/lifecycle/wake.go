@@ -36,6 +36,9 @@ func (r *resumer) authorize(ctx context.Context) error {
 		}
 		return r.check(tx, r.row)
 	})
+	if err == nil && r.timeout != nil && r.row.Idle() { // as for a running sandbox, even if the caller stops waiting
+		_, err = r.svc.extendTimeout(ctx, r.id, *r.timeout)
+	}
 	if err == nil && endangered {
 		err = r.svc.want(ctx, r.id)
 	}
@@ -54,7 +57,8 @@ func (svc *Service) want(ctx context.Context, id sandbox.ID) error {
 	var s sandbox.Sandbox
 	isDue := func(tx *store.Tx) (_ bool, err error) {
 		s, err = sandboxdb.GetSandbox(ctx, tx, id)
-		return err == nil && s.Idle() && !s.ExpiresAt.IsZero() && !s.Wanted(tx.Now.Add(sandbox.WantedFor*2/3)), err
+		renew := !s.Wanted(tx.Now.Add(sandbox.WantedFor*2/3)) || s.Overdue(tx.Now.Add(3*wakePoll)) && !spec.HasDeadline(s)
+		return err == nil && s.Idle() && !s.ExpiresAt.IsZero() && renew, err
 	}
 	if due, err := store.Read(ctx, svc.DB, isDue); !due {
 		return err
@@ -67,7 +71,7 @@ func (svc *Service) want(ctx context.Context, id sandbox.ID) error {
 		if _, err := sandboxdb.SetMarks(ctx, tx, s); err != nil {
 			return err
 		}
-		return sandboxdb.ExtendExpiry(ctx, tx, id, tx.Now) // which a master of 0.4.0 sees too
+		return sandboxdb.ExtendExpiry(ctx, tx, id, tx.Now) // a master of 0.4.0 sees only this
 	})
 }
 
@@ -89,9 +93,7 @@ func (r *resumer) queue(ctx context.Context) error {
 	if err != nil && !errors.Is(err, errWakeOutdated) {
 		return err
 	}
-	if r.Durable || r.Stranded { // its host may have gone or returned meanwhile
-		r.Known = false
-	}
+	r.Known = false // its copy may have become current, or its host may have gone
 	r.room, r.HasRoom, r.unqueued, r.Moves, r.NoTarget = room, err == nil, err == nil && room == nil, 0, false
 	r.meet(sandbox.NoObstacle, nil)
 	return r.read(ctx)

@@ -6,6 +6,8 @@ import (
 	"encoding/hex"
 	"errors"
 	"net/http"
+	"strconv"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/roleapi"
 )
@@ -28,10 +30,18 @@ func authorized(route roleapi.Route, r *http.Request, port int) bool {
 
 // guestRefuses reports whether a request to the guest's port lacks the guest's token. Only the guest can check a signature.
 func guestRefuses(route roleapi.Route, r *http.Request, port int) bool {
-	if port != guestPort || route.AccessSHA256 == "" || r.URL.Path == "/health" || r.URL.Path == "/files" && r.URL.Query().Has("signature") {
+	if port != guestPort || route.AccessSHA256 == "" || hasToken(r, route.AccessSHA256, headerGuestToken) {
 		return false
 	}
-	return !hasToken(r, route.AccessSHA256, headerGuestToken)
+	switch r.Method + " " + r.URL.Path {
+	case "GET /health", "HEAD /health":
+		return false
+	case "GET /files", "HEAD /files", "POST /files":
+		q := r.URL.Query()
+		until, err := strconv.ParseInt(q.Get("signature_expiration"), 10, 64)
+		return q.Get("signature") == "" || err == nil && until < time.Now().Unix()
+	}
+	return true
 }
 
 // hasAnyToken reports whether the request has one of the sandbox's tokens.

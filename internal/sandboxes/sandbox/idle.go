@@ -22,3 +22,16 @@ func CheckIdlePause(d time.Duration) error {
 	}
 	return nil
 }
+
+// WithEffectiveTimeout returns s with a timeout that is no shorter than the time that it has left. A connect or a refresh
+// can leave it more than its timeout, and a copy must not expire sooner than its source.
+func (s Sandbox) WithEffectiveTimeout(now time.Time) Sandbox {
+	switch l := &s.Lifecycle; {
+	case !s.Expires(), l.Timeout == 0, l.Pending.Failures > 0: // the last has the expiry of a retry
+	case s.ExpiresAt.IsZero():
+		l.Timeout = 0
+	default:
+		l.Timeout = max(l.Timeout, s.ExpiresAt.Sub(now).Truncate(time.Second))
+	}
+	return s
+}

@@ -42,6 +42,17 @@ func (s *Sandbox) StayPaused(cause Cause) {
 	s.Lifecycle.Pending, s.ExpiresAt = Transition{Cause: cause, PausedBy: cause, Loss: s.Loss()}, time.Time{}
 }
 
+// MarkDamaged records damage that a check has found in a sleeping sandbox. Its timeout must not delete what is intact.
+func (s *Sandbox) MarkDamaged(reason string) {
+	s.Reason, s.Lifecycle.Pending.Cause, s.Lifecycle.Pending.Loss = reason, CauseIdle, LossDamage
+}
+
+// wasSavedWhole reports whether the sandbox's pause is known to have lost nothing.
+func (s Sandbox) wasSavedWhole() bool {
+	by := s.Lifecycle.Pending.PausedBy
+	return by != "" && by != CauseHost
+}
+
 // MayResumeUnasked reports whether a use or a drain can end the sandbox's pause, now or once it has AutoResume.
 func (s Sandbox) MayResumeUnasked() bool {
 	s.Lifecycle.AutoResume = true

@@ -160,6 +160,8 @@ func (c Call) whilePaused(s Sandbox, p Progress) Step {
 	switch damaged := s.Phase() == PhaseDamaged && !p.Intact; {
 	case c.FilesOnly && p.Durable && !p.Stranded && !p.Verified: // the start would accept damaged files
 		return StepRepair
+	case damaged && s.wasSavedWhole() && !p.Stranded && !p.Verified: // what it shares with others may be intact by now
+		return StepRepair
 	case damaged && c.AllowOutdated && !c.FilesOnly && !p.Discarded:
 		return StepDiscard
 	case damaged && !p.Durable && !c.insists(s):

@@ -82,8 +82,8 @@ func TestStepsOfAWakeUp(t *testing.T) {
 		{idle, false, sandbox.HostIsFull, "queue start queue"},
 		{idle, true, sandbox.HostIsFull, "start move start move start move start queue"},
 		{idle, true, sandbox.QuotaIsFull, "start queue"},
-		{damaged, false, sandbox.RestoreFailed, "refuse"},
-		{damaged, true, sandbox.RestoreFailed, "start repair discard move start fail"},
+		{damaged, false, sandbox.RestoreFailed, "repair refuse"},
+		{damaged, true, sandbox.RestoreFailed, "repair start discard move start fail"},
 	} {
 		s := sandbox.Sandbox{State: sandbox.Paused, HostID: "a", Lifecycle: sandbox.Lifecycle{Pending: tc.marks}}
 		if got := fmt.Sprint(walk(s, sandbox.Call{Purpose: sandbox.ForUse}, tc.durable, tc.obstacle)); got != "[authorize lead locate "+tc.want+"]" {

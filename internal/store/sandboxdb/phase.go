@@ -3,6 +3,7 @@ package sandboxdb
 import (
 	"context"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 )
@@ -45,5 +46,5 @@ func StayPaused(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, cause sand
 	if err != nil {
 		return s, err
 	}
-	return updateWithEvent(ctx, tx, s, e, `wish = ?, expires_us = 0`, pending)
+	return updateWithEvent(ctx, tx, s, e, `wish = ?, reason = ?, expires_us = 0`, pending, []byte(fault.Clip(s.Reason, maxReason)))
 }

@@ -24,8 +24,9 @@ const purposes: Record<string, string> = { terminal: 'open a terminal', screen: 
 function Detail({ sandbox, tab }: { sandbox: Sandbox; tab: string }) {
   const id = sandbox.sandbox_id;
   const { canWrite } = useSession();
-  const running = isRunning(sandbox);
-  const usage = useUsage(id, running);
+  // A tab that uses the sandbox wakes it.
+  const running = isRunning(sandbox) || (sandbox.auto_resume === true && sandbox.phase === 'timed_out');
+  const usage = useUsage(id, isRunning(sandbox));
   // Once opened, the terminal stays mounted, so that its shell survives a visit to another tab.
   const [terminalOpen, setTerminalOpen] = useState(false);
   const wantsTerminal = canWrite && running && (terminalOpen || tab === 'terminal');
