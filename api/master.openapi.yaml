@@ -3109,6 +3109,12 @@ paths:
           required: false
           schema:
             type: boolean
+        - name: hosts
+          in: query
+          description: "true: also check the saved state on hosts, and repair it from durable copies"
+          required: false
+          schema:
+            type: boolean
       responses:
         "200":
           description: OK
@@ -10168,7 +10174,7 @@ components:
           type: integer
           format: int64
         error:
-          description: Why it failed.
+          description: Why it failed, or the unrepaired damage of a READY snapshot.
           type: string
         created_at:
           description: When it was created.
