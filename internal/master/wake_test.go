@@ -109,6 +109,17 @@ func TestWakeUpOnACordonedHostWaitsForQuota(t *testing.T) {
 	must(t, <-woken)
 }
 
+func TestWaitingWakeUpSeesARaisedQuota(t *testing.T) {
+	t.Parallel()
+	r := newWakeRig(t, sqlite(t), client.TenantQuota{CPUMillis: 1000})
+	id := r.sleeper("1000m")
+	r.u.sandbox(waitingCreate("1000m"))
+	woken := r.useAsync(id)
+	awaitWaiting(t, r.api, 1)
+	must(t, errOf(r.api.UpdateTenant(t.Context(), client.TenantUpdateRequest{Name: "a", Quota: map[string]int64{"cpu_millis": 2000}})))
+	must(t, <-woken)
+}
+
 func TestWakeUpNeedsNoDisk(t *testing.T) {
 	t.Parallel()
 	r := newWakeRig(t, sqlite(t), client.TenantQuota{})
@@ -142,7 +153,7 @@ func TestNoExpiryWhileACallWaits(t *testing.T) {
 func TestCallsThatNeedNoWakeUp(t *testing.T) {
 	t.Parallel()
 	r, ctx := newWakeRig(t, sqlite(t), client.TenantQuota{CPUMillis: 2000, Sandboxes: 2}), t.Context()
-	id := r.sleeper("1000m", func(q *client.SandboxCreateRequest) { q.Timeout = new(int64(3600)) })
+	id := r.sleeper("1000m", func(q *client.SandboxCreateRequest) { q.Timeout, q.Ports = new(int64(3600)), []int32{8000} })
 	foreign, before := r.snapshot(r.u.sandbox(waitingCreate("1000m"))).SnapshotID, r.info(id)
 	refused(t, errOf(r.u.RollbackSandbox(ctx, client.RollbackRequest{SandboxID: id, SnapshotID: foreign})), fault.InvalidInput)
 	refused(t, errOf(r.u.ResizeSandbox(ctx, client.SandboxResizeRequest{SandboxID: id, CPU: "500m"})), fault.Unsupported)
@@ -151,6 +162,7 @@ func TestCallsThatNeedNoWakeUp(t *testing.T) {
 		t.Errorf("refused calls moved the expiry from %s to %s", before.EndAt, end)
 	}
 	refused(t, errOf(r.u.CloneSandbox(ctx, client.CloneRequest{SandboxID: id})), fault.QuotaExceeded)
+	refused(t, errOf(r.u.DialPort(ctx, id, 9000)), fault.PortNotOpen)
 	must(t, errOf(r.u.RotateSandboxTokens(ctx, client.RotateTokensRequest{SandboxID: id})))
 	must(t, errOf(r.u.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})))
 	if after := r.info(id); !after.Idle || after.Generation != before.Generation || after.EndAt == before.EndAt {

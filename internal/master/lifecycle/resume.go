@@ -195,7 +195,7 @@ func (r *resumer) admit(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) er
 	if err := r.checkAccess(ctx, tx, s); err != nil {
 		return err
 	}
-	account, err := quota.Open(ctx, tx, s.Tenant)
+	account, err := quota.OpenCurrent(ctx, tx, s.Tenant)
 	if err != nil {
 		return err
 	}

@@ -65,9 +65,17 @@ type Account struct {
 
 // Open returns a tenant's account. Call it before tx locks or adds any row. For a tenant without
 // limits it locks nothing, and for the caller's own it also reads nothing.
-func Open(ctx context.Context, tx *store.Tx, owner string) (a *Account, err error) {
-	p := auth.PrincipalOf(ctx)
-	a = &Account{}
+func Open(ctx context.Context, tx *store.Tx, owner string) (*Account, error) {
+	return open(ctx, tx, owner, auth.PrincipalOf(ctx))
+}
+
+// OpenCurrent is Open for a request that has waited, during which its caller's limits may have changed.
+func OpenCurrent(ctx context.Context, tx *store.Tx, owner string) (*Account, error) {
+	return open(ctx, tx, owner, auth.Operator())
+}
+
+func open(ctx context.Context, tx *store.Tx, owner string, p auth.Principal) (*Account, error) {
+	a := &Account{}
 	switch owner {
 	case tenant.OperatorOwner:
 	case p.Tenant:
