@@ -1,0 +1,274 @@
+package fakehost
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"path"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+)
+
+// Port is where each running sandbox serves its /tmp over HTTP.
+const Port = 8000
+
+var addresses atomic.Uint32
+
+// guest is one generation of a running sandbox.
+type guest struct {
+	h       *Host
+	s       *sandbox
+	server  *http.Server
+	stopped chan struct{}
+	signals chan int32
+}
+
+func (h *Host) startGuest(s *sandbox) error {
+	n := addresses.Add(1)
+	ip := fmt.Sprintf("127.%d.%d.%d", 1+n>>16, byte(n>>8), byte(n))
+	l, err := net.Listen("tcp", net.JoinHostPort(ip, strconv.Itoa(Port)))
+	if err != nil {
+		return err
+	}
+	g := &guest{h: h, s: s, stopped: make(chan struct{}), signals: make(chan int32, 1)}
+	g.server = &http.Server{Addr: l.Addr().String(), Handler: g}
+	go func() { _ = g.server.Serve(l) }()              // it ends at stopGuest
+	s.guest, s.usedAt = g, time.Now().Add(time.Second) // the call that it was started for needs time to arrive
+	s.Info.State, s.Info.Ip, s.Info.KeptBytes, s.Info.WithMemory = hostpb.SandboxState_SANDBOX_STATE_RUNNING, ip, 0, false
+	return nil
+}
+
+func (h *Host) stopGuest(s *sandbox) {
+	if !s.running() {
+		return
+	}
+	_ = s.guest.server.Close() // its clients see the end
+	close(s.guest.stopped)
+	s.guest, s.Info.State, s.Info.Ip, s.Info.KeptBytes = nil, hostpb.SandboxState_SANDBOX_STATE_PAUSED, "", savedBytes
+	for _, id := range s.Info.GetVolumeIds() {
+		h.volumes[id].Version++
+	}
+}
+
+var errNotRunning = fault.New(fault.SandboxNotReady, "the sandbox is paused")
+
+func (h *Host) findRunning(id string) (*sandbox, error) {
+	s, err := h.find(id)
+	if err == nil && !s.running() {
+		err = errNotRunning
+	}
+	return s, err
+}
+
+// use serves a stream, during which the sandbox is not idle.
+func (h *Host) use(id string, do func(*guest) error) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s, err := h.findRunning(id)
+	if err == nil {
+		g := s.guest
+		s.uses++
+		h.mu.Unlock()
+		err = do(g)
+		h.mu.Lock()
+		s.uses, s.usedAt = s.uses-1, time.Now()
+	}
+	return serve.GRPCError(err)
+}
+
+func (g *guest) read(name string) (data []byte, _ error) {
+	g.h.mu.Lock()
+	defer g.h.mu.Unlock()
+	if g.s.guest != g {
+		return nil, errNotRunning
+	}
+	in, name := g.h.resolve(g.s, name)
+	return []byte(in[name]), nil
+}
+
+func (g *guest) write(data []byte, names ...string) error {
+	g.h.mu.Lock()
+	defer g.h.mu.Unlock()
+	if g.s.guest != g {
+		return errNotRunning
+	}
+	for _, name := range names {
+		in, name := g.h.resolve(g.s, name)
+		in[name] = string(data)
+	}
+	return nil
+}
+
+func (g *guest) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	data, err := g.read("/tmp" + r.URL.Path)
+	if err != nil {
+		panic(http.ErrAbortHandler)
+	}
+	_, _ = w.Write(data) // the client sees a failure
+}
+
+// HoldSandbox prevents an idle pause.
+func (h *Host) HoldSandbox(r *hostpb.HoldSandboxRequest, stream hostpb.HostService_HoldSandboxServer) error {
+	return h.use(r.GetSandboxId(), func(g *guest) error {
+		err := stream.Send(&hostpb.HoldSandboxResponse{})
+		select {
+		case <-stream.Context().Done():
+		case <-g.stopped:
+		}
+		return err
+	})
+}
+
+// Exec knows cat, tee, and a sleep that lasts until a signal. Other commands succeed at once.
+func (h *Host) Exec(stream hostpb.HostService_ExecServer) error {
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	start := first.GetStart()
+	return h.use(start.GetSandboxId(), func(g *guest) error {
+		err := stream.Send(&hostpb.ExecResponse{Message: &hostpb.ExecResponse_Started{Started: &hostpb.ExecStarted{Pid: 2}}})
+		if err != nil || start.GetDetach() {
+			return err
+		}
+		exit := &hostpb.ExecExited{}
+		switch args := start.GetCommand()[1:]; start.GetCommand()[0] {
+		case "cat":
+			for _, name := range args {
+				data, failed := g.read(name)
+				err = cmp.Or(err, failed, stream.Send(&hostpb.ExecResponse{Message: &hostpb.ExecResponse_Stdout{Stdout: data}}))
+			}
+		case "tee": // its input fits one message
+			var input *hostpb.ExecRequest
+			if input, err = stream.Recv(); err == nil {
+				err = g.write(input.GetStdin(), args...)
+			}
+		case "sleep":
+			select {
+			case exit.SignalNumber = <-g.signals:
+			case <-stream.Context().Done():
+			case <-g.stopped:
+				err = errNotRunning
+			}
+		}
+		if err != nil {
+			return err
+		}
+		return stream.Send(&hostpb.ExecResponse{Message: &hostpb.ExecResponse_Exited{Exited: exit}})
+	})
+}
+
+// Signal ends a sleep.
+func (h *Host) Signal(_ context.Context, r *hostpb.SignalRequest) (*hostpb.SignalResponse, error) {
+	s, err := h.findRunning(r.GetSandboxId())
+	if err == nil && len(s.guest.signals) == 0 {
+		s.guest.signals <- r.GetSignal()
+	}
+	return &hostpb.SignalResponse{}, err
+}
+
+// ResizeTerminal succeeds for a running sandbox.
+func (h *Host) ResizeTerminal(_ context.Context, r *hostpb.ResizeTerminalRequest) (*hostpb.ResizeTerminalResponse, error) {
+	_, err := h.findRunning(r.GetSandboxId())
+	return &hostpb.ResizeTerminalResponse{}, err
+}
+
+// ReadFile sends a file. A missing one is empty.
+func (h *Host) ReadFile(r *hostpb.ReadFileRequest, stream hostpb.HostService_ReadFileServer) error {
+	return h.use(r.GetSandboxId(), func(g *guest) error {
+		data, err := g.read(r.GetPath())
+		if err != nil {
+			return err
+		}
+		return stream.Send(&hostpb.ReadFileResponse{Data: data, SizeBytes: int64(len(data))})
+	})
+}
+
+// WriteFile stores a file.
+func (h *Host) WriteFile(stream hostpb.HostService_WriteFileServer) error {
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	name := first.GetTarget().GetPath()
+	return h.use(first.GetTarget().GetSandboxId(), func(g *guest) error {
+		var data []byte
+		for part := first; err == nil; part, err = stream.Recv() {
+			data = append(data, part.GetData()...)
+		}
+		if errors.Is(err, io.EOF) {
+			err = g.write(data, name)
+		}
+		if err != nil {
+			return err
+		}
+		return stream.SendAndClose(&hostpb.WriteFileResponse{WrittenBytes: int64(len(data)), Path: name})
+	})
+}
+
+// ListDirectory lists the files of a directory outside volumes.
+func (h *Host) ListDirectory(_ context.Context, r *hostpb.ListDirectoryRequest) (*hostpb.ListDirectoryResponse, error) {
+	s, err := h.findRunning(r.GetSandboxId())
+	if err != nil {
+		return nil, err
+	}
+	list := &hostpb.ListDirectoryResponse{}
+	for name := range s.Files {
+		if path.Dir(name) == r.GetPath() {
+			list.Entries = append(list.Entries, &hostpb.DirectoryEntry{Name: path.Base(name), Type: "file"})
+		}
+	}
+	return list, nil
+}
+
+// Forward connects to Port.
+func (h *Host) Forward(stream hostpb.HostService_ForwardServer) error {
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	return h.use(first.GetTarget().GetSandboxId(), func(g *guest) error {
+		conn, err := net.Dial("tcp", g.server.Addr)
+		if err != nil {
+			return errNotRunning
+		}
+		go func() {
+			defer conn.Close()
+			for part, err := stream.Recv(); err == nil; part, err = stream.Recv() {
+				_, _ = conn.Write(part.GetData()) // the read below fails too
+			}
+		}()
+		err = stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Opened{Opened: &hostpb.ForwardOpened{}}})
+		for err == nil {
+			data := make([]byte, 4096)
+			n, _ := conn.Read(data)
+			if n == 0 {
+				return stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Closed{Closed: true}})
+			}
+			err = stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Data{Data: data[:n]}})
+		}
+		return err
+	})
+}
+
+// ReadLogs sends an empty log.
+func (h *Host) ReadLogs(*hostpb.ReadLogsRequest, hostpb.HostService_ReadLogsServer) error { return nil }
+
+// StatSandboxes reports no usage.
+func (h *Host) StatSandboxes(context.Context, *hostpb.StatSandboxesRequest) (*hostpb.StatSandboxesResponse, error) {
+	return &hostpb.StatSandboxesResponse{}, nil
+}
+
+// GetEgressLog returns an empty log.
+func (h *Host) GetEgressLog(context.Context, *hostpb.GetEgressLogRequest) (*hostpb.GetEgressLogResponse, error) {
+	return &hostpb.GetEgressLogResponse{}, nil
+}

@@ -1,0 +1,200 @@
+package fakehost
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strconv"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statefiles"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
+)
+
+// TransferState uploads or installs saved state, in which each object is a JSON file.
+func (h *Host) TransferState(stream hostpb.HostService_TransferStateServer) error {
+	dir, err := os.MkdirTemp(h.o.Dir, "transfer")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	link, ctx := statelink.New(stream.Context(), stream)
+	first, err := link.Next()
+	if r := first.GetExport(); r != nil {
+		set := &statefiles.Set{Scratch: dir, State: &hostpb.SavedState{Kind: r.GetKind(), Id: r.GetId(), SavedAt: timestamppb.Now()}}
+		defer set.Close()
+		if err = h.locked(func() error { return h.export(set, r) }); err == nil {
+			err = set.Send(ctx, link, config.Secret(r.GetNamingKey()))
+		}
+	} else if err == nil {
+		err = h.receive(ctx, link, first.GetInstall(), dir)
+	}
+	return serve.GRPCError(link.Close(err))
+}
+
+func addFile(set *statefiles.Set, as *hostpb.StateFile, object any) error {
+	path := filepath.Join(set.Scratch, as.GetPath()+as.GetVolumeId())
+	data, err := json.Marshal(object)
+	return cmp.Or(err, os.WriteFile(path, data, 0o600), set.Add(as, path))
+}
+
+func (h *Host) addVolumes(set *statefiles.Set, ids ...string) (err error) {
+	for _, id := range ids {
+		err = cmp.Or(err, addFile(set, &hostpb.StateFile{VolumeId: id, VolumeVersion: h.volumes[id].Version}, h.volumes[id]))
+	}
+	return err
+}
+
+func (h *Host) export(set *statefiles.Set, r *hostpb.StateExport) error {
+	id, state := r.GetId(), set.State
+	add := func(object any, template, artifact string, memory bool) error {
+		state.TemplateId, state.ArtifactId, state.ArtifactSha256 = template, artifact, h.artifacts[artifact]
+		if state.Driver, state.Arch, state.WithMemory = host.DriverRunsc, runtime.GOARCH, memory; memory {
+			state.Runtime = runtimeVersion
+		}
+		return addFile(set, &hostpb.StateFile{Path: "state"}, object)
+	}
+	switch r.GetKind() {
+	case hostpb.StateKind_STATE_KIND_VOLUME:
+		if err := h.checkVolume(id, r.GetMinVersion()); err != nil {
+			return err
+		}
+		return h.addVolumes(set, id)
+	case hostpb.StateKind_STATE_KIND_SNAPSHOT:
+		n, err := h.intactSnapshot(id)
+		if err != nil {
+			return err
+		}
+		state.HostMounts = n.HostMounts
+		return add(n, n.Info.GetTemplateId(), n.Info.GetArtifactId(), n.Info.GetWithMemory())
+	}
+	s, err := h.find(id)
+	switch {
+	case err != nil:
+		return err
+	case s.Info.GetGeneration() != r.GetGeneration():
+		return errStale(id)
+	case s.running():
+		return fault.New(fault.StateConflict, "sandbox %s is running", id)
+	case s.damaged:
+		return errDamaged(id)
+	}
+	state.Generation, state.NetworkRevision, state.HostMounts = s.Info.GetGeneration(), s.Info.GetNetworkRevision(), len(s.Spec.GetMounts()) > 0
+	return cmp.Or(add(s, s.Info.GetTemplateId(), s.Info.GetArtifactId(), s.Info.GetWithMemory()), h.addVolumes(set, s.Info.GetVolumeIds()...))
+}
+
+// incoming is the content of an install.
+type incoming struct {
+	sandbox  *sandbox
+	snapshot *snapshot
+	volumes  map[string]*volume
+}
+
+func (h *Host) receive(ctx context.Context, link *statelink.Link, r *hostpb.StateInstall, dir string) error {
+	state, err := link.Accept()
+	if err != nil {
+		return err
+	}
+	paths := map[*hostpb.StateFile]string{}
+	for i, f := range state.GetFiles() {
+		paths[f] = filepath.Join(dir, strconv.Itoa(i))
+	}
+	if err := statefiles.Receive(ctx, link, state, paths); err != nil {
+		return err
+	}
+	in := incoming{volumes: map[string]*volume{}}
+	for f, path := range paths {
+		var object any = &in.sandbox
+		if id := f.GetVolumeId(); id != "" {
+			in.volumes[id] = &volume{generation: r.GetVolumeGenerations()[id]}
+			object = in.volumes[id]
+		} else if state.GetKind() == hostpb.StateKind_STATE_KIND_SNAPSHOT {
+			object = &in.snapshot
+		}
+		data, err := os.ReadFile(path)
+		if err := cmp.Or(err, json.Unmarshal(data, object)); err != nil {
+			return err
+		}
+	}
+	return h.locked(func() error {
+		err := h.install(state, in, r)
+		if err == nil {
+			link.Done(h.usage())
+		}
+		return err
+	})
+}
+
+func (h *Host) install(state statelink.State, in incoming, r *hostpb.StateInstall) error {
+	id := state.GetId()
+	switch {
+	case h.deleted[id]:
+		return fault.New(fault.StateConflict, "%s was deleted from host %s", id, h.o.ID)
+	case r.GetRepair() && !r.GetReadOnly():
+		return h.repair(id, in)
+	case r.GetReadOnly():
+		h.versions[r.GetName()] = in.volumes[id].Files
+		return nil
+	case state.GetArtifactId() != "" && h.artifacts[state.GetArtifactId()] == "":
+		return fault.New(fault.ArtifactNotFound, "artifact %s", state.GetArtifactId())
+	case in.snapshot != nil:
+		h.snapshots[id] = cmp.Or(h.snapshots[id], in.snapshot)
+		return nil
+	}
+	for volumeID, v := range in.volumes {
+		old := h.volumes[volumeID]
+		same := old != nil && old.generation == v.generation
+		switch holder := h.holder(volumeID); {
+		case old != nil && old.generation > v.generation:
+			return errStale(volumeID)
+		case holder != nil && holder != h.sandboxes[id] && (!same || in.sandbox != nil):
+			return h.checkFree(volumeID)
+		case same:
+			in.volumes[volumeID] = old // it may have newer writes
+		}
+	}
+	if s := in.sandbox; s != nil {
+		if err := h.checkVersions(s); err != nil {
+			return err
+		}
+		if err := h.dropSandbox(id, r.GetGeneration()); err != nil {
+			return err
+		}
+		s.Info.Generation, s.Info.WithMemory = r.GetGeneration(), s.Info.GetWithMemory() && !r.GetFilesOnly()
+		s.Files, h.sandboxes[id] = s.Files.saved(s.Info.GetWithMemory()), s
+	}
+	for volumeID, v := range in.volumes {
+		h.volumes[volumeID] = v
+	}
+	return nil
+}
+
+func (h *Host) dropSandbox(id string, generation int64) error {
+	if s := h.sandboxes[id]; s != nil && s.Info.GetGeneration() > generation {
+		return errStale(id)
+	}
+	h.remove(id)
+	return nil
+}
+
+// DropState removes a sandbox or volume that has moved.
+func (h *Host) DropState(_ context.Context, r *hostpb.DropStateRequest) (*hostpb.DropStateResponse, error) {
+	id := r.GetId()
+	if v := h.volumes[id]; v != nil && v.generation > r.GetGeneration() {
+		return nil, errStale(id)
+	}
+	if err := cmp.Or(h.checkFree(id), h.dropSandbox(id, r.GetGeneration())); err != nil {
+		return nil, err
+	}
+	delete(h.volumes, id)
+	return &hostpb.DropStateResponse{Truth: h.usage()}, nil
+}
