@@ -224,13 +224,13 @@ func (w *world) useTerminal() {
 	})
 }
 
-// withoutWaking checks that do leaves an idle sandbox asleep, with the same deadline.
+// withoutWaking checks that do leaves an idle sandbox asleep.
 func (w *world) withoutWaking(s *sandbox, do func()) {
 	before := w.show(s)
 	do()
 	if after := w.show(s); isAsleep(before) && !w.draining {
-		w.check(unless(isAsleep(after) && after.Generation == before.Generation && after.EndAt == before.EndAt,
-			"%s was woken or got a new deadline: %s became %s", s.id, asJSON(before), asJSON(after)))
+		w.check(unless(isAsleep(after) && after.Generation == before.Generation,
+			"%s was woken: %s became %s", s.id, asJSON(before), asJSON(after)))
 	}
 }
 

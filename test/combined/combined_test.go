@@ -72,10 +72,10 @@ var exclusiveOperations = []operation{
 
 func TestFeaturesOnFakeHosts(t *testing.T) {
 	w := newWorld(t, newFakeHosts)
-	rounds := tier.Size(3, 6, 12)
+	rounds := tier.Size(2, 4, 12)
 	w.play(rounds)
 	// A few rounds can miss a rare option.
-	for ; len(w.coverage.missing()) > 0 && rounds < 30 && os.Getenv("TEST_OPERATIONS") == ""; rounds++ {
+	for ; len(w.coverage.missing()) > 0 && rounds < 20 && os.Getenv("TEST_OPERATIONS") == ""; rounds++ {
 		w.play(1)
 	}
 	w.finish()

@@ -90,7 +90,7 @@ func (w *world) expectEvent(s *sandbox, word, reason string) (wait func()) {
 	line := w.timeline(s.id)
 	seen := len(line.events)
 	return func() {
-		if w.draining || w.t.Failed() { // the drain may have made the change first
+		if w.draining { // the drain may have made the change first
 			return
 		}
 		w.await("an event", func() error {

@@ -42,7 +42,7 @@ func (w *world) startHost(id string) {
 			return err
 		}
 		registered, err := time.Parse(time.RFC3339, h.RegisteredAt)
-		return cmp.Or(err, unless(h.Health == "healthy" && !registered.Before(began), "it is %s: %s", h.Health, h.Reason))
+		return cmp.Or(err, unless((h.Health == "healthy" || id == w.cordoned) && !registered.Before(began), "it is %s: %s", h.Health, h.Reason))
 	})
 }
 

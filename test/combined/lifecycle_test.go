@@ -53,7 +53,7 @@ func (w *world) resume(s *sandbox, r client.ResumeRequest) {
 
 func (w *world) resumeAnyhow(s *sandbox) {
 	r := client.ResumeRequest{FilesOnly: w.oneIn(4), AllowOutdated: w.oneIn(4)}
-	if w.oneIn(2) && s.pausedBy != "" {
+	if !w.oneIn(4) && s.pausedBy != "" {
 		r.Timeout = new(w.longTimeout())
 	}
 	w.resume(s, r)
@@ -108,6 +108,7 @@ func (w *world) waitPastDeadline() {
 	blocker := w.unpaused(w.pick(noIdlePause))
 	w.await("an empty queue", func() error { return unless(len(w.queue(s.tenant)) == 0, "it is not") })
 	w.setMemoryQuota(max(s.units, blocker.units) * unitBytes)
+	w.setTimeout(s, 10) // near enough that the master protects the sandbox before the call enters the queue
 	done := make(chan error, 1)
 	go func() { done <- errOf(s.tenant.ListDirectory(w.ctx, s.id, "/tmp", "")) }()
 	w.await("a waiting wake-up", func() error { return unless(len(w.queue(s.tenant)) > 0, "the queue is empty") })

@@ -163,7 +163,6 @@ func (w *world) awaitSandbox(s *sandbox, what string, ok func(client.Sandbox) bo
 
 func isPaused(s client.Sandbox) bool { return s.Status == client.SandboxPaused && !s.Idle }
 func isAsleep(s client.Sandbox) bool { return s.Status == client.SandboxPaused && s.Idle }
-func isGone(s client.Sandbox) bool   { return s.Status == client.SandboxTerminated }
 
 func isDurable(d *client.Durability) bool { return d != nil && d.Status == client.DurableStored }
 
