@@ -126,10 +126,14 @@ func markAsleep(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, b *box) (e
 			return err
 		}
 	}
-	s.IP, s.Reason, l.WithMemory, l.SavedBytes = "", "", b.state.WithMemory, b.state.Bytes
-	l.Generation, l.Pending = max(l.Generation, sandbox.Generation(b.completed())), sandbox.Transition{Idle: true}
-	if s, err = sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnPauseRequested); err == nil {
-		_, err = sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnPaused)
+	s.Reason = ""
+	s.BeginPause(sandbox.CauseIdle, false, tx.Now)
+	if s, err = sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnPauseRequested); err != nil {
+		return err
 	}
+	// It stays idle even without memory, as after a rollback to a snapshot of files: it started from these files too.
+	s = s.Apply(sandbox.Result{On: sandbox.OnPaused, Generation: sandbox.Generation(b.completed()), SavedBytes: b.state.Bytes, WithMemory: true}, tx.Now)
+	l.WithMemory = b.state.WithMemory
+	_, err = sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnPaused)
 	return err
 }

@@ -134,6 +134,9 @@ func (svc *Service) reconcileState(ctx context.Context, row sandbox.Sandbox, rep
 		if err != nil || s.State != row.State || s.HostID != row.HostID || s.Lifecycle.Generation != row.Lifecycle.Generation {
 			return err
 		}
+		if on == sandbox.OnPauseRequested && sandbox.HostNote(reported.GetReason()).IsIdle() { // the host or the row is from a backup
+			s.BeginPause(sandbox.CauseIdle, false, tx.Now)
+		}
 		s.FollowHost()
 		_, err = svc.beginTransition(ctx, tx, s, on, 0)
 		return err

@@ -82,6 +82,9 @@ func (n HostNote) Loss() Loss {
 	return LossNone
 }
 
+// IsIdle reports whether the host has the sandbox in an idle pause.
+func (n HostNote) IsIdle() bool { return n == ReasonIdle }
+
 // BlamesHost reports whether the host, and not the sandbox, caused an exit.
 func (n HostNote) BlamesHost() bool {
 	return n == ExitHostRestarted || n == ExitImageDamaged || n == ExitCrashed
