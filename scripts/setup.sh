@@ -11,6 +11,7 @@
 #   microvm: run, with QEMU 10 and a kernel; chart: only Helm and OpenTofu
 #   ui: run, with Chromium and what else the console's tests need
 #   real: run, with the agents, projects and packages of test/real
+#   team: the image and the project of test/team
 #   harnesses: run, with the Python packages and the image of test/harnesses
 #   everyday: run, with the image of test/everyday
 #   desktop: ui, with the desktop starter's packages and E2B's desktop SDKs
@@ -20,7 +21,7 @@
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
-levels='run|demo|microvm|ui|real|harnesses|everyday|desktop|forge|llama|test|release|releases|mysql|builds|kernels|bench|check|docs|chart|kubernetes|package|deploy'
+levels='run|demo|microvm|ui|real|team|harnesses|everyday|desktop|forge|llama|test|release|releases|mysql|builds|kernels|bench|check|docs|chart|kubernetes|package|deploy'
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
 runsc=$ROOT/bin/runsc build_runsc=runsc.sh
@@ -34,6 +35,7 @@ releases) exec "$ROOT/scripts/released.sh" all ;;
 mysql) from_conda mysql mysql-server=8.4.2 mysql-client=8.4.2; exit ;;
 builds) quiet "image with build tools" "$ROOT/scripts/tools-image.sh"; exit ;;
 kernels) provide_pip; quiet "kernels for R and Java" "$ROOT/scripts/debian-mirror.sh" kernels; exit ;;
+team) provide_pip; quiet "base image" "$ROOT/scripts/image.sh"; quiet "published project" "$ROOT/scripts/small-project.sh"; exit ;;
 run | microvm) programs=$level level=run ;;
 test | bench | check) programs=test ;;
 docs) provide_site_generator; exit ;;
