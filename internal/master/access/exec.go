@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/decode"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -51,12 +52,8 @@ func (svc *Service) serveExec(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	release, err := svc.holdInput(r.Context(), c.SandboxID, c.ExecRequest)
-	if err != nil {
-		return err
-	}
 	hostClient, s, done, err := svc.use(r.Context(), c.SandboxID) // a wake-up does not count toward the timeout
-	if release(); err != nil {
+	if c.release(); err != nil {
 		return err
 	}
 	defer done()
@@ -71,8 +68,9 @@ func (svc *Service) serveExec(w http.ResponseWriter, r *http.Request) error {
 // command is an exec request with its input.
 type command struct {
 	client.ExecRequest
-	input io.Reader // nil for no input
-	live  bool      // the input is streamed while the command runs
+	input   io.Reader // nil for no input
+	live    bool      // the input is streamed while the command runs
+	release func()    // stops counting the request's memory
 }
 
 func (c command) timeout() time.Duration {
@@ -106,16 +104,17 @@ func timeoutError(timeout time.Duration) error {
 
 func readExec(r *http.Request) (c command, err error) {
 	if r.Header.Get("Content-Type") != roleapi.ContentExecInput {
-		err = serve.ReadJSON(r, maxExecBody, &c.ExecRequest)
+		_, c.release, err = httpapi.Lenient.UpTo(maxExecBody).ReadCall(r, &c.ExecRequest)
 		if len(c.Stdin) > 0 {
 			c.input = bytes.NewReader(c.Stdin)
 		}
 		return c, err
 	}
-	body := bufio.NewReaderSize(r.Body, chunkSize)
+	counted := httpapi.NewCallBody(r, roleapi.MaxExecLine)
+	body := bufio.NewReaderSize(counted, chunkSize)
 	line, err := readLine(body, roleapi.MaxExecLine)
 	if err != nil {
-		return c, err
+		return c, counted.Cause(err)
 	}
 	if _, err := decode.JSON(line, &c.ExecRequest); err != nil {
 		return c, fmt.Errorf("first line: %w", err)
@@ -126,7 +125,8 @@ func readExec(r *http.Request) (c command, err error) {
 	if c.Detach {
 		return c, fault.New(fault.InvalidInput, "detach: a detached command cannot have input")
 	}
-	c.input, c.live = body, true
+	counted.Keep(c.ExecRequest)
+	c.input, c.live, c.release = body, true, counted.Release
 	return c, nil
 }
 

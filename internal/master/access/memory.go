@@ -8,7 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
-// holdInput counts the input of a call that may have to wait for its sandbox, until release is called. It
+// holdInput counts the first message of a socket, which may have to wait for its sandbox, until release is called. It
 // never refuses a call to a sandbox that runs.
 func (svc *Service) holdInput(ctx context.Context, id string, input ...any) (release func(), _ error) {
 	release, refusal := httpapi.Calls.Borrow(ctx, httpapi.FootprintOf(input...).Heap)

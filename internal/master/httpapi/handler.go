@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"io"
 	"net/http"
 
 	"github.com/paddock-dev/paddock/client"
@@ -62,7 +63,11 @@ type unknownFields struct{}
 
 // Read decodes the body of r. Pass the returned request to OK.
 func (d Decoding) Read(r *http.Request, into any) (*http.Request, error) {
-	body, err := decode.ReadBody(r.Body, d.maxBytes())
+	return d.readFrom(r, r.Body, into)
+}
+
+func (d Decoding) readFrom(r *http.Request, from io.ReadCloser, into any) (*http.Request, error) {
+	body, err := decode.ReadBody(from, d.maxBytes())
 	if err != nil || d.optional && len(bytes.TrimSpace(body)) == 0 {
 		return r, err
 	}
@@ -98,7 +103,7 @@ func NoBody[Out any](f func(*http.Request) (Out, error)) Handler {
 func JSON[In, Out any](d Decoding, f func(*http.Request, In) (Out, error)) Handler {
 	h := NoBody(func(r *http.Request) (none Out, err error) {
 		var req In
-		if r, err = Calls.Read(d, r, &req, func() int { return FootprintOf(&req).Heap }); err != nil {
+		if r, _, err = d.ReadCall(r, &req); err != nil {
 			return none, err
 		}
 		return f(r, req)

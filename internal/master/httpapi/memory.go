@@ -18,15 +18,17 @@ type Pool int
 const (
 	Creates Pool = iota
 	Calls
+	inputs // the bodies of calls beyond maxCallBytes
 )
 
-// The sizes add up to less than 256 MB. Each has room for the largest valid request.
+// Each pool has room for the largest valid request.
 var pools = [...]struct {
 	name       string
 	size, free int // no request is refused for an amount up to free
 }{
 	Creates: {"creates", 160 << 20, 0},
 	Calls:   {"calls", 72 << 20, 4 << 10},
+	inputs:  {"inputs", 128 << 20, 0},
 }
 
 const (
@@ -42,6 +44,7 @@ type Memory struct {
 	mu       sync.Mutex
 	total    [len(pools)]int
 	byTenant map[share]int
+	freed    chan struct{} // closed at the next release; nil if nothing waits
 }
 
 type share struct {
@@ -103,10 +106,8 @@ func (p Pool) Borrow(ctx context.Context, n int) (release func(), err error) {
 func (a *account) take(p Pool, n int) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	size := pools[p].size
-	ofRequest, ofTenant, left := a.held[p]+n, a.byTenant[share{p, a.tenant}]+n, size-a.total[p]-n
-	switch {
-	case ofTenant <= left, ofTenant == ofRequest && ofTenant <= 3*left:
+	switch size, ofRequest := pools[p].size, a.held[p]+n; {
+	case a.fits(p, n):
 		a.add(p, n)
 		return nil
 	case ofRequest > size/4*3:
@@ -118,10 +119,23 @@ func (a *account) take(p Pool, n int) error {
 	}
 }
 
+// fits needs a.mu.
+func (a *account) fits(p Pool, n int) bool {
+	ofTenant, left := a.byTenant[share{p, a.tenant}]+n, pools[p].size-a.total[p]-n
+	if ofTenant > a.held[p]+n {
+		return ofTenant <= left
+	}
+	return ofTenant <= 3*left || p == inputs && left >= 0 // the largest input fits beside another tenant's half
+}
+
 func (a *account) release(p Pool, n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.add(p, -min(n, a.held[p]))
+	n = min(n, a.held[p])
+	if a.add(p, -n); n > 0 && a.freed != nil {
+		close(a.freed)
+		a.freed = nil
+	}
 }
 
 func (a *account) close() {
