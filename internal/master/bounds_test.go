@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strconv"
 	"strings"
 	"testing"
@@ -56,6 +57,18 @@ func TestEventsBeyondTheBudgetKeepEveryState(t *testing.T) {
 		if list := r.eventsOf(live(r.tenantUser("other", client.TenantQuota{}))); len(list) != whole || list[0].Labels == nil {
 			t.Errorf("another tenant has %+v", list)
 		}
+
+		// Timeout calls and successes have used up only their own budgets.
+		broken := httptest.NewServer(http.NotFoundHandler())
+		defer broken.Close()
+		failing := acme.webhook(broken.URL).WebhookID
+		id = acme.sandbox(client.SandboxCreateRequest{TemplateID: "app"})
+		must(t, errOf(acme.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: id, Ports: &[]int32{81}})))
+		if len(r.eventsOf(id, "sandbox.updated")) != 1 {
+			t.Error("a change of settings has no event")
+		}
+		must(t, acme.DeleteSandbox(ctx, id))
+		acme.awaitAttempts(failing, "failed", 1)
 
 		r.execSQL(`UPDATE event_budget SET full_us = 1`)
 		if e := r.eventsOf(live(acme), "sandbox.updated")[0]; e.Detail["updates_omitted"] != "1" {

@@ -18,3 +18,20 @@ func TestBudgetRefillsUpToItsBurst(t *testing.T) {
 		}
 	}
 }
+
+func TestTimeoutsOfAThousandSandboxesFit(t *testing.T) {
+	b := budget{purpose: forTimeouts}
+	for minute := range int64(7 * 24 * 60) {
+		if !b.take(time.Unix(1e9+60*minute, 0), 1000*(rowBytes+500)) {
+			t.Fatalf("used up after %d minutes", minute)
+		}
+	}
+}
+
+func TestChangesOfPhaseNeedNoBudget(t *testing.T) {
+	for _, e2b := range []string{"", "sandbox.lifecycle.paused"} {
+		if keep, err := (budgets{}).fit(t.Context(), nil, &Event{Type: "sandbox.updated", E2BType: e2b}); !keep {
+			t.Errorf("%q is dropped: %v", e2b, err)
+		}
+	}
+}

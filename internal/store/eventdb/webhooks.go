@@ -151,7 +151,11 @@ type Attempt struct {
 func AddAttempts(ctx context.Context, tx *store.Tx, h Webhook, attempts []Attempt) error {
 	all := budgets{}
 	for _, a := range attempts {
-		b, err := all.open(ctx, tx, h.Owner, forAttempts)
+		purpose := forAttempts
+		if a.ErrorClass != "" {
+			purpose = forFailures
+		}
+		b, err := all.open(ctx, tx, h.Owner, purpose)
 		if err == nil {
 			_, err = tx.Exec(ctx, `DELETE FROM webhook_retry WHERE webhook_id = ? AND event_seq = ? AND due_us <= ?`, h.ID, a.Event.Seq, a.At.UnixMicro())
 		}

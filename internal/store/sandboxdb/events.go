@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	reasonRequest = "request"
-	e2bPrefix     = "sandbox.lifecycle."
+	reasonRequest    = "request"
+	reasonTimeoutSet = eventdb.ReasonTimeoutSet
+	e2bPrefix        = "sandbox.lifecycle."
 )
 
 // sandboxEvent returns the event sandbox.WHAT. e2b is the last word of its type in E2B's API, or empty.

@@ -379,7 +379,7 @@ func ChangeSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbo
 // SetTimeout writes a sandbox's idle timeout, timeout action, auto-resume flag and expiry. It returns
 // fault.VersionConflict if s is stale.
 func SetTimeout(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
-	e := updatedEvent(s, "timeout set")
+	e := updatedEvent(s, reasonTimeoutSet)
 	if !s.ExpiresAt.IsZero() {
 		e.Detail["expires_at"] = s.ExpiresAt.UTC().Format(time.RFC3339Nano)
 	}
