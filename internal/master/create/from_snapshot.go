@@ -3,6 +3,7 @@ package create
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -108,9 +109,11 @@ func inheritContainer(c, was client.Container) client.Container {
 			c.Args = was.Args
 		}
 	}
-	if len(c.Envs) == 0 {
-		c.Envs = was.Envs
+	named := map[string]bool{}
+	for _, e := range c.Envs {
+		named[e.Key] = true
 	}
+	c.Envs = append(slices.DeleteFunc(slices.Clone(was.Envs), func(e client.KeyValue) bool { return named[e.Key] }), c.Envs...)
 	c.WorkingDir, c.DNS, c.RLimit = cmp.Or(c.WorkingDir, was.WorkingDir), cmp.Or(c.DNS, was.DNS), cmp.Or(c.RLimit, was.RLimit)
 	if len(c.VolumeMounts) == 0 {
 		c.VolumeMounts = was.VolumeMounts

@@ -32,3 +32,13 @@ func TestOverridingOneSettingOfASnapshotKeepsTheOthers(t *testing.T) {
 		}
 	}
 }
+
+func TestContainerVariablesAreMergedByKey(t *testing.T) {
+	var p plan
+	p.from.Request = []byte(`{"containers": [{"envs": [{"key": "A", "value": "1"}, {"key": "B", "value": "1"}]}]}`)
+	want := []client.KeyValue{{Key: "A", Value: "1"}, {Key: "B", Value: "2"}, {Key: "C", Value: "2"}}
+	p.req.Containers = []client.Container{{Envs: want[1:]}}
+	if err := p.inherit(); err != nil || !reflect.DeepEqual(p.req.Containers[0].Envs, want) {
+		t.Errorf("got %+v: %v", p.req.Containers, err)
+	}
+}
