@@ -83,7 +83,7 @@ func (c *creator) openState(b *box) error {
 	case b.Saved != nil:
 		return open(current, *b.Saved, b.Saved.Dir)
 	case b.IdlePause > 0 && len(b.Volumes) == 0: // a volume has changed since the pause
-		for _, dir := range []string{savedstate.OriginDir, savedstate.LastPauseDir} {
+		for _, dir := range []string{savedstate.OriginDir, savedstate.LastPauseOf(b.Kernel.PID, b.Kernel.StartTime)} {
 			if state, err := savedstate.Read(c.local(path.Join(b.name, dir))); err == nil {
 				return open(lastPause, state, dir)
 			}

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// patience is well below the 30 seconds for which a wake-up waits for a locked volume.
+	// patience is well below the timeout of a wake-up that waits for a locked volume.
 	patience     = 10 * time.Second
 	maxCaptures  = 5
 	minScanDelay = 10 * time.Millisecond

@@ -32,7 +32,7 @@ type lockedVolume struct {
 
 	mu      sync.Mutex
 	image   *os.File // or its private copy; nil once closed
-	yielded sync.Once
+	yielded bool
 }
 
 func imageName(id string) string { return path.Join(volumesDir, id+".ext4") }
@@ -116,7 +116,7 @@ func (c *creator) yieldOnDemand() (stop func()) {
 		for _, e := range entries {
 			for _, m := range e.Volumes {
 				if v := c.volumes[m.ID]; v != nil && e.Phase != journal.Paused && e.EndedAt.IsZero() {
-					v.yielded.Do(func() { v.yield(ctx) })
+					v.yield(ctx)
 				}
 			}
 		}
@@ -124,11 +124,11 @@ func (c *creator) yieldOnDemand() (stop func()) {
 }
 
 // yield replaces the image with a nameless copy, which releases the lock. If that would take more than half
-// of the free space, or fails, the volume stays locked until it is in the archive.
+// of the free space, or fails, the volume stays locked, and the next call tries again.
 func (v *lockedVolume) yield(ctx context.Context) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.image == nil {
+	if v.image == nil || v.yielded {
 		return
 	}
 	dir := filepath.Dir(v.image.Name())
@@ -140,7 +140,7 @@ func (v *lockedVolume) yield(ctx context.Context) {
 		return
 	}
 	if sparse.Copy(ctx, spare, v.image, v.info.Size()) == nil {
-		v.image, spare = spare, v.image
+		v.image, spare, v.yielded = spare, v.image, true
 	}
 	_ = spare.Close() // nothing needs its content
 }

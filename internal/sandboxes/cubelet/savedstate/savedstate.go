@@ -41,6 +41,12 @@ const (
 	LastPauseDir = "last-pause" // only backups read it
 )
 
+// LastPauseOf returns the directory in LastPauseDir for the kernel process that woke from the state. Release
+// 0.4.0 leaves LastPauseDir behind when it pauses a sandbox, and a later process must not take it for its own.
+func LastPauseOf(pid int, startTime string) string {
+	return fmt.Sprintf("%s/%d-%s", LastPauseDir, pid, startTime)
+}
+
 // IsData reports whether a relative path names the layer or a part of the memory image.
 func IsData(path string) bool {
 	return path == LayerFile || strings.HasPrefix(path, MemoryDir+"/") && fs.ValidPath(path)

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
 
@@ -27,8 +28,12 @@ func (b Boxes) LastPause(box string) string {
 }
 
 // LinkLastPause keeps the saved state of a box as its last pause.
-func (b Boxes) LinkLastPause(box string, saved *savedstate.State) error {
-	return linkState(b.Source(box, saved).Path, b.LastPause(box), saved)
+func (b Boxes) LinkLastPause(box string, saved *savedstate.State, kernel runtime.Process) error {
+	if err := os.Mkdir(b.LastPause(box), 0o700); err != nil {
+		return err
+	}
+	to := filepath.Join(b.Journal.Path(box), savedstate.LastPauseOf(kernel.PID, kernel.StartTime))
+	return linkState(b.Source(box, saved).Path, to, saved)
 }
 
 func linkState(from, to string, own *savedstate.State) error {

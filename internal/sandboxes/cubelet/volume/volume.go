@@ -178,15 +178,28 @@ func DataPath(id, at string) (string, error) {
 	return data, nil
 }
 
-// acquire opens a volume's image for its only writer.
+// acquire opens a volume's image for its only writer. It waits for a reader, such as a backup, until ctx ends.
 func (s Store) acquire(ctx context.Context, id string) (*os.File, error) {
 	if _, err := os.Stat(s.path(id)); errors.Is(err, fs.ErrNotExist) {
 		return nil, fault.Wrap(fault.VolumeLost, err, "volume %s", id)
 	}
-	ctx, cancel := context.WithTimeout(ctx, busyTimeout)
-	defer cancel()
-	image, err := mount.LockVolume(ctx, s.path(id), func() error { return s.endLoan(id) })
-	return image, s.attachError(id, err)
+	for {
+		wait, cancel := context.WithTimeout(ctx, busyTimeout)
+		image, err := mount.LockVolume(wait, s.path(id), func() error { return s.endLoan(id) })
+		if cancel(); !errors.Is(err, mount.ErrImageBusy) || ctx.Err() != nil || !s.hasNoWriter(id) {
+			return image, s.attachError(id, err)
+		}
+	}
+}
+
+// hasNoWriter reports whether at most readers have locked a volume.
+func (s Store) hasNoWriter(id string) bool {
+	f, err := os.Open(s.path(id))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil
 }
 
 // attachError gives err a fault code if it has none.
