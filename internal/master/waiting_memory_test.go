@@ -113,6 +113,18 @@ func TestWaitingRequestsShareMemory(t *testing.T) {
 	must(t, u.DeleteSandbox(f.ctx, running))
 }
 
+func TestLargeCommandsForAnIdleSandboxTakeTurns(t *testing.T) {
+	f := newFlood(t)
+	u, idle, running := f.fullTenant("team")
+	body := strings.Replace(largeExec(idle), "AAAA", strings.Repeat("AAAA", 6<<20), 1)
+	must(t, u.DeleteSandbox(f.ctx, running))
+	for _, status := range []<-chan int{f.send(u, roleapi.PathSandboxExec, body), f.send(u, roleapi.PathSandboxExec, body)} {
+		if got := <-status; got != http.StatusOK {
+			t.Errorf("got status %d", got)
+		}
+	}
+}
+
 func TestWaitingRequestsStayWithin256MB(t *testing.T) {
 	tier.Long(t)
 	liveHeap := func() int {

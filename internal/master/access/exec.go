@@ -52,8 +52,12 @@ func (svc *Service) serveExec(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	hostClient, s, done, err := svc.use(r.Context(), c.SandboxID) // a wake-up does not count toward the timeout
+	release, err := svc.awaitHold(r.Context(), c.SandboxID, c.ExecRequest)
 	if c.release(); err != nil {
+		return err
+	}
+	hostClient, s, done, err := svc.use(r.Context(), c.SandboxID) // a wake-up does not count toward the timeout
+	if release(); err != nil {
 		return err
 	}
 	defer done()
@@ -70,7 +74,7 @@ type command struct {
 	client.ExecRequest
 	input   io.Reader // nil for no input
 	live    bool      // the input is streamed while the command runs
-	release func()    // stops counting the request's memory
+	release func()    // returns the memory in which the body was read
 }
 
 func (c command) timeout() time.Duration {

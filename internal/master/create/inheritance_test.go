@@ -110,6 +110,9 @@ func TestEveryFieldIsClassifiedForInheritance(t *testing.T) {
 		}
 		expect("an empty request", empty, wantEmpty)
 		expect("a request with the enclosing object", enclosing, wantEnclosing)
+		if path == "Containers.Envs" { // merged by key
+			own = append(original.Containers[0].Envs, overriding.Containers[0].Envs...)
+		}
 		if class == unchangeable {
 			if _, err := copyOf(original, overriding); !errors.Is(err, fault.InvalidInput) {
 				t.Errorf("another value is not rejected: %v", err)

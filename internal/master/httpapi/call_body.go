@@ -33,7 +33,7 @@ func NewCallBody(r *http.Request, limit int64) *CallBody {
 	switch size := int(limit); {
 	case b.account == nil, size <= b.free:
 	case size <= maxCallBytes:
-		b.pool, b.need = Calls, min(decode.Factor*size, readFactor*maxCallBytes)
+		b.pool, b.need = bodies, min(decode.Factor*size, readFactor*maxCallBytes)
 	default:
 		b.pool, b.need = inputs, size
 	}
@@ -83,15 +83,10 @@ func (d Decoding) ReadCall(r *http.Request, into any) (_ *http.Request, release 
 	return r, b.Release, b.Cause(err)
 }
 
-// await is take that waits for room. A request that already holds a part of the pool, for oversized
-// headers, does not wait, because such requests could block each other forever.
+// await is take that waits for room. The request must hold nothing of the pool yet.
 func (a *account) await(ctx context.Context, p Pool, n int) error {
 	a.mu.Lock()
 	for !a.fits(p, n) {
-		if a.held[p] > 0 {
-			a.mu.Unlock()
-			return a.take(p, n)
-		}
 		if a.freed == nil {
 			a.freed = make(chan struct{})
 		}

@@ -18,7 +18,8 @@ type Pool int
 const (
 	Creates Pool = iota
 	Calls
-	inputs // the bodies of calls beyond maxCallBytes
+	bodies // of calls, from before they are read
+	inputs // those beyond maxCallBytes
 )
 
 // Each pool has room for the largest valid request.
@@ -28,6 +29,7 @@ var pools = [...]struct {
 }{
 	Creates: {"creates", 160 << 20, 0},
 	Calls:   {"calls", 72 << 20, 4 << 10},
+	bodies:  {"bodies", 72 << 20, 0},
 	inputs:  {"inputs", 128 << 20, 0},
 }
 
