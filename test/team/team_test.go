@@ -58,7 +58,11 @@ func TestTwelveAgentsShareAQuotaForEight(t *testing.T) {
 	}
 	workUntil(length / 3)
 	m.MustSlowly(m.Dir, "host", "drain", "second", "--move", "--wait")
+	drained := m.progress()
 	workUntil(2 * length / 3)
+	for id, k := range drained { // the pause of a drain may fall within a command, and so between two commits
+		m.Eventually("an idle pause of "+id, func() bool { now := m.progress()[id]; return now.ended || now.saved >= len(k.heads) })
+	}
 	archive := filepath.Join(m.Dir, "archive")
 	before := m.progress()
 	m.backUp(t, archive)
@@ -71,6 +75,7 @@ func TestTwelveAgentsShareAQuotaForEight(t *testing.T) {
 	m.RestoreBackup(archive)
 	m.Eventually("the removal of the drained host", func() bool { return m.Try("host", "remove", "--force", "second").Code == 0 })
 	m.checkRestored(t, before, after)
+	m.Stop("up") // the cleanup after the second host needs its data directory
 }
 
 func start(t *testing.T) *team {
