@@ -53,6 +53,7 @@ type Mover struct {
 	Lifecycle interface {
 		PauseForMove(context.Context, sandbox.ID) (sandbox.Sandbox, error)
 		ResumeAfterMove(context.Context, sandbox.ID) error
+		ReleaseReservation(id sandbox.ID)
 		KeepPaused(context.Context, sandbox.ID) (sandbox.Sandbox, error)
 	}
 
@@ -83,6 +84,7 @@ type move struct {
 	failures int   // consecutive
 	aborts   int   // the failures that followed a successful check
 	retryAt  time.Time
+	reserved bool // its new host may hold capacity for its resume
 }
 
 // Run moves until ctx ends.
@@ -200,6 +202,10 @@ func (mv *Mover) advance(ctx context.Context, m *move) error {
 	if m.item.Kind != client.HostItemSandbox {
 		return nil
 	}
+	if m.reserved { // its user may pause or delete it first
+		m.reserved = false
+		defer mv.Lifecycle.ReleaseReservation(sandbox.ID(m.id))
+	}
 	return mv.resume(ctx, m)
 }
 
@@ -222,6 +228,7 @@ func (mv *Mover) attempt(ctx context.Context, m *move, silent bool) error {
 	var to host.ID
 	if err == nil {
 		to, err = mv.State.Move(ctx, m.item)
+		m.reserved = err == nil
 	}
 	log := mv.Log.With(slog.String("kind", m.item.Kind), slog.String("id", m.id), slog.String("host_id", string(m.from)))
 	if err != nil {

@@ -50,6 +50,9 @@ func (svc *Service) ResumeAfterMove(ctx context.Context, id sandbox.ID) error {
 	return err
 }
 
+// ReleaseReservation frees the capacity that a move has reserved for a resume, which may not have followed.
+func (svc *Service) ReleaseReservation(id sandbox.ID) { svc.Fleet.Ledger.Release(id) }
+
 // KeepPaused removes the mark of PauseForMove from a sandbox if it is paused, and returns its row.
 func (svc *Service) KeepPaused(ctx context.Context, id sandbox.ID) (s sandbox.Sandbox, err error) {
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {

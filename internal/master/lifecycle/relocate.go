@@ -37,6 +37,7 @@ func (r *resumer) move(ctx context.Context) error {
 	if err == nil {
 		r.Moves++
 		_, err = r.svc.Durable.Relocate(ctx, s.Object(), s.HostID, durable.Options{Run: true, FilesOnly: r.call.FilesOnly, AllowOutdated: r.call.AllowOutdated})
+		r.reserved = err == nil
 	}
 	switch {
 	case err == nil, errors.Is(err, fault.VersionConflict), errors.Is(err, fault.SandboxNotReady): // the row has the answer

@@ -80,6 +80,7 @@ func (r *resumer) start(ctx context.Context) error {
 		r.warnings = []string{r.row.Reason}
 	}
 	r.room.Stored()
+	r.reserved = false // the transition confirms or releases it
 	r.see(s)
 	return r.finish(ctx)
 }

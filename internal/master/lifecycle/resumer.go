@@ -26,6 +26,7 @@ type resumer struct {
 	failure  error // that goes with Obstacle
 	warnings []string
 	release  func() // ends the hold
+	reserved bool   // a move has left a reservation
 
 	waitingSince time.Time // zero unless the previous step was a wait
 	polls        *backoff.Backoff

@@ -99,12 +99,15 @@ func (r *resumer) queue(ctx context.Context) error {
 	return r.read(ctx)
 }
 
-// releaseRoom frees what the queue has set aside. r.room still marks the call's place in it.
+// releaseRoom frees what the queue or a move has set aside. r.room still marks the call's place in the queue.
 func (r *resumer) releaseRoom() {
 	if r.HasRoom {
 		r.room.Release()
 	}
-	r.HasRoom = false
+	if r.reserved {
+		r.svc.ReleaseReservation(r.id)
+	}
+	r.HasRoom, r.reserved = false, false
 }
 
 // awaitRoom is Backlog.Wait for a wake-up.
