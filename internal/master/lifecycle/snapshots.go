@@ -132,8 +132,8 @@ func (svc *Service) CreateSnapshotForClones(parent context.Context, req client.S
 	if s.State == sandbox.Paused { // the snapshot would share its damage
 		svc.Durable.RepairBeforeUse(ctx, s.Object())
 	}
-	if s.Asleep() {
-		commit := ttl > 0 && clones == 0 && req.Memory != nil && !*req.Memory // it recovers the intact files
+	if filesOnly := req.Memory != nil && !*req.Memory; s.Asleep() || s.Phase() == sandbox.PhaseDamaged && !filesOnly {
+		commit := ttl > 0 && clones == 0 && filesOnly // it recovers the intact files
 		if err := svc.Durable.CheckBeforeCopy(ctx, s, commit); err != nil && !commit {
 			return n, err
 		}

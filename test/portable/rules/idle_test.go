@@ -87,5 +87,8 @@ func damageWhileIdle(c *cluster, id string) {
 		c.t.Errorf("the damaged sandbox will expire: %+v", s)
 	}
 	c.Check(err)
+	if _, _, err := c.Try("sandbox", "snapshot", id); err == nil {
+		c.t.Error("a snapshot of the damaged state succeeded")
+	}
 	c.shell(c.create("recovered"), "cat /root/other", "intact")
 }
