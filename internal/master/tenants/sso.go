@@ -75,7 +75,7 @@ func (s *SignOn) throttledFinish() func(*http.Request, client.SSOFinishRequest) 
 				return client.SSOFinishResponse{}, err
 			}
 		} else if tooFast := polls.Check(r) != nil; tooFast {
-			return client.SSOFinishResponse{Envelope: httpapi.OK(r, ""), SlowDown: true}, nil
+			return client.SSOFinishResponse{Envelope: httpapi.OK(r, ""), SlowDown: true}, nil //nolint:nilerr // the client polls again later
 		}
 		return s.serveFinish(r, req)
 	}
