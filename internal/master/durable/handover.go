@@ -204,6 +204,10 @@ func moveVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, to host.ID,
 			return v, err
 		}
 	}
+	// The reconciler may have taken it from this host during the install, and scheduled its removal there.
+	if err := durabledb.ForgetSpare(ctx, tx, string(v.ID), to); err != nil {
+		return v, err
+	}
 	v.HostID = to
 	return sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeMoved)
 }
