@@ -12,6 +12,18 @@ git -C ~/repository -c user.name=a -c user.email=a@example.com commit -q --allow
 [ "$(stat -c %a:%G /root)" = "$([ -d /opt/interpreter ] && echo 770:user || echo 700:root)" ]
 [ ! -e /packages ]
 
+# An agent's usual commands.
+cd "$(mktemp -d)"
+echo one >text
+printf -- '--- text\n+++ text\n@@ -1 +1 @@\n-one\n+two\n' | patch --silent
+zip -q text.zip text
+[ "$(unzip -p text.zip | xz | xz -d | bzip2 | bunzip2 | less) $(rg -l two .) $(jq -n 1+1) $(file -b text)" = "two ./text 2 ASCII text" ]
+ssh-keygen -q -t ed25519 -N '' -f key
+{ ssh -G localhost -T; wget --version; mount; } >/dev/null
+sudo adduser --quiet --disabled-password --comment '' guest
+[ "$(sudo -iu guest pwd)" = /home/guest ]
+sudo deluser --quiet guest
+
 certificates=$(find /usr/share/ca-certificates -name '*.crt' | wc -l)
 [ "$certificates" -gt 100 ]
 [ "$(grep -c BEGIN /etc/ssl/certs/ca-certificates.crt)" = "$certificates" ]

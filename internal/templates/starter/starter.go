@@ -42,6 +42,8 @@ var starters = []Starter{
 	{Name: template.StarterBase, Disk: "2Gi", packages: []string{
 		"ca-certificates", "curl", "git", "git-lfs", "iproute2", "make", "netbase", "nodejs", "npm", "passwd", "procps",
 		"python3", "python3-pip", "python3-venv", "sudo",
+		// Agents run these without checking that they exist.
+		"adduser", "bzip2", "file", "jq", "less", "mount", "openssh-client", "patch", "ripgrep", "unzip", "wget", "xz-utils", "zip",
 	}},
 	{Name: template.StarterInterpreter, Memory: "1Gi", Disk: "2Gi", packages: []string{
 		"esbuild", "node-acorn", "python3-ipykernel", "python3-jupyter-client", "python3-matplotlib", "python3-pandas",
@@ -53,7 +55,7 @@ var starters = []Starter{
 			"runsc":   {"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_SYS_ADMIN"},
 			"microvm": {"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_SYS_ADMIN", "CAP_SYS_PTRACE", "CAP_SYS_RESOURCE"},
 		},
-		packages: []string{"docker-buildx", "docker-cli", "docker-compose", "docker.io", "mount", "xz-utils"},
+		packages: []string{"docker-buildx", "docker-cli", "docker-compose", "docker.io"},
 	},
 	desktop,
 }
@@ -99,16 +101,17 @@ func (s Starter) Resolve(ctx context.Context, arch string, mirror, security *url
 	if err != nil {
 		return nil, err
 	}
-	core := Starter{Name: coreSet, packages: append(index.Essential(), "apt", "mawk")}
+	steps := []Starter{{Name: coreSet, packages: append(index.Essential(), "apt", "mawk")}}
+	if s.Name != template.StarterBase {
+		steps = append(steps, starters[0])
+	}
 	var sets []Set
-	for _, step := range []Starter{core, starters[0], s} {
+	for _, step := range append(steps, s) {
 		packages, err := index.Select(step.packages...)
 		if err != nil {
 			return nil, err
 		}
-		if sets = append(sets, Set{step.Name, packages}); step.Name == s.Name {
-			break
-		}
+		sets = append(sets, Set{step.Name, packages})
 	}
 	return sets, nil
 }
