@@ -19,7 +19,7 @@ var phaseRules = []struct {
 	{`[pP]ending\.(Idle|Move|Timeout|ByHost|Cause|PausedBy|Loss|WantedUS)\b`, `s.Lifecycle.Pending.Idle`, "", "use the methods of sandbox.Sandbox"},
 	{`Transition\{[^}]*\b(Idle|Move|Timeout|ByHost|Cause|PausedBy|Loss):`, `sandbox.Transition{Memory: true, Idle: true}`, "", "use the methods in sandbox/marks.go"},
 	{`sandbox\.Paused (&&|\|\|) [\w.]+\.HostID [!=]= ""`, `s.State == sandbox.Paused && s.HostID == ""`, "", "use Sandbox.Detached"},
-	{`strings\.(Contains|Has|Cut|Index|Equal)\w*\([^,]*([rR]eason|\.Error\b)`, `strings.HasPrefix(reason, "lost")`, "", "use a fault code, Sandbox.Cause or Sandbox.Loss"},
+	{`strings\.(Contains|Has|Cut|Index|Equal)\w*\([^,]*([rR]eason|\.Error\b|\.Damage\b)`, `strings.HasPrefix(reason, "lost")`, "", "use a fault code, Sandbox.Cause or Sandbox.Loss"},
 	{reasonText + ` [!=]= ("[^"]|[^"])|switch ` + reasonText + ` \{`, `row.Reason == sandbox.ReasonRequest`, "", "use Sandbox.Cause or Sandbox.Loss"},
 	{`INSTR\((\w+\.)?wish|wish LIKE`, `INSTR(s.wish, ?)`, "store/sandboxdb/phase.go", "add a condition to sandboxdb/phase.go"},
 	{`sandbox\.NextStep\(`, `sandbox.NextStep(s, c, p)`, "master/lifecycle/resumer.go", "use lifecycle's resumer"},

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -26,7 +25,7 @@ import (
 
 // errDependency marks damage outside the copy's own objects, which no upload repairs. Its text begins
 // the stored damage.
-var errDependency = errors.New("a dependency is unusable")
+var errDependency = errors.New(sandbox.DependencyDamage)
 
 func dependencyError(cause error, remedy string) error {
 	return &fault.Error{Code: fault.DurableCopyDamaged, Message: errDependency.Error(), Cause: dependency{cause}, Remedy: remedy}
@@ -37,10 +36,8 @@ type dependency struct{ error }
 
 func (dependency) Is(target error) bool { return target == errDependency }
 
-func lacksDependency(c sandbox.Copy) bool { return strings.HasPrefix(c.Damage, errDependency.Error()) }
-
 // isCorrupt reports whether a copy's own objects were found missing or unreadable.
-func isCorrupt(c sandbox.Copy) bool { return c.Damage != "" && !lacksDependency(c) }
+func isCorrupt(c sandbox.Copy) bool { return c.Damage != "" && !c.LacksDependency() }
 
 // Inspection checks copies, and the image that several of them share only once. It is safe for
 // concurrent use.
@@ -73,7 +70,7 @@ func (in *Inspection) check(ctx context.Context, c sandbox.Copy) error {
 	case err == nil && c.Damage != "":
 		in.svc.Log.InfoContext(ctx, "a durable copy is usable again", slog.String("id", c.ID))
 		return in.svc.setDamage(ctx, c, "")
-	case isDamage(err) && (c.Damage == "" || lacksDependency(c) != errors.Is(err, errDependency)):
+	case isDamage(err) && (c.Damage == "" || c.LacksDependency() != errors.Is(err, errDependency)):
 		in.svc.Log.WarnContext(ctx, "a durable copy is unusable", slog.String("id", c.ID), slog.String("error", err.Error()))
 		return cmp.Or(in.svc.setDamage(ctx, c, err.Error()), err)
 	}
@@ -168,7 +165,7 @@ func (svc *Service) copiesOf(ctx context.Context, sub subject) ([]sandbox.Copy, 
 // It fails if an upload would not help.
 func (svc *Service) recheck(ctx context.Context, o sandbox.Object, u upload) error {
 	sub, err := svc.read(ctx, o)
-	if err != nil || !sub.stored.Current || !u.confirm && !lacksDependency(sub.stored) && (!u.move || sub.Kind == sandbox.KindVolume) {
+	if err != nil || !sub.stored.Current || !u.confirm && !sub.stored.LacksDependency() && (!u.move || sub.Kind == sandbox.KindVolume) {
 		return err
 	}
 	copies, err := svc.copiesOf(ctx, sub)
@@ -179,7 +176,7 @@ func (svc *Service) recheck(ctx context.Context, o sandbox.Object, u upload) err
 		switch err := svc.Check(ctx, c); {
 		case err == nil:
 		case isDamage(err) && (sub.holder == "" || !errors.Is(err, errDependency)): // planUpload finds it
-		case lacksDependency(c) && sub.holder != "", isDamage(err):
+		case c.LacksDependency() && sub.holder != "", isDamage(err):
 			return svc.uploadFailed(ctx, sub, err)
 		case u.confirm: // a move needs no answer, because its install reads everything
 			return fault.Wrap(fault.NotDurable, err, "the copy of %s could not be checked", c.Object)

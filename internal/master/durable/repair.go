@@ -26,7 +26,7 @@ func (u *Uploader) runRepairs(ctx context.Context) {
 	periodic.Run(ctx, repairIntervals*svc.Interval, func(ctx context.Context) {
 		damaged, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Copy, error) { return durabledb.Damaged(ctx, tx) })
 		u.report(ctx, err)
-		for _, c := range slices.DeleteFunc(damaged, lacksDependency) {
+		for _, c := range slices.DeleteFunc(damaged, sandbox.Copy.LacksDependency) {
 			u.report(ctx, ignore.Error(ignore.Error(u.repair(ctx, c), errInUse), fault.HostUnreachable))
 		}
 	})

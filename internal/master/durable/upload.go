@@ -84,7 +84,7 @@ func (svc *Service) planUpload(ctx context.Context, o sandbox.Object, u upload) 
 	}
 	switch {
 	case sub.holder != "":
-		if sub.stored.Current && lacksDependency(sub.stored) { // found since recheck
+		if sub.stored.Current && sub.stored.LacksDependency() { // found since recheck
 			return sub, false, fault.New(fault.NotDurable, "%s is saved on host %s only: %s", o, sub.holder, sub.stored.Damage)
 		}
 		copies, err := svc.copiesOf(ctx, sub)

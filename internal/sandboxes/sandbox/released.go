@@ -68,6 +68,12 @@ func readLoss(reason string) Loss {
 	return LossNone
 }
 
+// DependencyDamage begins the damage of a copy whose own objects are intact.
+const DependencyDamage = "a dependency is unusable"
+
+// LacksDependency reports whether the copy's damage lies outside its own objects, so that no upload repairs it.
+func (c Copy) LacksDependency() bool { return strings.HasPrefix(c.Damage, DependencyDamage) }
+
 // HostNote is the reason in a host's report of a sandbox.
 type HostNote string
 
