@@ -29,6 +29,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -39,6 +40,7 @@ const (
 	guestPort         = 49983
 	maxHeader         = 128 << 10 // bytes of a sandbox's response header, which is held in memory
 	dialTimeout       = 3 * time.Second
+	closedPortWait    = time.Second
 	handshakeTimeout  = 10 * time.Second
 	idleTimeout       = 60 * time.Second // for pooled connections to sandboxes
 	retryAfterSeconds = 1                // Retry-After value for transient errors
@@ -377,14 +379,28 @@ func (p *Proxy) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.RoundTrip(r)
 }
 
-// dial connects to a request's sandbox: directly on this machine, otherwise through its host. Only the host
-// can reach a server on the sandbox's loopback interface, and it decides whether the proxy may. A route that
-// may be stale also goes through the host, which checks the sandbox's ID and generation.
+// dial connects to a request's sandbox. E2B's clients fetch from a server right after they start it, so
+// their sandboxes get a moment to open the port.
 func (p *Proxy) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	h := hopOf(ctx)
 	if h == nil || h.route.SandboxIP == "" {
 		return nil, fault.New(fault.Internal, "connection attempt outside a request")
 	}
+	end, pause := time.Now().Add(closedPortWait), backoff.New(50*time.Millisecond, 200*time.Millisecond)
+	for {
+		last := !h.e2b || h.port == guestPort || time.Now().After(end)
+		conn, err := p.dialOnce(ctx, network, h)
+		closed := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, fault.PortNotOpen)
+		if !closed || last || pause.Wait(ctx) != nil {
+			return conn, err
+		}
+	}
+}
+
+// dialOnce connects to a sandbox: directly on this machine, otherwise through its host. Only the host
+// can reach a server on the sandbox's loopback interface, and it decides whether the proxy may. A route that
+// may be stale also goes through the host, which checks the sandbox's ID and generation.
+func (p *Proxy) dialOnce(ctx context.Context, network string, h *hop) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	if h.route.IdlePause || !isLocal(h.route.HostIP) || h.route.HostPort != 0 && !p.routes.isConfirmed(h.id) {

@@ -34,6 +34,7 @@ type fakeHost struct {
 	open       atomic.Int64 // open tunnels
 	total      atomic.Int64
 	generation atomic.Int64 // of the sandbox
+	closedFor  atomic.Int64 // tunnels that find the port closed before it opens
 	failure    atomic.Pointer[fault.Error]
 }
 
@@ -57,6 +58,9 @@ func (f *fakeHost) Forward(stream hostpb.HostService_ForwardServer) error {
 	f.total.Add(1)
 	f.open.Add(1)
 	defer f.open.Add(-1)
+	if f.closedFor.Add(-1) >= 0 {
+		return serve.GRPCError(fault.New(fault.PortNotOpen, "nothing listens yet"))
+	}
 	if rej := f.failure.Load(); rej != nil {
 		return serve.GRPCError(rej)
 	}
@@ -219,6 +223,24 @@ func TestTunnelErrors(t *testing.T) {
 	r.HostPort = 0
 	w.master.set(r)
 	w.waitForStatus(http.StatusServiceUnavailable, fault.HostUnreachable.Name)
+}
+
+// A port that opens just after the request arrives is reached in an E2B sandbox, and only there.
+func TestE2BPortThatOpensLate(t *testing.T) {
+	for e2b, want := range map[bool]int{true: http.StatusOK, false: http.StatusBadGateway} {
+		w, f := newRemoteFixture(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		route := f.route(w, 1)
+		route.E2B = e2b
+		w.master.set(route)
+		f.closedFor.Store(1)
+		if resp, _ := w.do(w.request(t.Context(), "GET", "/", nil)); resp.StatusCode != want {
+			t.Errorf("E2B %v: status %d, want %d", e2b, resp.StatusCode, want)
+		}
+		f.closedFor.Store(1 << 30)
+		route.Generation = f.generation.Add(1)
+		w.master.set(route)
+		w.waitForStatus(http.StatusBadGateway, fault.PortNotOpen.Name)
+	}
 }
 
 func newFault(code *fault.Code) *fault.Error {
