@@ -86,6 +86,7 @@ func TestAPI(t *testing.T) {
 	})
 	t.Run("bad requests", func(t *testing.T) { badRequests(t, c.For(t), byURL["E2B_API_URL"]) })
 	t.Run("sizes", func(t *testing.T) { sizes(t, c.For(t), byURL["E2B_API_URL"]) })
+	t.Run("commands", func(t *testing.T) { commands(t, c.For(t), byURL) })
 	t.Run("idle pause", func(t *testing.T) { idlePause(t, c.For(t), byURL) })
 	t.Run("use does not postpone a deadline", func(t *testing.T) {
 		created, err := c.Master.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base", Timeout: new(int64(3600)), E2B: &client.E2BOptions{}})

@@ -20,6 +20,9 @@ func TestSDKOnMicroVM(t *testing.T) {
 	check(t, err)
 	vars := rig.Env(t, c)
 	vars["E2B_SDK"], vars["NODE_EXTRA_CA_CERTS"], vars["NODE_OPTIONS"] = "e2b-next", cert, "--import="+resolver
+	t.Run("commands", func(t *testing.T) {
+		commands(t, c.For(t), map[string]string{"E2B_API_KEY": vars["E2B_API_KEY"], "E2B_DOMAIN": domain, "SSL_CERT_FILE": cert, "HTTPS_PROXY": tunnel(t)})
+	})
 	for _, name := range []string{"sdk", "volumes"} {
 		t.Run(name, func(t *testing.T) {
 			out, err := rig.Node(t, vars, "--test-reporter=spec", filepath.Join("clients", name+".mjs")).CombinedOutput()

@@ -20,6 +20,10 @@ const (
 	Protocol = "paddock-command"
 )
 
+// HeaderNative marks a cubelet's call of envd's Start. The process then starts like a command of this
+// protocol, as the leader of its session.
+const HeaderNative = "X-Paddock-Native"
+
 // Kind says what a frame holds.
 type Kind byte
 

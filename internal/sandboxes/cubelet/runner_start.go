@@ -259,7 +259,11 @@ func (s *Runner) endHold(ctx context.Context) error {
 }
 
 func guestSettings(e journal.Entry) guestclient.Settings {
-	return guestclient.Settings{EnvVars: e.Envs, AccessToken: e.AccessToken, DefaultUser: e.User, PreferredUser: e.PreferredUser, DefaultWorkdir: e.WorkingDir}
+	return guestclient.Settings{
+		EnvVars: e.Envs, AccessToken: e.AccessToken, DefaultUser: e.User, PreferredUser: e.PreferredUser, DefaultWorkdir: e.WorkingDir,
+		SandboxID: e.ID, TemplateID: e.TemplateID,
+		OpenDirs: e.PreferredUser != "" && e.PreferredUser != "root", // only E2B's API prefers a user, and CubeSandbox's is root
+	}
 }
 
 // activate runs the start command and the readiness probe, unless a memory restore left the command

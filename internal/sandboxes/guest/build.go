@@ -172,7 +172,9 @@ func (g *Guest) startBuildProgram(p program, user account) (*child, *os.File, er
 	}
 	defer pipe.Close()
 	_ = pipe.Chown(int(user.uid), int(user.gid)) // only lets the user open /dev/stdout
-	c, err := g.reaper.spawn(func() (int, error) { return p.fork(user, []uintptr{input.Fd(), pipe.Fd(), pipe.Fd()}, false) })
+	c, err := g.reaper.spawn(func() (family, error) {
+		return p.fork(user, []uintptr{input.Fd(), pipe.Fd(), pipe.Fd()}, false)
+	})
 	if err != nil {
 		return nil, nil, errors.Join(err, output.Close())
 	}

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/guest/leaderless"
 )
 
 // defaultPath is used if the sandbox sets no PATH.
@@ -29,6 +29,7 @@ type launchSpec struct {
 	tag          *string
 	stdin        bool
 	retainOutput bool // retain recent output for clients that connect later
+	e2b          bool // the caller is a client of E2B's API, and expects what envd does
 }
 
 // isStart reports whether l is tagged as the sandbox's start command.
@@ -42,6 +43,8 @@ type program struct {
 	env        []string
 	cwd        string
 	defaultDir bool // the caller did not choose cwd
+	leaderless bool // it does not lead its session
+	session    int  // set by fork
 }
 
 func (g *Guest) prepare(l launchSpec) (program, error) {
@@ -59,6 +62,7 @@ func (g *Guest) prepare(l launchSpec) (program, error) {
 		return program{}, badInput("an argument contains a NUL byte")
 	}
 	p := program{argv: append([]string{name}, l.config.GetArgs()...), cwd: cwd, defaultDir: l.config.GetCwd() == "", searchDirs: []string{""}}
+	p.leaderless = l.e2b && l.pty == nil
 	if !strings.Contains(name, "/") {
 		p.searchDirs = filepath.SplitList(env["PATH"])
 	}
@@ -93,6 +97,12 @@ func environment(v values, l launchSpec, hostname string) (map[string]string, er
 	if l.pty != nil {
 		env["TERM"] = "xterm"
 	}
+	if l.e2b {
+		maps.Copy(env, v.identity)
+		if env["SHELL"] == "" {
+			env["SHELL"] = e2bShell()
+		}
+	}
 	maps.Copy(env, v.envs)
 	for key, value := range l.config.GetEnvs() {
 		if err := checkEnv(key, value); err != nil {
@@ -101,6 +111,14 @@ func environment(v values, l launchSpec, hostname string) (map[string]string, er
 		env[key] = value
 	}
 	return env, nil
+}
+
+// e2bShell returns the shell that E2B gives every user, unless the image lacks it.
+func e2bShell() string {
+	if _, err := os.Stat("/bin/bash"); err != nil {
+		return "/bin/sh"
+	}
+	return "/bin/bash"
 }
 
 // workdir returns the directory that a process starts in. One that the caller
@@ -185,7 +203,7 @@ func (p *program) lookUp() error {
 // it tries the rest of PATH.
 func (p *program) forkExec(attr syscall.ProcAttr) (int, error) {
 	for {
-		pid, err := syscall.ForkExec(p.path, p.argv, &attr)
+		pid, err := p.forkOnce(&attr)
 		if errors.Is(err, syscall.EACCES) && p.defaultDir {
 			pid, err = p.forkInside(attr)
 		}
@@ -212,58 +230,45 @@ func (p *program) forkInside(attr syscall.ProcAttr) (int, error) {
 	}
 	defer func() { _ = syscall.Chdir(before) }() // a failure is harmless
 	attr.Dir = ""
-	return syscall.ForkExec(p.path, p.argv, &attr)
+	return p.forkOnce(&attr)
 }
 
-// fork starts p as u with files as its first descriptors. The child leads a new session, so it can be
+func (p *program) forkOnce(attr *syscall.ProcAttr) (pid int, err error) {
+	if p.leaderless {
+		pid, p.session, err = leaderless.ForkExec(p.path, p.argv, attr)
+		return pid, err
+	}
+	p.session, err = syscall.ForkExec(p.path, p.argv, attr)
+	return p.session, err
+}
+
+// fork starts p as u with files as its first descriptors. The child is in a new session, so it can be
 // signaled together with its descendants.
-func (p *program) fork(u account, files []uintptr, terminal bool) (int, error) {
+func (p *program) fork(u account, files []uintptr, terminal bool) (family, error) {
 	attr := syscall.ProcAttr{Dir: p.cwd, Env: p.env, Files: files, Sys: &syscall.SysProcAttr{Setsid: true, Setctty: terminal, Ctty: 0}}
 	if !u.isGuest() || guestUID == 0 && len(u.groups) > 1 {
 		attr.Sys.Credential = &syscall.Credential{Uid: u.uid, Gid: u.gid, Groups: u.groups}
 	}
 	pid, err := p.forkExec(attr)
-	if err == nil {
-		return pid, nil
+	if err != nil {
+		return family{}, p.forkError(u, err)
 	}
+	return family{pid: pid, session: p.session}, nil
+}
+
+func (p *program) forkError(u account, err error) error {
 	switch {
 	case errors.Is(err, syscall.ENOENT):
 		// The file was just found, so its interpreter or loader must be missing.
-		return 0, apiErrorf(connect.CodeNotFound, fault.CommandNotFound, "command not found: the interpreter of '%s' does not exist", p.path)
+		return apiErrorf(connect.CodeNotFound, fault.CommandNotFound, "command not found: the interpreter of '%s' does not exist", p.path)
 	case errors.Is(err, syscall.ENOEXEC):
-		return 0, badInput("'%s' is not in an executable format for this architecture", p.path)
+		return badInput("'%s' is not in an executable format for this architecture", p.path)
 	case errors.Is(err, syscall.E2BIG):
-		return 0, badInput("the arguments and the environment are too long")
+		return badInput("the arguments and the environment are too long")
 	case errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EPERM):
-		return 0, apiErrorf(connect.CodePermissionDenied, fault.InvalidInput, "user '%s' may not run '%s' in '%s'", u.name, p.path, p.cwd)
+		return apiErrorf(connect.CodePermissionDenied, fault.InvalidInput, "user '%s' may not run '%s' in '%s'", u.name, p.path, p.cwd)
 	case errors.Is(err, syscall.EAGAIN), errors.Is(err, syscall.ENOMEM):
-		return 0, apiErrorf(connect.CodeResourceExhausted, fault.RuntimeFailed, "the sandbox lacks the resources to start another process: %s", err.Error())
+		return apiErrorf(connect.CodeResourceExhausted, fault.RuntimeFailed, "the sandbox lacks the resources to start another process: %s", err.Error())
 	}
-	return 0, apiErrorf(connect.CodeInternal, fault.RuntimeFailed, "start '%s': %s", p.path, err.Error())
-}
-
-// sessionPIDs lists the processes in the session of leader.
-func sessionPIDs(leader int) []int {
-	entries, err := os.ReadDir("/proc")
-	if err != nil {
-		return nil
-	}
-	var list []int
-	for _, e := range entries {
-		pid, err := strconv.Atoi(e.Name())
-		if err != nil {
-			continue
-		}
-		b, err := os.ReadFile("/proc/" + e.Name() + "/stat")
-		if err != nil {
-			continue
-		}
-		// The command name in parentheses may contain anything. The fields after it are state, parent,
-		// group and session.
-		f := strings.Fields(string(b[max(0, strings.LastIndexByte(string(b), ')')+1):]))
-		if len(f) > 3 && f[3] == strconv.Itoa(leader) {
-			list = append(list, pid)
-		}
-	}
-	return list
+	return apiErrorf(connect.CodeInternal, fault.RuntimeFailed, "start '%s': %s", p.path, err.Error())
 }

@@ -138,7 +138,10 @@ func (g *Guest) startNode(socket string) error {
 	for name, value := range variables {
 		attr.Env = append(attr.Env, name+"="+value)
 	}
-	started, err := g.reaper.spawn(func() (int, error) { return syscall.ForkExec(g.node.Command[0], g.node.Command, attr) })
+	started, err := g.reaper.spawn(func() (family, error) {
+		pid, err := syscall.ForkExec(g.node.Command[0], g.node.Command, attr)
+		return family{pid: pid, session: pid}, err
+	})
 	if err == nil {
 		g.node.child = started
 	}

@@ -82,8 +82,11 @@ func (g *Guest) start(l launchSpec, first *subscriber) (*process, error) {
 	if err == nil {
 		err = chownStreams(childFDs, l.user)
 	}
+	if err == nil && p.in == nil {
+		childFDs, err = prependEmptyInput(childFDs)
+	}
 	if err == nil {
-		p.child, err = g.reaper.spawn(func() (int, error) { return prog.fork(l.user, childFDs, l.pty != nil) })
+		p.child, err = g.reaper.spawn(func() (family, error) { return prog.fork(l.user, childFDs, l.pty != nil) })
 	}
 	closeFDs(childFDs)
 	if err != nil {
@@ -112,7 +115,7 @@ func streamSetupError(err error) error {
 	return fileError("pipe or terminal", err)
 }
 
-// openStreams creates the pipes or the terminal and returns the child's descriptors.
+// openStreams creates the pipes or the terminal and returns the child's descriptors, without an unused input.
 func (p *process) openStreams(l launchSpec) (childFDs []uintptr, err error) {
 	if l.pty != nil {
 		ptmx, fd, err := openTerminal(l.pty.GetSize())
@@ -125,19 +128,17 @@ func (p *process) openStreams(l launchSpec) (childFDs []uintptr, err error) {
 		}}}
 		return []uintptr{uintptr(fd), uintptr(fd), uintptr(fd)}, nil
 	}
-	in := [2]int{-1, -1}
-	if err := syscall.Pipe2(in[:], syscall.O_CLOEXEC); err != nil {
-		return nil, err
-	}
-	childFDs = append(childFDs, uintptr(in[0]))
 	if l.stdin {
+		in := [2]int{-1, -1}
+		if err := syscall.Pipe2(in[:], syscall.O_CLOEXEC); err != nil {
+			return nil, err
+		}
+		childFDs = append(childFDs, uintptr(in[0]))
 		file, err := pollableFile(in[1])
 		if err != nil {
 			return childFDs, err
 		}
 		p.in = newInput(file, false)
-	} else {
-		_ = syscall.Close(in[1]) // a pipe without a writer reads as empty
 	}
 	for _, wrap := range []func([]byte) *envdpb.ProcessEvent_DataEvent{
 		func(b []byte) *envdpb.ProcessEvent_DataEvent {
@@ -159,6 +160,20 @@ func (p *process) openStreams(l launchSpec) (childFDs []uintptr, err error) {
 		p.outputs = append(p.outputs, output{file, wrap})
 	}
 	return childFDs, nil
+}
+
+// prependEmptyInput adds /dev/null as the standard input. Given a pipe, programs such as ripgrep read it
+// in place of their default input. A sandbox that has lost the device gets an empty pipe.
+func prependEmptyInput(outputs []uintptr) ([]uintptr, error) {
+	fd, err := syscall.Open(os.DevNull, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		var pipe [2]int
+		if err := syscall.Pipe2(pipe[:], syscall.O_CLOEXEC); err != nil {
+			return outputs, err
+		}
+		fd, _ = pipe[0], syscall.Close(pipe[1])
+	}
+	return append([]uintptr{uintptr(fd)}, outputs...), nil
 }
 
 // chownStreams gives a child's pipes or terminal to its user, who could not reopen

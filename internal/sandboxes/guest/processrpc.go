@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/commandlink"
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
 )
 
@@ -78,7 +79,9 @@ func (a *processAPI) Start(ctx context.Context, r *connect.Request[envdpb.StartR
 	defer stop()
 	m := r.Msg
 	a.g.prepareSSH(m.GetProcess())
-	p, err := a.g.start(launchSpec{config: m.GetProcess(), user: user, pty: m.GetPty(), tag: m.Tag, stdin: m.Stdin == nil || m.GetStdin()}, sub)
+	l := launchSpec{config: m.GetProcess(), user: user, pty: m.GetPty(), tag: m.Tag, stdin: m.Stdin == nil || m.GetStdin()}
+	l.e2b = r.Header().Get(commandlink.HeaderNative) == "" && !l.isStart()
+	p, err := a.g.start(l, sub)
 	if err != nil {
 		return err
 	}

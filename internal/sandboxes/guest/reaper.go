@@ -34,7 +34,7 @@ type earlyExit struct {
 
 // child is a process that this guest started.
 type child struct {
-	pid    int
+	family
 	done   chan struct{} // closed when the process has been reaped
 	status syscall.WaitStatus
 }
@@ -44,14 +44,14 @@ func newReaper(reapOrphans bool) *reaper {
 }
 
 // spawn starts a process by calling fork, and tracks it. The returned child may already have exited.
-func (r *reaper) spawn(fork func() (int, error)) (*child, error) {
+func (r *reaper) spawn(fork func() (family, error)) (*child, error) {
 	r.mu.Lock()
 	r.spawned++
 	r.starting++
 	seq := r.spawned
 	r.mu.Unlock()
 
-	pid, err := fork()
+	f, err := fork()
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -63,7 +63,10 @@ func (r *reaper) spawn(fork func() (int, error)) (*child, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &child{pid: pid, done: make(chan struct{})}
+	for _, other := range r.children {
+		other.forgetReused(f)
+	}
+	c, pid := &child{family: f, done: make(chan struct{})}, f.pid
 	if exit, ok := r.early[pid]; ok && exit.spawnSeq >= seq {
 		delete(r.early, pid)
 		c.status = exit.status
@@ -125,8 +128,7 @@ func (r *reaper) reap(which int) {
 	}
 }
 
-// signal sends s to the process group of c. SIGKILL goes to the whole session, because a shell with job
-// control puts each job in its own group. It returns syscall.ESRCH if c has exited.
+// signal sends s to c and its family. It returns syscall.ESRCH if c has exited.
 func (r *reaper) signal(c *child, s syscall.Signal) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -135,12 +137,7 @@ func (r *reaper) signal(c *child, s syscall.Signal) error {
 		return syscall.ESRCH
 	default:
 	}
-	if s == syscall.SIGKILL {
-		for _, pid := range sessionPIDs(c.pid) {
-			_ = syscall.Kill(pid, s) // it may have exited
-		}
-	}
-	return syscall.Kill(-c.pid, s)
+	return c.family.signal(s)
 }
 
 // running returns the children that have not been reaped.

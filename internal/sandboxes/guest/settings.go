@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/opendirs"
 )
 
 const (
@@ -42,6 +43,9 @@ type values struct {
 	workdir string
 	// preferred, if set, replaces user for everything but the start command.
 	preferred string
+	// identity has the variables that name the sandbox to E2B's clients. The start command does not get
+	// them, because it may continue in a copy.
+	identity map[string]string
 }
 
 func newSettings(d Deps) *settings {
@@ -80,6 +84,11 @@ type initRequest struct {
 	PreferredUser string `json:"preferredUser"`
 	// Interim is the temporary hostname of a sandbox in a warm pool.
 	Interim *string `json:"interimHostname"`
+	// SandboxID and TemplateID are set together.
+	SandboxID  string `json:"sandboxID"`
+	TemplateID string `json:"templateID"`
+	// OpenDirs lets every user write to the directories that are open at E2B.
+	OpenDirs bool `json:"openDirs"`
 }
 
 // configure serves POST /init. It merges environment variables and replaces other settings, but ignores a
@@ -115,6 +124,9 @@ func (g *Guest) apply(m initRequest, presented string) error {
 		if err := checkEnv(name, value); err != nil {
 			return err
 		}
+	}
+	if err := checkEnv("sandboxID", m.SandboxID+m.TemplateID); err != nil {
+		return err
 	}
 	name := cmp.Or(m.Hostname, m.Interim)
 	if name != nil {
@@ -167,7 +179,13 @@ func (g *Guest) apply(m initRequest, presented string) error {
 			*f.to = *f.from
 		}
 	}
+	if m.SandboxID != "" {
+		next.identity = map[string]string{"E2B_SANDBOX_ID": m.SandboxID, "E2B_TEMPLATE_ID": m.TemplateID}
+	}
 	s.active = g.preferUser(next, m.PreferredUser)
+	if m.OpenDirs && (g.init || g.root != "/") { // never on a machine that is not a sandbox
+		opendirs.Open(g.root)
+	}
 	if m.Resolver != nil {
 		if err := g.writeResolvConf(*m.Resolver); err != nil {
 			return err
@@ -206,7 +224,10 @@ func (g *Guest) syncClock(now time.Time) {
 }
 
 func (g *Guest) envs(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, http.StatusOK, g.settings.current().envs)
+	v, envs := g.settings.current(), map[string]string{}
+	maps.Copy(envs, v.identity)
+	maps.Copy(envs, v.envs)
+	writeJSON(w, http.StatusOK, envs)
 }
 
 // tokenExemptRoutes are public or do their own authorization.

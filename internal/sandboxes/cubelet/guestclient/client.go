@@ -172,6 +172,9 @@ type Settings struct {
 	DefaultUser    string            `json:"defaultUser,omitempty"`
 	PreferredUser  string            `json:"preferredUser,omitempty"`
 	DefaultWorkdir string            `json:"defaultWorkdir,omitempty"`
+	SandboxID      string            `json:"sandboxID,omitempty"`
+	TemplateID     string            `json:"templateID,omitempty"`
+	OpenDirs       bool              `json:"openDirs,omitempty"` // see package opendirs
 
 	// These fields reconfigure a guest that was started warm or restored from memory.
 	NewGeneration string `json:"newLife,omitempty"`

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/commandlink"
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
 )
 
@@ -17,7 +18,9 @@ const startTag = "start"
 
 // Start starts a process as user and returns its event stream.
 func (g *Client) Start(ctx context.Context, m *envdpb.StartRequest, user string) (*connect.ServerStreamForClient[envdpb.StartResponse], error) {
-	stream, err := g.rpc.Start(ctx, requestAs(user, m))
+	request := requestAs(user, m)
+	request.Header().Set(commandlink.HeaderNative, "1")
+	stream, err := g.rpc.Start(ctx, request)
 	return stream, RPCFault(err)
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/opendirs"
 )
 
 // Flatten merges the layer at file over the directory template and writes the result as a standard archive
@@ -39,6 +40,7 @@ func Flatten(ctx context.Context, w io.Writer, template, file string, exclude fu
 			lost.add("ACLs in effect under runsc", h.Name)
 		}
 		delete(h.PAXRecords, lostRecord)
+		opendirs.Restore(h)
 		if h.Name, h.AccessTime = archiveName(h), (time.Time{}); !isSparse(h) {
 			return writeEntry(out, h, body)
 		}
