@@ -14,7 +14,11 @@ import (
 func (s *Runner) attachVolumes(ctx context.Context) error {
 	for _, m := range s.spec.Volumes {
 		if m.Create && s.source == nil { // a resume must not replace a lost volume with an empty one
-			if err := s.env.volumes.Create(m.ID, m.Bytes); err != nil {
+			owner, err := volume.OwnerAt(s.box.RootFS, m.Target)
+			if err != nil {
+				return fault.Wrap(fault.RuntimeFailed, err, "volume %s", m.ID)
+			}
+			if err := s.env.volumes.Create(m.ID, m.Bytes, owner); err != nil {
 				return savedstate.OrDiskFault(fault.Wrap(fault.DataDirUnusable, err, "volume %s", m.ID))
 			}
 			s.env.measureVolumes()

@@ -53,7 +53,7 @@ func TestCacheGivesUpOnlyUnneededVersions(t *testing.T) {
 func TestSealReplaysTheJournal(t *testing.T) {
 	tier.Integration(t)
 	s, at, m := volume.Store{Dir: t.TempDir()}, filepath.Join(t.TempDir(), "writer"), volume.ReadOnly{ID: "v", Version: "1"}
-	check(t, s.Create("v", 16<<20))
+	check(t, s.Create("v", 16<<20, volume.Owner{}))
 	data, err := s.Attach(t.Context(), "v", at)
 	check(t, err)
 	defer func() { check(t, mount.Detach(at)) }()

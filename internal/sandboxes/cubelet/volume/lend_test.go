@@ -23,7 +23,7 @@ func lent(t *testing.T) (volume.Store, *os.File) {
 	t.Helper()
 	tier.Integration(t)
 	s := volume.Store{Dir: t.TempDir()}
-	check(t, s.Create("v", lentBytes))
+	check(t, s.Create("v", lentBytes, volume.Owner{}))
 	return s, lend(t, s, "v")
 }
 

@@ -99,7 +99,7 @@ func (s Store) Written() (n int64) {
 }
 
 // Create makes an empty volume of size bytes, unless it exists.
-func (s Store) Create(id string, size int64) (err error) {
+func (s Store) Create(id string, size int64, owner Owner) (err error) {
 	if _, err := os.Stat(s.path(id)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -108,7 +108,7 @@ func (s Store) Create(id string, size int64) (err error) {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(format(f, size), f.Sync(), f.Close())
+	err = errors.Join(format(f, size, owner), f.Sync(), f.Close())
 	if err == nil {
 		err = fail.Point("cubelet.volume.formatted")
 	}
@@ -122,7 +122,7 @@ func (s Store) Create(id string, size int64) (err error) {
 }
 
 // format writes a file system that fits in size bytes with its tables and its journal.
-func format(f *os.File, size int64) error {
+func format(f *os.File, size int64, owner Owner) error {
 	const (
 		bytesPerInode, inodeBytes = 8 << 10, 256
 		groupBytes, groupOverhead = 128 << 20, 13 << 10 // two bitmaps, a descriptor, and rounding of the inode table
@@ -137,7 +137,7 @@ func format(f *os.File, size int64) error {
 		return err
 	}
 	// Like /tmp, so that any user of the sandbox can own files there.
-	if _, err := w.Add(ext4.Root, DataDir, ext4.Meta{Mode: unix.S_IFDIR | 0o1777, Mtime: o.Time}); err != nil {
+	if _, err := w.Add(ext4.Root, DataDir, ext4.Meta{Mode: unix.S_IFDIR | 0o1777, UID: owner.UID, GID: owner.GID, Mtime: o.Time}); err != nil {
 		return err
 	}
 	layout, err := w.Finish()

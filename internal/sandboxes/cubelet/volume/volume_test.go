@@ -43,7 +43,7 @@ func TestSizes(t *testing.T) {
 	tier.Integration(t)
 	for _, size := range []int64{16 << 20, 100_000_001, 130 << 20, 3 << 30} {
 		s := volume.Store{Dir: t.TempDir()}
-		check(t, s.Create("v", size))
+		check(t, s.Create("v", size, volume.Owner{}))
 		sizes, err := s.Open()
 		if err != nil || sizes["v"] != size || s.Written() > 2<<20 {
 			t.Errorf("size %d: stored as %v with %d bytes written, %v", size, sizes, s.Written(), err)
@@ -62,7 +62,7 @@ func TestSizes(t *testing.T) {
 func TestJournalRecoversSyncedFiles(t *testing.T) {
 	tier.Integration(t)
 	s := volume.Store{Dir: t.TempDir()}
-	check(t, s.Create("v", 16<<20))
+	check(t, s.Create("v", 16<<20, volume.Owner{}))
 	_, data := attach(t, s, "v")
 	f, err := os.Create(filepath.Join(data, "note"))
 	check(t, err)
@@ -72,7 +72,7 @@ func TestJournalRecoversSyncedFiles(t *testing.T) {
 	check(t, err)
 	check(t, os.WriteFile(filepath.Join(s.Dir, "copy.ext4"), image, 0o600))
 
-	check(t, s.Create("copy", 16<<20)) // must not replace it
+	check(t, s.Create("copy", 16<<20, volume.Owner{})) // must not replace it
 	at, data := attach(t, s, "copy")
 	if got, err := os.ReadFile(filepath.Join(data, "note")); err != nil || string(got) != "synced" {
 		t.Errorf("%q, %v", got, err)
@@ -84,7 +84,7 @@ func TestJournalRecoversSyncedFiles(t *testing.T) {
 func TestNeverMountedTwice(t *testing.T) {
 	tier.Integration(t)
 	s := volume.Store{Dir: t.TempDir()}
-	check(t, s.Create("v", 16<<20))
+	check(t, s.Create("v", 16<<20, volume.Owner{}))
 	at, data := attach(t, s, "v")
 	open, err := os.Open(data)
 	check(t, err)
