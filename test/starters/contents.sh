@@ -20,9 +20,8 @@ zip -q text.zip text
 [ "$(unzip -p text.zip | xz | xz -d | bzip2 | bunzip2 | less) $(rg -l two .) $(jq -n 1+1) $(file -b text)" = "two ./text 2 ASCII text" ]
 ssh-keygen -q -t ed25519 -N '' -f key
 { ssh -G localhost -T; wget --version; mount; } >/dev/null
-sudo adduser --quiet --disabled-password --comment '' guest
+sudo adduser --quiet --disabled-password --comment '' guest >/dev/null 2>&1
 [ "$(sudo -iu guest pwd)" = /home/guest ]
-sudo deluser --quiet guest
 
 certificates=$(find /usr/share/ca-certificates -name '*.crt' | wc -l)
 [ "$certificates" -gt 100 ]
