@@ -275,7 +275,7 @@ provide_python_checks() {
 }
 
 # provide_harnesses makes a virtual environment in .tools/harnesses for each list of
-# test/harnesses/pins. openai-agents has its own, because it requires an older e2b.
+# test/harnesses/pins. The frameworks need different versions of their dependencies.
 provide_harnesses() {
 	local pins dir
 	from_conda harnesses/python python=3.13.16

@@ -47,7 +47,11 @@ func TestHarnesses(t *testing.T) {
 		t.Run("openai-agents", func(t *testing.T) { s.script(t, "openai-agents", "with_openai_agents.py") })
 		t.Run("langchain", func(t *testing.T) { s.script(t, "common", "with_langchain.py") })
 	})
-	if left, err := c.Master.ListSandboxes(t.Context(), client.SandboxQuery{States: []string{client.SandboxRunning, client.SandboxPaused}}); err != nil || len(left) > 0 {
+	s.checkNoSandboxes(t)
+}
+
+func (s server) checkNoSandboxes(t *testing.T) {
+	if left, err := s.Master.ListSandboxes(t.Context(), client.SandboxQuery{States: []string{client.SandboxRunning, client.SandboxPaused}}); err != nil || len(left) > 0 {
 		t.Errorf("sandboxes are left: %+v (%v)", left, err)
 	}
 }
@@ -59,15 +63,19 @@ func (s server) script(t *testing.T, venv, file string, args ...string) {
 	s.run(t, t.TempDir(), venv, "python", append([]string{path}, args...)...)
 }
 
-// run runs a program of a virtual environment, with its telemetry and other downloads off.
 func (s server) run(t *testing.T, dir, venv, program string, args ...string) {
 	t.Helper()
+	out, err := s.command(t, dir, venv, program, args...).CombinedOutput()
+	t.Logf("%s", out)
+	s.For(t).Check(err)
+}
+
+// command returns a program of a virtual environment, with its telemetry and other downloads off.
+func (s server) command(t *testing.T, dir, venv, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), service.Tool("harnesses", venv, "bin", program), args...)
 	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "PATH=/usr/bin:/bin", "HARBOR_TELEMETRY=off", "OPENAI_AGENTS_DISABLE_TRACING=1", "LITELLM_LOCAL_MODEL_COST_MAP=True"}
 	for name, value := range rig.Env(t, s.For(t)) {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
-	out, err := cmd.CombinedOutput()
-	t.Logf("%s", out)
-	s.For(t).Check(err)
+	return cmd
 }
