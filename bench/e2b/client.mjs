@@ -1,4 +1,4 @@
-// Runs one measurement of bench/e2b and prints its result as JSON. usage: create|burst|list N
+// Runs one measurement of bench/e2b and prints its result as JSON. usage: create|paired|burst|list N
 import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 import { setTimeout } from 'node:timers/promises'
@@ -48,6 +48,29 @@ const measurements = {
       }
     }
     return took
+  },
+
+  // SERVERS has the variables of two installations, which take turns in the order ABBA.
+  async paired() {
+    const servers = JSON.parse(process.env.SERVERS).map((v) => ({ apiKey: v.E2B_API_KEY, apiUrl: v.E2B_API_URL, sandboxUrl: v.E2B_SANDBOX_URL }))
+    const inTurns = async (rounds, sample) => {
+      const took = [[], []]
+      for (let turn = 0; turn < 2 * (warmups + rounds); turn++) {
+        const i = (turn + (turn >> 1)) % 2
+        took[i].push(await sample(i))
+      }
+      return took.map((list) => list.slice(warmups))
+    }
+    const standing = await Promise.all(servers.map((options) => Sandbox.create(options)))
+    const command = await inTurns(10 * n, async (i) => (await timed(() => standing[i].commands.run('echo ok')))[0])
+    const create = await inTurns(n, async (i) => {
+      await setTimeout(500) // the host refills its warm pool
+      const [duration, id] = await timed(() => viaSDK(servers[i]))
+      await Sandbox.kill(id, servers[i])
+      return duration
+    })
+    await Promise.all(standing.map((sandbox) => sandbox.kill()))
+    return { command, create }
   },
 
   // The sandboxes stay, so that the caller can count them.
