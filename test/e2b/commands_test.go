@@ -34,6 +34,9 @@ func commands(t *testing.T, c *cluster.Cluster, vars map[string]string) {
 	native := create("base", nil)
 	expect(native, modes, "755 755")
 	expect(native, `stat -L -c %F /dev/stdin; [ "$(cut -d' ' -f5,6 /proc/$$/stat)" = "$$ $$" ] && echo leader`, "character special file\nleader")
+	if got := c.Must("sandbox", "exec", "-i", native, "--", "stat", "-L", "-c", "%F", "/dev/stdin"); strings.TrimSpace(got) != "character special file" {
+		t.Errorf("with /dev/null as the CLI's input, the command's is a %s", got)
+	}
 	c.Must("sandbox", "delete", native)
 
 	opened := create("base", &client.E2BOptions{})

@@ -236,7 +236,10 @@ func (p *program) forkInside(attr syscall.ProcAttr) (int, error) {
 func (p *program) forkOnce(attr *syscall.ProcAttr) (pid int, err error) {
 	if p.leaderless {
 		pid, p.session, err = leaderless.ForkExec(p.path, p.argv, attr)
-		return pid, err
+		// Only the guest itself may fork past gVisor's limits, so that a command can start to clean up.
+		if !errors.Is(err, syscall.EAGAIN) {
+			return pid, err
+		}
 	}
 	p.session, err = syscall.ForkExec(p.path, p.argv, attr)
 	return p.session, err

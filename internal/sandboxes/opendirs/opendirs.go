@@ -1,7 +1,7 @@
 // Package opendirs lets every user of a sandbox write to /usr/local and /code, as E2B's sandboxes do.
 //
 // A template must not have them open, because its agent could then replace a program that root runs. So
-// each directory records its mode in an extended attribute, and a commit restores it.
+// each directory records its mode in an extended attribute, and a commit removes what was added.
 package opendirs
 
 import (
@@ -58,13 +58,13 @@ func openDir(dir string, device uint64) bool {
 	return unix.Fsetxattr(fd, attribute, strconv.AppendUint(nil, uint64(mode), 8), unix.XATTR_CREATE) == nil && unix.Fchmod(fd, mode|openMode) == nil
 }
 
-// Restore undoes Open in an entry of an archive, unless the sandbox has chosen another mode since.
+// Restore removes the permissions that Open added from an entry of an archive.
 func Restore(h *tar.Header) {
 	const record = "SCHILY.xattr." + attribute
 	mode, err := strconv.ParseInt(h.PAXRecords[record], 8, 13)
 	delete(h.PAXRecords, record)
 	delete(h.Xattrs, attribute) //nolint:staticcheck // the reader fills it, and the writer prefers it
-	if err == nil && mode >= 0 && h.Typeflag == tar.TypeDir && h.Mode&0o7777 == mode|openMode {
-		h.Mode = h.Mode&^0o7777 | mode
+	if err == nil && mode >= 0 && h.Typeflag == tar.TypeDir {
+		h.Mode &^= openMode &^ mode
 	}
 }

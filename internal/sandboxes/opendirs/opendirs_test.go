@@ -59,7 +59,7 @@ func TestRestore(t *testing.T) {
 	for _, c := range []struct {
 		recorded  string
 		now, want int64
-	}{{"755", 0o777, 0o755}, {"2775", 0o2777, 0o2775}, {"755", 0o700, 0o700}, {"", 0o777, 0o777}, {"-1", 0o777, 0o777}, {"77777", 0o777, 0o777}} {
+	}{{"755", 0o777, 0o755}, {"2775", 0o2777, 0o2775}, {"755", 0o700, 0o700}, {"755", 0o1757, 0o1755}, {"", 0o777, 0o777}, {"-1", 0o777, 0o777}, {"77777", 0o777, 0o777}} {
 		h := &tar.Header{Typeflag: tar.TypeDir, Mode: c.now, PAXRecords: map[string]string{"SCHILY.xattr." + attribute: c.recorded}}
 		if Restore(h); h.Mode != c.want || len(h.PAXRecords) > 0 {
 			t.Errorf("recorded %q, now %o: got %o with %v", c.recorded, c.now, h.Mode, h.PAXRecords)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -108,6 +109,17 @@ func Attach(ctx context.Context, a *cli.App, r client.ExecRequest, onTerminal bo
 	return a.WithClient(func(api *client.Client) error { return runAttached(ctx, a, api, r, a.Stdin, onTerminal) })
 }
 
+func isNullDevice(r io.Reader) bool {
+	f, ok := r.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	null, nullErr := os.Stat(os.DevNull)
+	// On Windows, all devices and pipes have the same identity.
+	return runtime.GOOS != "windows" && err == nil && nullErr == nil && os.SameFile(info, null)
+}
+
 // runAttached runs a command with this process's streams. stdin may be nil.
 func runAttached(outer context.Context, a *cli.App, api *client.Client, r client.ExecRequest, stdin io.Reader, onTerminal bool) (err error) {
 	if outer.Err() != nil {
@@ -120,6 +132,8 @@ func runAttached(outer context.Context, a *cli.App, api *client.Client, r client
 		}
 		defer func() { err = errors.Join(err, t.close()) }()
 		r.Terminal = new(t.size())
+	} else if isNullDevice(stdin) {
+		stdin = nil // the command gets /dev/null too, and not an empty pipe
 	}
 	// From here on, signals are forwarded to the command and must not stop this process.
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(outer))
