@@ -124,6 +124,10 @@ test('paddock mcp', async (t) => {
     })
     assert.deepEqual(await mcp.ok('list_files', { sandbox_id, path: path + '/sub' }), { entries: [], truncated: false })
     await run('mkdir /tmp/many && cd /tmp/many && touch $(seq 200)')
+    await mcp.ok('run_command', { sandbox_id, command: 'mkdir -p /tmp/real/sub && ln -s real/sub /tmp/hop' })
+    await mcp.ok('write_file', { sandbox_id, path: '/tmp/hop/../beside', content: 'text' })
+    assert.deepEqual((await mcp.ok('list_files', { sandbox_id, path: '/tmp/hop/..' })).entries.map((e) => e.name), ['beside', 'sub'])
+    assert.equal((await mcp.ok('read_file', { sandbox_id, path: '/tmp/real/beside' })).content, 'text')
     const many = await mcp.ok('list_files', { sandbox_id, path: '/tmp/many' })
     assert.ok(many.truncated && many.entries.length > 10 && JSON.stringify(many.entries).length <= 1024)
   })
@@ -170,6 +174,8 @@ test('paddock mcp', async (t) => {
       ['read_file', { sandbox_id, path: 'relative' }],
       ['read_file', { sandbox_id, path: '/etc/passwd', offset: -1 }],
       ['list_files', { sandbox_id, path: '/etc/passwd' }],
+      ['list_files', { sandbox_id, path: '/etc/passwd/below' }],
+      ['read_file', { sandbox_id, path: '/etc/passwd/below' }],
       ['write_file', { sandbox_id, path: '/x', content: '!', encoding: 'base64' }],
       ['write_file', { sandbox_id, path: '/x', content: 'x'.repeat((4 << 20) + 1) }],
       ['get_port_url', { sandbox_id, port: 49983 }],

@@ -17,6 +17,7 @@ const (
 	encodingText   = "utf-8"
 	encodingBase64 = "base64"
 	maxWriteBytes  = 4 << 20
+	maxPathBytes   = 4096 // as in Linux
 )
 
 type pathRef struct {
@@ -28,6 +29,9 @@ type pathRef struct {
 func (s *server) check(ctx context.Context, in pathRef) error {
 	if !path.IsAbs(in.Path) {
 		return fault.New(fault.InvalidInput, "path %q: must be absolute", in.Path)
+	}
+	if len(in.Path) > maxPathBytes {
+		return fault.New(fault.InvalidInput, "path %.80q...: longer than %d bytes", in.Path, maxPathBytes)
 	}
 	_, err := s.sandbox(ctx, in.SandboxID)
 	return err
@@ -106,8 +110,10 @@ func (s *server) writeFile(ctx context.Context, in writeInput) (out writeOutput,
 
 // listScript prints each entry of the directory $1 as "TYPE/NAME" and a NUL. It uses only shell
 // builtins, so that it works in minimal images.
-const listScript = `[ -e "$1" ] || exit 3
-[ -d "$1" ] && [ -r "$1" ] && cd "$1" || exit 4
+const listScript = `p=$1
+until [ -z "$p" ] || [ -e "$p" ]; do p=${p%/*}; done
+[ "$p" = "$1" ] || [ ! -d "$p/" ] || exit 3
+[ -d "$1" ] && [ -r "$1" ] && cd -P "$1" || exit 4
 for f in .[!.]* ..?* *; do
 	if [ -L "./$f" ]; then t=symlink; elif [ -d "./$f" ]; then t=directory; elif [ -f "./$f" ]; then t=file
 	elif [ -e "./$f" ]; then t=other; else continue; fi

@@ -78,13 +78,16 @@ func (p *packer) add(name string, info fs.FileInfo) error {
 	if p.o.Owners {
 		h.Uid, h.Gid = st.uid, st.gid
 	}
-	switch {
+	switch first, seen := p.links[st.inode]; {
 	case info.IsDir():
 		return p.addDir(h)
+	case seen && st.hardLinked:
+		h.Typeflag, h.Linkname = tar.TypeLink, first
+		return p.header(h)
 	case info.Mode()&fs.ModeSymlink != 0:
-		return p.addLink(h)
+		return p.addLink(h, st)
 	case info.Mode().IsRegular():
-		return p.addFile(h, info, st.inode, st.hardLinked)
+		return p.addFile(h, info, st)
 	}
 	p.skipped++
 	return nil
@@ -130,19 +133,18 @@ func (p *packer) addDir(h *tar.Header) error {
 	return nil
 }
 
-func (p *packer) addLink(h *tar.Header) (err error) {
+func (p *packer) addLink(h *tar.Header, st stat) (err error) {
 	h.Typeflag = tar.TypeSymlink
 	if h.Linkname, err = localfs.Readlink(p.root, h.Name); err != nil {
 		return ignoreNotExist(err)
 	}
+	if st.hardLinked {
+		p.links[st.inode] = h.Name
+	}
 	return p.header(h)
 }
 
-func (p *packer) addFile(h *tar.Header, info fs.FileInfo, at inode, hardLinked bool) error {
-	if first, ok := p.links[at]; ok && hardLinked {
-		h.Typeflag, h.Linkname = tar.TypeLink, first
-		return p.header(h)
-	}
+func (p *packer) addFile(h *tar.Header, info fs.FileInfo, st stat) error {
 	f, err := p.root.OpenFile(h.Name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe may have replaced the file
 	if err != nil {
 		return ignoreNotExist(err)
@@ -156,8 +158,8 @@ func (p *packer) addFile(h *tar.Header, info fs.FileInfo, at inode, hardLinked b
 	if err := p.header(h); err != nil {
 		return err
 	}
-	if hardLinked {
-		p.links[at] = h.Name
+	if st.hardLinked {
+		p.links[st.inode] = h.Name
 	}
 	if _, err := io.CopyN(p.out, f, h.Size); errors.Is(err, io.EOF) {
 		return fault.New(fault.StateConflict, "file %q was truncated while it was being read", h.Name)

@@ -193,6 +193,10 @@ func archiveOf(tb testing.TB, headers ...*tar.Header) []byte {
 }
 
 func file(name string) *tar.Header { return &tar.Header{Typeflag: tar.TypeReg, Name: name} }
+func dir(name string) *tar.Header {
+	return &tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: 0o750}
+}
+
 func link(name, to string) *tar.Header {
 	return &tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: to}
 }
@@ -214,7 +218,9 @@ func TestHostileArchives(t *testing.T) {
 		"through an absolute link":      {link("l", "OUTSIDE"), file("l/victim")},
 		"through two links":             {link("a", "b"), link("b", ".."), file("a/victim")},
 		"directory through a link":      {link("l", ".."), {Typeflag: tar.TypeDir, Name: "l/new", Mode: 0o777}},
-		"directory is a link out":       {link("l", ".."), {Typeflag: tar.TypeDir, Name: "l", Mode: 0o777}},
+		"through a link within":         {file("d/f"), link("l", "d"), file("l/f")},
+		"hard link via a link within":   {file("d/f"), link("l", "d"), hardLink("h", "l/f")},
+		"through a replaced directory":  {file("d/f"), dir("l"), link("l", "d"), file("l/f")},
 		"link through a link":           {link("l", ".."), link("l/new", "x")},
 		"hard link out":                 {hardLink("h", "../victim")},
 		"hard link through a link":      {link("l", ".."), hardLink("h", "l/victim")},
@@ -261,16 +267,32 @@ func stripTimes(s string) string {
 	return strings.Join(lines, "\n")
 }
 
-func TestLinksWithinRootAreFollowed(t *testing.T) {
+func TestLaterEntriesReplaceEarlierOnes(t *testing.T) {
+	outside := t.TempDir()
+	to := filepath.Join(outside, "inside")
+	check(t, errors.Join(os.Chmod(outside, 0o700), os.Mkdir(to, 0o700)))
+	archive := archiveOf(t,
+		file("real/f"), link("in", "real"), dir("in"), file("in/f"), link("out", ".."), dir("out"), file("plain"), dir("plain"),
+		dir("empty"), link("empty", "real"), file("x"), link("x", "real/f"), hardLink("again", "x"), hardLink("again", "x"))
+	check(t, Unpack(t.Context(), open(t, to), bytes.NewReader(archive), UnpackOptions{}))
+	var got []string
+	for line := range strings.Lines(describe(t, outside)) {
+		got = append(got, strings.Join(strings.Fields(line)[:2], " "))
+	}
+	want := []string{
+		". drwx------", "inside drwx------", "inside/again Lrwxrwxrwx", "inside/empty Lrwxrwxrwx", "inside/in drwxr-x---", "inside/in/f -rw-r--r--",
+		"inside/out drwxr-x---", "inside/plain drwxr-x---", "inside/real drwxr-xr-x", "inside/real/f -rw-r--r--", "inside/x Lrwxrwxrwx",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q\nwant %q", got, want)
+	}
+}
+
+func TestDirectoriesBeforeARefusedEntryGetTheirModes(t *testing.T) {
 	to := t.TempDir()
-	check(t, Unpack(t.Context(), open(t, to), bytes.NewReader(archiveOf(t,
-		&tar.Header{Typeflag: tar.TypeDir, Name: "real", Mode: 0o755}, link("l", "real"), file("l/f"),
-		file("x"), link("x", "real/f"), // a later entry replaces an earlier one
-		hardLink("again", "x"))), UnpackOptions{}))
-	text, err := os.ReadFile(filepath.Join(to, "real/f"))
-	check(t, err)
-	if info, err := os.Lstat(filepath.Join(to, "again")); string(text) != "l/f" || err != nil || info.Mode()&fs.ModeSymlink == 0 {
-		t.Errorf("%q, %v, %v", text, info, err)
+	err := Unpack(t.Context(), open(t, to), bytes.NewReader(archiveOf(t, dir("d"), file("d/f"), file("d"))), UnpackOptions{})
+	if info, statErr := os.Stat(filepath.Join(to, "d")); !errors.Is(err, fault.ArchiveRefused) || statErr != nil || info.Mode().Perm() != 0o750 {
+		t.Errorf("%v; %v, %v", err, info, statErr)
 	}
 }
 

@@ -11,9 +11,11 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/inroot"
 )
 
 // UnpackOptions configures Unpack.
@@ -28,25 +30,39 @@ type UnpackOptions struct {
 	KeepDirs bool
 	// DropSpecialBits clears the setuid, setgid and sticky bits.
 	DropSpecialBits bool
+	// SystemRoot says that the target is the / of a sandbox. Its own links to directories, such as /lib,
+	// are then followed and kept, because replacing one by a directory would hide the system's files.
+	SystemRoot bool
 }
 
 type unpacker struct {
 	root    *os.Root
 	o       UnpackOptions
 	budget  budget
-	dirs    map[string]*tar.Header // known directories; nil for an implicit parent
-	order   []string               // directories with a header, in archive order
-	existed map[string]bool        // directories that existed before Unpack
+	checked map[string]bool        // directories that are known to have no link in their path
+	created map[string]bool        // directories that Unpack has made
+	dirs    map[string]*tar.Header // the last entry of each directory
+	order   []string               // the keys of dirs, in archive order
 }
 
-// Unpack extracts a tar archive into root. An entry replaces an existing file or empty directory of the
-// same name; other files stay. Directories get their modes and times last, so that read-only ones can be
-// filled.
+// Unpack extracts a tar archive into root. An entry replaces an existing file, symbolic link or empty
+// directory of the same name; other files stay. No link is followed, so an entry below one is refused.
+// Directories get their modes and times last, so that read-only ones can be filled.
 //
 // For an invalid archive, Unpack returns fault.ArchiveRefused with the name of the entry. Earlier entries
 // remain extracted.
 func Unpack(ctx context.Context, root *os.Root, r io.Reader, o UnpackOptions) error {
-	u := &unpacker{root: root, o: o, budget: budget{limits: o.Limits}, dirs: map[string]*tar.Header{".": nil}, existed: map[string]bool{}}
+	u := &unpacker{root: root, o: o, budget: budget{limits: o.Limits}, checked: map[string]bool{}, created: map[string]bool{}, dirs: map[string]*tar.Header{}}
+	if err := u.entries(ctx, r); err != nil {
+		if !o.ApplyRoot { // otherwise the caller removes the target, which read-only directories would prevent
+			_ = u.finish() // the entry's error matters more
+		}
+		return err
+	}
+	return u.finish()
+}
+
+func (u *unpacker) entries(ctx context.Context, r io.Reader) error {
 	source := &reader{Reader: r}
 	archive := tar.NewReader(source)
 	for {
@@ -58,7 +74,7 @@ func Unpack(ctx context.Context, root *os.Root, r io.Reader, o UnpackOptions) er
 			if source.zeros < trailerSize {
 				return source.corrupt(io.ErrUnexpectedEOF)
 			}
-			return u.finish()
+			return nil
 		}
 		if err != nil {
 			return source.corrupt(err)
@@ -114,17 +130,21 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		return err
 	}
 	if h.Typeflag == tar.TypeDir {
-		return u.dir(name, h)
+		if _, linked := u.systemLink(name); linked {
+			return nil // the directory behind it keeps its owner and mode
+		}
+		return u.dir(u.physical(name), h)
 	}
 	if name == "." {
 		return fault.New(fault.ArchiveRefused, "entry %q: the archive's root must be a directory", h.Name)
 	}
-	if err := u.mkdirParents(name); err != nil {
+	name = u.physical(name)
+	if err := u.parents(name, true); err != nil {
 		return err
 	}
 	switch h.Typeflag {
 	case tar.TypeReg:
-		err = u.file(name, h, content)
+		err = u.replace(name, func(at string) error { return u.newFile(at, h, content) })
 	case tar.TypeSymlink:
 		err = u.symlink(name, h)
 	case tar.TypeLink:
@@ -146,51 +166,85 @@ func entryError(name string, err error) error {
 	return nil
 }
 
-// mkdirParents creates the parent directories of name.
-func (u *unpacker) mkdirParents(name string) error {
-	dir := path.Dir(name)
-	if _, ok := u.dirs[dir]; ok {
-		return nil
+// systemLink returns where name leads, if it is a link to a directory directly under a sandbox's /.
+func (u *unpacker) systemLink(name string) (dir string, ok bool) {
+	if !u.o.SystemRoot || u.checked[name] || strings.Contains(name, "/") {
+		return "", false
 	}
-	if err := u.mkdirParents(dir); err != nil {
-		return err
+	dir, err := inroot.Dir(u.root, name)
+	if err != nil || dir == name {
+		return "", false
 	}
-	created, err := u.mkdir(dir)
-	if err != nil || !created {
-		return entryError(dir, err)
-	}
-	if err := u.budget.take(0); err != nil {
-		return err
-	}
-	return entryError(dir, errors.Join(u.root.Chmod(dir, 0o755), u.chown(dir, 0, 0)))
+	_, err = u.root.Lstat(dir)
+	return dir, err == nil
 }
 
-// mkdir creates a directory unless it exists.
-func (u *unpacker) mkdir(dir string) (created bool, err error) {
-	u.dirs[dir] = nil
-	err = u.root.Mkdir(dir, 0o700)
-	if u.existed[dir] = errors.Is(err, fs.ErrExist); !u.existed[dir] {
-		return err == nil, err
+// physical returns name with its first directory resolved, if systemLink allows that.
+func (u *unpacker) physical(name string) string {
+	if top, rest, ok := strings.Cut(name, "/"); ok {
+		if dir, linked := u.systemLink(top); linked {
+			return path.Join(dir, rest)
+		}
 	}
-	info, err := u.root.Stat(dir)
-	switch {
+	return name
+}
+
+// parents verifies that the parents of name are real directories. If create is set, it makes the missing ones.
+func (u *unpacker) parents(name string, create bool) error {
+	dir := path.Dir(name)
+	if dir == "." || u.checked[dir] {
+		return nil
+	}
+	if err := u.parents(dir, create); err != nil {
+		return err
+	}
+	switch info, err := u.root.Lstat(dir); {
+	case create && errors.Is(err, fs.ErrNotExist):
+		if err := u.budget.take(0); err != nil {
+			return err
+		}
+		if err := u.mkdir(dir); err != nil || !u.created[dir] {
+			return entryError(dir, err)
+		}
+		return entryError(dir, errors.Join(u.root.Chmod(dir, 0o755), u.chown(dir, 0, 0)))
 	case err != nil:
-		return false, err
+		return entryError(dir, err)
+	case info.Mode()&fs.ModeSymlink != 0:
+		return fault.New(fault.ArchiveRefused, "%q is below the symbolic link %q, which is not followed", name, dir)
 	case !info.IsDir():
-		return false, fault.New(fault.ArchiveRefused, "entry %q: exists and is not a directory", dir)
+		return fault.New(fault.ArchiveRefused, "%q is below %q, which is not a directory", name, dir)
 	}
-	return false, nil
+	u.checked[dir] = true
+	return nil
+}
+
+// mkdir makes name a directory, in place of a file or link.
+func (u *unpacker) mkdir(name string) error {
+	err := u.root.Mkdir(name, 0o700)
+	if errors.Is(err, fs.ErrExist) {
+		if info, err := u.root.Lstat(name); err != nil || info.IsDir() {
+			u.checked[name] = err == nil
+			return err
+		}
+		if err = u.root.Remove(name); err == nil {
+			err = u.root.Mkdir(name, 0o700)
+		}
+	}
+	u.checked[name], u.created[name] = err == nil, err == nil
+	return err
 }
 
 func (u *unpacker) dir(name string, h *tar.Header) error {
 	if name == "." && !u.o.ApplyRoot {
 		return nil
 	}
-	if _, known := u.dirs[name]; !known {
-		if err := u.mkdirParents(name); err != nil {
+	if name == "." {
+		u.created[name] = true
+	} else if !u.checked[name] {
+		if err := u.parents(name, true); err != nil {
 			return err
 		}
-		if _, err := u.mkdir(name); err != nil {
+		if err := u.mkdir(name); err != nil {
 			return entryError(name, err)
 		}
 	}
@@ -201,37 +255,25 @@ func (u *unpacker) dir(name string, h *tar.Header) error {
 	return nil
 }
 
-// clear removes the file or empty directory at name, if any.
-func (u *unpacker) clear(name string) error {
-	info, err := u.root.Lstat(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err == nil {
-		err = u.root.Remove(name)
-	}
-	if err != nil && info != nil && info.IsDir() {
-		return fault.New(fault.ArchiveRefused, "entry %q: would replace a non-empty directory", name)
-	}
-	delete(u.dirs, name)
-	return err
-}
-
-// file extracts a regular file. It replaces an existing one only when the new file is complete.
-func (u *unpacker) file(name string, h *tar.Header, content io.Reader) error {
+// replace puts what create makes at name. An existing file, link or empty directory stays until that is
+// complete. create must leave nothing if it fails.
+func (u *unpacker) replace(name string, create func(at string) error) error {
 	old, err := u.root.Lstat(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return u.newFile(name, h, content)
+		return create(name)
 	}
 	if err != nil {
 		return err
 	}
 	part := path.Join(path.Dir(name), PartName(!old.IsDir()))
-	if err := u.newFile(part, h, content); err != nil {
+	if err := create(part); err != nil {
 		return err
 	}
 	if old.IsDir() {
-		err = u.clear(name)
+		clear(u.checked) // a file system that ignores case has other names for it
+		if err = u.root.Remove(name); errors.Is(err, fs.ErrExist) {
+			err = fault.New(fault.ArchiveRefused, "it would replace a non-empty directory")
+		}
 	}
 	if err == nil {
 		err = u.root.Rename(part, name)
@@ -239,7 +281,6 @@ func (u *unpacker) file(name string, h *tar.Header, content io.Reader) error {
 	if err != nil {
 		return errors.Join(err, u.root.Remove(part))
 	}
-	delete(u.dirs, name) // it may have been a link to a directory
 	return nil
 }
 
@@ -269,13 +310,18 @@ func (u *unpacker) symlink(name string, h *tar.Header) error {
 	if h.Linkname == "" || len(h.Linkname) > maxNameBytes {
 		return fault.New(fault.ArchiveRefused, "entry %q: the link target is empty or too long", name)
 	}
-	if err := u.clear(name); err != nil {
-		return err
-	}
-	if err := u.root.Symlink(h.Linkname, name); err != nil {
-		return err
-	}
-	return u.chown(name, h.Uid, h.Gid)
+	return u.replace(name, func(at string) error {
+		if err := u.root.Symlink(h.Linkname, at); err != nil {
+			return err
+		}
+		if err := u.chown(at, h.Uid, h.Gid); err != nil {
+			return errors.Join(err, u.root.Remove(at))
+		}
+		if h.ModTime.Unix() != 0 {
+			touchLink(u.root, at, h.ModTime)
+		}
+		return nil
+	})
 }
 
 func (u *unpacker) hardLink(name string, h *tar.Header) error {
@@ -283,31 +329,34 @@ func (u *unpacker) hardLink(name string, h *tar.Header) error {
 	if err != nil {
 		return err
 	}
-	switch info, err := u.root.Lstat(target); {
+	var info fs.FileInfo
+	target = u.physical(target)
+	if err = u.parents(target, false); err == nil {
+		info, err = u.root.Lstat(target)
+	}
+	switch {
 	case errors.Is(err, fs.ErrNotExist) || err == nil && info.IsDir() || target == name:
 		return fault.New(fault.ArchiveRefused, "entry %q: hard link target %q is not a file in the tree", name, target)
 	case err != nil:
 		return err
 	}
-	if err := u.clear(name); err != nil {
-		return err
+	if old, err := u.root.Lstat(name); err == nil && os.SameFile(old, info) {
+		return nil // a rename would keep both names
 	}
-	return u.root.Link(target, name)
+	return u.replace(name, func(at string) error { return u.root.Link(target, at) })
 }
 
 // finish sets the modes and times of directories, children first.
 func (u *unpacker) finish() error {
 	for _, name := range slices.Backward(u.order) {
-		h := u.dirs[name]
-		info, err := u.root.Stat(name)
-		if h == nil || err != nil || !info.IsDir() {
-			continue // a later entry replaced it
-		}
-		if u.o.KeepDirs && u.existed[name] {
+		if u.o.KeepDirs && !u.created[name] {
 			continue
 		}
-		err = u.chown(name, h.Uid, h.Gid)
-		if err = errors.Join(err, u.root.Chmod(name, u.mode(h)), u.touch(name, h)); err != nil {
+		if info, err := u.root.Lstat(name); err != nil || !info.IsDir() {
+			continue // a later entry replaced it
+		}
+		h := u.dirs[name]
+		if err := errors.Join(u.chown(name, h.Uid, h.Gid), u.root.Chmod(name, u.mode(h)), u.touch(name, h)); err != nil {
 			return entryError(name, err)
 		}
 	}

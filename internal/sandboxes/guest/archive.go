@@ -3,10 +3,9 @@ package guest
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"net/http"
 	"os"
-	"path/filepath"
+	"slices"
 	"strconv"
 
 	"connectrpc.com/connect"
@@ -23,7 +22,7 @@ const (
 )
 
 // virtualDirs are kernel file systems, which an archive of / omits.
-var virtualDirs = map[string]bool{"/proc": true, "/sys": true, "/dev": true}
+var virtualDirs = map[string]bool{"proc": true, "sys": true, "dev": true}
 
 // pack serves GET /archive: it sends the directory at ?path= as a tar archive. A failure while streaming
 // aborts the connection, so the client cannot mistake a partial archive for a complete one.
@@ -39,12 +38,13 @@ func (g *Guest) pack(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer root.Close()
+	isRoot := g.isRoot(root)
 	h := w.Header()
 	h.Set("Content-Type", archiveType)
 	h.Set("Trailer", trailerSkipped)
 	skipped, err := treetar.Pack(r.Context(), w, root, treetar.PackOptions{
 		Limits: treetar.Limits{Entries: maxArchiveEntries}, Owners: true,
-		Exclude: func(name string) bool { return virtualDirs[filepath.Join(path, name)] },
+		Exclude: func(name string) bool { return isRoot && virtualDirs[name] },
 	})
 	if err != nil {
 		panic(http.ErrAbortHandler)
@@ -63,7 +63,7 @@ func (g *Guest) unpack(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("username") != "" {
 			o.MapOwner, o.KeepDirs = func(int, int) (int, int) { return int(u.uid), int(u.gid) }, true
 		}
-		err = unpackAt(r.Context(), path, u, r, o)
+		err = g.unpackAt(r.Context(), path, u, r, o)
 	}
 	if err != nil {
 		drainAndReject(w, r, err)
@@ -72,29 +72,41 @@ func (g *Guest) unpack(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-func unpackAt(ctx context.Context, path string, u account, r *http.Request, o treetar.UnpackOptions) error {
+func (g *Guest) unpackAt(ctx context.Context, path string, u account, r *http.Request, o treetar.UnpackOptions) error {
 	body, err := decodedBody(r)
 	if err != nil {
 		return err
 	}
-	_, err = os.Stat(path)
-	o.ApplyRoot = errors.Is(err, fs.ErrNotExist)
-	if err := makeDirs(path, u); err != nil {
+	var created newDirs
+	if err := created.make(path, u); err != nil {
+		created.undo()
 		return err
 	}
+	path = trimSlash(simplify(path))
+	o.ApplyRoot = slices.Contains(created, path)
 	root, err := os.OpenRoot(path)
 	if err != nil {
 		return dirError(path, err)
 	}
 	defer root.Close()
-	err = treetar.Unpack(ctx, root, body, o)
-	if err != nil && o.ApplyRoot {
-		err = errors.Join(err, os.RemoveAll(path))
+	o.SystemRoot = g.isRoot(root)
+	if err = treetar.Unpack(ctx, root, body, o); err != nil {
+		if o.ApplyRoot {
+			err = errors.Join(err, os.RemoveAll(path))
+		}
+		created.undo()
 	}
 	if errors.Is(err, fault.ArchiveRefused) {
 		return apiErrorf(connect.CodeInvalidArgument, fault.ArchiveRefused, "path '%s': %s", path, err.Error())
 	}
 	return fileError(path, err)
+}
+
+// isRoot reports whether dir is the sandbox's /, by whichever path it was opened.
+func (g *Guest) isRoot(dir *os.Root) bool {
+	info, err := dir.Stat(".")
+	root, rootErr := os.Stat(g.root)
+	return err == nil && rootErr == nil && os.SameFile(info, root)
 }
 
 // archiveTarget returns the directory that the request names.

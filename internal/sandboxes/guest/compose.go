@@ -3,6 +3,7 @@ package guest
 import (
 	"errors"
 	"io"
+	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/localfs"
 )
 
 const (
@@ -51,16 +53,23 @@ func (g *Guest) composeTo(m composeRequest) (to string, err error) {
 		return "", err
 	}
 	workdir := g.settings.current().workdir
-	if to, err = resolve(m.Destination, workdir, u); err != nil {
+	if to, err = absolute(m.Destination, workdir, u); err != nil {
 		return "", err
 	}
 	var from []string
 	for _, source := range m.SourcePaths {
-		path, err := resolve(source, workdir, u)
+		path, err := absolute(source, workdir, u)
 		if err != nil {
 			return "", err
 		}
-		from = append(from, path)
+		if err := checkSource(path); err != nil { // before the destination's directories are made
+			return "", fileError(path, err)
+		}
+		name, err := physical(path)
+		if err != nil {
+			return "", fileError(path, err)
+		}
+		from = append(from, name)
 	}
 	if info, err := os.Stat(to); err == nil && !info.Mode().IsRegular() {
 		return "", badInput("path '%s' is not a regular file", to)
@@ -69,19 +78,19 @@ func (g *Guest) composeTo(m composeRequest) (to string, err error) {
 	if err := writeFile(to, fileSpec{fill: fill, owner: u, mode: defaultMode}); err != nil {
 		return "", fileError(to, err)
 	}
-	target, err := linkTarget(to)
+	kept, err := localfs.LinkChain(to)
 	if err != nil {
 		return "", fileError(to, err)
 	}
 	for _, path := range slices.Compact(slices.Sorted(slices.Values(from))) {
-		if path == to || path == target {
+		if slices.Contains(kept, path) {
 			continue
 		}
 		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return "", fileError(path, err)
 		}
 	}
-	return to, nil
+	return simplify(to), nil
 }
 
 func concatenate(out *os.File, from []string) error {
@@ -100,14 +109,29 @@ func appendFile(out *os.File, path string) error {
 	}
 	defer in.Close()
 	info, err := in.Stat()
-	switch {
-	case err != nil:
+	if err == nil {
+		err = checkRegular(path, info)
+	}
+	if err == nil {
+		_, err = io.Copy(out, in) // copies in the kernel where possible
+	}
+	return err
+}
+
+func checkSource(path string) error {
+	info, err := os.Stat(path)
+	if err != nil {
 		return err
+	}
+	return checkRegular(path, info)
+}
+
+func checkRegular(path string, info fs.FileInfo) error {
+	switch {
 	case info.IsDir():
 		return apiErrorf(connect.CodeInvalidArgument, fault.FileIsDirectory, "path '%s' is a directory", path)
 	case !info.Mode().IsRegular():
 		return badInput("path '%s' is not a regular file", path)
 	}
-	_, err = io.Copy(out, in) // copies in the kernel where possible
-	return err
+	return nil
 }

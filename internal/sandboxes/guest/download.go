@@ -4,6 +4,7 @@ import (
 	"compress/gzip"
 	"errors"
 	"io"
+	"io/fs"
 	"mime"
 	"net/http"
 	"os"
@@ -60,13 +61,28 @@ func (g *Guest) sendFile(w http.ResponseWriter, r *http.Request) error {
 		writeFailure(w, http.StatusNotAcceptable, "only the identity and gzip encodings are supported")
 		return nil
 	case zipped:
+		h.Set("Content-Type", contentType(f, info))
 		sendGzip(w, r, f)
 	case info.Size() == 0 || isVirtualFile(f):
+		h.Set("Content-Type", contentType(f, info))
 		return sendStream(w, r, f, path)
 	default:
 		http.ServeContent(w, r, filepath.Base(path), info.ModTime(), f)
 	}
 	return nil
+}
+
+// contentType returns the type that http.ServeContent would choose: by name, or else by content.
+func contentType(f *os.File, info fs.FileInfo) string {
+	if known := mime.TypeByExtension(filepath.Ext(f.Name())); known != "" {
+		return known
+	}
+	if info.Size() == 0 || isVirtualFile(f) { // a read could consume it
+		return "application/octet-stream"
+	}
+	first := make([]byte, 512)
+	n, _ := f.ReadAt(first, 0) // the download reports an error
+	return http.DetectContentType(first[:n])
 }
 
 // sendStream sends a file of unknown size. Files in /proc and /sys report 0 or the page size.
@@ -77,7 +93,6 @@ func sendStream(w http.ResponseWriter, r *http.Request, f *os.File, path string)
 	if err != nil && !complete {
 		return fileError(path, err)
 	}
-	w.Header().Set("Content-Type", "application/octet-stream")
 	if complete {
 		w.Header().Set("Content-Length", strconv.Itoa(n))
 	}
@@ -92,7 +107,6 @@ func sendStream(w http.ResponseWriter, r *http.Request, f *os.File, path string)
 }
 
 func sendGzip(w http.ResponseWriter, r *http.Request, f *os.File) {
-	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Encoding", "gzip")
 	w.WriteHeader(http.StatusOK)
 	if r.Method == http.MethodHead {

@@ -26,6 +26,7 @@ func entryAt(path string, n idNames) (*envdpb.EntryInfo, error) {
 	if err != nil {
 		return nil, fileError(path, err)
 	}
+	path = trimSlash(path)
 	var target *string
 	isSymlink := info.Mode()&fs.ModeSymlink != 0
 	if isSymlink {
@@ -45,7 +46,7 @@ func entryAt(path string, n idNames) (*envdpb.EntryInfo, error) {
 // followSymlink returns the file info and the path of a symlink's target.
 func followSymlink(path string, link fs.FileInfo) (fs.FileInfo, *string) {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
-		if info, err := os.Lstat(real); err == nil {
+		if info, err := os.Stat(path); err == nil {
 			return info, proto.String(validUTF8(real))
 		}
 	}

@@ -23,10 +23,12 @@ type apiError struct {
 	code    connect.Code
 	fault   *fault.Code
 	message string
+	errno   error // may be nil
 }
 
-func (e *apiError) Error() string { return e.message }
-func (e *apiError) Unwrap() error { return e.fault }
+func (e *apiError) Error() string        { return e.message }
+func (e *apiError) Unwrap() error        { return e.fault }
+func (e *apiError) Is(target error) bool { return target == e.errno }
 
 // apiErrorf returns an error with a Connect code and a fault code.
 func apiErrorf(code connect.Code, f *fault.Code, format string, args ...any) error {
@@ -47,7 +49,7 @@ var errnoTable = []struct {
 	{syscall.ENOSPC, connect.CodeResourceExhausted, fault.SandboxDiskFull, "no space is left on the disk"},
 	{syscall.EDQUOT, connect.CodeResourceExhausted, fault.SandboxDiskFull, "the disk quota is exceeded"},
 	{syscall.ENOENT, connect.CodeNotFound, fault.FileNotFound, "does not exist"},
-	{syscall.ENOTDIR, connect.CodeNotFound, fault.FileNotFound, "does not exist: a part of the path is not a directory"},
+	{syscall.ENOTDIR, connect.CodeInvalidArgument, fault.InvalidInput, "a part of it is not a directory"},
 	{syscall.EISDIR, connect.CodeInvalidArgument, fault.FileIsDirectory, "is a directory"},
 	{syscall.ENAMETOOLONG, connect.CodeInvalidArgument, fault.InvalidInput, "is too long"},
 	{syscall.EINVAL, connect.CodeInvalidArgument, fault.InvalidInput, "is not a valid path"},
@@ -75,7 +77,7 @@ func fileError(path string, err error) error {
 	}
 	for _, c := range errnoTable {
 		if errors.Is(err, c.errno) {
-			return apiErrorf(c.code, c.fault, "path '%s': %s", path, c.message)
+			return &apiError{code: c.code, fault: c.fault, errno: c.errno, message: validUTF8(fmt.Sprintf("path '%s': %s", path, c.message))}
 		}
 	}
 	if p := (*fs.PathError)(nil); errors.As(err, &p) {

@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -38,6 +39,9 @@ func (a *fileAPI) Stat(_ context.Context, r *connect.Request[envdpb.StatRequest]
 		return nil, err
 	}
 	e, err := entryAt(path, a.g.users.idNames())
+	if errors.Is(err, syscall.ENOTDIR) { // clients test with this call whether a file exists
+		err = apiErrorf(connect.CodeNotFound, fault.FileNotFound, "path '%s' does not exist: a part of it is not a directory", path)
+	}
 	return connect.NewResponse(&envdpb.StatResponse{Entry: e}), err
 }
 
@@ -46,17 +50,31 @@ func (a *fileAPI) MakeDir(_ context.Context, r *connect.Request[envdpb.MakeDirRe
 	if err != nil {
 		return nil, err
 	}
-	switch info, err := os.Stat(path); {
-	case err == nil && info.IsDir():
-		return nil, apiErrorf(connect.CodeAlreadyExists, fault.AlreadyExists, "directory '%s' already exists", path)
-	case err == nil:
-		return nil, badInput("path '%s' exists and is not a directory", path)
-	}
-	if err := makeDirs(path, u); err != nil {
+	var created newDirs
+	if err := makeDir(trimSlash(path), u, &created); err != nil {
+		created.undo()
 		return nil, err
 	}
-	e, err := entryAt(path, a.g.users.idNames())
+	e, err := entryAt(trimSlash(simplify(path)), a.g.users.idNames())
 	return connect.NewResponse(&envdpb.MakeDirResponse{Entry: e}), err
+}
+
+// makeDir creates a directory that must not exist, and its parents.
+func makeDir(path string, u account, created *newDirs) error {
+	if err := created.make(parent(path), u); err != nil {
+		return err
+	}
+	if _, err := os.Lstat(path); err != nil {
+		return created.make(path, u)
+	}
+	// Clients take the code AlreadyExists for success.
+	if info, err := os.Stat(path); err != nil || !info.IsDir() {
+		return badInput("path '%s' already exists and is not a directory", path)
+	}
+	if len(*created) > 0 {
+		return nil // the path leads through a new directory and back
+	}
+	return apiErrorf(connect.CodeAlreadyExists, fault.AlreadyExists, "directory '%s' already exists", path)
 }
 
 func (a *fileAPI) Move(_ context.Context, r *connect.Request[envdpb.MoveRequest]) (*connect.Response[envdpb.MoveResponse], error) {
@@ -68,22 +86,38 @@ func (a *fileAPI) Move(_ context.Context, r *connect.Request[envdpb.MoveRequest]
 	if err != nil {
 		return nil, err
 	}
+	if err := cmp.Or(refuseDots(r.Msg.GetSource()), refuseDots(r.Msg.GetDestination())); err != nil {
+		return nil, err
+	}
 	if _, err := os.Lstat(from); err != nil {
 		return nil, fileError(from, err)
 	}
-	if err := makeDirs(filepath.Dir(to), u); err != nil {
-		return nil, err
+	var created newDirs
+	var at string // to itself may lead through what is moved
+	if err = created.make(parent(to), u); err == nil {
+		to = simplify(to)
+		at, err = physical(to)
 	}
-	if err := move(from, to); err != nil {
+	if err == nil {
+		err = move(from, to)
+	}
+	if err != nil {
+		created.undo()
+		if errors.Is(err, syscall.ENOTDIR) {
+			return nil, badInput("cannot move '%s' to '%s': one of them, or a part of it, is not a directory", from, to)
+		}
 		return nil, fileError(to, err)
 	}
-	e, err := entryAt(to, a.g.users.idNames())
+	e, err := entryAt(at, a.g.users.idNames())
+	if err == nil {
+		e.Path = validUTF8(trimSlash(to))
+	}
 	return connect.NewResponse(&envdpb.MoveResponse{Entry: e}), err
 }
 
 // move renames a file, falling back to copy and remove across file systems.
 func move(from, to string) error {
-	err := os.Rename(from, to)
+	err := syscall.Rename(from, to) // os.Rename does not replace an empty directory
 	if !errors.Is(err, syscall.EXDEV) {
 		return err
 	}
@@ -91,8 +125,14 @@ func move(from, to string) error {
 	if err != nil {
 		return err
 	}
+	if old, err := os.Lstat(to); err == nil && os.SameFile(info, old) {
+		return nil // two mounts show one file
+	}
 	if !info.Mode().IsRegular() {
 		return apiErrorf(connect.CodeFailedPrecondition, fault.StateConflict, "path '%s': only files can be moved to another file system", from)
+	}
+	if from, err = physical(from); err != nil { // it may lead through a link that the copy replaces
+		return err
 	}
 	if err := copyFile(from, to, info); err != nil {
 		return err
@@ -107,7 +147,7 @@ func copyFile(from, to string, info fs.FileInfo) (err error) {
 		return err
 	}
 	defer in.Close()
-	out, err := os.CreateTemp(filepath.Dir(to), ".move-*")
+	out, err := os.CreateTemp(parent(to), ".move-*")
 	if err != nil {
 		return err
 	}
@@ -126,7 +166,7 @@ func copyFile(from, to string, info fs.FileInfo) (err error) {
 	if err = errors.Join(err, out.Close(), os.Chtimes(out.Name(), info.ModTime(), info.ModTime())); err != nil {
 		return err
 	}
-	return os.Rename(out.Name(), to)
+	return syscall.Rename(out.Name(), to)
 }
 
 func (a *fileAPI) ListDir(ctx context.Context, r *connect.Request[envdpb.ListDirRequest]) (*connect.Response[envdpb.ListDirResponse], error) {
@@ -134,6 +174,7 @@ func (a *fileAPI) ListDir(ctx context.Context, r *connect.Request[envdpb.ListDir
 	if err != nil {
 		return nil, err
 	}
+	dir = trimSlash(dir)
 	info, err := os.Stat(dir)
 	if err != nil {
 		return nil, fileError(dir, err)
@@ -205,10 +246,27 @@ func (a *fileAPI) Remove(_ context.Context, r *connect.Request[envdpb.RemoveRequ
 	if path == "/" {
 		return nil, badInput("path '/' cannot be removed")
 	}
-	if err := os.RemoveAll(path); err != nil && !errors.Is(err, syscall.ENOTDIR) {
-		return nil, fileError(path, err)
+	if err := refuseDots(r.Msg.GetPath()); err != nil {
+		return nil, err
 	}
-	return connect.NewResponse(&envdpb.RemoveResponse{}), nil
+	return connect.NewResponse(&envdpb.RemoveResponse{}), fileError(path, remove(path))
+}
+
+// remove removes a file, a link or a tree. One that does not exist is no error.
+func remove(path string) error {
+	info, err := os.Lstat(trimSlash(path))
+	switch {
+	case errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR):
+		return nil
+	case err != nil:
+		return err
+	case !info.IsDir() && strings.HasSuffix(path, "/"):
+		return badInput("path '%s' is not a directory: omit the final slash to remove a file or a symbolic link", trimSlash(path))
+	}
+	if path, err = physical(path); err != nil { // it may lead through a link in the tree
+		return err
+	}
+	return os.RemoveAll(path)
 }
 
 // networkFSTypes lists, by magic number, the file systems on which inotify misses remote changes.

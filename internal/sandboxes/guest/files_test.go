@@ -68,7 +68,7 @@ func TestFileErrors(t *testing.T) {
 		status             int
 	}{
 		{"GET", fileURL("/no/such"), "file_not_found", 404},
-		{"GET", fileURL("file/below"), "file_not_found", 404},
+		{"GET", fileURL("file/below"), "invalid_input", 400},
 		{"GET", fileURL("."), "file_is_directory", 400},
 		{"GET", "/files", "file_is_directory", 400},
 		{"GET", fileURL("fifo"), "invalid_input", 400},

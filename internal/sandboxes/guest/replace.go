@@ -13,13 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/localfs"
 	"github.com/paddock-dev/paddock/internal/platform/treetar"
 )
 
-const (
-	defaultMode = fs.FileMode(0o644)
-	maxLinks    = 40 // symbolic links followed for one path, as in Linux
-)
+const defaultMode = fs.FileMode(0o644)
 
 // fileSpec describes a file to write.
 type fileSpec struct {
@@ -35,7 +33,10 @@ type fileSpec struct {
 // writeFile stores c at path, through symbolic links. The data goes to a
 // temporary file first, so that a failure leaves what was there before.
 func writeFile(path string, c fileSpec) error {
-	if err := makeDirs(filepath.Dir(path), c.owner); err != nil {
+	if strings.HasSuffix(path, "/") {
+		return apiErrorf(connect.CodeInvalidArgument, fault.FileIsDirectory, "path '%s' is a directory's name: add the name of a file", path)
+	}
+	if err := makeDirs(parent(path), c.owner); err != nil {
 		return err
 	}
 	old, err := os.Stat(path)
@@ -48,9 +49,11 @@ func writeFile(path string, c fileSpec) error {
 	case !old.Mode().IsRegular():
 		return badInput("path '%s' is not a regular file", path)
 	}
-	target, err := linkTarget(path)
+	names, err := localfs.LinkChain(path)
+	var target string
 	var part *os.File
 	if err == nil {
+		target = names[len(names)-1]
 		part, err = os.OpenFile(filepath.Join(filepath.Dir(target), treetar.PartName(old != nil)), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	}
 	if err != nil {
@@ -89,28 +92,6 @@ func writeFile(path string, c fileSpec) error {
 func exhausted(err error) bool {
 	var n syscall.Errno
 	return errors.As(err, &n) && (n == syscall.ENOSPC || n == syscall.EDQUOT || n == syscall.ENOMEM || n == syscall.EMFILE || n == syscall.ENFILE)
-}
-
-// linkTarget returns the name that opening path would write to, which need not exist.
-func linkTarget(path string) (string, error) {
-	for range maxLinks {
-		text, err := os.Readlink(path)
-		if errors.Is(err, syscall.EINVAL) || errors.Is(err, fs.ErrNotExist) {
-			return path, nil
-		}
-		if err != nil {
-			return "", err
-		}
-		if !filepath.IsAbs(text) {
-			text = filepath.Dir(path) + "/" + text // Join would remove ".." before links are resolved
-		}
-		dir, name := filepath.Split(text)
-		if dir, err = filepath.EvalSymlinks(dir); err != nil {
-			return "", err
-		}
-		path = filepath.Join(dir, name)
-	}
-	return "", syscall.ELOOP
 }
 
 // hasSingleLink reports whether path is the only hard link to old.

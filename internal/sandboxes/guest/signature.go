@@ -27,7 +27,7 @@ func (g *Guest) fileTarget(r *http.Request, op, path string) (string, account, e
 	if err != nil {
 		return "", u, err
 	}
-	full, err := resolve(path, v.workdir, u)
+	full, err := absolute(path, v.workdir, u)
 	return full, u, err
 }
 

@@ -208,6 +208,7 @@ func (g *Guest) store(r *http.Request, requested string, data io.Reader, metadat
 	if err != nil {
 		return uploadResult{}, fileError(path, err)
 	}
+	path = simplify(path) // its directories exist now
 	return uploadResult{Path: validUTF8(path), Name: validUTF8(filepath.Base(path)), Type: "file", Metadata: metadata}, nil
 }
 

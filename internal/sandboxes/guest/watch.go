@@ -51,6 +51,7 @@ func (a *fileAPI) watcher(u string, m watchRequest) (*watcher, error) {
 	if err != nil {
 		return nil, err
 	}
+	dir = trimSlash(dir)
 	info, err := os.Stat(dir)
 	if err != nil {
 		return nil, fileError(dir, err)
@@ -142,7 +143,7 @@ func (w *watcher) unwatch(dir string) {
 
 // ignoreNotFound ignores the error for a directory that disappeared before it could be watched.
 func ignoreNotFound(err error) error {
-	if errors.Is(err, fault.FileNotFound) {
+	if errors.Is(err, fault.FileNotFound) || errors.Is(err, syscall.ENOTDIR) {
 		return nil
 	}
 	return err

@@ -29,9 +29,11 @@ func copyCommand(a *cli.App) *cobra.Command {
 path, or - for standard input or output.
 
 A directory's contents are copied into the target, which is created if needed; other files there
-are kept. A file is copied into the target if that ends in a slash, is ".", or is an existing
-directory in the sandbox. A new file gets the permission bits of its source; an existing file
-keeps its own.`,
+are kept. Symbolic links below the target are replaced, not followed, except for links to
+directories directly under the sandbox's /, such as /lib.
+
+A file is copied into the target if that ends in a slash, is ".", or is an existing directory in
+the sandbox. A new file gets the permission bits of its source; an existing file keeps its own.`,
 		Example: `  paddock sandbox cp ./src $id:/work
   paddock sandbox cp $id:/etc/passwd .
   echo hello | paddock sandbox cp - $id:/tmp/hello.txt`,
@@ -132,12 +134,9 @@ func download(ctx context.Context, a *cli.App, api *client.Client, sandboxID, so
 }
 
 // saveFile writes a file atomically, through a temporary file in the same directory. It follows a
-// symlink, preserves an existing file's mode, and writes directly to a pipe or device. A new file
-// gets mode, unless that is nil.
+// symlink, even to a missing file, preserves an existing file's mode, and writes directly to a pipe or
+// device. A new file gets mode, unless that is nil.
 func saveFile(path string, mode *fs.FileMode, fill func(io.Writer) error) error {
-	if real, err := filepath.EvalSymlinks(path); err == nil {
-		path = real
-	}
 	switch info, err := os.Stat(path); {
 	case err == nil && info.IsDir():
 		return fault.New(fault.InvalidInput, "target %q is a directory: name a file in it", path)
@@ -146,12 +145,17 @@ func saveFile(path string, mode *fs.FileMode, fill func(io.Writer) error) error 
 	case err == nil:
 		mode = new(info.Mode().Perm())
 	}
+	names, err := localfs.LinkChain(path)
+	if err != nil {
+		return targetError(err)
+	}
+	path = names[len(names)-1]
 	initial := fs.FileMode(0o666) // before umask
 	if mode != nil {
 		initial = 0o600 // a private file is never readable by others
 	}
 	part := filepath.Join(filepath.Dir(path), id.New(".paddock-cp-"))
-	err := writeFile(part, os.O_WRONLY|os.O_CREATE|os.O_EXCL, initial, fill)
+	err = writeFile(part, os.O_WRONLY|os.O_CREATE|os.O_EXCL, initial, fill)
 	if err == nil && mode != nil {
 		err = targetError(os.Chmod(part, *mode))
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
@@ -40,11 +42,33 @@ func uploadTree(ctx context.Context, a *cli.App, api *client.Client, source, san
 }
 
 // downloadTree copies the contents of source in the sandbox to the directory target. The archive is
-// untrusted and cannot write outside target.
+// untrusted and cannot write outside target. A new target gets the mode of source, and a failure removes it.
 func downloadTree(ctx context.Context, api *client.Client, sandboxID, source, target string) error {
-	if err := os.MkdirAll(target, 0o777); err != nil { // before umask
+	created, err := makeTarget(target)
+	if err != nil {
 		return targetError(err)
 	}
+	if err = receiveTree(ctx, api, sandboxID, source, target, created); err != nil && created {
+		_ = os.RemoveAll(target) // the first error matters more
+	}
+	return err
+}
+
+// makeTarget is os.MkdirAll, and reports whether it has created dir itself.
+func makeTarget(dir string) (created bool, err error) {
+	const mode = 0o777 // before umask
+	if parent, _ := filepath.Split(strings.TrimRight(filepath.ToSlash(dir), "/")); parent != "" {
+		if err := os.MkdirAll(parent, mode); err != nil {
+			return false, err
+		}
+	}
+	if os.Mkdir(dir, mode) == nil {
+		return true, nil
+	}
+	return false, os.MkdirAll(dir, mode)
+}
+
+func receiveTree(ctx context.Context, api *client.Client, sandboxID, source, target string, created bool) error {
 	root, err := os.OpenRoot(target)
 	if err != nil {
 		return targetError(err)
@@ -57,7 +81,7 @@ func downloadTree(ctx context.Context, api *client.Client, sandboxID, source, ta
 		in.CloseWithError(err)
 		read <- err
 	}()
-	err = treetar.Unpack(ctx, root, out, treetar.UnpackOptions{DropSpecialBits: true})
+	err = treetar.Unpack(ctx, root, out, treetar.UnpackOptions{DropSpecialBits: true, ApplyRoot: created})
 	out.CloseWithError(errors.Join(io.ErrClosedPipe, err))
 	if remote := <-read; remote != nil && !errors.Is(remote, io.ErrClosedPipe) {
 		return remote

@@ -6,8 +6,8 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"path"
 	"strconv"
+	"strings"
 
 	"connectrpc.com/connect"
 
@@ -55,7 +55,7 @@ func (g *Client) WriteFile(ctx context.Context, t *hostpb.WriteFileTarget, user 
 	if t.GetArchive() {
 		method = http.MethodPut
 	} else if t.GetName() != "" && g.stat(ctx, to, user).GetType() == envdpb.FileType_FILE_TYPE_DIRECTORY {
-		to = path.Join(to, t.GetName())
+		to = strings.TrimSuffix(to, "/") + "/" + t.GetName() // Join would remove ".." before links are resolved
 	}
 	if t.Mode != nil {
 		header.Set(headerMode, strconv.FormatUint(uint64(t.GetMode()), 8))
