@@ -7,9 +7,12 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/paddock-dev/paddock/internal/platform/inroot"
 )
 
 const (
@@ -23,9 +26,9 @@ const (
 var resolverFiles = []string{"etc/hostname", "etc/hosts", "etc/resolv.conf"}
 
 // isSandboxPath reports whether a path belongs to the sandbox and not to the image.
-func isSandboxPath(name string) bool {
+func (r *Root) isSandboxPath(name string) bool {
 	top, _, _ := strings.Cut(name, "/")
-	return top == "proc" || top == "sys" || top == "dev" || top == ".paddock" || slices.Contains(resolverFiles, name)
+	return top == "proc" || top == "sys" || top == "dev" || top == ".paddock" || slices.Contains(resolverFiles, name) || r.linked[name]
 }
 
 // Root is a root file system. It is not safe for concurrent use.
@@ -37,6 +40,7 @@ type Root struct {
 	exact    bool                   // layers have modification times in nanoseconds
 	dir      string
 	resolver map[string][]byte
+	linked   map[string]bool // where the resolver files are or have been, because /etc is a link
 	overlay  overlay
 	baseline *node // the files before the next command
 	stale    bool  // baseline must be scanned again
@@ -46,13 +50,14 @@ type Root struct {
 
 // Open takes over the root file system at dir.
 func Open(dir string) (*Root, error) {
-	r := &Root{dir: dir, resolver: map[string][]byte{}, stale: true}
+	r := &Root{dir: dir, resolver: map[string][]byte{}, linked: map[string]bool{}, stale: true}
+	etc := r.findEtc()
 	for _, name := range resolverFiles {
-		if data, err := os.ReadFile(r.path(name)); err == nil {
-			r.resolver[name] = data
+		if data, err := os.ReadFile(r.path(path.Join(etc, path.Base(name)))); err == nil {
+			r.resolver[path.Base(name)] = data
 		}
 	}
-	// The runtime needs this directory only while the sandbox starts.
+	// Hosts of 0.4.0 and earlier add this directory for the start of the sandbox.
 	if err := os.Remove(r.path("tmp/.paddock")); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -67,14 +72,33 @@ func Open(dir string) (*Root, error) {
 
 func (r *Root) path(name string) string { return filepath.Join(r.dir, name) }
 
+// findEtc returns the directory that /etc leads to, and from now on treats the resolver files there as the sandbox's.
+func (r *Root) findEtc() string {
+	root, err := os.OpenRoot(r.dir)
+	if err != nil {
+		return "etc" // the next use reports it
+	}
+	defer root.Close()
+	etc, err := inroot.Dir(root, "etc")
+	if err != nil {
+		return "etc" // likewise
+	}
+	for _, name := range resolverFiles {
+		r.linked[path.Join(etc, path.Base(name))] = true
+	}
+	return etc
+}
+
 // Prepare records the files, so that WriteChanges can compare them after a command.
 func (r *Root) Prepare() (err error) {
-	for name, want := range r.resolver {
+	etc := r.findEtc()
+	for base, want := range r.resolver {
+		name := path.Join(etc, base)
 		if have, err := os.ReadFile(r.path(name)); err == nil && bytes.Equal(have, want) {
 			continue
 		}
 		r.stale = true
-		err := errors.Join(os.MkdirAll(r.path("etc"), 0o755), os.RemoveAll(r.path(name)), os.WriteFile(r.path(name), want, 0o644)) // every user reads them
+		err := errors.Join(os.MkdirAll(r.path(etc), 0o755), os.RemoveAll(r.path(name)), os.WriteFile(r.path(name), want, 0o644)) // every user reads them
 		if err != nil {
 			return err
 		}

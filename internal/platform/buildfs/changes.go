@@ -29,6 +29,7 @@ func (r *Root) WriteChanges(w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	r.findEtc() // the command may have moved it
 	if err := r.rescan(); err != nil {
 		return err
 	}
@@ -75,7 +76,7 @@ func (w layerWriter) suspectLinks(before, after *node) {
 func (w layerWriter) compare(dir string, before, after *node) error {
 	if before != nil {
 		for _, entry := range slices.Sorted(maps.Keys(before.children)) {
-			if after.children[entry] != nil {
+			if after.children[entry] != nil || w.root.linked[path.Join(dir, entry)] {
 				continue
 			}
 			w.root.changed(path.Join(dir, entry), false)

@@ -41,7 +41,7 @@ func (r *Root) extractLayer(in *tar.Reader, buffer []byte, extract func(*tar.Hea
 		if err != nil {
 			return err
 		}
-		if h.Name = path.Clean("/" + h.Name)[1:]; isSandboxPath(h.Name) || h.Typeflag == tar.TypeLink && isSandboxPath(h.Linkname) {
+		if h.Name = path.Clean("/" + h.Name)[1:]; r.isSandboxPath(h.Name) || h.Typeflag == tar.TypeLink && r.isSandboxPath(h.Linkname) {
 			continue
 		}
 		if err := extract(h, in, buffer); err != nil {

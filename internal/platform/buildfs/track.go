@@ -33,7 +33,7 @@ func Track(dir string, ignore func(name string) bool) (*Root, error) {
 func (r *Root) Close() error { return unix.Close(r.writes.fd) }
 
 func (r *Root) ignored(name string) bool {
-	return isSandboxPath(name) || r.ignore != nil && r.ignore(name)
+	return r.isSandboxPath(name) || r.ignore != nil && r.ignore(name)
 }
 
 // list returns the names below dir, as SetNames would store them.

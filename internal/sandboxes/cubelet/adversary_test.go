@@ -129,7 +129,7 @@ func tryEscape(f *fixture, r *hostpb.CreateSandboxRequest) {
 	}
 }
 
-// The host archives the layer on pause, and writes /tmp/.paddock and /etc/hosts on resume. Symlinks there
+// The host archives the layer on pause, and creates /tmp and /etc/hosts on resume. Symlinks there
 // must not redirect those writes to host files.
 func plantLinks(f *fixture, r *hostpb.CreateSandboxRequest) {
 	id, victim := f.create(r).GetSandboxId(), f.t.TempDir()

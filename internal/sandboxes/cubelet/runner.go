@@ -157,10 +157,7 @@ func (env *environment) rootFiles(e journal.Entry) []runtime.File {
 		{Path: "etc/hostname", Mode: 0o644, Data: []byte(e.Hostname + "\n")},
 		{Path: "etc/hosts", Mode: 0o644, Data: []byte(hosts)},
 		{Path: "etc/resolv.conf", Mode: 0o644, Data: []byte(hostpolicy.ResolvConf(e.Egress, e.Resolver, env.cfg.Cubelet.ResolvConf))},
-		// The runtime mounts a tmpfs over an empty /tmp, and that would not count against the
-		// writable layer.
 		{Path: "tmp", Mode: 0o1777, Dir: true},
-		{Path: "tmp/.paddock", Mode: 0o755, Dir: true},
 	}
 }
 

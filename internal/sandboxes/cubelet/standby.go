@@ -62,7 +62,7 @@ func (s *Runner) restoreIntoStandby(ctx context.Context, w *Runner) error {
 	if w.status.Guest != s.source.Guest {
 		return errors.New("the standby has another guest")
 	}
-	s.box.RootFS, s.box.ExecDir = w.box.RootFS, w.box.ExecDir
+	s.box.RootFS, s.box.ExecDir, s.box.TmpDir = w.box.RootFS, w.box.ExecDir, w.box.TmpDir
 	if err := s.takeOver(ctx, w.status.Kernel, func(ctx context.Context) error { return s.driver.Assign(ctx, s.box) }); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -19,6 +20,15 @@ func Flatten(ctx context.Context, w io.Writer, template, file string, exclude fu
 	l, err := Scan(file)
 	if err != nil {
 		return nil, err
+	}
+	base, err := os.OpenRoot(template)
+	if err != nil {
+		return nil, err
+	}
+	defer base.Close()
+	generated := merged{l, base}.generatedBehindLink()
+	for name := range generated {
+		delete(l.Kinds, name) // the template's version stays
 	}
 	for name, kind := range l.Kinds {
 		if kind != Deleted && reserved(name) && !exclude(name) {
@@ -63,7 +73,7 @@ func Flatten(ctx context.Context, w io.Writer, template, file string, exclude fu
 		return nil, err
 	}
 	err = Each(file, func(h *tar.Header, body io.Reader) error {
-		if err := ctx.Err(); err != nil || isMarker(h) || exclude(h.Name) {
+		if err := ctx.Err(); err != nil || isMarker(h) || exclude(h.Name) || generated[h.Name] {
 			return err
 		}
 		return write(h, body)

@@ -30,6 +30,8 @@ func Clean(name string) string { return path.Clean("/" + name)[1:] }
 type Layer struct {
 	Hidden map[string]bool // opaque directories
 	Kinds  map[string]byte // tar type flag of each name, or Deleted
+
+	targets map[string]string // of symbolic and hard links
 }
 
 // Deleted is the kind of a name that the layer removes. It is not a tar type flag.
@@ -37,12 +39,14 @@ const Deleted = '-'
 
 // Scan indexes the layer in file. An empty file name is an empty layer.
 func Scan(file string) (l Layer, err error) {
-	l = Layer{map[string]bool{}, map[string]byte{}}
+	l = Layer{map[string]bool{}, map[string]byte{}, map[string]string{}}
 	err = Each(file, func(h *tar.Header, _ io.Reader) error {
 		name := h.Name
 		switch base := path.Base(name); {
 		case !isMarker(h):
-			l.Kinds[name] = h.Typeflag
+			if l.Kinds[name] = h.Typeflag; h.Linkname != "" {
+				l.targets[name] = h.Linkname
+			}
 		case base == Opaque:
 			l.Hidden[path.Dir(name)] = true
 		default:

@@ -13,7 +13,6 @@ import (
 	"os"
 	"path"
 	"strings"
-	"syscall"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
@@ -39,9 +38,18 @@ func Overlay(ctx context.Context, s runtime.Sandbox, visit func(*tar.Header, io.
 			return err
 		}
 	}
-	replaced := map[string]runtime.File{}
-	for _, f := range s.Files {
-		replaced[f.Path] = f
+	tree := merged{l, template}
+	added, err := tree.place(ctx, s.Files)
+	if err != nil {
+		return err
+	}
+	visited := map[string]bool{}
+	visitAdded := func(name string) error {
+		if visited[name] {
+			return nil
+		}
+		visited[name] = true
+		return visit(added[name].header, bytes.NewReader(added[name].data))
 	}
 	var lost Losses
 	err = Each(s.Layer, func(h *tar.Header, body io.Reader) error {
@@ -49,13 +57,19 @@ func Overlay(ctx context.Context, s runtime.Sandbox, visit func(*tar.Header, io.
 			return err
 		}
 		if isMarker(h) {
-			if path.Base(h.Name) == Opaque || !l.showsThrough(template, removedBy(h)) {
+			if path.Base(h.Name) == Opaque || !tree.showsThrough(removedBy(h)) {
 				return nil
 			}
 			h = &tar.Header{Name: removedBy(h), Typeflag: tar.TypeChar}
 		}
-		if f, ok := replaced[h.Name]; ok && (!f.Dir || l.Kinds[h.Name] == Deleted) {
+		if added.covers(h.Name) {
 			return nil
+		}
+		if _, ok := added[h.Name]; ok {
+			if l.Kinds[h.Name] == Deleted {
+				return nil
+			}
+			return visitAdded(h.Name) // here, because hard links to it may follow
 		}
 		if h.Typeflag == tar.TypeDir && l.Hidden[h.Name] {
 			setRecord(h, opaqueRecord, "y")
@@ -64,38 +78,19 @@ func Overlay(ctx context.Context, s runtime.Sandbox, visit func(*tar.Header, io.
 		return visit(h, body)
 	})
 	lost.Report(s.Log, "a start from saved files")
-	for i := 0; i < len(s.Files) && err == nil; i++ {
-		err = l.put(s.Files[i], visit)
+	for _, name := range added.names() {
+		if err == nil {
+			err = visitAdded(name)
+		}
 	}
 	return err
 }
 
 // showsThrough reports whether the template's name may be visible without a whiteout. gVisor leaves
 // one after every rename, and Linux lists those that are in a directory of the upper layer alone.
-func (l Layer) showsThrough(template *os.Root, name string) bool {
-	_, err := template.Lstat(name)
-	return !l.belowHidden(name) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR)
-}
-
-// put visits a file that Paddock adds. A directory in the layer is left unchanged, and one that the layer
-// removed is recreated empty. Files below a name that is no longer a directory are skipped.
-func (l Layer) put(f runtime.File, visit Visitor) error {
-	for parent := path.Dir(f.Path); parent != "."; parent = path.Dir(parent) {
-		if kind, ok := l.Kinds[parent]; ok && kind != tar.TypeDir && kind != Deleted {
-			return nil
-		}
-	}
-	h := &tar.Header{Name: f.Path, Mode: f.Mode, Size: int64(len(f.Data)), Typeflag: tar.TypeReg}
-	if f.Dir {
-		kind, ok := l.Kinds[f.Path]
-		if ok && kind != Deleted {
-			return nil
-		}
-		if h.Typeflag = tar.TypeDir; ok {
-			setRecord(h, opaqueRecord, "y")
-		}
-	}
-	return visit(h, bytes.NewReader(f.Data))
+func (m merged) showsThrough(name string) bool {
+	_, err := m.inTemplate(name)
+	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // ToGVisor writes Overlay as the archive that gVisor loads. Unless exact is set, the runtime does

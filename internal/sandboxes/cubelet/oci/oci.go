@@ -249,12 +249,9 @@ func mounts(s runtime.Sandbox) []specs.Mount {
 		{Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup", Options: []string{"nosuid", "noexec", "nodev", "ro"}},
 		{Destination: "/proc/meminfo", Type: "bind", Source: layout{s.Dir}.meminfo(), Options: []string{"bind", "private", "nosuid", "noexec", "nodev", "ro"}},
 	}
-	if s.Privileges.ReadOnlyRoot {
-		size := fmt.Sprintf("size=%d", s.WritableBytes)
-		list = append(list,
-			specs.Mount{Destination: "/tmp", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "nodev", "mode=1777", size}},
-			specs.Mount{Destination: "/run", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "nodev", "mode=755", size}},
-		)
+	for _, dir := range s.ScratchDirs() {
+		options := []string{"nosuid", "nodev", dir.Mode, fmt.Sprintf("size=%d", s.WritableBytes)}
+		list = append(list, specs.Mount{Destination: dir.Path, Type: "tmpfs", Source: "tmpfs", Options: options})
 	}
 	for _, m := range s.Mounts {
 		list = append(list, specs.Mount{Destination: m.Target, Type: "bind", Source: m.Source, Options: m.Options()})

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/inroot"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
@@ -56,7 +57,17 @@ func fillTop(box *runtime.Sandbox, top string) error {
 	if !box.Privileges.ReadOnlyRoot {
 		return nil
 	}
-	for _, dir := range []string{"tmp", "run", "proc", "sys", "dev"} { // the runtime's mount points
+	tmp, err := inroot.Dir(base, "tmp")
+	if err == nil && tmp == "." {
+		err = errors.New("it is a link to /")
+	}
+	if err != nil {
+		return fault.Wrap(fault.InvalidInput, err, "read_only_root: /tmp in the template")
+	}
+	if tmp != "tmp" {
+		box.TmpDir = "/" + tmp
+	}
+	for _, dir := range []string{tmp, "run", "proc", "sys", "dev"} { // the runtime's mount points
 		if err := mkdirAll(base, top, dir); err != nil {
 			return fault.Wrap(fault.InvalidInput, err, "read_only_root: /%s in the template", dir)
 		}
@@ -118,10 +129,15 @@ func copyAttrs(lower fs.FileInfo, dir string) error {
 	return os.Chmod(dir, lower.Mode())
 }
 
+// addFile adds f to top, where the template's links lead.
 func addFile(base *os.Root, top string, f runtime.File) error {
 	dir := path.Dir(f.Path)
 	if f.Dir {
 		dir = f.Path
+	}
+	dir, err := inroot.Dir(base, dir)
+	if err != nil {
+		return err
 	}
 	if dir != "." {
 		if err := mkdirAll(base, top, dir); err != nil {
@@ -131,7 +147,7 @@ func addFile(base *os.Root, top string, f runtime.File) error {
 	if f.Dir {
 		return nil
 	}
-	return os.WriteFile(filepath.Join(top, f.Path), f.Data, fs.FileMode(f.Mode))
+	return os.WriteFile(filepath.Join(top, dir, path.Base(f.Path)), f.Data, fs.FileMode(f.Mode))
 }
 
 // mountOverlay mounts layers, top first and without those that are "", read-only. It names them by file

@@ -219,15 +219,17 @@ func mounts(s runtime.Sandbox) []specs.Mount {
 		{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: []string{"nosuid", "noexec", "nodev", "mode=1777", fmt.Sprintf("size=%d", s.Shm())}},
 		{Destination: "/sys", Type: "sysfs", Source: "sysfs", Options: []string{"nosuid", "noexec", "nodev", "ro"}},
 	}
-	if s.Privileges.ReadOnlyRoot {
-		size := fmt.Sprintf("size=%d", s.WritableBytes)
-		list = append(list,
-			specs.Mount{Destination: "/tmp", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "nodev", "mode=1777", size}},
-			specs.Mount{Destination: "/run", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "nodev", "mode=755", size}},
-		)
+	for _, dir := range s.ScratchDirs() {
+		options := []string{"nosuid", "nodev", dir.Mode, fmt.Sprintf("size=%d", s.WritableBytes)}
+		list = append(list, specs.Mount{Destination: dir.Path, Type: "tmpfs", Source: "tmpfs", Options: options})
 	}
 	for _, m := range s.Mounts {
 		list = append(list, specs.Mount{Destination: m.Target, Type: "bind", Source: m.Source, Options: m.Options()})
+	}
+	// Unless a mount names /tmp, gVisor covers it with a tmpfs if it is empty, which would be neither limited nor
+	// saved. That also happens to a directory or volume that /tmp is a link to. gVisor skips a mount of an unknown type.
+	if !slices.ContainsFunc(list, func(m specs.Mount) bool { return m.Destination == "/tmp" }) {
+		list = append(list, specs.Mount{Destination: "/tmp", Type: "unmounted"})
 	}
 	return list
 }

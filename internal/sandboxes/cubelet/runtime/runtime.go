@@ -5,6 +5,7 @@
 package runtime
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"os"
@@ -32,7 +33,8 @@ type Sandbox struct {
 	Hostname      string
 	Log           string // file that the runtime and the first program append to
 	Layer         string // optional tar of an earlier generation's changes, applied over RootFS
-	Files         []File // put over RootFS and Layer before the start
+	Files         []File // put over RootFS and Layer before the start; each directory precedes its entries
+	TmpDir        string // with a read-only root: the directory of RootFS that /tmp leads to, if that is a link
 	OpenFiles     uint64 // per-process limit; 0 selects the driver's default
 	Privileges    Privileges
 
@@ -85,6 +87,24 @@ type Privileges struct {
 	ReadOnlyRoot bool
 }
 
+// ScratchDirs returns the directories of a read-only root that get a tmpfs, in the order of their mounts.
+func (s Sandbox) ScratchDirs() []ScratchDir {
+	run := ScratchDir{"/run", "mode=755"}
+	switch tmp := (ScratchDir{cmp.Or(s.TmpDir, "/tmp"), "mode=1777"}); {
+	case !s.Privileges.ReadOnlyRoot:
+		return nil
+	case tmp.Path == run.Path:
+		return []ScratchDir{tmp}
+	case s.TmpDir != "": // it may be below /run
+		return []ScratchDir{run, tmp}
+	default:
+		return []ScratchDir{tmp, run}
+	}
+}
+
+// ScratchDir is the mount point of a tmpfs, and the mount option for its mode.
+type ScratchDir struct{ Path, Mode string }
+
 // Mount is a host directory mounted into a sandbox.
 type Mount struct {
 	Source   string // a directory of the host, without links in its path
@@ -120,7 +140,7 @@ func IsGenerated(name string) bool {
 	case "etc/hostname", "etc/hosts", "etc/resolv.conf":
 		return true
 	}
-	return name == "tmp/.paddock" || strings.HasPrefix(name, "tmp/.paddock/")
+	return name == "tmp/.paddock" || strings.HasPrefix(name, "tmp/.paddock/") // in sandboxes that 0.4.0 or earlier started
 }
 
 // Command is a program to execute in a running sandbox.

@@ -52,7 +52,10 @@ func (m image) Stat(_ context.Context, name, _ string) (*envdpb.EntryInfo, error
 	if err != nil {
 		return nil, fault.Wrap(fault.FileNotFound, err, "stat")
 	}
-	e := &envdpb.EntryInfo{Owner: "root", Group: "root", Mode: uint32(info.Mode().Perm()), Size: info.Size()}
+	e := &envdpb.EntryInfo{Owner: "root", Group: "root", Mode: uint32(info.Mode().Perm()), Size: info.Size(), Permissions: info.Mode().String()}
+	if info.IsDir() {
+		e.Type = envdpb.FileType_FILE_TYPE_DIRECTORY
+	}
 	if owner, ok := info.Sys().(string); ok {
 		e.Owner, e.Group, _ = strings.Cut(owner, ":")
 	}

@@ -26,10 +26,10 @@ type location struct {
 // locate follows the symbolic links in an absolute path.
 func (s Sandbox) locate(ctx context.Context, name string) (at location, err error) {
 	at.path = "/"
-	rest := path.Clean(name)
+	rest, sticky := name, false
 	for range maxSteps {
 		var part string
-		part, rest, _ = strings.Cut(strings.TrimPrefix(rest, "/"), "/")
+		part, rest, _ = strings.Cut(strings.TrimLeft(rest, "/"), "/")
 		next := path.Join(at.path, part)
 		e, known := s.seen[next]
 		if !known {
@@ -38,17 +38,23 @@ func (s Sandbox) locate(ctx context.Context, name string) (at location, err erro
 			}
 			s.seen[next] = e
 		}
-		switch target := e.GetSymlinkTarget(); {
+		// In a sticky directory, such as Nix's store, users cannot replace a directory of root's.
+		target, owned := e.GetSymlinkTarget(), e.GetOwner() == "root" || e.GetOwner() == "0"
+		at.shared = at.shared || sticky && (!owned || target != "" || e.GetType() != envdpb.FileType_FILE_TYPE_DIRECTORY)
+		switch sticky = false; {
 		case path.IsAbs(target):
-			at.path, rest = "/", path.Join(target, rest)
+			at.path, rest = "/", target+"/"+rest
 		case target != "":
-			at.path, rest = "/", path.Join(at.path, target, rest)
+			at.path, rest = "/", at.path+"/"+target+"/"+rest
+		case e == nil && slices.Contains(strings.Split(rest, "/"), ".."):
+			return at, fmt.Errorf("%s leads through the missing directory %s", name, next)
 		case e == nil || rest == "":
 			at.path, at.entry = path.Join(next, rest), e
 			return at, nil
 		default:
-			at.path = next
-			at.shared = at.shared || e.GetMode()&0o022 != 0 || e.GetOwner() != "root" && e.GetOwner() != "0"
+			writable := e.GetMode()&0o022 != 0
+			at.path, sticky = next, writable && strings.Contains(e.GetPermissions(), "t")
+			at.shared = at.shared || writable && !sticky || !owned
 		}
 	}
 	return at, fmt.Errorf("%s has too many levels", name)

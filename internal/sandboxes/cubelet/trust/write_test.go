@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
 )
 
 func TestDirectoriesOfUsersAreLeftAloneOnceProgramsRan(t *testing.T) {
@@ -59,5 +61,34 @@ func TestLaterPoliciesAreMerged(t *testing.T) {
 		if install(t, Sandbox{Files: m}); !strings.Contains(m.text(step.effective), step.value) {
 			t.Errorf("%s lacks %q", step.effective, step.value)
 		}
+	}
+}
+
+func TestEtcMayBeALinkIntoAStickyStore(t *testing.T) {
+	const bundle = "nix/store/x-etc/ssl/certs/ca-certificates.crt"
+	for name, c := range map[string]struct {
+		dir     *fstest.MapFile
+		written bool
+	}{
+		"root's":   {&fstest.MapFile{Mode: fs.ModeDir | 0o755}, true},
+		"a user's": {&fstest.MapFile{Mode: fs.ModeDir | 0o755, Sys: "me:me"}, false},
+		"open":     {&fstest.MapFile{Mode: fs.ModeDir | 0o777}, false},
+	} {
+		m := image{
+			"etc": {Mode: fs.ModeSymlink, Data: []byte("nix/store/x-etc")}, "nix/store": {Mode: fs.ModeDir | fs.ModeSticky | 0o775},
+			"nix/store/x-etc": c.dir, bundle: {Data: []byte("roots\n")},
+		}
+		install(t, Sandbox{Files: m})
+		if got := strings.Contains(m.text(bundle), "CERTIFICATE"); got != c.written {
+			t.Errorf("%s directory: the bundle has the CA: %v", name, got)
+		}
+	}
+}
+
+func TestDotsFollowLinks(t *testing.T) {
+	m := image{"etc": {Mode: fs.ModeSymlink, Data: []byte("current/../etc")}, "current": {Mode: fs.ModeSymlink, Data: []byte("store/bin")}, "store/bin/sh": {}, "store/etc/passwd": {}}
+	at, err := Sandbox{Files: m, seen: map[string]*envdpb.EntryInfo{}}.locate(t.Context(), "/etc/passwd")
+	if err != nil || at.path != "/store/etc/passwd" {
+		t.Errorf("%q, %v", at.path, err)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
 // EntropyBytes is the length of Identity.Entropy.
@@ -28,11 +30,9 @@ func (m *machine) identify(id Identity) error {
 			return fmt.Errorf("network: %w", err)
 		}
 	}
-	for _, f := range id.Files { // OpRoot has created them
-		if !f.Dir {
-			if err := os.WriteFile(mergedDir+"/"+f.Path, f.Data, 0o644); err != nil {
-				return err
-			}
+	if len(id.Files) > 0 {
+		if err := inRoot(mergedDir, func() error { return fillFiles(id.Files) }); err != nil {
+			return err
 		}
 	}
 	for _, v := range id.Volumes {
@@ -42,6 +42,18 @@ func (m *machine) identify(id Identity) error {
 	}
 	if id.Hold {
 		return m.beginHold()
+	}
+	return nil
+}
+
+// fillFiles writes the contents of files that OpRoot has created.
+func fillFiles(files []runtime.File) error {
+	for _, f := range files {
+		if !f.Dir {
+			if err := os.WriteFile("/"+f.Path, f.Data, 0o644); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }

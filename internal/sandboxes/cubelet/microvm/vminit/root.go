@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -94,9 +95,13 @@ func (m *machine) mountRoot() (err error) {
 		return err
 	}
 	return inRoot(newRoot, func() error {
+		tmp, err := filepath.EvalSymlinks("/tmp") // it may lead below /run
+		if err != nil {
+			return err
+		}
 		return mountAll([]mountPoint{
-			{"tmpfs", "/tmp", "tmpfs", unix.MS_NOSUID | unix.MS_NODEV, "mode=1777"},
 			{"tmpfs", "/run", "tmpfs", unix.MS_NOSUID | unix.MS_NODEV, "mode=755"},
+			{"tmpfs", tmp, "tmpfs", unix.MS_NOSUID | unix.MS_NODEV, "mode=1777"},
 		})
 	})
 }

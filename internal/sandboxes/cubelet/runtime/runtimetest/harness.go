@@ -119,7 +119,6 @@ func newSandbox(tb testing.TB, o Options, p sandboxDeps) runtime.Sandbox {
 			{Path: "etc/hostname", Mode: 0o644, Data: []byte(name + "\n")},
 			{Path: "etc/hosts", Mode: 0o644, Data: []byte("127.0.0.1 localhost\n")},
 			{Path: "tmp", Mode: 0o1777, Dir: true},
-			{Path: "tmp/.paddock", Mode: 0o755, Dir: true},
 		},
 	}
 	s.Layer, s.Privileges, s.Mounts, s.OpenFiles = o.Layer, o.Privileges, o.Mounts, o.OpenFiles
