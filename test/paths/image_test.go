@@ -136,7 +136,7 @@ func (r rig) expectImageHosts(template string) {
 	}
 }
 
-// buildsKeepLinks builds on the first layout, and then lets a step make the links.
+// buildsKeepLinks builds on the first layout, and then lets RUN and COPY make the links.
 func (r rig) buildsKeepLinks() {
 	dir := r.t.TempDir()
 	build := func(alias, dockerfile string) string {
@@ -161,5 +161,11 @@ RUN grep -q localhost /etc/hosts && echo text >/etc/mine
 	if result := r.Try("image", "inspect", r.image("moved"), "--cat", "/store/etc/hosts"); !strings.Contains(result.Stderr, "file_not_found") {
 		r.t.Errorf("the builder's hosts file is in the template: %+v", result)
 	}
-	r.run("sandbox", "delete", id, moved)
+
+	r.local(dir, "mkdir -p root/bin root/store/etc; cp "+service.Busybox(r.t)+` root/bin; cd root; ln -s /store/etc etc; ln -s store/tmp tmp
+		ln -s busybox bin/sh; ln -s busybox bin/grep; echo dev:x:1000:1000::/:/bin/sh >store/etc/passwd`)
+	const works = "[ -L /etc ] && [ -L /tmp ] && grep -q dev /etc/passwd && grep -q localhost /etc/hosts && echo >>/tmp/mine"
+	copied := build("copied", "FROM scratch\nCOPY root /\nRUN "+works+"\n")
+	r.shell(copied, works)
+	r.run("sandbox", "delete", id, moved, copied)
 }

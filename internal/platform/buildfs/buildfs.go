@@ -72,25 +72,44 @@ func Open(dir string) (*Root, error) {
 
 func (r *Root) path(name string) string { return filepath.Join(r.dir, name) }
 
-// findEtc returns the directory that /etc leads to, and from now on treats the resolver files there as the sandbox's.
-func (r *Root) findEtc() string {
+// realDir returns the directory that name leads to. If there is none, it returns name, whose next use reports why.
+func (r *Root) realDir(name string) string {
 	root, err := os.OpenRoot(r.dir)
 	if err != nil {
-		return "etc" // the next use reports it
+		return name
 	}
 	defer root.Close()
-	etc, err := inroot.Dir(root, "etc")
+	dir, err := inroot.Dir(root, name)
 	if err != nil {
-		return "etc" // likewise
+		return name
 	}
+	return dir
+}
+
+// findEtc returns the directory that /etc leads to, and from now on treats the resolver files there as the sandbox's.
+func (r *Root) findEtc() string {
+	etc := r.realDir("etc")
 	for _, name := range resolverFiles {
 		r.linked[path.Join(etc, path.Base(name))] = true
 	}
 	return etc
 }
 
+// completeTmp creates the missing target of a link at /tmp, as the start of a sandbox does.
+func (r *Root) completeTmp() error {
+	tmp := r.realDir("tmp")
+	if _, err := os.Lstat(r.path(tmp)); tmp == "tmp" || !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	r.stale = true
+	return errors.Join(os.MkdirAll(r.path(tmp), 0o755), os.Chmod(r.path(tmp), 0o777|fs.ModeSticky))
+}
+
 // Prepare records the files, so that WriteChanges can compare them after a command.
 func (r *Root) Prepare() (err error) {
+	if err := r.completeTmp(); err != nil {
+		return err
+	}
 	etc := r.findEtc()
 	for base, want := range r.resolver {
 		name := path.Join(etc, base)
