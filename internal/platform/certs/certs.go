@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/input"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 const (
@@ -165,7 +165,7 @@ func (d Dir) authority(now time.Time) (tls.Certificate, error) {
 			return tls.Certificate{}, err
 		}
 	}
-	ca, err := input.KeyPair(files.Cert, files.Key)
+	ca, err := textfile.KeyPair(files.Cert, files.Key)
 	if err == nil && now.After(ca.Leaf.NotAfter) {
 		err = errAuthorityExpired
 	}
@@ -181,7 +181,7 @@ func (d Dir) serverTemplate(hosts []string) *x509.Certificate {
 
 // upToDate reports whether files hold a certificate like want that needs no renewal.
 func upToDate(files Files, want, ca *x509.Certificate, now time.Time) bool {
-	pair, err := input.KeyPair(files.Cert, files.Key)
+	pair, err := textfile.KeyPair(files.Cert, files.Key)
 	if err != nil {
 		return false
 	}
@@ -193,7 +193,7 @@ func upToDate(files Files, want, ca *x509.Certificate, now time.Time) bool {
 
 // Read returns the first certificate of a PEM file, or fault.InvalidInput.
 func Read(path string) (*x509.Certificate, error) {
-	text, err := input.ReadFile(path)
+	text, err := textfile.ReadFile(path)
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "certificate %s", path)
 	}

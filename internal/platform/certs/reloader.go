@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // Reloader holds a value that is parsed from files, and again when their content changes. While they
@@ -54,7 +54,7 @@ func (r *Reloader[T]) Get() (T, error) {
 func (r *Reloader[T]) load() (err error) {
 	content := make([][]byte, len(r.Paths))
 	for i, path := range r.Paths {
-		if content[i], err = input.ReadFile(path); err != nil {
+		if content[i], err = textfile.ReadFile(path); err != nil {
 			return err
 		}
 	}

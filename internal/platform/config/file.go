@@ -9,6 +9,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // fileReader applies a YAML file to settings. It walks the syntax tree itself in order to report every
@@ -28,7 +29,7 @@ func readFile(path string, text []byte, fields []field, from sources) []error {
 	}
 	if text == nil {
 		var err error
-		if text, err = input.ReadFile(path); err != nil {
+		if text, err = textfile.ReadFile(path); err != nil {
 			return []error{fmt.Errorf("configuration file: %w", err)}
 		}
 	}

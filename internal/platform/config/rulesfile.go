@@ -7,7 +7,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // maxRulesFile is the size limit of a rules file, in bytes.
@@ -33,7 +33,7 @@ func ReadRulesFile(path string) ([]byte, error) {
 // ReadRules reads scheduler rules from in. It rejects empty input, so that a file truncated by accident or
 // by a full disk does not select the defaults.
 func ReadRules(in io.Reader) ([]byte, error) {
-	text, err := input.ReadAll(in, maxRulesFile)
+	text, err := textfile.ReadAll(in, maxRulesFile)
 	switch {
 	case err != nil:
 		return nil, err

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // MinConnections is the smallest database.max_connections with which every pool can make progress.
@@ -35,7 +35,7 @@ func ReadCAs(key, file string) (*x509.CertPool, error) {
 	if file == "" {
 		return nil, nil
 	}
-	text, err := input.ReadFile(file)
+	text, err := textfile.ReadFile(file)
 	if err != nil {
 		return nil, fault.Wrap(fault.BadConfig, err, "%s", key)
 	}

@@ -1,40 +1,10 @@
 package input
 
 import (
-	"encoding/binary"
 	"strings"
 	"testing"
 	"time"
-	"unicode/utf16"
 )
-
-func wide(order binary.AppendByteOrder, s string) string {
-	var b []byte
-	for _, u := range utf16.Encode([]rune(s)) {
-		b = order.AppendUint16(b, u)
-	}
-	return string(b)
-}
-
-func TestReadAllDecodesEveryUnicodeEncoding(t *testing.T) {
-	const text = "name: Café 🐎\n"
-	var utf32 []byte
-	for _, r := range bom + text {
-		utf32 = binary.LittleEndian.AppendUint32(utf32, uint32(r))
-	}
-	for name, file := range map[string]string{
-		"UTF-8": text, "UTF-8 with BOM": bom + text, "UTF-32": string(utf32),
-		"UTF-16LE": wide(binary.LittleEndian, bom+text), "UTF-16LE without BOM": wide(binary.LittleEndian, text),
-		"UTF-16BE": wide(binary.BigEndian, bom+text), "UTF-16BE without BOM": wide(binary.BigEndian, text),
-	} {
-		if got, err := ReadAll(strings.NewReader(file), len(text)); err != nil || string(got) != text {
-			t.Errorf("%s: %q, %v", name, got, err)
-		}
-		if _, err := ReadAll(strings.NewReader(file), len(text)-1); err == nil {
-			t.Errorf("%s: a text over the limit was read", name)
-		}
-	}
-}
 
 func TestDuration(t *testing.T) {
 	const day = 24 * time.Hour

@@ -15,8 +15,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/id"
-	"github.com/paddock-dev/paddock/internal/platform/input"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 const tokenPrefix = "pdj1."
@@ -54,7 +54,7 @@ func ConfiguredToken(c config.TLS) (config.Secret, error) {
 	if c.JoinTokenFile == "" {
 		return c.JoinToken, nil
 	}
-	text, err := input.ReadFile(c.JoinTokenFile)
+	text, err := textfile.ReadFile(c.JoinTokenFile)
 	if err != nil {
 		return "", fault.Wrap(fault.BadConfig, err, "tls.join_token_file")
 	}

@@ -22,8 +22,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/certs"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
-	"github.com/paddock-dev/paddock/internal/platform/input"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 )
 
@@ -58,9 +58,9 @@ func ReadToken(token, file string, stdin io.Reader) (config.Secret, error) {
 	}
 	text, err := []byte(token), error(nil)
 	if file == "-" {
-		text, err = input.ReadAll(stdin, 4096)
+		text, err = textfile.ReadAll(stdin, 4096)
 	} else if file != "" {
-		text, err = input.ReadFile(file)
+		text, err = textfile.ReadFile(file)
 	}
 	if err != nil {
 		return "", fault.Wrap(fault.InvalidInput, err, "--token-file")

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs/tarfile"
 )
 
@@ -54,7 +54,7 @@ func readCA(file string) ([]byte, error) {
 	if info.Size() > maxCA {
 		return nil, fault.New(fault.InvalidInput, "egress certificate %s has %d bytes, the limit is %d", file, info.Size(), maxCA)
 	}
-	b, err := input.ReadFile(file)
+	b, err := textfile.ReadFile(file)
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "egress certificate %s", file)
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/tenant"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
@@ -96,7 +96,7 @@ func readPublicKeys(path string) (set []crypto.PublicKey, err error) {
 	if path == "" {
 		return set, nil
 	}
-	rest, err := input.ReadFile(path)
+	rest, err := textfile.ReadFile(path)
 	if err != nil {
 		return set, err
 	}

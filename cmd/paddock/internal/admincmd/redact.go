@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 const (
@@ -47,7 +48,7 @@ var (
 // secretFiles returns the content of the files that each hold one secret.
 func secretFiles(l *config.Loaded) (secrets []string, _ error) {
 	add := func(path string) error {
-		text, err := input.ReadFile(path)
+		text, err := textfile.ReadFile(path)
 		if err == nil && !strings.HasPrefix(string(text), "-----BEGIN CERTIFICATE") {
 			secrets = append(secrets, strings.TrimSpace(string(text)))
 		}
@@ -75,7 +76,7 @@ func unitVariables(configFile string) ([]string, error) {
 	if configFile == "" {
 		return nil, nil
 	}
-	text, err := input.ReadFile(configFile)
+	text, err := textfile.ReadFile(configFile)
 	if err != nil {
 		return nil, err
 	}

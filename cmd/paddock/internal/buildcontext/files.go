@@ -11,7 +11,7 @@ import (
 	"github.com/moby/patternmatcher/ignorefile"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/templates/buildplan"
 )
 
@@ -22,7 +22,7 @@ func ReadDockerfile(dir, file string, stdin io.Reader) (text string, ignore []st
 	var data []byte
 	switch file {
 	case "-":
-		data, err = input.ReadAll(stdin, buildplan.MaxDockerfile)
+		data, err = textfile.ReadAll(stdin, buildplan.MaxDockerfile)
 	case "":
 		data, file, err = readFirst(filepath.Join(dir, "Dockerfile"), filepath.Join(dir, "dockerfile"), filepath.Join(dir, "Containerfile"))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -58,7 +58,7 @@ func readFirst(names ...string) (data []byte, name string, err error) {
 	for _, name = range names {
 		var f *os.File
 		if f, err = os.Open(name); err == nil { // the user names the file
-			data, err = input.ReadAll(f, buildplan.MaxDockerfile)
+			data, err = textfile.ReadAll(f, buildplan.MaxDockerfile)
 			return data, name, errors.Join(err, f.Close())
 		}
 		if !errors.Is(err, fs.ErrNotExist) {

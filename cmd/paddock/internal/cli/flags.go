@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
@@ -188,7 +189,7 @@ const maxPassword = 1 << 16
 
 // ReadPassword returns standard input without its final line break.
 func (a *App) ReadPassword() (string, error) {
-	text, err := input.ReadAll(a.Stdin, maxPassword)
+	text, err := textfile.ReadAll(a.Stdin, maxPassword)
 	if err != nil {
 		return "", fault.Wrap(fault.InvalidInput, err, "--registry-password-stdin")
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
@@ -54,7 +55,7 @@ func ReadRequestFile[T any](a *App, name string) (*RequestFile, error) {
 		defer file.Close()
 		in = file
 	}
-	text, err := input.ReadAll(in, maxRequest)
+	text, err := textfile.ReadAll(in, maxRequest)
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "--file %s", name)
 	}

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 const maxSecret = 16 << 10 // bytes
@@ -18,7 +18,7 @@ const maxSecret = 16 << 10 // bytes
 // ReadSecret reads one line from standard input, without echo on a terminal. what names the
 // secret for the user. Errors never contain the input.
 func (a *App) ReadSecret(ctx context.Context, what string) (string, error) {
-	read := func() ([]byte, error) { return input.ReadAll(a.Stdin, maxSecret) }
+	read := func() ([]byte, error) { return textfile.ReadAll(a.Stdin, maxSecret) }
 	if f, ok := a.Stdin.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		fd := int(f.Fd())
 		before, err := term.GetState(fd)

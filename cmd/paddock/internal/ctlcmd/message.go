@@ -25,6 +25,7 @@ import (
 	"github.com/paddock-dev/paddock/control/controlclient"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // fieldHelp explains the request fields whose name does not say enough.
@@ -196,7 +197,7 @@ func (t *ctl) readJSON(s string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := io.ReadAll(input.NewReader(bytes.NewReader(raw)))
+	text, err := io.ReadAll(textfile.NewReader(bytes.NewReader(raw)))
 	if err := input.CheckUTF8(text); err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/buildcontext"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/jsonc"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/templates/buildplan"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 )
@@ -152,7 +152,7 @@ func (r *reader) readText(ctx context.Context, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return input.ReadAll(bytes.NewReader(data), buildplan.MaxDockerfile)
+	return textfile.ReadAll(bytes.NewReader(data), buildplan.MaxDockerfile)
 }
 
 // selectContext selects the build's context among the commit's files. It reads nothing that is ignored.

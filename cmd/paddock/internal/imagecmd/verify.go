@@ -11,7 +11,7 @@ import (
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs/ext4"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs/receipt"
@@ -75,7 +75,7 @@ func readReceipt(path string) (_ *rootfs.Receipt, err error) {
 		return nil, fault.Wrap(fault.InvalidInput, err, "receipt")
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	r, err := receipt.Read(input.NewReader(f))
+	r, err := receipt.Read(textfile.NewReader(f))
 	if err == nil && r.ChunkBytes != rootfs.ChunkSize {
 		err = fault.New(fault.InvalidInput, "receipt: the chunk size is %d bytes, but this program uses %d", r.ChunkBytes, rootfs.ChunkSize)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
-	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // machine is what the commands act on. Tests replace its parts.
@@ -96,7 +96,7 @@ func (m *machine) load(name string, text []byte) (*config.Loaded, error) {
 
 // readOptional returns nil if the file does not exist.
 func readOptional(path string) ([]byte, error) {
-	text, err := input.ReadFile(path)
+	text, err := textfile.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

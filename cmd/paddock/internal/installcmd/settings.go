@@ -14,7 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 const newConfig = `# Paddock's settings. Upgrades keep this file. After a change, run: paddock install
@@ -34,7 +34,7 @@ type draft struct {
 func (m *machine) draft(o options, installed []byte) (*draft, error) {
 	d := &draft{m: m, name: cli.InstalledConfig, text: installed}
 	if file := cmp.Or(m.ConfigFile, os.Getenv(config.FileVariable)); file != "" {
-		text, err := input.ReadFile(file)
+		text, err := textfile.ReadFile(file)
 		if err != nil {
 			return nil, fault.Wrap(fault.BadConfig, err, "configuration file")
 		}

@@ -17,8 +17,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
-	"github.com/paddock-dev/paddock/internal/platform/input"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
 )
 
@@ -125,7 +125,7 @@ func PauseAllCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: pauseAllCommand, Short: "Pause the sandboxes that a stopped installation left running", Args: cli.Args(0, 0), Hidden: true,
 		RunE: func(c *cobra.Command, _ []string) error {
-			text, err := input.ReadFile(cli.InstalledConfig)
+			text, err := textfile.ReadFile(cli.InstalledConfig)
 			if err != nil {
 				return fault.Wrap(fault.BadConfig, err, "configuration file")
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // MaxSize is the size limit of a file.
@@ -46,7 +47,7 @@ type Value struct {
 
 // Parse reads a file whose top level is an object. Its errors have the given code.
 func Parse(name string, r io.Reader, code *fault.Code) (*File, error) {
-	text, err := input.ReadAll(r, MaxSize)
+	text, err := textfile.ReadAll(r, MaxSize)
 	if err != nil {
 		return nil, fault.Wrap(code, err, "read %s", name)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 const (
@@ -69,7 +70,7 @@ func (l *Login) Matches(address string) bool {
 
 // ReadCA returns the certificates in a PEM file, without any private key.
 func ReadCA(file string) (string, error) {
-	text, err := input.ReadFile(file)
+	text, err := textfile.ReadFile(file)
 	if err != nil {
 		return "", fault.Wrap(fault.InvalidInput, err, "CA file")
 	}
@@ -122,7 +123,7 @@ func Load() (*Login, error) {
 }
 
 func read(file string) (*Login, error) {
-	text, err := input.ReadFile(file)
+	text, err := textfile.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}

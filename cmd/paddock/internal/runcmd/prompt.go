@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // maxMessage bounds what is read as one message. The server's limit is lower.
@@ -64,7 +65,7 @@ func (s session) readMessage(ctx context.Context, what string, args []string, li
 		text, err = lines.next(ctx)
 	case len(args) > 0 || !cli.IsTerminal(s.Stdin):
 		var all []byte
-		all, err = cli.Interruptibly(ctx, func() ([]byte, error) { return input.ReadAll(s.Stdin, maxMessage) })
+		all, err = cli.Interruptibly(ctx, func() ([]byte, error) { return textfile.ReadAll(s.Stdin, maxMessage) })
 		text = strings.TrimRight(string(all), "\r\n")
 	}
 	switch {

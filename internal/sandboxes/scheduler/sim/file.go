@@ -12,6 +12,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/input"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
@@ -68,7 +69,7 @@ const (
 
 // forEachLine calls do for each non-blank line. Errors are fault.InvalidInput and include the line number.
 func forEachLine(r io.Reader, what string, limit int, do func(line []byte) error) error {
-	lines := bufio.NewScanner(input.NewReader(r))
+	lines := bufio.NewScanner(textfile.NewReader(r))
 	lines.Buffer(make([]byte, 0, 64<<10), maxLine)
 	n := 1
 	for ; lines.Scan(); n++ {
