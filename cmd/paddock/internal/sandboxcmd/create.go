@@ -23,7 +23,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	var timeout cli.TimeoutFlag
 	var wait, idle time.Duration
 	var secure bool
-	var volumes []string
+	var volumes, dns []string
 	c := &cobra.Command{
 		Use: "create [TEMPLATE|SNAPSHOT]", Short: "Create a sandbox from a template, snapshot or image", Args: source.args,
 		Long: "Create a sandbox from a template (by ID or alias), a snapshot or an image, and print its ID.\n" +
@@ -57,6 +57,14 @@ func createCommand(a *cli.App) *cobra.Command {
 			a.WarnUnitlessShm(res.Shm)
 			if res != (client.ResourceSpec{}) {
 				r.Containers = []client.Container{{Resources: &res}}
+			}
+			if len(dns) > 0 {
+				if r.Containers == nil {
+					r.Containers = []client.Container{{}}
+				}
+				r.Containers[0].DNS = &client.DNSConfig{Servers: dns}
+			} else if c.Flags().Changed("dns") {
+				return fault.New(fault.InvalidInput, "--dns: must name a server")
 			}
 			if err := privileges.apply(&r); err != nil {
 				return err
@@ -109,6 +117,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	f.BoolVar(&secure, "secure", true, "require the sandbox's token (shown by -o json) for its guest API; --secure=false lets anyone who knows the id use it")
 	f.StringVar(&r.RequestID, "request-id", "", "idempotency key: repeating a request with the same ID returns the same sandboxes")
 	f.StringArrayVar(&volumes, "volume", nil, "mount a volume, as NAME:/path, or read-only and shared as NAME[@VERSION]:/path:ro; may be repeated")
+	f.StringSliceVar(&dns, "dns", nil, "DNS server, in place of the template's; the network policy must allow connections to it")
 	network.AddTo(c)
 	network.AddInjectTo(c)
 	privileges.addTo(c)
