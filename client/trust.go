@@ -2,16 +2,16 @@ package client
 
 import (
 	"crypto/tls"
-	"os"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/apicall"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // TrustCA returns a configuration for [WithTLSConfig] that trusts the certificate
 // authorities in a PEM file, such as a cluster's ca.crt, and those of the system.
 func TrustCA(file string) (*tls.Config, error) {
-	text, err := os.ReadFile(file)
+	text, err := textfile.ReadPEM(file)
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "CA file")
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/clientfile"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 )
@@ -190,7 +191,7 @@ func (c *creator) correctAPIKey(values map[string]any) {
 	master, _ := clientfile.Master.Read(c.Config.DataDir)
 	cloud, _ := clientfile.Cloud.Read(c.Config.DataDir)
 	file, _, _ := config.Load(config.LoadOptions{File: c.Config.File})
-	generated, _ := os.ReadFile(c.local("secrets/api-key"))
+	generated, _ := textfile.ReadFile(c.local("secrets/api-key"))
 	delete(values, setting)
 	switch key := cmp.Or(master.APIKey, cloud.APIKey, file.Auth.APIKey.Reveal()); key {
 	case "":

@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // The names of the chart's PodTemplates, and the values of componentLabel on their pods.
@@ -82,7 +83,7 @@ func connect(dir, namespace string) (*api, error) {
 	if server == "" || port == "" {
 		return nil, fault.New(fault.InvalidInput, "master.kubernetes_namespace needs KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT, which a pod has")
 	}
-	token, err := os.ReadFile(filepath.Join(dir, "token"))
+	token, err := textfile.ReadFile(filepath.Join(dir, "token"))
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "master.kubernetes_credentials")
 	}

@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"time"
 
@@ -22,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/apicall"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 const (
@@ -47,7 +47,7 @@ type RelyingParty struct {
 func New(c config.SSO, log *slog.Logger) (*RelyingParty, error) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, MaxConnsPerHost: maxConnections, TLSHandshakeTimeout: timeout, IdleConnTimeout: timeout}
 	if c.CAFile != "" {
-		ca, err := os.ReadFile(c.CAFile)
+		ca, err := textfile.ReadPEM(c.CAFile)
 		if err != nil {
 			return nil, fault.Wrap(fault.BadConfig, err, "sso.ca_file")
 		}

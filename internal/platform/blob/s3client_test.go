@@ -19,6 +19,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/textfile/textfiletest"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -220,6 +221,24 @@ func TestCredentialChain(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestSharedCredentialsFileInEveryEncoding(t *testing.T) {
+	for name, text := range textfiletest.Forms("[default]\naws_access_key_id = file\naws_secret_access_key = s\n") {
+		file := filepath.Join(t.TempDir(), "credentials")
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		onlyAWSVariables(t, "AWS_SHARED_CREDENTIALS_FILE="+file)
+		var got credentials.Value
+		source, err := newCredentials(config.S3{}, "", &http.Transport{})
+		if err == nil {
+			got, err = source.GetWithContext(nil)
+		}
+		if err != nil || got.AccessKeyID != "file" || got.SecretAccessKey != "s" {
+			t.Errorf("%s: got the key %q, %v", name, got.AccessKeyID, err)
+		}
+	}
 }
 
 // hourlyProvider issues numbered credentials that last an hour.

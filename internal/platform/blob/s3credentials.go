@@ -13,6 +13,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 const (
@@ -54,7 +55,7 @@ func newCredentials(c config.S3, region string, transport *http.Transport) (*cre
 }
 
 func hasDefaultProfile() bool {
-	v, err := (&credentials.FileAWSCredentials{}).RetrieveWithCredContext(nil)
+	v, err := sharedFile{&credentials.FileAWSCredentials{}}.RetrieveWithCredContext(nil)
 	return err == nil && v.AccessKeyID != ""
 }
 
@@ -66,9 +67,32 @@ type sharedFile struct {
 func (f sharedFile) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
 	v, err := f.FileAWSCredentials.RetrieveWithCredContext(cc)
 	if err != nil {
+		v, err = retrieveDecoded(cc)
+	}
+	if err != nil {
 		return v, fmt.Errorf("the file is missing or malformed, or profile %q has no usable credentials", cmp.Or(os.Getenv("AWS_PROFILE"), "default"))
 	}
 	return v, nil
+}
+
+// retrieveDecoded reads a shared credentials file that is not plain UTF-8. The parser takes only a path,
+// so it gets that of a pipe, which keeps the secrets off the disk.
+func retrieveDecoded(cc *credentials.CredContext) (credentials.Value, error) {
+	home, _ := os.UserHomeDir() // a service may have none
+	raw, err := os.ReadFile(cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), home+"/.aws/credentials"))
+	if err != nil || textfile.Encoding(string(raw)) == "" {
+		return credentials.Value{}, cmp.Or(err, errors.ErrUnsupported)
+	}
+	r, w, err := os.Pipe()
+	if err != nil {
+		return credentials.Value{}, err
+	}
+	defer r.Close()
+	go func() {
+		_, _ = w.WriteString(textfile.Decode(string(raw))) // the parser reports a missing part
+		_ = w.Close()
+	}()
+	return (&credentials.FileAWSCredentials{Filename: fmt.Sprint("/dev/fd/", r.Fd())}).RetrieveWithCredContext(cc)
 }
 
 // renewingProvider renews temporary credentials when half of their lifetime has passed, so that a

@@ -193,7 +193,7 @@ func upToDate(files Files, want, ca *x509.Certificate, now time.Time) bool {
 
 // Read returns the first certificate of a PEM file, or fault.InvalidInput.
 func Read(path string) (*x509.Certificate, error) {
-	text, err := textfile.ReadFile(path)
+	text, err := textfile.ReadPEM(path)
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "certificate %s", path)
 	}

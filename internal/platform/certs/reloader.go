@@ -54,7 +54,7 @@ func (r *Reloader[T]) Get() (T, error) {
 func (r *Reloader[T]) load() (err error) {
 	content := make([][]byte, len(r.Paths))
 	for i, path := range r.Paths {
-		if content[i], err = textfile.ReadFile(path); err != nil {
+		if content[i], err = textfile.ReadPEM(path); err != nil {
 			return err
 		}
 	}

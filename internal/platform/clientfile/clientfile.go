@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // Settings holds the settings with which the CLI reaches a role on this machine.
@@ -54,7 +55,7 @@ func (f File) Write(dir string, c Settings) error {
 // Read returns the settings saved in dir, or os.ErrNotExist.
 func (f File) Read(dir string) (Settings, error) {
 	file := filepath.Join(dir, string(f))
-	b, err := os.ReadFile(file)
+	b, err := textfile.ReadFile(file)
 	if err != nil {
 		return Settings{}, err
 	}

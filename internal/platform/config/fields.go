@@ -119,6 +119,9 @@ func (f field) set(text string) error {
 		f.value.SetInt(int64(d))
 		return nil
 	case []string:
+		if f.key == groupsKey {
+			return f.setList(splitGroupRules(text))
+		}
 		return f.setList(strings.Split(text, ","))
 	}
 	switch f.value.Kind() {

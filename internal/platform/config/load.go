@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
@@ -152,7 +153,7 @@ func (s sources) of(f field) string { return cmp.Or(s[f.key], s[f.aliasKey], "de
 // Loaded is a configuration together with the source of each value.
 type Loaded struct {
 	Config
-	// Notices has one warning for each legacy or ignored variable.
+	// Notices has one warning for each legacy or ignored variable, and for each value that looks mistyped.
 	Notices []string
 	File    string // the file that was read, if any
 	from    sources
@@ -182,6 +183,13 @@ func Read(o LoadOptions) (*Loaded, error) {
 	l.change("derived", fields, derive)
 	for _, err := range l.check() {
 		errs = append(errs, l.locate(err, fields))
+	}
+	for _, f := range fields {
+		if source := l.from.of(f); source != "default" && source != "derived" {
+			for _, slip := range f.slips(strings.HasPrefix(source, "environment ")) {
+				l.Notices = append(l.Notices, l.locate(errors.New(f.key+": "+slip), fields).Error())
+			}
+		}
 	}
 	return l, joinErrors(errs)
 }
@@ -244,7 +252,7 @@ func derive(c *Config) {
 	set(&c.Master.TemplateCenterAddr, c.TLS.URL(c.TemplateCenter.Listen))
 	set(&c.Master.DownloadBaseURL, c.Master.Addr)
 	c.Database.DSN = cmp.Or(c.Database.DSN, Secret("sqlite:"+filepath.Join(c.DataDir, "paddock.db")))
-	if id, err := os.ReadFile(filepath.Join(c.DataDir, NodeIDFile)); err == nil {
+	if id, err := textfile.ReadFile(filepath.Join(c.DataDir, NodeIDFile)); err == nil {
 		set(&c.Cubelet.NodeID, strings.TrimSpace(string(id)))
 	}
 	if name, err := os.Hostname(); err == nil {

@@ -35,7 +35,7 @@ func ReadCAs(key, file string) (*x509.CertPool, error) {
 	if file == "" {
 		return nil, nil
 	}
-	text, err := textfile.ReadFile(file)
+	text, err := textfile.ReadPEM(file)
 	if err != nil {
 		return nil, fault.Wrap(fault.BadConfig, err, "%s", key)
 	}

@@ -1,12 +1,15 @@
 package config
 
 import (
+	"fmt"
 	"net"
 	"net/url"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
@@ -54,4 +57,39 @@ func (s SSO) check(k *checker) {
 		parsed, ok := tenant.ParseGroupRule(rule)
 		k.require(ok && parsed.Group == strings.TrimSpace(parsed.Group), "sso.groups", rule, "must be GROUP=operator, GROUP=TENANT:member or GROUP=TENANT:read-only, without spaces around =")
 	}
+}
+
+const groupsKey = "sso.groups"
+
+var (
+	// distinguishedName matches the name of an LDAP group, or its first parts.
+	distinguishedName = lazyregexp.New(`^\s*(?i:cn|ou|dc|o|uid)=[^=\n]+(,\s*\w+=[^=\n]+)*$`)
+	// endOfRule matches what another rule, or the dash of a list, leaves in a group's name.
+	endOfRule = lazyregexp.New(`=\s*(operator([^s]|$)|\S+:(member|read-only)|\S+\s+-\s)|^-\s|[\r\n]`)
+)
+
+// splitGroupRules splits text at the commas that are not inside the name of an LDAP group.
+func splitGroupRules(text string) (rules []string) {
+	for part := range strings.SplitSeq(text, ",") {
+		if last := len(rules) - 1; last >= 0 && distinguishedName.MatchString(rules[last]) {
+			if _, complete := tenant.ParseGroupRule(strings.TrimSpace(rules[last])); !complete {
+				rules[last] += "," + part
+				continue
+			}
+		}
+		rules = append(rules, part)
+	}
+	return rules
+}
+
+// groupRuleSlip describes a valid rule that nobody is likely to match, or returns "".
+func groupRuleSlip(text string) string {
+	switch rule, ok := tenant.ParseGroupRule(text); {
+	case !ok:
+	case endOfRule.MatchString(rule.Group) && !distinguishedName.MatchString(rule.Group):
+		return fmt.Sprintf("%q is one rule, for the group %q; write each rule as a list item of its own, and indent all equally", text, rule.Group)
+	case textfile.Quoted(rule.Group) || invisible.MatchString(rule.Group):
+		return fmt.Sprintf("%q is for the group %+q, whose name includes quotes or an invisible character", text, rule.Group)
+	}
+	return ""
 }

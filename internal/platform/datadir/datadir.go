@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // secretsName is the subdirectory that holds secrets. Its presence identifies a data directory.
@@ -158,7 +159,7 @@ func (d *Dir) Secrets(a config.Auth) (config.Auth, error) {
 		if *s.into != "" {
 			continue
 		}
-		v, err := d.secret(s.file, s.generate)
+		v, err := d.secret(s.file, textfile.ReadFile, s.generate)
 		if err != nil {
 			return a, fault.Wrap(fault.DataDirUnusable, err, "secret %s", s.file)
 		}
@@ -170,7 +171,7 @@ func (d *Dir) Secrets(a config.Auth) (config.Auth, error) {
 // EncryptionKey returns the key that encrypts what the master and the cloud role store, and generates it
 // if the directory has none.
 func (d *Dir) EncryptionKey() (config.Secret, error) {
-	v, err := d.secret("encryption-key", func() string { return id.Secret("", 32) })
+	v, err := d.secret("encryption-key", readKey, func() string { return id.Secret("", 32) })
 	if err != nil {
 		return "", fault.Wrap(fault.DataDirUnusable, err, "secret encryption-key")
 	}
@@ -180,12 +181,21 @@ func (d *Dir) EncryptionKey() (config.Secret, error) {
 // EncryptionKeys reads the generated encryption key, and the one that it replaced, if any.
 func (d *Dir) EncryptionKeys() (key, previous config.Secret, _ error) {
 	// ReplaceEncryptionKey writes in the opposite order, so a reader cannot miss the key in use.
-	current, err := os.ReadFile(filepath.Join(d.Path, secretsName, "encryption-key"))
-	replaced, errReplaced := os.ReadFile(filepath.Join(d.Path, secretsName, "previous-encryption-key"))
+	current, err := readKey(filepath.Join(d.Path, secretsName, "encryption-key"))
+	replaced, errReplaced := readKey(filepath.Join(d.Path, secretsName, "previous-encryption-key"))
 	if err = errors.Join(err, ignore.NotExist(errReplaced)); err != nil {
 		return "", "", fault.Wrap(fault.DataDirUnusable, err, "secret encryption-key")
 	}
 	return config.Secret(strings.TrimSpace(string(current))), config.Secret(strings.TrimSpace(string(replaced))), nil
+}
+
+// EncryptionKeyNotices reports a key file that an editor has saved in another encoding.
+func (d *Dir) EncryptionKeyNotices() []string {
+	key, _, _ := d.EncryptionKeys() // the caller has read them
+	if encoding := textfile.Encoding(key.Reveal()); encoding != "" {
+		return []string{"secrets/encryption-key " + encoding + ", and all of its bytes count: if stored data cannot be decrypted, save it as plain UTF-8, and otherwise leave it unchanged"}
+	}
+	return nil
 }
 
 // ReplaceEncryptionKey saves the key in use as the previous one, and generates a new one.
@@ -200,18 +210,21 @@ func (d *Dir) ReplaceEncryptionKey(inUse config.Secret) error {
 	return nil
 }
 
-func (d *Dir) secret(name string, generate func() string) (string, error) {
+// readKey reads a key that encrypts or signs. It decodes nothing, because stored data depends on every byte.
+func readKey(path string) ([]byte, error) { return os.ReadFile(path) }
+
+func (d *Dir) secret(name string, read func(path string) ([]byte, error), generate func() string) (string, error) {
 	dir := filepath.Join(d.Path, secretsName)
 	if err := mkdirPrivate(dir); err != nil {
 		return "", err
 	}
 	path := filepath.Join(dir, name)
-	b, err := os.ReadFile(path)
+	b, err := read(path)
 	if errors.Is(err, os.ErrNotExist) {
 		if err := atomicfile.Create(path, []byte(generate()+"\n")); err != nil && !errors.Is(err, os.ErrExist) {
 			return "", err
 		}
-		b, err = os.ReadFile(path)
+		b, err = read(path)
 	}
 	if err != nil {
 		return "", err

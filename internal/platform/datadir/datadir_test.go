@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/clientfile"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
+	"github.com/paddock-dev/paddock/internal/platform/textfile/textfiletest"
 )
 
 // With LOCK_DIR set, the test binary acts as a child process: it takes the lock, prints a line, and waits
@@ -300,5 +301,32 @@ func TestEncryptionKeyIsGeneratedOnce(t *testing.T) {
 	other, errOther := open(t, t.TempDir()).EncryptionKey()
 	if err := errors.Join(errFirst, errAgain, errOther); err != nil || len(first) < 32 || again != first || other == first {
 		t.Errorf("%d bytes, stable: %t, unique: %t, error: %v", len(first), again == first, other != first, err)
+	}
+}
+
+func TestSecretsSavedByAnEditor(t *testing.T) {
+	for name, text := range textfiletest.Forms("e2b_0123456789abcdef\n") {
+		d, err := datadir.Open(t.TempDir())
+		if err == nil {
+			err = os.MkdirAll(filepath.Join(d.Path, "secrets"), 0o700)
+		}
+		for _, file := range []string{"api-key", "encryption-key"} {
+			err = errors.Join(err, os.WriteFile(filepath.Join(d.Path, "secrets", file), []byte(text), 0o600))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if auth, err := d.Secrets(config.Auth{}); err != nil || auth.APIKey != "e2b_0123456789abcdef" {
+			t.Errorf("%s: the API key is %q, %v", name, auth.APIKey.Reveal(), err)
+		}
+		// Stored data may be encrypted with exactly these bytes.
+		key, err := d.EncryptionKey()
+		reloaded, _, errReloaded := d.EncryptionKeys()
+		if key.Reveal() != strings.TrimSpace(text) || reloaded != key {
+			t.Errorf("%s: the encryption key changed: %v, %v", name, err, errReloaded)
+		}
+		if len(d.EncryptionKeyNotices()) != 1 {
+			t.Errorf("%s: there is no notice about the encryption key", name)
+		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 // is missing.
 func (d *Dir) ObjectSigningKey() (string, error) {
 	const file = "object-signing-key"
-	key, err := d.secret(file, func() string { return id.Secret("", 32) })
+	key, err := d.secret(file, readKey, func() string { return id.Secret("", 32) })
 	if err != nil {
 		return "", fault.Wrap(fault.DataDirUnusable, err, "secret %s", file)
 	}

@@ -1,7 +1,8 @@
 package textfile
 
 import (
-	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"unicode"
@@ -18,18 +19,22 @@ func Quoted(value string) bool {
 	return false
 }
 
-// NearMisses returns the names in a directory that resemble want. It returns none if want is there too,
-// or if the directory cannot be read.
-func NearMisses(tree fs.FS, dir, want string) (names []string) {
-	entries, _ := fs.ReadDir(tree, dir)
-	for _, e := range entries {
-		if e.Name() == want {
-			return nil
-		} else if Resembles(e.Name(), want) {
-			names = append(names, e.Name())
-		}
+// NearMisses returns the names that resemble want, or none if want is among them.
+func NearMisses(names []string, want string) []string {
+	if slices.Contains(names, want) {
+		return nil
 	}
-	return names
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !Resembles(name, want) })
+}
+
+// NearMissesOf is NearMisses for the directory of path. One that cannot be read has none.
+func NearMissesOf(path string) []string {
+	entries, _ := os.ReadDir(filepath.Dir(path))
+	var names []string
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return NearMisses(names, filepath.Base(path))
 }
 
 // Resembles reports whether a file name is not want, but was probably meant to be: it differs in letter

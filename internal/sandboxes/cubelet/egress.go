@@ -5,11 +5,11 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
-	"os"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egress"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egressproxy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
@@ -24,7 +24,7 @@ const trustTimeout = 30 * time.Second
 func (c *Cubelet) openEgress(subnet netip.Prefix, ports []uint16, plane []netip.AddrPort) (err error) {
 	o := egressproxy.Options{Subnet: subnet, ControlPorts: ports, Plane: plane, Upstream: c.cfg.Cubelet.EgressUpstream.Reveal(), Log: c.log}
 	if file := c.cfg.Cubelet.EgressCAFile; file != "" {
-		if o.ExtraRoots, err = os.ReadFile(file); err != nil {
+		if o.ExtraRoots, err = textfile.ReadPEM(file); err != nil {
 			return fault.Wrap(fault.BadConfig, err, "cubelet.egress_ca_file")
 		}
 	}

@@ -54,7 +54,7 @@ func readCA(file string) ([]byte, error) {
 	if info.Size() > maxCA {
 		return nil, fault.New(fault.InvalidInput, "egress certificate %s has %d bytes, the limit is %d", file, info.Size(), maxCA)
 	}
-	b, err := textfile.ReadFile(file)
+	b, err := textfile.ReadPEM(file)
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "egress certificate %s", file)
 	}

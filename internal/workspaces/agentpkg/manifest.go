@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // ManifestName is the manifest's path in a package.
@@ -133,7 +134,7 @@ func Load(dir string) (*Manifest, error) {
 	}
 	defer f.Close()
 	var m Manifest
-	if err := json.NewDecoder(io.LimitReader(f, maxManifest)).Decode(&m); err != nil {
+	if err := json.NewDecoder(io.LimitReader(textfile.NewReader(f), maxManifest)).Decode(&m); err != nil {
 		return nil, fault.Wrap(fault.AgentPackageInvalid, err, "read %s", ManifestName)
 	}
 	if err := m.Validate(); err != nil {

@@ -76,7 +76,9 @@ func (s *setup) start(ctx context.Context) error {
 	var required script
 	var err error
 	if c.Command != "" || s.input.Setup != nil {
-		required, err = n.findScript(c.Command, nodelink.StartScript)
+		if required, err = n.findScript(c.Command, nodelink.StartScript); err == nil {
+			err = s.warnOfSlips(required, nodelink.StartScript)
+		}
 	} else if n.hasFile(nodelink.StartScript) {
 		err = s.session.Note("A run with --no-setup skips " + nodelink.StartScript + ". To run it, add --start 'bash -e " + nodelink.StartScript + "'.")
 	}

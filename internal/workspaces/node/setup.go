@@ -28,6 +28,7 @@ type setup struct {
 	cached    string // the inputs of the cache entry that it has restored or stored
 
 	startExports []string // the variables that the start commands have added
+	noted        []string // see noteOnce
 }
 
 // prepareCheckout sets the sandbox up, starts its services and calls restore, which brings the prior
@@ -85,7 +86,10 @@ func (s *setup) suspend(ctx context.Context) error {
 }
 
 func (s *setup) atBase(ctx context.Context) (err error) {
-	if s.base, err = s.node.planSetup(ctx, s.Command, "HEAD"); err != nil || s.base.argv == nil {
+	if s.base, err = s.node.planSetup(ctx, s.Command, "HEAD"); err != nil {
+		return err
+	}
+	if err := s.warnOfSlips(s.base.script, setupScript); err != nil || s.base.argv == nil {
 		return err
 	}
 	startup := s.node.startupFiles()

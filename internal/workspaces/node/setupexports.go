@@ -78,6 +78,9 @@ func lostExports(script string, before, after map[string]string, exports []strin
 
 // warnOfLostExports names the way to pass the variables that a script has set only for shells.
 func (s *setup) warnOfLostExports(what string, p script, before map[string]string) error {
+	if err := s.warnOfQuotedExports(); err != nil {
+		return err
+	}
 	texts := []string{p.text}
 	for _, word := range distinct(strings.Fields(strings.ReplaceAll(p.text, ";", " "))) {
 		// A command, or a dev container's, may only call the real script.

@@ -18,6 +18,7 @@ import (
 	"syscall"
 
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 )
 
@@ -87,6 +88,9 @@ func (n *Node) findScript(command, file string) (s script, err error) {
 	if s.text, err = readUserFile(n.dirs.checkout(), file, maxScript); err == nil {
 		s.argv, err = scriptCommand(file, s.text, n.shell())
 	}
+	if strings.ContainsRune(s.text, 0) { // UTF-16; the text of other scripts is a part of stored cache keys
+		s.text = textfile.Decode(s.text)
+	}
 	return s, err
 }
 
@@ -116,10 +120,10 @@ func (n *Node) planSetup(ctx context.Context, command, commit string) (p setupPl
 
 // scriptCommand returns the command line for the repository's script, which need not be executable.
 func scriptCommand(file, text, shell string) ([]string, error) {
-	if strings.ContainsRune(text, 0) {
-		return nil, errors.New(file + " contains NUL bytes; save it as UTF-8")
+	plain := strings.ReplaceAll(textfile.Decode(text), "\r\n", "\n")
+	if strings.ContainsRune(plain, 0) || len(plain) > maxScript {
+		return nil, errors.New(file + " contains NUL bytes or is too long; save it as UTF-8")
 	}
-	plain := strings.ReplaceAll(strings.TrimPrefix(text, "\ufeff"), "\r\n", "\n")
 	if !strings.Contains(plain, "\n") {
 		plain = strings.ReplaceAll(plain, "\r", "\n")
 	}
@@ -167,16 +171,24 @@ func setupInputs(repository, script string, tree map[string]string, read func(na
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
+// scriptWords returns the words of a script, as the paths that they may stand for.
+func scriptWords(script string) []string {
+	words := strings.FieldsFunc(script, func(r rune) bool { return strings.ContainsRune(" \t\r\n,:;&|<>()=\"'`", r) })
+	for i, word := range words {
+		if word == "make" {
+			words[i] = "Makefile"
+		} else if _, rest, ok := strings.Cut(word, "/"); ok && word[0] == '$' { // such as $ROOT/bootstrap.sh
+			words[i] = rest
+		}
+	}
+	return words
+}
+
 // namedFiles returns the files that the words of a script in dir may refer to: from the top, from
 // dir, or from a directory that it names. Patterns are expanded, except a bare *.
 func namedFiles(dir, script string, tree map[string]string) (files []string) {
 	words, dirs := map[string]bool{}, []string{".", dir}
-	for word := range strings.FieldsFuncSeq(script, func(r rune) bool { return strings.ContainsRune(" \t\r\n,:;&|<>()=\"'`", r) }) {
-		if word == "make" {
-			word = "Makefile"
-		} else if _, rest, ok := strings.Cut(word, "/"); ok && word[0] == '$' { // such as $ROOT/bootstrap.sh
-			word = rest
-		}
+	for _, word := range scriptWords(script) {
 		words[strings.TrimRight(word, ".")] = true
 		for _, from := range dirs {
 			if name := path.Join(from, word); isTree(tree[name]) && !slices.Contains(dirs, name) {

@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/workspaces/forge"
 	"github.com/paddock-dev/paddock/internal/workspaces/gitpack"
 )
@@ -37,7 +38,7 @@ func (a *attempt) readTemplate(ctx context.Context) (err error) {
 		if err := a.fetcher.fetch(ctx, store, gitpack.Blob, file.ID); err != nil || store.Get(file.ID) == nil {
 			return err
 		}
-		text, err := io.ReadAll(io.LimitReader(store.Open(store.Get(file.ID)), forge.MaxTemplate))
+		text, err := io.ReadAll(io.LimitReader(textfile.NewReader(store.Open(store.Get(file.ID))), forge.MaxTemplate))
 		a.proposal.Template = string(text)
 		return err
 	}

@@ -96,7 +96,7 @@ func readPublicKeys(path string) (set []crypto.PublicKey, err error) {
 	if path == "" {
 		return set, nil
 	}
-	rest, err := textfile.ReadFile(path)
+	rest, err := textfile.ReadPEM(path)
 	if err != nil {
 		return set, err
 	}

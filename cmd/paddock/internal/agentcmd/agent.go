@@ -15,7 +15,9 @@ import (
 	"github.com/paddock-dev/paddock/client/workspaces"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/workspaces/agentpkg"
 	"github.com/paddock-dev/paddock/internal/workspaces/agentpkg/source"
 )
 
@@ -131,6 +133,11 @@ func (f *agentFlags) add(ctx context.Context, a *cli.App, api *workspaces.Client
 	var pkg *source.Package
 	if f.custom.Dir != "" {
 		f.warnOfRelativeFiles(a)
+		for _, name := range textfile.NearMissesOf(filepath.Join(f.custom.Dir, agentpkg.ManifestName)) {
+			if filepath.Ext(name) != "" { // one without is probably the program
+				a.Warnf("%s is not read as the agent's manifest; for that, rename it to %s", name, agentpkg.ManifestName)
+			}
+		}
 		pkg, err = source.Custom(f.custom)
 	} else {
 		pkg, err = source.Known(ctx, name, source.Options{Version: f.version, Arch: f.hostArch(ctx, a), Progress: func(text string) { cli.Printf(a.Stderr, "%s\n", text) }})

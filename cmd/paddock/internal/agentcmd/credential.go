@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/client/workspaces"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // CredentialCommand returns `paddock credential`.
@@ -81,8 +82,10 @@ func readPassword(ctx context.Context, a *cli.App, privateKey bool) (string, err
 	} else if cli.IsTerminal(a.Stdin) {
 		return "", &fault.Error{Code: fault.InvalidInput, Message: "a terminal would show the private key", Remedy: "redirect the App's .pem file to the command"}
 	}
-	key, err := cli.Interruptibly(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(a.Stdin, 16<<10)) }) // the server accepts less
-	if err == nil && (len(key) == 0 || !utf8.Valid(key)) {
+	key, err := cli.Interruptibly(ctx, func() ([]byte, error) { return textfile.ReadAll(a.Stdin, 16<<10) }) // the server accepts less
+	if err != nil && ctx.Err() == nil {
+		err = fault.Wrap(fault.InvalidInput, err, "read the private key from standard input")
+	} else if err == nil && (len(key) == 0 || !utf8.Valid(key)) {
 		err = &fault.Error{Code: fault.InvalidInput, Message: "standard input has no private key in PEM format", Remedy: "redirect the App's .pem file to the command"}
 	}
 	return string(key), err

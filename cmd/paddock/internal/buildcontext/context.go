@@ -89,6 +89,9 @@ func SelectFrom(ctx context.Context, files Files, ignore []string, needs []build
 	if s.absolute > 1 {
 		s.Warnings = append(s.Warnings, fmt.Sprintf("%d more links have absolute targets", s.absolute-1))
 	}
+	if len(ignore) == 0 && len(s.entries) > 0 {
+		s.Warnings = append(s.Warnings, misnamedIgnoreFiles(files)...)
+	}
 	return &s.Context, nil
 }
 

@@ -124,3 +124,18 @@ func TestReadDockerfile(t *testing.T) {
 		}
 	}
 }
+
+func TestMisnamedFilesAreReported(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]int{".dockerignore.txt": 1, ".DockerIgnore": 1, ".containerignore": 1, ".dockerignore": 0, ".gitignore": 0} {
+		root := tree(t, "DockerFile", name)
+		files, err := Select(t.Context(), root, nil, []buildplan.Need{{Path: "."}})
+		check(t, err)
+		if len(files.Warnings) != want || want == 1 && !strings.Contains(files.Warnings[0], name) {
+			t.Errorf("%s: the warnings are %q", name, files.Warnings)
+		}
+		if _, _, err := ReadDockerfile(root.Name(), "", nil); err == nil || !strings.Contains(err.Error(), "DockerFile") {
+			t.Errorf("got %v, want an error that names DockerFile", err)
+		}
+	}
+}

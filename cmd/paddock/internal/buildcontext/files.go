@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/moby/patternmatcher/ignorefile"
 
@@ -26,7 +27,11 @@ func ReadDockerfile(dir, file string, stdin io.Reader) (text string, ignore []st
 	case "":
 		data, file, err = readFirst(filepath.Join(dir, "Dockerfile"), filepath.Join(dir, "dockerfile"), filepath.Join(dir, "Containerfile"))
 		if errors.Is(err, fs.ErrNotExist) {
-			return "", nil, fault.New(fault.InvalidInput, "%s has no Dockerfile; name one with -f", dir)
+			hint := ""
+			if near := textfile.NearMissesOf(filepath.Join(dir, "Dockerfile")); len(near) > 0 {
+				hint = ", such as " + filepath.Join(dir, near[0])
+			}
+			return "", nil, fault.New(fault.InvalidInput, "%s has no Dockerfile; name one with -f%s", dir, hint)
 		}
 	default:
 		data, _, err = readFirst(file)
@@ -51,6 +56,17 @@ func ReadDockerfile(dir, file string, stdin io.Reader) (text string, ignore []st
 func ParseIgnore(text []byte) ([]string, error) {
 	// A lone carriage return ends a line too: a pattern that is not understood would send files.
 	return ignorefile.ReadAll(bytes.NewReader(bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))))
+}
+
+// misnamedIgnoreFiles returns a warning for each file of a context that was probably meant as its .dockerignore.
+func misnamedIgnoreFiles(files Files) (warnings []string) {
+	names, _ := files.List(".") // the sources may be readable without it
+	for _, name := range names {
+		if (name == ".containerignore" || textfile.Resembles(name, ".dockerignore")) && !slices.Contains(names, ".dockerignore") {
+			warnings = append(warnings, name+" excludes nothing from the build context; for that, rename it to .dockerignore")
+		}
+	}
+	return warnings
 }
 
 // readFirst returns the first of the files that exists, as UTF-8.

@@ -44,13 +44,17 @@ func (a *App) Load() (*config.Loaded, error) {
 	if a.usesInstalled() {
 		return loadInstalled()
 	}
-	return config.Read(config.LoadOptions{File: a.ConfigFile, Environ: os.Environ(), Override: func(c *config.Config) {
+	l, err := config.Read(config.LoadOptions{File: a.ConfigFile, Environ: os.Environ(), Override: func(c *config.Config) {
 		if a.DataDir != "" {
 			if abs, err := filepath.Abs(a.DataDir); err == nil {
 				c.DataDir = abs
 			}
 		}
 	}})
+	if l.File == InstalledConfig { // as in a unit, for which systemd reads the environment file
+		l.Notices = append(l.Notices, EnvFileNotices(InstalledEnv)...)
+	}
+	return l, err
 }
 
 // newClient returns a client of the master.

@@ -193,7 +193,9 @@ func (a *App) ReadPassword() (string, error) {
 	if err != nil {
 		return "", fault.Wrap(fault.InvalidInput, err, "--registry-password-stdin")
 	}
-	return strings.TrimRight(string(text), "\r\n"), nil
+	password := strings.TrimRight(string(text), "\r\n")
+	a.warnIfQuoted("registry password", password)
+	return password, nil
 }
 
 // WarnUnitlessShm reports a --shm-size without a unit, which Docker counts in bytes.

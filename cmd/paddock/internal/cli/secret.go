@@ -47,5 +47,12 @@ func (a *App) ReadSecret(ctx context.Context, what string) (string, error) {
 	case Escape(secret, "") != secret:
 		return "", &fault.Error{Code: fault.InvalidInput, Message: "the " + what + " contains a line break or another control character", Remedy: "pass the " + what + " alone, on one line"}
 	}
+	a.warnIfQuoted(what, secret)
 	return secret, nil
+}
+
+func (a *App) warnIfQuoted(what, secret string) {
+	if textfile.Quoted(secret) {
+		a.Warnf("the %s is in quotes, which are kept as a part of it", what)
+	}
 }

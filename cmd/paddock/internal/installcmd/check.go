@@ -21,7 +21,7 @@ import (
 
 // check compares a plan with the machine. It changes nothing.
 func (m *machine) check(ctx context.Context, p *plan) error {
-	for _, notice := range p.settings.Notices {
+	for _, notice := range append(p.settings.Notices, cli.EnvFileNotices(m.root+cli.InstalledEnv)...) {
 		cli.Printf(m.Stderr, "Notice: %s\n", notice)
 	}
 	cfg := p.settings.Config

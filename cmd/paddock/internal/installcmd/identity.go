@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 )
 
@@ -36,7 +37,7 @@ func (m *machine) installedID(installed []byte, dataDir string) string {
 // checkNodeID refuses a new id for a host with sandboxes, which the master would quarantine.
 func (m *machine) checkNodeID(p *plan) error {
 	c := p.settings.Config
-	restored, _ := os.ReadFile(filepath.Join(c.DataDir, config.NodeIDFile)) // only a restore writes it
+	restored, _ := textfile.ReadFile(filepath.Join(c.DataDir, config.NodeIDFile)) // only a restore writes it
 	owner := strings.TrimSpace(string(restored))
 	// Without units, the installed configuration may be older than the restore.
 	if installed := m.installedID(p.old.config, c.DataDir); installed != "" && (owner == "" || p.old.commands != nil) {

@@ -122,6 +122,9 @@ func (m *machine) install(ctx context.Context, o options) error {
 			return fault.Wrap(fault.InstallFailed, err, "keep the previous configuration")
 		}
 	}
+	if err := m.convertEnvFile(); err != nil {
+		return fault.Wrap(fault.InstallFailed, err, "convert %s to UTF-8", cli.InstalledEnv)
+	}
 	if err := m.apply(ctx, p.old, p.next); err != nil {
 		return m.undo(ctx, p, err)
 	}

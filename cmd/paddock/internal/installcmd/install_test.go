@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/server"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/textfile/textfiletest"
 )
 
 // fakeHost is a root directory with a scripted systemd. test/deploy/systemd uses the real one.
@@ -219,5 +220,30 @@ func TestPurgeSparesADirectoryThatIsNotPaddocks(t *testing.T) {
 	h.uninstall.Fails(t, fault.DataDirUnusable, "uninstall", "--purge")
 	if h.files(t)["/data/thesis.tex"] != "mine" {
 		t.Error("the file is gone")
+	}
+}
+
+func TestEnvFileIsConvertedForSystemd(t *testing.T) {
+	for name, text := range textfiletest.Forms("PADDOCK_ZONE=north\n") {
+		h := newHost(t)
+		h.write(t, cli.InstalledEnv, text)
+		args := []string{"install", "--data-dir", h.data, "--roles", "proxy"}
+		if r := h.install.Run(t, append(args, "--dry-run")...); r.Exit != 0 || !strings.Contains(r.Stderr, "systemd") || h.files(t)[cli.InstalledEnv] != text {
+			t.Errorf("%s: a dry run must only warn: %+v", name, r)
+		}
+		h.must(t, h.install, args...)
+		info, err := os.Stat(h.root + cli.InstalledEnv)
+		clitest.Must(t, err)
+		if got := h.files(t)[cli.InstalledEnv]; strings.TrimSpace(got) != "PADDOCK_ZONE=north" || info.Mode() != 0o600 {
+			t.Errorf("%s: the file has %q and the mode %v", name, got, info.Mode())
+		}
+	}
+}
+
+func TestMisnamedEnvFileGetsANotice(t *testing.T) {
+	h := newHost(t)
+	h.write(t, cli.InstalledEnv+".txt", "PADDOCK_ZONE=north\n")
+	if r := h.install.Run(t, "install", "--data-dir", h.data, "--dry-run"); r.Exit != 0 || !strings.Contains(r.Stderr, "paddock.env.txt") {
+		t.Errorf("%+v", r)
 	}
 }

@@ -94,6 +94,20 @@ func (m *machine) load(name string, text []byte) (*config.Loaded, error) {
 	return l, errors.Join(envErr, err)
 }
 
+// convertEnvFile rewrites an environment file whose encoding systemd does not read.
+func (m *machine) convertEnvFile() error {
+	path := m.root + cli.InstalledEnv
+	text := cli.ConvertedEnvFile(path)
+	if text == nil {
+		return nil
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	return replaceFile(path, text, info.Mode().Perm())
+}
+
 // readOptional returns nil if the file does not exist.
 func readOptional(path string) ([]byte, error) {
 	text, err := textfile.ReadFile(path)

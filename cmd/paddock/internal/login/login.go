@@ -70,7 +70,7 @@ func (l *Login) Matches(address string) bool {
 
 // ReadCA returns the certificates in a PEM file, without any private key.
 func ReadCA(file string) (string, error) {
-	text, err := textfile.ReadFile(file)
+	text, err := textfile.ReadPEM(file)
 	if err != nil {
 		return "", fault.Wrap(fault.InvalidInput, err, "CA file")
 	}

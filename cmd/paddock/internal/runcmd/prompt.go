@@ -87,7 +87,7 @@ type lineReader struct {
 }
 
 func newLineReader(s session) *lineReader {
-	r := &lineReader{lines: bufio.NewScanner(s.Stdin), screen: s.screen, terminal: cli.IsTerminal(s.Stdin)}
+	r := &lineReader{lines: bufio.NewScanner(textfile.NewReader(s.Stdin)), screen: s.screen, terminal: cli.IsTerminal(s.Stdin)}
 	r.lines.Buffer(nil, maxMessage)
 	return r
 }

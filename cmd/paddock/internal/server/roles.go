@@ -152,6 +152,9 @@ func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err
 		if p.encryptionKeys, err = keyring.Open(cfg.WorkspaceAPI, dir); err != nil {
 			return err
 		}
+		if p.encryptionKeys.Generated() {
+			loaded.Notices = append(loaded.Notices, dir.EncryptionKeyNotices()...)
+		}
 	}
 	for _, n := range loaded.Notices {
 		p.log.WarnContext(ctx, "configuration", slog.String("notice", n))

@@ -2,11 +2,11 @@ package hostpolicy
 
 import (
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
@@ -86,7 +86,7 @@ func ResolvConf(egress *netpolicy.Policy, requested *Resolver, hostConf string) 
 
 // NameServers returns the name servers in a resolv.conf file.
 func NameServers(hostConf string) (servers []netip.Addr) {
-	b, err := os.ReadFile(hostConf)
+	b, err := textfile.ReadFile(hostConf)
 	if err != nil {
 		return nil // start the sandbox without DNS rather than fail
 	}

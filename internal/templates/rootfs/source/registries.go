@@ -14,6 +14,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 // Registries holds the operator's registry settings and a manifest cache. A process needs only one. It is
@@ -68,7 +69,7 @@ func (s *Registries) tlsConfig(registry string, clientCerts bool) (*tls.Config, 
 		file := filepath.Join(dir, entries[i].Name())
 		if stem, ok := strings.CutSuffix(file, ".cert"); ok && clientCerts {
 			var pair tls.Certificate
-			pair, err = tls.LoadX509KeyPair(file, stem+".key")
+			pair, err = textfile.KeyPair(file, stem+".key")
 			c.Certificates = append(c.Certificates, pair)
 		} else if strings.HasSuffix(file, ".crt") {
 			err = addCAs(c, file)
@@ -81,7 +82,7 @@ func (s *Registries) tlsConfig(registry string, clientCerts bool) (*tls.Config, 
 }
 
 func addCAs(c *tls.Config, file string) error {
-	text, err := os.ReadFile(file)
+	text, err := textfile.ReadPEM(file)
 	if err != nil {
 		return err
 	}

@@ -111,7 +111,7 @@ func (o *registry) login(ctx context.Context, a Auth) error {
 		auth = authn.Anonymous
 	} else if a == (Auth{}) {
 		var err error
-		if auth, err = authn.Resolve(ctx, authn.DefaultKeychain, o.repo); err != nil {
+		if auth, err = savedLogin(ctx, o.repo); err != nil {
 			return fault.Wrap(fault.ImageDenied, err, "credentials for %s", o.repo.RegistryStr())
 		}
 	}

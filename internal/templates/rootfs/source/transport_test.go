@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/textfile/textfiletest"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs/source"
 )
 
@@ -199,6 +200,12 @@ func TestCredentials(t *testing.T) {
 		t.Fatal(err)
 	}
 	try("Docker config", source.Auth{}, nil)
+	for name, text := range textfiletest.Forms(`{"auths":{"` + host + `":{"auth":"` + login + `"}}}`) {
+		if err := os.WriteFile(filepath.Join(configDir, "config.json"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		try("Docker config in "+name, source.Auth{}, nil)
+	}
 	try("explicit credentials override Docker config", source.Auth{Username: "ann", Password: "wrong"}, fault.ImageDenied)
 
 	untrusted := request(ref)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 const defaultRegistry = "https://registry.npmjs.org/"
@@ -29,7 +30,7 @@ func readNPMConfig() npmConfig {
 	if home, err := os.UserHomeDir(); file == "" && err == nil {
 		file = filepath.Join(home, ".npmrc")
 	}
-	text, _ := os.ReadFile(file) // most users have none
+	text, _ := textfile.ReadFile(file) // most users have none
 	config := npmConfig{}
 	for line := range strings.Lines(string(text)) {
 		// A comment's name starts with ; or #, so it matches no setting.

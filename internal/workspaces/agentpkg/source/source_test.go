@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/textfile/textfiletest"
 	"github.com/paddock-dev/paddock/internal/workspaces/agentpkg"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 )
@@ -54,6 +55,15 @@ func useNPMRC(t *testing.T, text string) (cache string) {
 	t.Setenv("npm_config_registry", "")
 	t.Setenv("NPM_CONFIG_REGISTRY", "")
 	return cache
+}
+
+func TestNPMRCInEveryEncoding(t *testing.T) {
+	for name, text := range textfiletest.Forms("registry=http://localhost/npm\n") {
+		useNPMRC(t, text)
+		if got, _, err := readNPMConfig().registry("a"); err != nil || got.Path != "/npm" {
+			t.Errorf("%s: got %v, %v", name, got, err)
+		}
+	}
 }
 
 func TestRegistryChoice(t *testing.T) {
@@ -113,7 +123,7 @@ func TestCustom(t *testing.T) {
 		wantError(t, err, fault.InvalidInput, want)
 	}
 
-	must(t, os.WriteFile(filepath.Join(dir, agentpkg.ManifestName), []byte(`{"format":1,"command":"other","env":{"A":"1","B":"1"}}`), 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, agentpkg.ManifestName), []byte("\ufeff"+`{"format":1,"command":"other","env":{"A":"1","B":"1"}}`), 0o600))
 	p, err := Custom(CustomAgent{Dir: dir, Command: []string{"sh"}, Env: []string{"B=x={{model_url}}"}, Protocols: []string{"anthropic"}})
 	must(t, err)
 	if _, m := unpack(t, p); m.Command != "sh" || len(p.Protocols) != 1 || !maps.Equal(m.Env, map[string]string{"A": "1", "B": "x={{model_url}}"}) {

@@ -6,11 +6,11 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"os"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
 const dialTimeout = 15 * time.Second
@@ -64,7 +64,7 @@ func loadRoots(files []string) (roots *x509.CertPool, err error) {
 				roots = x509.NewCertPool()
 			}
 		}
-		pem, err := os.ReadFile(file)
+		pem, err := textfile.ReadPEM(file)
 		if err != nil {
 			return nil, fault.Wrap(fault.BadConfig, err, "controller.upstream_ca_file")
 		}
