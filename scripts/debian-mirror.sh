@@ -3,11 +3,12 @@
 # list of packages, and prints its path. Tests serve it on loopback.
 # usage: debian-mirror.sh [PACKAGE...]; with packages, it has those and their dependencies instead
 #        debian-mirror.sh kernels; the code interpreter with all its languages, and a package index in simple/
+#        debian-mirror.sh compilers; base with its compilers
 #        debian-mirror.sh desktop; the desktop starter, which is otherwise left out for its size
 . "$(dirname "$0")/lib.sh"
 starter=$ROOT/internal/templates/starter
 key=$(cat "$starter/starter.go" "$starter/debian/index.go" "$starter"/debian/keys/* | sha256sum | cut -c1-12)
-[[ $* != @(kernels|desktop) ]] || key+=-$(sha256sum <"$starter/$1.go" | cut -c1-12)
+[[ $* != @(kernels|compilers|desktop) ]] || key+=-$(sha256sum <"$starter/$1.go" | cut -c1-12)
 mirror=$ROOT/.cache/debian-$key$(IFS=-; echo "${*:+-$*}")
 if ! [ -d "$mirror" ]; then
 	mkdir -p "$ROOT/.cache"
@@ -33,7 +34,7 @@ if ! [ -d "$mirror" ]; then
 	apt-get update -q -o Acquire::GzipIndexes=true >&2
 	cp "$work"/lists/*_InRelease "$dists/InRelease"
 	cp "$work"/lists/*_Packages.xz "$dists/main/binary-$arch/Packages.xz"
-	if [[ $# = 0 || $* = @(kernels|desktop) ]]; then
+	if [[ $# = 0 || $* = @(kernels|compilers|desktop) ]]; then
 		CGO_ENABLED=0 go -C "$ROOT" run -trimpath ./test/starters/listdebs "$@" "$work/mirror"
 	else
 		apt-get install --simulate --no-remove --no-install-recommends "$@" | awk '/^Inst /{print $2}' | xargs apt-cache --no-all-versions show |

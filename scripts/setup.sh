@@ -8,6 +8,7 @@
 #   demo: run, but with a gVisor for the demo alone unless bin/runsc exists
 #   release: the newest release; releases: all of them; mysql: MySQL 8; builds: the image with build tools
 #   kernels: the packages of the code interpreter with R and Java
+#   compilers: the packages of `base --with build`, and sources for it to compile
 #   microvm: run, with QEMU 10 and a kernel; chart: only Helm and OpenTofu
 #   ui: run, with Chromium and what else the console's tests need
 #   real: run, with the agents, projects and packages of test/real
@@ -21,7 +22,7 @@
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
-levels='run|demo|microvm|ui|real|team|harnesses|everyday|desktop|forge|llama|test|release|releases|mysql|builds|kernels|bench|check|docs|chart|kubernetes|package|deploy'
+levels='run|demo|microvm|ui|real|team|harnesses|everyday|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|bench|check|docs|chart|kubernetes|package|deploy'
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
 runsc=$ROOT/bin/runsc build_runsc=runsc.sh
@@ -35,6 +36,13 @@ releases) exec "$ROOT/scripts/released.sh" all ;;
 mysql) from_conda mysql mysql-server=8.4.2 mysql-client=8.4.2; exit ;;
 builds) quiet "image with build tools" "$ROOT/scripts/tools-image.sh"; exit ;;
 kernels) provide_pip; quiet "kernels for R and Java" "$ROOT/scripts/debian-mirror.sh" kernels; exit ;;
+compilers)
+	provide_node
+	provide_pip
+	quiet "compilers of the starter templates" "$ROOT/scripts/debian-mirror.sh" compilers
+	quiet "packages with native code" "$ROOT/scripts/native-packages.sh"
+	exit
+	;;
 team) provide_pip; quiet "base image" "$ROOT/scripts/image.sh"; quiet "published project" "$ROOT/scripts/small-project.sh"; exit ;;
 run | microvm) programs=$level level=run ;;
 test | bench | check) programs=test ;;

@@ -3,6 +3,7 @@ package starters_test
 import (
 	"errors"
 	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 // TestStarters begins with an empty installation. Each subtest needs the first.
 func TestStarters(t *testing.T) {
 	tier.Long(t)
+	service.ServeOutside(t, http.FileServer(http.Dir(service.Downloaded(t, "debian-mirror.sh"))))
 	c := cluster.Start(t, cluster.Options{Env: []string{"DEBIAN_MIRROR=" + service.DebianMirror(t), "DEBIAN_SECURITY_MIRROR=none"}})
 	if !t.Run("README", func(t *testing.T) {
 		out, log := shell(t, c, firstExample(t, "README.md"))
@@ -41,6 +43,7 @@ func TestStarters(t *testing.T) {
 		}
 	})
 	t.Run("base", func(t *testing.T) { checkContents(t, c.For(t), "base") })
+	t.Run("npm install -g", func(t *testing.T) { checkGlobalInstalls(t, c.For(t)) })
 	t.Run("base takes a create's size", func(t *testing.T) {
 		out, _ := shell(t, c, `id=$(paddock sandbox create base --memory 1Gi); paddock sandbox exec $id -- cat /proc/meminfo; paddock sandbox delete $id`)
 		if !regexp.MustCompile(`MemTotal: +1048576 kB`).MatchString(out) {

@@ -45,7 +45,8 @@ func TestMissingStarterAndBadInput(t *testing.T) {
 		"use runsc or microvm":                {"docker", "--driver", "oci"},
 		"must be one of":                      {"base", "--driver", "kata"},
 		"choose from java and r":              {"code-interpreter-v1", "--with", "R, go"},
-		"--with applies only to":              {"base", "--with", "r"},
+		"--with r applies only to":            {"base", "--with", "build,r"},
+		"choose build for compilers":          {"base", "--with", "gcc"},
 		"HTTP status 404":                     {"base"},
 	} {
 		r := c.Try(append([]string{"tpl", "starter", "--mirror", empty.URL, "--security-mirror", "none"}, args...)...)

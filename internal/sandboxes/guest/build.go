@@ -141,6 +141,7 @@ func (g *Guest) buildProgram(c buildlink.Command, user account) (program, error)
 			env[key] = value
 		}
 	}
+	addUserPath(env, user)
 	p := program{argv: c.Args, cwd: c.Dir, defaultDir: true, searchDirs: []string{""}}
 	if c.Dir == "" {
 		p.cwd = "/"

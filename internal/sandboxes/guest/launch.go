@@ -104,6 +104,7 @@ func environment(v values, l launchSpec, hostname string) (map[string]string, er
 		}
 	}
 	maps.Copy(env, v.envs)
+	addUserPath(env, l.user)
 	for key, value := range l.config.GetEnvs() {
 		if err := checkEnv(key, value); err != nil {
 			return nil, err

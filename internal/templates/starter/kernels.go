@@ -9,11 +9,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-// kernels are the optional languages of the code interpreter, whose server finds them by their files.
-var kernels = map[string]struct {
+// addition is what one name of [Starter.With] adds.
+type addition struct {
 	packages []string
 	wheels   []Wheel
-}{
+}
+
+// kernels are the optional languages of the code interpreter, whose server finds them by their files.
+var kernels = map[string]addition{
 	"r": {packages: []string{"r-cran-irkernel", "r-recommended"}},
 	"java": {
 		packages: []string{"default-jdk-headless", "libfontconfig1", "libharfbuzz0b"}, // the libraries draw text in images
@@ -22,25 +25,27 @@ var kernels = map[string]struct {
 	},
 }
 
-// Languages returns the names that [Starter.With] accepts.
+// Languages returns the languages that [Starter.With] accepts.
 func Languages() []string { return slices.Sorted(maps.Keys(kernels)) }
 
-// With returns the starter with the packages of more languages, and the wheels that its build context needs too.
-func (s Starter) With(languages []string) (_ Starter, wheels []Wheel, _ error) {
-	if len(languages) > 0 && s.Name != template.StarterInterpreter {
-		return s, nil, fault.New(fault.InvalidInput, "--with applies only to %s, not to %s", template.StarterInterpreter, s.Name)
-	}
+// With returns the starter with the packages of more languages or of [WithBuild], and the wheels that its build context needs too.
+func (s Starter) With(names []string) (_ Starter, wheels []Wheel, _ error) {
 	chosen := map[string]bool{}
-	for _, name := range languages {
+	for _, name := range names {
 		chosen[strings.ToLower(strings.TrimSpace(name))] = true
 	}
 	for _, name := range slices.Sorted(maps.Keys(chosen)) { // any order gives the same build
-		kernel, ok := kernels[name]
-		if !ok {
-			return s, nil, fault.New(fault.InvalidInput, "--with %.100q: choose from %s; Python, bash, JavaScript and TypeScript are always included",
-				name, strings.Join(Languages(), " and "))
+		more, isLanguage := kernels[name]
+		switch {
+		case name == WithBuild:
+			more = compilers
+		case !isLanguage:
+			return s, nil, fault.New(fault.InvalidInput, "--with %.100q: choose %s for compilers, or for %s choose from %s; Python, bash and JavaScript are always included",
+				name, WithBuild, template.StarterInterpreter, strings.Join(Languages(), " and "))
+		case s.Name != template.StarterInterpreter:
+			return s, nil, fault.New(fault.InvalidInput, "--with %s applies only to %s, not to %s", name, template.StarterInterpreter, s.Name)
 		}
-		s.packages, wheels = slices.Concat(s.packages, kernel.packages), append(wheels, kernel.wheels...)
+		s.packages, wheels = slices.Concat(s.packages, more.packages), append(wheels, more.wheels...)
 	}
 	return s, wheels, nil
 }

@@ -1,6 +1,7 @@
 // Command listdebs prints the name, version and path of each package of the starter templates.
 // Its last argument is a directory with a mirror's index. "kernels" before that selects only the code
-// interpreter, with all its languages. "desktop" selects only the desktop, which is otherwise left out.
+// interpreter, with all its languages. "compilers" selects only base, with its compilers. "desktop"
+// selects only the desktop, which is otherwise left out.
 package main
 
 import (
@@ -18,26 +19,29 @@ import (
 )
 
 func main() {
-	names, languages := starter.Names(), []string(nil)
+	names, with := starter.Names(), []string(nil)
 	desktop := slices.Contains(os.Args, template.StarterDesktop)
 	names = slices.DeleteFunc(names, func(name string) bool { return (name == template.StarterDesktop) != desktop })
 	if slices.Contains(os.Args, "kernels") {
-		names, languages = []string{template.StarterInterpreter}, starter.Languages()
+		names, with = []string{template.StarterInterpreter}, starter.Languages()
 	}
-	if err := list(os.Args[len(os.Args)-1], names, languages); err != nil {
+	if slices.Contains(os.Args, "compilers") {
+		names, with = []string{template.StarterBase}, []string{starter.WithBuild}
+	}
+	if err := list(os.Args[len(os.Args)-1], names, with); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func list(dir string, names, languages []string) error {
+func list(dir string, names, with []string) error {
 	server := httptest.NewServer(http.FileServer(http.Dir(dir)))
 	defer server.Close()
 	listed := map[string]bool{}
 	for _, name := range names {
 		s, err := starter.Find(name)
 		if err == nil {
-			s, _, err = s.With(languages)
+			s, _, err = s.With(with)
 		}
 		if err != nil {
 			return err

@@ -40,7 +40,7 @@ func starterCommand(a *cli.App) *cobra.Command {
 		Use: "starter NAME", Short: "Build a starter template from Debian's packages", Args: cli.Args(1, 1),
 		Long: `Build a starter template from Debian's packages, without a registry.
 
-  base                 bash, git, Git LFS, curl, make, Python with pip, Node with npm, and the user "user" with sudo
+  base                 bash, git, Git LFS, curl, make, Python with pip, Node with npm, common tools, and the user "user" with sudo
   code-interpreter-v1  also Jupyter kernels, pandas and matplotlib, for E2B's code interpreter SDKs
   desktop              base with Xfce, Chromium and noVNC, for E2B's desktop SDKs and the console's screen
   docker               base with Docker, Buildx and Compose; a host must allow its capabilities in cubelet.runsc_capabilities_allowed,
@@ -48,6 +48,7 @@ func starterCommand(a *cli.App) *cobra.Command {
 
 This command checks Debian's signature, and downloads and unpacks the packages. A sandbox without network access runs their scripts.`,
 		Example: `  paddock tpl starter base
+  paddock tpl starter base --with build
   paddock tpl starter code-interpreter-v1 --with r,java --memory 2Gi
   paddock tpl starter docker --driver microvm`,
 		ValidArgs: starter.Names(),
@@ -62,7 +63,8 @@ This command checks Debian's signature, and downloads and unpacks the packages. 
 	f.StringVar(&s.resources.Mem, "memory", "", "memory of each sandbox (default 512Mi; 1Gi for the code interpreter, 2Gi for desktop and docker)")
 	f.StringVar(&s.disk, "writable-layer-size", "", "writable disk space of each sandbox (default 2Gi; 8Gi for docker)")
 	f.StringVar(&s.driver, "driver", "", "runtime of the template's sandboxes: runsc, oci or microvm (default: the host's; runsc for docker)")
-	f.StringSliceVar(&s.with, "with", nil, "more languages for the code interpreter: r, java; Java's kernel comes from $PIP_INDEX_URL, or PyPI")
+	f.StringSliceVar(&s.with, "with", nil,
+		"build, for C and C++ compilers and headers; for the code interpreter also r and java, whose kernel comes from $PIP_INDEX_URL or PyPI")
 	f.BoolVarP(&s.verbose, "verbose", "v", false, "print the build's log")
 	return c
 }

@@ -18,7 +18,12 @@ RUN useradd --create-home --shell /bin/bash user && \
     echo 'user ALL=(ALL:ALL) NOPASSWD: ALL' >/etc/sudoers.d/user && chmod 440 /etc/sudoers.d/user && \
     printf 'Defaults !fqdn\n' >/etc/sudoers.d/hostname && chmod 440 /etc/sudoers.d/hostname && \
     printf '[global]\nbreak-system-packages = true\n' >/etc/pip.conf && \
-    ln -s /usr/bin/python3 /usr/local/bin/python
+    ln -s /usr/bin/python3 /usr/local/bin/python && \
+    install -d -o user -g user /home/user/.local /home/user/.local/bin && \
+    dpkg-divert --local --rename /usr/bin/npm
+# Users other than root install commands with pip and npm in their homes, which root's PATH does not have.
+COPY --chmod=755 files/npm.sh /usr/bin/npm
+ENV PADDOCK_USER_PATH=.local/bin
 
 FROM base AS before-code-interpreter
 COPY code-interpreter-v1/dpkg/ files/install.sh /packages/

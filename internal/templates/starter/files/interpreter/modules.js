@@ -2,12 +2,14 @@
 'use strict'
 const fs = require('node:fs')
 const Module = require('node:module')
+const os = require('node:os')
 const path = require('node:path')
 const { fileURLToPath, pathToFileURL } = require('node:url')
 
 /** @typedef {Record<string, unknown>} Namespace */
 
-const GLOBAL_PACKAGES = '/usr/local/lib/node_modules' // of `npm install --global`
+// Where `npm install --global` puts the user's packages, and root's.
+const GLOBAL_PACKAGES = [path.join(os.homedir(), '.local/lib/node_modules'), '/usr/local/lib/node_modules']
 const NOT_FOUND = ['ERR_MODULE_NOT_FOUND', 'ERR_UNSUPPORTED_DIR_IMPORT']
 
 function meta() {
@@ -41,7 +43,8 @@ function origin(specifier, filename, code) {
   const has = (directory) => ['', '.js', '.json', '.node'].some((extension) => fs.existsSync(path.join(directory, name + extension)))
   const directories = Module.createRequire(filename).resolve.paths(specifier) ?? []
   if (directories.some(has) || directories.some((directory) => packageName(path.dirname(directory)) === name)) return filename
-  if (has(GLOBAL_PACKAGES)) return GLOBAL_PACKAGES
+  const global = GLOBAL_PACKAGES.find(has)
+  if (global) return global
   throw Object.assign(new Error(`Cannot find module '${specifier}' from ${path.dirname(filename)}`), { code })
 }
 
