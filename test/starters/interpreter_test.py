@@ -105,6 +105,13 @@ class Calls(unittest.TestCase):
             self.assertEqual([is_png(r) for r in run(code).results], [True] * count, code)
         self.assertEqual(attempt("image.save('/missing/a.png')").error.name, "FileNotFoundError")
 
+    def test_shown_image_is_a_result_even_if_a_viewer_is_installed(self):
+        context = sandbox.create_code_context(request_timeout=600)
+        self.addCleanup(sandbox.remove_code_context, context)
+        shell("mkdir /tmp/viewers && for name in xdg-open display; do ln -s /usr/bin/true /tmp/viewers/$name; done")
+        execution = run("import PIL.Image; PIL.Image.new('RGB', (4, 4)).show()", context=context, envs={"PATH": "/tmp/viewers"})
+        self.assertEqual([is_png(r) for r in execution.results], [True])
+
 
 class Copies(unittest.TestCase):
     SECRETS = """import ipykernel, multiprocessing, random, ssl, tempfile
@@ -249,12 +256,14 @@ class Modules(unittest.TestCase):
             echo '{"exports": {"import": "./main.mjs"}}' >node_modules/esm/package.json
             echo 'Object.assign(exports, {six: 6})' >local.js && echo '[7]' >data.json""")
         sandbox.files.write("/usr/local/lib/node_modules/everywhere/index.js", "module.exports = 8", user="root")
+        sandbox.files.write(".local/lib/node_modules/own/index.js", "module.exports = 9")
         for language in ("js", "ts"):
             for code, want in [
                 ("import path, { sep as slash } from 'node:path'\nimport * as os from 'os'\nimport 'fs'", None),
                 ("path.join('a', 'b') + slash + os.platform()", "a/b/linux"),
                 ("five + six\nimport five from 'esm'\nimport { six } from './local'", "11"),
                 ("import path from 'everywhere'; path", "8"),
+                ("require('own')", "9"),
                 ("import data from './data.json' with { type: 'json' }; data[0]", "7"),
                 ("export const get = async (name) => (await import(name)).default; export default function () {}; await get('esm')", "5"),
                 ("get('esm')", "5"),

@@ -1,9 +1,13 @@
 """E2B's Python code interpreter SDK against the starter with R and Java."""
 
+import time
 import unittest
 
 from e2b_code_interpreter import Sandbox
 from interpreter_test import PATIENT, is_png, restored
+
+# More than the connections to a client hold, and more messages than ZeroMQ queues.
+FLOOD_BYTES, FLOOD_LINES = 24 << 20, 3000
 
 
 def setUpModule():
@@ -14,6 +18,43 @@ def setUpModule():
 
 class Abandon(Exception):
     pass
+
+
+class Python(unittest.TestCase):
+    def cell(self, code, **options):
+        execution = sandbox.run_code(code, **PATIENT | options)
+        self.assertIsNone(execution.error)
+        return execution
+
+    def test_shown_image(self):
+        """R depends on xdg-open, which Pillow would prefer."""
+        execution = self.cell("import PIL.Image; PIL.Image.new('RGB', (4, 4)).show()")
+        self.assertEqual([is_png(r) for r in execution.results], [True])
+
+    def test_slow_client_gets_everything(self):
+        code = f"print('started', flush=True); print('x' * {FLOOD_BYTES}, flush=True)\nfor i in range({FLOOD_LINES}): print(i, flush=True)\n42"
+        pauses = [7]  # longer than the server's keepalive interval
+        execution = self.cell(code, on_stdout=lambda _: pauses and time.sleep(pauses.pop()))
+        self.assertEqual(("".join(execution.logs.stdout).count("\n"), execution.text), (FLOOD_LINES + 2, "42"))
+
+    def test_result_that_lags_behind_the_reply(self):
+        context = sandbox.create_code_context(request_timeout=600)
+        self.addCleanup(sandbox.remove_code_context, context)
+        code = """import sys, time
+sys.stdout.flush_timeout = sys.stderr.flush_timeout = 0
+get_ipython().kernel.iopub_thread.schedule(lambda: time.sleep(7))
+42"""
+        self.assertEqual(self.cell(code, context=context).text, "42")
+
+    def test_thread_keeps_writing_between_cells(self):
+        self.cell(f"""import os, threading, time
+def write():
+    while not os.path.exists('/tmp/go'): time.sleep(0.1)
+    for i in range({FLOOD_LINES}): print(i, flush=True)
+    os.mkdir('/tmp/written')
+threading.Thread(target=write).start()""")
+        sandbox.commands.run("touch /tmp/go; until [ -e /tmp/written ]; do sleep 0.1; done", **PATIENT)
+        self.assertEqual(self.cell("42").text, "42")
 
 
 class Shared:
@@ -46,6 +87,21 @@ class Shared:
 
     def test_large_output_of_a_child_is_complete(self):
         self.assertEqual(self.output(self.shell % "seq 1000000").count("\n"), 1000000)
+
+    def test_stalled_server_gets_everything(self):
+        stall = """server=$(pgrep -f '^python3 /opt/interpreter/server.py') && kill -STOP $server && touch /tmp/stalled
+            until [ -s /tmp/progress ] && [ "$size" = "$(wc -c </tmp/progress)" ]; do size=$(cat /tmp/progress | wc -c); sleep 3; done
+            kill -CONT $server"""
+        sandbox.commands.run("rm -f /tmp/stalled /tmp/progress", **PATIENT)
+        stalls = [stall]
+        execution = self.cell(self.flood % FLOOD_LINES, on_stdout=lambda _: stalls and sandbox.commands.run(stalls.pop(), **PATIENT))
+        self.assertEqual(("".join(execution.logs.stdout).count("\n"), execution.text), (FLOOD_LINES + 1, self.doubled))
+
+    def test_interrupted_output_does_not_reach_the_next_cell(self):
+        self.cell(self.define)
+        self.abandon(self.endless_output)
+        self.assertEqual(self.cell("x * 2").text, self.doubled)
+        self.assertEqual(self.output(self.print_variable % "FROM_CREATE"), "created")
 
     def test_child_keeps_writing_between_cells(self):
         go, done = f"/tmp/{self.language}-go", f"/tmp/{self.language}-done"
@@ -86,6 +142,10 @@ class R(Shared, unittest.TestCase):
     die = "tools::pskill(Sys.getpid(), 9)"
     json = 'list(a = list(1.234567, NULL, "é"))'
     image = "plot(1:3)"
+    flood = """cat("started\\n"); flush.console(); while (!file.exists("/tmp/stalled")) Sys.sleep(0.1)
+for (i in 1:%d) { cat(i, "\\n"); flush.console(); cat(i, file = "/tmp/progress", append = TRUE) }
+42"""
+    endless_output = 'repeat { cat(strrep("x", 1000), "\\n"); flush.console() }'
 
     def test_only_the_last_value_is_the_main_result(self):
         first, last = self.cell("1; data.frame(a = 2, b = NA)").results
@@ -107,6 +167,11 @@ class Java(Shared, unittest.TestCase):
     die = "System.exit(1)"
     json = 'Map.of("a", Arrays.asList(1.234567, null, "é"))'
     image = 'var image = new java.awt.image.BufferedImage(30, 30, 1); image.getGraphics().drawString("a", 5, 20); image'
+    flood = """System.out.println("started"); while (!new java.io.File("/tmp/stalled").exists()) Thread.sleep(100);
+var progress = new java.io.FileOutputStream("/tmp/progress");
+for (int i = 0; i < %d; i++) { System.out.println("x".repeat(10000)); progress.write(i); }
+42"""
+    endless_output = 'while (true) { System.out.println("x".repeat(1000)); Thread.sleep(0); }'
 
     def test_errors(self):
         error = self.attempt("1 / 0").error

@@ -1,5 +1,6 @@
 package paddock;
 
+import java.io.ByteArrayOutputStream;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 import java.util.Base64;
@@ -7,6 +8,7 @@ import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import org.dflib.jjava.jupyter.channels.DefaultReplyEnvironment;
 import org.dflib.jjava.jupyter.kernel.BaseKernel;
 import org.dflib.jjava.shaded.com.google.gson.Gson;
 import org.dflib.jjava.shaded.com.google.gson.GsonBuilder;
@@ -18,7 +20,8 @@ public final class Interpreter {
     private static final Map<String, String> saved = new HashMap<>();
 
     /** Adds `json` to the results of maps, collections and arrays. Code for E2B reads variables as properties. */
-    public static void start() {
+    public static void start() throws ReflectiveOperationException {
+        applyBackpressure();
         System.getenv().forEach(System.getProperties()::putIfAbsent);
         var types = BaseKernel.notebookKernel().getRenderer().createRegistration(Object.class);
         types.preferring("application/json").register((value, context) -> {
@@ -35,6 +38,18 @@ public final class Interpreter {
                 // The result still has its text.
             }
         });
+    }
+
+    /** Makes the kernel wait for the server, instead of dropping the messages that it reads too slowly. */
+    private static void applyBackpressure() throws ReflectiveOperationException {
+        var request = (DefaultReplyEnvironment) privateField(privateField(BaseKernel.notebookKernel().getIO(), "jupyterOut"), "env");
+        request.getIopub().setXpubNoDrop(true);
+    }
+
+    private static Object privateField(Object owner, String name) throws ReflectiveOperationException {
+        var field = owner.getClass().getDeclaredField(name);
+        field.setAccessible(true);
+        return field.get(owner);
     }
 
     /** Sets the variables of a JSON object, which is given as pieces of base64. */
@@ -58,21 +73,22 @@ public final class Interpreter {
     /** Changes Java's copy of the environment, and libc's, which child processes inherit. null removes a variable. */
     @SuppressWarnings("unchecked")
     private static void set(String name, String value) throws Throwable {
-        var field = System.getenv().getClass().getDeclaredField("m");
-        field.setAccessible(true);
-        for (var map : List.of((Map<Object, Object>) field.get(System.getenv()), System.getProperties())) {
+        for (var map : List.of((Map<Object, Object>) privateField(System.getenv(), "m"), System.getProperties())) {
             map.compute(name, (key, old) -> value);
         }
         Libc.putenv(value == null ? name : name + "=" + value);
     }
 
     /** Ends the process if a cell ignores its interrupt. JJava would leave it running beside the later ones. */
-    public static void awaitInterrupted() throws InterruptedException {
+    public static void awaitInterrupted() throws InterruptedException, ReflectiveOperationException {
         for (int tenths = 0; otherCellRuns(); tenths++) {
             if (tenths == 10 * SECONDS_BEFORE_KILL) {
                 Runtime.getRuntime().halt(1);
             }
             Thread.sleep(100);
+        }
+        for (var stream : List.of("jupyterOut", "jupyterErr")) { // an interrupted send leaves its text there
+            ((ByteArrayOutputStream) privateField(BaseKernel.notebookKernel().getIO(), stream)).reset();
         }
     }
 

@@ -16,7 +16,6 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
-import zmq
 from jupyter_client.kernelspec import KernelSpec, KernelSpecManager
 from jupyter_client.manager import AsyncKernelManager
 
@@ -27,14 +26,12 @@ from output import Output
 Send = Callable[[Event], Awaitable[None]]
 
 POLL_SECONDS = 0.25
-# A kernel drops messages that are read too slowly, even its last. This much silence after its reply ends a run.
-QUIET_POLLS = 20
-UNREAD_LINES = 100_000  # JJava sends a message for each line, where ipykernel combines them
 START_SECONDS = 300
 INTERRUPT_EVERY_SECONDS = 2
 INTERRUPTS_BEFORE_KILL = 5
 RENEW_SECONDS = 60
 RENEWAL = Path(HERE, "renewal.py").read_text()
+BACKPRESSURE = Path(HERE, "backpressure.py").read_text()
 
 
 class KernelDied(Exception):
@@ -66,6 +63,7 @@ class Kernel:
             connection_file=os.path.join(self.directory, "connection.json"),
         )
         self.client: Any = None
+        self.discarding: asyncio.Task[None] | None = None
         self.variables = dict(os.environ)
         self.language = language
         self.sandbox = socket.gethostname()  # where its secrets were made
@@ -79,10 +77,10 @@ class Kernel:
         provisioner: Any = self.manager.provisioner
         Path(self.directory, "group").write_text(str(provisioner.pid))  # for supervise.sh
         self.client = self.manager.client()
-        if not self.language.ipykernel:
-            self.client.context.setsockopt(zmq.RCVHWM, UNREAD_LINES)
         self.client.start_channels(stdin=False, hb=False, control=False)
         await self.client.wait_for_ready(timeout=START_SECONDS)
+        if self.language.ipykernel:
+            await self.run(self.language.in_kernel(BACKPRESSURE + "apply_backpressure()"), None, asyncio.Event())
         if self.language.after_start:
             await self.run(self.language.after_start, None, asyncio.Event())
 
@@ -96,7 +94,7 @@ class Kernel:
         else:
             key = secrets.token_hex(32).encode()
             code = self.language.in_kernel(RENEWAL + f"renew_kernel({key!r}, '{uuid.uuid4()}')")
-            request = self.client.execute(code, silent=True, allow_stdin=False, stop_on_error=False)
+            request = self.submit(code, silent=True)
             for session in (self.client.session, self.manager.session):
                 session.key, session.session = key, str(uuid.uuid4())
             await asyncio.wait_for(self.follow(request, None, asyncio.Event()), RENEW_SECONDS)
@@ -110,6 +108,7 @@ class Kernel:
             await self.manager.signal_kernel(9)
 
     async def release(self) -> None:
+        self.stop_discarding()
         if self.client is not None:
             self.client.stop_channels()
         if self.manager.has_kernel:
@@ -124,15 +123,31 @@ class Kernel:
         for output in self.outputs.values():
             output.set_lossless(send is not None)
         try:
-            await self.follow(self.client.execute(code, silent=send is None, allow_stdin=False, stop_on_error=False), send, abandoned)
+            await self.follow(self.submit(code, silent=send is None), send, abandoned)
         finally:
             for output in self.outputs.values():
                 output.set_lossless(False)
         if abandoned.is_set() and self.language.after_interrupt:
             await self.run(self.language.after_interrupt, None, asyncio.Event())
 
+    def submit(self, code: str, silent: bool) -> str:
+        """Sends a request, which the caller must follow."""
+        self.stop_discarding()
+        return str(self.client.execute(code, silent=silent, allow_stdin=False, stop_on_error=False))
+
+    async def discard(self) -> None:
+        """Reads what the kernel's threads write between requests, so that they never wait."""
+        while True:
+            await self.client.iopub_channel.socket.recv_multipart()
+            await asyncio.sleep(0)
+
+    def stop_discarding(self) -> None:
+        if self.discarding is not None:
+            self.discarding.cancel()
+
     async def follow(self, request: str, send: Send | None, abandoned: asyncio.Event) -> None:
-        interrupts, next_interrupt, quiet = 0, 0.0, 0
+        interrupts, next_interrupt = 0, 0.0
+        marker = ""  # a later request, whose first message follows the last of this one
         while True:
             if abandoned.is_set() and time.monotonic() >= next_interrupt:
                 interrupts, next_interrupt = interrupts + 1, time.monotonic() + INTERRUPT_EVERY_SECONDS
@@ -147,18 +162,16 @@ class Kernel:
                 await self.forward_output(send)
                 if not await self.manager.is_alive():
                     raise KernelDied from None
-                if quiet or await self.take_replies(request):
-                    quiet += 1
-                if quiet > QUIET_POLLS:
-                    return
+                if await self.take_replies(request):  # its messages are late, or an interrupt prevented the last
+                    marker = self.client.kernel_info()
                 continue
-            if message["parent_header"].get("msg_id") != request:
-                continue
-            if message["content"].get("execution_state") == "idle":
+            parent = message["parent_header"].get("msg_id") or None
+            if parent == marker or (parent == request and message["content"].get("execution_state") == "idle"):
                 await self.forward_output(send)
                 await self.take_replies(request)
+                self.discarding = asyncio.create_task(self.discard())
                 return
-            if send is not None and (event := translate(message["msg_type"], message["content"])):
+            if parent == request and send is not None and (event := translate(message["msg_type"], message["content"])):
                 if "execution_count" in event and not self.language.ipykernel:  # JJava counts silent requests too
                     event["execution_count"] = self.executions = self.executions + 1
                 await send(self.language.adapt(event))

@@ -30,6 +30,8 @@ local({
   }
 
   kernel <- IRkernel:::Kernel$new(connection_file = commandArgs(TRUE)[[1]])
+  # ZMQ_XPUB_NODROP: wait for the server, instead of dropping the messages that it reads too slowly.
+  pbdZMQ::zmq.setsockopt(kernel$sockets$iopub, 69L, 1L)
   options(crayon.enabled = FALSE)
   executor <- kernel$executor
   send <- executor$send_response

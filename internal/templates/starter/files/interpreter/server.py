@@ -190,6 +190,7 @@ class Restart(Handler):
 class Execute(Handler):
     def initialize(self) -> None:
         self.abandoned = asyncio.Event()
+        self.sending = asyncio.Lock()  # of two concurrent flushes, Tornado never completes the first
 
     def on_connection_close(self) -> None:
         self.abandoned.set()
@@ -226,13 +227,14 @@ class Execute(Handler):
         return {name: value for name, value in variables.items() if VARIABLE_NAME.fullmatch(name) and name != "PATH"}
 
     async def send(self, event: Event) -> None:
-        if self.abandoned.is_set():
-            return
-        self.write(json.dumps(event) + "\n")
-        try:
-            await self.flush()
-        except iostream.StreamClosedError:
-            self.abandoned.set()
+        async with self.sending:
+            if self.abandoned.is_set():
+                return
+            self.write(json.dumps(event) + "\n")
+            try:
+                await self.flush()
+            except iostream.StreamClosedError:
+                self.abandoned.set()
 
 
 async def main() -> None:

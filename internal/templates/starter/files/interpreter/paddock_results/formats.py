@@ -1,4 +1,4 @@
-"""Adds `json` for dicts and lists, `data` for DataFrames, `chart` for figures, and a result for saved images."""
+"""Adds `json` for dicts and lists, `data` for DataFrames, `chart` for figures, and a result for shown and saved images."""
 
 import datetime
 import json
@@ -68,3 +68,4 @@ def install() -> None:
         display.formatters["application/json"].for_type(kind, as_json)
     after_import("matplotlib.axes", elements.record_boxes)
     after_import("PIL.Image", lambda module: images.display_saved(shell, module))
+    after_import("PIL.ImageShow", images.display_shown)

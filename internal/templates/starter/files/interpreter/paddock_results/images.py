@@ -1,4 +1,4 @@
-"""Makes a result of each Pillow image that code saves to a file."""
+"""Makes a result of each Pillow image that code shows, or saves to a file."""
 
 import contextlib
 import functools
@@ -14,6 +14,11 @@ MAX_PER_EXECUTION = 20
 # These save images that are displayed in another way.
 IGNORED_CALLERS = ("PIL.", "matplotlib.")
 FILES = (str, bytes, os.PathLike, io.BufferedWriter, io.BufferedRandom)
+
+
+def display_shown(module: Any) -> None:
+    """Pillow prefers any installed viewer, such as the xdg-open that R depends on, even without a screen."""
+    module.register(module.IPythonViewer, 0)
 
 
 def display_saved(shell: Any, module: Any) -> None:
