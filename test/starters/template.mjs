@@ -17,3 +17,17 @@ test('the start command is listening when the create returns', async (t) => {
   const { stdout } = await sbx.commands.run('curl -fsS 127.0.0.1:8000/server.py | wc -l; ps -o user= -C python3; sudo whoami', patient)
   assert.equal(stdout, '2\nuser\nroot\n')
 })
+
+test('a build from a slim base gets the tools that its mirror has', async (t) => {
+  const mirror = `echo 'deb [lang=none] http://203.0.113.2 trixie main' >/etc/apt/sources.list && rm /etc/apt/sources.list.d/*`
+  const slim = Template().fromTemplate('base').runCmd(['dpkg --purge iproute2 git-lfs git jq', mirror], { user: 'root' })
+  await Template.build(slim, 'slim', { requestTimeoutMs: patient.requestTimeoutMs })
+  let log = ''
+  await Template.build(Template().fromTemplate('slim'), 'full', { requestTimeoutMs: patient.requestTimeoutMs, onBuildLogs: ({ message }) => (log += message) })
+  assert.match(log, /warning: could not install: socat/)
+
+  const sbx = await Sandbox.create('full', patient)
+  t.after(() => sbx.kill())
+  const { stdout } = await sbx.commands.run('command -v ss git jq; dpkg --audit', patient)
+  assert.equal(stdout, '/usr/bin/ss\n/usr/bin/git\n/usr/bin/jq\n')
+})
