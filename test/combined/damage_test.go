@@ -120,6 +120,11 @@ func (w *world) loseDisk() {
 		w.read(w.usable(w.use(s)))
 		w.release(s)
 	}
+	// The repair loop takes over a minute, and until then a create that names the host fails.
+	w.await("the template to return to "+id, func() error {
+		redo := w.Try("tpl", "redo", template, "--node", id)
+		return unless(redo.Code == 0, "%s", redo.Stderr)
+	})
 }
 
 // secure makes the contents of a host durable, except for one sandbox, and deletes what cannot be.
