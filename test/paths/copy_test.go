@@ -157,6 +157,10 @@ func (r rig) arguments(id string) {
 	r.local(dir, layout+"; chmod 700 real/dir")
 	r.shell(id, "cd /; "+layout)
 	here, there := dir+"/args/", id+":/args/"
+	if result := r.Try("sandbox", "cp", there+"real/f", here+"dangling"); result.Code == 0 || !strings.Contains(result.Stderr, "missing file") {
+		r.t.Errorf("a download through a dangling link: %+v", result)
+	}
+	r.local(dir, "[ ! -e args/real/made ]; touch args/real/made")
 	for _, sides := range [][2]string{{here, there}, {there, here}} {
 		from, to := sides[0], sides[1]
 		for _, args := range [][2]string{{"link/../f", "link/../g"}, {"real/f", "link/../dir/."}, {"real/f", "dangling"}, {"link/../dir", "link/../tree"}, {"real/dir", "link"}} {
@@ -174,4 +178,7 @@ func (r rig) arguments(id string) {
 	r.shell(id, "cd /; "+verify)
 	r.run("sandbox", "cp", there+"real/tree", filepath.Join(dir, "new/private"))
 	r.local(dir, `[ "$(stat -c %a new/private)" = 700 ]`)
+	r.shell(id, "mkdir -m 1777 /shared")
+	r.run("sandbox", "cp", id+":/shared", filepath.Join(dir, "new/shared"))
+	r.local(dir, `mkdir new/plain; [ "$(stat -c %a new/shared)" = "$(stat -c %a new/plain)" ]`)
 }

@@ -28,7 +28,8 @@ type UnpackOptions struct {
 	ApplyRoot bool
 	// KeepDirs preserves the mode and owner of existing directories.
 	KeepDirs bool
-	// DropSpecialBits clears the setuid, setgid and sticky bits.
+	// DropSpecialBits clears the setuid, setgid and sticky bits, and gives the target directory no
+	// permission that it lacked.
 	DropSpecialBits bool
 	// SystemRoot says that the target is the / of a sandbox. Its own links to directories, such as /lib,
 	// are then followed and kept, because replacing one by a directory would hide the system's files.
@@ -352,11 +353,16 @@ func (u *unpacker) finish() error {
 		if u.o.KeepDirs && !u.created[name] {
 			continue
 		}
-		if info, err := u.root.Lstat(name); err != nil || !info.IsDir() {
+		info, err := u.root.Lstat(name)
+		if err != nil || !info.IsDir() {
 			continue // a later entry replaced it
 		}
 		h := u.dirs[name]
-		if err := errors.Join(u.chown(name, h.Uid, h.Gid), u.root.Chmod(name, u.mode(h)), u.touch(name, h)); err != nil {
+		mode := u.mode(h)
+		if name == "." && u.o.DropSpecialBits { // a copy of /tmp would be open to everyone
+			mode &= info.Mode().Perm()
+		}
+		if err := errors.Join(u.chown(name, h.Uid, h.Gid), u.root.Chmod(name, mode), u.touch(name, h)); err != nil {
 			return entryError(name, err)
 		}
 	}

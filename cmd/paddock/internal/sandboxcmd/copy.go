@@ -134,7 +134,7 @@ func download(ctx context.Context, a *cli.App, api *client.Client, sandboxID, so
 }
 
 // saveFile writes a file atomically, through a temporary file in the same directory. It follows a
-// symlink, even to a missing file, preserves an existing file's mode, and writes directly to a pipe or
+// symlink, unless that is dangling, preserves an existing file's mode, and writes directly to a pipe or
 // device. A new file gets mode, unless that is nil.
 func saveFile(path string, mode *fs.FileMode, fill func(io.Writer) error) error {
 	switch info, err := os.Stat(path); {
@@ -148,6 +148,9 @@ func saveFile(path string, mode *fs.FileMode, fill func(io.Writer) error) error 
 	names, err := localfs.LinkChain(path)
 	if err != nil {
 		return targetError(err)
+	}
+	if _, err := os.Stat(path); len(names) > 1 && err != nil { // an earlier download may have left the link
+		return fault.New(fault.InvalidInput, "target %q is a symbolic link to a missing file: remove the link, or name that file", path)
 	}
 	path = names[len(names)-1]
 	initial := fs.FileMode(0o666) // before umask

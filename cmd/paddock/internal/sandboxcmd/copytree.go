@@ -42,7 +42,7 @@ func uploadTree(ctx context.Context, a *cli.App, api *client.Client, source, san
 }
 
 // downloadTree copies the contents of source in the sandbox to the directory target. The archive is
-// untrusted and cannot write outside target. A new target gets the mode of source, and a failure removes it.
+// untrusted and cannot write outside target. A new target gets the mode of source, less the umask, and a failure removes it.
 func downloadTree(ctx context.Context, api *client.Client, sandboxID, source, target string) error {
 	created, err := makeTarget(target)
 	if err != nil {
