@@ -22,7 +22,7 @@ func checkGlobalInstalls(t *testing.T, c *cluster.Cluster) {
 		want(user, "", "sh", "-ec", `cd "$(mktemp -d)"
 			echo '{"name": "`+name+`", "version": "1.0.0", "bin": "main"}' >package.json
 			printf '#!/bin/sh\necho $0\n' >main
-			tar -czf ../`+name+`.tgz --transform 's,^,package/,' main package.json
+			tar -czf ../`+name+`.tgz --owner=0 --group=0 --transform 's,^,package/,' main package.json
 			`+npm+` --offline --no-audit ../`+name+`.tgz >&2`)
 	}
 
