@@ -12,11 +12,15 @@ import (
 var (
 	invisible = lazyregexp.New(`[\p{Cf}\x{a0}]`)
 	// joinedVariable matches the line of an environment file that follows a missing line break.
-	joinedVariable  = lazyregexp.New(`(PADDOCK|CUBE|CLOUD|AWS)_[A-Z0-9_]+=|\s[A-Z][A-Z0-9_]+=`)
+	joinedVariable = lazyregexp.New(`(PADDOCK|CUBE|CLOUD|AWS)_[A-Z0-9_]+=|\s[A-Z][A-Z0-9_]+=`)
+	// joinedSetting is joinedVariable for group rules, whose names may have parts such as " OU=".
+	joinedSetting   = lazyregexp.New(`(PADDOCK|CUBE|CLOUD|AWS)_[A-Z0-9_]+=`)
 	trailingComment = lazyregexp.New(`\s#`)
 	joinedItems     = lazyregexp.New(`[\s,;]`)
 	joinedPaths     = lazyregexp.New(`[\s,;]/|[\r\n]`) // a path may have spaces
 )
+
+const anotherVariable = "the value seems to include another variable; put each on a line of its own"
 
 // slips describes what in a setting's value was probably not meant as a part of it. It quotes no secret.
 func (f field) slips(fromEnvironment bool) (slips []string) {
@@ -29,6 +33,9 @@ func (f field) slips(fromEnvironment bool) (slips []string) {
 	case strings.HasSuffix(f.key, "encryption_key"): // correcting it would make the stored data unreadable
 	case f.list():
 		for _, item := range f.value.Interface().([]string) {
+			if fromEnvironment && (joinedSetting.MatchString(item) || f.key != groupsKey && joinedVariable.MatchString(item)) {
+				return append(slips, anotherVariable) // this item and the later ones may be its secret
+			}
 			add(itemSlip(f.key, item))
 		}
 	case f.value.Kind() == reflect.String:
@@ -60,7 +67,7 @@ func valueSlip(value string, fromEnvironment bool) string {
 	case invisible.MatchString(value):
 		return "an invisible character, such as a byte order mark, is a part of the value"
 	case fromEnvironment && joinedVariable.MatchString(value):
-		return "the value seems to include another variable; put each on a line of its own"
+		return anotherVariable
 	case fromEnvironment && trailingComment.MatchString(value):
 		return "the value seems to include a comment; put that on a line of its own"
 	}

@@ -57,21 +57,23 @@ func TestDistinguishedNamesInOneLineOfRules(t *testing.T) {
 
 func TestSlipsKeepTheirValueAndGetANotice(t *testing.T) {
 	for variable, want := range map[string]string{
-		`PADDOCK_SSO_CLIENT_SECRET="hunter2"`:                          "quotes",
-		`PADDOCK_SSO_CLIENT_SECRET=“hunter2”`:                          "quotes",
-		"PADDOCK_SSO_CLIENT_SECRET=\ufeffhunter2":                      "invisible",
-		"PADDOCK_SSO_CLIENT_SECRET=hunter2\r":                          "line break",
-		"PADDOCK_SSO_CLIENT_SECRET=hunter2 # from the vault":           "comment",
-		"PADDOCK_SSO_CLIENT_SECRET=hunter2PADDOCK_ZONE=north":          "another variable",
-		"PADDOCK_SSO_CLIENT_SECRET=hunter2 HTTPS_PROXY=localhost":      "another variable",
-		"PADDOCK_SSO_SCOPES=openid,profile email":                      "one item",
-		"PADDOCK_HOST_MOUNTS=/srv/a:ro /srv/b:rw":                      "one item",
-		"PADDOCK_HOST_MOUNTS=/srv/a:ro;/srv/b:rw":                      "one item",
-		"PADDOCK_WARM_TEMPLATES=python=2 node=2":                       "one item",
-		"PADDOCK_CHECKPOINT_TEMPLATES=python\nnode":                    "one item",
-		"PADDOCK_SSO_CLIENT_SECRET=hunter2#a=b==":                      "",
-		"PADDOCK_HOST_MOUNTS=/srv/my data:ro":                          "",
-		`PADDOCK_ENCRYPTION_KEY="hunter2hunter2hunter2hunter2hunter2"`: "",
+		`PADDOCK_SSO_CLIENT_SECRET="hunter2"`:                               "quotes",
+		`PADDOCK_SSO_CLIENT_SECRET=“hunter2”`:                               "quotes",
+		"PADDOCK_SSO_CLIENT_SECRET=\ufeffhunter2":                           "invisible",
+		"PADDOCK_SSO_CLIENT_SECRET=hunter2\r":                               "line break",
+		"PADDOCK_SSO_CLIENT_SECRET=hunter2 # from the vault":                "comment",
+		"PADDOCK_SSO_CLIENT_SECRET=hunter2PADDOCK_ZONE=north":               "another variable",
+		"PADDOCK_SSO_CLIENT_SECRET=hunter2 HTTPS_PROXY=localhost":           "another variable",
+		"PADDOCK_SSO_SCOPES=openid,email PADDOCK_SSO_CLIENT_SECRET=hunter2": "another variable",
+		"PADDOCK_SSO_SCOPES=openid,emailPADDOCK_SSO_CLIENT_SECRET=hunter2":  "another variable",
+		"PADDOCK_SSO_SCOPES=openid,profile email":                           "one item",
+		"PADDOCK_HOST_MOUNTS=/srv/a:ro /srv/b:rw":                           "one item",
+		"PADDOCK_HOST_MOUNTS=/srv/a:ro;/srv/b:rw":                           "one item",
+		"PADDOCK_WARM_TEMPLATES=python=2 node=2":                            "one item",
+		"PADDOCK_CHECKPOINT_TEMPLATES=python\nnode":                         "one item",
+		"PADDOCK_SSO_CLIENT_SECRET=hunter2#a=b==":                           "",
+		"PADDOCK_HOST_MOUNTS=/srv/my data:ro":                               "",
+		`PADDOCK_ENCRYPTION_KEY="hunter2hunter2hunter2hunter2hunter2"`:      "",
 	} {
 		name, value, _ := strings.Cut(variable, "=")
 		l := readSSO(t, "[ops=operator]", variable)

@@ -149,17 +149,18 @@ func (d *Dir) Secrets(a config.Auth) (config.Auth, error) {
 	for _, s := range []struct {
 		file     string
 		into     *config.Secret
+		read     func(path string) ([]byte, error)
 		generate func() string
 	}{
 		// E2B's SDKs require this key format.
-		{"api-key", &a.APIKey, func() string { return id.Secret("e2b_", 20) }},
-		{"callback-token", &a.CallbackToken, func() string { return id.Secret("", 32) }},
-		{"host-token", &a.HostToken, func() string { return id.Secret("", 32) }},
+		{"api-key", &a.APIKey, textfile.ReadFile, func() string { return id.Secret("e2b_", 20) }},
+		{"callback-token", &a.CallbackToken, readKey, func() string { return id.Secret("", 32) }},
+		{"host-token", &a.HostToken, textfile.ReadFile, func() string { return id.Secret("", 32) }},
 	} {
 		if *s.into != "" {
 			continue
 		}
-		v, err := d.secret(s.file, textfile.ReadFile, s.generate)
+		v, err := d.secret(s.file, s.read, s.generate)
 		if err != nil {
 			return a, fault.Wrap(fault.DataDirUnusable, err, "secret %s", s.file)
 		}

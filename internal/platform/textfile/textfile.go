@@ -27,12 +27,19 @@ type reader struct{ raw, decoded io.Reader }
 
 func (r *reader) Read(p []byte) (int, error) {
 	if r.decoded == nil {
-		r.decoded = decoder(bufio.NewReader(r.raw))
+		in := bufio.NewReader(r.raw)
+		if _, err := in.Peek(1); err != nil { // a terminal does not repeat its EOF
+			return 0, err
+		}
+		r.decoded = decoder(in)
 	}
 	return r.decoded.Read(p)
 }
 
 func decoder(in *bufio.Reader) io.Reader {
+	if head, _ := in.Peek(in.Buffered()); string(head) == "\n" {
+		return in
+	}
 	head, _ := in.Peek(2) // the next read repeats a persistent error
 	if len(head) == 2 && (head[0] == 0 || head[1] == 0 || head[0] >= BOM[0]) {
 		head, _ = in.Peek(4)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
@@ -65,12 +66,19 @@ func misnamedScripts(checkout, file string) (notes []string) {
 	return notes
 }
 
+// toleratesCRLF matches the interpreters that read a script without a shell.
+var toleratesCRLF = lazyregexp.New(`^(python[0-9.]*|node|ruby|perl|php)$`)
+
 // misencodedScripts follows the shell scripts that text names. Only the script at file is converted.
 func misencodedScripts(checkout, file, text string) (notes []string) {
 	seen := map[string]bool{file: true}
 	var follow func(dir, text string)
 	follow = func(dir, text string) {
-		for _, word := range scriptWords(text) {
+		words := scriptWords(text)
+		for i, word := range words {
+			if i > 0 && toleratesCRLF.MatchString(path.Base(words[i-1])) {
+				continue
+			}
 			isShell := slices.Contains([]string{".sh", ".bash"}, path.Ext(word))
 			if !isShell && !strings.HasPrefix(word, "./") {
 				continue

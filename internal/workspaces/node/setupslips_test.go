@@ -58,10 +58,10 @@ func TestQuotedValuesAndWindowsScriptsAreReported(t *testing.T) {
 	r := newRig(t, options{})
 	thread := threadWithScripts(r, map[string]string{
 		".paddock/setup.sh": `echo "TOKEN='hunter$((1+1))'" >>"$PADDOCK_ENV"; echo 'JSON={"a":"b"}' >>"$PADDOCK_ENV"`,
-		".paddock/start.sh": `sh "$(dirname "$0")/db.sh"`, ".paddock/db.sh": ". ./lib.sh\n", "lib.sh": "PORT=1\r\n",
+		".paddock/start.sh": `sh "$(dirname "$0")/db.sh"; : python3 ./manage.py`, "manage.py": "#!/usr/bin/python3\r\n", ".paddock/db.sh": ". ./lib.sh\n", "lib.sh": "PORT=1\r\n",
 	}, "run echo got[${#TOKEN}]")
 	r.contains("the thread", thread, "got[9]", "lib.sh has CRLF line ends")
-	if strings.Count(thread, "quotes are a part of the value of TOKEN.") != 1 || strings.Contains(thread, "hunter2") || strings.Contains(thread, "db.sh has") {
-		t.Errorf("want one note about TOKEN without its value, and none about db.sh:\n%s", thread)
+	if strings.Count(thread, "quotes are a part of the value of TOKEN.") != 1 || strings.Contains(thread, "hunter2") || strings.Contains(thread, "db.sh has") || strings.Contains(thread, "manage.py has") {
+		t.Errorf("want one note about TOKEN without its value, and none about db.sh or manage.py:\n%s", thread)
 	}
 }

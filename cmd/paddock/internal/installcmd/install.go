@@ -122,14 +122,15 @@ func (m *machine) install(ctx context.Context, o options) error {
 			return fault.Wrap(fault.InstallFailed, err, "keep the previous configuration")
 		}
 	}
-	if err := m.convertEnvFile(); err != nil {
+	restoreEnvFile, err := m.convertEnvFile()
+	if err != nil {
 		return fault.Wrap(fault.InstallFailed, err, "convert %s to UTF-8", cli.InstalledEnv)
 	}
-	if err := m.apply(ctx, p.old, p.next); err != nil {
-		return m.undo(ctx, p, err)
+	if err = m.apply(ctx, p.old, p.next); err == nil {
+		err = m.start(ctx, p)
 	}
-	if err := m.start(ctx, p); err != nil {
-		return m.undo(ctx, p, err)
+	if err != nil {
+		return m.undo(ctx, p, errors.Join(err, restoreEnvFile()))
 	}
 	return cmp.Or(m.report(ctx, p), m.ShowData(p.result("installed")))
 }

@@ -175,6 +175,7 @@ func TestAFailedStartIsExplainedAndUndone(t *testing.T) {
 	}
 	h.active = "active"
 	h.must(t, h.install, args...)
+	h.write(t, cli.InstalledEnv, "\ufeffPADDOCK_ZONE=north\n") // systemd has ignored this line so far
 	before := h.files(t)
 	h.status = "Waiting for the master"
 	got := h.install.Fails(t, fault.InstallFailed, "install", "--roles", "cubelet,proxy", "--set", "log.level=warn", "--timeout", "1ms")

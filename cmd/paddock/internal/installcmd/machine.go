@@ -94,18 +94,20 @@ func (m *machine) load(name string, text []byte) (*config.Loaded, error) {
 	return l, errors.Join(envErr, err)
 }
 
-// convertEnvFile rewrites an environment file whose encoding systemd does not read.
-func (m *machine) convertEnvFile() error {
+// convertEnvFile rewrites an environment file whose encoding systemd does not read. That may activate
+// settings, so it returns a function that undoes it.
+func (m *machine) convertEnvFile() (restore func() error, err error) {
 	path := m.root + cli.InstalledEnv
 	text := cli.ConvertedEnvFile(path)
 	if text == nil {
-		return nil
+		return func() error { return nil }, nil
 	}
-	info, err := os.Stat(path)
-	if err != nil {
-		return err
+	info, statErr := os.Stat(path)
+	original, err := os.ReadFile(path)
+	if err := errors.Join(statErr, err); err != nil {
+		return nil, err
 	}
-	return replaceFile(path, text, info.Mode().Perm())
+	return func() error { return replaceFile(path, original, info.Mode().Perm()) }, replaceFile(path, text, info.Mode().Perm())
 }
 
 // readOptional returns nil if the file does not exist.
