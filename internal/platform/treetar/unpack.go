@@ -273,7 +273,7 @@ func (u *unpacker) replace(name string, create func(at string) error) error {
 	if old.IsDir() {
 		clear(u.checked) // a file system that ignores case has other names for it
 		if err = u.root.Remove(name); errors.Is(err, fs.ErrExist) {
-			err = fault.New(fault.ArchiveRefused, "it would replace a non-empty directory")
+			err = fault.New(fault.ArchiveRefused, "it would replace a non-empty directory of the target; remove that one first")
 		}
 	}
 	if err == nil {
