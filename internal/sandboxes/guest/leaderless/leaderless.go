@@ -28,7 +28,9 @@ type call struct{ number, a1, a2, a3, a4 uintptr }
 type plan struct {
 	calls *call // the second child makes them until one fails; the last is execve
 
-	blocked, saved uint64 // signal masks of the calling thread
+	// The signal masks of the calling thread, during the fork and before it.
+	blocked uint64
+	saved   uint64 //nolint:unused // forkTwice uses it
 
 	leader, pid int // results of the two forks; negative for an error number
 	errno       int // of the call that failed
