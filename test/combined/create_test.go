@@ -99,6 +99,7 @@ func (w *world) createBeyondQuota() {
 }
 
 func (w *world) delete(s *sandbox) {
+	w.use(s) // a slow delete must not make room for a drain by pausing it
 	w.run(call{what: "delete " + s.id, do: func() error { return s.tenant.DeleteSandbox(w.ctx, s.id) }})
 	w.sandboxes = without(w.sandboxes, s)
 }
