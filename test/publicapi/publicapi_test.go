@@ -44,7 +44,7 @@ func check(t *testing.T, err error) {
 func TestDependencies(t *testing.T) {
 	clients := []string{
 		module + "/client", module + "/internal/platform/apicall", module + "/internal/fault", module + "/internal/platform/backoff",
-		module + "/internal/platform/wsstream", module + "/internal/platform/readbuf", "github.com/coder/websocket",
+		module + "/internal/platform/wsstream", module + "/internal/platform/readbuf", module + "/internal/platform/textfile", "github.com/coder/websocket",
 	}
 	for pkg, allowed := range map[string][]string{
 		"client": clients, "client/workspaces": clients,

@@ -15,7 +15,7 @@ var (
 	joinedVariable = lazyregexp.New(`(PADDOCK|CUBE|CLOUD|AWS)_[A-Z0-9_]+=|\s[A-Z][A-Z0-9_]+=`)
 	// joinedSetting is joinedVariable for group rules, whose names may have parts such as " OU=".
 	joinedSetting   = lazyregexp.New(`(PADDOCK|CUBE|CLOUD|AWS)_[A-Z0-9_]+=`)
-	trailingComment = lazyregexp.New(`\s#`)
+	trailingComment = lazyregexp.New(`\s#(\s|\w|$)`)
 	joinedItems     = lazyregexp.New(`[\s,;]`)
 	joinedPaths     = lazyregexp.New(`[\s,;]/|[\r\n]`) // a path may have spaces
 )

@@ -1,19 +1,16 @@
 // Package textfile is the one reader of the files and the standard input that people type or save. It
-// accepts every Unicode encoding, and changes nothing in a plain UTF-8 file. It imports no parser, because
+// accepts every Unicode encoding, and changes nothing in a plain UTF-8 file. It imports only the standard library, because
 // the guest and the public client use it.
 package textfile
 
 import (
 	"bufio"
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"os"
 	"strings"
-
-	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/encoding/unicode/utf32"
 )
 
 // BOM is the byte order mark in UTF-8. One remains inside a text that was joined from several files.
@@ -45,7 +42,7 @@ func decoder(in *bufio.Reader) io.Reader {
 		head, _ = in.Peek(4)
 	}
 	if e := encodingOf(head); e != nil {
-		return e.NewDecoder().Reader(in)
+		return &wideReader{wideForm: *e, in: in}
 	}
 	if bytes.HasPrefix(head, []byte(BOM)) {
 		_, _ = in.Discard(len(BOM)) // these bytes are buffered
@@ -73,18 +70,20 @@ func Encoding(raw string) string {
 
 // encodingOf recognizes a wide encoding by its byte order mark, or by the zero
 // bytes of two leading ASCII characters. It returns nil for anything else.
-func encodingOf(head []byte) encoding.Encoding {
+func encodingOf(head []byte) *wideForm {
 	has := func(mark string) bool { return bytes.HasPrefix(head, []byte(mark)) }
 	zeros := func(a, b int) bool {
 		return len(head) == 4 && head[a] == 0 && head[b] == 0 && bytes.Count(head, []byte{0}) == 2
 	}
 	switch {
-	case has("\xff\xfe\x00\x00"), has("\x00\x00\xfe\xff"):
-		return utf32.UTF32(utf32.LittleEndian, utf32.UseBOM)
-	case has("\xff\xfe"), has("\xfe\xff"), zeros(1, 3):
-		return unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
-	case zeros(0, 2):
-		return unicode.UTF16(unicode.BigEndian, unicode.UseBOM)
+	case has("\xff\xfe\x00\x00"):
+		return &wideForm{4, binary.LittleEndian}
+	case has("\x00\x00\xfe\xff"):
+		return &wideForm{4, binary.BigEndian}
+	case has("\xff\xfe"), zeros(1, 3):
+		return &wideForm{2, binary.LittleEndian}
+	case has("\xfe\xff"), zeros(0, 2):
+		return &wideForm{2, binary.BigEndian}
 	}
 	return nil
 }
