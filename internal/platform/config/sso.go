@@ -82,7 +82,7 @@ func splitGroupRules(text string) (rules []string) {
 	return rules
 }
 
-// groupRuleSlip describes a valid rule that nobody is likely to match, or returns "".
+// groupRuleSlip describes a valid rule that probably matches no user, or returns "".
 func groupRuleSlip(text string) string {
 	switch rule, ok := tenant.ParseGroupRule(text); {
 	case !ok:
