@@ -71,11 +71,12 @@ func TestSetsidKeepsTheResult(t *testing.T) {
 func TestE2BAndNativeCommandsStartAlike(t *testing.T) {
 	b := newTestbed(t)
 	script := func() *envdpb.StartRequest {
-		m := shell(`grep -E '^(Umask|Uid|Gid|Groups|SigBlk|Cap...):' /proc/$$/status; ls /proc/$$/fd; pwd; readlink /proc/$$/fd/0; cat`)
+		// The shell blocks all signals while it forks, so grep replaces it and reads its own status.
+		m := shell(`ls /proc/self/fd; pwd; cat; readlink /proc/$$/fd/0; exec grep -E '^(Umask|Uid|Gid|Groups|SigBlk|Cap...):' /proc/self/status`)
 		m.Stdin = new(bool)
 		return m
 	}
-	if e2b, native := b.run(script()), b.runNative(script()); e2b.stdout != native.stdout || !strings.HasSuffix(e2b.stdout, "\n/dev/null\n") {
+	if e2b, native := b.run(script()), b.runNative(script()); e2b.stdout != native.stdout || !strings.Contains(e2b.stdout, "\n/dev/null\n") {
 		t.Errorf("through E2B's API:\n%+v\nnative:\n%+v", e2b, native)
 	}
 	if got := ownerAndMode(t, os.DevNull); got != "0 666" {
