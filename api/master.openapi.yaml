@@ -7104,6 +7104,9 @@ components:
         authorities:
           description: A digest of the cluster's CAs. A joined host that has others renews its certificate.
           type: string
+        artifacts_digest:
+          description: Identifies the stored list of the host's artifacts. It is empty while a master may need the list itself.
+          type: string
         mark:
           description: "Absent: the host keeps its mark."
           $ref: "#/components/schemas/Mark"
@@ -7211,6 +7214,9 @@ components:
           additionalProperties:
             type: integer
             format: int64
+        same_local_templates:
+          description: Replaces an unchanged list of artifacts. It is the artifacts_digest of the last response.
+          type: string
         machine:
           description: Tells apart machines that claim one host ID, as DIRECTORY/BOOT.
           type: string

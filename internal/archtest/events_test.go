@@ -12,7 +12,7 @@ import (
 func TestStatesChangeOnlyWhereEventsAreWritten(t *testing.T) {
 	setsState := regexp.MustCompile(`INTO (sandbox|definition|job|host|run) |Table: "(sandbox|definition|job|host|run)"|UPDATE (sandbox|definition|job|host|run)\b[^W\n]*\b(state|status|cordoned) =`)
 	want := map[string]int{
-		"sandboxdb/sandboxes.go": 2, "sandboxdb/recover.go": 1, "sandboxdb/hosts.go": 4, "sandboxdb/identities.go": 1,
+		"sandboxdb/sandboxes.go": 2, "sandboxdb/recover.go": 1, "sandboxdb/hosts.go": 3, "sandboxdb/heartbeats.go": 1, "sandboxdb/identities.go": 1,
 		"templatedb/definitions.go": 2, "templatedb/jobs.go": 2,
 	}
 	files, err := filepath.Glob("../store/*db/*.go")

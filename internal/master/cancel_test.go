@@ -47,6 +47,7 @@ func (r *rig) submitIdle(change ...func(*client.FromImageRequest)) (*client.Job,
 func (r *rig) update(do func(ctx context.Context, tx *store.Tx) error) {
 	r.t.Helper()
 	fallBehind()
+	r.edited.Store(true)
 	must(r.t, r.db.Update(r.t.Context(), func(tx *store.Tx) error { return do(r.t.Context(), tx) }))
 }
 

@@ -353,7 +353,6 @@ func TestWhatHostsSayIsChecked(t *testing.T) {
 		"revision":       func(q *roleapi.HostStatusRequest) { q.Revision = -1 },
 		"age":            func(q *roleapi.HostStatusRequest) { q.MetricAgeMS = -1 },
 		"creating":       func(q *roleapi.HostStatusRequest) { q.Creating = -1 },
-		"artifacts":      func(q *roleapi.HostStatusRequest) { q.Artifacts = make([]string, 10_001) },
 		"a long id":      func(q *roleapi.HostStatusRequest) { q.Artifacts = []string{strings.Repeat("x", 129)} },
 		"a long machine": func(q *roleapi.HostStatusRequest) { q.CPUType = strings.Repeat("x", 129) },
 	} {

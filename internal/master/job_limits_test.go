@@ -287,7 +287,7 @@ func TestForgottenLinesLeaveTheirNumbers(t *testing.T) {
 			return templatedb.AddLog(ctx, tx, id, lines...)
 		})
 		r.update(func(ctx context.Context, tx *store.Tx) error {
-			_, err := templatedb.PruneLog(ctx, tx, tx.Now.Add(time.Minute), 2*templatedb.MaxLogLines)
+			_, err := templatedb.PruneLog(ctx, tx, time.Time{}, tx.Now.Add(time.Minute), 2*templatedb.MaxLogLines)
 			return err
 		})
 		r.update(func(ctx context.Context, tx *store.Tx) error {
@@ -305,7 +305,7 @@ func TestForgottenLinesLeaveTheirNumbers(t *testing.T) {
 			if err := templatedb.AddLog(ctx, tx, "job-gone", templatedb.LogLine{At: tx.Now.Add(-time.Hour), Source: "x", Line: "x"}); err != nil {
 				return err
 			}
-			_, err := templatedb.PruneLog(ctx, tx, tx.Now.Add(-time.Minute), 10)
+			_, err := templatedb.PruneLog(ctx, tx, time.Time{}, tx.Now.Add(-time.Minute), 10)
 			if list, late := templatedb.JobLog(ctx, tx, "job-gone", 0, 10); late != nil || len(list) != 0 {
 				t.Errorf("%+v %v", list, late)
 			}

@@ -258,6 +258,8 @@ func TestOldLinesAreForgotten(t *testing.T) {
 		_, err := tx.Exec(ctx, `UPDATE job_log SET at_us = ? WHERE seq = 1`, tx.Now.Add(-31*24*time.Hour).UnixMicro())
 		return err
 	})
+	r.crash() // a master looks at each period once a day
+	r.start()
 	var lines []client.JobLogLine
 	eventually(t, "the old line goes", func() bool {
 		a, err := r.api.JobLogs(t.Context(), j.JobID, 0, 0)

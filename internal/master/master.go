@@ -42,6 +42,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/overview"
 	"github.com/paddock-dev/paddock/internal/master/placement"
+	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/reconcile"
 	"github.com/paddock-dev/paddock/internal/master/recovery"
 	"github.com/paddock-dev/paddock/internal/master/retention"
@@ -126,6 +127,7 @@ type Master struct {
 	events      *events.Feed
 	webhooks    *webhooks.Service
 	pruner      *retention.Pruner
+	recounter   *quota.Recounter
 	versions    recovery.Versions
 }
 
@@ -266,7 +268,8 @@ func New(d Deps) (m *Master, err error) {
 	if m.webhooks, err = webhooks.New(m.db, d.Log, m.events, m.egress, c.Controller.AllowedAddresses); err != nil {
 		return nil, err
 	}
-	m.pruner = retention.New(m.db, d.Metrics, c.Master.AuditRetention)
+	m.pruner = retention.New(m.db, d.Log, d.Metrics, c.Master.SweepInterval, c.Master.AuditRetention)
+	m.recounter = &quota.Recounter{DB: m.db, Log: d.Log, Interval: c.Master.SweepInterval}
 	m.versions = recovery.Versions{DB: m.db, Uptime: uptime, SweepInterval: c.Master.SweepInterval}
 	if d.Store != nil { // tests of the scheduler's rules have none
 		d.Metrics.MustRegister(m.overview.Metrics(), m.durable.Metrics())
@@ -299,6 +302,8 @@ func (m *Master) Run(ctx context.Context) error {
 	loops.Go(func() { m.backlog.Run(ctx) })
 	loops.Go(func() { m.audit.Run(ctx) })
 	loops.Go(func() { m.access.Reaper.Run(ctx) })
+	loops.Go(func() { m.pruner.Run(ctx) })
+	loops.Go(func() { m.recounter.Run(ctx) })
 	loops.Go(func() { m.events.Run(ctx) })
 	loops.Go(func() { m.webhooks.Run(ctx) })
 	loops.Wait()
@@ -325,7 +330,6 @@ func (m *Master) sweepSteps() []sweep.Step {
 		m.cleaner.SweepSteps(),
 		m.reconciler.SweepSteps(),
 		m.events.SweepSteps(),
-		m.pruner.SweepSteps(),
 		m.versions.SweepSteps(),
 		m.routing.SweepSteps(),
 		m.create.ReservationSweepSteps(),

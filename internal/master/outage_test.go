@@ -59,7 +59,8 @@ func TestAnOutageIsNotIdleTime(t *testing.T) {
 					t.Errorf("the idle sandbox is %s until %s", s.State, s.ExpiresAt)
 				}
 			}
-			r.execSQL(`UPDATE sandbox SET expires_us = 1 WHERE state = 'running'`)
+			_, err := r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: idle}) // the host's return does not undo this
+			must(t, err)
 			r.stands(idle, "TERMINATED")
 		}
 	})

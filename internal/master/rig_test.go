@@ -97,7 +97,8 @@ type rig struct {
 	center *fakeCenter
 	api    *client.Client
 	m      *running
-	said   *spoken // what all masters of the rig logged
+	said   *spoken     // what all masters of the rig logged
+	edited atomic.Bool // a test has written rows itself
 }
 
 // spoken keeps a log.
@@ -156,9 +157,19 @@ func newRig(t *testing.T, dsn string, change ...func(*config.Config)) *rig {
 	}
 	r.cfg = c
 	r.db = r.open()
+	t.Cleanup(r.checkCounters)
 	r.center.db = r.db
 	r.api = client.New(r.front.URL, apiKey, client.WithRetryTime(0)) // tests see each failure
 	return r
+}
+
+// checkCounters compares the counters with the rows that masters have written.
+func (r *rig) checkCounters() {
+	ctx := context.Background()
+	drift, err := store.Read(ctx, r.db, func(tx *store.Tx) (store.Counts, error) { return sandboxdb.Drift(ctx, tx) })
+	if err == nil && len(drift) > 0 && !r.edited.Load() { // some tests end with a broken database
+		r.t.Errorf("the counters lack %+v", drift)
+	}
 }
 
 func (r *rig) open() *store.Store {

@@ -68,6 +68,14 @@ type HostRegisterAnswer struct {
 	HostMarkAnswer
 }
 
+// Abridged returns r as it is sent, given the ArtifactsDigest of the last response.
+func (r HostStatusRequest) Abridged(stored string) HostStatusRequest {
+	if r.Artifacts = r.Artifacts[:min(len(r.Artifacts), host.MaxArtifacts)]; stored != "" && stored == host.ArtifactsDigest(r.Artifacts) {
+		r.Artifacts, r.SameArtifacts = []string{}, stored
+	}
+	return r
+}
+
 // UnmarshalJSON also accepts the fields of other cubelet implementations: memory in MiB, and allocatable
 // resources as quota_cpu, quota_mem_mb and max_mvm_num. HostIP defaults to NodeID.
 func (r *HostRegisterRequest) UnmarshalJSON(b []byte) error {
@@ -138,6 +146,8 @@ type HostStatusRequest struct {
 	Secrets map[string]int64 `json:"secrets,omitempty"`
 	// Idle has the generations of some sandboxes whose idle pause is due, by ID.
 	Idle map[string]int64 `json:"idle,omitempty" max:"64"`
+	// SameArtifacts replaces an unchanged list of artifacts. It is the artifacts_digest of the last response.
+	SameArtifacts string `json:"same_local_templates,omitempty"`
 	HostOrigin
 }
 
@@ -171,6 +181,8 @@ type HostStatusAnswer struct {
 	DeletedTemplates []string `json:"deleted_templates,omitempty"`
 	// Authorities is a digest of the cluster's CAs. A joined host that has others renews its certificate.
 	Authorities string `json:"authorities,omitempty"`
+	// ArtifactsDigest identifies the stored list of the host's artifacts. It is empty while a master may need the list itself.
+	ArtifactsDigest string `json:"artifacts_digest,omitempty"`
 	HostMarkAnswer
 }
 

@@ -19,6 +19,10 @@ type dialect struct {
 	exclusive        string        // query suffix that takes exclusive row locks
 	skip             string        // follows exclusive to skip locked rows
 	byKey            string        // table hint that forces a primary key lookup
+	byIndex          string        // format string of the table hint that forces an index
+	orderedJoin      string        // an inner join that reads its left table first
+	upsert           string        // follows an INSERT's values, and precedes the assignments for an existing row
+	inserted         string        // format string of a column's inserted value in those assignments
 	now              string        // the database's time in Unix microseconds; empty for the local clock
 	lower            string        // format string that lowercases text or bytes
 	maxConns         int
@@ -33,6 +37,10 @@ type dialect struct {
 var sqliteDialect = dialect{
 	name:             "sqlite",
 	read:             sql.TxOptions{ReadOnly: true},
+	byIndex:          " INDEXED BY %s",
+	orderedJoin:      " CROSS JOIN ",
+	upsert:           " ON CONFLICT DO UPDATE SET ",
+	inserted:         "excluded.%s",
 	lower:            "LOWER(CAST(%s AS TEXT))",
 	maxConns:         8,
 	singleWriter:     true,
@@ -64,6 +72,10 @@ var mysqlDialect = dialect{
 	exclusive:       " FOR UPDATE",
 	skip:            " SKIP LOCKED",
 	byKey:           " FORCE INDEX (PRIMARY)",
+	byIndex:         " FORCE INDEX (%s)",
+	orderedJoin:     " STRAIGHT_JOIN ",
+	upsert:          " ON DUPLICATE KEY UPDATE ",
+	inserted:        "VALUES(%s)",
 	now:             "CAST(UNIX_TIMESTAMP(NOW(6)) * 1000000 AS SIGNED)",
 	lower:           "CAST(LOWER(CONVERT(%s USING utf8mb4)) AS BINARY)",
 	maxConns:        32,

@@ -21,10 +21,11 @@ import (
 
 // pools holds the connection pools of one database. They connect on first use.
 type pools struct {
-	db       *sql.DB
-	attempts *sql.DB // for Attempt; equal to db on SQLite
-	locks    *sql.DB // for named locks; nil on SQLite
-	scope    string  // prefix of lock names, which are global to a server
+	db         *sql.DB
+	attempts   *sql.DB // for Attempt; equal to db on SQLite
+	locks      *sql.DB // for named locks; nil on SQLite
+	migrations *sql.DB // without a limit on the time of a statement; nil on SQLite
+	scope      string  // prefix of lock names, which are global to a server
 
 	idle map[*sql.DB]int // the limit on each pool's idle connections
 }
@@ -109,16 +110,19 @@ func connectMySQL(source string, o Options) (dialect, pools, error) {
 	// A DSN's own wait_timeout is how long a transaction may be idle.
 	limitTransactions := o.Replica && c.Params["wait_timeout"] == "" && c.Params["idle_transaction_timeout"] == ""
 	forLocks := c.Clone()
-	forLocks.Params["wait_timeout"] = seconds(sessionIdleTimeout) // watchLock keeps the session from being idle
+	forLocks.Params["wait_timeout"] = seconds(sessionIdleTimeout) // the checks of a lock keep its session from being idle
 	locking, errLocking := mysql.NewConnector(forLocks)
 	for name, d := range map[string]time.Duration{"wait_timeout": sessionIdleTimeout, "net_write_timeout": sessionIdleTimeout, "innodb_lock_wait_timeout": rowLockWait} {
 		c.Params[name] = cmp.Or(c.Params[name], seconds(d))
 	}
 	inner, err := mysql.NewConnector(c.Clone())
+	forMigrations := c.Clone()
+	forMigrations.ReadTimeout, forMigrations.Params["lock_wait_timeout"] = 0, seconds(alterLockWait)
+	migrating, errMigrations := mysql.NewConnector(forMigrations)
 	c.Params["innodb_lock_wait_timeout"] = "1" // MySQL's minimum
 	c.ReadTimeout = min(c.ReadTimeout, attemptReadTimeout)
 	failFast, errFailFast := mysql.NewConnector(c)
-	if errors.Join(err, errLocking, errFailFast) != nil {
+	if errors.Join(err, errLocking, errMigrations, errFailFast) != nil {
 		return dialect{}, pools{}, badDSN("rejected by the database driver")
 	}
 	db, attempts := sql.OpenDB(connector{inner, limitTransactions}), sql.OpenDB(cachingConnector{connector{failFast, limitTransactions}})
@@ -128,7 +132,9 @@ func connectMySQL(source string, o Options) (dialect, pools, error) {
 	attempts.SetMaxOpenConns(attemptConns)
 	// A lock pins its connection while it is held. Locks get their own pool so that they cannot starve
 	// writers.
-	return mysqlDialect, pools{db: db, attempts: attempts, locks: sql.OpenDB(connector{Connector: locking}), scope: c.DBName + "."}, nil
+	p := pools{db: db, attempts: attempts, locks: sql.OpenDB(connector{Connector: locking}), migrations: sql.OpenDB(connector{Connector: migrating}), scope: c.DBName + "."}
+	p.migrations.SetMaxIdleConns(0)
+	return mysqlDialect, p, nil
 }
 
 // connector configures each new MySQL session.

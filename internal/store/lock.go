@@ -37,10 +37,13 @@ func LockName(name string) string {
 // check row versions.
 func (s *Store) WithLock(ctx context.Context, name string, wait time.Duration, fn func(ctx context.Context) error) (locked bool, err error) {
 	name = LockName(s.scope + name)
-	if s.locks != nil {
-		return s.serverLock(ctx, name, wait, fn)
+	switch {
+	case s.locks == nil:
+		return s.fileLock(ctx, name, wait, fn)
+	case wait == 0:
+		return s.tryServerLock(ctx, name, fn)
 	}
-	return s.fileLock(ctx, name, wait, fn)
+	return s.serverLock(ctx, name, wait, fn)
 }
 
 const (
@@ -48,8 +51,8 @@ const (
 	lockCheckInterval = 5 * time.Second // between checks that a lock is still held
 )
 
-// Each lock that is held or awaited uses one server connection. A small pool is enough, because a holder
-// takes at most one more lock.
+// Each lock whose caller is willing to wait uses one server connection, and all others share one. A small pool is
+// enough, because a holder takes at most one more lock.
 const (
 	maxLocks  = 24
 	idleLocks = 4
@@ -82,21 +85,36 @@ func (s *Store) serverLock(ctx context.Context, name string, wait time.Duration,
 		return false, nil
 	}
 	held, lose := context.WithCancelCause(ctx)
+	defer lose(nil)
+	return true, whileLocked(ctx, held, fn, func() bool {
+		ok, _ := askLock(c, checkLock, name) // an error counts as a loss
+		if !ok {
+			lose(lostLock(name))
+		}
+		return ok
+	}, func() { releaseLock(c, name) })
+}
+
+// whileLocked runs fn with the context held, which check ends if it finds the lock lost. It then calls release.
+func whileLocked(ctx, held context.Context, fn func(ctx context.Context) error, check func() bool, release func()) error {
+	watching, stop := context.WithCancel(context.WithoutCancel(ctx))
 	watched := make(chan struct{})
 	go func() {
 		defer close(watched)
-		watchLock(held, lose, c, name)
+		for ok := true; ok && backoff.Sleep(watching, lockCheckInterval) == nil; {
+			ok = check()
+		}
 	}()
 	defer func() {
-		lose(nil)
+		stop()
 		<-watched
-		releaseLock(ctx, c, name)
+		release()
 	}()
-	err = fn(held)
-	if lost := context.Cause(held); err != nil && ctx.Err() == nil && lost != nil && errors.Is(err, context.Canceled) {
-		err = lost
+	err := fn(held)
+	if lost := context.Cause(held); ctx.Err() == nil && lost != nil && errors.Is(err, context.Canceled) {
+		return lost
 	}
-	return true, err
+	return err
 }
 
 func lockFault(ctx context.Context, err error, name string) error {
@@ -120,28 +138,25 @@ func getLock(ctx context.Context, c *sql.Conn, name string, wait time.Duration) 
 	}
 }
 
-// watchLock calls lose if the connection no longer holds the lock, or if the check fails.
-func watchLock(held context.Context, lose context.CancelCauseFunc, c *sql.Conn, name string) {
-	for backoff.Sleep(held, lockCheckInterval) == nil {
-		// Detach from held, because canceling a query would close the connection.
-		queryCtx, cancel := context.WithTimeout(context.WithoutCancel(held), dialTimeout)
-		var owned sql.NullInt64
-		err := c.QueryRowContext(queryCtx, "SELECT IS_USED_LOCK(?) = CONNECTION_ID()", name).Scan(&owned)
-		cancel()
-		if err != nil || owned.Int64 != 1 {
-			lose(fault.New(fault.StoreUnavailable, "lock %s was lost", name))
-			return
-		}
-	}
+// The queries of askLock.
+const (
+	checkLock = "SELECT IS_USED_LOCK(?) = CONNECTION_ID()"
+	freeLock  = "SELECT RELEASE_LOCK(?)"
+)
+
+// askLock reports whether a query on a lock returns 1. It takes no context, because canceling a query would close
+// the connection.
+func askLock(c *sql.Conn, query, name string) (bool, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
+	defer cancel()
+	var result sql.NullInt64
+	err := c.QueryRowContext(ctx, query, name).Scan(&result)
+	return result.Int64 == 1, err
 }
 
-// releaseLock releases the lock even if ctx is canceled. On failure it discards the connection, which also
-// releases the lock.
-func releaseLock(ctx context.Context, c *sql.Conn, name string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dialTimeout)
-	defer cancel()
-	var freed sql.NullInt64
-	if c.QueryRowContext(ctx, "SELECT RELEASE_LOCK(?)", name).Scan(&freed) != nil || freed.Int64 != 1 {
+// releaseLock releases a lock. On failure it discards the connection, which also releases the lock.
+func releaseLock(c *sql.Conn, name string) {
+	if ok, _ := askLock(c, freeLock, name); !ok {
 		discard(c)
 	}
 }

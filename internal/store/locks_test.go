@@ -52,3 +52,32 @@ func TestLockConnectionsAreBounded(t *testing.T) {
 		t.Errorf("%d connections for %d locks, want %d at most", n, callers, maxConns)
 	}
 }
+
+func TestLocksWithoutWaitShareAConnection(t *testing.T) {
+	dsn := service.MariaDB(t)
+	s, other := open(t, dsn), open(t, dsn)
+	free := func(from *store.Store, i int) bool {
+		locked, err := from.WithLock(t.Context(), fmt.Sprint("lock-", i), 0, func(context.Context) error { return nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+		return locked
+	}
+	const locks = 100 // far more than the pool has connections
+	var take func(i int)
+	take = func(i int) {
+		locked, err := s.WithLock(t.Context(), fmt.Sprint("lock-", i), 0, func(context.Context) error {
+			if i < locks {
+				take(i + 1)
+			}
+			if free(s, i) || free(other, i) || i < locks && !free(other, i+1) {
+				t.Errorf("lock %d is not held, or the next one still is", i)
+			}
+			return nil
+		})
+		if !locked || err != nil {
+			t.Errorf("lock %d: taken %v, %v", i, locked, err)
+		}
+	}
+	take(1)
+}

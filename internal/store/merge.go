@@ -1,20 +1,23 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"reflect"
 	"slices"
 	"strings"
 )
 
-// group is the state of a transaction that several calls of UpdateShared use.
+// group is the state of a transaction that several shared calls use.
 type group struct {
 	ctx      context.Context // of all statements, so that a canceled call does not fail the others
 	caller   context.Context // of the running call
 	calls    []*sharedCall
 	pending  []*pendingRows // in order of first use
+	deferred []*deferredKeys
 	memoized map[any]any
 	reading  bool  // within Memoize
+	apart    bool  // within Apart
 	failed   error // of a flush or a Memoize; no statement is sent after it
 }
 
@@ -39,6 +42,7 @@ func (tx *Tx) InsertRow(ctx context.Context, errDuplicate error, query string, a
 	if tx.group == nil {
 		return tx.Insert(ctx, errDuplicate, query, args...)
 	}
+	tx.effects++
 	p := tx.group.rows(query)
 	p.inserts = append(p.inserts, args)
 	return nil
@@ -50,9 +54,11 @@ type Column struct {
 	Value any
 }
 
-// RowUpdate changes the row with the primary key id, if it has the values of Where.
+// RowUpdate changes the row with the primary key ID, if it has the values of Where.
 type RowUpdate struct {
-	Table, ID  string
+	Table      string
+	Key        string // the column of the primary key; empty: id
+	ID         any
 	Set, Where []Column
 }
 
@@ -64,6 +70,7 @@ func (tx *Tx) UpdateRow(ctx context.Context, u RowUpdate) (matched bool, err err
 		n, err := tx.Exec(ctx, query, args...)
 		return n > 0, err
 	}
+	tx.effects++
 	shape := []string{u.Table}
 	for _, c := range slices.Concat(u.Set, []Column{{Name: "WHERE"}}, u.Where) {
 		shape = append(shape, c.Name)
@@ -75,13 +82,14 @@ func (tx *Tx) UpdateRow(ctx context.Context, u RowUpdate) (matched bool, err err
 
 // updateStatement merges updates of one shape. A value that differs between rows becomes a CASE.
 func (tx *Tx) updateStatement(rows []RowUpdate) (query string, args []any) {
+	key := cmp.Or(rows[0].Key, "id")
 	terms := func(columns func(RowUpdate) []Column) (list []string) {
 		for i, first := range columns(rows[0]) {
 			if !slices.ContainsFunc(rows[1:], func(r RowUpdate) bool { return !reflect.DeepEqual(columns(r)[i].Value, first.Value) }) {
 				list, args = append(list, first.Name+" = ?"), append(args, first.Value)
 				continue
 			}
-			list = append(list, first.Name+" = CASE id"+strings.Repeat(" WHEN ? THEN ?", len(rows))+" END")
+			list = append(list, first.Name+" = CASE "+key+strings.Repeat(" WHEN ? THEN ?", len(rows))+" END")
 			for _, r := range rows {
 				args = append(args, r.ID, columns(r)[i].Value)
 			}
@@ -92,7 +100,7 @@ func (tx *Tx) updateStatement(rows []RowUpdate) (query string, args []any) {
 	for _, r := range rows {
 		args = append(args, r.ID)
 	}
-	where := append([]string{"id IN (" + Placeholders(len(rows)) + ")"}, terms(func(r RowUpdate) []Column { return r.Where })...)
+	where := append([]string{key + " IN (" + Placeholders(len(rows)) + ")"}, terms(func(r RowUpdate) []Column { return r.Where })...)
 	return "UPDATE " + rows[0].Table + tx.ByKey() + " SET " + strings.Join(set, ", ") + " WHERE " + strings.Join(where, " AND "), args
 }
 
@@ -142,6 +150,9 @@ func (tx *Tx) prepare(ctx context.Context) (context.Context, error) {
 	case tx.group.reading:
 		return tx.group.ctx, tx.group.failed
 	}
+	if tx.effects++; tx.group.apart {
+		return tx.group.ctx, tx.group.failed
+	}
 	return tx.group.ctx, tx.flush()
 }
 
@@ -171,6 +182,51 @@ func (tx *Tx) flush() error {
 		}
 	}
 	return nil
+}
+
+// Apart runs statements that touch none of a group's pending rows, and leaves those pending.
+func (tx *Tx) Apart(run func() error) error {
+	if g := tx.group; g != nil {
+		defer func(old bool) { g.apart = old }(g.apart)
+		g.apart = true
+	}
+	return run()
+}
+
+// deferredKeys are the calls of ForKey with one name.
+type deferredKeys struct {
+	name string
+	keys []string
+	run  func(keys []string) error
+}
+
+// ForKey calls run with key. A group instead calls it once, just before the commit, with the keys of all calls
+// that have the same name. So nothing else in the transaction may depend on its effect.
+func (tx *Tx) ForKey(name, key string, run func(keys []string) error) error {
+	g := tx.group
+	if g == nil {
+		return run([]string{key})
+	}
+	i := slices.IndexFunc(g.deferred, func(d *deferredKeys) bool { return d.name == name })
+	if i < 0 {
+		i, g.deferred = len(g.deferred), append(g.deferred, &deferredKeys{name: name, run: run})
+	}
+	tx.effects++
+	g.deferred[i].keys = append(g.deferred[i].keys, key)
+	return nil
+}
+
+// finishGroup sends all that a group has left.
+func (tx *Tx) finishGroup() error {
+	if err := tx.flush(); err != nil {
+		return err
+	}
+	for _, d := range tx.group.deferred {
+		if err := d.run(d.keys); err != nil {
+			return err
+		}
+	}
+	return tx.writeCounters(tx.group.ctx)
 }
 
 func argBytes(args []any) (n int) {

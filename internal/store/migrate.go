@@ -1,11 +1,13 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"database/sql"
 	"embed"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -17,12 +19,18 @@ import (
 	"github.com/pressly/goose/v3"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 const (
-	dialTimeout    = 5 * time.Second
-	queryTimeout   = 60 * time.Second
-	migrateTimeout = 60 * time.Second
+	dialTimeout  = 5 * time.Second
+	queryTimeout = 60 * time.Second
+
+	// migrateWait is how long a process waits for another's migrations before it says so, and waits again.
+	migrateWait = 10 * time.Second
+	// alterLockWait is how long an ALTER waits for the transactions that use its table. All later ones wait behind
+	// it, so it then gives way for as long, and starts over.
+	alterLockWait = 2 * time.Second
 )
 
 //go:embed migrations/sqlite/*.sql migrations/mysql/*.sql
@@ -67,14 +75,23 @@ func (s *Store) migrate(ctx context.Context, apply bool) error {
 		_, err := s.checkMigrations(ctx, true)
 		return err
 	}
-	locked, err := s.WithLock(ctx, "paddock_migration", migrateTimeout, s.applyMigrations)
-	if err == nil && !locked {
-		err = errMigrating
+	for {
+		locked, err := s.WithLock(ctx, "paddock_migration", migrateWait, s.applyMigrations)
+		switch {
+		case err == nil && !locked, errors.Is(err, errMigrating):
+			s.log.InfoContext(ctx, "waiting for the schema migrations of another process")
+		case s.locks != nil && s.d.isRetryable(err):
+			s.log.WarnContext(ctx, "a long transaction delays a schema migration; will retry", slog.String("error", err.Error()))
+			if err := backoff.Sleep(ctx, alterLockWait); err != nil {
+				return err
+			}
+		default:
+			return err
+		}
 	}
-	return err
 }
 
-var errMigrating = fault.New(fault.StoreUnavailable, "schema: another process has been running migrations for over %s", migrateTimeout)
+var errMigrating = errors.New("the server is still running the migration of another process")
 
 // sessionLock names a MySQL lock that goose takes on the connection that runs the migrations. The server
 // finishes the ALTER of a dead process, and this lock lasts until then, whereas migrate's lock is released
@@ -82,15 +99,15 @@ var errMigrating = fault.New(fault.StoreUnavailable, "schema: another process ha
 type sessionLock string
 
 func (l sessionLock) SessionLock(ctx context.Context, c *sql.Conn) error {
-	locked, err := getLock(ctx, c, string(l), migrateTimeout)
+	locked, err := getLock(ctx, c, string(l), migrateWait)
 	if err == nil && !locked {
 		err = errMigrating
 	}
 	return err
 }
 
-func (l sessionLock) SessionUnlock(ctx context.Context, c *sql.Conn) error {
-	releaseLock(ctx, c, string(l))
+func (l sessionLock) SessionUnlock(_ context.Context, c *sql.Conn) error {
+	releaseLock(c, string(l))
 	return nil
 }
 
@@ -110,7 +127,7 @@ func (s *Store) applyMigrations(ctx context.Context) error {
 	if s.d.name == "mysql" {
 		kind, options = goose.DialectMySQL, append(options, goose.WithSessionLocker(sessionLock(LockName(s.scope+"paddock_step"))))
 	}
-	p, err := goose.NewProvider(kind, s.db, dir, options...)
+	p, err := goose.NewProvider(kind, cmp.Or(s.migrations, s.db), dir, options...)
 	if err != nil {
 		return fmt.Errorf("schema: %w", err)
 	}

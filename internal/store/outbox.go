@@ -2,7 +2,9 @@ package store
 
 import (
 	"context"
+	"crypto/sha256"
 	"database/sql"
+	"encoding/hex"
 	"log/slog"
 	"time"
 
@@ -43,6 +45,23 @@ func (tx *Tx) Enqueue(ctx context.Context, m Message, after time.Duration) error
 	_, err := tx.Exec(ctx, `INSERT INTO outbox (id, topic, message_key, payload, trace, attempts, last_error, due_us, claimed_until_us, dead, created_us) VALUES (?, ?, ?, ?, ?, 0, ?, ?, 0, 0, ?)`,
 		id.New("msg-"), m.Topic, []byte(m.Key), m.Payload, []byte(m.Trace), []byte{}, tx.Now.Add(after).UnixMicro(), created)
 	return err
+}
+
+// EnqueueFallback is Enqueue for work that the caller will usually do itself, and then Cancel. The message has no
+// order among those of its key, and replaces a fallback with the same topic, key and name.
+func (tx *Tx) EnqueueFallback(ctx context.Context, m Message, name string, after time.Duration) error {
+	return tx.InsertRow(ctx, ErrLostRace, `REPLACE INTO outbox (id, topic, message_key, payload, trace, attempts, last_error, due_us, claimed_until_us, dead, created_us) VALUES (`+Placeholders(11)+`)`,
+		fallbackID(m.Topic, m.Key, name), m.Topic, []byte(m.Key), NotNull(m.Payload), []byte(m.Trace), 0, []byte{}, tx.Now.Add(after).UnixMicro(), 0, 0, tx.Now.UnixMicro())
+}
+
+// Cancel deletes the message of EnqueueFallback, if it exists, with the transaction that records the work.
+func (tx *Tx) Cancel(ctx context.Context, topic, key, name string) error {
+	return tx.DeleteLast(ctx, "outbox", "id", fallbackID(topic, key, name))
+}
+
+func fallbackID(topic, key, name string) string {
+	sum := sha256.Sum256([]byte(topic + "\x00" + key + "\x00" + name))
+	return "msg-" + hex.EncodeToString(sum[:16])
 }
 
 // HasPending reports whether a message with the given topic and key awaits delivery.
@@ -155,11 +174,10 @@ func (s *Store) recordResult(ctx context.Context, m Message, handleErr error) er
 	// Record the result even during shutdown, so that completed work is not repeated.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queryTimeout)
 	defer cancel()
+	if handleErr == nil {
+		return s.UpdateShared(ctx, func(tx *Tx) error { return tx.DeleteLast(ctx, "outbox", "id", m.ID) })
+	}
 	return s.Update(ctx, func(tx *Tx) error {
-		if handleErr == nil {
-			_, err := tx.Exec(ctx, `DELETE FROM outbox WHERE id = ?`, m.ID)
-			return err
-		}
 		dead := 0
 		if m.Attempts >= maxAttempts {
 			dead = 1

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -15,6 +16,18 @@ type Viewer interface {
 // Read returns the result of fn, run in a read-only transaction.
 func Read[T any](ctx context.Context, db Viewer, fn func(tx *Tx) (T, error)) (result T, err error) {
 	err = db.View(ctx, func(tx *Tx) (err error) {
+		result, err = fn(tx)
+		return err
+	})
+	return result, err
+}
+
+// ReadShared is Read with ViewShared.
+func ReadShared[T any](ctx context.Context, db interface {
+	ViewShared(ctx context.Context, fn func(tx *Tx) error) error
+}, fn func(tx *Tx) (T, error),
+) (result T, err error) {
+	err = db.ViewShared(ctx, func(tx *Tx) (err error) {
 		result, err = fn(tx)
 		return err
 	})
@@ -43,6 +56,29 @@ func (tx *Tx) DeleteByID(ctx context.Context, table string, ids []any) error {
 	return tx.ExecAll(ctx, len(ids), query, args...)
 }
 
+// DeleteKeys deletes the rows, if any, whose primary key begins with a column that has one of the given ASCII texts.
+// Like DeleteByID, it does not wait for locks on other rows.
+func (tx *Tx) DeleteKeys(ctx context.Context, table, column string, keys []string) error {
+	for batch := range slices.Chunk(keys, 4*batchRows) {
+		in, args := In(Strings(batch))
+		query := "DELETE FROM " + table + " WHERE " + column + in
+		if !tx.d.singleWriter && len(batch) > 1 {
+			const key = "SELECT CONVERT(? USING ascii) COLLATE ascii_bin AS id"
+			wanted := "(" + key + strings.Repeat(" UNION ALL "+key, len(batch)-1) + ") wanted"
+			query, args = "DELETE t FROM "+wanted+" STRAIGHT_JOIN "+table+" t"+tx.ByKey()+" ON t."+column+" = wanted.id", args[:len(batch)]
+		}
+		if _, err := tx.Exec(ctx, query, args...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// DeleteLast is DeleteKeys for one key, with ForKey.
+func (tx *Tx) DeleteLast(ctx context.Context, table, column, key string) error {
+	return tx.ForKey("delete from "+table, key, func(keys []string) error { return tx.DeleteKeys(ctx, table, column, keys) })
+}
+
 // ScanValue scans a row of one column.
 func ScanValue[T any](r Scanner) (v T, err error) {
 	err = r.Scan(&v)
@@ -54,6 +90,15 @@ func Strings[S ~string](values []S) []any {
 	args := make([]any, len(values))
 	for i, v := range values {
 		args[i] = string(v)
+	}
+	return args
+}
+
+// Bytes is Strings for columns of bytes.
+func Bytes[S ~string](values []S) []any {
+	args := make([]any, len(values))
+	for i, v := range values {
+		args[i] = []byte(v)
 	}
 	return args
 }

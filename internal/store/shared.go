@@ -25,10 +25,13 @@ type sharedCall struct {
 	ctx  context.Context
 	fn   func(tx *Tx) error
 	done chan error
+	left bool // it failed without an effect on its group
 }
 
-// sharedQueue holds the calls that arrive while a transaction of UpdateShared runs.
+// sharedQueue holds the calls that arrive while a shared transaction runs.
 type sharedQueue struct {
+	options sql.TxOptions
+
 	mu      sync.Mutex
 	waiting []*sharedCall
 	running int // transactions
@@ -36,30 +39,43 @@ type sharedQueue struct {
 
 // UpdateShared is Update with group commit. A call runs at once if no other does. Calls that arrive
 // meanwhile run one after another in a single transaction, which merges their InsertRow and
-// UpdateRow statements. If anything fails before that transaction's commit, each call runs again
-// alone, so only a call's own errors and a failed commit reach it.
+// UpdateRow statements. A call that fails runs again alone. So do all others, unless it had used only
+// Memoize and Prefetch. Only a call's own errors and a failed commit therefore reach it.
 func (s *Store) UpdateShared(ctx context.Context, fn func(tx *Tx) error) error {
-	q := &s.shared
+	return s.runShared(ctx, &s.shared, fn)
+}
+
+// UpdateReport is UpdateShared for the reports of hosts, which must not wait for other writes.
+func (s *Store) UpdateReport(ctx context.Context, fn func(tx *Tx) error) error {
+	return s.runShared(ctx, &s.reports, fn)
+}
+
+// ViewShared is View for a few short reads. Calls share a transaction as in UpdateShared. It begins after all of
+// them, so each sees all that was committed before it.
+func (s *Store) ViewShared(ctx context.Context, fn func(tx *Tx) error) error {
+	return s.runShared(ctx, &s.reads, fn)
+}
+
+func (s *Store) runShared(ctx context.Context, q *sharedQueue, fn func(tx *Tx) error) error {
 	q.mu.Lock()
 	if q.running == 0 {
 		q.running++
 		q.mu.Unlock()
-		defer s.finishGroup()
-		return s.Update(ctx, fn)
+		defer s.finishGroup(q)
+		return s.run(ctx, q.options, fn)
 	}
 	c := &sharedCall{ctx: ctx, fn: fn, done: make(chan error, 1)}
 	q.waiting = append(q.waiting, c)
 	q.mu.Unlock()
-	if err := s.awaitGroup(c); !errors.Is(err, errRunAlone) {
+	if err := s.awaitGroup(q, c); !errors.Is(err, errRunAlone) {
 		return err
 	}
-	return s.Update(ctx, fn)
+	return s.run(ctx, q.options, fn)
 }
 
 // awaitGroup returns the outcome of c's group. Once a group has taken c, it waits even if c is
 // canceled, because the group may still be using the caller's variables.
-func (s *Store) awaitGroup(c *sharedCall) error {
-	q := &s.shared
+func (s *Store) awaitGroup(q *sharedQueue, c *sharedCall) error {
 	timer := time.NewTimer(maxGroupWait)
 	defer timer.Stop()
 	for {
@@ -80,47 +96,49 @@ func (s *Store) awaitGroup(c *sharedCall) error {
 			q.mu.Unlock()
 			return errRunAlone // Update reports the cancellation
 		}
-		s.startGroup()
+		s.startGroup(q)
 		q.mu.Unlock()
 		timer.Reset(maxGroupWait)
 	}
 }
 
-// finishGroup ends a transaction of UpdateShared and starts the next.
-func (s *Store) finishGroup() {
-	q := &s.shared
+// finishGroup ends a shared transaction and starts the next.
+func (s *Store) finishGroup(q *sharedQueue) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.running--
 	if len(q.waiting) > 0 {
-		s.startGroup()
+		s.startGroup(q)
 	}
 }
 
 // startGroup runs the oldest waiting calls. The caller holds the queue's lock.
-func (s *Store) startGroup() {
-	q := &s.shared
+func (s *Store) startGroup(q *sharedQueue) {
 	n := min(len(q.waiting), maxGroup)
 	calls := slices.Clone(q.waiting[:n])
 	q.waiting = slices.Delete(q.waiting, 0, n)
 	q.running++
 	go func() {
-		err := s.runGroup(calls)
-		s.finishGroup()
+		err := s.runGroup(q.options, calls)
+		s.finishGroup(q)
 		for _, c := range calls {
-			c.done <- err
+			if c.left {
+				c.done <- errRunAlone
+			} else {
+				c.done <- err
+			}
 		}
 	}()
 }
 
 // runGroup returns nil, errRunAlone, or the error of a commit whose outcome is unknown.
-func (s *Store) runGroup(calls []*sharedCall) (err error) {
+func (s *Store) runGroup(o sql.TxOptions, calls []*sharedCall) (err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	limit := time.AfterFunc(groupTimeout, cancel)
 	defer limit.Stop()
 	committing := false
-	err = s.runOnce(ctx, s.db, sql.TxOptions{}, func(tx *Tx) (err error) {
+	err = s.runOnce(ctx, s.db, o, func(tx *Tx) (err error) {
 		defer func() {
 			if recover() != nil { // it recurs on the goroutine of the call that caused it
 				err = errRunAlone
@@ -129,14 +147,13 @@ func (s *Store) runGroup(calls []*sharedCall) (err error) {
 		tx.group = &group{ctx: ctx, calls: calls, memoized: map[any]any{}}
 		for _, c := range calls {
 			tx.group.caller = c.ctx
-			if err := errors.Join(c.ctx.Err(), c.fn(tx)); err != nil {
-				return err
-			}
-			if !limit.Reset(groupTimeout) {
+			before := tx.effects
+			c.left = c.ctx.Err() != nil || c.fn(tx) != nil
+			if tx.group.failed != nil || c.left && !tx.readOnly && tx.effects != before || !limit.Reset(groupTimeout) {
 				return errRunAlone
 			}
 		}
-		if err := tx.flush(); err != nil {
+		if err := tx.finishGroup(); err != nil {
 			return err
 		}
 		if committing = limit.Stop(); !committing {
@@ -144,7 +161,7 @@ func (s *Store) runGroup(calls []*sharedCall) (err error) {
 		}
 		return nil
 	})
-	if err != nil && (s.reconnectAfter(err) || !committing || s.d.isRetryable(err)) {
+	if err != nil && (s.reconnectAfter(err) || !committing || o.ReadOnly || s.d.isRetryable(err)) {
 		return errRunAlone
 	}
 	return s.toFault(ctx, err)

@@ -62,6 +62,7 @@ func TestUpdateShared(t *testing.T) {
 			for name, test := range map[string]func(sharedFixture){
 				"merged rows keep their own values":     mergedRowsKeepTheirValues,
 				"a failed group writes nothing":         failedGroupsWriteNothing,
+				"a rejection does not fail its group":   rejectionsLeaveTheGroup,
 				"reads see earlier calls":               readsSeeEarlierCalls,
 				"each call gets its own outcome":        callsGetTheirOwnOutcome,
 				"a blocked call does not block another": blockedCallsDoNotBlockOthers,
@@ -110,9 +111,9 @@ func failedGroupsWriteNothing(r sharedFixture) {
 	}
 	stale.HostID, stale.Version = "h", stale.Version+1
 	for name, bad := range map[string]func(*store.Tx) error{
-		"error":         func(*store.Tx) error { return fault.InvalidInput },
-		"panic":         func(*store.Tx) error { panic("bug") },
-		"duplicate key": r.add(100),
+		"error after a write": func(tx *store.Tx) error { return errors.Join(r.add(103)(tx), fault.InvalidInput) },
+		"panic":               func(*store.Tx) error { panic("bug") },
+		"duplicate key":       r.add(100),
 		"stale version": func(tx *store.Tx) error {
 			_, err := sandboxdb.MoveSandbox(r.ctx, tx, stale, sandbox.OnPlaced)
 			return err
@@ -135,6 +136,15 @@ func failedGroupsWriteNothing(r sharedFixture) {
 			if _, err := r.get(n); !errors.Is(err, fault.SandboxNotFound) {
 				r.Errorf("%s: sandbox %d: %v", name, n, err)
 			}
+		}
+	}
+}
+
+func rejectionsLeaveTheGroup(r sharedFixture) {
+	r.group(false, r.add(150), func(*store.Tx) error { return fault.InvalidInput }, r.add(151))
+	for _, n := range []int{150, 151} {
+		if _, err := r.get(n); err != nil {
+			r.Errorf("sandbox %d: %v", n, err)
 		}
 	}
 }

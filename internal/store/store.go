@@ -1,6 +1,6 @@
 // Package store runs transactions on the system's database.
 //
-// Only Update, UpdateShared and Attempt write. All SQL is in this package and its subpackages, written in
+// Only Update, UpdateShared, UpdateReport and Attempt write. All SQL is in this package and its subpackages, written in
 // the common subset of SQLite and MySQL; the dialect type holds the differences. Each transaction reads the
 // database's clock once.
 //
@@ -54,18 +54,33 @@ type Store struct {
 
 	freeSpace func() // may be nil
 
-	shared sharedQueue
+	shared, reports, reads sharedQueue
+	session                *lockSession
+	cache                  cache
 }
 
 // Open connects to the database and, if o.AutoMigrate is set, migrates it. It returns fault.SchemaUnknown
 // if this version cannot use the schema.
 func Open(ctx context.Context, o Options) (*Store, error) {
+	s, err := Connect(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.migrate(ctx, o.AutoMigrate); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// Connect is Open for a caller that works with any schema. It neither checks nor migrates it.
+func Connect(ctx context.Context, o Options) (*Store, error) {
 	d, p, err := connect(o)
 	if err != nil {
 		return nil, err
 	}
 	p.size(d, o.MaxConnections)
-	s := &Store{pools: p, d: d, log: o.Log, freeSpace: o.FreeSpace}
+	s := &Store{pools: p, d: d, log: o.Log, freeSpace: o.FreeSpace, session: newLockSession()}
+	s.reads.options = d.read
 	if d.singleWriter {
 		s.writeSem = make(chan struct{}, 1)
 	}
@@ -75,9 +90,6 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	err = s.firstPing(ctx)
 	if err == nil && s.locks == nil {
 		s.file, err = s.databaseFile(ctx)
-	}
-	if err == nil {
-		err = s.migrate(ctx, o.AutoMigrate)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
@@ -89,7 +101,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 func (s *Store) Close() error {
 	err := s.db.Close()
 	if s.locks != nil {
-		err = errors.Join(err, s.attempts.Close(), s.locks.Close())
+		err = errors.Join(err, s.attempts.Close(), s.locks.Close(), s.migrations.Close())
 	}
 	return ignore.Error(err, driver.ErrBadConn) // the server closed first
 }
@@ -146,6 +158,9 @@ type Tx struct {
 	d           *dialect
 	readOnly    bool
 	transitions []transition
+	counted     Counts // not yet written
+	cache       *cache
+	effects     int    // counts the statements and deferred writes, except those of Memoize
 	group       *group // nil unless several calls share the transaction
 }
 
@@ -172,7 +187,7 @@ func (tx *Tx) addTransition(m transition, kind, id, event, from, to string) {
 			m.ctx = tx.group.caller
 		}
 		m.attrs = []any{slog.String("kind", kind), slog.String("id", id), slog.String("event", event), slog.String("from", from), slog.String("to", to)}
-		tx.transitions = append(tx.transitions, m)
+		tx.transitions, tx.effects = append(tx.transitions, m), tx.effects+1
 	}
 }
 
@@ -261,11 +276,14 @@ func (s *Store) runOnce(ctx context.Context, db *sql.DB, o sql.TxOptions, fn fun
 			_ = raw.Rollback()
 		}
 	}()
-	tx := &Tx{tx: raw, d: &s.d, readOnly: o.ReadOnly}
+	tx := &Tx{tx: raw, d: &s.d, readOnly: o.ReadOnly, cache: &s.cache}
 	if tx.Now, err = tx.clock(ctx); err != nil {
 		return err
 	}
 	if err := fn(tx); err != nil {
+		return err
+	}
+	if err := tx.writeCounters(ctx); err != nil {
 		return err
 	}
 	err = raw.Commit()
@@ -304,6 +322,9 @@ func (s *Store) toFault(ctx context.Context, err error) error {
 	}
 	return fault.Wrap(fault.StoreUnavailable, err, "database")
 }
+
+// ReadOnly reports whether tx is a View.
+func (tx *Tx) ReadOnly() bool { return tx.readOnly }
 
 // Exec runs a statement and returns the number of matched rows.
 func (tx *Tx) Exec(ctx context.Context, query string, args ...any) (int64, error) {
@@ -378,9 +399,12 @@ func (tx *Tx) SkipLocked() string { return tx.d.exclusive + tx.d.skip }
 // holder.
 func (tx *Tx) ByKey() string { return tx.d.byKey }
 
-// ByIndex returns a table hint that forces the named index. Without it, MariaDB uses only the index's first
-// column for a descending range.
-func (tx *Tx) ByIndex(name string) string { return strings.Replace(tx.d.byKey, "PRIMARY", name, 1) }
+// ByIndex returns a table hint that forces the named index. Without it, SQLite chooses without statistics, and
+// MariaDB uses only the index's first column for a descending range.
+func (tx *Tx) ByIndex(name string) string { return fmt.Sprintf(tx.d.byIndex, name) }
+
+// OrderedJoin returns the operator of an inner join that reads its left table first.
+func (tx *Tx) OrderedJoin() string { return tx.d.orderedJoin }
 
 // Scanner is a row that can be read.
 type Scanner interface {

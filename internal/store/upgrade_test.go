@@ -2,6 +2,7 @@ package store_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/store"
@@ -68,4 +69,45 @@ func TestUpgradeAfterInterruptedMigration(t *testing.T) {
 	if all := number(`SELECT COUNT(*) FROM execution`); all != 2 || pending != 1 {
 		t.Errorf("%d executions, %d of them pending", all, pending)
 	}
+}
+
+// Writers queue behind an ALTER that waits for a long transaction, so the ALTER must give way.
+func TestMigrationGivesWayToWriters(t *testing.T) {
+	dsn, ctx := service.MariaDB(t), t.Context()
+	s := open(t, dsn)
+	exec := func(statement string) {
+		t.Helper()
+		if err := s.Update(ctx, func(tx *store.Tx) error { _, err := tx.Exec(ctx, statement); return err }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	exec(`ALTER TABLE sandbox DROP KEY sandbox_due, DROP KEY sandbox_host_state`)
+	exec(`DELETE FROM goose_db_version WHERE version_id > 38`)
+	exec(`DELETE FROM schema_step WHERE name > '0039'`)
+	ended := make(chan error, 2)
+	err := s.View(ctx, func(tx *store.Tx) error {
+		if _, err := tx.Row(ctx, `SELECT COUNT(*) FROM sandbox`, nil, new(int)); err != nil {
+			return err
+		}
+		for range cap(ended) {
+			go func() {
+				next, err := store.Open(ctx, store.Options{DSN: dsn, AutoMigrate: true})
+				if err == nil {
+					err = next.Close()
+				}
+				ended <- err
+			}()
+		}
+		eventually(t, "the ALTER waits", func() bool {
+			waits, _ := tx.Row(ctx, `SELECT 1 FROM information_schema.processlist WHERE db = DATABASE() AND state = 'Waiting for table metadata lock'`, nil, new(int))
+			return waits
+		})
+		exec(`UPDATE sandbox SET version = 1`)
+		_, err := tx.Row(ctx, `SELECT 1`, nil, new(int)) // fails if the writer has waited until the server ended this transaction
+		return err
+	})
+	if err := errors.Join(err, <-ended, <-ended); err != nil {
+		t.Fatal(err)
+	}
+	exec(`UPDATE sandbox FORCE INDEX (sandbox_due) SET version = 1`)
 }

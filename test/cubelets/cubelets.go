@@ -13,6 +13,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -24,8 +25,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/changelog"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -36,9 +39,13 @@ type Options struct {
 	Hosts     int
 	Room      host.Resources // of each
 	Artifacts []string       // that each holds
-	Token     config.Secret
-	Masters   []string      // each host reports to one of them after the other
-	Every     time.Duration // between two reports of a host; 0: a second
+	// ArtifactsOf, if set, returns those of the host with a number instead.
+	ArtifactsOf func(host int) []string
+	// Current makes the hosts keep a mark and offer transfers of saved state, as cubelets since 0.4.0 do.
+	Current bool
+	Token   config.Secret
+	Masters []string      // each host reports to one of them after the other
+	Every   time.Duration // between two reports of a host; 0: a second
 
 	// Faults, drawn from Seed.
 	Seed uint64
@@ -51,6 +58,7 @@ type Fleet struct {
 	Hosts []*Host
 
 	o       Options
+	masters atomic.Pointer[[]*roleapi.HostClient]
 	cancel  context.CancelFunc
 	reports sync.WaitGroup
 }
@@ -60,6 +68,7 @@ func Start(ctx context.Context, o Options) (_ *Fleet, err error) {
 	o.Every = cmp.Or(o.Every, time.Second)
 	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	f := &Fleet{o: o, cancel: cancel}
+	f.SetMasters(o.Masters)
 	defer func() {
 		if err != nil {
 			f.Close()
@@ -73,15 +82,32 @@ func Start(ctx context.Context, o Options) (_ *Fleet, err error) {
 		f.Hosts = append(f.Hosts, h)
 	}
 	for _, h := range f.Hosts {
-		if err := h.register(ctx, h.masters[0]); err != nil {
+		if err := h.register(ctx, h.master(0)); err != nil {
 			return nil, fmt.Errorf("register %s: %w", h.ID, err)
 		}
-		if err := h.report(ctx, h.masters[0]); err != nil {
+		if err := h.report(ctx, h.master(0)); err != nil {
 			return nil, fmt.Errorf("report %s: %w", h.ID, err)
 		}
 		f.reports.Go(func() { h.reportLoop(own, o.Every) })
 	}
 	return f, nil
+}
+
+// SetMasters replaces Options.Masters.
+func (f *Fleet) SetMasters(urls []string) {
+	var masters []*roleapi.HostClient
+	for _, url := range urls {
+		masters = append(masters, roleapi.NewHostClient(url, f.o.Token.Reveal()))
+	}
+	f.masters.Store(&masters)
+}
+
+// Report sends one heartbeat of each host now.
+func (f *Fleet) Report(ctx context.Context) (err error) {
+	for _, h := range f.Hosts {
+		err = errors.Join(err, h.report(ctx, h.master(0)))
+	}
+	return err
 }
 
 // Close ends all hosts.
@@ -103,19 +129,26 @@ type Host struct {
 	hostpb.UnimplementedHostServiceServer
 	ID host.ID
 
-	o       *Options
-	port    int
-	server  *grpc.Server
-	served  chan struct{}
-	masters []*roleapi.HostClient
+	o         *Options
+	port      int
+	server    *grpc.Server
+	served    chan struct{}
+	master    func(turn int) *roleapi.HostClient
+	early     wake.Signal // triggers a heartbeat
+	artifacts []string
 
-	mu       sync.Mutex
-	rng      *rand.Rand
-	boxes    map[string]*hostpb.Sandbox
-	used     host.Resources
-	most     host.Resources // that were ever used
-	revision int64
-	creating int32
+	mu            sync.Mutex
+	rng           *rand.Rand
+	boxes         map[string]*hostpb.Sandbox
+	used          host.Resources
+	most          host.Resources // that were ever used
+	revision      int64
+	creating      int32
+	idle          map[string]chan struct{}
+	changes       changelog.Log
+	origin        roleapi.HostOrigin
+	digest        string // of the artifacts that the masters know
+	sweeps, lists int    // see Asked
 }
 
 func (f *Fleet) listen(ctx context.Context, i int) (*Host, error) {
@@ -125,11 +158,19 @@ func (f *Fleet) listen(ctx context.Context, i int) (*Host, error) {
 	}
 	h := &Host{
 		ID: hostID(i), o: &f.o, served: make(chan struct{}), boxes: map[string]*hostpb.Sandbox{},
+		early: wake.New(), idle: map[string]chan struct{}{}, artifacts: f.o.Artifacts,
 		rng: rand.New(rand.NewPCG(f.o.Seed, uint64(i))), // to be repeated
 	}
 	h.port = l.Addr().(*net.TCPAddr).Port // it listens on TCP
-	for m := range f.o.Masters {
-		h.masters = append(h.masters, roleapi.NewHostClient(f.o.Masters[(i+m)%len(f.o.Masters)], f.o.Token.Reveal()))
+	h.master = func(turn int) *roleapi.HostClient {
+		masters := *f.masters.Load()
+		return masters[(i+turn)%len(masters)]
+	}
+	if f.o.ArtifactsOf != nil {
+		h.artifacts = f.o.ArtifactsOf(i)
+	}
+	if f.o.Current {
+		h.origin.Machine = host.Machine(h.ID + "/boot")
 	}
 	h.server = grpc.NewServer(
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
@@ -143,17 +184,34 @@ func (f *Fleet) listen(ctx context.Context, i int) (*Host, error) {
 }
 
 func (h *Host) register(ctx context.Context, to *roleapi.HostClient) error {
-	return to.Register(ctx, roleapi.HostRegisterRequest{
+	q := roleapi.HostRegisterRequest{
 		NodeID: string(h.ID), HostIP: "127.0.0.1", GRPCPort: h.port, InstanceType: kind, Capacity: h.o.Room, Allocatable: h.o.Room, Version: "test",
-	})
+	}
+	h.mu.Lock()
+	q.HostOrigin, h.digest = h.origin, ""
+	h.mu.Unlock()
+	if h.o.Current {
+		q.Restore, q.TemplateCache = &host.Restore{Arch: "amd64"}, true
+		q.Drivers, q.DefaultDriver = []string{host.DriverRunsc}, host.DriverRunsc
+		q.DriverCapabilities = map[string]host.DriverCapabilities{host.DriverRunsc: {SavesFiles: true, SavesMemory: true, IdlePause: true}}
+	}
+	return to.Register(ctx, q)
 }
 
 func (h *Host) report(ctx context.Context, to *roleapi.HostClient) error {
 	h.mu.Lock()
 	h.revision++ // counts reports too: one that is overtaken on its way is known for it
-	q := roleapi.HostStatusRequest{Ready: true, Allocated: h.used, Sandboxes: len(h.boxes), Artifacts: h.o.Artifacts, Revision: h.revision}
+	q := roleapi.HostStatusRequest{
+		Ready: true, Allocated: h.used, Sandboxes: int(h.used.Slots), Artifacts: h.artifacts, Revision: h.revision, Idle: h.reportIdle(), HostOrigin: h.origin,
+	}.Abridged(h.digest)
 	h.mu.Unlock()
-	return to.Report(ctx, h.ID, q)
+	resp, err := to.Exchange(ctx, h.ID, q)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.digest = resp.ArtifactsDigest; resp.Mark != (host.Mark{}) {
+		h.origin.Mark, h.origin.HasData = resp.Mark, true
+	}
+	return err
 }
 
 // reportLoop reports to one master after the other, as behind a balancer. One
@@ -166,9 +224,10 @@ func (h *Host) reportLoop(ctx context.Context, every time.Duration) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		case <-h.early:
 		}
 		bounded, cancel := context.WithTimeout(ctx, 10*every)
-		to := h.masters[n%len(h.masters)]
+		to := h.master(n)
 		if err := h.report(bounded, to); errors.Is(err, fault.HostUnknown) {
 			_ = h.register(bounded, to) // the next report tells
 		}
@@ -215,6 +274,7 @@ func (h *Host) admit(q *hostpb.CreateSandboxRequest) (box *hostpb.Sandbox, lost 
 		SandboxId: q.GetSandboxId(), TemplateId: q.GetTemplateId(), ArtifactId: q.GetArtifactId(), State: hostpb.SandboxState_SANDBOX_STATE_RUNNING, Ip: "10.0.0.2", Resources: q.GetResources(),
 	}
 	h.boxes[q.GetSandboxId()] = box
+	h.changes.Add(q.GetSandboxId())
 	return proto.CloneOf(box), lost, wait, nil
 }
 
@@ -229,7 +289,7 @@ func (h *Host) full(id string) error {
 
 func (h *Host) truth() *hostpb.HostTruth {
 	return &hostpb.HostTruth{
-		Revision: h.revision, Allocated: messageOf(h.used), Allocatable: messageOf(h.o.Room), Sandboxes: int32(len(h.boxes)), Creating: h.creating, // a few
+		Revision: h.revision, Allocated: messageOf(h.used), Allocatable: messageOf(h.o.Room), Sandboxes: int32(h.used.Slots), Creating: h.creating, // a few
 	}
 }
 
@@ -237,12 +297,7 @@ func (h *Host) truth() *hostpb.HostTruth {
 func (h *Host) DeleteSandbox(_ context.Context, q *hostpb.DeleteSandboxRequest) (*hostpb.DeleteSandboxResponse, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	box, existed := h.boxes[q.GetSandboxId()]
-	if existed {
-		delete(h.boxes, q.GetSandboxId())
-		h.used = h.used.Sub(resourcesOf(box.GetResources()))
-		h.revision++
-	}
+	existed := h.remove(q.GetSandboxId())
 	return &hostpb.DeleteSandboxResponse{Existed: existed, Truth: h.truth()}, nil
 }
 
@@ -255,17 +310,6 @@ func (h *Host) GetSandbox(_ context.Context, q *hostpb.GetSandboxRequest) (*host
 		return nil, serve.GRPCError(fault.New(fault.SandboxNotFound, "sandbox %s", q.GetSandboxId()))
 	}
 	return &hostpb.GetSandboxResponse{Sandbox: proto.CloneOf(box)}, nil
-}
-
-// ListSandboxes is the host's truth.
-func (h *Host) ListSandboxes(context.Context, *hostpb.ListSandboxesRequest) (*hostpb.ListSandboxesResponse, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	var list []*hostpb.Sandbox
-	for _, b := range h.boxes {
-		list = append(list, proto.CloneOf(b))
-	}
-	return &hostpb.ListSandboxesResponse{Sandboxes: list}, nil
 }
 
 // Live is where each sandbox of the fleet is. One that two hosts have is an

@@ -42,7 +42,7 @@ func (svc *Service) serveKnown(r *http.Request, req roleapi.KnownRequest) (resp 
 }
 
 func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route roleapi.Route, err error) {
-	err = svc.DB.View(ctx, func(tx *store.Tx) error {
+	err = svc.DB.ViewShared(store.WillRead(ctx, id), func(tx *store.Tx) error {
 		s, err := sandboxdb.GetSandbox(ctx, tx, id)
 		if err != nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -20,11 +21,14 @@ import (
 )
 
 const (
-	feedRetention    = 4096                   // events kept for proxies that fall behind
+	feedRetention    = 65_536                 // events kept for proxies that fall behind
 	feedPollInterval = 100 * time.Millisecond // between polls of the rows while a proxy waits
-	feedOverlap      = 5 * time.Second        // how long after its timestamp a change may commit
-	feedMaxWait      = 30 * time.Second       // longest wait of one request
-	feedPageSize     = 1000                   // rows per poll; a full page resets the feed
+	feedTimePerRow   = 50 * time.Microsecond  // is added to that for each row of the last poll
+	feedMaxInterval  = time.Second
+	feedOverlap      = sandboxdb.CommitDelay
+	feedMaxWait      = 30 * time.Second // longest wait of one request
+	feedPageSize     = 1000             // IDs in one response
+	feedMaxRows      = 50_000           // of one poll; more reset the feed
 )
 
 // changeFeed numbers the changes that any master makes to sandbox rows, as this process sees them.
@@ -38,12 +42,30 @@ type changeFeed struct {
 	from    time.Time  // the database's time at the last poll
 	seen    map[sandbox.ID]sandboxdb.Change
 	revoked int64 // sandboxdb.Revocations at the last poll
+	rows    int   // that the last poll read
 
 	mu     sync.Mutex
 	next   int64
 	events []sandbox.ID // the last has the number next-1
 	reset  int64        // events before this number are unknown
 	cursor feedCursor   // corresponds to next
+	polls  []feedPoll   // of the last maxCursorAge
+	busy   bool         // the last poll read more than a page
+}
+
+// feedPoll is the database's time of a poll, in microseconds, and the feed's next number after it.
+type feedPoll struct{ at, next int64 }
+
+// position returns a number before which the holder of another master's cursor knows all events, if the feed is busy.
+func (f *changeFeed) position(c feedCursor) (after int64, ok bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	// A poll that ended before the cursor's began saw nothing that the cursor's did not.
+	later, _ := slices.BinarySearchFunc(f.polls, c.at+1, func(p feedPoll, at int64) int { return cmp.Compare(p.at, at) })
+	if !f.busy || later < 2 || c.revoked != f.cursor.revoked {
+		return 0, false
+	}
+	return f.polls[later-2].next, true
 }
 
 func newFeed() *changeFeed {
@@ -58,22 +80,22 @@ func (f *changeFeed) since(after int64) (list []sandbox.ID, next int64, cursor f
 	if after < max(first, f.reset) || after > f.next {
 		return nil, f.next, f.cursor, false
 	}
-	return append(list, f.events[after-first:]...), f.next, f.cursor, true
+	return slices.Clone(f.events[after-first:]), f.next, f.cursor, true
 }
 
-func (f *changeFeed) add(list []sandbox.ID, all bool, cursor feedCursor) {
+func (f *changeFeed) add(list []sandbox.ID, all, busy bool, cursor feedCursor) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.cursor = cursor
+	f.cursor, f.busy = cursor, busy
 	f.events = append(f.events, list...)
 	f.next += int64(len(list))
 	if all {
 		f.next++
 		f.reset, f.events = f.next, nil
 	}
-	if more := len(f.events) - feedRetention; more > 0 {
-		f.events = append([]sandbox.ID(nil), f.events[more:]...)
-	}
+	f.events = f.events[max(0, len(f.events)-feedRetention):]
+	f.polls = slices.DeleteFunc(f.polls, func(p feedPoll) bool { return p.at > cursor.at || p.at < cursor.at-maxCursorAge.Microseconds() })
+	f.polls = append(f.polls, feedPoll{cursor.at, f.next})
 }
 
 // pollChanges reads changed rows, unless another request has just done so.
@@ -81,7 +103,7 @@ func (svc *Service) pollChanges(ctx context.Context) error {
 	f := svc.feed
 	f.polling.Lock()
 	defer f.polling.Unlock()
-	if time.Since(f.at) < feedPollInterval {
+	if time.Since(f.at) < min(feedPollInterval+time.Duration(f.rows)*feedTimePerRow, feedMaxInterval) {
 		return nil
 	}
 	var list []sandboxdb.Change
@@ -97,7 +119,7 @@ func (svc *Service) pollChanges(ctx context.Context) error {
 		if revoked, err = sandboxdb.Revocations(ctx, tx); err != nil {
 			return err
 		}
-		list, err = sandboxdb.ChangedSince(ctx, tx, from.Add(-feedOverlap), feedPageSize)
+		list, err = sandboxdb.ChangedSince(ctx, tx, from.Add(-feedOverlap), feedMaxRows)
 		return err
 	})
 	if err != nil {
@@ -115,8 +137,8 @@ func (svc *Service) pollChanges(ctx context.Context) error {
 			delete(f.seen, id)
 		}
 	}
-	f.add(fresh, idle || len(list) == feedPageSize || revoked != f.revoked, newCursor(now, revoked, list))
-	f.at, f.from, f.revoked = time.Now(), now, revoked
+	f.add(fresh, idle || len(list) == feedMaxRows || revoked != f.revoked, len(list) >= feedPageSize, newCursor(now, revoked, list))
+	f.at, f.from, f.revoked, f.rows = time.Now(), now, revoked, len(list)
 	return nil
 }
 
@@ -152,14 +174,26 @@ func (svc *Service) advance(ctx context.Context, a *roleapi.RouteEvents) error {
 		return err
 	}
 	feedID, from := parseFeedName(a.Feed)
-	list, next, cursor, complete := svc.feed.since(a.Next)
-	a.Feed, a.Next = cursor.name(svc.feed.id), next
-	if complete && feedID == svc.feed.id {
+	after, known := a.Next, feedID == svc.feed.id
+	if !known {
+		if after, known = svc.feed.position(from); known {
+			// The response repeats a few events. A proxy that alternates between masters must not spin on them.
+			_ = backoff.Sleep(ctx, feedPollInterval) // ctx does not end
+		}
+	}
+	list, next, cursor, complete := svc.feed.since(after)
+	if complete && known {
+		// A page keeps the old cursor, from which another master sends all at once.
+		if len(list) > feedPageSize && feedID == svc.feed.id {
+			list, next, cursor = list[:feedPageSize], after+feedPageSize, from
+		}
 		for _, id := range list {
 			a.SandboxIDs = append(a.SandboxIDs, string(id))
 		}
+		a.Feed, a.Next = cursor.name(svc.feed.id), next
 		return nil
 	}
+	a.Feed, a.Next = cursor.name(svc.feed.id), next
 	ids, complete, err := svc.changedSince(ctx, from)
 	a.SandboxIDs, a.Reset = append(a.SandboxIDs, ids...), !complete
 	return err

@@ -40,12 +40,14 @@ type Backlog struct {
 	PollInterval  time.Duration // between looks for room that was freed through another master
 	ShareInterval time.Duration // between updates of the summary and of the holds
 
-	id        string
-	wake      wake.Signal
-	vacant    vacantFleet
-	foreign   []hold // of other masters; only dispatch uses them
-	foreignAt time.Time
-	shared    bool // the database may have this master's summary; only share uses it
+	id         string
+	wake       wake.Signal
+	vacant     vacantFleet
+	foreign    []hold // of other masters; only dispatch uses them
+	foreignAt  time.Time
+	accounts   map[string]*quota.Account // by owner; see ampleTime
+	accountsAt time.Time
+	shared     bool // the database may have this master's summary; only share uses it
 
 	mu      sync.Mutex
 	flows   map[flowKey]*flow

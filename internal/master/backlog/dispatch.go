@@ -152,12 +152,35 @@ func (b *Backlog) reserve(ctx context.Context, room *Room, lackedQuota bool) err
 	return err
 }
 
-func (b *Backlog) checkQuota(ctx context.Context, r Request) error {
+// A tenant with room for ampleRequests like the present one is not read again for ampleTime, because the dispatcher
+// serves one request at a time. The transaction that takes the quota still enforces it.
+const (
+	ampleRequests = 64
+	ampleTime     = 250 * time.Millisecond
+)
+
+// checkQuota is for the dispatcher's goroutine only.
+func (b *Backlog) checkQuota(ctx context.Context, r Request) (err error) {
 	if r.Quota == (quota.Demand{}) {
 		return nil
+	}
+	if time.Since(b.accountsAt) > ampleTime {
+		b.accounts, b.accountsAt = map[string]*quota.Account{}, time.Now()
+	}
+	if a := b.accounts[r.Owner]; a != nil && new(*a).Take(quota.Demand{}.Add(r.Quota, ampleRequests)) == nil {
+		return a.Take(r.Quota)
+	}
+	b.accounts[r.Owner], err = b.readQuota(ctx, r)
+	return err
+}
+
+// readQuota returns a tenant's account if it has room for r besides the requests that were granted.
+func (b *Backlog) readQuota(ctx context.Context, r Request) (*quota.Account, error) {
+	if r.Quota == (quota.Demand{}) {
+		return nil, nil
 	}
 	b.mu.Lock()
 	granted := b.granted[r.Owner] // before the read, so that a create cannot be missing from both
 	b.mu.Unlock()
-	return b.DB.View(ctx, func(tx *store.Tx) error { return quota.Check(ctx, tx, r.Owner, granted, r.Quota) })
+	return store.Read(ctx, b.DB, func(tx *store.Tx) (*quota.Account, error) { return quota.Check(ctx, tx, r.Owner, granted, r.Quota) })
 }

@@ -116,7 +116,7 @@ func (b *Backlog) updateHolds(ctx context.Context) error {
 
 // hostsToHold returns the hosts that t would get without the sandboxes that have overtaken it.
 func (b *Backlog) hostsToHold(ctx context.Context, t *ticket) ([]host.ID, error) {
-	if err := b.checkQuota(ctx, t.Request); err != nil {
+	if _, err := b.readQuota(ctx, t.Request); err != nil {
 		return nil, err
 	}
 	later, err := store.Read(ctx, b.DB, func(tx *store.Tx) ([]sandboxdb.HostLoad, error) { return sandboxdb.LoadSince(ctx, tx, t.hold.Since) })

@@ -68,7 +68,7 @@ func withinQuota(ctx context.Context, tx *store.Tx, g group, counted quota.Deman
 		return int64(g.Count), nil
 	}
 	n := sort.Search(g.Count, func(i int) bool {
-		err := quota.Check(ctx, tx, g.Owner, counted.Add(g.Quota, int64(i)), g.Quota)
+		_, err := quota.Check(ctx, tx, g.Owner, counted.Add(g.Quota, int64(i)), g.Quota)
 		if err != nil && !errors.Is(err, fault.QuotaExceeded) && !errors.Is(err, fault.TenantNotFound) {
 			failure = err
 		}

@@ -46,7 +46,7 @@ func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest, 
 	p := svc.newPlan(ctx, req, svc.Placer.Rules.Load())
 	p.ownWritable = writable
 	update := func(fn func(tx *store.Tx) error) error {
-		return masterdb.RetryConflicts(ctx, func() error { return svc.DB.UpdateShared(ctx, fn) })
+		return masterdb.RetryConflicts(ctx, func() error { return svc.DB.UpdateShared(quota.Expect(ctx, p.owner), fn) })
 	}
 	if req.RequestID == "" {
 		return p, update(func(tx *store.Tx) error { return p.store(ctx, tx, svc.Lifecycle.Deletion) })

@@ -27,7 +27,7 @@ func (svc *Service) Audit(ctx context.Context) error {
 		return err
 	}
 	// Read the rows first: a copy that is published during the listing must not look missing.
-	copies, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Copy, error) { return durabledb.Stored(ctx, tx) })
+	copies, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]durabledb.StoredCopy, error) { return durabledb.Stored(ctx, tx) })
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,8 @@ func (svc *Service) Audit(ctx context.Context) error {
 		return err
 	}
 	errs := []error{svc.recordUnknown(ctx, s, l, known)}
-	for _, c := range copies {
+	for _, stored := range copies {
+		c := sandbox.Copy{Object: sandbox.Object{ID: stored.ID}, Manifest: stored.Manifest, Damage: stored.Damage}
 		if _, listed := l.Copies[c.Manifest]; listed && c.Damage == missingManifest {
 			errs = append(errs, svc.setDamage(ctx, c, ""))
 		} else if !listed && c.Damage == "" {

@@ -195,7 +195,7 @@ func (svc *Service) CheckHost(ctx context.Context, id host.ID) (unknown map[stri
 	ctx, cancel := context.WithTimeout(ctx, hostCheckTimeout)
 	defer cancel()
 	in, errs := svc.Inspect(false), make([]error, len(copies))
-	hostconn.Each(copies, 2*maxTransfers, func(i int, c sandbox.Copy) { errs[i] = in.check(ctx, c) })
+	hostconn.Each(copies, 2*svc.Transfers(), func(i int, c sandbox.Copy) { errs[i] = in.check(ctx, c) })
 	unknown = map[string]error{}
 	for i, err := range errs {
 		if err != nil && !isDamage(err) {

@@ -3,7 +3,11 @@ package durable
 import (
 	"context"
 	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
 	"time"
+	"unique"
 
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
@@ -23,19 +27,24 @@ const (
 	idleRatio = 1000
 )
 
-// Checker finds copies that have become unusable, and damage that has gone. Its memory only saves work.
+// Checker finds copies that have become unusable, and damage that has gone. A round examines one page of them,
+// and those whose image has changed. Its memory only saves work.
 type Checker struct {
 	Service *Service
 
-	checks  map[string]*lastCheck // by manifest; nil before the first round
+	checks  map[string]*lastCheck // by manifest
 	roundAt time.Time
+	after   string // the last copy of the previous page
+	// pass counts the passes over all copies. Pass 0 starts at a random copy, so that restarts starve none.
+	pass int
 }
 
 type lastCheck struct {
-	durabledb.Condition
+	image    string    // its state and checksum
 	at       time.Time // zero: the copy is due
 	took     time.Duration
 	failures int // consecutive checks that did not find the copy intact
+	pass     int // the last that listed the copy
 }
 
 // Run checks until ctx ends.
@@ -51,57 +60,98 @@ func (ck *Checker) Run(ctx context.Context) {
 	})
 }
 
-func (ck *Checker) round(ctx context.Context) (failure error) {
-	svc := ck.Service
-	ck.roundAt = time.Now()
-	all, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]durabledb.Condition, error) { return durabledb.Conditions(ctx, tx) })
+// start chooses the first page.
+func (ck *Checker) start(ctx context.Context, tx *store.Tx) error {
+	n, err := durabledb.Count(ctx, tx)
 	if err != nil {
 		return err
 	}
-	in := svc.Inspect(false)
-	for _, c := range ck.due(all, ck.roundAt) {
-		if ctx.Err() != nil || time.Since(ck.roundAt) > roundIntervals*svc.Interval {
-			break
+	if ck.pass = 1; n > pageSize {
+		ck.pass = 0
+		ck.after, err = durabledb.IDAt(ctx, tx, rand.IntN(n))
+	}
+	if err == nil {
+		ck.checks = map[string]*lastCheck{}
+	}
+	return err
+}
+
+func (ck *Checker) round(ctx context.Context) (failure error) {
+	svc := ck.Service
+	ck.roundAt = time.Now()
+	var changed []durabledb.Condition
+	page, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (_ []durabledb.Condition, err error) {
+		if ck.checks == nil {
+			if err := ck.start(ctx, tx); err != nil {
+				return nil, err
+			}
 		}
+		if changed, err = durabledb.OfChangedImages(ctx, tx, tx.Now.Add(-2*roundIntervals*svc.Interval-lookBack), 10*pageSize); err != nil {
+			return nil, err
+		}
+		return durabledb.Conditions(ctx, tx, ck.after, pageSize)
+	})
+	if err != nil {
+		return err
+	}
+	for _, c := range changed {
+		if ck.checks[c.Manifest] == nil {
+			ck.checks[c.Manifest] = &lastCheck{}
+		}
+	}
+	changed = slices.DeleteFunc(changed, func(c durabledb.Condition) bool { return slices.Contains(page, c) })
+	in := svc.Inspect(false)
+	for _, due := range ck.due(append(changed, page...), ck.roundAt) {
+		if ctx.Err() != nil || time.Since(ck.roundAt) > roundIntervals*svc.Interval {
+			return failure // the next round continues with this page
+		}
+		c := ck.checks[due.Manifest]
 		c.at = time.Now()
-		err := in.checkID(ctx, c.ID)
+		err := in.checkID(ctx, due.ID)
 		if c.failures++; err == nil {
 			c.failures, c.took = 0, time.Since(c.at)
 		} else if !isDamage(err) {
 			failure = err
 		}
 	}
+	if len(page) == pageSize {
+		ck.after = page[pageSize-1].ID
+		return failure
+	}
+	maps.DeleteFunc(ck.checks, func(_ string, c *lastCheck) bool { return c.pass < ck.pass })
+	ck.after, ck.pass = "", ck.pass+1
 	return failure
 }
 
-// due returns the copies to check now, in random order so that restarts starve none.
-func (ck *Checker) due(all []durabledb.Condition, now time.Time) (due []*lastCheck) {
-	checks, unit := make(map[string]*lastCheck, len(all)), ck.Service.Interval
+// due returns the copies of a page to check now, in random order.
+func (ck *Checker) due(page []durabledb.Condition, now time.Time) (due []durabledb.Condition) {
 	var total time.Duration
-	for _, c := range all {
-		last := ck.checks[c.Manifest]
+	for _, c := range ck.checks {
+		total += c.took
+	}
+	unit := ck.Service.Interval
+	period := min(max(idleRatio*total, minCheckIntervals*unit), maxCheckIntervals*unit)
+	for _, c := range page {
+		last, image := ck.checks[c.Manifest], unique.Make(c.ImageState+c.ImageSHA256).Value()
 		if last == nil {
-			if last = (&lastCheck{Condition: c}); ck.checks != nil && c.ImageState != string(template.ArtifactFailed) {
+			if last = (&lastCheck{image: image}); ck.pass > 1 && c.ImageState != string(template.ArtifactFailed) {
 				last.at = now // its upload has just checked it
 			}
+			ck.checks[c.Manifest] = last
 		}
-		if last.ImageState != c.ImageState || last.ImageSHA256 != c.ImageSHA256 {
-			last.at = time.Time{}
+		if last.pass = ck.pass; last.image != image {
+			last.image, last.at = image, time.Time{}
 		}
-		last.Condition, checks[c.Manifest], total = c, last, total+last.took
-	}
-	ck.checks = checks
-	period := min(max(idleRatio*total, minCheckIntervals*unit), maxCheckIntervals*unit)
-	for _, c := range checks {
 		wait := period
 		if c.Damaged { // its check may read the data
-			wait = backoff.Delay(roundIntervals*unit, maxCheckIntervals*unit, c.failures-1)
-		} else if c.failures > 0 {
-			wait = backoff.Delay(roundIntervals*unit, period, c.failures-1)
+			wait = backoff.Delay(roundIntervals*unit, maxCheckIntervals*unit, last.failures-1)
+		} else if last.failures > 0 {
+			wait = backoff.Delay(roundIntervals*unit, period, last.failures-1)
 		}
-		if now.Sub(c.at) >= wait {
+		if now.Sub(last.at) >= wait {
 			due = append(due, c)
 		}
 	}
+	rand.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
 	return due
 }

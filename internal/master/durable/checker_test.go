@@ -26,7 +26,7 @@ func TestCheckerSchedule(t *testing.T) {
 	} {
 		start, got := time.Unix(1e9, 0), time.Duration(0)
 		c.last.at = start
-		ck := Checker{Service: New(Config{Interval: 5 * time.Second}), checks: map[string]*lastCheck{"": &c.last}}
+		ck := Checker{Service: New(Config{Interval: 5 * time.Second}), checks: map[string]*lastCheck{"": &c.last}, pass: 2}
 		for got <= c.want && len(ck.due([]durabledb.Condition{c.change}, start.Add(got))) == 0 {
 			got += time.Minute
 		}

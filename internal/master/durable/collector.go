@@ -27,6 +27,11 @@ const (
 	// These list the whole store, so they run only after so many times Config.Interval.
 	chunkIntervals = 12
 	auditIntervals = 720
+
+	// pageSize is how many copies a round of a task examines in their turn, besides those that have changed.
+	pageSize = 500
+	// maxCatchUp bounds the search for ended objects after a start or a suspension. The pages cover the rest.
+	maxCatchUp = 10 * time.Minute
 )
 
 // Collector removes the copies of deleted objects and the remains of transfers, and compares the object
@@ -35,6 +40,9 @@ type Collector struct {
 	Service *Service
 
 	comparedAt, collectedAt, auditedAt, remainsAt time.Time
+
+	endedAt time.Time // of the last search for ended objects, by the database's clock
+	after   string    // the last copy that such a search has examined in its turn
 }
 
 // Run collects until ctx ends. An unreachable store does not delay the work on hosts.
@@ -63,14 +71,29 @@ func (gc *Collector) cleanHosts(ctx context.Context) error {
 	}
 	var ended []sandbox.Copy
 	var hosts []host.ID
+	var page []string
+	var now time.Time
 	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		if ended, err = durabledb.Ended(ctx, tx, masterdb.ListLimit); err == nil {
+		now = tx.Now
+		recent, err := durabledb.EndedSince(ctx, tx, now.Add(-min(now.Sub(gc.endedAt), maxCatchUp)-lookBack))
+		if err != nil {
+			return err
+		}
+		if page, err = durabledb.IDsAfter(ctx, tx, gc.after, pageSize); err != nil {
+			return err
+		}
+		if ended, err = durabledb.Ended(ctx, tx, append(recent, page...)); err == nil {
 			hosts, err = durabledb.HostsWithSpares(ctx, tx)
 		}
 		return err
 	})
 	if err == nil {
 		err = inBatches(ctx, svc.DB, ended, func(tx *store.Tx, c sandbox.Copy) error { return release(ctx, tx, c) })
+	}
+	if err == nil {
+		if gc.endedAt, gc.after = now, ""; len(page) == pageSize {
+			gc.after = page[pageSize-1]
+		}
 	}
 	errs := make([]error, len(hosts))
 	hostconn.Each(hosts, 2, func(i int, id host.ID) { errs[i] = svc.dropSpares(ctx, id) })

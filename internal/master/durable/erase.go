@@ -23,7 +23,7 @@ func (svc *Service) erase(ctx context.Context, id string) error {
 	ctx, cancel := svc.Tasks.Detach(ctx, briefTimeout)
 	defer cancel()
 	var stored bool
-	needed, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (_ bool, err error) {
+	needed, err := store.ReadShared(ctx, svc.DB, func(tx *store.Tx) (_ bool, err error) {
 		if stored, err = durabledb.HasCopies(ctx, tx, id); stored || err != nil || id == "" {
 			return stored, err
 		}

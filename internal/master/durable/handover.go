@@ -171,6 +171,9 @@ func (svc *Service) moveSandbox(ctx context.Context, tx *store.Tx, h *handover) 
 	if err := leaveBehind(ctx, tx, h.Object, s.HostID, int64(h.generation())-1); err != nil {
 		return err
 	}
+	if err := sandboxdb.SettleExpiry(ctx, tx, &s); err != nil {
+		return err
+	}
 	s.Reinstalled()
 	s.HostID, s.Lifecycle.WithMemory = h.to, h.stored.WithMemory && !h.opts.FilesOnly
 	if _, err := sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnMoved); err != nil {

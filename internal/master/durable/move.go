@@ -91,12 +91,12 @@ func (svc *Service) Stranded(ctx context.Context, s sandbox.Sandbox) (stranded, 
 			return released, false, err
 		}
 	}
-	c, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(ctx, tx, s.ID) })
+	c, err := store.ReadShared(store.WillRead(ctx, s.ID), svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(ctx, tx, s.ID) })
 	if err != nil || s.Detached() || !c.Durable() && c.HostGeneration <= s.Lifecycle.Generation {
 		return s.Detached(), c.Durable(), err
 	}
-	// A resume would cancel a move in progress. This needs no slot, so it brings its own.
-	if err := svc.withLock(ctx, make(chan struct{}, 1), moveLock(c.ID), func(context.Context) error { return nil }); err != nil {
+	// A resume would cancel a move in progress.
+	if err := svc.withLock(ctx, nil, moveLock(c.ID), func(context.Context) error { return nil }); err != nil {
 		return false, false, err
 	}
 	reported, err := svc.inspect(ctx, s.HostID, s.ID)

@@ -21,7 +21,7 @@ func (svc *Service) ReleaseHost(ctx context.Context, tx *store.Tx, id host.ID) (
 			kept = append(kept, item)
 		}
 	}
-	sandboxes, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: masterdb.LiveStates, Limit: masterdb.ListLimit})
+	sandboxes, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: masterdb.LiveStates, Limit: sandboxdb.NoLimit})
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +32,7 @@ func (svc *Service) ReleaseHost(ctx context.Context, tx *store.Tx, id host.ID) (
 		}
 		keep(c, client.HostItem{State: string(sandbox.Paused), SizeBytes: c.Bytes})
 	}
-	snapshots, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: id, States: []sandbox.SnapshotState{sandbox.SnapReady}, Limit: masterdb.ListLimit})
+	snapshots, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: id, States: []sandbox.SnapshotState{sandbox.SnapReady}, Limit: sandboxdb.NoLimit})
 	if err != nil {
 		return nil, err
 	}

@@ -38,9 +38,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-// maxTransfers limits the uploads of a master, and separately its installs. Each holds a database lock.
-const maxTransfers = 4
-
 // Config holds the dependencies and settings of a Service.
 type Config struct {
 	DB        *masterdb.DB
@@ -75,7 +72,7 @@ type Config struct {
 type Service struct {
 	Config
 
-	uploads, installs chan struct{} // semaphores
+	uploads, installs *slots
 	caching           singleflight.Group
 	uploadResults     *prometheus.CounterVec
 
@@ -88,7 +85,9 @@ type Service struct {
 
 // New returns a Service.
 func New(c Config) *Service {
-	return &Service{Config: c, uploads: make(chan struct{}, maxTransfers), installs: make(chan struct{}, maxTransfers), uploadResults: newUploadCounter()}
+	svc := &Service{Config: c, uploadResults: newUploadCounter()}
+	svc.uploads, svc.installs = newSlots(svc.Transfers), newSlots(svc.Transfers)
+	return svc
 }
 
 func uploadLock(id string) string { return "paddock_upload_" + id }
@@ -96,18 +95,16 @@ func uploadLock(id string) string { return "paddock_upload_" + id }
 func moveLock(id string) string { return "paddock_move_" + id }
 
 // withLock runs a transfer when it has both a slot and the named lock. It holds neither while it waits
-// for the other.
-func (svc *Service) withLock(ctx context.Context, slots chan struct{}, name string, do func(context.Context) error) error {
+// for the other. Work without slots needs only the lock.
+func (svc *Service) withLock(ctx context.Context, slots *slots, name string, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, svc.Timeout)
 	defer cancel()
 	for retry := backoff.New(masterdb.MinPollInterval, 100*time.Millisecond); ; {
-		select {
-		case slots <- struct{}{}:
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := slots.acquire(ctx); err != nil {
+			return err
 		}
 		locked, err := svc.DB.WithLock(ctx, name, 0, do)
-		<-slots
+		slots.release()
 		if locked || err != nil {
 			return err
 		}

@@ -184,5 +184,5 @@ func (svc *Service) compareIfUsed(ctx context.Context) error {
 }
 
 func (svc *Service) checkDelete(ctx context.Context, location string) error {
-	return svc.DB.View(ctx, func(tx *store.Tx) error { return installdb.CheckDelete(ctx, tx, location) })
+	return svc.DB.ViewShared(ctx, func(tx *store.Tx) error { return installdb.CheckDelete(ctx, tx, location) })
 }

@@ -1,29 +1,24 @@
 package durable
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
-	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
-
-// backgroundUploads leaves some of maxTransfers to requests.
-const backgroundUploads = maxTransfers - 1
 
 // Uploader makes all saved state durable in the background.
 type Uploader struct {
@@ -31,6 +26,7 @@ type Uploader struct {
 	Mode    string // master.durable_state
 
 	busy sync.Map // set of the host.ID that have a worker
+	rota sweep.Rota
 }
 
 // Run uploads until ctx ends. Each host has its own worker, so a large upload delays only that host.
@@ -41,19 +37,30 @@ func (u *Uploader) Run(ctx context.Context) {
 	if u.Mode == "off" {
 		return
 	}
-	slots := make(chan struct{}, backgroundUploads)
+	slots := newSlots(func() int { return u.Service.Transfers() - 1 }) // one is left to requests
+	var states map[host.ID]*unsaved
 	periodic.Run(ctx, u.Service.Interval, func(ctx context.Context) {
 		hosts, err := u.hosts(ctx)
-		u.report(ctx, err)
+		if u.report(ctx, err); err != nil {
+			return
+		}
+		full, earlier := u.rota.Next(hosts), states
+		states = map[host.ID]*unsaved{}
 		for _, f := range hosts {
-			if _, busy := u.busy.LoadOrStore(f.ID, true); !busy {
-				workers.Go(func() {
-					defer u.busy.Delete(f.ID)
-					slots <- struct{}{} // their holders return when ctx ends
-					defer func() { <-slots }()
-					u.report(ctx, u.uploadFrom(ctx, f))
-				})
+			state := cmp.Or(earlier[f.ID], &unsaved{})
+			if states[f.ID] = state; full[f.ID] {
+				state.wantFull.Store(true)
 			}
+			if _, busy := u.busy.LoadOrStore(f.ID, true); busy {
+				continue
+			}
+			workers.Go(func() {
+				defer u.busy.Delete(f.ID)
+				if slots.acquire(ctx) == nil {
+					defer slots.release()
+					u.report(ctx, u.uploadFrom(ctx, f, state))
+				}
+			})
 		}
 	})
 }
@@ -87,21 +94,24 @@ func (u *Uploader) hosts(ctx context.Context) ([]host.Record, error) {
 	return hosts, nil
 }
 
-// turn limits the uploads of each kind from one host before the others get theirs.
-const turn = 16
-
-func (u *Uploader) uploadFrom(ctx context.Context, f host.Record) error {
-	svc := u.Service
+func (u *Uploader) uploadFrom(ctx context.Context, f host.Record, state *unsaved) error {
+	svc, full := u.Service, state.wantFull.Load()
 	// This comes first because it also shows whether the host responds.
-	resp, err := hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.ListSandboxes, &hostpb.ListSandboxesRequest{})
+	resp, err := hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.ListSandboxes, &hostpb.ListSandboxesRequest{Filter: &hostpb.SandboxFilter{Autosaved: true}})
 	if err != nil {
 		return ignore.Error(err, fault.HostUnreachable) // the reconciler reports that
 	}
 	var stopped, running []sandbox.Object
 	err = svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		if stopped, err = durabledb.Due(ctx, tx, f.ID, turn); err == nil {
-			running, err = newAutosaves(ctx, tx, f.ID, resp.GetSandboxes())
+		if stopped, err = state.stopped(ctx, tx, f.ID, full); err != nil {
+			return err
 		}
+		if running, err = state.running(ctx, tx, f.ID, resp.GetSandboxes()); err != nil || !full {
+			return err
+		}
+		rows, err := sandboxdb.CountOnHost(ctx, tx, f.ID)
+		u.rota.Done(f.ID, rows)
+		state.wantFull.Store(false)
 		return err
 	})
 	if err != nil || len(stopped)+len(running) == 0 {
@@ -117,31 +127,4 @@ func (u *Uploader) uploadFrom(ctx context.Context, f host.Record) error {
 		}
 		return nil
 	})
-}
-
-// newAutosaves returns the running sandboxes of a host whose autosave is newer than their copy, with the
-// oldest copy first.
-func newAutosaves(ctx context.Context, tx *store.Tx, on host.ID, reported []*hostpb.Sandbox) (due []sandbox.Object, _ error) {
-	savedAt := map[string]time.Time{}
-	for _, s := range reported {
-		if s.GetAutosavedAt() != nil && s.GetState() == hostpb.SandboxState_SANDBOX_STATE_RUNNING {
-			savedAt[s.GetSandboxId()] = s.GetAutosavedAt().AsTime().Truncate(time.Microsecond)
-		}
-	}
-	if len(savedAt) == 0 {
-		return nil, nil
-	}
-	rows, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: on, States: []sandbox.State{sandbox.Running}, Limit: masterdb.ListLimit})
-	if err != nil {
-		return nil, err
-	}
-	copies, err := Copies(ctx, tx, rows)
-	for _, s := range rows {
-		// A build's sandbox may hold its secrets, and is of no use without the build.
-		if c := copies[string(s.ID)]; savedAt[string(s.ID)].After(c.AsOf) && !c.RetryAt.After(tx.Now) && s.Metadata[spec.LabelBuildRunning] == "" {
-			due = append(due, s.Object())
-		}
-	}
-	slices.SortFunc(due, func(a, b sandbox.Object) int { return copies[a.ID].AsOf.Compare(copies[b.ID].AsOf) })
-	return due[:min(len(due), turn)], err
 }

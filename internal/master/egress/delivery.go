@@ -11,7 +11,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -95,7 +94,7 @@ func (svc *Service) Refresh(ctx context.Context, id host.ID, held map[string]int
 }
 
 func outdated(ctx context.Context, tx *store.Tx, id host.ID, held map[string]int64) (stale []sandbox.Sandbox, _ error) {
-	list, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: []sandbox.State{sandbox.Running}, Limit: masterdb.ListLimit})
+	list, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: []sandbox.State{sandbox.Running}, Limit: sandboxdb.NoLimit})
 	needed := map[string]int64{} // most sandboxes of a tenant use the same secrets
 	for _, s := range list {
 		version, reported := held[string(s.ID)]

@@ -160,11 +160,9 @@ func (f *Feed) Viewer(ctx context.Context) func(eventdb.Event) client.Event {
 	}
 }
 
-// SweepSteps returns the steps that report silent hosts and delete expired events.
+// SweepSteps returns the step that reports silent hosts.
 func (f *Feed) SweepSteps() []sweep.Step {
-	return []sweep.Step{{Lock: "paddock_master_events", Run: func(ctx context.Context) error {
-		return errors.Join(f.announceSilentHosts(ctx), f.prune(ctx))
-	}}}
+	return []sweep.Step{{Lock: "paddock_master_events", Run: f.announceSilentHosts}}
 }
 
 func (f *Feed) announceSilentHosts(ctx context.Context) error {
@@ -172,14 +170,4 @@ func (f *Feed) announceSilentHosts(ctx context.Context) error {
 		return nil
 	}
 	return f.db.Update(ctx, func(tx *store.Tx) error { return sandboxdb.AnnounceSilentHosts(ctx, tx, tx.Now.Add(-f.hostStaleAfter)) })
-}
-
-func (f *Feed) prune(ctx context.Context) (err error) {
-	for n, pages := int64(maxPage), 0; err == nil && n == maxPage && pages < sweep.MaxPages; pages++ {
-		err = f.db.Update(ctx, func(tx *store.Tx) (err error) {
-			n, err = eventdb.Prune(ctx, tx, tx.Now.Add(-eventdb.Retention), maxPage)
-			return err
-		})
-	}
-	return err
 }

@@ -356,3 +356,13 @@ func (f *Cache) Now() (now time.Time, ok bool) {
 	}
 	return f.clock(), true
 }
+
+// Len returns the number of hosts at the last refresh.
+func (f *Cache) Len() int {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	if f.view == nil {
+		return 0
+	}
+	return f.view.Len()
+}

@@ -25,6 +25,9 @@ import (
 // dialTimeout bounds how long a host that is switched off can delay a call.
 const dialTimeout = 3 * time.Second
 
+// maxResponseBytes has room for the list of a host with 200,000 sandboxes.
+const maxResponseBytes = 64 << 20
+
 // reconnect is a short backoff, so that a host is not considered dead long after it returns.
 var reconnect = backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 3 * time.Second}
 
@@ -66,7 +69,8 @@ func (d *Pool) Client(f host.Record) (hostpb.HostServiceClient, error) {
 		}
 	}
 	if c == nil {
-		options := append(d.tls.DialHost(string(f.ID), d.token), grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTimeout, Backoff: reconnect}))
+		options := append(d.tls.DialHost(string(f.ID), d.token), grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTimeout, Backoff: reconnect}),
+			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)))
 		if d.tls != nil {
 			options = append(options, grpc.WithPerRPCCredentials(identityCheck{d, f.ID, func() { d.drop(to, c) }}))
 		}

@@ -15,11 +15,11 @@ import (
 // contents returns the sandboxes of a host, and the snapshots and volumes whose data it has. Their
 // tenants are IDs.
 func contents(ctx context.Context, tx *store.Tx, id host.ID) ([]client.HostItem, error) {
-	sandboxes, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: masterdb.LiveStates, Limit: masterdb.ListLimit})
+	sandboxes, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: masterdb.LiveStates, Limit: sandboxdb.NoLimit})
 	if err != nil {
 		return nil, err
 	}
-	snapshots, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: id, States: []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapReady}, Limit: masterdb.ListLimit})
+	snapshots, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: id, States: []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapReady}, Limit: sandboxdb.NoLimit})
 	if err != nil {
 		return nil, err
 	}

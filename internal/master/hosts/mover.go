@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	parallelMoves = 4
+	movesPerHost = 4 // at once, as far as the master has room for the transfers
 	// After roundLength a round starts no more moves, so that the next one can include new drains.
 	roundLength = time.Minute
 	// maxMoveBackoff caps the delay after a move that failed halfway, and may have paused a sandbox in vain.
@@ -47,6 +47,7 @@ type Mover struct {
 	HostStaleAfter time.Duration
 
 	State interface {
+		Transfers() int
 		CheckMove(context.Context, client.HostItem) error
 		Move(context.Context, client.HostItem) (host.ID, error)
 	}
@@ -121,7 +122,7 @@ func (mv *Mover) round(ctx context.Context) error {
 	slices.SortStableFunc(moves, func(a, b *move) int { return a.turn - b.turn })
 	_, err = mv.DB.WithLock(ctx, "paddock_master_moves", 0, func(ctx context.Context) error {
 		errs, began := make([]error, len(moves)), time.Now()
-		hostconn.Each(moves, parallelMoves, func(i int, m *move) {
+		hostconn.Each(moves, min(movesPerHost*len(byHost), mv.State.Transfers()), func(i int, m *move) {
 			if time.Since(began) < roundLength {
 				errs[i] = mv.advance(ctx, m)
 			}

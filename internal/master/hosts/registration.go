@@ -8,10 +8,12 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
@@ -43,7 +45,7 @@ func (svc *Service) serveRegister(r *http.Request, req roleapi.HostRegisterReque
 		if err := volumes.HostRegistered(ctx, tx, c.ID); err != nil {
 			return err
 		}
-		if err := sandboxdb.RestartIdleTimers(ctx, tx, c.ID, tx.Now); err != nil { // its cubelet was down
+		if err := sandboxdb.RestartIdleTimers(ctx, tx, c.ID); err != nil { // its cubelet was down
 			return err
 		}
 		return sandboxdb.PutHost(ctx, tx, c.Registration)
@@ -80,33 +82,20 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 				break
 			}
 		}
-		deleted, err = store.Read(ctx, svc.DB, func(tx *store.Tx) ([]string, error) {
+		deleted, err = store.ReadShared(ctx, svc.DB, func(tx *store.Tx) ([]string, error) {
 			return templatedb.DeletedAmong(ctx, tx, names)
 		})
 	}
 	if err != nil {
 		return resp, err
 	}
-	var f host.Record
-	var mark roleapi.HostMarkAnswer
-	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		if err := svc.admit(r, tx, id); err != nil {
+	var stored storedHeartbeat
+	shared := installdb.WillCompare(store.WillRead(ctx, id), installdb.Host(id))
+	err = masterdb.RetryConflicts(ctx, func() error {
+		return svc.DB.UpdateReport(shared, func(tx *store.Tx) (err error) {
+			stored, err = svc.storeHeartbeat(r, tx, id, req, status)
 			return err
-		}
-		if f, err = sandboxdb.GetHost(ctx, tx, id); err != nil {
-			return err
-		}
-		if f.Machine != req.Machine { // its registration decides whether it is a duplicate
-			return fault.New(fault.HostUnknown, "this machine has not registered as host %s", id)
-		}
-		if err := sandboxdb.RestartIdleTimers(ctx, tx, id, svc.Uptime.HeardSince(tx.Now)); err != nil {
-			return err
-		}
-		status.Usage.MetricAt = tx.Now.Add(-time.Duration(req.MetricAgeMS) * time.Millisecond)
-		if err = sandboxdb.RecordHeartbeat(ctx, tx, id, status); err == nil {
-			mark, err = svc.compareMark(ctx, tx, id, req.HostOrigin)
-		}
-		return err
+		})
 	})
 	if err != nil {
 		return resp, err
@@ -115,18 +104,56 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	svc.Egress.Refresh(ctx, id, req.Secrets)
 	svc.Lifecycle.PauseIdle(ctx, id, req.Idle)
 	for _, t := range warm {
-		if t.Refused == "" && !slices.Contains(req.Artifacts, t.ArtifactID) {
+		if t.Refused == "" && !slices.Contains(stored.artifacts, t.ArtifactID) {
 			svc.Prefetch(ctx, template.ID(t.TemplateID), id)
 		}
 	}
 	return roleapi.HostStatusAnswer{
-		Envelope: httpapi.OK(r, req.RequestID), Quota: &f.Settings.Quota, Warm: warm, DeletedTemplates: deleted, Authorities: svc.TLS.Authorities(), HostMarkAnswer: mark,
+		Envelope: httpapi.OK(r, req.RequestID), Quota: &stored.Quota, ArtifactsDigest: stored.ArtifactsDigest, Warm: warm, DeletedTemplates: deleted, Authorities: svc.TLS.Authorities(), HostMarkAnswer: stored.mark,
 	}, nil
+}
+
+// storedHeartbeat is a host's row after a heartbeat.
+type storedHeartbeat struct {
+	sandboxdb.Reporter
+	artifacts []string
+	mark      roleapi.HostMarkAnswer
+}
+
+func (svc *Service) storeHeartbeat(r *http.Request, tx *store.Tx, id host.ID, req roleapi.HostStatusRequest, status host.Status) (h storedHeartbeat, err error) {
+	ctx := r.Context()
+	if err := svc.admit(r, tx, id); err != nil {
+		return h, err
+	}
+	if h.Reporter, err = sandboxdb.LockReporter(ctx, tx, id); err != nil {
+		return h, err
+	}
+	if h.Machine != req.Machine { // its registration decides whether it is a duplicate
+		return h, fault.New(fault.HostUnknown, "this machine has not registered as host %s", id)
+	}
+	if h.HeartbeatAt.Before(svc.Uptime.HeardSince(tx.Now)) {
+		if err := tx.Apart(func() error { return sandboxdb.RestartIdleTimers(ctx, tx, id) }); err != nil {
+			return h, err
+		}
+	}
+	// If the stored list is not the one that the host means, the response makes it send its own.
+	same := req.SameArtifacts != ""
+	status.Usage.MetricAt = tx.Now.Add(-time.Duration(req.MetricAgeMS) * time.Millisecond)
+	if h.ArtifactsDigest, err = sandboxdb.RecordHeartbeat(ctx, tx, h.Reporter, status, same); err != nil {
+		return h, err
+	}
+	if h.artifacts = req.Artifacts; same && len(req.KeepWarm) > 0 {
+		if h.artifacts, err = sandboxdb.ArtifactsOf(ctx, tx, id, h.ArtifactsDigest); err != nil {
+			return h, err
+		}
+	}
+	h.mark, err = svc.compareMark(ctx, tx, id, req.HostOrigin)
+	return h, err
 }
 
 func statusOf(q roleapi.HostStatusRequest) host.Status {
 	return host.Status{
-		Ready: q.Ready, Reason: httpapi.Clip(q.Reason), Allocated: q.Allocated, Sandboxes: q.Sandboxes, Artifacts: q.Artifacts, CPUUtil: q.CPUUtil, CurrentAllocatable: q.Allocatable, QuotaRevision: q.QuotaRevision,
+		Ready: q.Ready, Reason: httpapi.Clip(q.Reason), Allocated: q.Allocated, Sandboxes: q.Sandboxes, Artifacts: q.Artifacts[:min(len(q.Artifacts), host.MaxArtifacts)], CPUUtil: q.CPUUtil, CurrentAllocatable: q.Allocatable, QuotaRevision: q.QuotaRevision,
 		Usage: host.Usage{
 			CPUType: q.CPUType, CPULoad: q.CPULoad, MemUsedBytes: q.MemUsedMiB << 20, DataDisk: q.DataDisk, StorageDisk: q.StorageDisk, SysDisk: q.SysDisk,
 			Creating: q.Creating, CreateLimit: q.CreateLimit, MaxSandboxes: q.MaxSandboxes, Revision: q.Revision,

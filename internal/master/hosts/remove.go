@@ -118,7 +118,7 @@ func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool, endI
 		if err := errors.Join(advise(ctx, tx, kept), advise(ctx, tx, lost)); err != nil {
 			return err
 		}
-		if ended, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: masterdb.LiveStates, Limit: masterdb.ListLimit}); err != nil {
+		if ended, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: masterdb.LiveStates, Limit: sandboxdb.NoLimit}); err != nil {
 			return err
 		}
 		for _, s := range ended {
@@ -215,7 +215,7 @@ func (svc *Service) markLost(ctx context.Context, tx *store.Tx, s sandbox.Sandbo
 
 // markSnapshotsLost deletes the snapshots of a removed host.
 func (svc *Service) markSnapshotsLost(ctx context.Context, tx *store.Tx, id host.ID) error {
-	list, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: id, States: masterdb.ListedSnapshotStates, Limit: masterdb.ListLimit})
+	list, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: id, States: masterdb.ListedSnapshotStates, Limit: sandboxdb.NoLimit})
 	for _, n := range list {
 		n.Error = "lost: its host was removed"
 		if n, err = svc.Lifecycle.DeleteSnapshotTx(ctx, tx, n, 0); err == nil {

@@ -85,6 +85,6 @@ func (svc *Service) Routes() []httpapi.Route {
 		httpapi.HostToken.Route("POST", roleapi.PathHostRegister, "Register a host. For cubelets.",
 			httpapi.JSON(httpapi.Lenient, svc.serveRegister)),
 		httpapi.HostToken.Route("POST", roleapi.PathHostStatus, "Send a host's heartbeat. For cubelets.",
-			httpapi.JSON(httpapi.Lenient, svc.serveHeartbeat)),
+			httpapi.JSON(httpapi.Lenient.UpTo(maxStatusBytes), svc.serveHeartbeat)),
 	)
 }

@@ -20,7 +20,8 @@ const (
 	maxNameLength   = 128
 	maxCapabilities = 64
 	maxDrivers      = 16
-	maxArtifacts    = 10_000
+	// maxStatusBytes has room for host.MaxArtifacts, and the secrets of 25,000 running sandboxes.
+	maxStatusBytes = 4 << 20
 )
 
 // checkRegistration rejects a registration that the scheduler could not use.
@@ -89,8 +90,6 @@ func checkStatus(r roleapi.HostStatusRequest) error {
 		return fault.New(fault.InvalidInput, "cpu_load_usage %v is out of range", r.CPULoad)
 	case len(r.CPUType) > maxNameLength:
 		return fault.New(fault.InvalidInput, "cpu_type must have at most %d characters", maxNameLength)
-	case len(r.Artifacts) > maxArtifacts:
-		return fault.New(fault.InvalidInput, "local_templates lists %d artifacts; the limit is %d", len(r.Artifacts), maxArtifacts)
 	case slices.ContainsFunc(r.Artifacts, func(a string) bool { return len(a) > maxNameLength }):
 		return fault.New(fault.InvalidInput, "local_templates has an id longer than %d characters", maxNameLength)
 	}

@@ -32,7 +32,7 @@ func (svc *Service) KeepAlive(ctx context.Context, s sandbox.Sandbox) (done func
 func (svc *Service) recordActivity(ctx context.Context, id sandbox.ID) {
 	bounded, cancel := context.WithTimeout(ctx, activityInterval)
 	defer cancel()
-	err := svc.DB.Update(bounded, func(tx *store.Tx) error { return sandboxdb.ExtendExpiry(bounded, tx, id, tx.Now) })
+	err := svc.DB.UpdateShared(bounded, func(tx *store.Tx) error { return sandboxdb.ExtendExpiry(bounded, tx, id, tx.Now) })
 	if err != nil && ctx.Err() == nil {
 		svc.Log.WarnContext(ctx, "failed to record sandbox activity", slog.String("sandbox_id", string(id)), slog.String("error", err.Error()))
 	}

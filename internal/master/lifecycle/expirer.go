@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/master/deletion"
@@ -13,7 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
-	"github.com/paddock-dev/paddock/internal/platform/periodic"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -55,37 +56,69 @@ func (ex *Expirer) SweepSteps() []sweep.Step {
 	}
 }
 
-// deadlineInterval is how often Run looks for deadlines that have passed.
-const deadlineInterval = 250 * time.Millisecond
+const (
+	// deadlineInterval is how often Run looks for deadlines that have passed, unless that is slow.
+	deadlineInterval    = 250 * time.Millisecond
+	maxDeadlineInterval = 2 * time.Second
+
+	// maxExpired is several batches, because the rows of an unreachable host remain.
+	maxExpired = sweep.MaxPages * sweep.BatchSize
+	// maxExtendTime is how long a sweep goes on while it finds timeouts that a host's return has restarted.
+	maxExtendTime = 5 * time.Second
+)
 
 // Run expires E2B sandboxes between sweeps until ctx ends, because their clients count on the
 // second. The sweep repeats and reports whatever fails here.
 func (ex *Expirer) Run(ctx context.Context) {
-	defer periodic.Start(ctx, deadlineInterval, func(ctx context.Context) {
-		_ = ex.expireAll(ctx, true) // see above
-	})()
-	<-ctx.Done()
+	// After an outage, many timeouts may have passed, and each search reads them all until the sweep has extended them.
+	for delay := deadlineInterval; backoff.Sleep(ctx, delay) == nil; {
+		began := time.Now()
+		list, _ := ex.list(ctx, true) // see above
+		delay = min(max(deadlineInterval, 4*time.Since(began)), maxDeadlineInterval)
+		_, _ = ex.expireAll(ctx, list)
+	}
 }
 
 // sweepExpired pauses or terminates the sandboxes whose idle timeout has passed.
-func (ex *Expirer) sweepExpired(ctx context.Context) error { return ex.expireAll(ctx, false) }
+func (ex *Expirer) sweepExpired(ctx context.Context) error {
+	for began := time.Now(); ; {
+		list, err := ex.list(ctx, false)
+		if err != nil {
+			return err
+		}
+		if extended, err := ex.expireAll(ctx, list); err != nil || extended < maxExpired/2 || time.Since(began) > maxExtendTime {
+			return err
+		}
+	}
+}
 
-func (ex *Expirer) expireAll(ctx context.Context, deadlinesOnly bool) error {
-	list, err := store.Read(ctx, ex.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
-		// Several batches, because the rows of an unreachable host remain.
-		list, err := sandboxdb.ListExpired(ctx, tx, ex.Uptime.HeardSince(tx.Now), deadlinesOnly, sweep.MaxPages*sweep.BatchSize)
+func (ex *Expirer) list(ctx context.Context, deadlinesOnly bool) ([]sandbox.Sandbox, error) {
+	return store.Read(ctx, ex.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
+		list, err := sandboxdb.ListExpired(ctx, tx, ex.Uptime.HeardSince(tx.Now), deadlinesOnly, maxExpired)
 		return slices.DeleteFunc(list, func(s sandbox.Sandbox) bool { return s.Wanted(tx.Now) }), err
 	})
+}
+
+// expireAll returns how many of the sandboxes got more time instead, because their host has been away.
+func (ex *Expirer) expireAll(ctx context.Context, list []sandbox.Sandbox) (int64, error) {
 	byHost := map[host.ID][]sandbox.Sandbox{}
 	for _, s := range list {
 		byHost[s.HostID] = append(byHost[s.HostID], s)
 	}
+	var extended atomic.Int64
 	errs := make([]error, len(byHost))
 	hostconn.Each(slices.Collect(maps.Values(byHost)), hostconn.MaxParallelCalls, func(i int, rows []sandbox.Sandbox) {
-		errs[i] = ex.expireOnHost(ctx, rows)
-		ex.Outbox.Notify(outbox.TopicSandboxDelete, outbox.TopicTransition, outbox.TopicRoute)
+		var n int64
+		errs[i] = ex.DB.Update(ctx, func(tx *store.Tx) (err error) {
+			n, err = sandboxdb.ApplyReturn(ctx, tx, rows[0].HostID, rows...)
+			return err
+		})
+		if extended.Add(n); errs[i] == nil && n < int64(len(rows)) {
+			errs[i] = ex.expireOnHost(ctx, rows)
+			ex.Outbox.Notify(outbox.TopicSandboxDelete, outbox.TopicTransition, outbox.TopicRoute)
+		}
 	})
-	return errors.Join(errors.Join(errs...), err)
+	return extended.Load(), errors.Join(errs...)
 }
 
 // expiryListTimeout bounds how long a host that hangs delays the expiry of other hosts' sandboxes.
@@ -107,9 +140,13 @@ func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) err
 	onHost := map[sandbox.ID]*hostpb.Sandbox{}
 	if slices.ContainsFunc(rows, deletes) {
 		var resp *hostpb.ListSandboxesResponse
+		filter := &hostpb.SandboxFilter{}
+		for _, s := range rows {
+			filter.SandboxIds = append(filter.SandboxIds, string(s.ID))
+		}
 		bounded, cancel := context.WithTimeout(ctx, expiryListTimeout)
 		defer cancel()
-		resp, unreachable = hostconn.CallByID(bounded, ex.Hosts, rows[0].HostID, hostpb.HostServiceClient.ListSandboxes, &hostpb.ListSandboxesRequest{})
+		resp, unreachable = hostconn.CallByID(bounded, ex.Hosts, rows[0].HostID, hostpb.HostServiceClient.ListSandboxes, &hostpb.ListSandboxesRequest{Filter: filter})
 		for _, s := range resp.GetSandboxes() {
 			onHost[sandbox.ID(s.GetSandboxId())] = s
 		}
@@ -144,6 +181,9 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 		}
 		verdict, err := ex.Deletion.Check(ctx, tx, s.HostID)
 		if err != nil || !mayExpire(s, verdict) {
+			return err
+		}
+		if _, err := sandboxdb.ApplyReturn(ctx, tx, s.HostID, s); err != nil {
 			return err
 		}
 		over, err := sandboxdb.TakeExpired(ctx, tx, id, s.State)

@@ -148,7 +148,7 @@ func filteredTemplate(ctx context.Context, tx *store.Tx, name string) (id templa
 }
 
 func (svc *Service) sandboxPage(ctx context.Context, tx *store.Tx, f sandboxdb.Filter) (page []sandbox.Sandbox, next string, partial []string, err error) {
-	hosts, err := sandboxdb.ListHosts(ctx, tx)
+	silent, err := sandboxdb.SilentHosts(ctx, tx, tx.Now.Add(-svc.HostStaleAfter))
 	if err != nil {
 		return nil, "", nil, err
 	}
@@ -158,21 +158,17 @@ func (svc *Service) sandboxPage(ctx context.Context, tx *store.Tx, f sandboxdb.F
 	if len(list) > limit {
 		list, next = list[:limit], cursorAfter(list[limit-1])
 	}
-	return list, next, svc.staleHosts(hosts, list, tx.Now), err
+	return list, next, staleHosts(silent, list), err
 }
 
 // staleHosts returns the hosts of list that have no recent heartbeat. Their sandboxes are shown as
 // last recorded.
-func (svc *Service) staleHosts(hosts []host.Record, list []sandbox.Sandbox, now time.Time) []string {
-	used := map[host.ID]bool{}
+func staleHosts(silent map[host.ID]time.Time, list []sandbox.Sandbox) (names []string) {
 	for _, s := range list {
-		used[s.HostID] = s.State != sandbox.Terminated || used[s.HostID]
-	}
-	var names []string
-	for _, f := range hosts {
-		if used[f.ID] && host.HealthOf(f, now, svc.HostStaleAfter) == host.Unknown {
-			names = append(names, string(f.ID))
+		if _, stale := silent[s.HostID]; stale && s.State != sandbox.Terminated {
+			names = append(names, string(s.HostID))
 		}
 	}
-	return names
+	slices.Sort(names)
+	return slices.Compact(names)
 }

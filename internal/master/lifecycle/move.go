@@ -15,6 +15,9 @@ func (svc *Service) PauseForMove(ctx context.Context, id sandbox.ID) (sandbox.Sa
 	ctx, cancel := context.WithTimeout(ctx, svc.TransitionTimeout)
 	defer cancel()
 	s, raced, err := svc.requestTransition(ctx, id, sandbox.OnPauseRequested, func(tx *store.Tx, s *sandbox.Sandbox) error {
+		if err := sandboxdb.SettleExpiry(ctx, tx, s); err != nil {
+			return err
+		}
 		s.Lifecycle.WithMemory = true
 		s.BeginPause(sandbox.CauseDrain, true, tx.Now)
 		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxPause, string(id), "memory", "true", "by", string(sandbox.CauseDrain))
@@ -32,6 +35,9 @@ func (svc *Service) PauseForMove(ctx context.Context, id sandbox.ID) (sandbox.Sa
 func (svc *Service) markAsleep(ctx context.Context, id sandbox.ID) (s sandbox.Sandbox, err error) {
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err == nil && s.Asleep() {
+			if err := sandboxdb.SettleExpiry(ctx, tx, &s); err != nil {
+				return err
+			}
 			s.BeginMove(tx.Now)
 			s, err = sandboxdb.SetMarks(ctx, tx, s)
 		}

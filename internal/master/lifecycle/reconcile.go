@@ -130,7 +130,7 @@ func (svc *Service) reconcileState(ctx context.Context, row sandbox.Sandbox, rep
 	}
 	svc.Log.WarnContext(ctx, "the host reports a different sandbox state than the database", slog.String("sandbox_id", string(row.ID)), slog.String("state", string(row.State)), slog.String("there", reported.GetState().String()))
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		s, err := sandboxdb.GetSandbox(ctx, tx, row.ID)
+		s, err := sandboxdb.LockSandbox(ctx, tx, row.ID)
 		if err != nil || s.State != row.State || s.HostID != row.HostID || s.Lifecycle.Generation != row.Lifecycle.Generation {
 			return err
 		}

@@ -132,7 +132,7 @@ func checkBeforeWake(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, size 
 	if err := checkSize(ctx, tx, s, size); err != nil || s.State != sandbox.Paused || s.Tenant == tenant.OperatorOwner {
 		return err
 	}
-	err := quota.Check(ctx, tx, s.Tenant, quota.Demand{}, quota.ForResume(size))
+	_, err := quota.Check(ctx, tx, s.Tenant, quota.Demand{}, quota.ForResume(size))
 	if full, ok := errors.AsType[quota.ExceededError](err); ok && !full.Fits(quota.ForResume(s.Resources)) {
 		return nil
 	}

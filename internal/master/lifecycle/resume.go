@@ -65,7 +65,7 @@ var errSituationChanged = errors.New("the sandbox has changed since the step was
 
 // start resumes the sandbox on the host that has its saved state.
 func (r *resumer) start(ctx context.Context) error {
-	s, raced, err := r.svc.requestTransition(ctx, r.id, sandbox.OnResumeRequested, func(tx *store.Tx, s *sandbox.Sandbox) error { return r.prepare(ctx, tx, s) })
+	s, raced, err := r.svc.requestTransition(quota.Expect(ctx, r.row.Tenant), r.id, sandbox.OnResumeRequested, func(tx *store.Tx, s *sandbox.Sandbox) error { return r.prepare(ctx, tx, s) })
 	switch {
 	case errors.Is(err, fault.QuotaExceeded):
 		r.meet(sandbox.QuotaIsFull, err)
@@ -200,16 +200,7 @@ func (r *resumer) admit(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) er
 	if err != nil {
 		return err
 	}
-	rejection := account.Take(quota.ForResume(s.Resources))
-	if rejection == nil {
-		return nil
-	}
-	// The use may include this sandbox, if another resume of it got the quota's lock first.
-	now, err := sandboxdb.GetSandbox(ctx, tx, s.ID)
-	if err == nil && now.Version != s.Version {
-		err = fault.VersionConflict
-	}
-	return cmp.Or(err, rejection)
+	return account.Take(quota.ForResume(s.Resources))
 }
 
 // capacityError reports a full host as no_capacity, as a create does.

@@ -56,16 +56,29 @@ func EnqueueRemoval(ctx context.Context, tx *store.Tx, r Removal, after time.Dur
 	if err != nil {
 		return err
 	}
-	return tx.Enqueue(ctx, store.Message{Topic: outbox.TopicSandboxDelete, Key: string(r.SandboxID) + "@" + string(r.HostID), Payload: b, Trace: outbox.TraceParent(ctx)}, after)
+	m := store.Message{Topic: outbox.TopicSandboxDelete, Key: r.key(), Payload: b, Trace: outbox.TraceParent(ctx)}
+	if r.Last { // markTerminated cancels it
+		return tx.EnqueueFallback(ctx, m, "", after)
+	}
+	return tx.Enqueue(ctx, m, after)
 }
+
+func (r Removal) key() string { return string(r.SandboxID) + "@" + string(r.HostID) }
 
 // TerminateTx starts the termination of a sandbox in any state, unless it has started already.
 // After the given delay, the outbox calls the host until it confirms. A sandbox that never had a
 // host is terminated at once.
 func (svc *Service) TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, cause sandbox.Cause, reason string, after time.Duration) (sandbox.Sandbox, error) {
 	s, err := sandboxdb.GetSandbox(ctx, tx, id)
-	if err != nil || s.State == sandbox.Terminated || s.State == sandbox.Terminating {
+	if err != nil {
 		return s, err
+	}
+	return svc.terminate(ctx, tx, s, cause, reason, after)
+}
+
+func (svc *Service) terminate(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, cause sandbox.Cause, reason string, after time.Duration) (_ sandbox.Sandbox, err error) {
+	if s.Ended() {
+		return s, nil
 	}
 	s.End(cause, reason)
 	ran := s.State != sandbox.Allocating && s.State != sandbox.Starting
@@ -73,12 +86,12 @@ func (svc *Service) TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID
 		return s, err
 	}
 	if ran {
-		if err := svc.Routing.Enqueue(ctx, tx, id); err != nil {
+		if err := svc.Routing.Enqueue(ctx, tx, s.ID); err != nil {
 			return s, err
 		}
 	}
 	if ran && cause != sandbox.CauseRequest {
-		if err := auditAutomatic(ctx, tx, s.Tenant, audit.ActionSandboxDelete, string(id), s.HostID, reason); err != nil {
+		if err := auditAutomatic(ctx, tx, s.Tenant, audit.ActionSandboxDelete, string(s.ID), s.HostID, reason); err != nil {
 			return s, err
 		}
 	}
@@ -146,13 +159,14 @@ func (svc *Service) RemoveFromHost(ctx context.Context, id sandbox.ID, h host.ID
 
 // markTerminated finishes a termination that the host has confirmed.
 func (svc *Service) markTerminated(ctx context.Context, id sandbox.ID) error {
-	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		s, err := sandboxdb.GetSandbox(ctx, tx, id)
-		if err != nil || s.State != sandbox.Terminating {
+	err := svc.update(ctx, id, func(tx *store.Tx, s sandbox.Sandbox) error {
+		if s.State != sandbox.Terminating {
+			return nil
+		}
+		if _, err := sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnGone); err != nil {
 			return err
 		}
-		_, err = sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnGone)
-		return err
+		return tx.Cancel(ctx, outbox.TopicSandboxDelete, removalOf(s).key(), "")
 	})
 	if errors.Is(err, fault.SandboxNotFound) {
 		err = nil
@@ -173,15 +187,12 @@ func (svc *Service) serveDelete(r *http.Request, req client.SandboxDeleteRequest
 }
 
 func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {
-	s, err := svc.DB.Sandbox(ctx, id)
-	if err != nil {
-		return err
-	}
-	if s.State == sandbox.Terminated {
-		return fault.New(fault.SandboxNotFound, "sandbox %s has terminated (reason: %s)", id, s.Reason)
-	}
-	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		if s, err = svc.TerminateTx(ctx, tx, id, sandbox.CauseRequest, sandbox.ReasonRequest, outboxDelay); err != nil {
+	var s sandbox.Sandbox
+	err := svc.update(ctx, id, func(tx *store.Tx, row sandbox.Sandbox) (err error) {
+		if row.State == sandbox.Terminated {
+			return fault.New(fault.SandboxNotFound, "sandbox %s has terminated (reason: %s)", id, row.Reason)
+		}
+		if s, err = svc.terminate(ctx, tx, row, sandbox.CauseRequest, sandbox.ReasonRequest, outboxDelay); err != nil {
 			return err
 		}
 		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxDelete, string(id))

@@ -66,6 +66,9 @@ func (svc *Service) updateTimeout(ctx context.Context, id sandbox.ID, change fun
 		if err := CheckNotBuilding(ctx, s); err != nil {
 			return err
 		}
+		if err := sandboxdb.SettleExpiry(ctx, tx, &s); err != nil {
+			return err
+		}
 		if err := change(tx, &s); err != nil {
 			return err
 		}

@@ -59,21 +59,24 @@ func (svc *Service) finishFromHostState(ctx context.Context, client hostpb.HostS
 // if the host does not have the sandbox) and the error of the call. The row stays as it is if it
 // has moved on or the host is still working.
 func (svc *Service) finishTransition(ctx context.Context, s sandbox.Sandbox, reported *hostpb.Sandbox, cause error) (next sandbox.Sandbox, err error) {
-	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		if next, err = sandboxdb.GetSandbox(ctx, tx, s.ID); err != nil {
-			return err
-		}
-		if next.State != s.State || next.Lifecycle.Generation != s.Lifecycle.Generation {
+	err = svc.update(ctx, s.ID, func(tx *store.Tx, row sandbox.Sandbox) (err error) {
+		if next = row; next.State != s.State || next.Lifecycle.Generation != s.Lifecycle.Generation {
 			return nil // a stale response
 		}
 		next, err = svc.finishTransitionTx(ctx, tx, next, reported, cause)
-		return err
+		if err != nil || next.State == s.State && next.Lifecycle.Generation == s.Lifecycle.Generation {
+			return err
+		}
+		return tx.Cancel(ctx, outbox.TopicTransition, string(s.ID), generationOf(s))
 	})
 	if err != nil {
 		return s, err
 	}
+	if next.Ended() {
+		svc.Outbox.Notify(outbox.TopicSandboxDelete)
+	}
 	if next.State != s.State {
-		svc.Outbox.Notify(outbox.TopicRoute, outbox.TopicSandboxDelete)
+		svc.Outbox.Notify(outbox.TopicRoute)
 	}
 	return next, nil
 }
@@ -146,11 +149,6 @@ func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, was sandbox.S
 	// After a lost response, the sandbox may have run and been paused again by its host.
 	if generation := was.Lifecycle.Generation; on == sandbox.OnResumeFailed && isDefinitive(cause) && reported.GetGeneration() <= int64(generation) {
 		if err := durabledb.Carry(ctx, tx, was.ID, generation-1, generation); err != nil {
-			return was, err
-		}
-	}
-	if was.Idle() {
-		if was.ExpiresAt, err = sandboxdb.LockExpiry(ctx, tx, was.ID); err != nil {
 			return was, err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/fsm"
@@ -37,14 +38,8 @@ const (
 )
 
 // beginTransition moves a sandbox to a transitional state. The outbox calls its host after the
-// given delay.
+// given delay, unless the result is recorded first. tx must have locked the row.
 func (svc *Service) beginTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration) (sandbox.Sandbox, error) {
-	if s.Idle() || s.Cause() == sandbox.CauseIdle {
-		var err error
-		if s.ExpiresAt, err = sandboxdb.LockExpiry(ctx, tx, s.ID); err != nil {
-			return s, err
-		}
-	}
 	s.Lifecycle.Generation++
 	s.Reason = "" // clear an earlier failure
 	s, err := sandboxdb.MoveSandbox(ctx, tx, s, on)
@@ -58,18 +53,38 @@ func (svc *Service) beginTransition(ctx context.Context, tx *store.Tx, s sandbox
 }
 
 func enqueueTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, after time.Duration) error {
-	return tx.Enqueue(ctx, store.Message{Topic: outbox.TopicTransition, Key: string(s.ID), Payload: []byte(strconv.FormatInt(int64(s.Lifecycle.Generation), 10)), Trace: outbox.TraceParent(ctx)}, after)
+	generation := generationOf(s)
+	return tx.EnqueueFallback(ctx, store.Message{Topic: outbox.TopicTransition, Key: string(s.ID), Payload: []byte(generation), Trace: outbox.TraceParent(ctx)}, generation, after)
+}
+
+// generationOf returns the payload and the name of a transition's message.
+func generationOf(s sandbox.Sandbox) string {
+	return strconv.FormatInt(int64(s.Lifecycle.Generation), 10)
+}
+
+// update runs fn with a sandbox's locked row, in a transaction whose commit is shared.
+func (svc *Service) update(ctx context.Context, id sandbox.ID, fn func(tx *store.Tx, s sandbox.Sandbox) error) error {
+	shared := store.WillRead(ctx, id)
+	return masterdb.RetryConflicts(ctx, func() error {
+		return svc.DB.UpdateShared(shared, func(tx *store.Tx) error {
+			if err := quota.LockExpected(ctx, tx); err != nil {
+				return err
+			}
+			s, err := sandboxdb.LockSandbox(ctx, tx, id)
+			if err != nil {
+				return err
+			}
+			return fn(tx, s)
+		})
+	})
 }
 
 // requestTransition begins a transition for a caller that will run it. prepare may change or reject
 // the row within the transaction. raced reports that the state changed first, so the caller must
 // decide again.
 func (svc *Service) requestTransition(ctx context.Context, id sandbox.ID, on sandbox.Event, prepare func(tx *store.Tx, s *sandbox.Sandbox) error) (s sandbox.Sandbox, raced bool, err error) {
-	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		raced = false
-		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil {
-			return err
-		}
+	err = svc.update(ctx, id, func(tx *store.Tx, row sandbox.Sandbox) (err error) {
+		s, raced = row, false
 		if err := CheckNotBuilding(ctx, s); err != nil {
 			return err
 		}
@@ -134,7 +149,7 @@ func (svc *Service) handleTransition(ctx context.Context, msg store.Message) err
 	if errors.Is(err, fault.SandboxNotFound) {
 		return nil
 	}
-	if err != nil || !s.State.InTransition() || strconv.FormatInt(int64(s.Lifecycle.Generation), 10) != string(msg.Payload) {
+	if err != nil || !s.State.InTransition() || generationOf(s) != string(msg.Payload) {
 		return err
 	}
 	if s.State == sandbox.RollingBack {
@@ -197,7 +212,7 @@ func (svc *Service) callHost(ctx context.Context, client hostpb.HostServiceClien
 		a, err := client.PauseSandbox(ctx, &hostpb.PauseSandboxRequest{SandboxId: id, Generation: generation, WithMemory: s.Lifecycle.WithMemory, Reason: pauseReason(s)})
 		return a.GetSandbox(), a.GetTruth(), hostconn.Error(ctx, err, s.HostID)
 	}
-	hostGuest, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (bool, error) {
+	hostGuest, err := store.ReadShared(ctx, svc.DB, func(tx *store.Tx) (bool, error) {
 		d, err := templatedb.GetDefinition(ctx, tx, s.TemplateID)
 		if err != nil {
 			return false, ignore.Error(err, fault.TemplateNotFound) // a recovered sandbox may have none

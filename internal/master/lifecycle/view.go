@@ -30,8 +30,8 @@ func (svc *Service) sandboxResponse(r *http.Request, id string, s sandbox.Sandbo
 
 // addStatus adds what a sandbox's row does not say: its durable copy, and whether its host is silent.
 func (svc *Service) addStatus(ctx context.Context, view *client.Sandbox, s sandbox.Sandbox) error {
-	return svc.DB.View(ctx, func(tx *store.Tx) error {
-		stored, err := durabledb.Get(ctx, tx, string(s.ID))
+	return svc.DB.ViewShared(store.WillRead(store.WillRead(ctx, s.ID), s.HostID), func(tx *store.Tx) error {
+		stored, err := durabledb.Get(ctx, tx, s.ID)
 		if err != nil {
 			return err
 		}

@@ -29,7 +29,7 @@ var errWakeOutdated = errors.New("the sandbox was woken, paused, moved or delete
 // authorize checks a wake-up before it waits or changes anything, and then keeps the sandbox from expiring.
 func (r *resumer) authorize(ctx context.Context) error {
 	var endangered bool
-	err := r.svc.DB.View(ctx, func(tx *store.Tx) error {
+	err := r.svc.DB.ViewShared(store.WillRead(ctx, r.row.HostID), func(tx *store.Tx) error {
 		endangered = r.row.Overdue(tx.Now.Add(sandbox.WantedFor))
 		if err := r.checkAccess(ctx, tx, r.row); err != nil || r.check == nil {
 			return err
@@ -60,7 +60,7 @@ func (svc *Service) want(ctx context.Context, id sandbox.ID) error {
 		renew := !s.Wanted(tx.Now.Add(sandbox.WantedFor*2/3)) || s.Overdue(tx.Now.Add(3*wakePoll)) && !spec.HasDeadline(s)
 		return err == nil && s.Idle() && !s.ExpiresAt.IsZero() && renew, err
 	}
-	if due, err := store.Read(ctx, svc.DB, isDue); !due {
+	if due, err := store.ReadShared(store.WillRead(ctx, id), svc.DB, isDue); !due {
 		return err
 	}
 	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {

@@ -79,9 +79,9 @@ func Holder(ctx context.Context, kind string) string {
 	return kind
 }
 
-// Sandbox reads a sandbox in a transaction of its own.
+// Sandbox reads a sandbox outside the caller's transactions.
 func (db *DB) Sandbox(ctx context.Context, id sandbox.ID) (sandbox.Sandbox, error) {
-	return store.Read(ctx, db, func(tx *store.Tx) (sandbox.Sandbox, error) { return sandboxdb.GetSandbox(ctx, tx, id) })
+	return store.ReadShared(store.WillRead(ctx, id), db, func(tx *store.Tx) (sandbox.Sandbox, error) { return sandboxdb.GetSandbox(ctx, tx, id) })
 }
 
 // ReadySnapshot returns a snapshot if it is ready for use.
@@ -101,9 +101,9 @@ func (db *DB) Snapshot(ctx context.Context, id sandbox.SnapshotID) (sandbox.Snap
 	return store.Read(ctx, db, func(tx *store.Tx) (sandbox.Snapshot, error) { return sandboxdb.GetSnapshot(ctx, tx, id) })
 }
 
-// Host reads a host in a transaction of its own.
+// Host reads a host outside the caller's transactions.
 func (db *DB) Host(ctx context.Context, id host.ID) (host.Record, error) {
-	return store.Read(ctx, db, func(tx *store.Tx) (host.Record, error) { return sandboxdb.GetHost(ctx, tx, id) })
+	return store.ReadShared(store.WillRead(ctx, id), db, func(tx *store.Tx) (host.Record, error) { return sandboxdb.GetHost(ctx, tx, id) })
 }
 
 // Job reads a template job in a transaction of its own.

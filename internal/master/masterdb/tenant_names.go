@@ -45,7 +45,7 @@ func (db *DB) TenantNamer(ctx context.Context) func(owner string) string {
 	names[tenant.OperatorOwner] = string(db.Operator)
 	return func(owner string) string {
 		if _, known := names[owner]; !known {
-			t, err := store.Read(ctx, db, func(tx *store.Tx) (tenant.Tenant, error) { return tenantdb.OfOwner(ctx, tx, owner) })
+			t, err := store.ReadShared(ctx, db, func(tx *store.Tx) (tenant.Tenant, error) { return tenantdb.OfOwner(ctx, tx, owner) })
 			if names[owner] = t.Slug; err != nil {
 				names[owner] = owner
 			}

@@ -37,7 +37,7 @@ func (svc Service) serveStats(r *http.Request) (resp client.StatsResponse, err e
 	stats, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (s client.Stats, err error) {
 		s.StepSeconds = (window + steps - 1) / steps
 		if err = svc.addTotals(r.Context(), tx, &s); err == nil {
-			err = addCreates(r.Context(), tx, &s)
+			err = addRecentCreates(r.Context(), tx, &s)
 		}
 		return s, err
 	})
@@ -77,6 +77,23 @@ func (svc Service) addTotals(ctx context.Context, tx *store.Tx, s *client.Stats)
 			add(&s.Fleet.Allocated, h.Allocated)
 		}
 	}
+	return err
+}
+
+// addRecentCreates is addCreates, but does not read a busy window for every poll.
+func addRecentCreates(ctx context.Context, tx *store.Tx, s *client.Stats) error {
+	type key struct {
+		tenant   string
+		operator bool
+		step     int64
+	}
+	p := auth.PrincipalOf(ctx)
+	recent, err := store.Recent(tx, key{p.Tenant, p.IsOperator(), s.StepSeconds}, func() (client.Stats, int, error) {
+		fresh := client.Stats{StepSeconds: s.StepSeconds}
+		err := addCreates(ctx, tx, &fresh)
+		return fresh, int(fresh.Creates.Created), err
+	})
+	s.Creates, s.Series, s.Failures = recent.Creates, recent.Series, recent.Failures
 	return err
 }
 

@@ -1,19 +1,20 @@
 // Package quota enforces tenants' quotas and their rate limit on creates, and reports their usage.
 //
-// Usage is not a counter. It is summed from the tenant's rows under a lock that every transaction
-// which takes resources holds until it commits, so it is exact under several masters, and nothing
-// has to be given back when a sandbox ends.
+// Usage is read from counters that change in the transactions of the rows. Every transaction which takes resources
+// holds the tenant's lock until it commits, so the limits are exact under several masters.
 package quota
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -87,13 +88,54 @@ func open(ctx context.Context, tx *store.Tx, owner string, p auth.Principal) (*A
 		}
 		a.name, a.limit = t.Slug, t.Quota
 	}
-	if a.limit == (tenant.Quota{StorageBytes: a.limit.StorageBytes}) { // tenantdb.Storage enforces that one
+	if !a.limited() {
 		return a, nil
+	}
+	if err := LockExpected(ctx, tx); err != nil {
+		return nil, err
 	}
 	if err := sandboxdb.LockQuota(ctx, tx, owner); err != nil {
 		return nil, err
 	}
 	return a, a.read(ctx, tx, owner)
+}
+
+// limited ignores the limit that tenantdb.Storage enforces.
+func (a *Account) limited() bool {
+	return a.limit != (tenant.Quota{StorageBytes: a.limit.StorageBytes})
+}
+
+// expected is the context key of Expect.
+type expected struct{}
+
+// Expect returns the context for a shared call that may open a tenant's account.
+func Expect(ctx context.Context, owner string) context.Context {
+	return context.WithValue(ctx, expected{}, owner)
+}
+
+// LockExpected takes the locks of all accounts that the calls of a group expect, in one order. The groups of two
+// masters would otherwise often deadlock.
+func LockExpected(ctx context.Context, tx *store.Tx) error {
+	_, err := store.Memoize(tx, expected{}, func() (bool, error) {
+		owners := store.GroupValues[string](tx, expected{})
+		if owner, ok := ctx.Value(expected{}).(string); ok { // a call that runs alone
+			owners = append(owners, owner)
+		}
+		for _, owner := range slices.Compact(slices.Sorted(slices.Values(owners))) {
+			if owner == tenant.OperatorOwner {
+				continue
+			}
+			t, err := tenantdb.OfOwner(ctx, tx, owner)
+			if err = ignore.Error(err, fault.TenantNotFound); err == nil && (&Account{limit: t.Quota}).limited() {
+				err = sandboxdb.LockQuota(ctx, tx, owner)
+			}
+			if err != nil {
+				return false, err
+			}
+		}
+		return true, nil
+	})
+	return err
 }
 
 // TooLargeError is Check's error for a demand that exceeds even an unused quota.
@@ -112,24 +154,28 @@ func (e ExceededError) Unwrap() error { return e.error }
 // Fits reports whether another demand would have fit.
 func (e ExceededError) Fits(d Demand) bool { return e.account.Take(d) == nil }
 
-// Check returns the error that Take would now return for d after pending. It takes and locks nothing.
-func Check(ctx context.Context, tx *store.Tx, owner string, pending, d Demand) error {
+// Check returns the error that Take would now return for d after pending. It takes and locks nothing. Without an
+// error, it returns the account as it would be after both.
+func Check(ctx context.Context, tx *store.Tx, owner string, pending, d Demand) (*Account, error) {
 	t, err := tenantdb.OfOwner(ctx, tx, owner)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	a := &Account{name: t.Slug, limit: t.Quota}
 	if err := new(*a).Take(d); err != nil {
-		return TooLargeError{err}
+		return nil, TooLargeError{err}
+	}
+	if !a.limited() {
+		return a, nil
 	}
 	if err := a.read(ctx, tx, owner); err != nil {
-		return err
+		return nil, err
 	}
 	a.add(pending)
 	if err := a.Take(d); err != nil {
-		return ExceededError{err, *a}
+		return nil, ExceededError{err, *a}
 	}
-	return nil
+	return a, nil
 }
 
 // CheckLimits returns fault.QuotaExceeded if d alone exceeds the caller's quota.

@@ -33,10 +33,15 @@ type orphan struct {
 	superseded bool
 }
 
-func (o orphan) key(f host.Record) string { return string(f.ID) + "/" + o.ID }
+type orphanKey struct {
+	host host.ID
+	id   string
+}
+
+func (o orphan) key(f host.Record) orphanKey { return orphanKey{f.ID, o.ID} }
 
 // sightings holds what the sweep remembers of each orphan.
-type sightings map[string]*sighting
+type sightings map[orphanKey]*sighting
 
 type sighting struct {
 	since   time.Time // start of the grace period

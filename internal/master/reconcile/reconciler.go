@@ -44,7 +44,11 @@ type Reconciler struct {
 	OrphanGrace time.Duration // how long a host's report and the database may disagree
 	TrialGrace  time.Duration // how long a host may keep a trial sandbox
 
-	seen sightings // used only by the sweep
+	// Only the sweep uses these.
+	seen    sightings
+	watches map[host.ID]*watch
+	rota    sweep.Rota
+	last    round // without its lists
 }
 
 // New returns a Reconciler with the default timings.

@@ -21,41 +21,34 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// reconcileHosts compares each responsive host with the rows. A host that does not respond proves
-// nothing.
-func (rc *Reconciler) reconcileHosts(ctx context.Context) error {
-	var list []host.Record
-	var now time.Time
-	err := rc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		now = tx.Now
-		list, err = sandboxdb.ListHosts(ctx, tx)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	orphans, failures := make([][]orphan, len(list)), make([]error, len(list))
-	hostconn.Each(list, hostconn.MaxParallelCalls, func(i int, f host.Record) {
-		if host.HealthOf(f, now, rc.HostStaleAfter) != host.Unknown {
-			orphans[i], failures[i] = rc.reconcileHost(ctx, f)
-			failures[i] = errors.Join(failures[i], ignore.Error(rc.ReconcileArtifacts(ctx, f), fault.TemplateInUse)) // by an orphan
-		}
-	})
-	errs := []error{errors.Join(failures...), rc.Hosts.Prune(list)}
-	present := map[string]bool{}
-	for i, f := range list {
-		for _, o := range orphans[i] {
-			present[o.key(f)] = true
-			errs = append(errs, rc.distrustCopy(ctx, f, o), rc.handleOrphan(ctx, f, o))
-		}
-	}
-	maps.DeleteFunc(rc.seen, func(key string, _ *sighting) bool { return !present[key] })
-	return errors.Join(errs...)
+// scope is the part of a host that is compared.
+type scope struct {
+	all       bool     // of its sandboxes
+	sandboxes []string // otherwise
+	storage   bool     // its snapshots and volumes
 }
 
 // reconcileHost corrects the rows of one host's sandboxes, snapshots and volumes, and returns its
 // orphans.
 func (rc *Reconciler) reconcileHost(ctx context.Context, f host.Record) ([]orphan, error) {
+	orphans, _, err := rc.compare(ctx, f, scope{all: true, storage: true})
+	return orphans, err
+}
+
+func (s scope) rows(ctx context.Context, tx *store.Tx, on host.ID) ([]sandbox.Sandbox, error) {
+	if s.all {
+		return sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: on, States: masterdb.LiveStates, Limit: sandboxdb.NoLimit})
+	}
+	ids := make([]sandbox.ID, len(s.sandboxes))
+	for i, id := range s.sandboxes {
+		ids[i] = sandbox.ID(id)
+	}
+	rows, err := sandboxdb.GetSandboxes(ctx, tx, ids)
+	return slices.DeleteFunc(slices.Collect(maps.Values(rows)), func(r sandbox.Sandbox) bool { return r.HostID != on || r.State == sandbox.Terminated }), err
+}
+
+// compare is reconcileHost for a scope. It also returns about how many rows it has read.
+func (rc *Reconciler) compare(ctx context.Context, f host.Record, s scope) (_ []orphan, read int, _ error) {
 	// Read the rows first. A sandbox that starts between the two reads then looks like an orphan,
 	// which has a grace period; in the other order it would look lost.
 	var rows []sandbox.Sandbox
@@ -65,24 +58,28 @@ func (rc *Reconciler) reconcileHost(ctx context.Context, f host.Record) ([]orpha
 	var now time.Time
 	err := rc.DB.View(ctx, func(tx *store.Tx) (err error) {
 		now = tx.Now
+		if rows, err = s.rows(ctx, tx, f.ID); err != nil || !s.storage {
+			return err
+		}
 		if volumes, err = sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{HostID: f.ID}); err != nil {
 			return err
 		}
 		if copies, err = durable.Copies(ctx, tx, volumes); err != nil {
 			return err
 		}
-		if spares, err = spareIDs(ctx, tx, f.ID); err != nil {
-			return err
-		}
-		rows, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: f.ID, States: masterdb.LiveStates, Limit: masterdb.ListLimit})
+		spares, err = spareIDs(ctx, tx, f.ID)
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	resp, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.ListSandboxes, &hostpb.ListSandboxesRequest{})
+	req := &hostpb.ListSandboxesRequest{}
+	if !s.all {
+		req.Filter = &hostpb.SandboxFilter{SandboxIds: s.sandboxes, Volumes: s.storage}
+	}
+	resp, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.ListSandboxes, req)
 	if err != nil {
-		return nil, err
+		return nil, len(rows), err
 	}
 	onHost := map[string]*hostpb.Sandbox{}
 	for _, s := range resp.GetSandboxes() {
@@ -99,14 +96,21 @@ func (rc *Reconciler) reconcileHost(ctx context.Context, f host.Record) ([]orpha
 		state := strings.ToLower(strings.TrimPrefix(s.GetState().String(), "SANDBOX_STATE_"))
 		orphans = append(orphans, orphan{HostItem: client.HostItem{Kind: client.HostItemSandbox, ID: id, State: state, SizeBytes: s.GetKeptBytes()}, sandbox: s, version: s.GetGeneration()})
 	}
-	ofSnapshots, snapshotsErr := rc.reconcileSnapshots(ctx, f)
-	ofVolumes, volumesErr := rc.reconcileVolumes(ctx, volumes, copies, resp.GetVolumes())
+	read = len(rows) + len(volumes)
+	var snapshotsErr, volumesErr error
+	if s.storage {
+		var ofSnapshots, ofVolumes []orphan
+		var snapshots int
+		ofSnapshots, snapshots, snapshotsErr = rc.reconcileSnapshots(ctx, f)
+		ofVolumes, volumesErr = rc.reconcileVolumes(ctx, volumes, copies, resp.GetVolumes())
+		orphans, read = slices.Concat(orphans, ofSnapshots, ofVolumes), read+snapshots
+	}
 	// classify reads the spares again, but would miss those that were removed after the host's list.
-	orphans, err = rc.classify(ctx, f, slices.DeleteFunc(slices.Concat(orphans, ofSnapshots, ofVolumes), func(o orphan) bool { return spares[o.ID] }))
-	if err = errors.Join(err, snapshotsErr, volumesErr); err == nil {
+	orphans, err = rc.classify(ctx, f, slices.DeleteFunc(orphans, func(o orphan) bool { return spares[o.ID] }))
+	if err = errors.Join(err, snapshotsErr, volumesErr); err == nil && s.all {
 		err = rc.countQuarantined(ctx, f, len(quarantined(orphans)))
 	}
-	return orphans, errors.Join(append(errs, err)...)
+	return orphans, read, errors.Join(append(errs, err)...)
 }
 
 // reconcileVolumes releases the volumes that the host lacks, or has in an older state than their copy, and

@@ -19,8 +19,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// reconcileSnapshots marks snapshots that the host lost as failed, unless they are durable, and returns the orphans.
-func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Record) (orphans []orphan, err error) {
+// reconcileSnapshots marks snapshots that the host lost as failed, unless they are durable, and returns the orphans
+// and the number of rows.
+func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Record) (orphans []orphan, read int, err error) {
 	var rows []sandbox.Snapshot
 	var now time.Time
 	var spares map[string]bool
@@ -29,15 +30,15 @@ func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Record) (or
 		if spares, err = spareIDs(ctx, tx, f.ID); err != nil {
 			return err
 		}
-		rows, err = sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: f.ID, States: masterdb.ListedSnapshotStates, Limit: masterdb.ListLimit})
+		rows, err = sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: f.ID, States: masterdb.ListedSnapshotStates, Limit: sandboxdb.NoLimit})
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	resp, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.ListSnapshots, &hostpb.ListSnapshotsRequest{})
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	onHost := map[string]*hostpb.Snapshot{}
 	for _, k := range resp.GetSnapshots() {
@@ -61,7 +62,7 @@ func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Record) (or
 	for _, id := range slices.Sorted(maps.Keys(onHost)) {
 		orphans = append(orphans, orphan{HostItem: client.HostItem{Kind: client.HostItemSnapshot, ID: id, SizeBytes: onHost[id].GetSizeBytes()}, snapshot: onHost[id]})
 	}
-	return orphans, errors.Join(errs...)
+	return orphans, len(rows), errors.Join(errs...)
 }
 
 func (rc *Reconciler) markSnapshotLost(ctx context.Context, n sandbox.Snapshot) error {

@@ -39,6 +39,11 @@ const (
 	redisTimeout = 2 * time.Second // of one Redis call
 	routePage    = 500
 	repairTries  = 4
+
+	// syncTimePerRoute spaces the checks of many routes further than SyncInterval.
+	syncTimePerRoute = 10 * time.Millisecond
+	// syncedKey shows that Redis has not lost its data since the last check.
+	syncedKey = "paddock:routes_synced"
 )
 
 // Publisher keeps the routes in Redis in step with the rows. It catches up after a
@@ -49,8 +54,10 @@ type Publisher struct {
 
 	LastSync time.Time // of the last check of all routes; guarded by mu
 
-	mu    sync.Mutex
-	Redis *redis.Client // nil: no routes are published
+	mu     sync.Mutex
+	routes int                // at the last check
+	ips    map[host.ID]string // of the hosts at the last check
+	Redis  *redis.Client      // nil: no routes are published
 }
 
 // New returns a Publisher and registers its outbox handlers. If the server has no address, no routes
@@ -204,10 +211,15 @@ func redisError(err error) error {
 // may have lost data.
 func (pub *Publisher) sweepRoutes(ctx context.Context) error {
 	pub.mu.Lock()
-	due := pub.Redis != nil && time.Since(pub.LastSync) >= pub.SyncInterval
+	age, routes, ips := time.Since(pub.LastSync), pub.routes, pub.ips
 	pub.mu.Unlock()
-	if !due {
+	if pub.Redis == nil || age < pub.SyncInterval {
 		return nil
+	}
+	if routes > routePage && age < time.Duration(routes)*syncTimePerRoute {
+		if intact, err := pub.looksIntact(ctx, ips); err != nil || intact {
+			return err
+		}
 	}
 	if err := pub.Sync(ctx); err != nil {
 		return err
@@ -216,6 +228,18 @@ func (pub *Publisher) sweepRoutes(ctx context.Context) error {
 	pub.LastSync = time.Now()
 	pub.mu.Unlock()
 	return nil
+}
+
+// looksIntact reports whether Redis has kept its data, and the hosts the given addresses.
+func (pub *Publisher) looksIntact(ctx context.Context, ips map[host.ID]string) (bool, error) {
+	hosts, err := store.Read(ctx, pub.DB, func(tx *store.Tx) ([]host.Record, error) { return sandboxdb.ListHosts(ctx, tx) })
+	if err != nil || slices.ContainsFunc(hosts, func(f host.Record) bool { return ips[f.ID] != f.IP }) {
+		return false, err
+	}
+	bounded, cancel := context.WithTimeout(ctx, redisTimeout)
+	defer cancel()
+	n, err := pub.Redis.Exists(bounded, syncedKey).Result()
+	return n > 0, redisError(err)
 }
 
 // Sync compares all routes with the rows and corrects them.
@@ -236,11 +260,24 @@ func (pub *Publisher) Sync(ctx context.Context) error {
 	for _, f := range hosts {
 		ips[f.ID] = f.IP
 	}
+	if len(rows) > routePage { // first, so that a loss during the check shows
+		bounded, cancel := context.WithTimeout(ctx, redisTimeout)
+		defer cancel()
+		if err := pub.Redis.Set(bounded, syncedKey, "", 0).Err(); err != nil {
+			return redisError(err)
+		}
+	}
 	errs := []error{pub.dropRoutes(ctx, rows)}
 	for page := range slices.Chunk(rows, routePage) {
 		errs = append(errs, pub.checkRoutes(ctx, page, ips))
 	}
-	return errors.Join(errs...)
+	if err = errors.Join(errs...); err != nil {
+		ips = nil
+	}
+	pub.mu.Lock()
+	defer pub.mu.Unlock()
+	pub.routes, pub.ips = len(rows), ips
+	return err
 }
 
 // checkRoutes repairs missing and wrong routes.

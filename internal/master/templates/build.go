@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -131,9 +132,9 @@ func (svc *Service) EndBuildSandboxes(ctx context.Context, tx *store.Tx, j templ
 	if !strings.HasPrefix(j.ImageRef, client.BuildRefPrefix) {
 		return nil, nil
 	}
-	list, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{Labels: map[string]string{spec.LabelBuildJob: string(j.ID), spec.LabelBuildRunning: "true"}})
+	list, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{States: masterdb.LiveStates, Labels: map[string]string{spec.LabelBuildJob: string(j.ID), spec.LabelBuildRunning: "true"}})
 	for _, s := range list {
-		if err == nil && s.Tenant == j.Tenant && s.State != sandbox.Terminated {
+		if err == nil && s.Tenant == j.Tenant {
 			ids, err = append(ids, s.ID), svc.Sandboxes.DeleteTx(ctx, tx, s.ID)
 		}
 	}

@@ -119,6 +119,7 @@ func (svc *Service) sweepQueued(ctx context.Context) error {
 			if up, err = templatedb.CentersUp(ctx, tx); err != nil {
 				return err
 			}
+			f.OnlyPrivate = up
 			list, err = templatedb.ListJobs(ctx, tx, f)
 			return err
 		})

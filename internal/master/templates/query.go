@@ -208,10 +208,7 @@ func setQueuePosition(ctx context.Context, tx *store.Tx, j template.Job, view *c
 	if j.State != template.JobQueued || !j.NeedsBuilder() {
 		return nil
 	}
-	if view.QueuePosition, err = templatedb.QueuePosition(ctx, tx, j); err != nil {
-		return err
-	}
-	view.QueueLength, err = templatedb.QueueLen(ctx, tx)
+	view.QueuePosition, view.QueueLength, err = templatedb.QueuePosition(ctx, tx, j)
 	return err
 }
 

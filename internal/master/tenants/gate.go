@@ -57,7 +57,7 @@ func (svc *Service) Authorize(r *http.Request, access httpapi.Access) (auth.Prin
 func (svc *Service) authenticate(r *http.Request, key string) (auth.Principal, error) {
 	configured := svc.Auth.APIKey != "" && auth.EqualSecret(key, svc.Auth.APIKey.Reveal())
 	if !configured && auth.IsIssuedKey(key) {
-		return store.Read(r.Context(), svc.DB, func(tx *store.Tx) (auth.Principal, error) { return svc.principalOf(r.Context(), tx, key) })
+		return store.ReadShared(r.Context(), svc.DB, func(tx *store.Tx) (auth.Principal, error) { return svc.principalOf(r.Context(), tx, key) })
 	}
 	operator := auth.Operator()
 	operator.TenantName = string(svc.DB.Operator)
@@ -110,7 +110,7 @@ func (svc *Service) actFor(r *http.Request, p auth.Principal) (auth.Principal, e
 		return p, nil
 	}
 	runTemplates := r.Header.Get(roleapi.HeaderRunTemplates)
-	t, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (tenant.Tenant, error) { return tenantdb.OfOwner(r.Context(), tx, owner) })
+	t, err := store.ReadShared(r.Context(), svc.DB, func(tx *store.Tx) (tenant.Tenant, error) { return tenantdb.OfOwner(r.Context(), tx, owner) })
 	switch unknown := errors.Is(err, fault.TenantNotFound); {
 	case unknown && runTemplates != "" && tenant.IsID(name):
 		// The controller's Cloud has a database of its own, so nothing can be granted here. It lets
@@ -164,7 +164,7 @@ func (svc *Service) cancelWhenInvalid(ctx context.Context, keyID, secret string,
 		if at, ok := svc.validAt.Load(keyID); ok && now.Sub(at.(time.Time)) < svc.RecheckInterval/10 {
 			continue
 		}
-		_, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (tenant.Key, error) { return svc.validKey(ctx, tx, secret) })
+		_, err := store.ReadShared(ctx, svc.DB, func(tx *store.Tx) (tenant.Key, error) { return svc.validKey(ctx, tx, secret) })
 		if errors.Is(err, fault.Unauthenticated) {
 			svc.validAt.Delete(keyID)
 			cancel(err)

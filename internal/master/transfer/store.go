@@ -68,7 +68,7 @@ type Service struct {
 
 // New returns a Service. It does no I/O, so a master starts without its store.
 func New(c Config) *Service {
-	return &Service{cfg: c, uploads: make(chan struct{}, maxTransfers), installs: make(chan struct{}, maxTransfers)}
+	return &Service{cfg: c, uploads: make(chan struct{}, MaxTransfers), installs: make(chan struct{}, MaxTransfers)}
 }
 
 // NewName returns a name for one upload.

@@ -15,7 +15,9 @@ import (
 )
 
 const (
-	maxTransfers   = 4 // at once in each direction
+	// MaxTransfers bounds those that run at once in each direction.
+	MaxTransfers   = 32
+	MemoryBytes    = 60 << 20 // that one can need
 	cleanupTimeout = 5 * time.Second
 )
 

@@ -28,6 +28,7 @@ const (
 	HostService_DeleteSandbox_FullMethodName   = "/paddock.host.v1.HostService/DeleteSandbox"
 	HostService_GetSandbox_FullMethodName      = "/paddock.host.v1.HostService/GetSandbox"
 	HostService_ListSandboxes_FullMethodName   = "/paddock.host.v1.HostService/ListSandboxes"
+	HostService_ListChanges_FullMethodName     = "/paddock.host.v1.HostService/ListChanges"
 	HostService_StatSandboxes_FullMethodName   = "/paddock.host.v1.HostService/StatSandboxes"
 	HostService_PauseSandbox_FullMethodName    = "/paddock.host.v1.HostService/PauseSandbox"
 	HostService_ResumeSandbox_FullMethodName   = "/paddock.host.v1.HostService/ResumeSandbox"
@@ -87,6 +88,9 @@ type HostServiceClient interface {
 	// ListSandboxes returns all sandboxes on the host. The master's reconciler compares
 	// them with its database.
 	ListSandboxes(ctx context.Context, in *ListSandboxesRequest, opts ...grpc.CallOption) (*ListSandboxesResponse, error)
+	// ListChanges tells which sandboxes have changed since an earlier call, so that the reconciler
+	// need not list the others.
+	ListChanges(ctx context.Context, in *ListChangesRequest, opts ...grpc.CallOption) (*ListChangesResponse, error)
 	// StatSandboxes returns the current and cumulative resource usage of sandboxes.
 	StatSandboxes(ctx context.Context, in *StatSandboxesRequest, opts ...grpc.CallOption) (*StatSandboxesResponse, error)
 	// PauseSandbox saves a sandbox to disk and releases all its host resources except
@@ -263,6 +267,16 @@ func (c *hostServiceClient) ListSandboxes(ctx context.Context, in *ListSandboxes
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListSandboxesResponse)
 	err := c.cc.Invoke(ctx, HostService_ListSandboxes_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *hostServiceClient) ListChanges(ctx context.Context, in *ListChangesRequest, opts ...grpc.CallOption) (*ListChangesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListChangesResponse)
+	err := c.cc.Invoke(ctx, HostService_ListChanges_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -623,6 +637,9 @@ type HostServiceServer interface {
 	// ListSandboxes returns all sandboxes on the host. The master's reconciler compares
 	// them with its database.
 	ListSandboxes(context.Context, *ListSandboxesRequest) (*ListSandboxesResponse, error)
+	// ListChanges tells which sandboxes have changed since an earlier call, so that the reconciler
+	// need not list the others.
+	ListChanges(context.Context, *ListChangesRequest) (*ListChangesResponse, error)
 	// StatSandboxes returns the current and cumulative resource usage of sandboxes.
 	StatSandboxes(context.Context, *StatSandboxesRequest) (*StatSandboxesResponse, error)
 	// PauseSandbox saves a sandbox to disk and releases all its host resources except
@@ -746,6 +763,9 @@ func (UnimplementedHostServiceServer) GetSandbox(context.Context, *GetSandboxReq
 }
 func (UnimplementedHostServiceServer) ListSandboxes(context.Context, *ListSandboxesRequest) (*ListSandboxesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSandboxes not implemented")
+}
+func (UnimplementedHostServiceServer) ListChanges(context.Context, *ListChangesRequest) (*ListChangesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListChanges not implemented")
 }
 func (UnimplementedHostServiceServer) StatSandboxes(context.Context, *StatSandboxesRequest) (*StatSandboxesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StatSandboxes not implemented")
@@ -964,6 +984,24 @@ func _HostService_ListSandboxes_Handler(srv interface{}, ctx context.Context, de
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(HostServiceServer).ListSandboxes(ctx, req.(*ListSandboxesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _HostService_ListChanges_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListChangesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).ListChanges(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_ListChanges_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).ListChanges(ctx, req.(*ListChangesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1390,6 +1428,10 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListSandboxes",
 			Handler:    _HostService_ListSandboxes_Handler,
+		},
+		{
+			MethodName: "ListChanges",
+			Handler:    _HostService_ListChanges_Handler,
 		},
 		{
 			MethodName: "StatSandboxes",

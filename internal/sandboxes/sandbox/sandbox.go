@@ -122,4 +122,13 @@ type Sandbox struct {
 	ChangedAt  time.Time
 	// RunningSince is when it last started, resumed or grew. It is zero unless State.Runs.
 	RunningSince time.Time
+	Stored       Stored `json:"-"`
+}
+
+// Stored is how a sandbox's row counts in its tenant's totals, whatever has since been changed in memory. Only the
+// store sets it.
+type Stored struct {
+	Idle, Moving bool
+	EndedPaused  bool // it was paused when its termination began
+	Unconfirmed  bool // its host has failed to confirm its removal
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -45,7 +44,14 @@ func scanCopy(r store.Scanner) (c sandbox.Copy, err error) {
 
 // Get returns the copy of an object, or the zero Copy.
 func Get[ID ~string](ctx context.Context, tx *store.Tx, id ID) (sandbox.Copy, error) {
-	c, _, err := store.First(ctx, tx, scanCopy, selectCopies+` WHERE c.id = ?`, string(id))
+	if !tx.ReadOnly() { // it must see the transaction's own writes
+		c, _, err := store.First(ctx, tx, scanCopy, selectCopies+` WHERE c.id = ?`, string(id))
+		return c, err
+	}
+	c, _, err := store.Prefetch(tx, "copy", id, func(ids []ID) (map[ID]sandbox.Copy, error) {
+		in, args := store.In(store.Strings(ids))
+		return store.CollectByKey(ctx, tx, scanCopy, func(c sandbox.Copy) ID { return ID(c.ID) }, selectCopies+` WHERE c.id`+in, args...)
+	})
 	return c, err
 }
 
@@ -64,9 +70,12 @@ func GetAll(ctx context.Context, tx *store.Tx, ids []string) (map[string]sandbox
 	return copies, nil
 }
 
-// Stored returns the ID, the manifest and the damage of every copy that has a manifest.
-func Stored(ctx context.Context, tx *store.Tx) ([]sandbox.Copy, error) {
-	return store.Collect(ctx, tx, func(r store.Scanner) (c sandbox.Copy, err error) {
+// StoredCopy is the part of a copy's row that is compared with the object store.
+type StoredCopy struct{ ID, Manifest, Damage string }
+
+// Stored returns every copy that has a manifest.
+func Stored(ctx context.Context, tx *store.Tx) ([]StoredCopy, error) {
+	return store.Collect(ctx, tx, func(r store.Scanner) (c StoredCopy, err error) {
 		err = r.Scan(&c.ID, &c.Manifest, &c.Damage)
 		return c, err
 	}, `SELECT id, manifest, damage FROM durable_copy WHERE manifest <> ''`)
@@ -90,22 +99,28 @@ func Put(ctx context.Context, tx *store.Tx, c sandbox.Copy) error {
 	if err := Delete(ctx, tx, c.ID); err != nil {
 		return err
 	}
+	countCopy(tx, c.Tenant, c.Bytes, 1)
 	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO durable_copy (`+copyColumns+`) VALUES (`+store.Placeholders(13)+`, ?, ?, 0, 0)`,
 		c.ID, string(c.Kind), []byte(c.Tenant), []byte(c.Name), c.Manifest, string(c.Writer), int64(c.Generation), int64(c.HostGeneration), max(0, c.AsOf.UnixMicro()), c.Bytes,
 		c.WithMemory, string(c.ArtifactID), store.NotNull(c.Needs), []byte{}, []byte{})
 }
 
+func countCopy(tx *store.Tx, tenant string, size, n int64) {
+	tx.Count(store.Counter{Tenant: tenant, Name: sandboxdb.CounterCopies}, store.Amount{Objects: 1, DiskBytes: size}, n)
+}
+
 // Delete removes the copy of an object, if it has one, and marks its manifest as replaced.
 func Delete(ctx context.Context, tx *store.Tx, id string) error {
-	var manifest, artifact string
+	var tenant, manifest, artifact string
 	var size int64
-	if found, err := tx.Row(ctx, `SELECT manifest, artifact_id, size_bytes FROM durable_copy WHERE id = ?`+tx.ForUpdate(), []any{id}, &manifest, &artifact, &size); !found {
+	if found, err := tx.Row(ctx, `SELECT tenant, manifest, artifact_id, size_bytes FROM durable_copy WHERE id = ?`+tx.ForUpdate(), []any{id}, &tenant, &manifest, &artifact, &size); !found {
 		return err
 	}
 	if _, err := tx.Exec(ctx, `UPDATE durable_manifest`+tx.ByKey()+` SET status = ?, changed_us = ?, object_id = ?, artifact_id = ?, size_bytes = ? WHERE name = ? AND status = ?`,
 		string(Replaced), tx.Now.UnixMicro(), id, artifact, size, manifest, string(Published)); err != nil {
 		return err
 	}
+	countCopy(tx, tenant, size, -1)
 	_, err := tx.Exec(ctx, `DELETE FROM durable_copy WHERE id = ?`, id)
 	return err
 }
@@ -118,7 +133,7 @@ func RecordFailure(ctx context.Context, tx *store.Tx, id, reason string, delay t
 
 // CountProblems counts the copies whose latest upload failed, and those that are damaged.
 func CountProblems(ctx context.Context, tx *store.Tx) (failed, damaged int64, err error) {
-	_, err = tx.Row(ctx, `SELECT COUNT(CASE WHEN failures > 0 THEN 1 END), COUNT(CASE WHEN LENGTH(damage) > 0 THEN 1 END) FROM durable_copy`, nil, &failed, &damaged)
+	_, err = tx.Row(ctx, `SELECT (SELECT COUNT(*) FROM durable_copy WHERE failures > 0), (SELECT COUNT(*) FROM durable_copy WHERE damage > x'')`, nil, &failed, &damaged)
 	return failed, damaged, err
 }
 
@@ -153,42 +168,12 @@ func LastWriter(ctx context.Context, tx *store.Tx, volume sandbox.Object) (id sa
 	return id, err
 }
 
-// Ended returns the copies of objects that were deleted.
-func Ended(ctx context.Context, tx *store.Tx, limit int) ([]sandbox.Copy, error) {
-	return store.Collect(ctx, tx, scanCopy, selectCopies+` LEFT JOIN snapshot n ON n.id = c.id
-		WHERE c.kind = 'sandbox' AND COALESCE(s.state, 'terminated') IN ('terminating', 'terminated')
-		OR c.kind = 'snapshot' AND COALESCE(n.state, 'gone') <> 'ready'
-		OR c.kind = 'volume' AND COALESCE(v.state, 'deleting') = 'deleting' LIMIT ?`, limit)
-}
-
-// idleUploadInterval keeps a sandbox that pauses after each step from being uploaded after each.
-const idleUploadInterval = 5 * time.Minute
-
-// Due returns the paused sandboxes, lasting snapshots and free volumes of a host that are not durable,
-// at most limit of each kind.
-func Due(ctx context.Context, tx *store.Tx, on host.ID, limit int) (due []sandbox.Object, _ error) {
-	args := []any{[]byte(on), tx.Now.Add(-idleUploadInterval).UnixMicro()}
-	for _, q := range []struct{ objects, current string }{
-		{`'sandbox', s.id, s.tenant, '' FROM sandbox s LEFT JOIN durable_copy c ON c.id = s.id WHERE s.host_id = ? AND s.state = 'paused'
-			AND (NOT ` + sandboxdb.HasIdleMark + ` OR COALESCE(NULLIF(c.as_of_us, 0), s.created_us) < ?)`, sandboxCurrent},
-		{`'snapshot', n.id, n.tenant, '' FROM snapshot n LEFT JOIN durable_copy c ON c.id = n.id WHERE n.host_id = ? AND n.state = 'ready' AND n.expires_us = 0`, `1 = 1`},
-		{`'volume', v.id, v.tenant, v.name FROM volume v LEFT JOIN durable_copy c ON c.id = v.id LEFT JOIN sandbox s ON s.id = v.sandbox_id
-			WHERE v.host_id = ? AND v.state = 'ready' AND COALESCE(s.state, 'terminated') = 'terminated'`, volumeCurrent},
-	} {
-		list, err := store.Collect(ctx, tx, scanObject, `SELECT `+q.objects+` AND COALESCE(c.retry_us, 0) <= ? AND (c.manifest <> '' AND LENGTH(c.damage) = 0 AND `+q.current+`) IS NOT TRUE
-			ORDER BY COALESCE(c.failures, 0), COALESCE(c.as_of_us, 0), 2 LIMIT ?`, append(args, tx.Now.UnixMicro(), limit)...)
-		if err != nil {
-			return nil, err
-		}
-		due, args = append(due, list...), args[:1] // only sandboxes can be idle
-	}
-	return due, nil
-}
-
 // DeletePending removes the row of an object whose first upload is no longer wanted.
 func DeletePending(ctx context.Context, tx *store.Tx, id string) error {
-	_, err := tx.Exec(ctx, `DELETE FROM durable_copy WHERE id = ? AND manifest = '' AND host_generation = 0`, id)
-	return err
+	if found, err := tx.Row(ctx, `SELECT 1 FROM durable_copy WHERE id = ? AND manifest = '' AND host_generation = 0`+tx.ForUpdate(), []any{id}, new(int)); !found {
+		return err
+	}
+	return Delete(ctx, tx, id)
 }
 
 // RequireNewer outdates a copy, and also any data on a host that is below the given generation or version.

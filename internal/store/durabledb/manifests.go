@@ -91,7 +91,8 @@ func MoveManifest(ctx context.Context, tx *store.Tx, name string, from, to Statu
 // Unpublished returns the manifests that no copy names, except for the unknown ones, and the replaced ones
 // that have readers or were replaced after the given time.
 func Unpublished(ctx context.Context, tx *store.Tx, replacedBefore time.Time) ([]Manifest, error) {
-	return store.Collect(ctx, tx, scanManifest, selectManifests+` WHERE status IN (?, ?, ?, ?) OR status = ? AND changed_us < ?
+	return store.Collect(ctx, tx, scanManifest, selectManifests+` WHERE status IN (?, ?, ?, ?)
+		UNION ALL `+selectManifests+tx.ByIndex("durable_manifest_changed")+` WHERE status = ? AND changed_us < ?
 		AND NOT EXISTS (`+sandboxdb.LiveReaders+` AND r.manifest = durable_manifest.name)`,
 		string(Uploading), string(Erased), string(Retired), string(Deleted), string(Replaced), replacedBefore.UnixMicro())
 }

@@ -17,6 +17,10 @@ const (
 	Latest  = store.LatestFormat
 )
 
+// StepCounters is the migration that added counters, the index of labels, and the hosts' own rows for their artifacts
+// and times of return. Version 0.4.0 ignores them, so they are relied on only once that step is finalized.
+const StepCounters = 39
+
 // Installation is the row that every database has.
 type Installation struct {
 	ID     string
@@ -28,6 +32,10 @@ type Installation struct {
 	RecoveredAt time.Time
 	// DiscardBefore is an operator's intent to delete older data in stores that has no row.
 	DiscardBefore time.Time
+	// CountedUS is when the counters were last recounted, or 0 while they must not be trusted.
+	CountedUS int64
+	// SummedUS is the end of the last interval that the hourly sums of usage include.
+	SummedUS int64
 }
 
 // Current reports whether the upgrade to this version is finalized.
@@ -37,9 +45,14 @@ func (i Installation) Current() bool {
 
 // Get returns the installation. A time that was never set is the start of 1970. Callers must not keep the
 // result, because a restore can replace it under a running process.
-func Get(ctx context.Context, tx *store.Tx) (i Installation, _ error) {
+func Get(ctx context.Context, tx *store.Tx) (Installation, error) {
+	return store.Memoize(tx, Installation{}, func() (Installation, error) { return get(ctx, tx) })
+}
+
+func get(ctx context.Context, tx *store.Tx) (i Installation, _ error) {
 	var recovered, discard int64
-	found, err := tx.Row(ctx, `SELECT name, format, finalized_step, recovered_us, discard_us FROM installation WHERE id = 1`, nil, &i.ID, &i.Format, &i.FinalizedStep, &recovered, &discard)
+	found, err := tx.Row(ctx, `SELECT name, format, finalized_step, recovered_us, discard_us, counted_us, summed_us FROM installation WHERE id = 1`, nil,
+		&i.ID, &i.Format, &i.FinalizedStep, &recovered, &discard, &i.CountedUS, &i.SummedUS)
 	if err == nil && !found {
 		err = fault.New(fault.StoreUnavailable, "the database has no installation; a restore may be in progress")
 	}
@@ -65,4 +78,20 @@ func Finalize(ctx context.Context, tx *store.Tx) (bool, error) {
 func Discard(ctx context.Context, tx *store.Tx) error {
 	_, err := tx.Exec(ctx, `UPDATE installation SET discard_us = ? WHERE id = 1`, tx.Now.UnixMicro())
 	return err
+}
+
+// Counted reports whether the counters and the index of labels can be trusted.
+func Counted(ctx context.Context, tx *store.Tx) (bool, error) {
+	i, err := Get(ctx, tx)
+	return i.CountedUS > 0, err
+}
+
+// SetCounted records a recount. It returns fault.VersionConflict if there has been another since that of was.
+func SetCounted(ctx context.Context, tx *store.Tx, was Installation) error {
+	return tx.ExecVersioned(ctx, `UPDATE installation SET counted_us = ? WHERE id = 1 AND counted_us = ? AND finalized_step >= ?`, tx.Now.UnixMicro(), was.CountedUS, StepCounters)
+}
+
+// SetSummed sets Installation.SummedUS. It returns fault.VersionConflict if that differs from the value in was.
+func SetSummed(ctx context.Context, tx *store.Tx, was Installation, us int64) error {
+	return tx.ExecVersioned(ctx, `UPDATE installation SET summed_us = ? WHERE id = 1 AND summed_us = ?`, us, was.SummedUS)
 }

@@ -74,7 +74,16 @@ func GetLocation(ctx context.Context, tx *store.Tx, name string) (Location, erro
 
 // Problems returns the locations that have a problem.
 func Problems(ctx context.Context, tx *store.Tx) ([]Location, error) {
-	return store.Collect(ctx, tx, scanLocation, selectLocations+` WHERE problem IN (?, ?) ORDER BY name`, string(Rewound), string(Foreign))
+	return store.Memoize(tx, Rewound, func() ([]Location, error) {
+		return store.Collect(ctx, tx, scanLocation, selectLocations+` WHERE problem IN (?, ?) ORDER BY name`, string(Rewound), string(Foreign))
+	})
+}
+
+type locationName string
+
+// WillCompare is store.WillRead for a shared call of Compare.
+func WillCompare(ctx context.Context, name string) context.Context {
+	return store.WillRead(ctx, locationName(name))
 }
 
 // Compare judges the mark of a location, which was read before tx began. Without a problem, it returns the
@@ -88,7 +97,10 @@ func Compare(ctx context.Context, tx *store.Tx, name string, seen Mark, recogniz
 	if err != nil {
 		return next, "", err
 	}
-	l, found, err := store.First(ctx, tx, scanLocation, selectLocations+` WHERE name = ?`+tx.ForUpdate(), []byte(name))
+	l, found, err := store.Prefetch(tx, "location", locationName(name), func(names []locationName) (map[locationName]Location, error) {
+		in, args := store.In(store.Bytes(names))
+		return store.CollectByKey(ctx, tx, scanLocation, func(l Location) locationName { return locationName(l.Name) }, selectLocations+tx.ByKey()+` WHERE name`+in+tx.ForUpdate(), args...)
+	})
 	if err != nil {
 		return next, "", err
 	}
@@ -129,7 +141,11 @@ func putLocation(ctx context.Context, tx *store.Tx, l Location, exists bool) err
 	if !exists {
 		return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO installation_location (counter, problem, seen_installation, seen_counter, accepted, compared_us, name) VALUES (`+store.Placeholders(len(args))+`)`, args...)
 	}
-	_, err := tx.Exec(ctx, `UPDATE installation_location SET counter = ?, problem = ?, seen_installation = ?, seen_counter = ?, accepted = ?, compared_us = ? WHERE name = ?`, args...)
+	u := store.RowUpdate{Table: "installation_location", Key: "name", ID: []byte(l.Name)}
+	for i, column := range []string{"counter", "problem", "seen_installation", "seen_counter", "accepted", "compared_us"} {
+		u.Set = append(u.Set, store.Column{Name: column, Value: args[i]})
+	}
+	_, err := tx.UpdateRow(ctx, u)
 	return err
 }
 

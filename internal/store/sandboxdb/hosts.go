@@ -25,7 +25,7 @@ func PutHost(ctx context.Context, tx *store.Tx, r host.Registration) error {
 		return err
 	}
 	now := tx.Now.UnixMicro()
-	n, err := tx.Exec(ctx, `UPDATE host SET readiness = '', ip = ?, registration = ?, status = ?, revision = ?, registered_us = ?, heard_us = ? WHERE id = ?`, []byte(r.IP), registration, status, r.Revision, now, now, []byte(r.ID))
+	n, err := tx.Exec(ctx, `UPDATE host SET readiness = '', artifacts_digest = '', ip = ?, registration = ?, status = ?, revision = ?, registered_us = ?, heard_us = ? WHERE id = ?`, []byte(r.IP), registration, status, r.Revision, now, now, []byte(r.ID))
 	if err == nil && n == 0 {
 		err = tx.Insert(ctx, fault.New(fault.VersionConflict, "host %s", r.ID),
 			`INSERT INTO host (id, ip, registration, status, revision, registered_us, cordoned, heard_us, created_us) VALUES (?, ?, ?, ?, ?, ?, 0, ?, ?)`,
@@ -37,46 +37,48 @@ func PutHost(ctx context.Context, tx *store.Tx, r host.Registration) error {
 	return addHostEvent(ctx, tx, r.ID, "registered", reasonRequest)
 }
 
-// RecordHeartbeat stores a host's status. A report with an older revision than the stored one arrived out
-// of order, and updates only the heartbeat time. It returns fault.HostUnknown for an unregistered host.
-func RecordHeartbeat(ctx context.Context, tx *store.Tx, id host.ID, s host.Status) error {
-	s.Usage.LocalMetricAt = tx.Now
-	status, err := json.Marshal(s)
-	if err != nil {
-		return err
-	}
-	const update = `UPDATE host SET status = ?, revision = ?, heard_us = ? WHERE id = ? AND revision <= ?`
-	args := []any{status, s.Usage.Revision, tx.Now.UnixMicro(), []byte(id), s.Usage.Revision}
-	n, err := tx.Exec(ctx, update+` AND readiness = ?`, append(args, readinessOf(s))...) // the usual case takes one statement
-	if err != nil || n > 0 {
-		return err
-	}
-	if n, err = tx.Exec(ctx, update, args...); err != nil {
-		return err
-	}
-	if n > 0 {
-		return announceReadiness(ctx, tx, id, s)
-	}
-	n, err = tx.Exec(ctx, `UPDATE host SET heard_us = ? WHERE id = ?`, tx.Now.UnixMicro(), []byte(id))
-	return requireHost(id, n, err)
-}
-
 // requireHost returns fault.HostUnknown if a statement matched no row.
 func requireHost(id host.ID, n int64, err error) error {
 	if err == nil && n == 0 {
-		err = fault.New(fault.HostUnknown, "host %.128q", id)
+		err = noHost(id)
 	}
 	return err
 }
 
-const hostColumns = `registration, status, cordoned, heard_us, registered_us, wish, wish_version`
+func noHost(id host.ID) error { return fault.New(fault.HostUnknown, "host %.128q", id) }
+
+const hostColumns = `registration, status, cordoned, heard_us, registered_us, wish, wish_version, artifacts_digest`
+
+// hostRow is a host whose artifacts are still to be read if it has their digest.
+type hostRow struct {
+	host.Record
+	digest string
+}
+
+// readHosts returns the hosts that the end of a query selects.
+func readHosts(ctx context.Context, tx *store.Tx, selection string, args ...any) ([]host.Record, error) {
+	rows, err := store.Collect(ctx, tx, scanHost, `SELECT `+hostColumns+` FROM host`+selection, args...)
+	if err != nil {
+		return nil, err
+	}
+	list := make([]host.Record, len(rows))
+	for i, f := range rows {
+		if f.Usage.MetadataAt = tx.Now; f.digest != "" {
+			if f.Artifacts, err = ArtifactsOf(ctx, tx, f.ID, f.digest); err != nil {
+				return nil, err
+			}
+		}
+		list[i] = f.Record
+	}
+	return list, nil
+}
 
 // scanHost reads a host. The operator's labels override the host's own, and the last reported allocatable
 // resources override the registered ones.
-func scanHost(r store.Scanner) (f host.Record, err error) {
+func scanHost(r store.Scanner) (f hostRow, err error) {
 	var registration, status, settings []byte
 	var cordoned, heartbeat, registered int64
-	if err := r.Scan(&registration, &status, &cordoned, &heartbeat, &registered, &settings, &f.Settings.Version); err != nil {
+	if err := r.Scan(&registration, &status, &cordoned, &heartbeat, &registered, &settings, &f.Settings.Version, &f.digest); err != nil {
 		return f, err
 	}
 	f.Cordoned, f.HeartbeatAt = cordoned == 1, time.UnixMicro(heartbeat)
@@ -108,25 +110,19 @@ func scanHost(r store.Scanner) (f host.Record, err error) {
 
 // GetHost returns a host's record, or fault.HostUnknown.
 func GetHost(ctx context.Context, tx *store.Tx, id host.ID) (host.Record, error) {
-	f, ok, err := store.First(ctx, tx, scanHost, `SELECT `+hostColumns+` FROM host WHERE id = ?`, []byte(id))
-	if err == nil && !ok {
-		err = fault.New(fault.HostUnknown, "host %.128q", id)
+	f, found, err := store.Prefetch(tx, "host", id, func(ids []host.ID) (map[host.ID]host.Record, error) { return GetHosts(ctx, tx, ids) })
+	if err == nil && !found {
+		err = noHost(id)
 	}
-	f.Usage.MetadataAt = tx.Now
 	return f, err
 }
 
 // GetHosts returns those of the hosts that exist.
 func GetHosts(ctx context.Context, tx *store.Tx, ids []host.ID) (map[host.ID]host.Record, error) {
-	keys := make([]any, len(ids))
-	for i, id := range ids {
-		keys[i] = []byte(id)
-	}
-	in, args := store.In(keys)
-	list, err := store.Collect(ctx, tx, scanHost, `SELECT `+hostColumns+` FROM host`+tx.ByKey()+` WHERE id`+in, args...)
+	in, args := store.In(store.Bytes(ids))
+	list, err := readHosts(ctx, tx, tx.ByKey()+` WHERE id`+in, args...)
 	found := make(map[host.ID]host.Record, len(list))
 	for _, f := range list {
-		f.Usage.MetadataAt = tx.Now
 		found[f.ID] = f
 	}
 	return found, err
@@ -140,11 +136,7 @@ func LockHost(ctx context.Context, tx *store.Tx, id host.ID) (bool, error) {
 
 // ListHosts returns all hosts, ordered by ID.
 func ListHosts(ctx context.Context, tx *store.Tx) ([]host.Record, error) {
-	list, err := store.Collect(ctx, tx, scanHost, `SELECT `+hostColumns+` FROM host ORDER BY id`)
-	for i := range list {
-		list[i].Usage.MetadataAt = tx.Now
-	}
-	return list, err
+	return readHosts(ctx, tx, ` ORDER BY id`)
 }
 
 // PutHostSettings stores the cordon and the desired settings of f. It returns fault.VersionConflict if they
@@ -169,12 +161,12 @@ func PutHostSettings(ctx context.Context, tx *store.Tx, f host.Record) error {
 	if err != nil {
 		return err
 	}
-	return addSettingsEvent(ctx, tx, was, f)
+	return addSettingsEvent(ctx, tx, was.Record, f)
 }
 
 // CountOnHost counts the sandboxes assigned to a host that have not terminated.
 func CountOnHost(ctx context.Context, tx *store.Tx, id host.ID) (int, error) {
-	n, _, err := store.First(ctx, tx, store.ScanValue[int], `SELECT COUNT(*) FROM sandbox WHERE host_id = ? AND state <> ?`, []byte(id), string(sandbox.Terminated))
+	n, _, err := store.First(ctx, tx, store.ScanValue[int], `SELECT COUNT(*) FROM sandbox`+tx.ByIndex("sandbox_host_state")+` WHERE host_id = ? AND state IN `+liveStates, []byte(id))
 	return n, err
 }
 
@@ -182,15 +174,11 @@ func CountOnHost(ctx context.Context, tx *store.Tx, id host.ID) (int, error) {
 func DeleteHost(ctx context.Context, tx *store.Tx, id host.ID) error {
 	n, err := tx.Exec(ctx, `DELETE FROM host WHERE id = ?`, []byte(id))
 	if n > 0 {
-		err = addHostEvent(ctx, tx, id, "removed", reasonRequest)
+		if _, err = tx.Exec(ctx, `DELETE FROM host_artifacts WHERE host_id = ?`, []byte(id)); err == nil {
+			err = addHostEvent(ctx, tx, id, "removed", reasonRequest)
+		}
 	}
 	return requireHost(id, n, err)
-}
-
-// LastHeartbeat returns when a host last registered or reported.
-func LastHeartbeat(ctx context.Context, tx *store.Tx, id host.ID) (at time.Time, registered bool, _ error) {
-	us, registered, err := store.First(ctx, tx, store.ScanValue[int64], `SELECT heard_us FROM host WHERE id = ?`, []byte(id))
-	return time.UnixMicro(us), registered, err
 }
 
 // KnowsHost reports whether a host is registered, or was removed and has left rows behind.
@@ -206,7 +194,7 @@ func KnowsHost(ctx context.Context, tx *store.Tx, id host.ID) (bool, error) {
 // BusyHosts returns the hosts with a sandbox that runs, or is about to.
 func BusyHosts(ctx context.Context, tx *store.Tx) (map[host.ID]bool, error) {
 	in, args := store.In([]any{string(sandbox.Allocating), string(sandbox.Starting), string(sandbox.Running), string(sandbox.Pausing), string(sandbox.Resuming), string(sandbox.RollingBack)})
-	ids, err := store.Collect(ctx, tx, store.ScanValue[[]byte], `SELECT DISTINCT host_id FROM sandbox WHERE state`+in, args...)
+	ids, err := store.Collect(ctx, tx, store.ScanValue[[]byte], `SELECT id FROM host WHERE EXISTS (SELECT 1 FROM sandbox`+tx.ByIndex("sandbox_host_state")+` WHERE host_id = host.id AND state`+in+` LIMIT 1)`, args...)
 	busy := make(map[host.ID]bool, len(ids))
 	for _, id := range ids {
 		busy[host.ID(id)] = true

@@ -21,10 +21,16 @@ func LockIdentity(ctx context.Context, tx *store.Tx, id host.ID) (host.Identity,
 }
 
 func identity(ctx context.Context, tx *store.Tx, id host.ID, lock string) (host.Identity, error) {
-	i := host.Identity{ID: id}
-	var revoked int64
-	known, err := tx.Row(ctx, `SELECT key_sha256, revoked_us FROM host_identity WHERE host_id = ?`+lock, []any{[]byte(id)}, &i.JoinedKey, &revoked)
-	i.Known, i.Revoked = known, revoked > 0
+	i, _, err := store.Prefetch(tx, "identity"+lock, id, func(ids []host.ID) (map[host.ID]host.Identity, error) {
+		in, args := store.In(store.Bytes(ids))
+		return store.CollectByKey(ctx, tx, func(r store.Scanner) (i host.Identity, err error) {
+			var revoked int64
+			err = r.Scan(&i.ID, &i.JoinedKey, &revoked)
+			i.Known, i.Revoked = true, revoked > 0
+			return i, err
+		}, func(i host.Identity) host.ID { return i.ID }, `SELECT host_id, key_sha256, revoked_us FROM host_identity`+tx.ByKey()+` WHERE host_id`+in+lock, args...)
+	})
+	i.ID = id
 	return i, err
 }
 

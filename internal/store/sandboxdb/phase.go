@@ -6,6 +6,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
 // The conditions on a sandbox's phase, in SQL. storetest compares them with sandbox.Sandbox.Phase.
@@ -20,9 +21,25 @@ const (
 	chargesOnlySpace = `(state = 'paused' AND (` + HasIdleMark + ` OR NOT (` + hasMove + `)))`
 )
 
-// ListMoving returns the sandboxes that a drain is moving. It reads all paused sandboxes.
+// ListMoving returns the sandboxes that a drain is moving.
 func ListMoving(ctx context.Context, tx *store.Tx) ([]sandbox.Sandbox, error) {
-	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox WHERE `+inPause+` AND `+hasMove)
+	var w store.Where
+	w.And(inPause + ` AND ` + hasMove)
+	from := "sandbox"
+	if indexed, err := installdb.Counted(ctx, tx); err != nil {
+		return nil, err
+	} else if indexed {
+		from = byLabel(tx)
+		w.And("entry > ? AND entry < ?", movingDigest, afterEntries(movingDigest))
+	}
+	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM `+from+w.SQL(), w.Args...)
+}
+
+// recordMarks follows a write of the marks of s.
+func recordMarks(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
+	was := s
+	s.Stored = storedOf(s)
+	return s, recordChange(ctx, tx, was, s)
 }
 
 // SetMarks writes a sandbox's marks. It returns fault.VersionConflict if s is stale.
@@ -31,7 +48,10 @@ func SetMarks(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.San
 	if err != nil {
 		return s, err
 	}
-	return updateSandbox(ctx, tx, s, `wish = ?`, pending)
+	if s, err = updateSandbox(ctx, tx, s, `wish = ?`, pending); err != nil {
+		return s, err
+	}
+	return recordMarks(ctx, tx, s)
 }
 
 // StayPaused stores sandbox.Sandbox.StayPaused. It returns fault.VersionConflict if s is stale.
@@ -46,5 +66,8 @@ func StayPaused(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, cause sand
 	if err != nil {
 		return s, err
 	}
-	return updateWithEvent(ctx, tx, s, e, `wish = ?, reason = ?, expires_us = 0`, pending, []byte(fault.Clip(s.Reason, maxReason)))
+	if s, err = updateWithEvent(ctx, tx, s, e, `wish = ?, reason = ?, expires_us = 0`, pending, []byte(fault.Clip(s.Reason, maxReason))); err != nil {
+		return s, err
+	}
+	return recordMarks(ctx, tx, s)
 }

@@ -2,6 +2,7 @@ package sandboxdb
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -9,21 +10,28 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
+// quotaLock is the key under which a group remembers that it has a tenant's lock.
+type quotaLock string
+
 // LockQuota makes other transactions that call it for the same tenant wait until tx ends. Call it
 // before the transaction locks any other row.
 func LockQuota(ctx context.Context, tx *store.Tx, tenant string) error {
-	var one int
-	found, err := tx.Row(ctx, `SELECT 1 FROM quota_lock WHERE tenant = ?`+tx.ForUpdate(), []any{[]byte(tenant)}, &one)
-	if err != nil || found {
-		return err
-	}
-	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO quota_lock (tenant) VALUES (?)`, []byte(tenant))
+	_, err := store.Memoize(tx, quotaLock(tenant), func() (bool, error) {
+		found, err := tx.Row(ctx, `SELECT 1 FROM quota_lock WHERE tenant = ?`+tx.ForUpdate(), []any{[]byte(tenant)}, new(int))
+		if err != nil || found {
+			return true, err
+		}
+		return true, tx.Insert(ctx, store.ErrLostRace, `INSERT INTO quota_lock (tenant) VALUES (?)`, []byte(tenant))
+	})
+	return err
 }
 
 // ReleaseQuota stops counting a terminating sandbox whose host has failed to confirm its removal.
 func ReleaseQuota(ctx context.Context, tx *store.Tx, id sandbox.ID) error {
-	_, err := tx.Exec(ctx, `UPDATE sandbox SET unconfirmed = 1 WHERE id = ? AND state = ? AND unconfirmed = 0`, string(id), string(sandbox.Terminating))
-	return err
+	return counting(ctx, tx, liveSandboxes, "id = ?", []any{string(id)}, func() error {
+		_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET unconfirmed = 1, version = version + 1 WHERE id = ? AND state = ? AND unconfirmed = 0`, string(id), string(sandbox.Terminating))
+		return err
+	})
 }
 
 // QuotaUsage is the resources that count against a tenant's quota. Deletes that wait for a host do not.
@@ -47,32 +55,26 @@ func stateList(keep func(sandbox.State) bool) string {
 
 var (
 	allStates     = stateList(func(sandbox.State) bool { return true })
-	liveStates    = stateList(func(s sandbox.State) bool { return s != sandbox.Terminated })
+	liveStates    = stateList(isLive)
 	runningStates = stateList(sandbox.State.Runs)
 )
 
-// unlessPaused begins the SQL sum of a column over the sandboxes whose CPU and memory count.
-const unlessPaused = `COALESCE(SUM(CASE WHEN ` + chargesOnlySpace + ` OR ended_paused = 1 THEN 0 ELSE `
-
-// QuotaUsageOf sums a tenant's rows. Its cost grows with the tenant's live sandboxes, its
-// snapshots and its volumes only.
-func QuotaUsageOf(ctx context.Context, tx *store.Tx, tenant string) (h QuotaUsage, err error) {
-	_, err = tx.Row(ctx, `SELECT COUNT(*), `+unlessPaused+`milli_cpu END), 0), `+unlessPaused+`mem_bytes END), 0), COALESCE(SUM(disk_bytes), 0)
-		FROM sandbox`+tx.ByIndex("sandbox_tenant")+` WHERE tenant = ? AND unconfirmed = 0 AND state IN `+liveStates,
-		[]any{[]byte(tenant)}, &h.Sandboxes, &h.MilliCPU, &h.MemBytes, &h.DiskBytes)
-	if err != nil {
-		return h, err
+// QuotaUsageOf returns what counts against a tenant's quota.
+func QuotaUsageOf(ctx context.Context, tx *store.Tx, tenant string) (h QuotaUsage, _ error) {
+	counts, err := countersOf(ctx, tx, allOf(tenant), liveSandboxes, snapshots, volumes)
+	for c, a := range counts {
+		switch state, suffix := parseCounter(c.Name); {
+		case c.Name == counterSnapshots, c.Name == counterVolumes:
+			h.DiskBytes += a.DiskBytes
+		case isLive(state) && suffix != unconfirmedSuffix:
+			h = QuotaUsage{h.Sandboxes + a.Objects, h.MilliCPU + a.MilliCPU, h.MemBytes + a.MemBytes, h.DiskBytes + a.DiskBytes}
+		}
 	}
-	var snapshots, volumes int64
-	_, err = tx.Row(ctx, `SELECT COALESCE(SUM(size_bytes), 0) FROM snapshot WHERE tenant = ? AND state NOT IN (?, ?, ?)`,
-		[]any{[]byte(tenant), string(sandbox.SnapFailed), string(sandbox.SnapDeleting), string(sandbox.SnapGone)}, &snapshots)
-	if err != nil {
-		return h, err
-	}
-	_, err = tx.Row(ctx, `SELECT COALESCE(SUM(size_bytes), 0) FROM volume WHERE tenant = ? AND name > ? AND state <> ?`,
-		[]any{[]byte(tenant), []byte(afterDiscarded), string(sandbox.VolumeDeleting)}, &volumes)
-	h.DiskBytes += snapshots + volumes
 	return h, err
+}
+
+func isLive(s sandbox.State) bool {
+	return s != sandbox.Terminated && slices.Contains(sandbox.Machine.States(), s)
 }
 
 // CountCreatedAfter returns how many sandboxes a tenant has created after the given time.
@@ -84,8 +86,8 @@ func CountCreatedAfter(ctx context.Context, tx *store.Tx, tenant string, after t
 
 // StartedSince sums the CPU and memory of the sandboxes that a tenant has started or woken after the given time.
 func StartedSince(ctx context.Context, tx *store.Tx, tenant string, since time.Time) (h QuotaUsage, err error) {
-	_, err = tx.Row(ctx, `SELECT COALESCE(SUM(milli_cpu), 0), COALESCE(SUM(mem_bytes), 0) FROM sandbox`+tx.ByIndex("sandbox_tenant")+`
-		WHERE tenant = ? AND state IN ('running', 'pausing', 'resuming') AND (state = 'resuming' OR running_since_us > ?)`,
-		[]any{[]byte(tenant), since.UnixMicro()}, &h.MilliCPU, &h.MemBytes)
+	_, err = tx.Row(ctx, `SELECT COALESCE(SUM(milli_cpu), 0), COALESCE(SUM(mem_bytes), 0) FROM sandbox`+tx.ByIndex("sandbox_changed")+`
+		WHERE tenant = ? AND (state = 'resuming' OR state IN ('running', 'pausing') AND changed_us > ? AND running_since_us > ?)`,
+		[]any{[]byte(tenant), since.UnixMicro(), since.UnixMicro()}, &h.MilliCPU, &h.MemBytes)
 	return h, err
 }

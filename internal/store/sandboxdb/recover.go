@@ -11,8 +11,20 @@ import (
 // RecoverSandbox stores a running or paused sandbox that its host already has, in place of a row that
 // is terminated or on no host. s.Version is that row's. Otherwise it returns fault.AlreadyExists.
 func RecoverSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
-	if _, err := tx.Exec(ctx, `DELETE FROM sandbox WHERE id = ? AND (state = ? OR state = ? AND LENGTH(host_id) = 0)`, string(s.ID), string(sandbox.Terminated), string(sandbox.Paused)); err != nil {
+	return replaceSandbox(ctx, tx, s, func(old sandbox.Sandbox) bool { return old.State == sandbox.Terminated || old.Detached() })
+}
+
+func replaceSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, replaces func(old sandbox.Sandbox) bool) error {
+	rows, err := readSandboxes(ctx, tx, []sandbox.ID{s.ID}, tx.ForUpdate())
+	if err != nil {
 		return err
+	}
+	old, found := rows[s.ID]
+	if found && replaces(old) {
+		count(tx, old, -1)
+		if _, err := tx.Exec(ctx, `DELETE FROM sandbox WHERE id = ?`, string(s.ID)); err != nil {
+			return err
+		}
 	}
 	added, err := insertSandbox(ctx, tx, s)
 	if err == nil {
@@ -22,13 +34,20 @@ func RecoverSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error 
 		return err
 	}
 	tx.LogTransition("sandbox", string(s.ID), "recovered", "", string(s.State))
-	return tx.ExecVersioned(ctx, `UPDATE sandbox SET state = ?, version = ?, created_us = ?, running_since_us = ? WHERE id = ?`,
+	err = tx.ExecVersioned(ctx, `UPDATE sandbox SET state = ?, version = ?, created_us = ?, running_since_us = ? WHERE id = ?`,
 		string(s.State), s.Version+1, s.CreatedAt.UnixMicro(), micros(runningSinceAfter(tx, added, s.State)), string(s.ID))
+	if err != nil {
+		return err
+	}
+	added.State, added.CreatedAt = s.State, s.CreatedAt
+	added.Stored = storedOf(added)
+	count(tx, added, 1)
+	return reindex(ctx, tx, old, added)
 }
 
 // RecoverSnapshot stores a ready snapshot, in place of a row that is failed, deleted or on no host.
 func RecoverSnapshot(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) error {
-	if _, err := tx.Exec(ctx, `DELETE FROM snapshot WHERE id = ? AND (state IN (?, ?) OR LENGTH(host_id) = 0)`, string(n.ID), string(sandbox.SnapFailed), string(sandbox.SnapGone)); err != nil {
+	if _, err := execOnSnapshot(ctx, tx, n.ID, `DELETE FROM snapshot WHERE id = ? AND (state IN (?, ?) OR LENGTH(host_id) = 0)`, string(n.ID), string(sandbox.SnapFailed), string(sandbox.SnapGone)); err != nil {
 		return err
 	}
 	n, err := AddSnapshot(ctx, tx, n)
@@ -46,15 +65,12 @@ func SetGeneration(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
 
 // ReplaceSandbox is RecoverSandbox in place of a row in any state.
 func ReplaceSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
-	if _, err := tx.Exec(ctx, `DELETE FROM sandbox WHERE id = ?`, string(s.ID)); err != nil {
-		return err
-	}
-	return RecoverSandbox(ctx, tx, s)
+	return replaceSandbox(ctx, tx, s, func(sandbox.Sandbox) bool { return true })
 }
 
 // ReplaceSnapshot is RecoverSnapshot in place of a row in any state. It keeps the time of creation.
 func ReplaceSnapshot(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) error {
-	if _, err := tx.Exec(ctx, `DELETE FROM snapshot WHERE id = ?`, string(n.ID)); err != nil {
+	if _, err := execOnSnapshot(ctx, tx, n.ID, `DELETE FROM snapshot WHERE id = ?`, string(n.ID)); err != nil {
 		return err
 	}
 	if err := RecoverSnapshot(ctx, tx, n); err != nil {

@@ -20,6 +20,9 @@ func SetSize(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, size host.Res
 		next.RunningSince = tx.Now
 	}
 	next, err := updateWithEvent(ctx, tx, next, updatedEvent(s, "resized"), `milli_cpu = ?, mem_bytes = ?, running_since_us = ?`, size.MilliCPU, size.MemBytes, micros(next.RunningSince))
+	if err == nil {
+		err = recordChange(ctx, tx, s, next)
+	}
 	if err == nil && split {
 		err = closeInterval(ctx, tx, s, sandbox.Paused) // as if it had stopped
 	}

@@ -22,6 +22,7 @@ func AddSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot) (sandbox
 	if err := addReader(ctx, tx, string(s.ID), s.Request); err != nil {
 		return s, err
 	}
+	tx.Count(store.Counter{Tenant: s.Tenant, Name: counterSnapshots}, store.Amount{Objects: 1, DiskBytes: s.Bytes}, 1)
 	return s, tx.Insert(ctx, fault.New(fault.AlreadyExists, "snapshot %s", s.ID),
 		`INSERT INTO snapshot (`+snapshotColumns+`) VALUES (`+store.Placeholders(17)+`)`,
 		string(s.ID), []byte(s.Name), string(s.SandboxID), string(s.TemplateID), string(s.ArtifactID), []byte(s.HostID), string(s.State), s.Version, s.Driver, s.WithMemory, s.Bytes, s.Request, []byte(s.Error), micros(s.ExpiresAt),
@@ -78,7 +79,13 @@ func ListSnapshots(ctx context.Context, tx *store.Tx, f SnapshotFilter) ([]sandb
 	if f.Limit <= 0 {
 		f.Limit = 1000
 	}
-	return store.Collect(ctx, tx, scanSnapshot, `SELECT `+snapshotColumns+` FROM snapshot`+w.SQL()+` ORDER BY id LIMIT ?`, append(w.Args, f.Limit)...)
+	from := "snapshot"
+	if !f.ExpiredBy.IsZero() { // the order would otherwise make the database read by ID
+		from += tx.ByIndex("snapshot_due")
+	} else if !f.ChangedBefore.IsZero() {
+		from += tx.ByIndex("snapshot_changed")
+	}
+	return store.Collect(ctx, tx, scanSnapshot, `SELECT `+snapshotColumns+` FROM `+from+w.SQL()+` ORDER BY id LIMIT ?`, append(w.Args, f.Limit)...)
 }
 
 // MoveSnapshot is the only function that changes a snapshot's state. It also writes the driver, size,
@@ -96,8 +103,11 @@ func moveSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, on sand
 	if err != nil {
 		return s, fmt.Errorf("snapshot %s: %w", s.ID, err)
 	}
-	err = tx.ExecVersioned(ctx, `UPDATE snapshot`+tx.ByKey()+` SET state = ?, version = version + 1, driver = ?, with_memory = ?, size_bytes = ?, error = ?, changed_us = ? WHERE id = ? AND state = ? AND version = ?`,
+	n, err := execOnSnapshot(ctx, tx, s.ID, `UPDATE snapshot`+tx.ByKey()+` SET state = ?, version = version + 1, driver = ?, with_memory = ?, size_bytes = ?, error = ?, changed_us = ? WHERE id = ? AND state = ? AND version = ?`,
 		string(to), s.Driver, s.WithMemory, s.Bytes, []byte(fault.Clip(s.Error, maxReason)), tx.Now.UnixMicro(), string(s.ID), string(s.State), s.Version)
+	if err == nil && n == 0 {
+		err = fault.VersionConflict
+	}
 	if err != nil {
 		return s, fmt.Errorf("snapshot %s: %s: %w", s.ID, on, err)
 	}
@@ -114,7 +124,7 @@ func SetSnapshotHost(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, to h
 
 // SetSnapshotSize records the size that a snapshot's host reports, unless the row has changed.
 func SetSnapshotSize(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, bytes int64) error {
-	_, err := tx.Exec(ctx, `UPDATE snapshot`+tx.ByKey()+` SET size_bytes = ? WHERE id = ? AND version = ?`, bytes, string(s.ID), s.Version)
+	_, err := execOnSnapshot(ctx, tx, s.ID, `UPDATE snapshot`+tx.ByKey()+` SET size_bytes = ? WHERE id = ? AND version = ?`, bytes, string(s.ID), s.Version)
 	return err
 }
 

@@ -28,13 +28,15 @@ func ownRows(ctx context.Context, tx *store.Tx, states string) (string, []any) {
 	return `sandbox` + tx.ByIndex(index) + w.SQL(), w.Args
 }
 
-// TotalsByState sums the caller's sandboxes that have not terminated.
-func TotalsByState(ctx context.Context, tx *store.Tx) ([]StateTotal, error) {
-	from, args := ownRows(ctx, tx, liveStates)
-	return store.Collect(ctx, tx, func(r store.Scanner) (t StateTotal, err error) {
-		err = r.Scan(&t.State, &t.Unconfirmed, &t.Sandboxes, &t.MilliCPU, &t.MemBytes, &t.DiskBytes)
-		return t, err
-	}, `SELECT state, unconfirmed, COUNT(*), `+unlessPaused+`milli_cpu END), 0), `+unlessPaused+`mem_bytes END), 0), SUM(disk_bytes) FROM `+from+` GROUP BY state, unconfirmed`, args...)
+// TotalsByState sums the caller's sandboxes that have not terminated. A state may have several totals.
+func TotalsByState(ctx context.Context, tx *store.Tx) (totals []StateTotal, _ error) {
+	counts, err := countersOf(ctx, tx, Owners{}, liveSandboxes)
+	for c, a := range counts {
+		if state, suffix := parseCounter(c.Name); isLive(state) {
+			totals = append(totals, StateTotal{suffix == unconfirmedSuffix, state, QuotaUsage{a.Objects, a.MilliCPU, a.MemBytes, a.DiskBytes}})
+		}
+	}
+	return totals, err
 }
 
 // FailureReasons are the prefixes of the reasons with which a create fails.

@@ -22,16 +22,26 @@ func OwnedBy(tenant string) Owners { return Owners{only: true, tenant: tenant} }
 // results must not be shown to the caller.
 func AllOwners() Owners { return Owners{all: true} }
 
+// allOf lists the rows of one tenant, regardless of the caller.
+func allOf(tenant string) Owners { return Owners{only: true, all: true, tenant: tenant} }
+
+// resolve returns the tenant whose rows are listed, or nil for all. visible is false if none are.
+func (o Owners) resolve(ctx context.Context) (tenant *string, visible bool) {
+	switch p := auth.PrincipalOf(ctx); {
+	case o.only:
+		return &o.tenant, o.all || p.Sees(o.tenant)
+	case !o.all && !p.IsOperator():
+		return &p.Tenant, true
+	}
+	return nil, true
+}
+
 // where returns the conditions on a tenant column; there are none if all rows are listed.
 func (o Owners) where(ctx context.Context, column string) (w store.Where) {
-	p := auth.PrincipalOf(ctx)
-	switch {
-	case o.only && !p.Sees(o.tenant):
+	if tenant, visible := o.resolve(ctx); !visible {
 		w.And("1 = 0")
-	case o.only:
-		w.And(column+" = ?", []byte(o.tenant))
-	case !o.all && !p.IsOperator():
-		w.And(column+" = ?", []byte(p.Tenant))
+	} else if tenant != nil {
+		w.And(column+" = ?", []byte(*tenant))
 	}
 	return w
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
 // Each interval of running time is stored exactly once: in the sandbox's row while it is open, and in
@@ -33,7 +34,7 @@ func closeInterval(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, to sand
 	if merged, err := mergeInterval(ctx, tx, s); merged || err != nil {
 		return err
 	}
-	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO usage_interval (ended_us, sandbox_id, started_us, tenant, milli_cpu, mem_bytes, disk_bytes) VALUES (`+store.Placeholders(7)+`)`,
+	return tx.InsertRow(ctx, store.ErrLostRace, `INSERT INTO usage_interval (ended_us, sandbox_id, started_us, tenant, milli_cpu, mem_bytes, disk_bytes) VALUES (`+store.Placeholders(7)+`)`,
 		tx.Now.UnixMicro(), string(s.ID), s.RunningSince.UnixMicro(), []byte(s.Tenant), s.Resources.MilliCPU, s.Resources.MemBytes, s.Resources.DiskBytes)
 }
 
@@ -45,56 +46,70 @@ type Usage struct {
 	DiskByteSeconds float64
 }
 
+// plus returns u plus n times o.
+func (u Usage) plus(o Usage, n float64) Usage {
+	return Usage{u.SandboxSeconds + n*o.SandboxSeconds, u.MilliCPUSeconds + n*o.MilliCPUSeconds, u.MemByteSeconds + n*o.MemByteSeconds, u.DiskByteSeconds + n*o.DiskByteSeconds}
+}
+
+// usageReport sums the usage of some tenants.
+type usageReport struct {
+	tx     *store.Tx
+	owners Owners
+	sums   map[string]Usage
+}
+
 // UsageBetween returns each tenant's usage in [from, to). tx must be a View, so that an interval
 // that ends meanwhile is counted once.
 func UsageBetween(ctx context.Context, tx *store.Tx, owners Owners, from, to time.Time) (map[string]Usage, error) {
-	start, end := from.UnixMicro(), min(to.UnixMicro(), tx.Now.UnixMicro())
-	all := map[string]Usage{}
-	if start >= end {
-		return all, nil
+	start, end := max(from.UnixMicro(), 0), min(to.UnixMicro(), tx.Now.UnixMicro())
+	rep := usageReport{tx, owners, map[string]Usage{}}
+	inst, err := installdb.Get(ctx, tx)
+	if err != nil || start >= end {
+		return rep.sums, err
 	}
-	// The products would overflow in SQL, so the query sums time for each size.
-	const size = `tenant, milli_cpu, mem_bytes, disk_bytes`
-	for _, q := range []struct {
-		sum, table, where string
-		sumArgs, args     []any
-	}{
-		{
-			`CASE WHEN ended_us < ? THEN ended_us ELSE ? END - CASE WHEN started_us > ? THEN started_us ELSE ? END`,
-			`usage_interval`, `ended_us > ? AND started_us < ?`,
-			[]any{end, end, start, start},
-			[]any{start, end},
-		},
-		{
-			`? - CASE WHEN running_since_us > ? THEN running_since_us ELSE ? END`,
-			`sandbox`, `state IN ` + runningStates + ` AND running_since_us > 0 AND running_since_us < ?`,
-			[]any{end, start, start},
-			[]any{end},
-		},
-	} {
-		w := owners.where(ctx, "tenant")
-		w.And(q.where, q.args...)
-		_, err := store.Collect(ctx, tx, func(r store.Scanner) (struct{}, error) {
-			var tenant string
-			var cpu, mem, disk, micros float64
-			err := r.Scan(&tenant, &cpu, &mem, &disk, &micros)
-			u, seconds := all[tenant], micros/1e6
-			all[tenant] = Usage{u.SandboxSeconds + seconds, u.MilliCPUSeconds + cpu*seconds, u.MemByteSeconds + mem*seconds, u.DiskByteSeconds + disk*seconds}
-			return struct{}{}, err
-		}, `SELECT `+size+`, SUM(`+q.sum+`) FROM `+q.table+w.SQL()+` GROUP BY `+size, slices.Concat(q.sumArgs, w.Args)...)
-		if err != nil {
-			return nil, err
-		}
+	if err := rep.addSummed(ctx, start, end, inst.SummedUS); err != nil {
+		return nil, err
 	}
-	return all, nil
+	if err := rep.addIntervals(ctx, start, end, "", `ended_us > ? AND `+startedBefore, max(start, inst.SummedUS), end); err != nil {
+		return nil, err
+	}
+	return rep.sums, rep.add(ctx, `? - CASE WHEN running_since_us > ? THEN running_since_us ELSE ? END`, []any{end, start, start},
+		`sandbox`, `state IN `+runningStates+` AND running_since_us > 0 AND running_since_us < ?`, end)
 }
 
-// PruneUsage deletes about limit of the intervals that ended before the given time, oldest first.
-func PruneUsage(ctx context.Context, tx *store.Tx, before time.Time, limit int) error {
+// startedBefore compares in a way that keeps the database from choosing the index of that column.
+const startedBefore = `started_us + 0 < ?`
+
+// addIntervals adds the parts in [start, end) of the intervals that match a condition.
+func (rep usageReport) addIntervals(ctx context.Context, start, end int64, index, condition string, args ...any) error {
+	return rep.add(ctx, `CASE WHEN ended_us < ? THEN ended_us ELSE ? END - CASE WHEN started_us > ? THEN started_us ELSE ? END`, []any{end, end, start, start},
+		`usage_interval`+index, condition, args...)
+}
+
+// add adds the rows that match a condition, each for the microseconds of an expression.
+func (rep usageReport) add(ctx context.Context, micros string, microsArgs []any, table, condition string, args ...any) error {
+	// The products would overflow in SQL, so the query sums time for each size.
+	const size = `tenant, milli_cpu, mem_bytes, disk_bytes`
+	w := rep.owners.where(ctx, "tenant")
+	w.And(condition, args...)
+	_, err := store.Collect(ctx, rep.tx, func(r store.Scanner) (tenant string, err error) {
+		u, took := Usage{SandboxSeconds: 1}, 0.0
+		err = r.Scan(&tenant, &u.MilliCPUSeconds, &u.MemByteSeconds, &u.DiskByteSeconds, &took)
+		rep.sums[tenant] = rep.sums[tenant].plus(u, took/1e6)
+		return tenant, err
+	}, `SELECT `+size+`, SUM(`+micros+`) FROM `+table+w.SQL()+` GROUP BY `+size, slices.Concat(microsArgs, w.Args)...)
+	return err
+}
+
+// PruneUsage deletes about limit of the intervals that ended before the given time, oldest first, and returns how many.
+func PruneUsage(ctx context.Context, tx *store.Tx, before time.Time, limit int) (int64, error) {
+	if _, err := tx.Exec(ctx, `DELETE FROM usage_hour WHERE hour_us < ?`, before.UnixMicro()-hourUS); err != nil {
+		return 0, err
+	}
 	var last int64
 	_, err := tx.Row(ctx, `SELECT COALESCE(MAX(ended_us), 0) FROM (SELECT ended_us FROM usage_interval WHERE ended_us < ? ORDER BY ended_us LIMIT ?) oldest`, []any{before.UnixMicro(), limit}, &last)
-	if err == nil && last > 0 {
-		_, err = tx.Exec(ctx, `DELETE FROM usage_interval WHERE ended_us <= ?`, last)
+	if err != nil || last == 0 {
+		return 0, err
 	}
-	return err
+	return tx.Exec(ctx, `DELETE FROM usage_interval WHERE ended_us <= ?`, last)
 }

@@ -36,9 +36,11 @@ func scanVolume(r store.Scanner) (v sandbox.Volume, err error) {
 // store.ErrLostRace, so the caller looks the name up first.
 func AddVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox.Volume, error) {
 	v.State, v.Version, v.Holder, v.CreatedAt = sandbox.VolumeMachine.Initial(), 1, "", tx.Now
-	return v, tx.Insert(ctx, store.ErrLostRace,
-		`INSERT INTO volume (tenant, name, id, host_id, size_bytes, state, version, sandbox_id, created_us) VALUES (?, ?, ?, ?, ?, ?, ?, '', ?)`,
-		[]byte(v.Tenant), []byte(v.Name), string(v.ID), []byte(v.HostID), v.Bytes, string(v.State), v.Version, v.CreatedAt.UnixMicro())
+	return v, countingVolume(ctx, tx, v, func() error {
+		return tx.Insert(ctx, store.ErrLostRace,
+			`INSERT INTO volume (tenant, name, id, host_id, size_bytes, state, version, sandbox_id, created_us) VALUES (?, ?, ?, ?, ?, ?, ?, '', ?)`,
+			[]byte(v.Tenant), []byte(v.Name), string(v.ID), []byte(v.HostID), v.Bytes, string(v.State), v.Version, v.CreatedAt.UnixMicro())
+	})
 }
 
 // GetVolume returns a tenant's volume, or fault.VolumeNotFound.
@@ -105,7 +107,9 @@ func HoldVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, holder sand
 }
 
 func writeVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, statement string, args ...any) error {
-	err := tx.ExecVersioned(ctx, statement+sameVolume, append(args, []byte(v.Tenant), []byte(v.Name), v.Version, v.CreatedAt.UnixMicro())...)
+	err := countingVolume(ctx, tx, v, func() error {
+		return tx.ExecVersioned(ctx, statement+sameVolume, append(args, []byte(v.Tenant), []byte(v.Name), v.Version, v.CreatedAt.UnixMicro())...)
+	})
 	if err != nil {
 		return fmt.Errorf("volume %s: %w", v.Name, err)
 	}

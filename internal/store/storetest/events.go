@@ -64,7 +64,7 @@ func everyTransitionWritesAnEvent(t *testing.T, fresh Fresh) {
 	box, h := testSandbox(1000), host.Record{Registration: host.Registration{ID: "h1"}, Cordoned: true}
 	box.State, box.HostID = sandbox.Paused, h.ID
 	update(t, s, func(ctx context.Context, tx *store.Tx) error {
-		beat := func() error { return sandboxdb.RecordHeartbeat(ctx, tx, h.ID, host.Status{Ready: true}) }
+		beat := func() error { return recordHeartbeat(ctx, tx, h.ID, host.Status{Ready: true}) }
 		sweep := func() error { return sandboxdb.AnnounceSilentHosts(ctx, tx, tx.Now.Add(time.Second)) }
 		return errors.Join(sandboxdb.RecoverSandbox(ctx, tx, box), sandboxdb.PutHost(ctx, tx, h.Registration), beat(), beat(), sweep(), sweep(), beat(),
 			sandboxdb.PutHostSettings(ctx, tx, h), sandboxdb.MarkNotReady(ctx, tx, h, "revoked"), sandboxdb.DeleteHost(ctx, tx, h.ID))

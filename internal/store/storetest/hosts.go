@@ -32,7 +32,7 @@ func newestReportWins(t *testing.T, fresh Fresh) {
 		})
 	}
 	heartbeat := func(st host.Status) {
-		update(t, s, func(ctx context.Context, tx *store.Tx) error { return sandboxdb.RecordHeartbeat(ctx, tx, "h1", st) })
+		update(t, s, func(ctx context.Context, tx *store.Tx) error { return recordHeartbeat(ctx, tx, "h1", st) })
 	}
 	put(10)
 	heartbeat(report(9)) // from the previous process
@@ -88,7 +88,7 @@ func hostSettingsPersist(t *testing.T, fresh Fresh) {
 		t.Errorf("write of stale settings: got %v", err)
 	}
 	update(t, s, func(ctx context.Context, tx *store.Tx) error {
-		return errors.Join(sandboxdb.PutHost(ctx, tx, own), sandboxdb.RecordHeartbeat(ctx, tx, "h1", host.Status{Ready: true}))
+		return errors.Join(sandboxdb.PutHost(ctx, tx, own), recordHeartbeat(ctx, tx, "h1", host.Status{Ready: true}))
 	})
 	view(t, s, func(ctx context.Context, tx *store.Tx) error {
 		all, err := sandboxdb.ListHosts(ctx, tx)
@@ -133,4 +133,12 @@ func sandboxesOfAHostAreCounted(t *testing.T, fresh Fresh) {
 		}
 		return nil
 	})
+}
+
+func recordHeartbeat(ctx context.Context, tx *store.Tx, id host.ID, s host.Status) error {
+	h, err := sandboxdb.LockReporter(ctx, tx, id)
+	if err == nil {
+		_, err = sandboxdb.RecordHeartbeat(ctx, tx, h, s, false)
+	}
+	return err
 }

@@ -32,7 +32,7 @@ func idlePauses(t *testing.T, fresh Fresh) {
 			if move(sandbox.OnPauseRequested, sandbox.OnPaused); err != nil {
 				return err
 			}
-			if due, err := durabledb.Due(ctx, tx, "host", 10); err != nil || (len(due) == 1) != (minute >= 5) {
+			if due, err := durabledb.ListPending(ctx, tx, "host", tx.Now, nil); err != nil || len(due) != 1 || due[0].DueAt.Before(tx.Now) != (minute >= 5) {
 				t.Errorf("uploads in minute %d: %v, %v", minute, due, err)
 			}
 		}

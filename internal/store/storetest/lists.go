@@ -314,7 +314,7 @@ func hostsRegisterAndReport(t *testing.T, fresh Fresh) {
 	var began time.Time
 	update(t, s, func(ctx context.Context, tx *store.Tx) error {
 		began = tx.Now
-		if err := sandboxdb.RecordHeartbeat(ctx, tx, "h1", status); !errors.Is(err, fault.HostUnknown) {
+		if err := recordHeartbeat(ctx, tx, "h1", status); !errors.Is(err, fault.HostUnknown) {
 			t.Errorf("a report of a host that never registered: got %v", err)
 		}
 		return sandboxdb.PutHost(ctx, tx, r)
@@ -327,7 +327,7 @@ func hostsRegisterAndReport(t *testing.T, fresh Fresh) {
 		return err
 	})
 	update(t, s, func(ctx context.Context, tx *store.Tx) error {
-		return errors.Join(sandboxdb.PutHostSettings(ctx, tx, host.Record{Registration: r, Cordoned: true}), sandboxdb.RecordHeartbeat(ctx, tx, "h1", status), sandboxdb.PutHost(ctx, tx, host.Registration{ID: "h0"}), sandboxdb.PutHost(ctx, tx, r))
+		return errors.Join(sandboxdb.PutHostSettings(ctx, tx, host.Record{Registration: r, Cordoned: true}), recordHeartbeat(ctx, tx, "h1", status), sandboxdb.PutHost(ctx, tx, host.Registration{ID: "h0"}), sandboxdb.PutHost(ctx, tx, r))
 	})
 	view(t, s, func(ctx context.Context, tx *store.Tx) error {
 		all, err := sandboxdb.ListHosts(ctx, tx)

@@ -124,6 +124,9 @@ func usageAndQuotaFollowState(t *testing.T, fresh Fresh) {
 	wantUsage(200, 15, 62, 27)
 	wantUsage(200, 62, 1000, 8)
 	wantUsage(200, 30, 50, 0)
-	update(t, s, func(ctx context.Context, tx *store.Tx) error { return sandboxdb.PruneUsage(ctx, tx, at(60), 10) })
+	update(t, s, func(ctx context.Context, tx *store.Tx) error {
+		_, err := sandboxdb.PruneUsage(ctx, tx, at(60), 10)
+		return err
+	})
 	wantUsage(200, 0, 1000, 20)
 }

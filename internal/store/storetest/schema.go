@@ -53,6 +53,7 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{21, `ALTER TABLE sandbox DROP COLUMN create_took_us`},
 		{23, `DROP INDEX definition_eager`},
 		{23, `ALTER TABLE definition DROP COLUMN on_demand`},
+		{24, `DROP INDEX definition_superseded`},
 		{24, `ALTER TABLE definition DROP COLUMN superseded_us`},
 		{27, `ALTER TABLE durable_copy DROP COLUMN host_generation`},
 		{28, `ALTER TABLE tenant_secret DROP COLUMN headers`},
@@ -68,6 +69,10 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{38, `ALTER TABLE webhook DROP COLUMN maker_tenant`},
 		{38, `ALTER TABLE webhook DROP COLUMN maker_user`},
 		{38, `ALTER TABLE webhook DROP COLUMN maker_name`},
+		{39, `ALTER TABLE installation DROP COLUMN counted_us`},
+		{39, `ALTER TABLE installation DROP COLUMN summed_us`},
+		{39, `ALTER TABLE host DROP COLUMN returned_us`},
+		{39, `ALTER TABLE host DROP COLUMN artifacts_digest`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {

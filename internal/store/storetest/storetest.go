@@ -39,6 +39,7 @@ func Run(t *testing.T, fresh, migrated Fresh) {
 		{"IdleAmongPaused", idleAmongPaused},
 		{"TenantPagesSeek", tenantPagesSeek},
 		{"UsageAndQuotaFollowState", usageAndQuotaFollowState},
+		{"UsageSumsMatchIntervals", usageSumsMatchIntervals},
 		{"DeadlinesAreFixed", deadlinesAreFixed},
 		{"ReferencesAreCounted", referencesAreCounted},
 		{"RemovedRowsAreGone", removedRowsAreGone},

@@ -148,7 +148,8 @@ func DeletePlacement(ctx context.Context, tx *store.Tx, id template.ArtifactID, 
 // TenantHasArtifact reports whether a template or job of a tenant refers to an artifact.
 func TenantHasArtifact(ctx context.Context, tx *store.Tx, tenant string, id template.ArtifactID) (bool, error) {
 	var one int
-	return tx.Row(ctx, `SELECT 1 FROM definition WHERE artifact_id = ? AND tenant = ? UNION SELECT 1 FROM job WHERE artifact_id = ? AND tenant = ?`,
+	return tx.Row(ctx, `SELECT 1 FROM definition`+tx.ByIndex("definition_artifact")+` WHERE artifact_id = ? AND tenant = ?
+		UNION SELECT 1 FROM job`+tx.ByIndex("job_artifact")+` WHERE artifact_id = ? AND tenant = ?`,
 		[]any{string(id), []byte(tenant), string(id), []byte(tenant)}, &one)
 }
 

@@ -27,6 +27,7 @@ func AddDefinition(ctx context.Context, tx *store.Tx, d template.Definition) (te
 	if err != nil {
 		return d, err
 	}
+	countChange(tx, d.Tenant)
 	return d, addTemplateEvent(ctx, tx, d, "")
 }
 
@@ -41,8 +42,11 @@ func scanDefinition(r store.Scanner) (d template.Definition, err error) {
 
 // GetDefinition returns a template, or fault.TemplateNotFound.
 func GetDefinition(ctx context.Context, tx *store.Tx, id template.ID) (template.Definition, error) {
-	d, ok, err := store.First(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition WHERE id = ?`, string(id))
-	if err == nil && (!ok || d.ID != id) { // MySQL ignores trailing spaces
+	d, err := store.Memoize(tx, id, func() (template.Definition, error) {
+		d, _, err := store.First(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition WHERE id = ?`, string(id))
+		return d, err
+	})
+	if err == nil && (id == "" || d.ID != id) { // MySQL ignores trailing spaces
 		err = NoTemplate(string(id))
 	}
 	return d, err
@@ -129,6 +133,7 @@ func MoveDefinition(ctx context.Context, tx *store.Tx, d template.Definition, on
 		return d, fmt.Errorf("template %s: %s: %w", d.ID, on, err)
 	}
 	tx.LogTransition("template", string(d.ID), string(on), string(d.State), string(to))
+	countChange(tx, d.Tenant)
 	from := d.State
 	d.State, d.Version, d.ChangedAt = to, d.Version+1, tx.Now
 	return d, addTemplateEvent(ctx, tx, d, from)
@@ -273,7 +278,7 @@ func Pin(ctx context.Context, tx *store.Tx, d template.Definition) error {
 // DefinitionsIn returns up to limit templates in a state, starting with the least recently
 // changed.
 func DefinitionsIn(ctx context.Context, tx *store.Tx, state template.State, limit int) ([]template.Definition, error) {
-	return store.Collect(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition WHERE state = ? ORDER BY changed_us, id LIMIT ?`, string(state), limitOf(limit))
+	return store.Collect(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition`+tx.ByIndex("definition_changed")+` WHERE state = ? ORDER BY changed_us, id LIMIT ?`, string(state), limitOf(limit))
 }
 
 // RemoveReplicas deletes the replica rows of a template.

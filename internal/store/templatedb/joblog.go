@@ -54,16 +54,16 @@ func AddLog(ctx context.Context, tx *store.Tx, id template.JobID, lines ...LogLi
 	return nil
 }
 
-// PruneLog deletes up to limit lines that are older than before, because a job can last as long as its
+// PruneLog deletes up to limit lines from between since and before, because a job can last as long as its
 // template. It keeps the last line of each existing job, from which sequence numbers continue.
-func PruneLog(ctx context.Context, tx *store.Tx, before time.Time, limit int) (int, error) {
+func PruneLog(ctx context.Context, tx *store.Tx, since, before time.Time, limit int) (int, error) {
 	type line struct {
 		job template.JobID
 		seq int64
 	}
 	old, err := store.Collect(ctx, tx, func(r store.Scanner) (l line, err error) { return l, r.Scan(&l.job, &l.seq) },
-		`SELECT job_id, seq FROM job_log WHERE at_us < ?
-			AND NOT (seq = (SELECT MAX(l.seq) FROM job_log l WHERE l.job_id = job_log.job_id) AND EXISTS (SELECT 1 FROM job j WHERE j.id = job_log.job_id)) ORDER BY at_us, job_id, seq LIMIT ?`, before.UnixMicro(), limitOf(limit))
+		`SELECT job_id, seq FROM job_log WHERE at_us >= ? AND at_us < ?
+			AND NOT (seq = (SELECT MAX(l.seq) FROM job_log l WHERE l.job_id = job_log.job_id) AND EXISTS (SELECT 1 FROM job j WHERE j.id = job_log.job_id)) ORDER BY at_us, job_id, seq LIMIT ?`, since.UnixMicro(), before.UnixMicro(), limitOf(limit))
 	for _, l := range old {
 		if err == nil {
 			_, err = tx.Exec(ctx, `DELETE FROM job_log WHERE job_id = ? AND seq = ?`, string(l.job), l.seq)

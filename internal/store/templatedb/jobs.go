@@ -137,6 +137,7 @@ type JobFilter struct {
 	States        []template.JobState
 	TemplateID    template.ID
 	ChangedBefore time.Time
+	OnlyPrivate   bool
 	After         Cursor // the last row of the previous page
 	Limit         int    // default 100
 }
@@ -147,9 +148,14 @@ func ListJobs(ctx context.Context, tx *store.Tx, f JobFilter) ([]template.Job, e
 	w.AndIn("state", store.Strings(f.States))
 	w.AndIf(f.TemplateID != "", "template_id = ?", string(f.TemplateID))
 	w.AndIf(!f.ChangedBefore.IsZero(), "changed_us < ?", f.ChangedBefore.UnixMicro())
+	w.AndIf(f.OnlyPrivate, "private = 1")
 	at := f.After.At.UnixMicro()
 	w.AndIf(f.After.ID != "", "(changed_us > ? OR (changed_us = ? AND id > ?))", at, at, f.After.ID)
-	return store.Collect(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM job`+w.SQL()+` ORDER BY changed_us, id LIMIT ?`, append(w.Args, limitOf(f.Limit))...)
+	from := "job"
+	if f.OnlyPrivate {
+		from += tx.ByIndex("job_queue")
+	}
+	return store.Collect(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM `+from+w.SQL()+` ORDER BY changed_us, id LIMIT ?`, append(w.Args, limitOf(f.Limit))...)
 }
 
 func in(column string, n int) string {
@@ -208,6 +214,9 @@ func writeJob(ctx context.Context, tx *store.Tx, j template.Job, to template.Job
 	}
 	if err != nil {
 		return j, fmt.Errorf("job %s to %s: %w", j.ID, to, err)
+	}
+	if holdsArtifact(j.State) || holdsArtifact(to) {
+		countChange(tx, j.Tenant)
 	}
 	j.State, j.Version, j.ChangedAt = to, j.Version+1, tx.Now
 	return j, nil

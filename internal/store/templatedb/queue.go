@@ -2,7 +2,6 @@ package templatedb
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/platform/lease"
@@ -66,36 +65,6 @@ func TakeTurn(ctx context.Context, tx *store.Tx, tenant string) error {
 		return err
 	}
 	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO build_turn (tenant, started_us) VALUES (?, ?)`, []byte(tenant), tx.Now.UnixMicro())
-}
-
-// QueuePosition returns the position of a queued job, 1 for the next one.
-func QueuePosition(ctx context.Context, tx *store.Tx, j template.Job) (int, error) {
-	turns, err := Turns(ctx, tx)
-	if err != nil {
-		return 0, err
-	}
-	var higher, own int
-	if _, err := tx.Row(ctx, `SELECT COUNT(*) FROM job WHERE `+queued+` AND priority > ?`, []any{j.Priority}, &higher); err != nil {
-		return 0, err
-	}
-	at := j.CreatedAt.UnixMicro()
-	if _, err := tx.Row(ctx, `SELECT COUNT(*) FROM job WHERE `+queued+` AND priority = ? AND tenant = ? AND (created_us < ? OR (created_us = ? AND id < ?))`,
-		[]any{j.Priority, []byte(j.Tenant), at, at, string(j.ID)}, &own); err != nil {
-		return 0, err
-	}
-	// Every other tenant starts a job for each earlier one of j's tenant, and one more if its turn is first.
-	others, err := store.Collect(ctx, tx, func(r store.Scanner) (n int, err error) {
-		var tenant string
-		if err = r.Scan(&tenant, &n); slices.Index(turns, tenant) < slices.Index(turns, j.Tenant) {
-			return min(n, own+1), err
-		}
-		return min(n, own), err
-	}, `SELECT tenant, COUNT(*) FROM job WHERE `+queued+` AND priority = ? AND tenant <> ? GROUP BY tenant`, j.Priority, []byte(j.Tenant))
-	position := higher + own + 1
-	for _, n := range others {
-		position += n
-	}
-	return position, err
 }
 
 // StillQueued returns the jobs among ids that are queued. Pass at most a few hundred IDs.

@@ -13,12 +13,16 @@ import (
 // by ID.
 func DefinitionsAfter(ctx context.Context, tx *store.Tx, after template.ID, limit int, states ...template.State) ([]template.Definition, error) {
 	args := append([]any{string(after)}, store.Strings(states)...)
-	return store.Collect(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition WHERE on_demand = 0 AND id > ? AND `+in("state", len(states))+` ORDER BY id LIMIT ?`, append(args, limitOf(limit))...)
+	return store.Collect(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition`+tx.ByIndex("definition_eager")+` WHERE on_demand = 0 AND id > ? AND `+in("state", len(states))+` ORDER BY id LIMIT ?`, append(args, limitOf(limit))...)
 }
 
 // ArtifactsAfter returns up to limit artifacts in a state with IDs greater than after, ordered by ID.
 func ArtifactsAfter(ctx context.Context, tx *store.Tx, after template.ArtifactID, limit int, state template.ArtifactState) ([]template.Artifact, error) {
-	return store.Collect(ctx, tx, scanArtifact, `SELECT `+artifactColumns+` FROM artifact WHERE id > ? AND state = ? ORDER BY id LIMIT ?`, string(after), string(state), limitOf(limit))
+	index, hasState := tx.ByIndex("artifact_changed"), "state = ?"
+	if state == template.ArtifactReady { // nearly all are, so keep the database from sorting them
+		index, hasState = tx.ByKey(), "CONCAT(state) = ?"
+	}
+	return store.Collect(ctx, tx, scanArtifact, `SELECT `+artifactColumns+` FROM artifact`+index+` WHERE id > ? AND `+hasState+` ORDER BY id LIMIT ?`, string(after), string(state), limitOf(limit))
 }
 
 // DefinitionsOf returns up to limit templates that use an artifact, ordered by ID.

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	unnamed          = `alias IS NULL AND shared = 0 AND NOT EXISTS (SELECT 1 FROM template_tag t WHERE t.template_id = definition.id)`
-	selectSuperseded = `SELECT id FROM definition WHERE superseded_us BETWEEN 1 AND ? AND state <> 'deleting' AND ` + unnamed
+	unnamed      = `alias IS NULL AND shared = 0 AND NOT EXISTS (SELECT 1 FROM template_tag t WHERE t.template_id = definition.id)`
+	isSuperseded = ` WHERE superseded_us BETWEEN 1 AND ? AND state <> 'deleting' AND ` + unnamed
 )
 
 // MarkSuperseded records that a tenant's template lost a name to another, if that was its last name.
@@ -22,10 +22,10 @@ func MarkSuperseded(ctx context.Context, tx *store.Tx, tenant string, id templat
 
 // Superseded returns the templates that were superseded by the given time, with IDs greater than after, in order.
 func Superseded(ctx context.Context, tx *store.Tx, by time.Time, after template.ID, limit int) ([]template.ID, error) {
-	return store.Collect(ctx, tx, store.ScanValue[template.ID], selectSuperseded+` AND id > ? ORDER BY id LIMIT ?`, by.UnixMicro(), string(after), limitOf(limit))
+	return store.Collect(ctx, tx, store.ScanValue[template.ID], `SELECT id FROM definition`+tx.ByIndex("definition_superseded")+isSuperseded+` AND id > ? ORDER BY id LIMIT ?`, by.UnixMicro(), string(after), limitOf(limit))
 }
 
 // LockSuperseded reports whether Superseded would still return a template, and locks its row.
 func LockSuperseded(ctx context.Context, tx *store.Tx, by time.Time, id template.ID) (bool, error) {
-	return tx.Row(ctx, selectSuperseded+` AND id = ?`+tx.ForUpdate(), []any{by.UnixMicro(), string(id)}, new(string))
+	return tx.Row(ctx, `SELECT id FROM definition`+isSuperseded+` AND id = ?`+tx.ForUpdate(), []any{by.UnixMicro(), string(id)}, new(string))
 }

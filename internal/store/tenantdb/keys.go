@@ -45,10 +45,14 @@ func AddKey(ctx context.Context, tx *store.Tx, k tenant.Key, secret string) erro
 // Authenticate returns the key with the given secret. One that is unknown, revoked or expired is
 // fault.Unauthenticated. Callers must not cache the result: that would delay revocation.
 func Authenticate(ctx context.Context, tx *store.Tx, secret string) (tenant.Key, error) {
-	k, found, err := store.First(ctx, tx, scanKey, selectKeys+` WHERE digest = ?`, digest(secret))
+	type bySecret string
+	k, err := store.Memoize(tx, bySecret(secret), func() (tenant.Key, error) {
+		k, _, err := store.First(ctx, tx, scanKey, selectKeys+` WHERE digest = ?`, digest(secret))
+		return k, err
+	})
 	switch {
 	case err != nil:
-	case !found:
+	case k.ID == "":
 		err = tenant.ErrUnknownKey
 	default:
 		err = k.Check(tx.Now)
@@ -96,7 +100,11 @@ func GetKey(ctx context.Context, tx *store.Tx, id string) (tenant.Key, error) {
 
 // CheckEnabled returns fault.Unauthenticated if the user of a key is a disabled member of the tenant.
 func CheckEnabled(ctx context.Context, tx *store.Tx, id tenant.ID, user tenant.UserID) error {
-	m, err := FindMember(ctx, tx, id, user)
+	type member struct {
+		id   tenant.ID
+		user tenant.UserID
+	}
+	m, err := store.Memoize(tx, member{id, user}, func() (*tenant.Member, error) { return FindMember(ctx, tx, id, user) })
 	if err != nil || m == nil || !m.Disabled {
 		return err
 	}

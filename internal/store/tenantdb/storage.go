@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
@@ -30,17 +31,20 @@ func (s Storage) Used() int64 { return s.Templates + s.BuildUploads + s.Objects 
 // StorageOf sums a tenant's use. owner names the tenant in the master's tables, and differs from id
 // only for the operator's tenant.
 func StorageOf(ctx context.Context, tx *store.Tx, owner string, id tenant.ID) (s Storage, err error) {
-	stored, temporary := []byte(owner), []byte(template.BuildSandboxImage)
+	if s.Templates, err = templatedb.TenantBytes(ctx, tx, owner); err != nil {
+		return s, err
+	}
+	copies, err := sandboxdb.StoredBytes(ctx, tx, owner)
+	if err != nil {
+		return s, err
+	}
 	_, err = tx.Row(ctx, `SELECT
-		(SELECT COALESCE(SUM(a.size_bytes), 0) FROM artifact a JOIN (
-			SELECT artifact_id FROM definition WHERE tenant = ? AND image_ref <> ? AND state <> '`+string(template.Deleting)+`'
-			UNION SELECT artifact_id FROM job WHERE tenant = ? AND image_ref <> ? AND state IN ('built', 'distributing')) u ON u.artifact_id = a.id),
 		(SELECT COALESCE(SUM(size_bytes), 0) FROM template_upload WHERE tenant = ? AND used_us > 0 AND COALESCE(ref, '') NOT LIKE '`+template.StepPrefix+`%'),
 		(SELECT COALESCE(SUM(size_bytes), 0) FROM stored_object WHERE tenant_id = ?),
-		(SELECT COALESCE(SUM(size_bytes), 0) FROM durable_copy WHERE tenant = ?) +
 		(SELECT COALESCE(SUM(m.size_bytes), 0) FROM volume v JOIN durable_manifest m ON m.object_id = v.id
 			WHERE v.tenant = ? AND m.status = 'replaced' AND EXISTS (`+sandboxdb.LiveReaders+` AND r.manifest = m.name))`,
-		[]any{stored, temporary, stored, temporary, stored, id, stored, stored}, &s.Templates, &s.BuildUploads, &s.Objects, &s.SavedState)
+		[]any{[]byte(owner), id, []byte(owner)}, &s.BuildUploads, &s.Objects, &s.SavedState)
+	s.SavedState += copies
 	return s, err
 }
 

@@ -2,6 +2,7 @@
 package tenantdb
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -27,7 +28,18 @@ func (r record) tenant() tenant.Tenant {
 
 // OfOwner is like Get for an object's owner. tenant.OperatorOwner has no record, so it is not found.
 func OfOwner(ctx context.Context, tx *store.Tx, owner string) (tenant.Tenant, error) {
-	return Get(ctx, tx, tenant.ID(owner))
+	type result struct {
+		tenant.Tenant
+		missing error // must not fail a group
+	}
+	r, err := store.Memoize(tx, tenant.ID(owner), func() (result, error) {
+		t, err := Get(ctx, tx, tenant.ID(owner))
+		if errors.Is(err, fault.TenantNotFound) {
+			return result{missing: err}, nil
+		}
+		return result{Tenant: t}, err
+	})
+	return r.Tenant, cmp.Or(err, r.missing)
 }
 
 // Get returns the tenant with the given ID, even a deleted one, or fault.TenantNotFound.

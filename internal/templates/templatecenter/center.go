@@ -71,6 +71,7 @@ type Center struct {
 	health  healthCache
 	gc      chunkCollector
 	unknown atomic.Int64 // items in the store without a row, as last logged
+	listing listing      // only the sweep uses it
 
 	registries *source.Registries
 	chunks     rootfs.KnownChunks

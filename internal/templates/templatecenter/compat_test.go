@@ -45,7 +45,7 @@ func TestCompat(t *testing.T) {
 				if err := sandboxdb.PutHost(ctx, tx, host.Registration{ID: host.ID(h.id), IP: "10.0.0.1", GRPCPort: 1, InstanceType: h.kind, Version: "v7"}); err != nil {
 					return err
 				}
-				if err := sandboxdb.RecordHeartbeat(ctx, tx, host.ID(h.id), host.Status{Ready: true}); err != nil {
+				if _, err := sandboxdb.RecordHeartbeat(ctx, tx, sandboxdb.Reporter{ID: host.ID(h.id)}, host.Status{Ready: true}, false); err != nil {
 					return err
 				}
 			}

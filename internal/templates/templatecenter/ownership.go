@@ -118,9 +118,21 @@ func (c *Center) recognize(ctx context.Context) (bool, error) {
 	})
 }
 
+// A store with more than minPacedListing objects is listed at most once in timePerListed for each.
+const (
+	minPacedListing = 1000
+	timePerListed   = 30 * time.Millisecond
+)
+
+// listing is when the steps that read all artifacts are due again, unless an operator discards data.
+type listing struct{ next, discardBefore time.Time }
+
+func (l listing) due() bool { return !time.Now().Before(l.next) }
+
 // sweepUnknown removes the data without a row that an operator has discarded, and reports the rest.
 func (c *Center) sweepUnknown(ctx context.Context, discardBefore time.Time) error {
 	unknown, err := c.listStore(ctx)
+	listed := len(unknown)
 	if err == nil {
 		err = c.db.View(ctx, func(tx *store.Tx) error { return unknown.dropKnown(ctx, tx) })
 	}
@@ -137,6 +149,9 @@ func (c *Center) sweepUnknown(ctx context.Context, discardBefore time.Time) erro
 		default:
 			kept, size = kept+1, size+i.Size
 		}
+	}
+	if err == nil && listed > minPacedListing {
+		c.listing = listing{time.Now().Add(time.Duration(listed) * timePerListed), discardBefore}
 	}
 	if c.unknown.Swap(kept) != kept && kept > 0 {
 		c.log.InfoContext(ctx, "keeping artifacts and uploads that the database does not know; `paddock recover --discard` deletes them", slog.Int64("count", kept), slog.Int64("bytes", size))

@@ -472,8 +472,15 @@ func (q *queue) pruneSubmissions(ctx context.Context) error {
 	return nil
 }
 
+type queueLenKey struct{}
+
 func (q *queue) updateMetrics(ctx context.Context) error {
-	n, err := store.Read(ctx, q.c.db, func(tx *store.Tx) (int, error) { return templatedb.QueueLen(ctx, tx) })
+	n, err := store.Read(ctx, q.c.db, func(tx *store.Tx) (int, error) {
+		return store.Recent(tx, queueLenKey{}, func() (n, rows int, err error) {
+			n, err = templatedb.QueueLen(ctx, tx)
+			return n, n, err
+		})
+	})
 	if err == nil {
 		q.c.metrics.waiting.Set(float64(n))
 	}

@@ -120,7 +120,7 @@ func TestQueueOrder(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				if place, err := templatedb.QueuePosition(ctx, tx, j); err != nil || place != i+1 {
+				if place, _, err := templatedb.QueuePosition(ctx, tx, j); err != nil || place != i+1 {
 					t.Errorf("job %d has position %d, %v", i+1, place, err)
 				}
 			}

@@ -36,12 +36,16 @@ func (c *Center) sweep(ctx context.Context) {
 	t := c.cfg.TemplateCenter
 	anyPhase, pulling := func(template.Phase) bool { return true }, func(p template.Phase) bool { return p == template.PhasePulling }
 	_, err := c.db.WithLock(ctx, sweepLock, 0, func(ctx context.Context) error {
+		var backfill error
+		if c.listing.due() {
+			backfill = c.backfillStoreRecords(ctx)
+		}
 		return errors.Join(
 			c.sweepStalled(ctx, template.JobQueued, anyPhase, t.PendingStaleAfter),
 			c.sweepStalled(ctx, template.JobBuilding, pulling, t.PullingStaleAfter),
 			c.sweepStalled(ctx, template.JobBuilding, func(p template.Phase) bool { return !pulling(p) }, t.RunningStaleAfter),
 			c.sweepStore(ctx),
-			c.backfillStoreRecords(ctx))
+			backfill)
 	})
 	if err != nil && !errors.Is(err, context.Canceled) {
 		c.log.WarnContext(ctx, "sweep failed", slog.String("error", err.Error()))
@@ -56,6 +60,9 @@ func (c *Center) sweepStore(ctx context.Context) error {
 	inst, err := installation.Get(ctx, c.db)
 	if err != nil {
 		return err
+	}
+	if !c.listing.due() && inst.DiscardBefore.Equal(c.listing.discardBefore) {
+		return errors.Join(c.finishDeletes(ctx), c.expireUploads(ctx, inst), c.abortUploads(ctx))
 	}
 	return errors.Join(c.finishDeletes(ctx), c.sweepRemains(ctx), c.expireUploads(ctx, inst), c.sweepUnknown(ctx, inst.DiscardBefore), c.abortUploads(ctx))
 }

@@ -26,7 +26,10 @@ func TestTenantsTakeTurns(t *testing.T) {
 		}
 		for i, id := range want {
 			j := r.jobRow(id)
-			if place, err := store.Read(t.Context(), db, func(tx *store.Tx) (int, error) { return templatedb.QueuePosition(t.Context(), tx, j) }); err != nil || place != i+1 {
+			if place, err := store.Read(t.Context(), db, func(tx *store.Tx) (place int, err error) {
+				place, _, err = templatedb.QueuePosition(t.Context(), tx, j)
+				return place, err
+			}); err != nil || place != i+1 {
 				t.Errorf("job %d has the position %d, %v", i+1, place, err)
 			}
 		}

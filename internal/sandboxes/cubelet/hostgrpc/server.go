@@ -14,7 +14,8 @@ import (
 // Server implements hostpb.HostServiceServer.
 type Server struct {
 	hostpb.UnimplementedHostServiceServer
-	c *cubelet.Cubelet
+	c       *cubelet.Cubelet
+	changes changes
 
 	serving context.Context // ends with HandOff
 	handOff context.CancelFunc
@@ -50,11 +51,6 @@ func (s *Server) GetSandbox(ctx context.Context, r *hostpb.GetSandboxRequest) (*
 		return nil, serve.GRPCError(err)
 	}
 	return &hostpb.GetSandboxResponse{Sandbox: i.Inspect(ctx)}, nil
-}
-
-// ListSandboxes returns all sandboxes of the host.
-func (s *Server) ListSandboxes(context.Context, *hostpb.ListSandboxesRequest) (*hostpb.ListSandboxesResponse, error) {
-	return &hostpb.ListSandboxesResponse{Sandboxes: s.c.List(), Volumes: s.c.Volumes(), Machine: string(s.c.Machine())}, nil
 }
 
 // GetRecord returns what a master needs to recover a sandbox or snapshot.

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
@@ -20,6 +22,10 @@ const (
 	heartbeatTimeout    = 5 * time.Second
 	minHeartbeatBackoff = 100 * time.Millisecond
 	maxHeartbeatBackoff = 2 * time.Second // creates wait for the first heartbeat after an outage
+
+	// Changes trigger at most this many heartbeats a second, after a burst. Each is a write to the database.
+	earlyHeartbeats = 4
+	earlyBurst      = 16
 )
 
 // Master receives a host's registration and heartbeats.
@@ -44,6 +50,7 @@ type Heartbeat struct {
 	Revoked      func() // called when the master rejects the host's certificate
 
 	registered bool
+	artifacts  string // the digest of the list that the master has
 	load       sysstat.CPUSampler
 }
 
@@ -53,6 +60,7 @@ func (h *Heartbeat) Run(ctx context.Context) {
 	var logged *fault.Code
 	retry := backoff.New(minHeartbeatBackoff, maxHeartbeatBackoff)
 	accepted := sync.OnceFunc(func() { close(h.Accepted) })
+	early := rate.NewLimiter(earlyHeartbeats, earlyBurst)
 	h.load.Sample()
 	for {
 		err := h.send(ctx)
@@ -82,6 +90,7 @@ func (h *Heartbeat) Run(ctx context.Context) {
 			return
 		case <-time.After(delay):
 		case <-changed:
+			_ = backoff.Sleep(ctx, min(delay, early.Reserve().Delay())) // send notices the end of ctx
 		}
 	}
 }
@@ -99,14 +108,15 @@ func (h *Heartbeat) send(ctx context.Context) error {
 			return err
 		}
 		h.Registered(ctx, answer.HostMarkAnswer)
-		h.registered = true
+		h.registered, h.artifacts = true, ""
 	}
 	status, err := h.Status()
 	if err != nil {
 		return err
 	}
 	status.CPUUtil = h.load.Sample()
-	response, err := h.Master.Exchange(ctx, h.Host, status)
+	response, err := h.Master.Exchange(ctx, h.Host, status.Abridged(h.artifacts))
+	h.artifacts = response.ArtifactsDigest
 	if errors.Is(err, fault.HostUnknown) {
 		h.registered = false
 	}

@@ -1,0 +1,117 @@
+package sandboxdb
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
+)
+
+// hasDeadline matches the stored request of a sandbox whose timeout is a fixed deadline. No text
+// of a user can match it: quotes in strings are escaped, and the values of maps are strings.
+const hasDeadline = `(INSTR(request, ?) > 0 AND INSTR(request, ?) = 0)`
+
+// The arguments of hasDeadline.
+var e2bOptions, cubeOption = []byte(`"e2b":{`), []byte(`"cube_sandbox":true`)
+
+// TakeExpired clears the expiry of a sandbox in the given state if it has passed, and reports whether it
+// had; recent activity may have extended it. The caller must act in the same transaction. The version is
+// unchanged.
+func TakeExpired(ctx context.Context, tx *store.Tx, id sandbox.ID, state sandbox.State) (bool, error) {
+	n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET expires_us = 0 WHERE id = ? AND state = ? AND expires_us > 0 AND expires_us <= ?`, string(id), string(state), tx.Now.UnixMicro())
+	return n > 0, err
+}
+
+// ExtendExpiry restarts a running or idle sandbox's timeout from the time of its last use. It never shortens
+// the expiry or moves an E2B sandbox's deadline. It leaves the version unchanged, so it does not conflict
+// with a transition.
+func ExtendExpiry(ctx context.Context, tx *store.Tx, id sandbox.ID, used time.Time) error {
+	return tx.ForKey("use at "+strconv.FormatInt(used.UnixMicro(), 10), string(id), func(ids []string) error {
+		_, err := extendExpiries(ctx, tx, ids, used, "")
+		return err
+	})
+}
+
+func extendExpiries[ID ~string](ctx context.Context, tx *store.Tx, ids []ID, used time.Time, and string, andArgs ...any) (extended int64, _ error) {
+	for batch := range slices.Chunk(ids, maxIDs) {
+		in, args := store.In(store.Strings(batch))
+		n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET expires_us = ? + timeout_us WHERE id`+in+` AND (state = ? OR `+isIdle+`)
+			AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us AND NOT `+hasDeadline+and,
+			slices.Concat([]any{used.UnixMicro()}, args, []any{string(sandbox.Running), used.UnixMicro(), e2bOptions, cubeOption}, andArgs)...)
+		if extended += n; err != nil {
+			return extended, err
+		}
+	}
+	return extended, nil
+}
+
+// ListExpired returns up to limit sandboxes whose timeout has passed, or with deadlinesOnly the running or idle
+// E2B sandboxes among them. It skips those that run on a host with no heartbeat since staleBefore.
+func ListExpired(ctx context.Context, tx *store.Tx, staleBefore time.Time, deadlinesOnly bool, limit int) ([]sandbox.Sandbox, error) {
+	states := []sandbox.State{sandbox.Running, sandbox.Paused}
+	if !deadlinesOnly {
+		states = append(states, sandbox.Allocating, sandbox.Starting)
+	}
+	var w store.Where
+	w.AndIn("state", store.Strings(states))
+	w.And("expires_us > 0 AND expires_us <= ?", tx.Now.UnixMicro())
+	w.AndIf(deadlinesOnly, hasDeadline, e2bOptions, cubeOption)
+	w.And("(state <> ? OR "+isIdle+")", string(sandbox.Paused))
+	w.And("(state NOT IN (?, ?) OR host_id NOT IN (SELECT id FROM host WHERE heard_us < ?))", string(sandbox.Running), string(sandbox.Paused), staleBefore.UnixMicro())
+	list, err := store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox`+tx.ByIndex("sandbox_due")+w.SQL()+` LIMIT ?`, append(w.Args, limit)...)
+	slices.SortStableFunc(list, func(a, b sandbox.Sandbox) int { return a.ChangedAt.Compare(b.ChangedAt) })
+	return list, err
+}
+
+// RestartIdleTimers records that a host's sandboxes are within their users' reach again, which counts as a use of
+// each. It only notes the time on the host's row, for ApplyReturn. Until the upgrade is finalized it writes the
+// sandboxes instead, because a master of version 0.4.0 does not read that time.
+func RestartIdleTimers(ctx context.Context, tx *store.Tx, id host.ID) error {
+	inst, err := installdb.Get(ctx, tx)
+	if err != nil {
+		return err
+	}
+	if inst.FinalizedStep >= installdb.StepCounters {
+		_, err := tx.Exec(ctx, `UPDATE host SET returned_us = ? WHERE id = ?`, tx.Now.UnixMicro(), []byte(id))
+		return err
+	}
+	ids, err := store.Collect(ctx, tx, store.ScanValue[sandbox.ID], `SELECT id FROM sandbox`+tx.ByIndex("sandbox_host_state")+`
+		WHERE host_id = ? AND state IN ('running', 'pausing', 'paused', 'resuming') AND expires_us > 0 ORDER BY id`, []byte(id))
+	if err == nil {
+		_, err = extendExpiries(ctx, tx, ids, tx.Now, "")
+	}
+	return err
+}
+
+// ApplyReturn calls ExtendExpiry with the time of RestartIdleTimers for some sandboxes of a host, and returns how many
+// it changed. It must precede their expiry. It leaves out those whose timeout was set since.
+func ApplyReturn(ctx context.Context, tx *store.Tx, on host.ID, rows ...sandbox.Sandbox) (extended int64, _ error) {
+	us, _, err := store.First(ctx, tx, store.ScanValue[int64], `SELECT returned_us FROM host WHERE id = ?`, []byte(on))
+	if err != nil {
+		return 0, err
+	}
+	var ids []sandbox.ID
+	returned := time.UnixMicro(us)
+	for _, s := range rows {
+		if until := returned.Add(s.Lifecycle.Timeout); s.CreatedAt.Before(returned) && s.ExpiresAt.Before(until) && until.After(tx.Now) {
+			ids = append(ids, s.ID)
+		}
+	}
+	return extendExpiries(ctx, tx, ids, returned, " AND timeout_set_us < ?", us)
+}
+
+// SettleExpiry calls ApplyReturn and updates s. It must precede whatever keeps or compares the time that s has left.
+func SettleExpiry(ctx context.Context, tx *store.Tx, s *sandbox.Sandbox) error {
+	n, err := ApplyReturn(ctx, tx, s.HostID, *s)
+	if err != nil || n == 0 {
+		return err
+	}
+	extended, err := GetSandbox(ctx, tx, s.ID)
+	s.ExpiresAt = extended.ExpiresAt
+	return err
+}
