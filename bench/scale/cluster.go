@@ -138,7 +138,7 @@ func (c *cluster) start(program string) *master {
 	m := &master{cmd: exec.Command(program, "master"), url: "http://" + l.Addr().String(), log: log.Name(), ended: make(chan struct{})} //nolint:noctx // stop ends it
 	m.cmd.Stderr, m.cmd.SysProcAttr = log, &unix.SysProcAttr{Setpgid: true}
 	m.cmd.Env = []string{
-		"PADDOCK_DATA_DIR=" + c.dir, "PADDOCK_STATE_DIR=" + c.stateDir(), "PADDOCK_DATABASE_DSN=" + c.dsn,
+		"PADDOCK_DATA_DIR=" + m.log + ".data", "PADDOCK_STATE_DIR=" + c.stateDir(), "PADDOCK_DATABASE_DSN=" + c.dsn,
 		"PADDOCK_MASTER_LISTEN=" + l.Addr().String(), "CUBE_MASTER_ADDR=" + m.url, "CUBE_TEMPLATE_CENTER_ADDR=" + c.center,
 		"PADDOCK_API_KEY=" + scale.OperatorKey, "PADDOCK_HOST_TOKEN=" + scale.HostToken, "CUBE_TEMPLATE_CALLBACK_TOKEN=" + scale.CallbackToken, "PADDOCK_ENCRYPTION_KEY=" + scale.EncryptionKey,
 	}

@@ -2,6 +2,7 @@ package master_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -54,11 +55,11 @@ func TestAnOutageIsNotIdleTime(t *testing.T) {
 			h.speak()
 			r.stands(deadline, "TERMINATED")
 			r.stands(pausedByStop, "PAUSED")
-			for _, s := range r.sandboxes() {
-				if string(s.ID) == idle && (s.State != sandbox.Running || s.ExpiresAt.Before(s.CreatedAt.Add(time.Hour))) {
-					t.Errorf("the idle sandbox is %s until %s", s.State, s.ExpiresAt)
-				}
-			}
+			eventually(t, "the idle sandbox has its whole timeout again", func() bool {
+				return slices.ContainsFunc(r.sandboxes(), func(s sandbox.Sandbox) bool {
+					return string(s.ID) == idle && s.State == sandbox.Running && !s.ExpiresAt.Before(s.CreatedAt.Add(time.Hour))
+				})
+			})
 			_, err := r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: idle}) // the host's return does not undo this
 			must(t, err)
 			r.stands(idle, "TERMINATED")

@@ -272,6 +272,7 @@ func (h *Host) admit(q *hostpb.CreateSandboxRequest) (box *hostpb.Sandbox, lost 
 	h.creating++
 	box = &hostpb.Sandbox{
 		SandboxId: q.GetSandboxId(), TemplateId: q.GetTemplateId(), ArtifactId: q.GetArtifactId(), State: hostpb.SandboxState_SANDBOX_STATE_RUNNING, Ip: "10.0.0.2", Resources: q.GetResources(),
+		Generation: q.GetGeneration(),
 	}
 	h.boxes[q.GetSandboxId()] = box
 	h.changes.Add(q.GetSandboxId())
