@@ -108,25 +108,29 @@ func (c *cluster) cycle(ctx context.Context) cost {
 	return median(all, cost.total)
 }
 
-// deletes compares the rates of deletes and of pruning with that of creates.
+// deletes compares the rates of deletes and of pruning with that of creates, and measures the history that they leave.
 func deletes(ctx context.Context, o options) []bench.Figure {
 	c := newCluster(ctx, o.paddock, "mariadb", empty)
 	var creates, removes []cost
 	ids := make(chan string, each)
-	for range rounds {
-		creates = append(creates, c.run(ctx, each, func(ctx context.Context, _ int) error {
-			created, err := c.create(ctx)
-			ids <- created.SandboxID
-			return err
-		}))
-		removes = append(removes, c.run(ctx, each, func(ctx context.Context, _ int) error { return c.delete(ctx, <-ids) }))
-	}
+	perSandbox := c.added(ctx, "scale.bytes_per_sandbox", rounds*each, func() {
+		for range rounds {
+			creates = append(creates, c.run(ctx, each, func(ctx context.Context, _ int) error {
+				created, err := c.create(ctx)
+				ids <- created.SandboxID
+				return err
+			}))
+			removes = append(removes, c.run(ctx, each, func(ctx context.Context, _ int) error { return c.delete(ctx, <-ids) }))
+		}
+	})
 	rate := func(c cost) float64 { return c.rate }
 	create, remove := median(creates, rate), median(removes, rate)
 	lives, pruned := 1/(1/create.rate+1/remove.rate), rounds*each/c.prune(ctx).Seconds()
 	return []bench.Figure{
 		{Name: "scale.deletes_vs_creates", Value: remove.rate / create.rate, Unit: "x", N: rounds, Note: fmt.Sprintf("a delete takes %v, and a create %v", remove, create)},
 		{Name: "scale.prune_vs_writes", Value: pruned / lives, Unit: "x", N: 1, Note: fmt.Sprintf("the rows of %.0f sandboxes a second are pruned, and at most %.0f are created and deleted", pruned, lives)},
+		perSandbox,
+		c.added(ctx, "scale.bytes_per_wake", rounds*each+clients*agents, func() { c.cycle(ctx) }),
 	}
 }
 

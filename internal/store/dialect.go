@@ -37,6 +37,7 @@ type dialect struct {
 var sqliteDialect = dialect{
 	name:             "sqlite",
 	read:             sql.TxOptions{ReadOnly: true},
+	byKey:            " INDEXED BY sqlite_autoindex_{table}_1",
 	byIndex:          " INDEXED BY %s",
 	orderedJoin:      " CROSS JOIN ",
 	upsert:           " ON CONFLICT DO UPDATE SET ",

@@ -101,7 +101,7 @@ func (tx *Tx) updateStatement(rows []RowUpdate) (query string, args []any) {
 		args = append(args, r.ID)
 	}
 	where := append([]string{key + " IN (" + Placeholders(len(rows)) + ")"}, terms(func(r RowUpdate) []Column { return r.Where })...)
-	return "UPDATE " + rows[0].Table + tx.ByKey() + " SET " + strings.Join(set, ", ") + " WHERE " + strings.Join(where, " AND "), args
+	return "UPDATE " + rows[0].Table + tx.ByKey(rows[0].Table) + " SET " + strings.Join(set, ", ") + " WHERE " + strings.Join(where, " AND "), args
 }
 
 // Memoize returns the result of read. In a group, calls with an equal key share one result, which

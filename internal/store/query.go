@@ -51,7 +51,7 @@ func (tx *Tx) DeleteByID(ctx context.Context, table string, ids []any) error {
 	query := "DELETE FROM " + table + " WHERE id" + in
 	if !tx.d.singleWriter { // for a list, MariaDB scans a small table despite any hint
 		wanted := "(SELECT CAST(? AS SIGNED) AS id" + strings.Repeat(" UNION SELECT CAST(? AS SIGNED)", len(args)-1) + ") wanted"
-		query = "DELETE t FROM " + wanted + " STRAIGHT_JOIN " + table + " t" + tx.ByKey() + " ON t.id = wanted.id"
+		query = "DELETE t FROM " + wanted + " STRAIGHT_JOIN " + table + " t" + tx.ByKey(table) + " ON t.id = wanted.id"
 	}
 	return tx.ExecAll(ctx, len(ids), query, args...)
 }
@@ -65,7 +65,7 @@ func (tx *Tx) DeleteKeys(ctx context.Context, table, column string, keys []strin
 		if !tx.d.singleWriter && len(batch) > 1 {
 			const key = "SELECT CONVERT(? USING ascii) COLLATE ascii_bin AS id"
 			wanted := "(" + key + strings.Repeat(" UNION ALL "+key, len(batch)-1) + ") wanted"
-			query, args = "DELETE t FROM "+wanted+" STRAIGHT_JOIN "+table+" t"+tx.ByKey()+" ON t."+column+" = wanted.id", args[:len(batch)]
+			query, args = "DELETE t FROM "+wanted+" STRAIGHT_JOIN "+table+" t"+tx.ByKey(table)+" ON t."+column+" = wanted.id", args[:len(batch)]
 		}
 		if _, err := tx.Exec(ctx, query, args...); err != nil {
 			return err

@@ -396,8 +396,8 @@ func (tx *Tx) SkipLocked() string { return tx.d.exclusive + tx.d.skip }
 
 // ByKey returns a table hint that forces a primary key lookup. Without it, MySQL may scan a small table and
 // wait for locks on unrelated rows, or lock an index on state before the row and deadlock with the row's
-// holder.
-func (tx *Tx) ByKey() string { return tx.d.byKey }
+// holder. SQLite prefers an index on state to a list of five keys. The key must not be SQLite's rowid.
+func (tx *Tx) ByKey(table string) string { return strings.Replace(tx.d.byKey, "{table}", table, 1) }
 
 // ByIndex returns a table hint that forces the named index. Without it, SQLite chooses without statistics, and
 // MariaDB uses only the index's first column for a descending range.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/goccy/go-yaml"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/api"
 	"github.com/paddock-dev/paddock/client"
@@ -219,6 +220,21 @@ func (r *rig) writes() []write {
 				_, err = r.tenant.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: id})
 			}
 			return err
+		}},
+		{"transitions that share commits", func(ctx context.Context) error {
+			var all errgroup.Group
+			for i, n := r.History+200, 0; n < 24; n++ {
+				i = own(i + 1)
+				id := scale.ID("i", i)
+				all.Go(func() error {
+					_, err := r.tenant.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: id})
+					if err == nil {
+						_, err = r.tenant.PauseSandbox(ctx, client.PauseRequest{SandboxID: id})
+					}
+					return err
+				})
+			}
+			return all.Wait()
 		}},
 		{"a timeout", func(ctx context.Context) error {
 			_, err := r.tenant.SetSandboxTimeout(ctx, client.TimeoutRequest{SandboxID: next(), Timeout: 600})

@@ -116,7 +116,7 @@ func Delete(ctx context.Context, tx *store.Tx, id string) error {
 	if found, err := tx.Row(ctx, `SELECT tenant, manifest, artifact_id, size_bytes FROM durable_copy WHERE id = ?`+tx.ForUpdate(), []any{id}, &tenant, &manifest, &artifact, &size); !found {
 		return err
 	}
-	if _, err := tx.Exec(ctx, `UPDATE durable_manifest`+tx.ByKey()+` SET status = ?, changed_us = ?, object_id = ?, artifact_id = ?, size_bytes = ? WHERE name = ? AND status = ?`,
+	if _, err := tx.Exec(ctx, `UPDATE durable_manifest`+tx.ByKey("durable_manifest")+` SET status = ?, changed_us = ?, object_id = ?, artifact_id = ?, size_bytes = ? WHERE name = ? AND status = ?`,
 		string(Replaced), tx.Now.UnixMicro(), id, artifact, size, manifest, string(Published)); err != nil {
 		return err
 	}

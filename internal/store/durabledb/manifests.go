@@ -84,7 +84,7 @@ func ClaimUnknown(ctx context.Context, tx *store.Tx, m Manifest) (bool, error) {
 
 // MoveManifest changes a manifest's status, and reports whether it was from.
 func MoveManifest(ctx context.Context, tx *store.Tx, name string, from, to Status) (bool, error) {
-	n, err := tx.Exec(ctx, `UPDATE durable_manifest`+tx.ByKey()+` SET status = ?, changed_us = ? WHERE name = ? AND status = ?`, string(to), tx.Now.UnixMicro(), name, string(from))
+	n, err := tx.Exec(ctx, `UPDATE durable_manifest`+tx.ByKey("durable_manifest")+` SET status = ?, changed_us = ? WHERE name = ? AND status = ?`, string(to), tx.Now.UnixMicro(), name, string(from))
 	return n > 0, err
 }
 

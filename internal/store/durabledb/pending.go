@@ -89,7 +89,7 @@ func ListPending(ctx context.Context, tx *store.Tx, on host.ID, since time.Time,
 	for _, k := range []pendingKind{pendingSandboxes, pendingSnapshots} {
 		for part := range slices.Chunk(ids[k.kind], maxIDs) {
 			in, args := store.In(store.Strings(part))
-			find(k, tx.ByKey(), `o.id`+in, args...)
+			find(k, tx.ByKey(k.table), `o.id`+in, args...)
 		}
 	}
 	return list, err

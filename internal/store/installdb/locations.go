@@ -99,7 +99,7 @@ func Compare(ctx context.Context, tx *store.Tx, name string, seen Mark, recogniz
 	}
 	l, found, err := store.Prefetch(tx, "location", locationName(name), func(names []locationName) (map[locationName]Location, error) {
 		in, args := store.In(store.Bytes(names))
-		return store.CollectByKey(ctx, tx, scanLocation, func(l Location) locationName { return locationName(l.Name) }, selectLocations+tx.ByKey()+` WHERE name`+in+tx.ForUpdate(), args...)
+		return store.CollectByKey(ctx, tx, scanLocation, func(l Location) locationName { return locationName(l.Name) }, selectLocations+tx.ByKey("installation_location")+` WHERE name`+in+tx.ForUpdate(), args...)
 	})
 	if err != nil {
 		return next, "", err

@@ -118,7 +118,7 @@ func AnnounceSilentHosts(ctx context.Context, tx *store.Tx, before time.Time) er
 	ids, err := store.Collect(ctx, tx, store.ScanValue[[]byte], `SELECT id FROM host WHERE `+silent+` ORDER BY id`, before.UnixMicro())
 	for i := 0; err == nil && i < len(ids); i++ {
 		var n int64
-		if n, err = tx.Exec(ctx, `UPDATE host`+tx.ByKey()+` SET readiness = 'unknown' WHERE id = ? AND `+silent, ids[i], before.UnixMicro()); n > 0 {
+		if n, err = tx.Exec(ctx, `UPDATE host`+tx.ByKey("host")+` SET readiness = 'unknown' WHERE id = ? AND `+silent, ids[i], before.UnixMicro()); n > 0 {
 			err = addHostEvent(ctx, tx, host.ID(ids[i]), "unknown", "missed heartbeats")
 		}
 	}

@@ -23,7 +23,7 @@ var e2bOptions, cubeOption = []byte(`"e2b":{`), []byte(`"cube_sandbox":true`)
 // had; recent activity may have extended it. The caller must act in the same transaction. The version is
 // unchanged.
 func TakeExpired(ctx context.Context, tx *store.Tx, id sandbox.ID, state sandbox.State) (bool, error) {
-	n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET expires_us = 0 WHERE id = ? AND state = ? AND expires_us > 0 AND expires_us <= ?`, string(id), string(state), tx.Now.UnixMicro())
+	n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET expires_us = 0 WHERE id = ? AND state = ? AND expires_us > 0 AND expires_us <= ?`, string(id), string(state), tx.Now.UnixMicro())
 	return n > 0, err
 }
 
@@ -40,7 +40,7 @@ func ExtendExpiry(ctx context.Context, tx *store.Tx, id sandbox.ID, used time.Ti
 func extendExpiries[ID ~string](ctx context.Context, tx *store.Tx, ids []ID, used time.Time, and string, andArgs ...any) (extended int64, _ error) {
 	for batch := range slices.Chunk(ids, maxIDs) {
 		in, args := store.In(store.Strings(batch))
-		n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET expires_us = ? + timeout_us WHERE id`+in+` AND (state = ? OR `+isIdle+`)
+		n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET expires_us = ? + timeout_us WHERE id`+in+` AND (state = ? OR `+isIdle+`)
 			AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us AND NOT `+hasDeadline+and,
 			slices.Concat([]any{used.UnixMicro()}, args, []any{string(sandbox.Running), used.UnixMicro(), e2bOptions, cubeOption}, andArgs)...)
 		if extended += n; err != nil {

@@ -44,7 +44,7 @@ func LockReporter(ctx context.Context, tx *store.Tx, id host.ID) (Reporter, erro
 	h, found, err := store.Prefetch(tx, "reporter", id, func(ids []host.ID) (map[host.ID]Reporter, error) {
 		in, args := store.In(store.Bytes(ids))
 		return store.CollectByKey(ctx, tx, scanReporter, func(h Reporter) host.ID { return h.ID },
-			`SELECT id, registration, wish, heard_us, artifacts_digest, revision, readiness FROM host`+tx.ByKey()+` WHERE id`+in+tx.ForUpdate(), args...)
+			`SELECT id, registration, wish, heard_us, artifacts_digest, revision, readiness FROM host`+tx.ByKey("host")+` WHERE id`+in+tx.ForUpdate(), args...)
 	})
 	if err == nil && !found {
 		err = noHost(id)

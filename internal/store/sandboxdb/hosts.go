@@ -120,7 +120,7 @@ func GetHost(ctx context.Context, tx *store.Tx, id host.ID) (host.Record, error)
 // GetHosts returns those of the hosts that exist.
 func GetHosts(ctx context.Context, tx *store.Tx, ids []host.ID) (map[host.ID]host.Record, error) {
 	in, args := store.In(store.Bytes(ids))
-	list, err := readHosts(ctx, tx, tx.ByKey()+` WHERE id`+in, args...)
+	list, err := readHosts(ctx, tx, tx.ByKey("host")+` WHERE id`+in, args...)
 	found := make(map[host.ID]host.Record, len(list))
 	for _, f := range list {
 		found[f.ID] = f

@@ -28,7 +28,7 @@ func identity(ctx context.Context, tx *store.Tx, id host.ID, lock string) (host.
 			err = r.Scan(&i.ID, &i.JoinedKey, &revoked)
 			i.Known, i.Revoked = true, revoked > 0
 			return i, err
-		}, func(i host.Identity) host.ID { return i.ID }, `SELECT host_id, key_sha256, revoked_us FROM host_identity`+tx.ByKey()+` WHERE host_id`+in+lock, args...)
+		}, func(i host.Identity) host.ID { return i.ID }, `SELECT host_id, key_sha256, revoked_us FROM host_identity`+tx.ByKey("host_identity")+` WHERE host_id`+in+lock, args...)
 	})
 	i.ID = id
 	return i, err

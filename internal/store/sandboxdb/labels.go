@@ -92,7 +92,7 @@ func reindex(ctx context.Context, tx *store.Tx, was, now sandbox.Sandbox) error 
 
 // byLabel returns the tables of a query that reads sandboxes in the order of the column entry.
 func byLabel(tx *store.Tx) string {
-	return `sandbox_label` + tx.OrderedJoin() + `sandbox` + tx.ByKey() + ` ON id = sandbox_id`
+	return `sandbox_label` + tx.OrderedJoin() + `sandbox` + tx.ByKey("sandbox") + ` ON id = sandbox_id`
 }
 
 // IndexLabels adds the missing entries of up to limit sandboxes with IDs after the given one. It returns the last ID,
@@ -105,7 +105,7 @@ func IndexLabels(ctx context.Context, tx *store.Tx, after sandbox.ID, limit int)
 			ids = append(ids, id)
 		}
 		return id, err
-	}, `SELECT id, state FROM sandbox`+tx.ByKey()+` WHERE id > ? ORDER BY id LIMIT ?`, string(after), limit)
+	}, `SELECT id, state FROM sandbox`+tx.ByKey("sandbox")+` WHERE id > ? ORDER BY id LIMIT ?`, string(after), limit)
 	if err != nil || len(page) == 0 {
 		return "", err
 	}

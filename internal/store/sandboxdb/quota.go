@@ -29,7 +29,7 @@ func LockQuota(ctx context.Context, tx *store.Tx, tenant string) error {
 // ReleaseQuota stops counting a terminating sandbox whose host has failed to confirm its removal.
 func ReleaseQuota(ctx context.Context, tx *store.Tx, id sandbox.ID) error {
 	return counting(ctx, tx, liveSandboxes, "id = ?", []any{string(id)}, func() error {
-		_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET unconfirmed = 1, version = version + 1 WHERE id = ? AND state = ? AND unconfirmed = 0`, string(id), string(sandbox.Terminating))
+		_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET unconfirmed = 1, version = version + 1 WHERE id = ? AND state = ? AND unconfirmed = 0`, string(id), string(sandbox.Terminating))
 		return err
 	})
 }

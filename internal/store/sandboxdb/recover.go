@@ -82,6 +82,6 @@ func ReplaceSnapshot(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) erro
 // ReplaceVolume overwrites a row that a restore has outdated. A row that has changed is fault.VersionConflict.
 func ReplaceVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, holder sandbox.ID) error {
 	tx.LogTransition("volume", v.Name, "recovered", "", string(v.State))
-	return writeVolume(ctx, tx, v, `UPDATE volume`+tx.ByKey()+` SET version = version + 1, state = ?, id = ?, host_id = ?, size_bytes = ?, sandbox_id = ?`,
+	return writeVolume(ctx, tx, v, `UPDATE volume`+tx.ByKey("volume")+` SET version = version + 1, state = ?, id = ?, host_id = ?, size_bytes = ?, sandbox_id = ?`,
 		string(v.State), string(v.ID), []byte(v.HostID), v.Bytes, string(holder))
 }

@@ -148,7 +148,7 @@ func readSandboxes(ctx context.Context, tx *store.Tx, ids []sandbox.ID, lock str
 	rows := make(map[sandbox.ID]sandbox.Sandbox, len(ids))
 	for batch := range slices.Chunk(ids, maxIDs) {
 		in, args := store.In(store.Strings(batch))
-		list, err := store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox`+tx.ByKey()+` WHERE id`+in+lock, args...)
+		list, err := store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox`+tx.ByKey("sandbox")+` WHERE id`+in+lock, args...)
 		if err != nil {
 			return nil, err
 		}
@@ -162,7 +162,7 @@ func readSandboxes(ctx context.Context, tx *store.Tx, ids []sandbox.ID, lock str
 // TouchSandbox updates the change time of an allocating or starting sandbox, to show that its create is in
 // progress. It leaves the version unchanged, so it does not conflict with a transition.
 func TouchSandbox(ctx context.Context, tx *store.Tx, id sandbox.ID) error {
-	_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET changed_us = ? WHERE id = ? AND state IN (?, ?)`,
+	_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET changed_us = ? WHERE id = ? AND state IN (?, ?)`,
 		tx.Now.UnixMicro(), string(id), string(sandbox.Allocating), string(sandbox.Starting))
 	return err
 }
@@ -294,7 +294,7 @@ func SetTimeout(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.S
 
 // updateSandbox sets columns if the row still has the state and version of s.
 func updateSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, set string, args ...any) (sandbox.Sandbox, error) {
-	err := tx.ExecVersioned(ctx, `UPDATE sandbox`+tx.ByKey()+` SET version = version + 1, changed_us = ?, `+set+` WHERE id = ? AND state = ? AND version = ?`, slices.Concat([]any{tx.Now.UnixMicro()}, args, []any{string(s.ID), string(s.State), s.Version})...)
+	err := tx.ExecVersioned(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET version = version + 1, changed_us = ?, `+set+` WHERE id = ? AND state = ? AND version = ?`, slices.Concat([]any{tx.Now.UnixMicro()}, args, []any{string(s.ID), string(s.State), s.Version})...)
 	if err != nil {
 		return s, fmt.Errorf("sandbox %s: %w", s.ID, err)
 	}

@@ -32,6 +32,6 @@ func SetSize(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, size host.Res
 // SetSnapshotRequest writes the stored request of a snapshot. The caller changes its state in the same
 // transaction, which checks the version.
 func SetSnapshotRequest(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) error {
-	_, err := tx.Exec(ctx, `UPDATE snapshot`+tx.ByKey()+` SET request = ? WHERE id = ?`, store.NotNull(n.Request), string(n.ID))
+	_, err := tx.Exec(ctx, `UPDATE snapshot`+tx.ByKey("snapshot")+` SET request = ? WHERE id = ?`, store.NotNull(n.Request), string(n.ID))
 	return err
 }

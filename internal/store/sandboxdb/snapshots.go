@@ -103,7 +103,7 @@ func moveSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, on sand
 	if err != nil {
 		return s, fmt.Errorf("snapshot %s: %w", s.ID, err)
 	}
-	n, err := execOnSnapshot(ctx, tx, s.ID, `UPDATE snapshot`+tx.ByKey()+` SET state = ?, version = version + 1, driver = ?, with_memory = ?, size_bytes = ?, error = ?, changed_us = ? WHERE id = ? AND state = ? AND version = ?`,
+	n, err := execOnSnapshot(ctx, tx, s.ID, `UPDATE snapshot`+tx.ByKey("snapshot")+` SET state = ?, version = version + 1, driver = ?, with_memory = ?, size_bytes = ?, error = ?, changed_us = ? WHERE id = ? AND state = ? AND version = ?`,
 		string(to), s.Driver, s.WithMemory, s.Bytes, []byte(fault.Clip(s.Error, maxReason)), tx.Now.UnixMicro(), string(s.ID), string(s.State), s.Version)
 	if err == nil && n == 0 {
 		err = fault.VersionConflict
@@ -118,19 +118,19 @@ func moveSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, on sand
 
 // SetSnapshotHost makes a host, or none, the holder of a snapshot. It returns fault.VersionConflict if s is stale.
 func SetSnapshotHost(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, to host.ID) error {
-	return tx.ExecVersioned(ctx, `UPDATE snapshot`+tx.ByKey()+` SET host_id = ?, version = version + 1, changed_us = ? WHERE id = ? AND version = ?`,
+	return tx.ExecVersioned(ctx, `UPDATE snapshot`+tx.ByKey("snapshot")+` SET host_id = ?, version = version + 1, changed_us = ? WHERE id = ? AND version = ?`,
 		[]byte(to), tx.Now.UnixMicro(), string(s.ID), s.Version)
 }
 
 // SetSnapshotSize records the size that a snapshot's host reports, unless the row has changed.
 func SetSnapshotSize(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, bytes int64) error {
-	_, err := execOnSnapshot(ctx, tx, s.ID, `UPDATE snapshot`+tx.ByKey()+` SET size_bytes = ? WHERE id = ? AND version = ?`, bytes, string(s.ID), s.Version)
+	_, err := execOnSnapshot(ctx, tx, s.ID, `UPDATE snapshot`+tx.ByKey("snapshot")+` SET size_bytes = ? WHERE id = ? AND version = ?`, bytes, string(s.ID), s.Version)
 	return err
 }
 
 // SetSnapshotDamage sets or clears the error of a ready snapshot, unless the row has changed.
 func SetSnapshotDamage(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, damage string) error {
-	_, err := tx.Exec(ctx, `UPDATE snapshot`+tx.ByKey()+` SET error = ? WHERE id = ? AND version = ?`, []byte(fault.Clip(damage, maxReason)), string(s.ID), s.Version)
+	_, err := tx.Exec(ctx, `UPDATE snapshot`+tx.ByKey("snapshot")+` SET error = ? WHERE id = ? AND version = ?`, []byte(fault.Clip(damage, maxReason)), string(s.ID), s.Version)
 	return err
 }
 

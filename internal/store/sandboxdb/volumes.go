@@ -91,7 +91,7 @@ func MoveVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, on sandbox.
 	if sandbox.VolumeMachine.Final(to) {
 		err = writeVolume(ctx, tx, v, `DELETE FROM volume`)
 	} else {
-		err = writeVolume(ctx, tx, v, `UPDATE volume`+tx.ByKey()+` SET version = version + 1, state = ?, id = ?, host_id = ?`, string(to), string(v.ID), []byte(v.HostID))
+		err = writeVolume(ctx, tx, v, `UPDATE volume`+tx.ByKey("volume")+` SET version = version + 1, state = ?, id = ?, host_id = ?`, string(to), string(v.ID), []byte(v.HostID))
 	}
 	if err != nil {
 		return v, err
@@ -103,7 +103,7 @@ func MoveVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, on sandbox.
 
 // HoldVolume makes a sandbox the holder of v. A row that has changed is fault.VersionConflict.
 func HoldVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, holder sandbox.ID) error {
-	return writeVolume(ctx, tx, v, `UPDATE volume`+tx.ByKey()+` SET version = version + 1, sandbox_id = ?`, string(holder))
+	return writeVolume(ctx, tx, v, `UPDATE volume`+tx.ByKey("volume")+` SET version = version + 1, sandbox_id = ?`, string(holder))
 }
 
 func writeVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, statement string, args ...any) error {

@@ -50,7 +50,7 @@ func MeterMariaDB(t *testing.T, dsn string) Meter {
 // from the connections that the process opens afterward.
 func MeterSQLite(t *testing.T) Meter {
 	sqlite.RegisterConnectionHook(func(c sqlite.ExecQuerierContext, _ string) error {
-		_, err := c.ExecContext(context.Background(), "PRAGMA cache_size = 16", nil)
+		_, err := c.ExecContext(context.Background(), "PRAGMA cache_size = 0", nil)
 		return err
 	})
 	pages := func() (n int64) {

@@ -187,7 +187,7 @@ func MoveJob(ctx context.Context, tx *store.Tx, j template.Job, on template.JobE
 // SetJobRequest replaces the stored request of a job. The caller also moves the job, which detects
 // a concurrent change.
 func SetJobRequest(ctx context.Context, tx *store.Tx, j template.Job) error {
-	_, err := tx.Exec(ctx, `UPDATE job`+tx.ByKey()+` SET request = ? WHERE id = ?`, j.Request, string(j.ID))
+	_, err := tx.Exec(ctx, `UPDATE job`+tx.ByKey("job")+` SET request = ? WHERE id = ?`, j.Request, string(j.ID))
 	return err
 }
 
@@ -206,7 +206,7 @@ func writeJob(ctx context.Context, tx *store.Tx, j template.Job, to template.Job
 	if err != nil {
 		return j, err
 	}
-	err = tx.ExecVersioned(ctx, `UPDATE job`+tx.ByKey()+` SET state = ?, version = version + 1, phase = ?, progress = CASE WHEN progress > ? THEN progress ELSE ? END, error = ?, error_code = ?, result = ?, pull = ?, phase_times = ?, digest = ?, artifact_id = ?, spec = ?, expected_hosts = ?, ready_hosts = ?, failed_hosts = ?, changed_us = ?, plan = ?, spec_key = CASE WHEN ? THEN spec_key ELSE NULL END WHERE id = ? AND state = ? AND version = ?`,
+	err = tx.ExecVersioned(ctx, `UPDATE job`+tx.ByKey("job")+` SET state = ?, version = version + 1, phase = ?, progress = CASE WHEN progress > ? THEN progress ELSE ? END, error = ?, error_code = ?, result = ?, pull = ?, phase_times = ?, digest = ?, artifact_id = ?, spec = ?, expected_hosts = ?, ready_hosts = ?, failed_hosts = ?, changed_us = ?, plan = ?, spec_key = CASE WHEN ? THEN spec_key ELSE NULL END WHERE id = ? AND state = ? AND version = ?`,
 		string(to), string(j.Phase), j.Progress, j.Progress, []byte(j.Error), j.ErrorCode, store.NotNull(j.Result), pull, times, []byte(j.Digest), string(j.ArtifactID), []byte(j.Spec), j.Expected, j.Ready, j.Failed, tx.Now.UnixMicro(), plan, to.Active(),
 		string(j.ID), string(j.State), j.Version)
 	if err == nil {

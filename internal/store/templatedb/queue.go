@@ -72,7 +72,7 @@ func StillQueued(ctx context.Context, tx *store.Tx, ids []template.JobID) ([]tem
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	return store.Collect(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM job WHERE `+in("id", len(ids))+` AND `+queued, store.Strings(ids)...)
+	return store.Collect(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM job`+tx.ByKey("job")+` WHERE `+in("id", len(ids))+` AND `+queued, store.Strings(ids)...)
 }
 
 // ClaimStateOf returns the claim state of a job's build, and its lease.

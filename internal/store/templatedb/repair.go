@@ -20,7 +20,7 @@ func DefinitionsAfter(ctx context.Context, tx *store.Tx, after template.ID, limi
 func ArtifactsAfter(ctx context.Context, tx *store.Tx, after template.ArtifactID, limit int, state template.ArtifactState) ([]template.Artifact, error) {
 	index, hasState := tx.ByIndex("artifact_changed"), "state = ?"
 	if state == template.ArtifactReady { // nearly all are, so keep the database from sorting them
-		index, hasState = tx.ByKey(), "CONCAT(state) = ?"
+		index, hasState = tx.ByKey("artifact"), "CONCAT(state) = ?"
 	}
 	return store.Collect(ctx, tx, scanArtifact, `SELECT `+artifactColumns+` FROM artifact`+index+` WHERE id > ? AND `+hasState+` ORDER BY id LIMIT ?`, string(after), string(state), limitOf(limit))
 }

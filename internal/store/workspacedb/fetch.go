@@ -50,7 +50,7 @@ func fetch(ctx context.Context, tx *store.Tx, cache *Cache, lookups []*lookup, l
 		var args []any
 		for i, s := range sources {
 			in, more := store.In(ids[s])
-			selects = append(selects, `SELECT `+strconv.Itoa(i)+`, id, rev, `+s.column+` FROM `+s.table.String()+tx.ByKey()+` WHERE id`+in)
+			selects = append(selects, `SELECT `+strconv.Itoa(i)+`, id, rev, `+s.column+` FROM `+s.table.String()+tx.ByKey(s.table.String())+` WHERE id`+in)
 			args = append(args, more...)
 		}
 		var i, rev int64

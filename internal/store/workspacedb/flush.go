@@ -133,7 +133,7 @@ func (s *statement) byRow(writes []Write, value func(Write) any) {
 
 func update(tx *store.Tx, writes []Write, fence statement) (s statement) {
 	s.reserve(writes)
-	s.add(`UPDATE ` + writes[0].row.table + tx.ByKey() + ` SET rev = rev + 1, body = `)
+	s.add(`UPDATE ` + writes[0].row.table + tx.ByKey(writes[0].row.table) + ` SET rev = rev + 1, body = `)
 	s.byRow(writes, func(w Write) any { return w.body })
 	for i, c := range writes[0].columns {
 		// Skip unchanged columns to avoid index maintenance.
