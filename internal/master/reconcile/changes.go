@@ -125,8 +125,9 @@ func (rc *Reconciler) visit(ctx context.Context, f host.Record, w *watch, change
 		return nil, err
 	}
 	s := scope{all: full || old, storage: full || old || resp.GetStorageDigest() != w.storage}
+	changed = slices.Compact(slices.Sorted(slices.Values(slices.Concat(changed, resp.GetSandboxIds()))))
 	if !s.all {
-		s.sandboxes = slices.Compact(slices.Sorted(slices.Values(slices.Concat(changed, resp.GetSandboxIds()))))
+		s.sandboxes = changed
 	}
 	if !s.all && !resp.GetComplete() {
 		rc.rota.Urge(f.ID)
@@ -136,6 +137,10 @@ func (rc *Reconciler) visit(ctx context.Context, f host.Record, w *watch, change
 	rows := 0
 	if err = nil; s.storage || len(s.sandboxes) > 0 {
 		orphans, rows, err = rc.compare(ctx, f, s)
+	}
+	if err != nil && s.all && !old && len(changed) > 0 { // its whole list may be too long
+		_, _, failure := rc.compare(ctx, f, scope{sandboxes: changed})
+		err = errors.Join(err, failure)
 	}
 	settled := f.Artifacts
 	if full || !slices.Equal(f.Artifacts, w.artifacts) {

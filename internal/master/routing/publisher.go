@@ -42,7 +42,7 @@ const (
 
 	// syncTimePerRoute spaces the checks of many routes further than SyncInterval.
 	syncTimePerRoute = 10 * time.Millisecond
-	// syncedKey shows that Redis has not lost its data since the last check.
+	// syncedKey is a counter, which shows whether Redis has lost data since the last look.
 	syncedKey = "paddock:routes_synced"
 )
 
@@ -54,10 +54,11 @@ type Publisher struct {
 
 	LastSync time.Time // of the last check of all routes; guarded by mu
 
-	mu     sync.Mutex
-	routes int                // at the last check
-	ips    map[host.ID]string // of the hosts at the last check
-	Redis  *redis.Client      // nil: no routes are published
+	mu      sync.Mutex
+	routes  int                // at the last check
+	ips     map[host.ID]string // of the hosts at the last check
+	counter int64              // the last value of syncedKey
+	Redis   *redis.Client      // nil: no routes are published
 }
 
 // New returns a Publisher and registers its outbox handlers. If the server has no address, no routes
@@ -236,10 +237,20 @@ func (pub *Publisher) looksIntact(ctx context.Context, ips map[host.ID]string) (
 	if err != nil || slices.ContainsFunc(hosts, func(f host.Record) bool { return ips[f.ID] != f.IP }) {
 		return false, err
 	}
-	bounded, cancel := context.WithTimeout(ctx, redisTimeout)
+	return pub.advanceCounter(ctx)
+}
+
+// advanceCounter increments syncedKey, and reports whether that has kept this master's last increment.
+func (pub *Publisher) advanceCounter(ctx context.Context) (kept bool, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, redisTimeout)
 	defer cancel()
-	n, err := pub.Redis.Exists(bounded, syncedKey).Result()
-	return n > 0, redisError(err)
+	n, err := pub.Redis.Incr(ctx, syncedKey).Result()
+	pub.mu.Lock()
+	defer pub.mu.Unlock()
+	if kept, pub.counter = n > pub.counter, n; !kept {
+		pub.ips = nil // until a check has succeeded
+	}
+	return kept, redisError(err)
 }
 
 // Sync compares all routes with the rows and corrects them.
@@ -261,10 +272,8 @@ func (pub *Publisher) Sync(ctx context.Context) error {
 		ips[f.ID] = f.IP
 	}
 	if len(rows) > routePage { // first, so that a loss during the check shows
-		bounded, cancel := context.WithTimeout(ctx, redisTimeout)
-		defer cancel()
-		if err := pub.Redis.Set(bounded, syncedKey, "", 0).Err(); err != nil {
-			return redisError(err)
+		if _, err := pub.advanceCounter(ctx); err != nil {
+			return err
 		}
 	}
 	errs := []error{pub.dropRoutes(ctx, rows)}
