@@ -73,7 +73,7 @@ func (ex *Expirer) Run(ctx context.Context) {
 	// After an outage, many timeouts may have passed, and each search reads them all until the sweep has extended them.
 	for delay := deadlineInterval; backoff.Sleep(ctx, delay) == nil; {
 		began := time.Now()
-		list, _ := ex.list(ctx, true) // see above
+		list, _ := ex.list(ctx, true) // the sweep reports errors
 		delay = min(max(deadlineInterval, 4*time.Since(began)), maxDeadlineInterval)
 		_, _ = ex.expireAll(ctx, list)
 	}

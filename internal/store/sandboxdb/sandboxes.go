@@ -139,7 +139,7 @@ func getSandbox(ctx context.Context, tx *store.Tx, id sandbox.ID, lock string) (
 	return s, err
 }
 
-// GetSandboxes returns those of the sandboxes that exist, whoever owns them.
+// GetSandboxes returns the listed sandboxes that exist, of any tenant.
 func GetSandboxes(ctx context.Context, tx *store.Tx, ids []sandbox.ID) (map[sandbox.ID]sandbox.Sandbox, error) {
 	return readSandboxes(ctx, tx, ids, "")
 }
