@@ -70,7 +70,11 @@ func (tx *Tx) UpdateRow(ctx context.Context, u RowUpdate) (matched bool, err err
 		n, err := tx.Exec(ctx, query, args...)
 		return n > 0, err
 	}
-	tx.effects++
+	if tx.effects++; tx.group.updates(u) { // one statement can change a row only once
+		if err := tx.flush(); err != nil {
+			return false, err
+		}
+	}
 	shape := []string{u.Table}
 	for _, c := range slices.Concat(u.Set, []Column{{Name: "WHERE"}}, u.Where) {
 		shape = append(shape, c.Name)
@@ -78,6 +82,13 @@ func (tx *Tx) UpdateRow(ctx context.Context, u RowUpdate) (matched bool, err err
 	p := tx.group.rows(strings.Join(shape, " "))
 	p.updates = append(p.updates, u)
 	return true, nil
+}
+
+// updates reports whether a pending update changes the row of u.
+func (g *group) updates(u RowUpdate) bool {
+	return slices.ContainsFunc(g.pending, func(p *pendingRows) bool {
+		return slices.ContainsFunc(p.updates, func(o RowUpdate) bool { return o.Table == u.Table && reflect.DeepEqual(o.ID, u.ID) })
+	})
 }
 
 // updateStatement merges updates of one shape. A value that differs between rows becomes a CASE.

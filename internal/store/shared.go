@@ -34,7 +34,17 @@ type sharedQueue struct {
 
 	mu      sync.Mutex
 	waiting []*sharedCall
-	running int // transactions
+	running int       // transactions
+	started time.Time // of the latest
+}
+
+// due reports whether another transaction should start. Small groups keep more distance the more are running: those
+// are probably waiting for the same counter, which each holds for a whole commit. The caller holds q.mu.
+func (q *sharedQueue) due() bool {
+	if len(q.waiting) == 0 {
+		return false
+	}
+	return q.running == 0 || len(q.waiting) >= maxGroup || time.Since(q.started) >= maxGroupWait<<min(q.running-1, 3)
 }
 
 // UpdateShared is Update with group commit. A call runs at once if no other does. Calls that arrive
@@ -59,7 +69,7 @@ func (s *Store) ViewShared(ctx context.Context, fn func(tx *Tx) error) error {
 func (s *Store) runShared(ctx context.Context, q *sharedQueue, fn func(tx *Tx) error) error {
 	q.mu.Lock()
 	if q.running == 0 {
-		q.running++
+		q.running, q.started = 1, time.Now()
 		q.mu.Unlock()
 		defer s.finishGroup(q)
 		return s.run(ctx, q.options, fn)
@@ -95,8 +105,9 @@ func (s *Store) awaitGroup(q *sharedQueue, c *sharedCall) error {
 			q.waiting = slices.Delete(q.waiting, i, i+1)
 			q.mu.Unlock()
 			return errRunAlone // Update reports the cancellation
+		case q.due():
+			s.startGroup(q)
 		}
-		s.startGroup(q)
 		q.mu.Unlock()
 		timer.Reset(maxGroupWait)
 	}
@@ -106,8 +117,7 @@ func (s *Store) awaitGroup(q *sharedQueue, c *sharedCall) error {
 func (s *Store) finishGroup(q *sharedQueue) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.running--
-	if len(q.waiting) > 0 {
+	if q.running--; q.due() {
 		s.startGroup(q)
 	}
 }
@@ -117,7 +127,7 @@ func (s *Store) startGroup(q *sharedQueue) {
 	n := min(len(q.waiting), maxGroup)
 	calls := slices.Clone(q.waiting[:n])
 	q.waiting = slices.Delete(q.waiting, 0, n)
-	q.running++
+	q.running, q.started = q.running+1, time.Now()
 	go func() {
 		err := s.runGroup(q.options, calls)
 		s.finishGroup(q)

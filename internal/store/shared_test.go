@@ -61,6 +61,7 @@ func TestUpdateShared(t *testing.T) {
 			s := open(t, db.migrated(t))
 			for name, test := range map[string]func(sharedFixture){
 				"merged rows keep their own values":     mergedRowsKeepTheirValues,
+				"a row can change twice":                rowsCanChangeTwice,
 				"a failed group writes nothing":         failedGroupsWriteNothing,
 				"a rejection does not fail its group":   rejectionsLeaveTheGroup,
 				"reads see earlier calls":               readsSeeEarlierCalls,
@@ -100,6 +101,22 @@ func mergedRowsKeepTheirValues(r sharedFixture) {
 		if got, err := r.get(n); err != nil || !reflect.DeepEqual(got, want[n]) {
 			r.Errorf("got %+v (%v), want %+v", got, err, want[n])
 		}
+	}
+}
+
+func rowsCanChangeTwice(r sharedFixture) {
+	r.group(true, r.add(50))
+	r.group(true, r.add(51), func(tx *store.Tx) error {
+		s, err := sandboxdb.GetSandbox(r.ctx, tx, r.id(50))
+		for _, on := range []sandbox.Event{sandbox.OnTerminateRequested, sandbox.OnGone} {
+			if err == nil {
+				s, err = sandboxdb.MoveSandbox(r.ctx, tx, s, on)
+			}
+		}
+		return err
+	})
+	if s, err := r.get(50); err != nil || s.State != sandbox.Terminated {
+		r.Errorf("state %s, error %v", s.State, err)
 	}
 }
 

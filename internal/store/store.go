@@ -391,6 +391,9 @@ func (tx *Tx) ForUpdate() string {
 	return tx.d.exclusive
 }
 
+// ForShare is like ForUpdate, but other transactions may hold the same lock. Do not use it in a View.
+func (tx *Tx) ForShare() string { return tx.d.shared }
+
 // SkipLocked is like ForUpdate, but skips rows that are already locked. Do not use it in a View.
 func (tx *Tx) SkipLocked() string { return tx.d.exclusive + tx.d.skip }
 

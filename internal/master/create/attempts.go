@@ -284,7 +284,7 @@ func (svc *Service) hostTimeout(p *plan) time.Duration {
 func (svc *Service) unassign(ctx context.Context, p *plan) error {
 	svc.Fleet.Ledger.Release(p.row.ID)
 	var row sandbox.Sandbox
-	err := svc.DB.Update(ctx, func(tx *store.Tx) (err error) {
+	err := svc.DB.UpdateShared(ctx, func(tx *store.Tx) (err error) {
 		row, err = unassignTx(ctx, tx, p.row)
 		return err
 	})

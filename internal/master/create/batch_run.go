@@ -264,7 +264,7 @@ func (svc *Service) runBatch(ctx context.Context, b *batch, limit time.Duration)
 	if len(ids) == 0 {
 		return b.members, b.members[0].err
 	}
-	defer svc.startHeartbeat(ctx, ids...)()
+	defer svc.startHeartbeat(ids...)()
 	if err := svc.Failpoint("master.batch.after_rows"); err != nil {
 		return nil, err
 	}

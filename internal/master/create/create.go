@@ -17,11 +17,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -153,11 +153,11 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 	}
 	ctx, cancel = context.WithTimeout(parent, limit)
 	defer cancel()
-	defer svc.startHeartbeat(ctx, p.row.ID)()
+	defer svc.startHeartbeat(p.row.ID)()
 	if err := svc.Failpoint("master.create.after_row"); err != nil {
 		return p.row, host.Record{}, nil, err
 	}
-	p.queue, p.leaveQueue = queue, leave
+	p.queue, p.leaveQueue, p.waits = queue, leave, room != nil
 	room.Stored()
 	room.Apply(0, &p.request)
 	f, created, err := svc.place(ctx, p)
@@ -182,27 +182,6 @@ func (p *plan) attributes() []attribute.KeyValue {
 	return []attribute.KeyValue{
 		telemetry.SandboxID.String(string(p.row.ID)), telemetry.TemplateID.String(string(p.row.TemplateID)), telemetry.HostID.String(string(p.row.HostID)),
 	}
-}
-
-// startHeartbeat touches the rows of creates in progress until stop is called, so that the sweep
-// can recognize abandoned ones. Most creates finish before the first heartbeat.
-func (svc *Service) startHeartbeat(ctx context.Context, ids ...sandbox.ID) (stop func()) {
-	// A create that timed out still has to record its failure.
-	return periodic.Start(context.WithoutCancel(ctx), svc.Heartbeat, func(ctx context.Context) {
-		bounded, cancel := context.WithTimeout(ctx, svc.LostAfter)
-		defer cancel()
-		err := svc.DB.Update(bounded, func(tx *store.Tx) error {
-			for _, id := range ids {
-				if err := sandboxdb.TouchSandbox(bounded, tx, id); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-		if err != nil && ctx.Err() == nil {
-			svc.Log.WarnContext(ctx, "failed to record the heartbeat of a create", slog.String("sandbox_id", string(ids[0])), slog.String("error", err.Error()))
-		}
-	})
 }
 
 // wrapTimeout reports err as deadline_exceeded if the create's deadline has passed.
@@ -255,7 +234,9 @@ func (svc *Service) abandon(ctx context.Context, p *plan, cause error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), hostconn.CallTimeout)
 	defer cancel()
 	svc.Fleet.Ledger.Release(s.ID)
-	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return svc.abandonTx(ctx, tx, p, cause) })
+	err := masterdb.RetryConflicts(ctx, func() error {
+		return svc.DB.UpdateShared(ctx, func(tx *store.Tx) error { return svc.abandonTx(ctx, tx, p, cause) })
+	})
 	if err != nil {
 		svc.Log.ErrorContext(ctx, "failed to clean up a failed create; the sweep will retry", slog.String("sandbox_id", string(s.ID)), slog.String("error", err.Error()))
 		return
@@ -277,6 +258,11 @@ func (svc *Service) abandonTx(ctx context.Context, tx *store.Tx, p *plan, cause 
 			return nil
 		}
 		return lifecycle.EnqueueRemoval(ctx, tx, lifecycle.Removal{SandboxID: s.ID, HostID: s.HostID, Cause: sandbox.CauseRequest, Reason: sandbox.ReasonRequest}, 0)
+	}
+	if p.waits && lacksRoom(cause) { // as a repeat, its next attempt would break up a shared transaction
+		if err := tx.DeleteResponse(ctx, masterdb.Holder(ctx, creator), p.req.RequestID, []byte(s.ID)); err != nil {
+			return err
+		}
 	}
 	if p.rejected != nil {
 		if err := placement.RecordChoice(ctx, tx, *p.rejected); err != nil {

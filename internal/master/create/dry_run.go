@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
 // dryRunID stands in for the sandbox ID in a dry run.
@@ -29,11 +30,14 @@ func (svc *Service) dryPlan(ctx context.Context, req client.SandboxCreateRequest
 	if _, err := svc.prepare(ctx, &p.req); err != nil {
 		return nil, err
 	}
-	return p, svc.DB.View(ctx, func(tx *store.Tx) (err error) {
+	return p, svc.DB.ViewShared(ctx, func(tx *store.Tx) (err error) {
 		if err := p.read(ctx, tx); err != nil {
 			return err
 		}
-		if p.artifact, err = templatedb.GetArtifact(ctx, tx, p.template.ArtifactID); err != nil {
+		p.artifact, err = store.Memoize(tx, p.template.ArtifactID, func() (template.Artifact, error) {
+			return templatedb.GetArtifact(ctx, tx, p.template.ArtifactID)
+		})
+		if err != nil {
 			return err
 		}
 		if err := p.resolveVersions(ctx, tx, nil); err != nil {

@@ -37,6 +37,7 @@ type plan struct {
 	artifact template.Artifact
 	spec     spec.Resolved // set by merge
 	row      sandbox.Sandbox
+	waits    bool // it is a single create that waits again if it finds no room
 	repeated bool // the row belongs to an earlier request with the same ID
 
 	rules    *placement.Rules

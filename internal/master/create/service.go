@@ -71,6 +71,7 @@ type Service struct {
 	retries  *prometheus.CounterVec
 
 	imageWaits imageWaits
+	inProgress inProgress
 }
 
 // New returns a Service and registers its metrics.

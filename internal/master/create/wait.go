@@ -119,7 +119,7 @@ func (svc *Service) isRepeated(ctx context.Context, requestID string) (bool, err
 	if requestID == "" {
 		return false, nil
 	}
-	return store.Read(ctx, svc.DB, func(tx *store.Tx) (bool, error) {
+	return store.ReadShared(ctx, svc.DB, func(tx *store.Tx) (bool, error) {
 		if ids, err := sandboxdb.SandboxesOfRequest(ctx, tx, auth.PrincipalOf(ctx).Tenant, requestID); err != nil || len(ids) > 0 {
 			return true, err
 		}

@@ -17,9 +17,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
-// PathReady is the readiness route of every role.
-const PathReady = "/ready"
-
 // A request with HeaderKeepAlive lets the server defer a response that is slow to begin. It then sends the
 // status 200 with the type ContentDeferred, a line feed every KeepAliveInterval, a DeferredHead as one
 // line of JSON, and the response's body. A server that can do so sets the header in its response.
@@ -40,7 +37,6 @@ type DeferredHead struct {
 
 const (
 	maxDeferredHead = 16 << 10
-	probeTimeout    = 500 * time.Millisecond
 	// probeGrace lets a server that has just woken up send a keepalive for the call too.
 	probeGrace = KeepAliveInterval + 250*time.Millisecond
 	// minUploadRate, in bytes per second, allows for a load balancer that passes a body on only after it
@@ -105,15 +101,15 @@ func (c Caller) watch(ctx context.Context, p *progress, patience time.Duration, 
 		if wait = probeTimeout; !deferred && c.Repeat == Never {
 			continue
 		}
-		c.HTTP.CloseIdleConnections()
-		switch ready, older := c.probe(ctx); {
+		ready, older, own := c.sharedProbe(ctx)
+		switch {
 		case older && !deferred:
 			return
 		case !ready:
 			continue
 		}
 		until := time.Now().Add(probeGrace)
-		if rand.IntN(2) == 0 { // or a round-robin load balancer might give every attempt to the same replica
+		if own && rand.IntN(2) == 0 { // or a round-robin load balancer might give every attempt to the same replica
 			c.probe(ctx)
 		}
 		if backoff.Sleep(ctx, time.Until(until)) != nil {
@@ -124,29 +120,6 @@ func (c Caller) watch(ctx context.Context, p *progress, patience time.Duration, 
 			return
 		}
 	}
-}
-
-// probe reports whether a request reaches a ready server that sends keepalives, or one that sends none.
-func (c Caller) probe(ctx context.Context) (ready, older bool) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.Base+PathReady, nil)
-	if err != nil {
-		return false, false
-	}
-	if c.Prepare != nil { // it asks for keepalives
-		c.Prepare(req)
-	}
-	resp, err := c.HTTP.Do(req)
-	if err != nil {
-		return false, false
-	}
-	defer resp.Body.Close()
-	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxDeferredHead)) // keeps the connection for the next attempt
-	if resp.Header.Get(HeaderKeepAlive) == "" {
-		return false, resp.StatusCode < http.StatusInternalServerError
-	}
-	return resp.StatusCode == http.StatusOK, false
 }
 
 // awaitDeferred replaces a deferred response with the one that it carries.

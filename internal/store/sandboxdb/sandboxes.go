@@ -159,12 +159,23 @@ func readSandboxes(ctx context.Context, tx *store.Tx, ids []sandbox.ID, lock str
 	return rows, nil
 }
 
-// TouchSandbox updates the change time of an allocating or starting sandbox, to show that its create is in
-// progress. It leaves the version unchanged, so it does not conflict with a transition.
-func TouchSandbox(ctx context.Context, tx *store.Tx, id sandbox.ID) error {
-	_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET changed_us = ? WHERE id = ? AND state IN (?, ?)`,
-		tx.Now.UnixMicro(), string(id), string(sandbox.Allocating), string(sandbox.Starting))
-	return err
+// TouchSandboxes updates the change time of allocating or starting sandboxes, to show that their creates are in
+// progress. It leaves the versions unchanged, so it does not conflict with a transition. It skips rows that are being
+// changed, because a wait for one could deadlock with a shared transaction.
+func TouchSandboxes(ctx context.Context, tx *store.Tx, ids ...sandbox.ID) error {
+	for batch := range slices.Chunk(ids, maxIDs) {
+		in, args := store.In(store.Strings(batch))
+		free, err := store.Collect(ctx, tx, store.ScanValue[string], `SELECT id FROM sandbox`+tx.ByKey("sandbox")+` WHERE state IN (?, ?) AND id`+in+tx.SkipLocked(),
+			append([]any{string(sandbox.Allocating), string(sandbox.Starting)}, args...)...)
+		if err == nil && len(free) > 0 {
+			in, args = store.In(store.Strings(free))
+			_, err = tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET changed_us = ? WHERE id`+in, append([]any{tx.Now.UnixMicro()}, args...)...)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // maxReason is the size of the reason column.

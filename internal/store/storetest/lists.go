@@ -484,6 +484,9 @@ func pinsHoldATemplate(t *testing.T, fresh Fresh) {
 		}
 		if first {
 			first = false
+			if s.Dialect() == "mysql" { // creates from one template must not wait for each other
+				update(t, other, func(ctx context.Context, tx *store.Tx) error { return templatedb.Pin(ctx, tx, d) })
+			}
 			go func() {
 				done <- tryUpdate(t, other, func(ctx context.Context, tx *store.Tx) (err error) {
 					if d, err = templatedb.MoveDefinition(ctx, tx, d, template.OnDeleteRequested); err != nil {

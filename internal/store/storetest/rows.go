@@ -239,7 +239,7 @@ func longReasonsAreTruncated(t *testing.T, s *store.Store) {
 	})
 }
 
-// TouchSandbox affects only a sandbox that is being created, and never changes its version.
+// TouchSandboxes affects only a sandbox that is being created, and never changes its version.
 func touchUpdatesStartingSandbox(t *testing.T, fresh Fresh) {
 	s := open(t, fresh(t))
 	var b sandbox.Sandbox
@@ -257,13 +257,13 @@ func touchUpdatesStartingSandbox(t *testing.T, fresh Fresh) {
 	}
 	touched := func() (changed bool) {
 		update(t, s, func(ctx context.Context, tx *store.Tx) error {
-			if err := sandboxdb.TouchSandbox(ctx, tx, b.ID); err != nil {
+			if err := sandboxdb.TouchSandboxes(ctx, tx, b.ID); err != nil {
 				return err
 			}
 			got, err := sandboxdb.GetSandbox(ctx, tx, b.ID)
 			changed = got.ChangedAt.After(b.ChangedAt)
 			if got.State != b.State || got.Version != b.Version {
-				t.Errorf("TouchSandbox changed %s at version %d to %s at %d", b.State, b.Version, got.State, got.Version)
+				t.Errorf("TouchSandboxes changed %s at version %d to %s at %d", b.State, b.Version, got.State, got.Version)
 			}
 			return err
 		})
@@ -279,7 +279,7 @@ func touchUpdatesStartingSandbox(t *testing.T, fresh Fresh) {
 		want bool
 	}{{nil, true}, {[]sandbox.Event{sandbox.OnPlaced}, true}, {[]sandbox.Event{sandbox.OnStarted}, false}, {[]sandbox.Event{sandbox.OnTerminateRequested}, false}, {[]sandbox.Event{sandbox.OnGone}, false}} {
 		if move(step.on...); touched() != step.want {
-			t.Errorf("TouchSandbox in state %s: changed %v, want %v", b.State, !step.want, step.want)
+			t.Errorf("TouchSandboxes in state %s: changed %v, want %v", b.State, !step.want, step.want)
 		}
 	}
 }

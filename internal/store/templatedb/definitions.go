@@ -264,12 +264,13 @@ func MoveReplica(ctx context.Context, tx *store.Tx, p template.Replica, on templ
 	return p, nil
 }
 
-// Pin locks a template's row until the transaction ends, so that a concurrent delete sees
-// the rows that the transaction adds. It returns fault.TemplateNotReady unless the template
-// is ready or partially ready.
+// Pin keeps a template's row from changing until the transaction ends, so that a concurrent delete sees
+// the rows that the transaction adds. Pins do not wait for each other. It returns fault.TemplateNotReady unless the
+// template is ready or partially ready.
 func Pin(ctx context.Context, tx *store.Tx, d template.Definition) error {
-	n, err := tx.Exec(ctx, `UPDATE definition SET changed_us = changed_us WHERE id = ? AND state IN (?, ?)`, string(d.ID), string(template.Ready), string(template.PartiallyReady))
-	if err == nil && n == 0 {
+	found, err := tx.Row(ctx, `SELECT 1 FROM definition`+tx.ByKey("definition")+` WHERE id = ? AND state IN (?, ?)`+tx.ForShare(),
+		[]any{string(d.ID), string(template.Ready), string(template.PartiallyReady)}, new(int))
+	if err == nil && !found {
 		err = fault.New(fault.TemplateNotReady, "template %s", d.ID)
 	}
 	return err

@@ -1,0 +1,44 @@
+package apicall
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+type transportFunc func(*http.Request) (*http.Response, error)
+
+func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+func TestSilentCallsShareTheirProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const calls, silence = 200, 10 * time.Second
+		var probes atomic.Int64
+		overloaded := transportFunc(func(r *http.Request) (*http.Response, error) {
+			if r.URL.Path == PathReady {
+				probes.Add(1)
+			}
+			<-r.Context().Done()
+			return nil, r.Context().Err()
+		})
+		c := Caller{Base: "http://master.test", Header: "X-Key", HTTP: &http.Client{Transport: overloaded}}
+		ctx, cancel := context.WithTimeout(t.Context(), silence)
+		defer cancel()
+		var all sync.WaitGroup
+		for range calls {
+			all.Go(func() {
+				p := &progress{}
+				p.addKeepAlive()
+				c.watch(ctx, p, firstPatience, func() { t.Error("a call was abandoned although no replica is ready") })
+			})
+		}
+		all.Wait()
+		if n, most := probes.Load(), int64(silence/probeTimeout); n == 0 || n > most {
+			t.Errorf("%d calls sent %d probes, want 1 to %d", calls, n, most)
+		}
+	})
+}
