@@ -3552,6 +3552,30 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/webhooks/{webhook_id}/test:
+    post:
+      operationId: postCubeWebhooksWebhookIdTest
+      tags:
+        - events
+      summary: Send a test event to a webhook, and report the response.
+      parameters:
+        - name: webhook_id
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WebhookTestResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/whoami:
     get:
       operationId: getCubeWhoami
@@ -4969,6 +4993,9 @@ components:
         grants:
           description: The tenant's rights.
           $ref: "#/components/schemas/TenantGrants"
+        server_version:
+          description: The release of the master that responded; absent up to 0.4.0.
+          type: string
       required:
         - key_id
         - role
@@ -12234,6 +12261,31 @@ components:
         - requestID
         - ret
         - data
+    WebhookTestResponse:
+      description: Contains the result of a test.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        delivery:
+          description: The attempt, which has an error unless the receiver accepted the event.
+          $ref: "#/components/schemas/WebhookDelivery"
+      required:
+        - requestID
+        - ret
+        - delivery
   responses:
     Refusal:
       description: The request was rejected or failed. The status gives the class of the error, and error.code identifies it.

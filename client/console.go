@@ -12,6 +12,8 @@ type Caller struct {
 	Tenant   string       `json:"tenant"`                                // the tenant's name
 	TenantID string       `json:"tenant_id"`                             // the tenant's ID
 	Grants   TenantGrants `json:"grants"`                                // the tenant's rights
+
+	ServerVersion string `json:"server_version,omitempty"` // the release of the master that responded; absent up to 0.4.0
 }
 
 // CallerResponse contains the caller.

@@ -163,3 +163,19 @@ type RedeliverRequest struct {
 func (c *Client) RedeliverEvent(ctx context.Context, webhookID string, sequence int64) error {
 	return c.call(ctx, http.MethodPost, webhookPath(webhookID)+"/redeliver", RedeliverRequest{Sequence: sequence}, nil)
 }
+
+// EventWebhookTest is the type of the event that [Client.TestWebhook] sends. It has no sequence number and no cursor.
+const EventWebhookTest = "webhook.test"
+
+// WebhookTestResponse contains the result of a test.
+type WebhookTestResponse struct {
+	Envelope
+	Delivery WebhookDelivery `json:"delivery"` // the attempt, which has an error unless the receiver accepted the event
+}
+
+// TestWebhook sends one signed event to a webhook, even a disabled one, and waits for the response. A failure
+// of the receiver is in the result, and is neither logged nor retried.
+func (c *Client) TestWebhook(ctx context.Context, id string) (WebhookDelivery, error) {
+	resp, err := callFor[WebhookTestResponse](ctx, c, http.MethodPost, webhookPath(id)+"/test", nil)
+	return resp.Delivery, err
+}

@@ -72,6 +72,7 @@ type Deps struct {
 	Store   *store.Store
 	Log     *slog.Logger
 	Metrics *prometheus.Registry
+	Version string // of this program
 	// Progress reports the progress of pulls. If nil, the configured Redis is used, if any.
 	Progress templates.ProgressCache
 	TLS      *mtls.Keyring // nil: plain text
@@ -154,6 +155,7 @@ func New(d Deps) (m *Master, err error) {
 	m.sweeper = sweep.New(d.Store, d.Log, c.Master.SweepInterval)
 	m.audit = audit.NewLog(m.db, d.Log)
 	m.tenants = tenants.New(m.db, c.Auth, c.WorkspaceAPI.User)
+	m.tenants.Version = d.Version
 	m.signOn = &tenants.SignOn{Tenants: m.tenants, Config: c.SSO}
 	if m.signOn.Party, err = sso.New(c.SSO, d.Log); err != nil {
 		return nil, err

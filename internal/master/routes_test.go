@@ -132,6 +132,7 @@ var contract = []string{
 	"GET /cube/webhooks/{webhook_id}/deliveries apiKey",
 	"GET /cube/webhooks/{webhook_id}/stats apiKey",
 	"POST /cube/webhooks/{webhook_id}/redeliver apiKey",
+	"POST /cube/webhooks/{webhook_id}/test apiKey",
 	"POST /cube/secret apiKey",
 	"GET /cube/secret apiKey",
 	"GET /cube/secrets apiKey",

@@ -121,6 +121,36 @@ func TestWebhooksRetryAndSurviveKeyRotation(t *testing.T) {
 	})
 }
 
+func TestAWebhookCanBeTested(t *testing.T) {
+	t.Parallel()
+	ctx, rc := t.Context(), newReceiver(t)
+	r, acme := eventsRig(t, sqlite(t))
+	h := acme.webhook(rc.url)
+	must(t, errOf(acme.UpdateWebhook(ctx, h.WebhookID, client.WebhookSettings{Enabled: new(false)})))
+	d, err := acme.TestWebhook(ctx, h.WebhookID)
+	must(t, err)
+	e := rc.await(t, h.WebhookID).verify(t, h.Secret)
+	if d.Error != "" || d.Status != http.StatusOK || e.ID != d.Event.ID || e.Type != client.EventWebhookTest || e.Tenant != "acme" || e.Cursor != "" {
+		t.Errorf("%+v arrived as %+v", d, e)
+	}
+	rc.status.Store(http.StatusTemporaryRedirect)
+	if d, err = acme.TestWebhook(ctx, h.WebhookID); err != nil || d.ErrorClass != "http_error" || d.RetryAt != "" {
+		t.Errorf("%+v, %v", d, err)
+	}
+	logged, _, err := acme.ListWebhookDeliveries(ctx, h.WebhookID, client.DeliveryQuery{})
+	must(t, err)
+	if now, err := acme.GetWebhook(ctx, h.WebhookID); err != nil || now.Failing || len(logged) > 0 {
+		t.Errorf("a test left %+v and %+v, %v", now, logged, err)
+	}
+	refused(t, errOf(r.tenantUser("other", client.TenantQuota{}).TestWebhook(ctx, h.WebhookID)), fault.WebhookNotFound)
+
+	rc.status.Store(0)
+	h, err = acme.CreateWebhook(ctx, client.WebhookSettings{URL: &rc.url, Types: &[]string{"sandbox.lifecycle.killed"}})
+	must(t, err)
+	must(t, errOf(acme.TestWebhook(ctx, h.WebhookID)))
+	rc.await(t, `"version":"v2","type":"webhook.test"`).verify(t, h.Secret)
+}
+
 func TestSilentWebhooksDelayNoOther(t *testing.T) {
 	t.Parallel()
 	silent, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -149,6 +179,9 @@ func TestWebhookSettingsAreChecked(t *testing.T) {
 	d := acme.awaitAttempts(h.WebhookID, "failed", 1)[0]
 	if d.ErrorClass != "request_error" || len(rc.accepted) > 0 {
 		t.Errorf("%+v", d)
+	}
+	if d, err := acme.TestWebhook(ctx, h.WebhookID); err != nil || d.ErrorClass != "request_error" || len(rc.accepted) > 0 {
+		t.Errorf("a test: %+v, %v", d, err)
 	}
 	eventually(t, "the last attempt", func() bool {
 		must(t, r.db.Update(ctx, func(tx *store.Tx) error { return errOf(tx.Exec(ctx, `UPDATE webhook_retry SET tries = 9, due_us = 1`)) }))

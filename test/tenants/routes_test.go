@@ -47,6 +47,7 @@ var masterRoutes = map[string]probe{
 	"GET /cube/webhooks/{webhook_id}/deliveries": {read, ""},
 	"GET /cube/webhooks/{webhook_id}/stats":      {read, ""},
 	"POST /cube/webhooks/{webhook_id}/redeliver": {write, `{"sequence":1}`},
+	"POST /cube/webhooks/{webhook_id}/test":      {write, ""},
 
 	"GET /cube/route":                                     {tokenOnly, sandboxQuery},
 	"GET /cube/route/events":                              {tokenOnly, ""},

@@ -98,6 +98,7 @@ const (
 	ActionWebhookUpdate    = "webhook.update"
 	ActionWebhookDelete    = "webhook.delete"
 	ActionWebhookRedeliver = "webhook.redeliver"
+	ActionWebhookTest      = "webhook.test"
 
 	ActionOrphanRemove     = "orphan.remove"
 	ActionOrphanQuarantine = "orphan.quarantine"

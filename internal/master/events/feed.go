@@ -153,6 +153,9 @@ func (f *Feed) Viewer(ctx context.Context) func(eventdb.Event) client.Event {
 			ID: e.ID, Sequence: e.Seq, Cursor: formatCursor(e.Cursor), Type: e.Type, At: httpapi.Timestamp(e.At), Subject: e.Subject,
 			From: e.From, Reason: e.Reason, Detail: e.Detail, Labels: e.Labels, E2BType: e.E2BType,
 		}
+		if e.Seq == 0 { // a test event is not in the log
+			v.Cursor = ""
+		}
 		if e.Owner != eventdb.NoOwner {
 			v.Tenant, v.TenantID = nameOf(e.Owner), string(f.db.Operator.IDOfOwner(e.Owner))
 		}

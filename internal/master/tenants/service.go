@@ -27,6 +27,8 @@ type Service struct {
 	OperatorUser string
 	// RecheckInterval is how often the key of a request in progress is checked again.
 	RecheckInterval time.Duration
+	// Version is the release of this master.
+	Version string
 
 	validAt sync.Map // by key ID: the time of the last such check
 }

@@ -161,7 +161,7 @@ func (svc *Service) serveDelete(r *http.Request, req client.TenantDeleteRequest)
 
 func (svc *Service) serveWhoAmI(r *http.Request) (client.CallerResponse, error) {
 	p := auth.PrincipalOf(r.Context())
-	caller := client.Caller{KeyID: "anonymous", Role: string(p.Role), Tenant: p.TenantName, TenantID: string(svc.DB.Operator.IDOfOwner(p.Tenant)), Grants: client.TenantGrants(p.Grants)}
+	caller := client.Caller{KeyID: "anonymous", Role: string(p.Role), Tenant: p.TenantName, TenantID: string(svc.DB.Operator.IDOfOwner(p.Tenant)), Grants: client.TenantGrants(p.Grants), ServerVersion: svc.Version}
 	if key := auth.APIKeyOf(r.Header); key != "" {
 		caller.KeyID = auth.KeyID(key)
 	}

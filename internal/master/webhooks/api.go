@@ -45,6 +45,7 @@ func (svc *Service) Routes() []httpapi.Route {
 			httpapi.Boolean("oldest_first", "true: reverse the order"), httpapi.LimitParam, httpapi.CursorParam),
 		httpapi.Read.Route("GET", one+"/stats", "Sum up a webhook's delivery attempts by hour.", httpapi.NoBody(svc.serveStats), since, until),
 		httpapi.Write.Route("POST", one+"/redeliver", "Send an event to a webhook again.", httpapi.JSON(httpapi.Strict, svc.serveRedeliver)),
+		httpapi.Write.Route("POST", one+"/test", "Send a test event to a webhook, and report the response.", httpapi.NoBody(svc.serveTest)),
 	)
 }
 

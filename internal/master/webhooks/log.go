@@ -50,12 +50,16 @@ func (svc *Service) serveDeliveries(r *http.Request) (client.WebhookDeliveriesRe
 	})
 	view := svc.feed.Viewer(ctx)
 	for _, a := range list {
-		resp.Data = append(resp.Data, client.WebhookDelivery{
-			DeliveryID: a.ID, Event: view(a.Event), URL: visibleURL(ctx, a.URL), At: httpapi.Timestamp(a.At), DurationMS: a.DurationMS,
-			Status: a.Status, ErrorClass: a.ErrorClass, Error: a.Error, RetryAt: httpapi.OptionalTimestamp(a.RetryAt),
-		})
+		resp.Data = append(resp.Data, viewAttempt(ctx, view, a))
 	}
 	return resp, err
+}
+
+func viewAttempt(ctx context.Context, view func(eventdb.Event) client.Event, a eventdb.Attempt) client.WebhookDelivery {
+	return client.WebhookDelivery{
+		DeliveryID: a.ID, Event: view(a.Event), URL: visibleURL(ctx, a.URL), At: httpapi.Timestamp(a.At), DurationMS: a.DurationMS,
+		Status: a.Status, ErrorClass: a.ErrorClass, Error: a.Error, RetryAt: httpapi.OptionalTimestamp(a.RetryAt),
+	}
 }
 
 func (svc *Service) serveStats(r *http.Request) (client.WebhookStatsResponse, error) {

@@ -326,7 +326,7 @@ func (p *process) openMaster(ctx context.Context, listeners map[string]net.Liste
 		return err
 	}
 	ready := p.readyIf("master", db.Reachable)
-	d := master.Deps{Config: p.cfg, Readiness: ready, Keys: p.encryptionKeys, TLS: p.controlKeys, Store: db, Log: p.log.With("role", "master"), Metrics: p.metrics}
+	d := master.Deps{Config: p.cfg, Version: p.version, Readiness: ready, Keys: p.encryptionKeys, TLS: p.controlKeys, Store: db, Log: p.log.With("role", "master"), Metrics: p.metrics}
 	if p.progress != nil {
 		d.Progress = p.progress
 	}
