@@ -290,7 +290,11 @@ func StateError(s sandbox.Sandbox) error {
 	if s.State == sandbox.Terminating || s.State == sandbox.Terminated {
 		return fault.New(fault.SandboxGone, "sandbox %s has terminated (reason: %s)", s.ID, s.Reason)
 	}
-	return fault.New(fault.SandboxNotReady, "sandbox %s is %s", s.ID, sandbox.Describe(s.State, s.Reason))
+	err := &fault.Error{Code: fault.SandboxNotReady, Message: "sandbox " + string(s.ID) + " is " + sandbox.Describe(s.State, s.Reason)}
+	if phase := s.Phase(); phase == sandbox.PhasePaused || phase == sandbox.PhaseTimedOut {
+		err.Remedy = "resume it with `paddock sandbox resume " + string(s.ID) + "`"
+	}
+	return err
 }
 
 // sweepTransitions enqueues stuck transitions that have no outbox message.

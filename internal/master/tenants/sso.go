@@ -132,7 +132,7 @@ func (s *SignOn) issue(ctx context.Context, tx *store.Tx, rule tenant.GroupRule,
 		return key, err
 	case !member.Active():
 		return key, &fault.Error{
-			Code: fault.PermissionDenied, Message: name + " is a disabled member of tenant " + rule.Tenant,
+			Code: fault.PermissionDenied, Message: name + " is a disabled member of tenant " + rule.Tenant, Cause: errors.New("an administrator has disabled the user"),
 			Remedy: "ask an administrator of the tenant to run `paddock workspace member add " + string(user) + "`",
 		}
 	case owner == tenant.OperatorOwner && member.Admin && rule.Role != tenant.RoleOperator:

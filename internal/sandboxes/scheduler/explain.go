@@ -93,6 +93,12 @@ func (c *cycle) parts(n int32) []Part {
 	return parts
 }
 
+// filterNotes explain the filters whose names, which the rules file uses, do not speak for themselves.
+var filterNotes = map[string]string{
+	"mvm_limit":           " (at the limit of sandboxes for a host)",
+	"realtime_create_num": " (at the limit of concurrent creates)",
+}
+
 // placementError explains why no host is feasible. It distinguishes an ineligible fleet, which needs an
 // operator, from a full one, which needs time or more hosts.
 func (c *cycle) placementError(d *Decision) error {
@@ -117,7 +123,7 @@ func (c *cycle) placementError(d *Decision) error {
 			}
 		}
 		if o.Hosts > 0 {
-			parts = append(parts, fmt.Sprintf("%s %d", o.Plugin, o.Hosts))
+			parts = append(parts, fmt.Sprintf("%s %d%s", o.Plugin, o.Hosts, filterNotes[o.Plugin]))
 		}
 		if filters[o.Plugin].capacity {
 			code = fault.NoCapacity

@@ -104,6 +104,15 @@ func TestErrorCountsCordonedHostsSeparately(t *testing.T) {
 	}
 }
 
+func TestErrorExplainsTheSandboxLimit(t *testing.T) {
+	h := newHost("full")
+	h.Sandboxes, h.Usage.MaxSandboxes = 3, 3
+	_, err := newScheduler(t).Decide(scheduler.NewView([]host.Record{h}, now), scheduler.NewLedger(), newRequest(), now)
+	if err == nil || !strings.Contains(err.Error(), "mvm_limit 1 (at the limit of sandboxes for a host)") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestExactFit(t *testing.T) {
 	r := newRequest()
 	r.Resources = newHost("h1").Allocatable
