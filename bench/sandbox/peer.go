@@ -98,6 +98,7 @@ func (r *rig) copyBundle(id string, p *peer, program []string) {
 	}
 	var spec specs.Spec
 	bench.Check(json.Unmarshal(bench.Must(os.ReadFile(found[0])), &spec))
+	spec.Process.Env = append(spec.Process.Env, "PADDOCK_ANNOUNCE=1") // for awaitGuest
 	if program != nil {
 		spec.Process.Args = program
 	}

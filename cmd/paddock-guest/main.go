@@ -30,6 +30,9 @@ import (
 // boundingEnv has the capabilities that programs may have: see guest.Confine.
 const boundingEnv = "PADDOCK_BOUNDING"
 
+// announceEnv makes the guest log when it listens, for a benchmark that starts it without a cubelet.
+const announceEnv = "PADDOCK_ANNOUNCE"
+
 // version is set by the build.
 var version = "dev"
 
@@ -118,7 +121,9 @@ func run(ctx context.Context, args []string, log *slog.Logger) error {
 	if command := flags.Args(); len(command) > 0 {
 		g.StartCommand(command)
 	}
-	log.Info("paddock-guest serves", slog.Int("port", *port))
+	if os.Getenv(announceEnv) != "" {
+		log.Info("paddock-guest serves", slog.Int("port", *port))
+	}
 	err = g.Run(running) // streams end with their processes
 	closed := server.Close()
 	if failed := <-served; !errors.Is(failed, http.ErrServerClosed) {

@@ -247,6 +247,16 @@ func TestStatsDuringAStart(t *testing.T) {
 	}
 }
 
+func TestFollowingAnEmptyLogRespondsAtOnce(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t).open().withImage()
+	stream, err := f.host.ReadLogs(f.ctx(), &hostpb.ReadLogsRequest{SandboxId: f.create(request()).GetSandboxId(), Follow: true})
+	check(t, err)
+	if first, err := stream.Recv(); err != nil || len(first.GetData()) > 0 {
+		t.Errorf("%q, %v", first.GetData(), err)
+	}
+}
+
 // Otherwise a tail has too many lines, and the read of a busy log may never end.
 func TestReadLogsWithoutFollowOmitsLaterOutput(t *testing.T) {
 	t.Parallel()

@@ -48,6 +48,11 @@ func (c *Cubelet) ReadLogs(ctx context.Context, id string, tail int, follow bool
 	if err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "log of sandbox %s", id)
 	}
+	if follow { // the master responds only after the first message, and the log may stay empty
+		if err := send(nil); err != nil {
+			return fault.Wrap(fault.Cancelled, err, "logs of sandbox %s", id)
+		}
+	}
 	tick := time.NewTicker(logPollInterval)
 	defer tick.Stop()
 	buffer := make([]byte, ChunkSize)
