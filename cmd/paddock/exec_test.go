@@ -17,7 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/test/service"
 )
 
-// live is `paddock sandbox exec` as a process of its own.
+// live is `paddock` as a process of its own.
 type live struct {
 	t     *testing.T
 	cmd   *exec.Cmd
@@ -30,9 +30,14 @@ type live struct {
 
 func (u *up) exec(t *testing.T, args ...string) *live {
 	t.Helper()
+	return u.start(t, append([]string{"sandbox", "exec"}, args...)...)
+}
+
+func (u *up) start(t *testing.T, args ...string) *live {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	p := &live{t: t, ended: make(chan struct{})}
-	p.cmd = exec.CommandContext(ctx, "paddock", append([]string{"sandbox", "exec"}, args...)...)
+	p.cmd = exec.CommandContext(ctx, "paddock", args...)
 	p.cmd.Env = append(os.Environ(), "PADDOCK_ADDRESS=http://"+u.master, "PADDOCK_API_KEY="+u.apiKey)
 	in, err := p.cmd.StdinPipe()
 	check(t, err)

@@ -111,6 +111,7 @@ func TestReference(t *testing.T) {
 // commonCommands must have an example.
 var commonCommands = []string{
 	"", "up", "mcp", "doctor", "config show", "audit", "schedule", "sim", "ctl", "certs issue", "image build", "image inspect",
+	"whoami", "version", "webhook test", "sandbox run", "sandbox shell", "sandbox url",
 	"sandbox create", "sandbox list", "sandbox info", "sandbox exec", "sandbox cp", "sandbox port-forward", "sandbox logs", "sandbox delete",
 	"sandbox pause", "sandbox resume", "sandbox timeout", "sandbox update", "sandbox snapshot", "sandbox rollback", "sandbox clone", "sandbox commit",
 	"run", "run list", "run info", "run logs", "run send", "run wait", "run end", "run cancel", "run diff", "run fetch", "run shell",

@@ -35,6 +35,7 @@ type App struct {
 
 	IgnoreLogin bool // the command is about another server
 
+	args   []string // the command line
 	warned sync.Map // warnings already printed
 }
 

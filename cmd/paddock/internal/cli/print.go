@@ -170,12 +170,8 @@ func Table[T any](header string, items []T, row func(w io.Writer, item T)) func(
 	}
 }
 
-// printError prints an error's message, cause and remedy.
-func (a *App) printError(err error) {
-	d := fault.DetailOf(err)
-	if fault.Of(err) == fault.Internal && !errors.Is(err, fault.Internal) {
-		d = fault.Detail{Code: "failed", Message: err.Error()}
-	}
+// printError prints the message, cause and remedy in d, which describes err.
+func (a *App) printError(err error, d fault.Detail) {
 	if a.Output == "json" {
 		_ = WriteJSON(a.Stderr, map[string]fault.Detail{"error": d}, "  ") // there is nowhere else to report a failure
 		return

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -30,10 +29,11 @@ type Group struct {
 // Execute runs a command line, prints any error, and returns the exit status, which
 // is that of the error's fault class.
 func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) int {
+	a.args = args
 	root.SetArgs(args)
 	root.SetOut(a.Stdout)
 	root.SetErr(a.Stderr)
-	err := root.ExecuteContext(ctx)
+	c, err := root.ExecuteContextC(ctx)
 	var status ExitStatus
 	switch {
 	case err == nil:
@@ -41,7 +41,7 @@ func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) i
 	case errors.As(err, &status):
 		return int(status)
 	}
-	a.printError(err)
+	a.printError(err, describe(c, err, a.Output != "json"))
 	return fault.Of(err).Class.Exit
 }
 
@@ -52,8 +52,9 @@ func (a *App) Root(groups ...Group) *cobra.Command {
 		Version: a.Version, SilenceErrors: true, SilenceUsage: true,
 		Example: `  paddock up   # leave it running, and continue in another terminal
   paddock tpl starter base
+  paddock sandbox run base -- uname -a
   id=$(paddock sandbox create base)
-  paddock sandbox exec $id -- uname -a
+  paddock sandbox shell $id
   paddock sandbox delete $id`,
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
 			if v := os.Getenv("PADDOCK_OUTPUT"); v != "" && !c.Flags().Changed("output") {
@@ -77,7 +78,7 @@ func (a *App) Root(groups ...Group) *cobra.Command {
 	f.StringVar(&a.asTenant, "as-tenant", "", "with an operator key, call the master as a member of this tenant")
 	f.StringVarP(&a.Output, "output", "o", "table", "output format: table, json or yaml; PADDOCK_OUTPUT overrides the default")
 	_ = c.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "yaml"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
-	c.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return fault.Wrap(fault.InvalidInput, err, "command line") })
+	c.SetFlagErrorFunc(flagError)
 	for _, g := range groups {
 		if len(g.Commands) == 0 {
 			continue
@@ -113,11 +114,7 @@ func addUsageErrors(c *cobra.Command) {
 			if len(args) == 0 {
 				return c.Help()
 			}
-			remedy := "`" + c.CommandPath() + " --help` lists the available commands"
-			if near := c.SuggestionsFor(args[0]); len(near) > 0 {
-				remedy = "did you mean " + strings.Join(near, ", ") + "? " + remedy
-			}
-			return &fault.Error{Code: fault.InvalidInput, Message: fmt.Sprintf("%s has no command %q", c.CommandPath(), args[0]), Remedy: remedy}
+			return unknownCommand(c, args[0])
 		}
 	} else if c.Parent() != nil && c.Parent().Name() == "completion" {
 		c.Args = Args(0, 0)

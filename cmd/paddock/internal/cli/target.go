@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"crypto/tls"
+	"net/url"
 	"runtime"
 	"strings"
 
@@ -53,6 +54,15 @@ func (a *App) masterTarget() (target, error) {
 	return a.findTarget(clientfile.Master, address, func(cause error) (target, error) {
 		return target{}, &fault.Error{Code: fault.PeerUnavailable, Message: "no master address is configured", Cause: cause, Remedy: connectRemedy}
 	})
+}
+
+// MasterAddress returns the URL of the master that this invocation would call, or "" if it knows none.
+func (a *App) MasterAddress() string {
+	t, _ := a.masterTarget() // a call reports the error
+	if u, err := url.Parse(t.address); err == nil {
+		return u.Redacted()
+	}
+	return ""
 }
 
 func (a *App) cloudTarget() (target, error) {

@@ -1,4 +1,4 @@
-// Package connectcmd implements `paddock login`, `logout`, `ui` and `env`.
+// Package connectcmd implements `paddock login`, `logout`, `whoami`, `version`, `ui` and `env`.
 package connectcmd
 
 import (

@@ -3,7 +3,6 @@ package eventcmd
 
 import (
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,22 +17,30 @@ const typeUsage = "only events of this type, such as sandbox.terminated, or of t
 // Command returns `paddock events`.
 func Command(a *cli.App) *cobra.Command {
 	var q client.EventQuery
+	var since cli.TimeFlag
 	var follow bool
 	c := &cobra.Command{
-		Use: "events [ID]", Short: "List or follow the changes of sandboxes, templates, hosts and runs", Args: cli.Args(0, 1),
+		Use: "events [ID|ALIAS]", Short: "List or follow the changes of sandboxes, templates, hosts and runs", Args: cli.Args(0, 1),
 		Long: `List the latest events, of all objects or of one, in the order in which they happened. Events are kept
 for 7 days. With --follow, -o json prints one event on each line; its cursor continues after it.`,
-		Example: "  paddock events --type sandbox.terminated\n  paddock events --follow -o json",
+		Example: "  paddock events --type sandbox.terminated --since 1h\n  paddock events --follow -o json",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			if q.Subject = strings.Join(args, ""); q.Limit < 1 || q.After == "" && c.Flags().Changed("after") {
 				return fault.New(fault.InvalidInput, "--limit must be positive, and --after must not be empty")
 			}
-			list, cursor, err := api.ListEvents(c.Context(), q)
-			if err != nil {
+			if !since.IsZero() && q.After != "" {
+				return fault.New(fault.InvalidInput, "--since cannot be combined with --after")
+			} else if !since.IsZero() && !c.Flags().Changed("limit") {
+				q.Limit = 0
+			}
+			plainTypes(q.Types)
+			var err error
+			if q.Subject, err = findSubject(c.Context(), a, api, q.Subject); err != nil {
 				return err
 			}
-			if q.After == "" {
-				slices.Reverse(list)
+			list, cursor, err := listEvents(c.Context(), api, q, since.Time)
+			if err != nil {
+				return err
 			}
 			defer func() {
 				if a.Output != "json" && a.Output != "yaml" {
@@ -61,6 +68,7 @@ for 7 days. With --follow, -o json prints one event on each line; its cursor con
 	}
 	c.Flags().BoolVarP(&follow, "follow", "f", false, "then print new events until interrupted, also across restarts of masters")
 	c.Flags().StringVar(&q.After, "after", "", "start after this cursor")
+	c.Flags().Var(&since, "since", "start at this time, and list all events unless --limit is given: "+cli.TimeForms)
 	c.Flags().StringSliceVar(&q.Types, "type", nil, typeUsage)
 	c.Flags().IntVar(&q.Limit, "limit", 50, "number of events to list, up to 1000")
 	return c

@@ -2,6 +2,7 @@ package eventcmd
 
 import (
 	"cmp"
+	"errors"
 	"io"
 	"strconv"
 	"strings"
@@ -16,7 +17,7 @@ import (
 // WebhookCommand returns `paddock webhook`.
 func WebhookCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "webhook", Short: "Have events posted to your servers"}
-	c.AddCommand(addCommand(a), listCommand(a), setCommand(a), deliveriesCommand(a), redeliverCommand(a), &cobra.Command{
+	c.AddCommand(addCommand(a), listCommand(a), setCommand(a), testCommand(a), deliveriesCommand(a), redeliverCommand(a), &cobra.Command{
 		Use: "delete ID...", Aliases: []string{"rm"}, Short: "Delete webhooks", Args: cli.Args(1, -1),
 		Example: "  paddock webhook delete $ID",
 		RunE:    a.RunForEach("webhook deleted", (*client.Client).DeleteWebhook),
@@ -39,6 +40,7 @@ func withSettings(a *cli.App, c *cobra.Command, save func(api *client.Client, ar
 	enabled := c.Flags().Bool("enabled", true, "send events; those that happen while it is false are never sent")
 	stdin := c.Flags().Bool("secret-stdin", false, "read the signing secret from standard input")
 	c.RunE = a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+		plainTypes(*types)
 		s := client.WebhookSettings{Name: given(c, "name", name), Types: given(c, "type", types), Enabled: given(c, "enabled", enabled)}
 		if *stdin {
 			secret, err := a.ReadSecret(c.Context(), "signing secret")
@@ -78,6 +80,32 @@ func setCommand(a *cli.App) *cobra.Command {
 	})
 }
 
+func testCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "test ID", Short: "Send a test event to a webhook", Args: cli.Args(1, 1), Example: "  paddock webhook test $ID",
+		Long: `Send a signed event of the type webhook.test, and fail unless the receiver accepts it. The event is
+sent once, also to a disabled webhook, and is not in the log of deliveries.`,
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			d, err := api.TestWebhook(c.Context(), args[0])
+			if errors.Is(err, fault.NotFound) { // the route, since a missing webhook has its own code
+				return &fault.Error{Code: fault.Unsupported, Message: "the master is too old to test a webhook", Remedy: "upgrade it, or send an earlier event with `paddock webhook redeliver`"}
+			}
+			err = a.ShowResult(d, err, func(w io.Writer) {
+				if d.Error == "" {
+					cli.Printf(w, "delivered: status %d after %d ms\n", d.Status, d.DurationMS)
+				}
+			})
+			if err != nil || d.Error == "" {
+				return err
+			}
+			return &fault.Error{
+				Code: fault.PeerUnavailable, Message: "the test event was not delivered", Cause: errors.New(d.Error),
+				Remedy: "check the receiver, or change the URL or the secret with `paddock webhook set " + args[0] + "`",
+			}
+		}),
+	}
+}
+
 func listCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List webhooks", Args: cli.Args(0, 0), Example: "  paddock webhook list",
@@ -115,9 +143,11 @@ func makerText(m *client.WebhookMaker) string {
 
 func deliveriesCommand(a *cli.App) *cobra.Command {
 	var q client.DeliveryQuery
+	var since cli.TimeFlag
 	c := &cobra.Command{
 		Use: "deliveries ID", Short: "List a webhook's latest delivery attempts", Args: cli.Args(1, 1), Example: "  paddock webhook deliveries $ID --result failed",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			q.Since = since.Time
 			list, _, err := api.ListWebhookDeliveries(c.Context(), args[0], q)
 			return a.ShowResult(list, err, cli.Table("TIME\tSEQUENCE\tTYPE\tID\tRETRY_AT\tRESULT", list, func(w io.Writer, d client.WebhookDelivery) {
 				cli.Printf(w, "%s\t%d\t%s\t%s\t%s\t%s\n", d.At, d.Event.Sequence, d.Event.Type, d.Event.Subject, cli.OrDash(d.RetryAt), cmp.Or(d.Error, "delivered"))
@@ -125,6 +155,7 @@ func deliveriesCommand(a *cli.App) *cobra.Command {
 		}),
 	}
 	c.Flags().StringVar(&q.Result, "result", "", "only attempts with this result: success or failed")
+	c.Flags().Var(&since, "since", "only attempts from this time on: "+cli.TimeForms)
 	c.Flags().IntVar(&q.Limit, "limit", 50, "number of attempts to list, up to 1000")
 	return c
 }

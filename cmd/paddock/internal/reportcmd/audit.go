@@ -13,6 +13,7 @@ import (
 // AuditCommand returns `paddock audit`.
 func AuditCommand(a *cli.App) *cobra.Command {
 	var subject string
+	var since cli.TimeFlag
 	var limit int
 	c := &cobra.Command{
 		Use: "audit", Short: "Show the audit log, newest first", Args: cli.Args(0, 0),
@@ -24,7 +25,7 @@ func AuditCommand(a *cli.App) *cobra.Command {
 			return a.WithClient(func(api *client.Client) error {
 				all := []client.AuditEntry{}
 				for cursor := ""; len(all) < limit; {
-					page, next, err := api.ListAuditPage(c.Context(), client.AuditQuery{Subject: subject, Limit: min(limit-len(all), 1000), Cursor: cursor})
+					page, next, err := api.ListAuditPage(c.Context(), client.AuditQuery{Subject: subject, Since: since.Time, Limit: min(limit-len(all), 1000), Cursor: cursor})
 					if err != nil {
 						return err
 					}
@@ -40,6 +41,7 @@ func AuditCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&subject, "subject", "", "show only entries whose SUBJECT is exactly this, such as the ID of a template (not its alias)")
+	c.Flags().Var(&since, "since", "show only entries from this time on: "+cli.TimeForms)
 	c.Flags().IntVar(&limit, "limit", 100, "maximum number of entries to show")
 	return c
 }

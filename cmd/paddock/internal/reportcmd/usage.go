@@ -52,18 +52,11 @@ func UsageCommand(a *cli.App) *cobra.Command {
 
 // parseTime returns the zero time for an empty value.
 func parseTime(flag, value string, now time.Time) (time.Time, error) {
-	if value == "" {
-		return time.Time{}, nil
+	t, err := cli.ParseTime(value, now)
+	if err != nil {
+		return t, fault.New(fault.InvalidInput, "%s %.64q: %v", flag, value, err)
 	}
-	for _, layout := range []string{time.DateOnly, time.RFC3339Nano} {
-		if t, err := time.Parse(layout, value); err == nil {
-			return t, nil
-		}
-	}
-	if ago, err := time.ParseDuration(value); err == nil && ago >= 0 {
-		return now.Add(-ago), nil
-	}
-	return time.Time{}, fault.New(fault.InvalidInput, "%s %.64q: must be a date (2026-03-01), an RFC 3339 time or a duration (24h)", flag, value)
+	return t, nil
 }
 
 type usageReport struct {

@@ -33,12 +33,14 @@ func checkPromptArgs(c *cobra.Command, args []string) error {
 			remedy := "`paddock run --help` lists the commands; quote a prompt of several words, and put -- before a prompt of one word"
 			if near != "" {
 				remedy = "did you mean " + near + "? " + remedy
+			} else {
+				remedy = cli.RunHint + "; " + remedy
 			}
 			return &fault.Error{Code: fault.InvalidInput, Message: fmt.Sprintf("paddock run has no command %q", word), Remedy: remedy}
 		}
 	}
 	if len(args) > 1 {
-		return &fault.Error{Code: fault.InvalidInput, Message: fmt.Sprintf("paddock run takes one prompt, but got %d arguments", len(args)), Remedy: "put the prompt in quotes"}
+		return &fault.Error{Code: fault.InvalidInput, Message: fmt.Sprintf("paddock run takes one prompt, but got %d arguments", len(args)), Remedy: "put the prompt in quotes; " + cli.RunHint}
 	}
 	return nil
 }

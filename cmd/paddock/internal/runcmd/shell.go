@@ -15,8 +15,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 )
 
-var defaultShell = []string{"sh", "-c", "command -v bash >/dev/null && exec bash; exec sh"}
-
 // withProfile gives a command the agent's variables. Older guests do not store them.
 var withProfile = []string{"sh", "-c", `[ ! -r ` + nodelink.Profile + ` ] || . ` + nodelink.Profile + `; exec "$@"`, "sh"}
 
@@ -31,7 +29,7 @@ the master's address and API key.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			command := args[1:]
 			if len(command) == 0 {
-				command = defaultShell
+				command = sandboxcmd.DefaultShell()
 			}
 			if err := cli.RequireUTF8("the command or an argument", command...); err != nil {
 				return err
@@ -40,7 +38,7 @@ the master's address and API key.`,
 			if err != nil {
 				return err
 			}
-			return sandboxcmd.Attach(c.Context(), a, request, cli.IsTerminal(a.Stdin) && cli.IsTerminal(a.Stdout))
+			return sandboxcmd.Attach(c.Context(), a, request, sandboxcmd.HasTerminal(a))
 		},
 	}
 }

@@ -32,8 +32,8 @@ A directory's contents are copied into the target, which is created if needed; o
 are kept. Symbolic links below the target are replaced, not followed, except for links to
 directories directly under the sandbox's /, such as /lib.
 
-A file is copied into the target if that ends in a slash, is ".", or is an existing directory in
-the sandbox. A new file gets the permission bits of its source; an existing file keeps its own.`,
+A file is copied into the target if that is an existing directory, or is in the sandbox and ends in
+a slash. A new file gets the permission bits of its source; an existing file keeps its own.`,
 		Example: `  paddock sandbox cp ./src $id:/work
   paddock sandbox cp $id:/etc/passwd .
   echo hello | paddock sandbox cp - $id:/tmp/hello.txt`,
@@ -125,9 +125,6 @@ func download(ctx context.Context, a *cli.App, api *client.Client, sandboxID, so
 		return file.CopyTo(a.Stdout)
 	}
 	if info, err := os.Stat(target); err == nil && info.IsDir() {
-		if _, last := filepath.Split(target); last != "" && last != "." && last != ".." {
-			return fault.New(fault.InvalidInput, "target %q is a directory, but %s:%s is not: name a file in it, or end it with a slash", target, sandboxID, source)
-		}
 		target = strings.TrimSuffix(target, "/") + "/" + filepath.Base(source)
 	}
 	return saveFile(target, file.Mode, file.CopyTo)

@@ -8,12 +8,14 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
@@ -33,6 +35,7 @@ func signalStatus(n int) cli.ExitStatus { return cli.ExitStatus(128 + n) }
 
 func execCommand(a *cli.App) *cobra.Command {
 	var r client.ExecRequest
+	var env cli.EnvFlags
 	var timeout time.Duration
 	var interactive, onTerminal, detach bool
 	c := &cobra.Command{
@@ -43,13 +46,18 @@ terminated if its output pipe is closed. If the connection is lost, the command 
 and paddock reconnects for up to two minutes.
 
 With -it the command runs on a terminal of the same size as yours, as a shell needs. With -d it
-runs in the background and its process ID is printed.`,
+runs in the background and its process ID is printed. Its output is then discarded, and is not in
+"paddock sandbox logs": redirect it to a file.`,
 		Example: `  paddock sandbox exec $id -- sh -c 'echo $HOME'
   paddock sandbox exec -it $id -- sh
   echo hello | paddock sandbox exec -i $id -- wc -c
-  paddock sandbox exec -d $id -- sleep 600`,
-		RunE: func(c *cobra.Command, args []string) error {
+  paddock sandbox exec -d $id -- sh -c 'make serve >/tmp/serve.log 2>&1'`,
+		RunE: func(c *cobra.Command, args []string) (err error) {
 			r.SandboxID, r.Command = args[0], args[1:]
+			a.WarnOfTakenFlags(c, r.Command)
+			if r.Envs, err = env.Values(a); err != nil {
+				return err
+			}
 			var stdin io.Reader
 			if interactive {
 				stdin = a.Stdin
@@ -84,9 +92,8 @@ runs in the background and its process ID is printed.`,
 		},
 	}
 	f := c.Flags()
-	a.PairFlags(f, &r.Envs, "env", "e", "environment variable")
-	f.StringVar(&r.Cwd, "cwd", "", "working directory")
-	f.StringVarP(&r.User, "user", "u", "", "user, as NAME, UID or UID:GID (default: the image's USER, else root)")
+	env.AddTo(a, f)
+	addProcessFlags(f, &r)
 	f.DurationVar(&timeout, "timeout", execTimeout, "kill the command after this time; with -i the default is 24h")
 	f.BoolVarP(&interactive, "stdin", "i", false, "pass standard input to the command while it runs")
 	f.BoolVarP(&onTerminal, "tty", "t", false, "run the command on a terminal; requires -i")
@@ -94,13 +101,32 @@ runs in the background and its process ID is printed.`,
 	return c
 }
 
+// addProcessFlags adds the flags for a command's directory and user.
+func addProcessFlags(f *pflag.FlagSet, r *client.ExecRequest) {
+	f.StringVarP(&r.Cwd, "cwd", "w", "", "working directory")
+	cli.AliasFlag(f, "cwd", "workdir")
+	f.StringVarP(&r.User, "user", "u", "", "user, as NAME, UID or UID:GID (default: the image's USER, else root)")
+}
+
+// explainNotFound suggests a shell if a command that does not exist looks like a line for one.
+func explainNotFound(err error, command []string) error {
+	if !errors.Is(err, fault.CommandNotFound) || command[0] != "cd" && command[0] != "source" && !strings.ContainsAny(command[0], " \t\n|&;<>$=") {
+		return err
+	}
+	line := strings.ReplaceAll(strings.Join(command, " "), "'", `'\''`)
+	return cli.WithRemedy(err, "no shell reads the command; to use one, end the line with: -- sh -c '"+line+"'")
+}
+
 // runDetached starts a command and prints its process ID.
 func runDetached(ctx context.Context, a *cli.App, api *client.Client, r client.ExecRequest) error {
 	pid, err := api.StartProcess(ctx, r)
 	if pid != 0 {
 		cli.Printf(a.Stdout, "%v\n", pid)
+		if cli.IsTerminal(a.Stdout) {
+			cli.Printf(a.Stderr, "its output is discarded; to keep it, redirect it: sh -c 'COMMAND >FILE 2>&1'\n")
+		}
 	}
-	return err
+	return explainNotFound(err, r.Command)
 }
 
 // Attach runs a command with this process's streams, as `sandbox exec -i` does.
@@ -163,7 +189,7 @@ func runAttached(outer context.Context, a *cli.App, api *client.Client, r client
 	notice.end(false)
 	cancel(err)
 	forwarders.Wait()
-	return s.exitError(context.Cause(ctx), exit, err)
+	return explainNotFound(s.exitError(context.Cause(ctx), exit, err), r.Command)
 }
 
 // session is one running command.

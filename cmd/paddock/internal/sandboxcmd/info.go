@@ -95,6 +95,7 @@ func logsCommand(a *cli.App) *cobra.Command {
 	var follow bool
 	c := &cobra.Command{
 		Use: "logs SANDBOX", Short: "Print the output of a sandbox's first process", Args: cli.Args(1, 1),
+		Long:    "Print the output of a sandbox's start command. That of \"paddock sandbox exec\" is not included.",
 		Example: "  paddock sandbox logs $id --tail 100",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			return api.SandboxLogs(c.Context(), args[0], a.Stdout, client.LogOptions{Tail: tail, Follow: follow})

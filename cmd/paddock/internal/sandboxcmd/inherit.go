@@ -30,8 +30,7 @@ var clearingFlags = []struct{ flag, setting string }{
 // overrideSnapshot makes the flags that were given as false or empty win over a snapshot's settings.
 func overrideSnapshot(c *cobra.Command, r *client.SandboxCreateRequest) {
 	off := func(name string) bool {
-		f := c.Flags().Lookup(name)
-		return f.Changed && slices.Contains([]string{"false", "[]"}, f.Value.String())
+		return c.Flags().Changed(name) && slices.Contains([]string{"false", "[]"}, c.Flag(name).Value.String())
 	}
 	for _, f := range clearingFlags {
 		if off(f.flag) {

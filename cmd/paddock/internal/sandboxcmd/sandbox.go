@@ -55,6 +55,7 @@ func Command(a *cli.App) *cobra.Command {
 		RunE:    a.RunForEach("sandbox deleted", (*client.Client).DeleteSandbox),
 	}
 	c.AddCommand(createCommand(a), list, queueCommand(a), info, execCommand(a), copyCommand(a), portForwardCommand(a), remove)
+	c.AddCommand(runCommand(a), shellCommand(a), urlCommand(a))
 	c.AddCommand(pauseCommand(a), resumeCommand(a), timeoutCommand(a), refreshCommand(a), updateCommand(a), resizeCommand(a), rotateCommand(a))
 	c.AddCommand(takeSnapshotCommand(a), rollbackCommand(a), cloneCommand(a), templatecmd.CommitCommand(a), logsCommand(a), egressCommand(a), metricsCommand(a))
 	return c

@@ -12,6 +12,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
+var errNoTerminal = fault.New(fault.InvalidInput, "-t: standard input is not a terminal; omit -t to pipe it to the command")
+
 // terminal is this process's terminal, in raw mode.
 type terminal struct {
 	fd     int
@@ -24,7 +26,7 @@ type terminal struct {
 func openTerminal(a *cli.App) (*terminal, error) {
 	f, ok := a.Stdin.(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
-		return nil, fault.New(fault.InvalidInput, "-t: standard input is not a terminal; omit -t to pipe it to the command")
+		return nil, errNoTerminal
 	}
 	t := &terminal{fd: int(f.Fd())}
 	before, err := term.MakeRaw(t.fd)

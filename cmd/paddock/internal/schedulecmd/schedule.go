@@ -278,16 +278,16 @@ func printAttempt(w io.Writer, d client.Decision) {
 }
 
 func traceCommand(a *cli.App) *cobra.Command {
-	var since string
+	var since cli.TimeFlag
 	var limit int
 	c := &cobra.Command{
 		Use: "trace", Short: "Export recorded create requests for \"paddock sim --trace\"", Args: cli.Args(0, 0),
 		Long: "Print one line of JSON for each recorded create request, in arrival order. --output is ignored.",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *client.Client) error { return api.ScheduleTrace(c.Context(), since, limit, a.Stdout) })
+			return a.WithClient(func(api *client.Client) error { return api.ScheduleTrace(c.Context(), since.String(), limit, a.Stdout) })
 		},
 	}
-	c.Flags().StringVar(&since, "since", "", "print only requests from this time on, such as 2026-01-02T15:04:05Z")
+	c.Flags().Var(&since, "since", "print only requests from this time on: "+cli.TimeForms)
 	c.Flags().IntVar(&limit, "limit", 0, "maximum number of lines (default: 100000)")
 	return c
 }

@@ -29,6 +29,7 @@ func execCommand(a *cli.App) *cobra.Command {
 	onTerminal := c.Flags().BoolP("tty", "t", false, "run the command on a terminal")
 	c.RunE = withAPI(a, func(ctx context.Context, api *workspaces.Client, args []string) error {
 		r.Command = args[1:]
+		a.WarnOfTakenFlags(c, r.Command)
 		return attach(ctx, a, api, args[0], *r, *onTerminal)
 	})
 	return c
@@ -42,15 +43,20 @@ func shellCommand(a *cli.App) *cobra.Command {
 	}
 	r := execFlags(a, c)
 	c.RunE = withAPI(a, func(ctx context.Context, api *workspaces.Client, args []string) error {
-		r.Command = []string{"sh", "-c", "command -v bash >/dev/null && exec bash; exec sh"}
-		return attach(ctx, a, api, args[0], *r, cli.IsTerminal(a.Stdin) && cli.IsTerminal(a.Stdout))
+		r.Command = sandboxcmd.DefaultShell()
+		return attach(ctx, a, api, args[0], *r, sandboxcmd.HasTerminal(a))
 	})
 	return c
 }
 
 func execFlags(a *cli.App, c *cobra.Command) *client.ExecRequest {
 	r := &client.ExecRequest{Cwd: nodelink.CheckoutDir}
-	a.PairFlags(c.Flags(), &r.Envs, "env", "e", "environment variable")
+	var env cli.EnvFlags
+	env.AddTo(a, c.Flags())
+	c.PreRunE = func(*cobra.Command, []string) (err error) {
+		r.Envs, err = env.Values(a)
+		return err
+	}
 	c.Flags().StringVarP(&r.User, "user", "u", fmt.Sprintf("%d:%d", nodelink.AgentUID, nodelink.AgentGID), "user, as NAME, UID or UID:GID")
 	return r
 }

@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"errors"
+	"maps"
+	"os"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/textfile"
+)
+
+// EnvFlags are -e, --env and --env-file.
+type EnvFlags struct {
+	pairs map[string]string
+	files []string
+}
+
+func (e *EnvFlags) AddTo(a *App, f *pflag.FlagSet) {
+	a.PairFlags(f, &e.pairs, "env", "e", "environment variable")
+	for _, name := range []string{"env", "env-literal"} {
+		flag := f.Lookup(name)
+		flag.Value, flag.Usage = inheritingFlag{flag.Value, &pairFlag{into: &e.pairs}}, flag.Usage+"; NAME alone takes your own value"
+	}
+	f.StringArrayVar(&e.files, "env-file", nil, "`file` of environment variables, with NAME=VALUE on each line; -e overrides it")
+}
+
+// Values returns the variables of all three flags, or nil if there are none.
+func (e *EnvFlags) Values(a *App) (map[string]string, error) {
+	if len(e.files) == 0 {
+		return e.pairs, nil
+	}
+	all := map[string]string{}
+	for _, path := range e.files {
+		text, err := textfile.ReadFile(path)
+		if err != nil {
+			return nil, fault.Wrap(fault.InvalidInput, err, "--env-file")
+		}
+		if err := a.parseDotenv(path, string(text), all); err != nil {
+			return nil, err
+		}
+	}
+	maps.Copy(all, e.pairs)
+	return all, nil
+}
+
+// inheritingFlag takes the value of a bare NAME from this process's environment.
+type inheritingFlag struct {
+	pflag.Value
+	literal pflag.Value // never splits a value
+}
+
+func (f inheritingFlag) Set(s string) error {
+	if strings.Contains(s, "=") {
+		return f.Value.Set(s)
+	}
+	value, set := os.LookupEnv(s)
+	if !set {
+		return errors.New("must be NAME=VALUE, or the name of an exported variable")
+	}
+	return f.literal.Set(s + "=" + value)
+}

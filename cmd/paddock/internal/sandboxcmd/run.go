@@ -1,0 +1,166 @@
+package sandboxcmd
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
+)
+
+const (
+	// abandonedAfter is the idle timeout of a sandbox of `sandbox run`. An attached command counts as
+	// activity, and the timeout outlasts the two minutes in which a client may reconnect.
+	abandonedAfter  = 3 * time.Minute
+	refreshInterval = 15 * time.Second
+	cleanupTimeout  = time.Minute
+)
+
+// runner holds the command line of `paddock sandbox run`.
+type runner struct {
+	app       *cli.App
+	spec      specFlags
+	create    client.SandboxCreateRequest
+	resources client.ResourceSpec
+	source    []string // the template or snapshot; empty with --image
+
+	exec                            client.ExecRequest
+	timeout                         time.Duration
+	interactive, onTerminal, remove bool
+}
+
+func runCommand(a *cli.App) *cobra.Command {
+	r := &runner{app: a}
+	c := &cobra.Command{
+		Use: "run TEMPLATE|SNAPSHOT [-- COMMAND [ARG...]]", Short: "Run a command in a new sandbox, and delete the sandbox", Args: r.parseArgs,
+		Long: `Create a sandbox, run a command in it, delete the sandbox, and exit with the command's status.
+Without a command, open a shell. Signals, including Ctrl-C, are forwarded to the command, as by
+"paddock sandbox exec". Flags after the command's first word are the command's.
+
+If paddock is killed or loses its connection for good, the sandbox is deleted three minutes later.`,
+		Example: `  paddock sandbox run base -- python3 -c 'print(6 * 7)'
+  paddock sandbox run base --allow-out pypi.org --env-file .env
+  paddock sandbox run -i --image python:3.13 -- python3 - < script.py`,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := r.prepare(c); err != nil {
+				return err
+			}
+			return a.WithClient(func(api *client.Client) error { return r.run(c.Context(), api) })
+		},
+	}
+	f := c.Flags()
+	f.SetInterspersed(false)
+	r.spec.addTo(a, c, &r.create, &r.resources)
+	addProcessFlags(f, &r.exec)
+	f.DurationVar(&r.timeout, "timeout", inputTimeout, "kill the command after this time, at most 24h")
+	f.BoolVarP(&r.interactive, "stdin", "i", false, "pass standard input to the command while it runs")
+	f.BoolVarP(&r.onTerminal, "tty", "t", false, "run the command on a terminal; requires -i")
+	f.BoolVar(&r.remove, "rm", true, "")
+	f.Lookup("rm").Hidden = true // Docker's flag for what this command always does
+	return c
+}
+
+// parseArgs separates the source from the command. Cobra has stopped at the first argument, so it also parses
+// the flags between the two.
+func (r *runner) parseArgs(c *cobra.Command, args []string) error {
+	f := c.Flags()
+	if r.exec.Command = args; r.create.Image != "" {
+		return nil
+	}
+	if len(args) == 0 || f.ArgsLenAtDash() == 0 {
+		return &fault.Error{Code: fault.InvalidInput, Message: c.CommandPath() + " needs a template, a snapshot or --image", Remedy: "name one before the command; `paddock tpl list` shows the templates"}
+	}
+	if err := f.Parse(args[1:]); err != nil {
+		return c.FlagErrorFunc()(c, err)
+	}
+	if f.Changed("help") {
+		return pflag.ErrHelp
+	}
+	r.source, r.exec.Command = args[:1], f.Args()
+	return r.spec.source.args(c, r.source)
+}
+
+// prepare completes both requests, so that a bad command line creates nothing.
+func (r *runner) prepare(c *cobra.Command) error {
+	if len(r.exec.Command) == 0 {
+		r.exec.Command, r.interactive, r.onTerminal = DefaultShell(), true, r.onTerminal || HasTerminal(r.app)
+	}
+	switch {
+	case !r.remove:
+		return &fault.Error{Code: fault.InvalidInput, Message: "--rm=false: this command always deletes its sandbox", Remedy: "use `paddock sandbox create`, and then `paddock sandbox exec`"}
+	case r.timeout <= 0 || r.timeout > inputTimeout:
+		return fault.New(fault.InvalidInput, "--timeout %s: must be positive, and at most 24h", r.timeout)
+	case r.onTerminal && !r.interactive:
+		return fault.New(fault.InvalidInput, "-t requires -i")
+	case r.onTerminal && !cli.IsTerminal(r.app.Stdin):
+		return errNoTerminal
+	case r.interactive && r.spec.source.passwordIn:
+		return fault.New(fault.InvalidInput, "--registry-password-stdin leaves no input for a shell or for -i")
+	}
+	if err := cli.RequireUTF8("the command, an argument or --cwd", append([]string{r.exec.Cwd}, r.exec.Command...)...); err != nil {
+		return err
+	}
+	r.exec.TimeoutMS = max(1, r.timeout.Milliseconds())
+	r.create.RequestID = "run-" + strings.ToLower(rand.Text())
+	r.create.Timeout, r.create.OnTimeout = new(client.Seconds(abandonedAfter)), client.OnTimeoutKill
+	return r.spec.apply(r.app, c, r.source)
+}
+
+func (r *runner) run(ctx context.Context, api *client.Client) error {
+	uninterrupted := context.WithoutCancel(ctx)
+	stop := showProgress(ctx, r.app, api, r.create)
+	created, err := api.CreateSandbox(ctx, r.create)
+	if stop(); err != nil {
+		if ctx.Err() == nil {
+			return err
+		}
+		// The master may have created the sandbox already. If this fails too, its timeout deletes it.
+		bounded, cancel := context.WithTimeout(uninterrupted, signalTimeout)
+		defer cancel()
+		_ = api.DeleteSandboxByRequestID(bounded, r.create.RequestID)
+		return signalStatus(int(syscall.SIGINT))
+	}
+	r.exec.SandboxID = created.SandboxID
+	defer r.delete(uninterrupted, api)
+	if created.Sandbox != nil {
+		warnUnreachable(r.app, created.Sandbox)
+	}
+	if r.hasDeadline(ctx, api) {
+		defer periodic.Start(uninterrupted, refreshInterval, func(ctx context.Context) {
+			_, _ = api.RefreshSandbox(ctx, client.RefreshRequest{SandboxID: created.SandboxID}) // the command reports an outage
+		})()
+	}
+	var stdin io.Reader
+	if r.interactive {
+		stdin = r.app.Stdin
+	}
+	return runAttached(ctx, r.app, api, r.exec, stdin, r.onTerminal)
+}
+
+// hasDeadline reports whether the sandbox may have inherited E2B's kind of timeout, which a command does not postpone.
+func (r *runner) hasDeadline(ctx context.Context, api *client.Client) bool {
+	if r.create.SnapshotID == "" {
+		return false
+	}
+	s, err := api.GetSandbox(ctx, r.exec.SandboxID)
+	return err != nil || s != nil && s.E2B != nil
+}
+
+// delete only warns of a failure, because the exit status is the command's.
+func (r *runner) delete(ctx context.Context, api *client.Client) {
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	defer cancel()
+	if err := api.DeleteSandbox(ctx, r.exec.SandboxID); err != nil && !errors.Is(err, fault.SandboxNotFound) && !errors.Is(err, fault.SandboxGone) {
+		r.app.Warnf("the sandbox may remain, until its timeout or `paddock sandbox delete %s`: %v", r.exec.SandboxID, err)
+	}
+}

@@ -1,0 +1,87 @@
+package sandboxcmd
+
+import (
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// specFlags describe a new sandbox, apart from its lifetime. `sandbox create` and `sandbox run` share them.
+type specFlags struct {
+	r   *client.SandboxCreateRequest // these two receive the values
+	res *client.ResourceSpec
+
+	env          cli.EnvFlags
+	network      cli.NetworkFlags
+	privileges   privilegeFlags
+	source       sourceFlags
+	wait         time.Duration
+	secure       bool
+	volumes, dns []string
+}
+
+func (s *specFlags) addTo(a *cli.App, c *cobra.Command, r *client.SandboxCreateRequest, res *client.ResourceSpec) {
+	s.r, s.res = r, res
+	f := c.Flags()
+	s.env.AddTo(a, f)
+	a.PairFlags(f, &r.Labels, "label", "l", "label")
+	f.Int32SliceVar(&r.Ports, "port", nil, "port to expose, in addition to the template's; the proxy then also reaches a server on 127.0.0.1")
+	f.StringVar(&res.Shm, "shm-size", "", "size of /dev/shm, such as 256Mi or 1g; its files count toward the memory limit (default: the template's, else 64Mi)")
+	f.StringVar(&res.CPU, "cpu", "", "CPU, such as 500m, unless the template sets it without a maximum")
+	f.StringVar(&res.Mem, "memory", "", "memory, such as 1Gi or 512m, unless the template sets it without a maximum; the default unit is Mi")
+	f.StringVar(&r.WritableLayerSize, "disk", "", "writable disk space, such as 10Gi or 512m; the default unit is Gi (default: the template's)")
+	f.StringSliceVar(&r.Scope, "node", nil, "restrict placement to these hosts")
+	f.DurationVar(&s.wait, "wait", 0, "how long to wait for capacity, quota or the build of --image, such as 10m")
+	f.StringVar(&r.Driver, "driver", "", "runtime: runsc, oci or microvm (default: the template's, else the host's)")
+	f.BoolVar(&s.secure, "secure", true, "require the sandbox's token (shown by -o json) for its guest API; --secure=false lets anyone who knows the id use it")
+	f.StringArrayVarP(&s.volumes, "volume", "v", nil, "mount a volume, as NAME:/path, or read-only and shared as NAME[@VERSION]:/path:ro; may be repeated")
+	f.StringSliceVar(&s.dns, "dns", nil, "DNS server, in place of the template's; the network policy must allow connections to it")
+	s.network.AddTo(c)
+	s.network.AddInjectTo(c)
+	s.privileges.addTo(c)
+	s.source.addTo(c, r)
+}
+
+// apply checks the flags and completes the request. args has the template or snapshot, if any.
+func (s *specFlags) apply(a *cli.App, c *cobra.Command, args []string) (err error) {
+	r := s.r
+	if r.Envs, err = s.env.Values(a); err != nil {
+		return err
+	}
+	r.Network = s.network.Config(a, c)
+	if err := s.source.apply(a, r, args); err != nil {
+		return err
+	}
+	if c.Flags().Changed("secure") {
+		r.Secure = &s.secure
+	}
+	if r.SnapshotID != "" {
+		overrideSnapshot(c, r)
+	}
+	if s.wait < 0 || s.wait > client.MaxWait*time.Second {
+		return fault.New(fault.InvalidInput, "--wait %s: must be 0 to 24h", s.wait)
+	} else if s.wait > 0 {
+		r.Wait = a.Seconds(s.wait)
+	}
+	a.WarnUnitlessShm(s.res.Shm)
+	if *s.res != (client.ResourceSpec{}) {
+		r.Containers = []client.Container{{Resources: s.res}}
+	}
+	if len(s.dns) > 0 {
+		if r.Containers == nil {
+			r.Containers = []client.Container{{}}
+		}
+		r.Containers[0].DNS = &client.DNSConfig{Servers: s.dns}
+	} else if c.Flags().Changed("dns") {
+		return fault.New(fault.InvalidInput, "--dns: must name a server")
+	}
+	if err := s.privileges.apply(r); err != nil {
+		return err
+	}
+	r.NamedVolumes, err = parseVolumeFlags(s.volumes)
+	return err
+}

@@ -1,0 +1,76 @@
+package sandboxcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// guestPort is open whatever the list of exposed ports says.
+const guestPort = 49983
+
+type portURL struct {
+	SandboxID string `json:"sandbox_id"`
+	Port      int32  `json:"port"`
+	URL       string `json:"url"`
+}
+
+func urlCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "url SANDBOX PORT", Short: "Print the URL of a sandbox's port", Args: cli.Args(2, 2),
+		Long: `Print the URL at which the proxy reaches an HTTP server in a sandbox. It changes nothing: a server
+that listens only on 127.0.0.1 needs its port exposed with --port, at the create or by an update.`,
+		Example: "  curl $(paddock sandbox url $id 8080)",
+		RunE: func(c *cobra.Command, args []string) error {
+			port, err := strconv.ParseUint(args[1], 10, 16)
+			if err != nil || port == 0 {
+				return fault.New(fault.InvalidInput, "port %.40q: must be 1 to 65535", args[1])
+			}
+			return a.WithClient(func(api *client.Client) error {
+				u, err := findURL(c.Context(), a, api, args[0], int32(port))
+				return a.ShowResult(u, err, func(w io.Writer) { cli.Printf(w, "%s\n", u.URL) })
+			})
+		},
+	}
+}
+
+func findURL(ctx context.Context, a *cli.App, api *client.Client, name string, port int32) (u portURL, _ error) {
+	s, err := api.GetSandbox(ctx, name)
+	switch {
+	case err != nil:
+		return u, err
+	case s.Status == client.SandboxTerminating || s.Status == client.SandboxTerminated:
+		return u, fault.New(fault.SandboxGone, "sandbox %s has terminated (reason: %s)", s.SandboxID, s.Reason)
+	case len(s.Ports) > 0 && !slices.Contains(s.Ports, port) && port != guestPort:
+		list := strings.ReplaceAll(strings.Trim(fmt.Sprint(append(s.Ports, port)), "[]"), " ", ",")
+		return u, &fault.Error{
+			Code: fault.PortNotOpen, Message: fmt.Sprintf("sandbox %s does not expose port %d", s.SandboxID, port),
+			Remedy: "run `paddock sandbox update " + s.SandboxID + " --port " + list + "`",
+		}
+	}
+	endpoints, err := api.GetEndpoints(ctx)
+	if err != nil {
+		return u, err
+	}
+	proxy, err := url.Parse(endpoints.ProxyURL)
+	if err != nil || proxy.Host == "" {
+		return u, &fault.Error{
+			Code: fault.Unsupported, Message: "the master does not know the proxy's address",
+			Remedy: fmt.Sprintf("run `paddock sandbox port-forward %s %d`, or ask the operator to set console.port_url", s.SandboxID, port),
+		}
+	}
+	if n := s.Network; n != nil && n.AllowPublicTraffic != nil && !*n.AllowPublicTraffic {
+		a.Warnf("the sandbox is not public: requests need the traffic token from its create, in the header E2b-Traffic-Access-Token")
+	}
+	return portURL{s.SandboxID, port, fmt.Sprintf("%s://%d-%s.%s/", proxy.Scheme, port, s.SandboxID, proxy.Host)}, nil
+}
