@@ -25,7 +25,7 @@ func TestSilentCallsShareTheirProbes(t *testing.T) {
 			<-r.Context().Done()
 			return nil, r.Context().Err()
 		})
-		c := Caller{Base: "http://master.test", Header: "X-Key", HTTP: &http.Client{Transport: overloaded}}
+		c := Caller{Base: "http://127.0.0.1", Header: "X-Key", HTTP: &http.Client{Transport: overloaded}}
 		ctx, cancel := context.WithTimeout(t.Context(), silence)
 		defer cancel()
 		var all sync.WaitGroup
