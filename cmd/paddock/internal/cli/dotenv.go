@@ -53,21 +53,20 @@ func (a *App) parseVariable(where, text string, into map[string]string) (rest st
 		return rest, nil
 	}
 	value := strings.TrimLeft(text[len(m[0]):], " \t")
-	quote, written := value[0], ""
-	if quote == '"' || quote == '\'' {
-		if written, rest, err = cutQuoted(value); quote == '"' {
-			value = dotenvEscapes.Replace(written)
-		} else {
-			value, written = written, ""
-		}
-	} else {
+	quote := value[0]
+	if quote != '"' && quote != '\'' {
 		value = strings.Trim(dotenvComment().ReplaceAllString(line[len(m[0]):], ""), " \t")
-		written = value
+	} else if value, rest, err = cutQuoted(value); err != nil {
+		return "", err
 	}
-	if into[m[1]] = value; err == nil && strings.Contains(strings.ReplaceAll(written, `\$`, ""), "${") {
+	if quote != '\'' && strings.Contains(strings.ReplaceAll(value, `\$`, ""), "${") {
 		a.Warnf("%s: ${...} is not expanded; put the value in single quotes if that is intended", where)
 	}
-	return rest, err
+	if quote == '"' {
+		value = dotenvEscapes.Replace(value)
+	}
+	into[m[1]] = value
+	return rest, nil
 }
 
 // cutQuoted returns what stands between the quote that begins text and its end, and the lines after that.
