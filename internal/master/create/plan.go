@@ -98,6 +98,12 @@ type templateKey struct {
 	name   string
 }
 
+// templateLookup keeps a missing template from being an error of Memoize, which would fail the other calls of its group.
+type templateLookup struct {
+	template.Definition
+	missing error
+}
+
 // read resolves the template and the snapshot, if any.
 func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 	if p.req.SnapshotID != "" {
@@ -110,10 +116,15 @@ func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 	if name == "" {
 		return fault.New(fault.InvalidInput, "template_id is missing")
 	}
-	p.template, err = store.Memoize(tx, templateKey{auth.PrincipalOf(ctx), name}, func() (template.Definition, error) {
-		return masterdb.Template(ctx, tx, name)
+	found, err := store.Memoize(tx, templateKey{auth.PrincipalOf(ctx), name}, func() (templateLookup, error) {
+		d, err := masterdb.Template(ctx, tx, name)
+		if errors.Is(err, fault.TemplateNotFound) {
+			return templateLookup{missing: err}, nil
+		}
+		return templateLookup{Definition: d}, err
 	})
-	return err
+	p.template = found.Definition
+	return cmp.Or(err, found.missing)
 }
 
 // checkGrants rejects a merged plan that asks for more than the caller's tenant was granted, or

@@ -110,7 +110,7 @@ func (c Caller) watch(ctx context.Context, p *progress, patience time.Duration, 
 		}
 		until := time.Now().Add(probeGrace)
 		if own && rand.IntN(2) == 0 { // or a round-robin load balancer might give every attempt to the same replica
-			c.probe(ctx)
+			c.probe(c.probeRequest(ctx))
 		}
 		if backoff.Sleep(ctx, time.Until(until)) != nil {
 			return

@@ -14,8 +14,8 @@ const PathReady = "/ready"
 const probeTimeout = 500 * time.Millisecond
 
 type probeKey struct {
-	client *http.Client
-	base   string
+	connections any // the *http.Transport, which copies of a client share, or else the *http.Client
+	base        string
 }
 
 type probeResult struct {
@@ -30,34 +30,46 @@ var recentProbes sync.Map
 // waiting for a server that is silent only because it is overloaded. own reports that this call sent the probe.
 func (c Caller) sharedProbe(ctx context.Context) (ready, older, own bool) {
 	key, r := probeKey{c.HTTP, c.Base}, &probeResult{done: make(chan struct{})}
-	if recent, found := recentProbes.LoadOrStore(key, r); found {
-		r, _ = recent.(*probeResult)
-		select {
-		case <-r.done:
-			return r.ready, r.older, false
-		case <-ctx.Done():
-			return false, false, false
-		}
+	if t, ok := c.HTTP.Transport.(*http.Transport); ok {
+		key.connections = t
 	}
-	time.AfterFunc(probeTimeout, func() { recentProbes.Delete(key) })
-	defer close(r.done)
-	c.HTTP.CloseIdleConnections()
-	r.ready, r.older = c.probe(ctx)
-	return r.ready, r.older, true
+	recent, found := recentProbes.LoadOrStore(key, r)
+	if found {
+		r, _ = recent.(*probeResult)
+	} else {
+		time.AfterFunc(probeTimeout, func() { recentProbes.Delete(key) })
+		req := c.probeRequest(context.WithoutCancel(ctx)) // the others need the result even if this call ends
+		go func() {
+			defer close(r.done)
+			c.HTTP.CloseIdleConnections()
+			r.ready, r.older = c.probe(req)
+		}()
+	}
+	select {
+	case <-r.done:
+		return r.ready, r.older, !found
+	case <-ctx.Done():
+		return false, false, false
+	}
 }
 
-// probe reports whether a request reaches a ready server that sends keepalives, or one that sends none.
-func (c Caller) probe(ctx context.Context) (ready, older bool) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
+// probeRequest returns nil if the address is not valid.
+func (c Caller) probeRequest(ctx context.Context) *http.Request {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.Base+PathReady, nil)
-	if err != nil {
-		return false, false
-	}
-	if c.Prepare != nil { // it asks for keepalives
+	if err == nil && c.Prepare != nil { // it asks for keepalives
 		c.Prepare(req)
 	}
-	resp, err := c.HTTP.Do(req)
+	return req
+}
+
+// probe reports whether req reaches a ready server that sends keepalives, or one that sends none.
+func (c Caller) probe(req *http.Request) (ready, older bool) {
+	if req == nil {
+		return false, false
+	}
+	ctx, cancel := context.WithTimeout(req.Context(), probeTimeout)
+	defer cancel()
+	resp, err := c.HTTP.Do(req.WithContext(ctx))
 	if err != nil {
 		return false, false
 	}
