@@ -109,7 +109,11 @@ Run it with a role's configuration and account. Each model's provider bills one 
 
 func checkConfiguration(err error) finding {
 	if err != nil {
-		return newFinding("configuration", false, fault.Describe(err).Cause, "correct the listed errors; `paddock config show` prints every setting and its source")
+		detail := fault.Describe(err).Cause
+		if e, ok := errors.AsType[*fault.Error](err); ok && e.Message != "configuration" { // it names the setting
+			detail = err.Error()
+		}
+		return newFinding("configuration", false, detail, "correct the listed errors; `paddock config show` prints every setting and its source")
 	}
 	return newFinding("configuration", true, "no errors", "")
 }

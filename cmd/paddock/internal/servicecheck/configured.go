@@ -41,14 +41,14 @@ func Configured(c config.Config) (list []Check) {
 		add(Check{Name: "redis", Direct: true}, "keys, transactions and channels work", func(ctx context.Context) error { return redisconn.Try(ctx, c.Redis) })
 	}
 	if c.ArtifactStore.Backend == "s3" {
-		add(Check{Name: "object store"}, "listing, writing, reading, signed URLs and deleting work", func(ctx context.Context) error { return blob.ProbeS3(ctx, c.ArtifactStore.S3) })
+		add(Check{Name: "object store", Setting: "artifact_store.s3.endpoint"}, "listing, writing, reading, signed URLs and deleting work", func(ctx context.Context) error { return blob.ProbeS3(ctx, c.ArtifactStore.S3) })
 	} else {
 		for _, d := range [][2]string{{"artifact_store.dir", c.ArtifactStore.Dir}, {"artifact_store.state_dir", c.ArtifactStore.StateDir}, {"objects.dir", c.Objects.Dir}} {
 			add(Check{Name: d[0], Direct: true}, d[1]+" can be written", func(context.Context) error { return blob.ProbeDir(d[0], d[1]) })
 		}
 	}
 	if c.SSO.Issuer != "" {
-		add(Check{Name: "sign-on", CASetting: "sso.ca_file"}, c.SSO.Issuer+" has keys and accepts the client", func(ctx context.Context) error {
+		add(Check{Name: "sign-on", Setting: "sso.issuer", CASetting: "sso.ca_file"}, c.SSO.Issuer+" has keys and accepts the client", func(ctx context.Context) error {
 			provider, err := sso.New(c.SSO, quiet)
 			if err != nil {
 				return err

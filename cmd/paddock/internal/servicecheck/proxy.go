@@ -14,7 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/outbound"
 )
 
-// sandboxProxy returns a check of the proxy through which sandboxes connect, if there is one. site is a public name.
+// sandboxProxy returns the checks of the proxy through which sandboxes connect, if there is one. site is a public name.
 func sandboxProxy(c config.Config, site string) []Check {
 	setting := "outbound.proxy"
 	if c.Cubelet.EgressUpstream != "" {
@@ -24,7 +24,7 @@ func sandboxProxy(c config.Config, site string) []Check {
 	if address == "" {
 		return nil
 	}
-	return []Check{{Name: "sandboxes' proxy", Direct: true, Optional: !c.Outbound.ProxyResolvesNames, Try: func(ctx context.Context) (string, error) {
+	list := []Check{{Name: "sandboxes' proxy", Direct: true, Optional: !c.Outbound.ProxyResolvesNames, Try: func(ctx context.Context) (string, error) {
 		proxy, err := outbound.ParseProxy(address)
 		if err != nil {
 			return "", inSetting(setting, err)
@@ -34,6 +34,18 @@ func sandboxProxy(c config.Config, site string) []Check {
 		}
 		return "this machine resolves public names, and the proxy accepts addresses", acceptsAddresses(ctx, proxy, setting, site)
 	}}}
+	if c.Outbound.ProxyResolvesNames {
+		return list
+	}
+	// The check above is optional, because sandboxes may need no public site. A wrong address or password is never harmless.
+	return append(list, Check{Name: "proxy's login", Direct: true, Try: func(ctx context.Context) (string, error) {
+		proxy, err := outbound.ParseProxy(address)
+		if err != nil {
+			return "", inSetting(setting, err)
+		}
+		_, err = ask(ctx, proxy, setting, "http://localhost/") // needs no lookup
+		return "it answers, and asks for no other password", err
+	}})
 }
 
 func refusesLoopback(ctx context.Context, proxy *url.URL, setting string) error {

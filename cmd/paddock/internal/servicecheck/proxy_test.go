@@ -3,6 +3,7 @@ package servicecheck
 import (
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
@@ -29,6 +30,17 @@ func TestTheSandboxesProxyFitsTheWayOfResolvingNames(t *testing.T) {
 		got := Run(t.Context(), sandboxProxy(settings, c.site))[0]
 		if (got.Remedy == "") != (c.remedy == "") || !strings.Contains(got.Remedy, c.remedy) {
 			t.Errorf("%+v: %s: %s", c, got.Detail, got.Remedy)
+		}
+	}
+}
+
+func TestAWrongProxyPasswordFailsEvenIfNoPublicNameResolves(t *testing.T) {
+	for status, wantFailure := range map[int]bool{http.StatusProxyAuthRequired: true, http.StatusForbidden: false} {
+		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+		defer proxy.Close()
+		results := Run(t.Context(), sandboxProxy(config.Config{Outbound: config.Outbound{Proxy: config.Secret(proxy.URL)}}, "www.example.test"))
+		if failed := slices.ContainsFunc(results, func(r Result) bool { return r.Remedy != "" && !r.Optional }); failed != wantFailure {
+			t.Errorf("status %d: %+v", status, results)
 		}
 	}
 }

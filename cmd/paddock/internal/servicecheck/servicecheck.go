@@ -2,6 +2,7 @@
 package servicecheck
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -27,6 +28,8 @@ type Check struct {
 	Optional bool
 	// Try returns what works. The remedy of its error names a setting or a permission.
 	Try func(context.Context) (detail string, _ error)
+	// Setting has the service's address, if one does.
+	Setting string
 	// CASetting adds a CA for this service alone. It is empty if only outbound.ca_file does.
 	CASetting string
 	// Direct means that neither outbound.proxy nor outbound.ca_file applies.
@@ -80,11 +83,11 @@ func (c Check) remedy(err error) string {
 	case noConnection && dial.Op == "remote error":
 		return "the server rejects the TLS handshake; a registry's client certificate goes in templatecenter.registry_certs_dir"
 	case unresolved:
-		return "check the name; if only a proxy resolves it, set outbound.proxy and outbound.proxy_resolves_names"
+		return "check " + cmp.Or(c.Setting, "the name") + "; a name that only a proxy resolves needs outbound.proxy and outbound.proxy_resolves_names, and must not be in outbound.no_proxy"
 	case errors.Is(err, fault.AddressForbidden):
 		return "list the address in controller.allowed_addresses"
 	case noConnection && dial.Op == "dial", errors.Is(err, context.DeadlineExceeded):
-		return "check the address and the firewall; if a proxy is the only exit, set outbound.proxy"
+		return "check " + cmp.Or(c.Setting, "the address") + " and the firewall; outbound.proxy and outbound.no_proxy decide whether a proxy is used"
 	}
 	return fault.Describe(err).Remedy
 }
