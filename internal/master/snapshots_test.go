@@ -328,3 +328,33 @@ func TestClonesHaveTheUpdatedNetwork(t *testing.T) {
 	must(t, err)
 	has(a.SandboxID, true)
 }
+
+func TestARollbackToTheOriginWorksAfterAnotherRollback(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(t *testing.T, dsn string) {
+		r := newRig(t, dsn)
+		r.start()
+		h := r.host(0, plenty)
+		r.template(alias("box"))
+		from := func(snapshot string) string {
+			made, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{SnapshotID: snapshot})
+			must(t, err)
+			return made.SandboxID
+		}
+		rollBack := func(id, snapshot string) error {
+			return errOf(r.api.RollbackSandbox(t.Context(), client.RollbackRequest{SandboxID: id, SnapshotID: snapshot}))
+		}
+		older := r.snapshot(r.live()).SnapshotID
+		parent := from(older)
+		h.note(parent, "origin")
+		origin := r.snapshot(parent).SnapshotID
+		id := from(origin)
+		h.note(id, "own")
+		must(t, rollBack(id, r.snapshot(id).SnapshotID))
+		must(t, rollBack(id, origin))
+		if got := h.remembers(id); got != "origin" {
+			t.Errorf("the sandbox has the state %q", got)
+		}
+		refused(t, rollBack(id, older), fault.InvalidInput)
+	})
+}

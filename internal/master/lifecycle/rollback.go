@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 
@@ -92,7 +93,9 @@ func checkRollback(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, to sand
 }
 
 func mayRollBack(s sandbox.Sandbox, n sandbox.Snapshot) bool {
-	return n.SandboxID == s.ID || s.Lifecycle.Snapshot == n.ID
+	// Each rollback replaces Lifecycle.Snapshot, so only the request still names the first one.
+	var created client.SandboxCreateRequest
+	return n.SandboxID == s.ID || s.Lifecycle.Snapshot == n.ID || json.Unmarshal(s.Request, &created) == nil && created.SnapshotID == string(n.ID)
 }
 
 // provideSnapshot brings the snapshot of a valid rollback to the sandbox's host.
