@@ -1047,6 +1047,30 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/sandbox/find:
+    get:
+      operationId: getCubeSandboxFind
+      tags:
+        - sandboxes
+      summary: Get a sandbox by its name in the caller's tenant, its ID, or at least the last 8 digits of that.
+      parameters:
+        - name: ref
+          in: query
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SandboxAnswer"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/sandbox/forward:
     get:
       operationId: getCubeSandboxForward
@@ -1219,7 +1243,7 @@ paths:
             type: string
         - name: q
           in: query
-          description: filter by a part of the ID, the host, a label, or the template's ID or alias, in any case
+          description: filter by a part of the ID, the name, the host, a label, or the template's ID or alias, in any case
           required: false
           schema:
             type: string
@@ -6815,7 +6839,7 @@ components:
           description: The object's ID.
           type: string
         name:
-          description: A snapshot's or volume's name.
+          description: Its name, if it has one.
           type: string
         tenant:
           description: The tenant that owns it.
@@ -8718,7 +8742,7 @@ components:
           description: The object's ID.
           type: string
         name:
-          description: A snapshot's or volume's name.
+          description: Its name, if it has one.
           type: string
         tenant:
           description: The tenant that owns it.
@@ -9347,6 +9371,9 @@ components:
         sandbox_id:
           description: The sandbox's ID.
           type: string
+        name:
+          description: Its name, if it was created with one; another sandbox may have it once this one terminates.
+          type: string
         tenant:
           description: Name of its owner.
           type: string
@@ -9511,6 +9538,9 @@ components:
         sandbox:
           description: The sandbox's current state.
           $ref: "#/components/schemas/Sandbox"
+        reused:
+          description: Set if a create with reuse returned a sandbox that it did not create.
+          type: boolean
       required:
         - requestID
         - ret
@@ -9584,6 +9614,12 @@ components:
         driver:
           description: Runtime; by default, the template's or else the host's.
           type: string
+        name:
+          description: "Unique among the tenant's sandboxes until the sandbox's termination begins: a create with a name that is taken fails with \"already_exists\". It has 1 to 63 lowercase letters, digits and inner hyphens, and must not look like an ID or the end of one. Batches cannot have it."
+          type: string
+        reuse:
+          description: Returns the sandbox that has `name`, if there is one, instead of failing. The call waits until that sandbox has started, and resumes it if it is paused. It keeps its own settings.
+          type: boolean
         idle_pause_ms:
           description: Pauses the sandbox after that many milliseconds without use, at least 100. Its next use wakes it. -1 turns off the idle pause of a snapshot's sandbox.
           type: integer
@@ -9708,6 +9744,12 @@ components:
         driver:
           description: Runtime; by default, the template's or else the host's.
           type: string
+        name:
+          description: "Unique among the tenant's sandboxes until the sandbox's termination begins: a create with a name that is taken fails with \"already_exists\". It has 1 to 63 lowercase letters, digits and inner hyphens, and must not look like an ID or the end of one. Batches cannot have it."
+          type: string
+        reuse:
+          description: Returns the sandbox that has `name`, if there is one, instead of failing. The call waits until that sandbox has started, and resumes it if it is paused. It keeps its own settings.
+          type: boolean
         idle_pause_ms:
           description: Pauses the sandbox after that many milliseconds without use, at least 100. Its next use wakes it. -1 turns off the idle pause of a snapshot's sandbox.
           type: integer

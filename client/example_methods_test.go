@@ -38,6 +38,15 @@ func ExampleClient_CreateSandbox() {
 	fmt.Println(created.SandboxID)
 }
 
+func ExampleClient_CreateSandbox_getOrCreate() {
+	c := client.New(os.Getenv("PADDOCK_ADDRESS"), os.Getenv("PADDOCK_API_KEY"))
+	got, err := c.CreateSandbox(context.Background(), client.SandboxCreateRequest{TemplateID: "python", Name: "session-42", Reuse: true})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(got.SandboxID, got.Reused)
+}
+
 func ExampleClient_CreateSandboxes() {
 	c := client.New(os.Getenv("PADDOCK_ADDRESS"), os.Getenv("PADDOCK_API_KEY"))
 	batch, err := c.CreateSandboxes(context.Background(), client.SandboxBatchRequest{

@@ -17,7 +17,7 @@ const (
 type HostItem struct {
 	Kind      string `json:"kind"`                 // "sandbox", "snapshot" or "volume"
 	ID        string `json:"id"`                   // the object's ID
-	Name      string `json:"name,omitempty"`       // a snapshot's or volume's name
+	Name      string `json:"name,omitempty"`       // its name, if it has one
 	Tenant    string `json:"tenant,omitempty"`     // the tenant that owns it
 	State     string `json:"state,omitempty"`      // a sandbox's state, such as "paused"
 	SizeBytes int64  `json:"size_bytes,omitempty"` // size of the saved state or the volume

@@ -75,7 +75,7 @@ type RecoveredItem struct {
 	Action string `json:"action"`           // RecoverAdopt, RecoverDelete, RecoverKeep or RecoverDiscard
 	Kind   string `json:"kind,omitempty"`   // such as HostItemVolume; empty if the copy is unreadable
 	ID     string `json:"id"`               // the object's ID
-	Name   string `json:"name,omitempty"`   // a snapshot's or volume's name
+	Name   string `json:"name,omitempty"`   // its name, if it has one
 	Tenant string `json:"tenant,omitempty"` // the tenant that owns it
 	AsOf   string `json:"as_of,omitempty"`  // when the state was saved
 	Note   string `json:"note,omitempty"`   // explains the action

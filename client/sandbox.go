@@ -24,6 +24,7 @@ const (
 // Sandbox is an isolated environment that runs on one host.
 type Sandbox struct {
 	SandboxID  string            `json:"sandbox_id"`                    // the sandbox's ID
+	Name       string            `json:"name,omitempty"`                // its name, if it was created with one; another sandbox may have it once this one terminates
 	Tenant     string            `json:"tenant,omitempty"`              // name of its owner
 	Status     string            `json:"status"`                        // ALLOCATING, STARTING, RUNNING, PAUSING, PAUSED, RESUMING, ROLLING_BACK, TERMINATING or TERMINATED
 	HostID     string            `json:"host_id,omitempty"`             // the host's ID
@@ -88,6 +89,8 @@ type SandboxResponse struct {
 	// the total under "cube-e2e".
 	ExtInfo map[string]string `json:"ext_info,omitempty"`
 	Sandbox *Sandbox          `json:"sandbox,omitempty"` // the sandbox's current state
+	// Reused is set if a create with reuse returned a sandbox that it did not create.
+	Reused bool `json:"reused,omitempty"`
 }
 
 func (c *Client) callForSandbox(ctx context.Context, method, path string, in any) (*Sandbox, error) {
@@ -121,7 +124,7 @@ type SandboxQuery struct {
 	CreatedSince time.Time // inclusive
 	OldestFirst  bool      // the default is newest first
 
-	Search string // part of the ID, the host, a label, or the template's ID or alias, in any case
+	Search string // part of the ID, the name, the host, a label, or the template's ID or alias, in any case
 	Count  bool   // ask for Total
 
 	IdleAsRunning bool // for States, an idle sandbox counts as running

@@ -19,6 +19,13 @@ type SandboxCreateRequest struct {
 	AutoResume   bool   `json:"auto_resume,omitempty"`   // resume the paused sandbox when traffic arrives
 	SnapshotID   string `json:"snapshot_id,omitempty"`   // create from this snapshot instead of a template
 	Driver       string `json:"driver,omitempty"`        // runtime; by default, the template's or else the host's
+	// Name is unique among the tenant's sandboxes until the sandbox's termination begins: a create
+	// with a name that is taken fails with "already_exists". It has 1 to 63 lowercase letters, digits
+	// and inner hyphens, and must not look like an ID or the end of one. Batches cannot have it.
+	Name string `json:"name,omitempty"`
+	// Reuse returns the sandbox that has Name, if there is one, instead of failing. The call waits until
+	// that sandbox has started, and resumes it if it is paused. It keeps its own settings.
+	Reuse bool `json:"reuse,omitempty"`
 	// IdlePauseMS pauses the sandbox after that many milliseconds without use, at least
 	// 100. Its next use wakes it. -1 turns off the idle pause of a snapshot's sandbox.
 	IdlePauseMS int64 `json:"idle_pause_ms,omitempty"`
@@ -139,8 +146,13 @@ type SpreadConstraint struct {
 // CreateSandbox creates a sandbox and waits until it is ready for use.
 func (c *Client) CreateSandbox(ctx context.Context, r SandboxCreateRequest) (SandboxResponse, error) {
 	r.NamedVolumes = markReadOnly(r.NamedVolumes)
+	fresh := r.RequestID == ""
 	r.RequestID = c.idempotencyKey(r.RequestID)
-	return create[SandboxResponse](ctx, c.waiting(r.Wait), "/cube/sandbox", r, r)
+	resp, err := create[SandboxResponse](ctx, c.waiting(r.Wait), "/cube/sandbox", r, r)
+	if err == nil && r.Name != "" && ignoredName(resp) {
+		return SandboxResponse{}, c.rejectUnnamed(ctx, resp.SandboxID, fresh)
+	}
+	return resp, err
 }
 
 // Values of [SandboxBatchRequest.Mode].

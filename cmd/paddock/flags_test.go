@@ -73,7 +73,7 @@ func TestFlagsReachTheMasterAsTyped(t *testing.T) {
 		{args: []string{"sandbox", "refresh", "s", "--duration", "5min"}, sent: `"duration":300`},
 		{args: []string{"sandbox", "cp", "--user", "app:app", "-", "s:/f"}, sent: "user=app%3Aapp"},
 		{args: []string{"sandbox", "cp", "--user", "app", "s:/f", "-"}, sent: "user=app"},
-		{args: []string{"sandbox", "cp", "--user", "app", t.TempDir(), "s:/d"}, sent: "archive=true&path=%2Fd&sandbox_id=s&user=app "},
+		{args: []string{"sandbox", "cp", "--user", "app", t.TempDir(), someSandbox + ":/d"}, sent: "archive=true&path=%2Fd&sandbox_id=" + someSandbox + "&user=app "},
 		{args: build("--registry-password-stdin"), stdin: "\ufeff pw \r\n", sent: `"registry_password":" pw "`},
 		{args: create("--api-key", "other\r\n"), sent: "other  {"},
 	} {

@@ -27,13 +27,13 @@ func TestServerTextCannotDriveTheTerminal(t *testing.T) {
 		status         int
 		response, args string
 	}{
-		{http.StatusBadRequest, `{"error":{"code":"invalid_input","message":X,"cause":X,"remedy":X}}`, "sandbox rm a b"},
+		{http.StatusBadRequest, `{"error":{"code":"invalid_input","message":X,"cause":X,"remedy":X}}`, "sandbox rm a " + someSandbox},
 		{http.StatusOK, `{"sandbox":{"host_id":X,"reason":X,"labels":{X:X}}}`, "sandbox info s"},
 		{http.StatusOK, `{"data":[{"alias":X,"image_info":X,"last_error":X}]}`, "tpl list"},
 		{http.StatusOK, `{"job":{"status":"FAILED","phase":X,"error_message":X}}`, "tpl watch j"},
 		{http.StatusOK, `{"lines":[{"line":X}],"ended":true}`, "tpl logs j"},
-		{http.StatusOK, `{"warnings":[X]}`, "sandbox rm a"},
-		{http.StatusOK, `{"exit":{"code":0,"reason":X}}`, "sandbox exec s true"},
+		{http.StatusOK, `{"warnings":[X]}`, "sandbox rm " + someSandbox},
+		{http.StatusOK, `{"exit":{"code":0,"reason":X}}`, "sandbox exec " + someSandbox + " true"},
 	} {
 		for _, output := range []string{"table", "json", "yaml"} {
 			x := against(t, c.status, fill(c.response), "", append(strings.Fields(c.args), "-o", output)...)
@@ -50,7 +50,7 @@ func TestServerTextCannotDriveTheTerminal(t *testing.T) {
 			t.Errorf("-o %s reads back as %q, %v", output, got.Reason, err)
 		}
 	}
-	if x := against(t, http.StatusOK, hostile, "", "sandbox", "cp", "s:/f", "-"); x.stdout != hostile {
+	if x := against(t, http.StatusOK, hostile, "", "sandbox", "cp", someSandbox+":/f", "-"); x.stdout != hostile {
 		t.Errorf("a file's data became %q", x.stdout)
 	}
 }

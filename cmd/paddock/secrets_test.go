@@ -31,17 +31,17 @@ func TestSecretCommands(t *testing.T) {
 			sent: `"inject":[{"domain":"a.example","header":"K","value":"hunter2,b"}]`, printed: "add --allow-out 'a.example'",
 		},
 		{
-			args: "sandbox egress s", response: `{"sandbox":{},"entries":[{"allow_out":"a.example"},{"name":"\u001b[2J","allow_out":"$(id)"},{"allow_out":"a.example"},{"allow_out":"192.0.2.1"}]}`,
-			sent: "sandbox_id=s", printed: "paddock sandbox update s --add-allow-out a.example,192.0.2.1\n",
+			args: "sandbox egress " + someSandbox, response: `{"sandbox":{},"entries":[{"allow_out":"a.example"},{"name":"\u001b[2J","allow_out":"$(id)"},{"allow_out":"a.example"},{"allow_out":"192.0.2.1"}]}`,
+			sent: "sandbox_id=" + someSandbox, printed: "paddock sandbox update " + someSandbox + " --add-allow-out a.example,192.0.2.1\n",
 		},
 		{
-			args: "sandbox egress s", printed: " --add-allow-out c.example\n",
+			args: "sandbox egress " + someSandbox, printed: " --add-allow-out c.example\n",
 			response: `{` + sandbox + `,"entries":[{"allow_out":"a.example"},{"allow_out":"192.0.2.1"},{"allow_out":"b.example"},
 				{"name":"b.example","verdict":"allowed"},{"name":"c.example","verdict":"allowed"},{"allow_out":"c.example"}]}`,
 		},
-		{args: "sandbox update s --add-allow-out a.example,c.example", response: `{` + sandbox + `}`, sent: `{"allowOut":["a.example","192.0.2.0/24","c.example"],` + rest + `}`},
-		{args: "sandbox update s --add-allow-out c.example", response: anySuccess, sent: `{"allowOut":["c.example"]}`},
-		{args: "sandbox update s --add-allow-out c.example --deny-out d.example", code: 2, printed: "one or the other"},
+		{args: "sandbox update " + someSandbox + " --add-allow-out a.example,c.example", response: `{` + sandbox + `}`, sent: `{"allowOut":["a.example","192.0.2.0/24","c.example"],` + rest + `}`},
+		{args: "sandbox update " + someSandbox + " --add-allow-out c.example", response: anySuccess, sent: `{"allowOut":["c.example"]}`},
+		{args: "sandbox update " + someSandbox + " --add-allow-out c.example --deny-out d.example", code: 2, printed: "one or the other"},
 		{args: "sandbox update s --allow-out c.example", response: `{` + sandbox + `}`, sent: `{"allowOut":["c.example"]}`, printed: "drops --inject 'a.example:K=${secrets.k}'"},
 	} {
 		x := against(t, http.StatusOK, c.response, c.stdin, strings.Fields(c.args)...)

@@ -27,6 +27,7 @@ var contract = []string{
 	"GET /cube/sandbox/decisions apiKey",
 	"GET /cube/sandbox/directory apiKey",
 	"GET /cube/sandbox/files apiKey",
+	"GET /cube/sandbox/find apiKey",
 	"GET /cube/sandbox/info apiKey",
 	"GET /cube/sandbox/list apiKey",
 	"GET /cube/sandbox/queue apiKey",

@@ -44,6 +44,7 @@ const (
 	PathSandboxPreview   = "/cube/sandbox/preview"
 	PathSandboxList      = "/cube/sandbox/list"
 	PathSandboxInfo      = "/cube/sandbox/info"
+	PathSandboxFind      = "/cube/sandbox/find"
 	PathSandboxExec      = "/cube/sandbox/exec"
 	PathSandboxSignal    = "/cube/sandbox/exec/signal"
 	PathSandboxResize    = "/cube/sandbox/exec/resize"

@@ -24,6 +24,8 @@ var operations = []operation{
 	{"start a waiting create", 6, (*world).startWaiter},
 	{"serve a waiting create", 1, (*world).serveWaiter},
 	{"revoke a waiting create", 1, (*world).revokeWaiter},
+	{"reuse a name", 4, (*world).reuseName},
+	{"pass on a name", 2, (*world).passOnName},
 	{"delete", 2, func(w *world) { w.delete(w.pick()) }},
 
 	{"write", 6, func(w *world) { w.write(w.usable(w.pick())) }},

@@ -116,7 +116,7 @@ func (w *world) startWaiter() {
 	if len(w.waitersOf(w.tenant)) >= 2 {
 		return
 	}
-	x := &waiter{draft: w.draw(plainOptions), done: make(chan struct{})}
+	x := &waiter{draft: w.draw(slices.Concat(plainOptions, []option{withName})), done: make(chan struct{})}
 	x.request.Wait = client.MaxWait
 	w.logf("%s", describe("create in the background", x.request))
 	w.waiters = append(w.waiters, x)

@@ -77,7 +77,7 @@ type sandbox struct {
 	state
 	id, requestID string
 	tenant        *tenant
-	label         string
+	name, label   string
 	volume        *volume
 	origin        *snapshot // that it may roll back to, besides its own
 	pausedBy      string    // empty while it is running or idle
@@ -189,6 +189,9 @@ func (w *world) compareSandboxes() (err error) {
 		}
 		if got := settingsOf(shown); got != s.settings || shown.Tenant != s.tenant.name || s.label != "" && shown.Labels["mark"] != s.label {
 			w.failf("%s has %+v and the labels %v; want %+v and %q", s.id, got, shown.Labels, s.settings, s.label)
+		}
+		if shown.Name != s.name {
+			w.failf("%s has the name %q; want %q", s.id, shown.Name, s.name)
 		}
 		if ok = isPaused(shown); s.pausedBy == "" {
 			ok = shown.Status == client.SandboxRunning || shown.Idle && s.idlePauseMS > 0 || shown.Moving && w.draining

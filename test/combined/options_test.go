@@ -88,9 +88,9 @@ var plainOptions = []option{
 	}},
 }
 
-// singleOptions limit the hosts or need a grant.
+// singleOptions limit the hosts, need a grant, or do not suit a batch.
 var singleOptions = []option{
-	withPrivateNetwork, withCapability, withHostMount,
+	withName, withPrivateNetwork, withCapability, withHostMount,
 	{oneIn: 4, apply: drawHosts},
 	{oneIn: 4, apply: func(_ *world, d *draft) { d.request.Wait = client.MaxWait }},
 	{oneIn: 12, apply: func(w *world, d *draft) {

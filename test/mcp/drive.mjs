@@ -202,6 +202,28 @@ test('paddock mcp', async (t) => {
     await (await connect(['--session', 'all'])).ok('delete_sandbox', { sandbox_id: fork.sandbox_id })
   })
 
+  await t.test('every tool takes a name, and only of its own session', async () => {
+    const request = { template: 'base', name: 'notes', reuse: true }
+    const named = await mcp.ok('create_sandbox', request)
+    const again = await mcp.ok('create_sandbox', request)
+    assert.deepEqual([named.name, named.reused, again.sandbox_id, again.reused], ['notes', undefined, named.sandbox_id, true])
+    await mcp.fails('already_exists', 'create_sandbox', { ...request, reuse: false })
+    const other = await connect()
+    await other.fails('already_exists', 'create_sandbox', request)
+    await other.fails('sandbox_not_found', 'delete_sandbox', { sandbox_id: 'notes' })
+
+    const file = { sandbox_id: 'notes', path: '/named/a' }
+    await mcp.ok('write_file', { ...file, content: 'kept' })
+    assert.equal((await mcp.ok('read_file', file)).content, 'kept')
+    assert.deepEqual((await mcp.ok('list_files', { ...file, path: '/named' })).entries, [{ name: 'a', type: 'file' }])
+    assert.equal((await mcp.ok('run_command', { sandbox_id: 'notes', command: 'cat /named/a', timeout_seconds: 150 })).stdout.text, 'kept')
+    assert.ok((await mcp.ok('get_port_url', { sandbox_id: 'notes', port: 80 })).url.includes(named.sandbox_id))
+    const fork = await mcp.ok('fork_sandbox', { sandbox_id: 'notes' })
+    assert.equal(fork.name, undefined)
+    await mcp.ok('delete_sandbox', { sandbox_id: fork.sandbox_id })
+    assert.deepEqual(await mcp.ok('delete_sandbox', { sandbox_id: 'notes' }), { sandbox_id: named.sandbox_id })
+  })
+
   await t.test('an idle sandbox is deleted', async () => {
     const brief = await mcp.ok('create_sandbox', { template: 'base', idle_timeout_seconds: 1 })
     await eventually(async () => !(await ids(mcp)).includes(brief.sandbox_id))

@@ -50,7 +50,7 @@ func testSSH(t *testing.T, c *cluster.Cluster) {
 	for name, test := range map[string]func(sshRig){
 		"commands": sshCommands, "script": sshScript, "terminal": sshTerminal, "access": sshAccess, "lifecycle": sshLifecycle, "activity": sshActivity,
 		"run": sshIntoRun, "copies": sshCopies, "sftp": sshSFTP, "forwarding": sshForwarding, "idle": sshIdle,
-		"startup files": sshStartupFiles, "editor": sshEditorInRun,
+		"startup files": sshStartupFiles, "editor": sshEditorInRun, "names": sshNames,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -227,7 +227,9 @@ func sshAccess(r sshRig) {
 	r.wantRefusal("permission_denied", r.id, reader)
 	r.wantRefusal("sandbox_not_found", r.id, neighbor)
 	r.wantRefusal("sandbox_not_found", "i"+strings.Repeat("1", 24))
-	r.wantRefusal("invalid_input", "web")
+	r.wantRefusal("sandbox_not_found", "web")
+	r.wantRefusal("not_found", "db-1") // it could also abbreviate a run
+	r.wantRefusal("invalid_input", "a_b")
 	r.wantRefusal("invalid_input", "nobody@"+r.id)
 
 	// The server has only its user's rights, and the user's other processes cannot open its streams.
@@ -244,6 +246,15 @@ func sshAccess(r sshRig) {
 	r.Must("key", "revoke", id)
 	session.finish(255)
 	r.awaitNoProcess("sleep 605")
+}
+
+func sshNames(r sshRig) {
+	for _, name := range []string{"ide", "cafe"} { // they begin like a sandbox's ID and like a run's
+		named := r.newSandbox("--name", name, "--env", "COLOR="+name)
+		wantEqual(r.t, "by name", r.must("ssh", name+".paddock", "echo $COLOR"), name+"\n")
+		wantEqual(r.t, "by the end of its ID", r.Must("sandbox", "ssh", "dev@"+named.id[17:], "--", "echo $COLOR"), name+"\n")
+		r.Must("sandbox", "delete", name)
+	}
 }
 
 func sshLifecycle(r sshRig) {

@@ -2,6 +2,7 @@ package scale_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -133,7 +134,7 @@ func (r *rig) reads() map[string]func() {
 	must(r.t, yaml.Unmarshal(api.Master, &document))
 	sleeper, job := own(r.History), scale.ID("job-", own(r.Templates+r.Queued-10))
 	values := map[string]string{
-		"sandbox_id": scale.ID("i", sleeper+r.Sleeping/7*7+7), "template_id": scale.ID("tpl-", 1), "artifact_id": scale.ID("rfs-", 1), "job_id": job, "build_id": job, "node_id": "host-001", "limit": "20",
+		"sandbox_id": scale.ID("i", sleeper+r.Sleeping/7*7+7), "template_id": scale.ID("tpl-", 1), "artifact_id": scale.ID("rfs-", 1), "job_id": job, "build_id": job, "node_id": "host-001", "limit": "20", "ref": "a-name",
 	}
 	targets := map[string]string{"a queued job": "/cube/template/from-image?job_id=" + job, "a template": roleapi.PathTemplate + "?template_id=" + values["template_id"]}
 	for path, item := range document.Paths {
@@ -161,6 +162,7 @@ func (r *rig) reads() map[string]func() {
 	} {
 		targets["a list with "+name] = roleapi.PathSandboxList + "?limit=20&" + filter
 	}
+	targets[roleapi.PathSandboxFind+" with the end of an ID"] = roleapi.PathSandboxFind + "?ref=89abcdef"
 	calls := map[string]func(){}
 	for name, target := range targets {
 		for who, key := range map[string]string{"tenant": r.Keys[0], "operator": scale.OperatorKey} {
@@ -204,7 +206,9 @@ func (r *rig) writes() []write {
 			q := scale.Request(requests)
 			change(&q)
 			resp, err := r.tenant.CreateSandbox(ctx, q)
-			created = append(created, resp.SandboxID)
+			if !resp.Reused {
+				created = append(created, resp.SandboxID)
+			}
 			return err
 		}
 	}
@@ -215,6 +219,12 @@ func (r *rig) writes() []write {
 			q.Labels["team"] = "a"
 			q.Affinity = &client.Affinity{Spread: []client.SpreadConstraint{{Key: scheduler.LabelZone, MaxSkew: 1, Labels: map[string]string{"team": "a"}}}}
 		})},
+		{"a named create", create(func(q *client.SandboxCreateRequest) { q.Name, q.Reuse = fmt.Sprint("box-", requests), true })},
+		{"a reuse", create(func(q *client.SandboxCreateRequest) { q.Name, q.Reuse = "shared", true })},
+		{"a find by the end of an ID", func(ctx context.Context) error {
+			_, err := r.tenant.FindSandbox(ctx, created[0][17:])
+			return err
+		}},
 		{"a pause", func(ctx context.Context) error {
 			sleeper = own(sleeper + 1)
 			_, err := r.tenant.PauseSandbox(ctx, client.PauseRequest{SandboxID: scale.ID("i", sleeper+r.Sleeping/7*7-49)})

@@ -149,6 +149,7 @@ var masterRoutes = map[string]probe{
 	"GET /cube/sandbox/list":           {list, "?all=true"},
 	"GET /cube/sandbox/metrics":        {list, ""},
 	"GET /cube/sandbox/info":           {read, sandboxQuery + "&tokens=true"},
+	"GET /cube/sandbox/find":           {read, "?ref=SANDBOX"},
 	"GET /cube/sandbox/decisions":      {read, sandboxQuery},
 	"GET /cube/sandbox/logs":           {read, sandboxQuery},
 	"POST /cube/sandbox":               {write, templateBody},

@@ -46,3 +46,28 @@ spec('create a sandbox with a size, a volume and a secret', async ({ page, open,
   await cli('secret', 'delete', name);
   await cli('tpl', 'delete', name);
 });
+
+spec('name a sandbox, and find it by its name', async ({ page, open, check, api, cli }) => {
+  const name = unique('named');
+  const create = async () => {
+    await open('/sandboxes');
+    await button(page, 'Create sandbox').first().click();
+    await page.getByRole('dialog').getByLabel('Name', { exact: true }).fill(name);
+    await button(page.getByRole('dialog'), 'Create').click();
+  };
+  await create();
+  await page.getByRole('heading', { name }).waitFor();
+  const { sandbox_id: id } = await api('GET', `/cube/sandbox/find?ref=${name}`);
+  await page.getByText(id).waitFor();
+
+  await create();
+  await page.getByRole('dialog').getByRole('alert').getByText(id).waitFor();
+
+  await open(`/sandboxes?q=${name}`);
+  const link = page.getByRole('link', { name, exact: true });
+  await link.waitFor();
+  await check('sandboxes-named');
+  await link.click();
+  await page.waitForURL(`**/sandboxes/${id}`);
+  await cli('sandbox', 'delete', name);
+});

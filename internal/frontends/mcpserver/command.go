@@ -46,7 +46,7 @@ func (s *server) runCommand(ctx context.Context, in commandInput) (commandOutput
 	case in.Background && (in.Timeout != nil || in.Stdin != ""):
 		return commandOutput{}, fault.New(fault.InvalidInput, "a background command cannot have timeout_seconds or stdin")
 	}
-	if _, err := s.sandbox(ctx, in.SandboxID); err != nil {
+	if _, err := s.sandbox(ctx, &in.sandboxRef); err != nil {
 		return commandOutput{}, err
 	}
 	r := client.ExecRequest{

@@ -26,14 +26,14 @@ type pathRef struct {
 }
 
 // check requires an absolute path, because commands and file copies resolve relative ones differently.
-func (s *server) check(ctx context.Context, in pathRef) error {
+func (s *server) check(ctx context.Context, in *pathRef) error {
 	if !path.IsAbs(in.Path) {
 		return fault.New(fault.InvalidInput, "path %q: must be absolute", in.Path)
 	}
 	if len(in.Path) > maxPathBytes {
 		return fault.New(fault.InvalidInput, "path %.80q...: longer than %d bytes", in.Path, maxPathBytes)
 	}
-	_, err := s.sandbox(ctx, in.SandboxID)
+	_, err := s.sandbox(ctx, &in.sandboxRef)
 	return err
 }
 
@@ -53,7 +53,7 @@ func (s *server) readFile(ctx context.Context, in readInput) (readOutput, error)
 	if in.Offset < 0 {
 		return readOutput{}, fault.New(fault.InvalidInput, "offset %d: must not be negative", in.Offset)
 	}
-	if err := s.check(ctx, in.pathRef); err != nil {
+	if err := s.check(ctx, &in.pathRef); err != nil {
 		return readOutput{}, err
 	}
 	w := &window{skip: in.Offset, limit: s.MaxOutput}
@@ -101,7 +101,7 @@ func (s *server) writeFile(ctx context.Context, in writeInput) (out writeOutput,
 	if len(data) > maxWriteBytes {
 		return out, &fault.Error{Code: fault.InvalidInput, Message: "content exceeds 4 MiB", Remedy: "write it in parts, and join them with run_command"}
 	}
-	if err := s.check(ctx, in.pathRef); err != nil {
+	if err := s.check(ctx, &in.pathRef); err != nil {
 		return out, err
 	}
 	out.Bytes, err = s.api.WriteFile(ctx, in.SandboxID, in.Path, bytes.NewReader(data))
@@ -140,7 +140,7 @@ type listOutput struct {
 const entryOverhead = len(`{"name":"","type":""},`)
 
 func (s *server) listFiles(ctx context.Context, in pathRef) (listOutput, error) {
-	if err := s.check(ctx, in); err != nil {
+	if err := s.check(ctx, &in); err != nil {
 		return listOutput{}, err
 	}
 	w := &window{limit: s.MaxOutput}

@@ -29,7 +29,7 @@ func (s *server) portURL(ctx context.Context, in portInput) (portOutput, error) 
 	if s.ProxyURL == nil {
 		return portOutput{}, &fault.Error{Code: fault.BadConfig, Message: "the proxy's address is unknown", Remedy: "start `paddock mcp` with --proxy-url"}
 	}
-	b, err := s.expose(ctx, in.SandboxID, in.Port)
+	b, err := s.expose(ctx, in.sandboxRef, in.Port)
 	if err != nil {
 		return portOutput{}, err
 	}
@@ -45,10 +45,11 @@ func (s *server) portURL(ctx context.Context, in portInput) (portOutput, error) 
 
 // expose lists a port, so that the proxy also reaches a server on the sandbox's loopback
 // interface. It leaves the ports of other sandboxes alone: listing one closes the unlisted ones.
-func (s *server) expose(ctx context.Context, id string, port int32) (*client.Sandbox, error) {
+func (s *server) expose(ctx context.Context, ref sandboxRef, port int32) (*client.Sandbox, error) {
 	s.exposing.Lock()
 	defer s.exposing.Unlock()
-	b, err := s.sandbox(ctx, id)
+	b, err := s.sandbox(ctx, &ref)
+	id := ref.SandboxID
 	switch {
 	case err != nil:
 		return nil, err

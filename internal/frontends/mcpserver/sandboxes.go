@@ -9,6 +9,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // SessionLabel marks the sandboxes that a server has created.
@@ -21,7 +22,7 @@ const (
 )
 
 type sandboxRef struct {
-	SandboxID string `json:"sandbox_id" jsonschema:"ID of the sandbox"`
+	SandboxID string `json:"sandbox_id" jsonschema:"ID or name of the sandbox"`
 }
 
 type page struct {
@@ -30,26 +31,38 @@ type page struct {
 
 type sandboxInfo struct {
 	SandboxID   string `json:"sandbox_id"`
+	Name        string `json:"name,omitempty"`
 	Status      string `json:"status"`
 	TemplateID  string `json:"template_id"`
 	IdleTimeout int64  `json:"idle_timeout_seconds" jsonschema:"-1 means none"`
 	ExpiresAt   string `json:"expires_at,omitempty" jsonschema:"when the idle timeout expires, unless the sandbox is used"`
+	Reused      bool   `json:"reused,omitempty" jsonschema:"create_sandbox returned a sandbox that already existed"`
 }
 
 func infoOf(b *client.Sandbox) sandboxInfo {
-	return sandboxInfo{SandboxID: b.SandboxID, Status: b.Status, TemplateID: b.TemplateID, IdleTimeout: b.Timeout, ExpiresAt: b.EndAt}
+	return sandboxInfo{SandboxID: b.SandboxID, Name: b.Name, Status: b.Status, TemplateID: b.TemplateID, IdleTimeout: b.Timeout, ExpiresAt: b.EndAt}
 }
 
 func (s *server) created(b *client.Sandbox) bool { return b.Labels[SessionLabel] == s.Session }
 
-// sandbox returns a sandbox that the tools may use. Every tool that takes an ID calls it first.
-func (s *server) sandbox(ctx context.Context, id string) (*client.Sandbox, error) {
-	b, err := s.api.GetSandbox(ctx, id)
-	if errors.Is(err, fault.SandboxNotFound) || err == nil && !s.AllSandboxes && !s.created(b) {
+func (s *server) mayUse(b *client.Sandbox) bool { return s.AllSandboxes || s.created(b) }
+
+// sandbox returns a sandbox that the tools may use, and replaces a name in ref with its ID. Every tool that takes a
+// sandbox calls it first, and so acts on the one that was checked.
+func (s *server) sandbox(ctx context.Context, ref *sandboxRef) (*client.Sandbox, error) {
+	get := s.api.FindSandbox
+	if sandbox.CheckID(ref.SandboxID) == nil {
+		get = s.api.GetSandbox
+	}
+	b, err := get(ctx, ref.SandboxID)
+	if errors.Is(err, fault.SandboxNotFound) || err == nil && !s.mayUse(b) {
 		return nil, &fault.Error{
-			Code: fault.SandboxNotFound, Message: "this session has no sandbox " + id,
-			Remedy: "use an ID from list_sandboxes or create_sandbox; other sandboxes need `paddock mcp --all-sandboxes`",
+			Code: fault.SandboxNotFound, Message: "this session has no sandbox " + ref.SandboxID,
+			Remedy: "use an ID or name from list_sandboxes or create_sandbox; other sandboxes need `paddock mcp --all-sandboxes`",
 		}
+	}
+	if err == nil {
+		ref.SandboxID = b.SandboxID
 	}
 	return b, err
 }
@@ -96,6 +109,8 @@ func (s *server) listSandboxes(ctx context.Context, in page) (sandboxList, error
 
 type createInput struct {
 	Template    string            `json:"template,omitempty" jsonschema:"alias or ID from list_templates; required unless that list names a default"`
+	Name        string            `json:"name,omitempty" jsonschema:"name that the other tools accept as sandbox_id: lowercase letters, digits and hyphens"`
+	Reuse       bool              `json:"reuse,omitempty" jsonschema:"if a sandbox already has the name, return it, with the template and settings that it has"`
 	Env         map[string]string `json:"env,omitempty" jsonschema:"environment variables for all commands"`
 	IdleTimeout *int64            `json:"idle_timeout_seconds,omitempty" jsonschema:"delete the sandbox after this long without use; 1 to 86400"`
 }
@@ -109,18 +124,33 @@ func (s *server) createSandbox(ctx context.Context, in createInput) (sandboxInfo
 	if err != nil {
 		return sandboxInfo{}, err
 	}
+	if in.Reuse && in.Name != "" { // a reuse would resume another session's sandbox
+		if b, err := s.api.FindSandbox(ctx, in.Name); err == nil && !s.mayUse(b) {
+			return sandboxInfo{}, nameTaken(in.Name)
+		}
+	}
 	resp, err := s.api.CreateSandbox(ctx, client.SandboxCreateRequest{
-		TemplateID: template, Envs: in.Env, Network: s.Network, Secure: new(true),
+		Name: in.Name, Reuse: in.Reuse, TemplateID: template, Envs: in.Env, Network: s.Network, Secure: new(true),
 		Labels: map[string]string{SessionLabel: s.Session}, Timeout: new(client.Seconds(timeout)), OnTimeout: client.OnTimeoutKill,
 	})
-	if err != nil {
+	switch {
+	case errors.Is(err, fault.AlreadyExists), resp.Reused && !s.mayUse(resp.Sandbox):
+		return sandboxInfo{}, nameTaken(in.Name)
+	case err != nil:
 		return sandboxInfo{}, err
 	}
-	return infoOf(resp.Sandbox), nil
+	info := infoOf(resp.Sandbox)
+	info.Reused = resp.Reused
+	return info, nil
+}
+
+// nameTaken omits the holder's ID, because that may be another session's.
+func nameTaken(name string) error {
+	return &fault.Error{Code: fault.AlreadyExists, Message: "a sandbox has the name " + name, Remedy: "choose another name; if list_sandboxes shows that sandbox, reuse returns it"}
 }
 
 func (s *server) forkSandbox(ctx context.Context, in sandboxRef) (sandboxInfo, error) {
-	parent, err := s.sandbox(ctx, in.SandboxID)
+	parent, err := s.sandbox(ctx, &in)
 	if err != nil {
 		return sandboxInfo{}, err
 	}
@@ -159,7 +189,7 @@ func (s *server) adopt(ctx context.Context, id string, parent *client.Sandbox) (
 }
 
 func (s *server) deleteSandbox(ctx context.Context, in sandboxRef) (sandboxRef, error) {
-	if _, err := s.sandbox(ctx, in.SandboxID); err != nil {
+	if _, err := s.sandbox(ctx, &in); err != nil {
 		return in, err
 	}
 	return in, s.api.DeleteSandbox(ctx, in.SandboxID)

@@ -184,7 +184,7 @@ func RecordCreate(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
 		volumes = append(volumes, m.Name)
 	}
 	return Record(ctx, tx, ActionSandboxCreate, string(s.ID), "template", string(s.TemplateID), "snapshot", string(s.Lifecycle.Snapshot), "secure", strconv.FormatBool(s.Lifecycle.AccessToken != ""),
-		"volumes", strings.Join(volumes, ","))
+		"volumes", strings.Join(volumes, ","), "name", s.Name)
 }
 
 func parseFilter(r *http.Request) (templatedb.AuditFilter, error) {

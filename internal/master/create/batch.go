@@ -136,6 +136,8 @@ func (svc *Service) newBatch(ctx context.Context, req *client.SandboxBatchReques
 		return nil, fault.New(fault.InvalidInput, "count and requests cannot both be set")
 	case hasVolumes(req.SandboxCreateRequest) || slices.ContainsFunc(req.Requests, hasVolumes):
 		return nil, fault.New(fault.Unsupported, "a batch cannot mount volumes for writing: mount them read-only, or create each sandbox with a request of its own")
+	case hasName(req.SandboxCreateRequest) || slices.ContainsFunc(req.Requests, hasName):
+		return nil, &fault.Error{Code: fault.Unsupported, Message: "a batch cannot name its sandboxes", Remedy: "create each named sandbox with a request of its own, or give the batch a label"}
 	case len(req.Requests) > 0 && len(req.NamedVolumes) > 0:
 		return nil, fault.New(fault.InvalidInput, "named_volumes: set it on each of the requests, not on the batch")
 	case n < 1 || n > client.MaxBatch || req.Count < 0:

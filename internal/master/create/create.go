@@ -55,8 +55,13 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	if err == nil && job.wait == 0 {
 		job.wait, err = svc.defaultWait(r.Context(), req)
 	}
+	var other *reused
 	if err == nil {
-		err = svc.createWhenBuilt(r, job)
+		other, err = svc.createOrReuse(r, job, req)
+	}
+	if other != nil {
+		svc.respondReused(w, r, req.RequestID, other, err)
+		return
 	}
 	svc.observeCreate(start.Add(job.waited), err)
 	if err != nil {

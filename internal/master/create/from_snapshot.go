@@ -35,7 +35,7 @@ func (p *plan) readSnapshot(ctx context.Context, tx *store.Tx) (err error) {
 }
 
 // inherit fills the request's unset fields from the snapshot's sandbox: program, size, privileges,
-// network and timeout. Labels are not inherited.
+// network and timeout. Labels and the name are not inherited.
 func (p *plan) inherit() error {
 	if p.inherited { // a retried transaction would take the inherited values for the request's own
 		return nil

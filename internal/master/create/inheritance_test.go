@@ -31,6 +31,8 @@ var inheritanceOf = map[string]inheritance{
 	"Wait":          notInherited,
 	"Namespace":     notInherited,
 	"Labels":        notInherited,
+	"Name":          notInherited,
+	"Reuse":         notInherited,
 	"LegacyNetwork": notInherited, // stored as Network
 
 	"Image":            notInherited, // stored as TemplateID

@@ -147,7 +147,7 @@ func (p *plan) instanceType() string { return cmp.Or(p.req.InstanceType, p.templ
 
 // checkCreate validates the parts of a request that do not depend on its template.
 func checkCreate(r *client.SandboxCreateRequest) (err error) {
-	if err := cmp.Or(spec.CheckRequestID(r.RequestID), checkImageFields(r), spec.CheckNoInherit(r.NoInherit)); err != nil {
+	if err := cmp.Or(spec.CheckRequestID(r.RequestID), checkImageFields(r), spec.CheckNoInherit(r.NoInherit), checkName(r)); err != nil {
 		return err
 	}
 	if r.Network, r.LegacyNetwork, err = spec.NormalizeNetwork(r.Network, r.LegacyNetwork); err != nil {
@@ -226,7 +226,7 @@ func (p *plan) merge() error {
 	if err != nil {
 		return err
 	}
-	p.row = sandbox.Sandbox{ID: sandbox.ID(id.New(sandbox.IDPrefix)), Tenant: p.owner, TemplateID: p.template.ID, Resources: p.spec.Resources, Metadata: p.spec.Labels, Request: stored}
+	p.row = sandbox.Sandbox{ID: sandbox.ID(id.New(sandbox.IDPrefix)), Tenant: p.owner, Name: p.req.Name, TemplateID: p.template.ID, Resources: p.spec.Resources, Metadata: p.spec.Labels, Request: stored}
 	return p.setLifecycle()
 }
 

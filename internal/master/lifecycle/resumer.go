@@ -159,22 +159,29 @@ func (r *resumer) sleep(ctx context.Context) error {
 	return r.polls.Wait(ctx)
 }
 
-// leadKey groups calls. A resume that does not wait for room must not wait for a wake-up that does.
+// leadKey groups calls. A resume that does not wait for room must not wait for a wake-up that does, nor that
+// for a patient resume, which may wait much longer.
 type leadKey struct {
-	id   sandbox.ID
-	wake bool
+	id            sandbox.ID
+	wake, patient bool
 }
 
 // lead lets one call at a time go on. So calls share one place in the queue, and no attempt on the old host cancels
 // the move of another call.
 func (r *resumer) lead(ctx context.Context) error {
-	key, done := leadKey{r.id, r.call.Wakes(r.row)}, make(chan struct{})
+	key, done := leadKey{r.id, r.call.Wakes(r.row), r.call.Patient}, make(chan struct{})
 	other, busy := r.svc.resuming.LoadOrStore(key, done)
 	if !busy {
 		r.Leads, r.endLead = true, func() { r.svc.resuming.Delete(key); close(done) }
 		return r.read(ctx) // another call may have just finished
 	}
+	var expired <-chan time.Time
+	if r.call.Patient { // the other call has a deadline of its own
+		expired = time.After(time.Until(r.deadline))
+	}
 	select {
+	case <-expired:
+		return backlog.Expired(fault.New(fault.NoCapacity, "another call is still waiting to resume it"))
 	case <-other.(chan struct{}): // the map has no other type
 		return r.read(ctx)
 	case <-ctx.Done():

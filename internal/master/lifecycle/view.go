@@ -49,7 +49,7 @@ func sandboxView(s sandbox.Sandbox, tenant string) client.Sandbox {
 		EndAt: httpapi.OptionalTimestamp(s.ExpiresAt), SandboxID: string(s.ID), Tenant: tenant, Status: roleapi.SandboxStatus.WireName(s.State), HostID: string(s.HostID), TemplateID: string(s.TemplateID), SandboxIP: s.IP,
 		MilliCPU: s.Resources.MilliCPU, MemBytes: s.Resources.MemBytes, DiskBytes: s.Resources.DiskBytes, Labels: s.Metadata, Reason: s.Reason, CreatedAt: httpapi.Timestamp(s.CreatedAt),
 	}
-	view.NamedVolumes, view.Moving = spec.NamedVolumes(s), s.Moving()
+	view.Name, view.NamedVolumes, view.Moving = s.Name, spec.NamedVolumes(s), s.Moving()
 	view.IdlePauseMS, view.Idle, view.Phase = spec.IdlePauseMS(s), s.Idle(), string(s.Phase())
 	if l.Timeout > 0 {
 		view.Timeout = int64(l.Timeout / time.Second)

@@ -45,7 +45,9 @@ func (r *resumer) authorize(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.Authorized, r.deadline = true, time.Now().Add(r.svc.TransitionTimeout)
+	if r.Authorized = true; !r.call.Patient {
+		r.deadline = time.Now().Add(r.svc.TransitionTimeout)
+	}
 	r.stopWanting = periodic.Start(ctx, wakePoll, func(ctx context.Context) {
 		_ = r.svc.want(ctx, r.id) // the next poll retries
 	})
@@ -89,7 +91,7 @@ func (r *resumer) queue(ctx context.Context) error {
 	case r.unqueued && r.delays.Wait(ctx) != nil:
 		return r.failure
 	}
-	room, err := r.svc.awaitRoom(ctx, r.row, r.deadline, r.room)
+	room, err := r.svc.awaitRoom(ctx, r.row, r.call, r.deadline, r.room)
 	if err != nil && !errors.Is(err, errWakeOutdated) {
 		return err
 	}
@@ -111,13 +113,13 @@ func (r *resumer) releaseRoom() {
 }
 
 // awaitRoom is Backlog.Wait for a wake-up.
-func (svc *Service) awaitRoom(ctx context.Context, s sandbox.Sandbox, deadline time.Time, lost *backlog.Room) (*backlog.Room, error) {
+func (svc *Service) awaitRoom(ctx context.Context, s sandbox.Sandbox, call sandbox.Call, deadline time.Time, lost *backlog.Room) (*backlog.Room, error) {
 	serving, stop := serve.UntilShutdown(ctx)
 	defer stop()
 	needed, cancel := context.WithCancelCause(serving)
 	defer cancel(nil)
 	defer periodic.Start(needed, wakePoll, func(ctx context.Context) {
-		if now, err := svc.DB.Sandbox(ctx, s.ID); err == nil && (!now.WakesOnUse() || now.HostID != s.HostID) {
+		if now, err := svc.DB.Sandbox(ctx, s.ID); err == nil && (!now.WakesOnUse() && !call.Wakes(now) || now.HostID != s.HostID) {
 			cancel(errWakeOutdated)
 		}
 	})()

@@ -53,8 +53,8 @@ func (all *matches) add(err error, visible bool, m client.LookupMatch) {
 func (svc Service) lookup(ctx context.Context, tx *store.Tx, text string) ([]client.LookupMatch, error) {
 	p, all := auth.PrincipalOf(ctx), matches{list: []client.LookupMatch{}}
 
-	s, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(text))
-	all.add(err, p.Sees(s.Tenant), client.LookupMatch{Kind: "sandbox", ID: text})
+	s, err := masterdb.FindSandbox(ctx, tx, text)
+	all.add(err, p.Sees(s.Tenant), client.LookupMatch{Kind: "sandbox", ID: string(s.ID), Name: s.Name})
 
 	d, err := masterdb.Template(ctx, tx, text)
 	all.add(err, true, client.LookupMatch{Kind: "template", ID: string(d.ID), Name: d.Alias})

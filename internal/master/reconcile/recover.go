@@ -65,9 +65,15 @@ func (rc *Reconciler) originOf(ctx context.Context, f host.Record, o orphan) (fr
 		if t.Deleted || errors.Is(err, fault.TenantNotFound) {
 			from.Tenant, err = tenant.OperatorOwner, nil
 			from.DropInjections()
+			if o.Kind == client.HostItemSandbox {
+				from.Name = "" // it must not take one of the operator's names
+			}
 		}
 		return err
 	})
+	if o.Kind == client.HostItemSandbox && sandbox.CheckName(from.Name) != nil {
+		from.Name = ""
+	}
 	from.row.Lifecycle.AccessToken = stored.GetAccessToken()
 	return from, err
 }
@@ -94,8 +100,15 @@ func (rc *Reconciler) recoverOrphan(ctx context.Context, q quarantine, o orphan)
 		items = []client.HostItem{o.HostItem}
 		switch o.Kind {
 		case client.HostItemSandbox:
-			var volumes []client.HostItem
-			volumes, err = rc.recoverSandbox(ctx, tx, q, o, from)
+			volumes, err := rc.recoverSandbox(ctx, tx, q, o, from)
+			if err != nil {
+				return err
+			}
+			s, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(o.ID))
+			if err != nil {
+				return err
+			}
+			items[0].Name = s.Name // a later sandbox may have it
 			items = append(items, volumes...)
 		case client.HostItemSnapshot:
 			err = recoverSnapshot(ctx, tx, q.host.ID, o.snapshot, from)
@@ -145,7 +158,7 @@ func recoverSnapshot(ctx context.Context, tx *store.Tx, at host.ID, k *hostpb.Sn
 func (rc *Reconciler) recoverSandbox(ctx context.Context, tx *store.Tx, q quarantine, o orphan, from origin) (volumes []client.HostItem, err error) {
 	b, size := o.sandbox, o.sandbox.GetResources()
 	s := sandbox.Sandbox{
-		ID: sandbox.ID(o.ID), Tenant: from.Tenant, TemplateID: template.ID(b.GetTemplateId()), HostID: q.host.ID, State: sandbox.State(o.State),
+		ID: sandbox.ID(o.ID), Tenant: from.Tenant, Name: from.Name, TemplateID: template.ID(b.GetTemplateId()), HostID: q.host.ID, State: sandbox.State(o.State),
 		Version: from.row.Version, IP: b.GetIp(), Metadata: from.row.Metadata, CreatedAt: b.GetCreatedAt().AsTime(),
 		Resources: host.Resources{MilliCPU: size.GetMilliCpu(), MemBytes: size.GetMemBytes(), DiskBytes: size.GetDiskBytes()},
 		Lifecycle: sandbox.Lifecycle{

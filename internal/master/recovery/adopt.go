@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -117,12 +118,25 @@ func (a *adoption) adoptSandbox(ctx context.Context, r durable.Record) error {
 	if err := a.publish(ctx, r, c, on); err != nil {
 		return err
 	}
+	if err := a.noteName(ctx, s); err != nil {
+		return err
+	}
 	for _, part := range r.Copy.Volumes {
 		if err := a.adoptHeldVolume(ctx, part.Name, part.ID, c, on); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// noteName adds to the report of the sandbox that was just published whether it has its name again.
+func (a *adoption) noteName(ctx context.Context, s sandbox.Sandbox) error {
+	row, err := sandboxdb.GetSandbox(ctx, a.tx, s.ID)
+	last := &a.done[len(a.done)-1]
+	if last.Object.Name = row.Name; row.Name != s.Name {
+		last.note = strings.TrimPrefix(last.note+"; a later sandbox has its name, "+s.Name, "; ")
+	}
+	return err
 }
 
 // restoredSandbox returns the row of a sandbox that is paused on a host, or on none. It has no deadline, so

@@ -14,7 +14,7 @@ const maxRecordBytes = 256 << 10
 // it, so that the row can be recovered. It is a stored format.
 type Record struct {
 	Tenant   string          `json:"tenant,omitempty"`
-	Name     string          `json:"name,omitempty"` // of a snapshot
+	Name     string          `json:"name,omitempty"`
 	Request  json.RawMessage `json:"request,omitempty"`
 	Network  json.RawMessage `json:"network,omitempty"`
 	Revision int64           `json:"revision,omitempty"` // of Network
@@ -23,7 +23,7 @@ type Record struct {
 
 // SandboxRecord returns the record of a sandbox.
 func SandboxRecord(s sandbox.Sandbox) Record {
-	return Record{Tenant: s.Tenant, Request: s.Request, Network: s.Lifecycle.Network, Revision: s.Lifecycle.Revision, Public: s.Lifecycle.TrafficToken == ""}
+	return Record{Tenant: s.Tenant, Name: s.Name, Request: s.Request, Network: s.Lifecycle.Network, Revision: s.Lifecycle.Revision, Public: s.Lifecycle.TrafficToken == ""}
 }
 
 // SnapshotRecord returns the record of a snapshot.

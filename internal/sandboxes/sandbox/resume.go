@@ -18,6 +18,7 @@ type Call struct {
 	Purpose       Purpose
 	FilesOnly     bool
 	AllowOutdated bool
+	Patient       bool // a resume waits for room, as a wake-up does
 	Hold          bool // no idle pause may begin until the caller is done
 }
 
@@ -93,7 +94,7 @@ func (c Call) Wakes(s Sandbox) bool {
 	case c.FilesOnly, c.AllowOutdated, c.Purpose == ForState, c.Purpose == ForDrain:
 		return false
 	case c.Purpose == ForResume:
-		return s.Idle()
+		return s.Idle() || c.Patient && s.State == Paused
 	case c.Purpose == ForChange:
 		s.Lifecycle.AutoResume = false
 	}

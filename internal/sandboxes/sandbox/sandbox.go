@@ -107,6 +107,7 @@ var Machine = fsm.Must(fsm.Spec[State, Event, fsm.None]{
 type Sandbox struct {
 	ID         ID
 	Tenant     string // its owner; empty: the operator's tenant
+	Name       string `json:",omitempty"` // optional; unique in its tenant until it has Ended
 	TemplateID template.ID
 	HostID     host.ID // empty until a host is chosen, and while only its durable copy exists
 	State      State

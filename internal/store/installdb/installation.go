@@ -21,6 +21,9 @@ const (
 // and times of return. Version 0.4.0 ignores them, so they are relied on only once that step is finalized.
 const StepCounters = 39
 
+// StepNames is the migration that added the names of sandboxes. Version 0.4.0 would neither check nor free them.
+const StepNames = 42
+
 // Installation is the row that every database has.
 type Installation struct {
 	ID     string

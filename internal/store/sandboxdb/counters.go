@@ -119,11 +119,16 @@ func count(tx *store.Tx, s sandbox.Sandbox, n int64) {
 	tx.Count(store.Counter{Tenant: s.Tenant, Name: name}, a, n)
 }
 
-// recordChange updates the counters and the index of labels after a write that turned one row of a sandbox into
-// another. It is not for a change of the labels.
+// recordChange updates the counters, the names and the index of labels after a write that turned one row of a sandbox
+// into another. It is not for a change of the labels.
 func recordChange(ctx context.Context, tx *store.Tx, was, now sandbox.Sandbox) error {
 	count(tx, was, -1)
 	count(tx, now, 1)
+	if holdsName(was) && now.Ended() {
+		if err := tx.DeleteLast(ctx, "sandbox_name", "entry", nameEntry(was.Tenant, was.Name)); err != nil {
+			return err
+		}
+	}
 	if was.Stored.Moving == now.Stored.Moving && now.State != sandbox.Terminated {
 		return nil
 	}

@@ -30,6 +30,9 @@ func sandboxEvent(s sandbox.Sandbox, what, e2b, reason string) eventdb.Event {
 	if !slices.Contains([]sandbox.State{sandbox.Allocating, sandbox.Starting, sandbox.Pausing, sandbox.Resuming, sandbox.RollingBack}, sandbox.State(what)) {
 		e.Labels = s.Metadata
 	}
+	if s.Name != "" {
+		e.Detail["name"] = s.Name
+	}
 	if e2b != "" {
 		e.E2BType = e2bPrefix + e2b
 	}

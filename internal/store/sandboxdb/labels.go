@@ -21,6 +21,9 @@ import (
 // movingDigest stands for the mark of a drain, which is indexed like a label.
 var movingDigest = digest("moving")
 
+// idEndDigest stands for the last digits of an ID, or of the end of one. They are indexed like a label too.
+func idEndDigest(id string) string { return digest("id " + id[max(0, len(id)-sandbox.MinIDEnd):]) }
+
 func digest(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:8])
@@ -51,10 +54,10 @@ func entryAt(digest string, at Cursor) string {
 func afterEntries(digest string) string { return digest + "g" }
 
 func entriesOf(s sandbox.Sandbox) (entries []string) {
-	if s.State == sandbox.Terminated {
+	if s.State == sandbox.Terminated || s.ID == "" {
 		return nil
 	}
-	digests := requireLabels(new(store.Where), s.Metadata)
+	digests := append(requireLabels(new(store.Where), s.Metadata), idEndDigest(string(s.ID)))
 	if s.Stored.Moving {
 		digests = append(digests, movingDigest)
 	}

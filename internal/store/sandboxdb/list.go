@@ -29,10 +29,11 @@ type Filter struct {
 	Limit         int       // default 1000
 	OldestFirst   bool
 	Labels        map[string]string // all must match
+	IDEnd         string            // see sandbox.IsIDEnd
 	// After is the last row of the previous page. Concurrent inserts and deletes do not affect paging.
 	After        Cursor
 	CreatedSince time.Time
-	Search       string // part of the ID, the host, a label, or the template's ID or alias
+	Search       string // part of the ID, the name, the host, a label, or the template's ID or alias
 	Ascending    bool   // in the order of creation; After then excludes earlier rows
 
 	IdleAsRunning bool  // for States, an idle sandbox counts as running
@@ -66,7 +67,12 @@ func (f Filter) query(ctx context.Context, tx *store.Tx) (q query, err error) {
 		found, args := search(ctx, tx, f.Search)
 		q.And(found, args...)
 	}
-	if q.label, err = f.bestLabel(ctx, tx, requireLabels(&q.Where, f.Labels)); q.label != "" {
+	digests := requireLabels(&q.Where, f.Labels)
+	if f.IDEnd != "" {
+		q.And("id LIKE ?", "%"+f.IDEnd)
+		digests = append(digests, idEndDigest(f.IDEnd))
+	}
+	if q.label, err = f.bestLabel(ctx, tx, digests); q.label != "" {
 		q.from = byLabel(tx)
 		q.And("entry > ? AND entry < ?", entryAt(q.label, Cursor{At: f.CreatedSince}), afterEntries(q.label))
 		return q, err
@@ -267,7 +273,7 @@ func (f Filter) split() (parts []Filter) {
 
 // CountSandboxes returns how many sandboxes match f, whatever its position and limit.
 func CountSandboxes(ctx context.Context, tx *store.Tx, f Filter) (n int64, _ error) {
-	if f.HostID == "" && f.TemplateID == "" && f.Search == "" && len(f.Labels) == 0 && f.ChangedBefore.IsZero() && f.ExpiredBy.IsZero() && f.CreatedSince.IsZero() {
+	if f.HostID == "" && f.TemplateID == "" && f.Search == "" && f.IDEnd == "" && len(f.Labels) == 0 && f.ChangedBefore.IsZero() && f.ExpiredBy.IsZero() && f.CreatedSince.IsZero() {
 		if n, counted, err := f.counted(ctx, tx); counted || err != nil {
 			return n, err
 		}
@@ -285,7 +291,7 @@ func search(ctx context.Context, tx *store.Tx, text string) (string, []any) {
 	if p := auth.PrincipalOf(ctx); !p.IsOperator() {
 		aliases, args = aliases+" AND (d.shared = 1 OR d.tenant = ?)", append(args, []byte(p.Tenant))
 	}
-	return tx.Search(text).In("id", "template_id", "host_id").InMap("metadata").
+	return tx.Search(text).In("id", "given_name", "template_id", "host_id").InMap("metadata").
 		Or("template_id IN (SELECT d.id FROM definition d WHERE "+aliases+")", args...).Where()
 }
 

@@ -9,7 +9,8 @@ import (
 )
 
 // RecoverSandbox stores a running or paused sandbox that its host already has, in place of a row that
-// is terminated or on no host. s.Version is that row's. Otherwise it returns fault.AlreadyExists.
+// is terminated or on no host. s.Version is that row's. Otherwise it returns fault.AlreadyExists. The sandbox
+// loses its name if a later one has that.
 func RecoverSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
 	return replaceSandbox(ctx, tx, s, func(old sandbox.Sandbox) bool { return old.State == sandbox.Terminated || old.Detached() })
 }
@@ -25,6 +26,14 @@ func replaceSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, replac
 		if _, err := tx.Exec(ctx, `DELETE FROM sandbox WHERE id = ?`, string(s.ID)); err != nil {
 			return err
 		}
+		if holdsName(old) {
+			if err := tx.DeleteKeys(ctx, "sandbox_name", "entry", []string{nameEntry(old.Tenant, old.Name)}); err != nil {
+				return err
+			}
+		}
+	}
+	if s.Name, err = reclaimName(ctx, tx, s); err != nil {
+		return err
 	}
 	added, err := insertSandbox(ctx, tx, s)
 	if err == nil {

@@ -74,6 +74,7 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{39, `ALTER TABLE host DROP COLUMN returned_us`},
 		{39, `ALTER TABLE host DROP COLUMN artifacts_digest`},
 		{41, `ALTER TABLE installation DROP COLUMN rewound_us`},
+		{42, `ALTER TABLE sandbox DROP COLUMN given_name`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {

@@ -33,6 +33,8 @@ func Run(t *testing.T, fresh, migrated Fresh) {
 		{"DuplicatesAreRejected", duplicatesAreRejected},
 		{"SpecsAreHeldByActiveJobs", specsAreHeldByActiveJobs},
 		{"ListsAreInOrder", listsAreInOrder},
+		{"SandboxNamesHaveOneHolder", sandboxNamesHaveOneHolder},
+		{"TheLaterSandboxKeepsAName", theLaterSandboxKeepsAName},
 		{"SandboxPagesSeek", sandboxPagesSeek},
 		{"PhasesInSQL", phasesInSQL},
 		{"IdlePauses", idlePauses},

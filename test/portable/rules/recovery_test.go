@@ -110,7 +110,7 @@ func backupAndStoreOnly(c *cluster) {
 		c.Must("volume", "create", name, "--size", "16Mi")
 	}
 	c.useVolume("deleted", "true", "")
-	changed := c.create(rig.Template, "--volume", "held:/data")
+	changed := c.create(rig.Template, "--volume", "held:/data", "--name", "changed")
 	c.Check(c.pauseDurably(changed))
 	backup := c.backUp()
 
@@ -124,7 +124,7 @@ func backupAndStoreOnly(c *cluster) {
 	c.Must("tpl", "share", "newer")
 	c.Must("tenant", "create", "acme")
 	created, err := client.New(c.URL, c.Must("key", "create", "--tenant", "acme", "--name", "test")).CreateSandbox(ctx, client.SandboxCreateRequest{
-		TemplateID: "newer", Containers: []client.Container{{Resources: &client.ResourceSpec{CPU: "1", Mem: "128Mi"}}},
+		TemplateID: "newer", Name: "added", Containers: []client.Container{{Resources: &client.ResourceSpec{CPU: "1", Mem: "128Mi"}}},
 	})
 	c.Check(err)
 	added := created.SandboxID
@@ -149,13 +149,13 @@ func backupAndStoreOnly(c *cluster) {
 	}
 
 	c.Master.Start()
-	c.recovers(nil, "adopt "+changed, "adopt held", "adopt unused", "adopt "+added, "adopt "+snapshot, "delete deleted")
+	c.recovers(nil, "adopt changed", "adopt held", "adopt unused", "adopt added", "adopt "+snapshot, "delete deleted")
 	c.recovers(nil)
 	c.useVolume("unused", "cat /data/file", "first")
-	c.soon("sandbox", "resume", changed)
+	c.soon("sandbox", "resume", "changed")
 	c.shell(changed, "pidof httpd >/dev/null; cat /data/file", "later")
 	c.Check(c.volumeIs("held", "IN_USE host1 OUTDATED"))
-	c.soon("sandbox", "resume", added)
+	c.soon("sandbox", "resume", "added", "--as-tenant", "acme")
 	c.shell(added, "cat /root/file; rm /root/file", "added")
 	c.Must("sandbox", "rollback", added, snapshot)
 	c.shell(added, "cat /root/file", "added")

@@ -27,7 +27,6 @@ var DockerHints = []Hint{
 	{atTopOrSandbox, "restart", "use `paddock sandbox pause`, and then `paddock sandbox resume --files-only`"},
 	{atTopOrSandbox, "attach", "`paddock sandbox shell` opens a shell, and `paddock sandbox logs --follow` shows the start command's output"},
 	{atTopOrSandbox, "port", "use `paddock sandbox url` or `paddock sandbox port-forward`"},
-	{atTopOrSandbox, "ps", "use `paddock sandbox list`"},
 	{"", "container containers sandboxes", "use `paddock sandbox`"},
 	{"", "template templates", "use `paddock tpl`"},
 	{"", "images", "use `paddock tpl list`"},

@@ -20,7 +20,7 @@ func Command(a *cli.App) *cobra.Command {
 	var since cli.TimeFlag
 	var follow bool
 	c := &cobra.Command{
-		Use: "events [ID|ALIAS]", Short: "List or follow the changes of sandboxes, templates, hosts and runs", Args: cli.Args(0, 1),
+		Use: "events [ID|NAME|ALIAS]", Short: "List or follow the changes of sandboxes, templates, hosts and runs", Args: cli.Args(0, 1),
 		Long: `List the latest events, of all objects or of one, in the order in which they happened. Events are kept
 for 7 days. With --follow, -o json prints one event on each line; its cursor continues after it.`,
 		Example: "  paddock events --type sandbox.terminated --since 1h\n  paddock events --follow -o json",

@@ -38,7 +38,7 @@ func findSubject(ctx context.Context, a *cli.App, api *client.Client, name strin
 		}
 	}
 	if err == nil && len(matches) == 0 {
-		a.Warnf("no event is about %q; pass the ID of a sandbox, template, job, host or run, or a template's alias", name)
+		a.Warnf("no event is about %q; pass the ID of a sandbox, template, job, host or run, a live sandbox's name, or a template's alias", name)
 	}
 	return name, err
 }

@@ -39,19 +39,22 @@ a slash. A new file gets the permission bits of its source; an existing file kee
   echo hello | paddock sandbox cp - $id:/tmp/hello.txt`,
 		RunE: func(c *cobra.Command, args []string) error {
 			into, target, in := remotePath(args[1])
-			from, source, out := remotePath(args[0])
+			box, source, out := remotePath(args[0])
 			if in == out {
 				return fault.New(fault.InvalidInput, "exactly one of %q and %q must be SANDBOX:/path", args[0], args[1])
 			}
-			err := a.WithClient(func(api *client.Client) error {
+			if in {
+				box = into
+			}
+			err := a.WithSandbox(c.Context(), box, func(api *client.Client, id string) error {
 				api = api.FilesAs(user)
 				if in {
 					if info, err := os.Stat(args[0]); args[0] != "-" && err == nil && info.IsDir() {
-						return uploadTree(c.Context(), a, api, args[0], into, target)
+						return uploadTree(c.Context(), a, api, args[0], id, target)
 					}
-					return upload(c.Context(), a, api, args[0], into, target)
+					return upload(c.Context(), a, api, args[0], id, target)
 				}
-				return download(c.Context(), a, api, from, source, args[1])
+				return download(c.Context(), a, api, id, source, args[1])
 			})
 			if err != nil || isStdout(a, args[1]) {
 				return err

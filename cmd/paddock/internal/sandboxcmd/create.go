@@ -21,9 +21,10 @@ func createCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "create [TEMPLATE|SNAPSHOT]", Short: "Create a sandbox from a template, snapshot or image", Args: spec.source.args,
 		Long: "Create a sandbox from a template (by ID or alias), a snapshot or an image, and print its ID.\n" +
-			"A sandbox from a snapshot inherits the settings that no flag gives, except labels.",
+			"A sandbox from a snapshot inherits the settings that no flag gives, except labels and the name.",
 		Example: `  id=$(paddock sandbox create app)
   paddock sandbox create app --timeout 15m --on-timeout pause --auto-resume
+  paddock sandbox create app --name dev --reuse
   paddock sandbox create app --wait 10m
   paddock sandbox create --image python:3.13 --cpu 2 --memory 4Gi
   paddock sandbox create app --count 3 -e MODE=test -l team=ml`,
@@ -45,7 +46,7 @@ func createCommand(a *cli.App) *cobra.Command {
 				if stop(); err != nil {
 					return err
 				}
-				if resp.Sandbox != nil {
+				if resp.Sandbox != nil && !resp.Reused {
 					if len(resp.Warnings) == 0 {
 						warnOverridden(a, res, resp.Sandbox)
 					}
@@ -53,6 +54,10 @@ func createCommand(a *cli.App) *cobra.Command {
 				}
 				return a.Show(resp, func(w io.Writer) {
 					cli.Printf(w, "%v\n", resp.SandboxID)
+					if resp.Reused {
+						cli.Printf(a.Stderr, "reused %s on %s, with the settings that it has\n", r.Name, resp.HostID)
+						return
+					}
 					cli.Printf(a.Stderr, "created on %s in %s ms\n", resp.HostID, resp.ExtInfo["cube-e2e"])
 					if resp.Sandbox != nil && (res != (client.ResourceSpec{}) || r.WritableLayerSize != "") {
 						cli.Printf(a.Stderr, "resources: %s\n", formatSizes(resp.Sandbox))
@@ -63,6 +68,8 @@ func createCommand(a *cli.App) *cobra.Command {
 	}
 	f := c.Flags()
 	spec.addTo(a, c, &r, &res)
+	addNameFlag(c, &r)
+	f.BoolVar(&r.Reuse, "reuse", false, "with --name: if a sandbox has the name, print its ID instead of failing, and resume it if it is paused")
 	f.IntVar(&batch.count, "count", 1, "number of sandboxes to create in one batch")
 	f.BoolVar(&batch.all, "all-or-nothing", false, "with --count: if any sandbox fails, create none; --wait implies it")
 	f.Var(&timeout, "timeout", "idle timeout, such as 15m or 1d; never or 0 means no timeout (default: a snapshot's, else never)")

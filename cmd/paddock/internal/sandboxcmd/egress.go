@@ -18,7 +18,7 @@ func egressCommand(a *cli.App) *cobra.Command {
 		Use: "egress SANDBOX", Short: "Show where a sandbox connected, and what was blocked", Args: cli.Args(1, 1),
 		Long:    "Show a sandbox's outbound traffic by destination and verdict. SENT and RECEIVED are in bytes.",
 		Example: "  paddock sandbox egress $id",
-		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+		RunE: a.RunWithSandbox(func(c *cobra.Command, api *client.Client, args []string) error {
 			log, err := api.SandboxEgress(c.Context(), args[0])
 			return a.ShowResult(log, err, func(w io.Writer) {
 				cli.PrintEgress(w, *log)

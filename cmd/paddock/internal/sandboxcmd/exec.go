@@ -53,7 +53,7 @@ runs in the background and its process ID is printed. Its output is then discard
   echo hello | paddock sandbox exec -i $id -- wc -c
   paddock sandbox exec -d $id -- sh -c 'make serve >/tmp/serve.log 2>&1'`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
-			r.SandboxID, r.Command = args[0], args[1:]
+			r.Command = args[1:]
 			a.WarnOfTakenFlags(c, r.Command)
 			if r.Envs, err = env.Values(a); err != nil {
 				return err
@@ -86,9 +86,13 @@ runs in the background and its process ID is printed. Its output is then discard
 				if c.Flags().Changed("timeout") {
 					a.Warnf("--timeout has no effect with --detach; to limit the command, run it under timeout(1)")
 				}
-				return a.WithClient(func(api *client.Client) error { return runDetached(c.Context(), a, api, r) })
 			}
-			return a.WithClient(func(api *client.Client) error { return runAttached(c.Context(), a, api, r, stdin, onTerminal) })
+			return a.WithSandbox(c.Context(), args[0], func(api *client.Client, id string) error {
+				if r.SandboxID = id; detach {
+					return runDetached(c.Context(), a, api, r)
+				}
+				return runAttached(c.Context(), a, api, r, stdin, onTerminal)
+			})
 		},
 	}
 	f := c.Flags()

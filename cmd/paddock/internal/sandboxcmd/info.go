@@ -18,6 +18,7 @@ import (
 
 func printSandbox(w io.Writer, s client.Sandbox) {
 	cli.Printf(w, "sandbox_id:\t%s\nstatus:\t%s\ntemplate_id:\t%s\nhost:\t%s\nip:\t%s\ncpu:\t%dm\nmemory:\t%d MiB\ndisk:\t%d MiB\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.MilliCPU, s.MemBytes>>20, s.DiskBytes>>20)
+	cli.Field(w, "name", s.Name)
 	cli.Field(w, "tenant", s.Tenant)
 	if s.ShmBytes > 0 {
 		cli.Printf(w, "shm:\t%s\n", sandbox.FormatBytes(s.ShmBytes))
@@ -97,7 +98,7 @@ func logsCommand(a *cli.App) *cobra.Command {
 		Use: "logs SANDBOX", Short: "Print the output of a sandbox's first process", Args: cli.Args(1, 1),
 		Long:    "Print the output of a sandbox's start command. That of \"paddock sandbox exec\" is not included.",
 		Example: "  paddock sandbox logs $id --tail 100",
-		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+		RunE: a.RunWithSandbox(func(c *cobra.Command, api *client.Client, args []string) error {
 			return api.SandboxLogs(c.Context(), args[0], a.Stdout, client.LogOptions{Tail: tail, Follow: follow})
 		}),
 	}
@@ -111,7 +112,14 @@ func metricsCommand(a *cli.App) *cobra.Command {
 		Use: "metrics [SANDBOX...]", Aliases: []string{"stats", "top"}, Short: "Show the resource usage of sandboxes", Args: cli.Args(0, -1),
 		Example: "  paddock sandbox metrics $id",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
-			list, err := api.GetSandboxUsage(c.Context(), args...)
+			ids := make([]string, len(args))
+			for i, arg := range args {
+				var err error
+				if ids[i], err = cli.SandboxID(c.Context(), api, arg); err != nil {
+					return err
+				}
+			}
+			list, err := api.GetSandboxUsage(c.Context(), ids...)
 			return a.ShowResult(list, err, cli.Table("SANDBOX_ID\tCPU_S\tMEM_MIB\tDISK_MIB\tRX_KIB\tTX_KIB\tPROCESSES\tOOM_KILLS", list, func(w io.Writer, u client.SandboxUsage) {
 				cli.Printf(w, "%s\t%s\t%d/%d\t%d/%d\t%d\t%d\t%d\t%d\n", u.SandboxID, strconv.FormatFloat(float64(u.CPUMicros)/1e6, 'f', 2, 64), u.MemBytes>>20, u.MemLimitBytes>>20, u.DiskBytes>>20, u.DiskLimitBytes>>20, u.RxBytes>>10, u.TxBytes>>10, u.Processes, u.OOMKills)
 			}))

@@ -31,7 +31,7 @@ func pauseCommand(a *cli.App) *cobra.Command {
 		Use: "pause SANDBOX...", Short: "Save sandboxes to disk and free their CPU and memory", Args: cli.Args(1, -1),
 		Example: "  paddock sandbox pause $id\n  paddock sandbox pause $id --durable",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
-			return cli.ShowEach(a, args, func(id string) (*client.Sandbox, error) {
+			return cli.ShowEachSandbox(c.Context(), a, api, args, func(id string) (*client.Sandbox, error) {
 				s, err := api.PauseSandbox(c.Context(), client.PauseRequest{SandboxID: id, Memory: memory(), Durable: durable})
 				if err != nil {
 					return nil, err
@@ -56,7 +56,7 @@ func resumeCommand(a *cli.App) *cobra.Command {
 		Use: "resume SANDBOX...", Short: "Resume paused sandboxes", Args: cli.Args(1, -1),
 		Example: "  paddock sandbox resume $id --timeout 1h",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
-			return cli.ShowEach(a, args, func(id string) (*client.Sandbox, error) {
+			return cli.ShowEachSandbox(c.Context(), a, api, args, func(id string) (*client.Sandbox, error) {
 				r := client.ResumeRequest{SandboxID: id, FilesOnly: filesOnly, AllowOutdated: allowOutdated}
 				if c.Flags().Changed("timeout") {
 					r.Timeout = new(a.Seconds(timeout.Duration))
@@ -89,11 +89,12 @@ restarts the timer. "never" disables the timeout, and 0 expires it immediately.`
 			if err := timeout.Set(args[1]); err != nil {
 				return fault.New(fault.InvalidInput, "duration %q: %v", args[1], err)
 			}
-			r := client.TimeoutRequest{SandboxID: args[0], OnTimeout: onTimeout, Timeout: a.Seconds(timeout.Duration)}
+			r := client.TimeoutRequest{OnTimeout: onTimeout, Timeout: a.Seconds(timeout.Duration)}
 			if c.Flags().Changed("auto-resume") {
 				r.AutoResume = &autoResume
 			}
-			return a.WithClient(func(api *client.Client) error {
+			return a.WithSandbox(c.Context(), args[0], func(api *client.Client, id string) error {
+				r.SandboxID = id
 				s, err := api.SetSandboxTimeout(c.Context(), r)
 				return a.ShowResult(s, err, func(w io.Writer) { cli.Printf(w, "%v\n", formatExpiry(*s)) })
 			})
@@ -112,7 +113,7 @@ func refreshCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "refresh SANDBOX", Short: "Restart a sandbox's idle timer", Args: cli.Args(1, 1),
 		Example: "  paddock sandbox refresh $id --duration 30m",
-		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+		RunE: a.RunWithSandbox(func(c *cobra.Command, api *client.Client, args []string) error {
 			s, err := api.RefreshSandbox(c.Context(), client.RefreshRequest{SandboxID: args[0], Duration: a.Seconds(d.Duration)})
 			return a.ShowResult(s, err, func(w io.Writer) { cli.Printf(w, "%v\n", formatExpiry(*s)) })
 		}),
@@ -134,7 +135,7 @@ replaces its previous value entirely. The policy includes the injection rules; -
 		Example: `  paddock sandbox update $id --port 8080 -l team=ml
   paddock sandbox update $id --allow-out '*.example.com'`,
 		RunE: func(c *cobra.Command, args []string) error {
-			r := client.SandboxUpdateRequest{SandboxID: args[0], Network: network.Config(a, c)}
+			r := client.SandboxUpdateRequest{Network: network.Config(a, c)}
 			if c.Flags().Changed("port") {
 				r.Ports = &ports
 			}
@@ -147,7 +148,8 @@ replaces its previous value entirely. The policy includes the injection rules; -
 			if r.Network == nil && len(add) == 0 && r.Ports == nil && r.Labels == nil {
 				return fault.New(fault.InvalidInput, "nothing to change: pass at least one flag")
 			}
-			return a.WithClient(func(api *client.Client) error {
+			return a.WithSandbox(c.Context(), args[0], func(api *client.Client, id string) error {
+				r.SandboxID = id
 				s, err := updateSandbox(c.Context(), a, api, r, add)
 				return a.ShowResult(s, err, func(w io.Writer) { printSandbox(w, *s) })
 			})
@@ -169,7 +171,7 @@ with them and connections made with them stop working. Processes keep running. W
 output has the new tokens.`,
 		Example: "  paddock sandbox rotate-tokens $id -o json",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
-			return cli.ShowEach(a, args, func(id string) (*client.Sandbox, error) {
+			return cli.ShowEachSandbox(c.Context(), a, api, args, func(id string) (*client.Sandbox, error) {
 				s, err := api.RotateSandboxTokens(c.Context(), client.RotateTokensRequest{SandboxID: id})
 				if err == nil {
 					cli.Printf(a.Stderr, "tokens rotated: %s\n", id)

@@ -35,7 +35,9 @@ defaults to PORT; 0 picks a free port. The sandbox is not idle while a connectio
 				}
 				pairs = append(pairs, p)
 			}
-			return a.WithClient(func(api *client.Client) error { return portForward(c.Context(), a, api, args[0], address, pairs) })
+			return a.WithSandbox(c.Context(), args[0], func(api *client.Client, id string) error {
+				return portForward(c.Context(), a, api, id, address, pairs)
+			})
 		},
 	}
 	c.Flags().StringVar(&address, "listen", "127.0.0.1", "local address to listen on; anyone who can reach it can reach the sandbox's ports")

@@ -19,7 +19,7 @@ and the host's free capacity. Processes keep running. A sandbox cannot shrink.`,
 			if r.CPU == "" && r.Mem == "" {
 				return fault.New(fault.InvalidInput, "nothing to resize: set --cpu or --memory")
 			}
-			return cli.ShowEach(a, args, func(id string) (*client.Sandbox, error) {
+			return cli.ShowEachSandbox(c.Context(), a, api, args, func(id string) (*client.Sandbox, error) {
 				s, err := api.ResizeSandbox(c.Context(), client.SandboxResizeRequest{SandboxID: id, CPU: r.CPU, Mem: r.Mem})
 				if err == nil && s != nil {
 					cli.Printf(a.Stderr, "resized: %s has %s\n", id, formatSizes(s))

@@ -61,6 +61,7 @@ If paddock is killed or loses its connection for good, the sandbox is deleted th
 	f := c.Flags()
 	f.SetInterspersed(false)
 	r.spec.addTo(a, c, &r.create, &r.resources)
+	addNameFlag(c, &r.create)
 	addProcessFlags(f, &r.exec)
 	f.DurationVar(&r.timeout, "timeout", inputTimeout, "kill the command after this time, at most 24h")
 	f.BoolVarP(&r.interactive, "stdin", "i", false, "pass standard input to the command while it runs")

@@ -32,14 +32,16 @@ terminal, the shell reads its commands from standard input.`,
 			return err
 		},
 		RunE: func(c *cobra.Command, args []string) (err error) {
-			r.SandboxID = args[0]
 			if r.Envs, err = env.Values(a); err != nil {
 				return err
 			}
 			if err := cli.RequireUTF8("--cwd", r.Cwd); err != nil {
 				return err
 			}
-			return Attach(c.Context(), a, r, HasTerminal(a))
+			return a.WithSandbox(c.Context(), args[0], func(_ *client.Client, id string) error {
+				r.SandboxID = id
+				return Attach(c.Context(), a, r, HasTerminal(a))
+			})
 		},
 	}
 	env.AddTo(a, c.Flags())

@@ -17,11 +17,11 @@ func takeSnapshotCommand(a *cli.App) *cobra.Command {
 		Use: "snapshot SANDBOX", Short: "Take a snapshot of a sandbox, which keeps running", Args: cli.Args(1, 1),
 		Example: "  snapshot=$(paddock sandbox snapshot $id --name before-upgrade)",
 		RunE: func(c *cobra.Command, args []string) error {
-			r.SandboxID, r.Memory = args[0], memory()
 			if err := cli.RequireUTF8("--name", r.Name); err != nil {
 				return err
 			}
-			return a.WithClient(func(api *client.Client) error {
+			return a.WithSandbox(c.Context(), args[0], func(api *client.Client, id string) error {
+				r.SandboxID, r.Memory = id, memory()
 				s, err := api.CreateSnapshot(c.Context(), r)
 				if err == nil {
 					err = confirmDurable(r.Durable, s.SnapshotID, s.Durable)
@@ -43,7 +43,7 @@ func rollbackCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "rollback SANDBOX SNAPSHOT", Short: "Restore a sandbox to one of its snapshots", Args: cli.Args(2, 2),
 		Example: "  paddock sandbox rollback $id $snapshot",
-		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+		RunE: a.RunWithSandbox(func(c *cobra.Command, api *client.Client, args []string) error {
 			s, err := api.RollbackSandbox(c.Context(), client.RollbackRequest{SandboxID: args[0], SnapshotID: args[1]})
 			if err != nil {
 				return err
@@ -63,7 +63,7 @@ func cloneCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "clone SANDBOX", Short: "Create copies of a sandbox in its current state", Args: cli.Args(1, 1),
 		Example: "  paddock sandbox clone $id --count 2\n  paddock sandbox clone $id --timeout 10m --on-timeout kill",
-		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+		RunE: a.RunWithSandbox(func(c *cobra.Command, api *client.Client, args []string) error {
 			r.SandboxID, r.Memory, r.Timeout = args[0], memory(), timeoutOf(a, timeout, true)
 			if c.Flags().Changed("auto-resume") {
 				r.AutoResume = &autoResume
@@ -96,7 +96,12 @@ func SnapshotCommand(a *cli.App) *cobra.Command {
 	list := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List snapshots", Args: cli.Args(0, 0),
 		Example: "  paddock snapshot list --sandbox $id",
-		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) (err error) {
+			if of != "" {
+				if of, err = cli.SandboxID(c.Context(), api, of); err != nil {
+					return err
+				}
+			}
 			list, err := api.ListSnapshots(c.Context(), of)
 			const header = "SNAPSHOT_ID\tSTATUS\tNAME\tSANDBOX_ID\tTEMPLATE_ID\tHOST\tHAS_MEMORY\tSIZE_MIB\tCREATED_AT\tDURABLE\tERROR"
 			return a.ShowResult(list, err, tenantTable(header, list, func(s client.Snapshot) string { return s.Tenant }, func(w io.Writer, s client.Snapshot) {
@@ -104,7 +109,7 @@ func SnapshotCommand(a *cli.App) *cobra.Command {
 			}))
 		}),
 	}
-	list.Flags().StringVar(&of, "sandbox", "", "filter by sandbox ID")
+	list.Flags().StringVar(&of, "sandbox", "", "filter by sandbox")
 	info := &cobra.Command{
 		Use: "info SNAPSHOT", Short: "Show a snapshot's details", Args: cli.Args(1, 1),
 		Example: "  paddock snapshot info $snapshot",

@@ -36,16 +36,16 @@ that listens only on 127.0.0.1 needs its port exposed with --port, at the create
 			if err != nil || port == 0 {
 				return fault.New(fault.InvalidInput, "port %.40q: must be 1 to 65535", args[1])
 			}
-			return a.WithClient(func(api *client.Client) error {
-				u, err := findURL(c.Context(), a, api, args[0], int32(port))
+			return a.WithSandbox(c.Context(), args[0], func(api *client.Client, id string) error {
+				u, err := findURL(c.Context(), a, api, id, int32(port))
 				return a.ShowResult(u, err, func(w io.Writer) { cli.Printf(w, "%s\n", u.URL) })
 			})
 		},
 	}
 }
 
-func findURL(ctx context.Context, a *cli.App, api *client.Client, name string, port int32) (u portURL, _ error) {
-	s, err := api.GetSandbox(ctx, name)
+func findURL(ctx context.Context, a *cli.App, api *client.Client, id string, port int32) (u portURL, _ error) {
+	s, err := api.GetSandbox(ctx, id)
 	switch {
 	case err != nil:
 		return u, err

@@ -249,7 +249,7 @@ func showCommand(a *cli.App) *cobra.Command {
 		Long: `Print each scheduling decision for a sandbox, starting with the first attempt. Decisions are
 retained for as long as the sandbox is listed.`,
 		Example: "  paddock schedule show $id",
-		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+		RunE: a.RunWithSandbox(func(c *cobra.Command, api *client.Client, args []string) error {
 			list, err := api.ListDecisions(c.Context(), args[0])
 			return a.ShowResult(list, err, func(w io.Writer) {
 				for i, d := range list {

@@ -43,8 +43,9 @@ func configCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "ssh-config", Short: "Print an ssh_config entry for all sandboxes and runs", Args: cli.Args(0, 0),
 		Long: `Print an entry for ~/.ssh/config with which ssh, scp, sftp, rsync and editors reach every sandbox
-and run as ID.paddock. The entry has the path of this program and the flags and variables that select
-the server, but no API key. ssh uses the first value that it finds, so put the entry before "Host *".`,
+and run as NAME.paddock or ID.paddock. The entry has the path of this program and the flags and
+variables that select the server, but no API key. ssh uses the first value that it finds, so put the
+entry before "Host *".`,
 		Example: `  paddock sandbox ssh-config >> ~/.ssh/config
   paddock sandbox ssh-config --home --domain paddock-home >> ~/.ssh/config
   paddock sandbox ssh-config --address https://staging.example.com:8089 --domain staging`,

@@ -52,7 +52,7 @@ func sshCommand(a *cli.App) *cobra.Command {
 Your API key is the only credential, and the image needs no SSH server. A run is entered as the
 agent's user, in its checkout. For scp, rsync and editors, see "paddock sandbox ssh-config".`,
 		Example: `  paddock sandbox ssh $id
-  paddock sandbox ssh root@$id -- uname -a
+  paddock sandbox ssh root@dev -- uname -a
   paddock sandbox ssh $id -- -N -L 8080:localhost:3000`,
 		RunE: func(c *cobra.Command, args []string) error {
 			host := args[0]
@@ -97,14 +97,13 @@ func serverRequest(ctx context.Context, a *cli.App, name, user string, home bool
 	if user == defaultUser {
 		user = ""
 	}
-	switch {
-	case strings.HasPrefix(name, sandbox.IDPrefix): // no part of a run's ID does
-		return client.ExecRequest{SandboxID: name, Command: serverCommand, User: user}, sandbox.CheckID(name)
-	case !runcmd.IsID(name):
-		return r, &fault.Error{
-			Code: fault.InvalidInput, Message: "\"" + name + "\" is not the ID of a sandbox or a run",
-			Remedy: "pass an ID that `paddock sandbox list` or `paddock run list` shows",
-		}
+	// Some names and ends of IDs have the form of a run's ID. A sandbox comes first.
+	err = a.WithSandbox(ctx, name, func(_ *client.Client, id string) error {
+		r = client.ExecRequest{SandboxID: id, Command: serverCommand, User: user}
+		return nil
+	})
+	if noSandbox := errors.Is(err, fault.SandboxNotFound) || errors.Is(err, fault.Unsupported) || sandbox.CheckReference(name) != nil; !noSandbox || !runcmd.IsID(name) {
+		return r, err
 	}
 	command := serverCommand
 	if !home {
@@ -112,6 +111,9 @@ func serverRequest(ctx context.Context, a *cli.App, name, user string, home bool
 	}
 	if r, err = runcmd.ShellRequest(ctx, a, name, command); user != "" {
 		r.User, r.Command, r.Envs = user, command, nil // another user must not write to the agent's home
+	}
+	if errors.Is(err, fault.NotFound) {
+		err = &fault.Error{Code: fault.NotFound, Message: name + " is neither a sandbox nor a run", Remedy: "pass a name or an ID that `paddock sandbox list` or `paddock run list` shows"}
 	}
 	if home {
 		r.Cwd = "/" // without a home, uploads must still stay out of the checkout

@@ -18,12 +18,12 @@ func CommitCommand(a *cli.App) *cobra.Command {
 		Use: "commit SANDBOX|SNAPSHOT", Short: "Create a template from the files of a sandbox or snapshot", Args: cli.Args(1, 1),
 		Example: "  paddock sandbox commit $id --alias configured",
 		RunE: func(c *cobra.Command, args []string) error {
-			if strings.HasPrefix(args[0], sandbox.SnapshotPrefix) {
-				r.SnapshotID = args[0]
-			} else {
-				r.SandboxID = args[0]
-			}
-			return a.WithClient(func(api *client.Client) error {
+			return a.WithClient(func(api *client.Client) (err error) {
+				if strings.HasPrefix(args[0], sandbox.SnapshotPrefix) {
+					r.SnapshotID = args[0]
+				} else if r.SandboxID, err = cli.SandboxID(c.Context(), api, args[0]); err != nil {
+					return err
+				}
 				j, err := api.Commit(c.Context(), r)
 				if err != nil {
 					return err

@@ -15,6 +15,7 @@ const sizeForm = { cpu: '', memory: '', disk: '' };
 const blank = {
   template: '',
   count: '1',
+  name: '',
   labels: '',
   environment: '',
   ports: '',
@@ -58,7 +59,8 @@ async function create(fields: typeof blank, mounts: Mount[], injections: Injecti
   };
   const count = Number(fields.count);
   if (count > 1) return createdIds(showWarnings(await body(master.POST('/cube/sandbox/batch', { body: { ...request, count } }))));
-  return [showWarnings(await body(master.POST('/cube/sandbox', { body: request }))).sandbox_id ?? ''];
+  const name = fields.name.trim() || undefined;
+  return [showWarnings(await body(master.POST('/cube/sandbox', { body: { ...request, name } }))).sandbox_id ?? ''];
 }
 
 function CreateForm({ templates, initial, onClose }: { templates: Template[]; initial: string; onClose: () => void }) {
@@ -92,6 +94,9 @@ function CreateForm({ templates, initial, onClose }: { templates: Template[]; in
         />
         <TextField label="Count" type="number" required min={1} max={1000} {...bind('count')} />
       </div>
+      {Number(fields.count) <= 1 && (
+        <TextField label="Name" placeholder="dev" hint="Optional. Commands and SSH accept it in place of the ID." {...bind('name')} />
+      )}
       <TimeoutFields bind={bind} />
       <details>
         <summary>Size, volumes and secrets</summary>

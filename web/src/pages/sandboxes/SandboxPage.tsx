@@ -76,7 +76,7 @@ export default function SandboxPage() {
   return (
     <>
       <PageHeader
-        title={id}
+        title={sandbox?.name ?? id}
         crumbs={[{ label: 'Sandboxes', href: '/sandboxes' }]}
         meta={
           <>

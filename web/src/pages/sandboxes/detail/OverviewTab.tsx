@@ -32,6 +32,7 @@ export function OverviewTab({ sandbox, usage }: { sandbox: Sandbox; usage: Usage
         <Card title="Details">
           <Facts
             items={[
+              ['ID', sandbox.name && <Id id={sandbox.sandbox_id} />],
               ['Template', <TemplateLink id={sandbox.template_id} />],
               ['From snapshot', sandbox.snapshot_id && <Id id={sandbox.snapshot_id} />],
               ['Tenant', sandbox.tenant],

@@ -29,7 +29,7 @@ export function FilterBar() {
   const templates = useTemplates().data?.map((each): Option => [each.template_id ?? '', templateName(each)]) ?? [];
   return (
     <div className="toolbar sandbox-filters">
-      <SearchField label="Search sandboxes" placeholder="ID, template, host or label" value={search} onChange={setSearch} />
+      <SearchField label="Search sandboxes" placeholder="Name, ID, template, host or label" value={search} onChange={setSearch} />
       <SelectField label="State" hideLabel options={including(states, state)} value={state} onChange={setState} />
       <SelectField
         label="Template"

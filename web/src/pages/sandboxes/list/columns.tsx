@@ -14,7 +14,20 @@ function OtherTenant({ name }: { name?: string }) {
 }
 
 export const columns: Column<Sandbox>[] = [
-  { header: 'Sandbox', cell: ({ sandbox_id }) => <Id id={sandbox_id} href={sandboxHref(sandbox_id)} /> },
+  {
+    header: 'Sandbox',
+    cell: ({ sandbox_id: id, name }) =>
+      name ? (
+        <span className="labels">
+          <Id id={name} href={sandboxHref(id)} />
+          <span className="muted">
+            <Id id={id} short />
+          </span>
+        </span>
+      ) : (
+        <Id id={id} href={sandboxHref(id)} />
+      ),
+  },
   {
     header: 'State',
     cell: ({ phase, status, reason, durable, unreachable }) => (
