@@ -29,6 +29,8 @@ func TestMistakesGetTheNextCommand(t *testing.T) {
 		"sandbox create t --count many":           "see `paddock sandbox create --help`",
 		"sandbox exec s ls -la":                   "`paddock sandbox exec s -- ls ...`",
 		"sandbox exec s sh -e script":             "`paddock sandbox exec s -- sh ...`",
+		"sandbox exec s grep -w word file":        "-- between them",
+		"sandbox exec s grep -e PATH file":        "-- between them",
 		"sandbox logs s --since 1h":               "use --tail",
 		"sandbox shell s ls":                      "`paddock sandbox exec",
 		"sandbox run -- true":                     "`paddock tpl list`",

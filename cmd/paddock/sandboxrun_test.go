@@ -5,7 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
+	"os/signal"
 	"strings"
 	"syscall"
 	"testing"
@@ -116,7 +116,16 @@ func (u *up) testSandboxRun(t *testing.T) {
 	})
 }
 
-func TestCtrlCDuringTheCreateRevokesIt(t *testing.T) {
+func TestASignalDuringTheCreateRevokesIt(t *testing.T) {
+	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
+		if sig != syscall.SIGHUP || !signal.Ignored(sig) { // the client would inherit that
+			signalDuringTheCreate(t, sig)
+		}
+	}
+}
+
+func signalDuringTheCreate(t *testing.T, sig syscall.Signal) {
+	t.Helper()
 	requests := make(chan string, 10)
 	master := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodPost {
@@ -131,8 +140,8 @@ func TestCtrlCDuringTheCreateRevokesIt(t *testing.T) {
 	defer master.Close()
 	p := (&up{master: master.Listener.Addr().String(), apiKey: "key"}).startRun(t, "box", "true")
 	id := strings.Split(<-requests, `"`)[3]
-	check(t, p.cmd.Process.Signal(os.Interrupt))
-	p.exit(130)
+	check(t, p.cmd.Process.Signal(sig))
+	p.exit(128 + int(sig))
 	if len(requests) != 1 {
 		t.Fatalf("%d requests followed the create", len(requests))
 	}

@@ -68,14 +68,6 @@ func subcommand(c *cobra.Command, word string) *cobra.Command {
 	return nil
 }
 
-// WarnOfTakenFlags tells a person that flags between the words of command were read as paddock's. Scripts
-// may rely on that, and get no warning.
-func (a *App) WarnOfTakenFlags(c *cobra.Command, command []string) {
-	if c.ArgsLenAtDash() < 0 && IsTerminal(a.Stderr) && !slices.Equal(command, a.args[len(a.args)-len(command):]) {
-		a.Warnf("flags after %s are read as paddock's own; to pass them on, put -- before %[1]s", command[0])
-	}
-}
-
 // WithRemedy returns err with another remedy, which only the command line knows.
 func WithRemedy(err error, remedy string) error { return &remedied{err, remedy} }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 const (
@@ -32,10 +33,17 @@ func findSubject(ctx context.Context, a *cli.App, api *client.Client, name strin
 		return name, err
 	}
 	matches, err := api.Lookup(ctx, name)
+	var ids []string
 	for _, m := range matches {
 		if m.Kind == "sandbox" || m.Kind == "template" {
-			return m.ID, nil
+			ids = append(ids, m.ID)
 		}
+	}
+	if len(ids) > 1 {
+		return "", &fault.Error{Code: fault.InvalidInput, Message: "several objects have this name", Remedy: "pass one of their IDs: " + strings.Join(ids, ", ")}
+	}
+	if len(ids) == 1 {
+		return ids[0], nil
 	}
 	if err == nil && len(matches) == 0 {
 		a.Warnf("no event is about %q; pass the ID of a sandbox, template, job, host or run, a live sandbox's name, or a template's alias", name)

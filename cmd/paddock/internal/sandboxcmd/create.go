@@ -51,6 +51,7 @@ func createCommand(a *cli.App) *cobra.Command {
 						warnOverridden(a, res, resp.Sandbox)
 					}
 					warnUnreachable(a, resp.Sandbox)
+					warnShortLived(a, r, resp.Sandbox)
 				}
 				return a.Show(resp, func(w io.Writer) {
 					cli.Printf(w, "%v\n", resp.SandboxID)

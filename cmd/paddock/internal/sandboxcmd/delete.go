@@ -45,7 +45,7 @@ only the key's own tenant; an operator reaches another one with --as-tenant.`,
 				change := cli.Change{Kind: "sandbox", ID: arg, Result: "deleted"}
 				id, err := cli.SandboxID(ctx, api, arg)
 				if err == nil {
-					err = api.DeleteSandbox(ctx, id)
+					change.ID, err = id, api.DeleteSandbox(ctx, id)
 				}
 				if force && errors.Is(err, fault.SandboxNotFound) {
 					change.Result, err = "absent", nil

@@ -54,7 +54,9 @@ runs in the background and its process ID is printed. Its output is then discard
   paddock sandbox exec -d $id -- sh -c 'make serve >/tmp/serve.log 2>&1'`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			r.Command = args[1:]
-			a.WarnOfTakenFlags(c, r.Command)
+			if err := a.CheckTakenFlags(c, r.Command); err != nil {
+				return err
+			}
 			if r.Envs, err = env.Values(a); err != nil {
 				return err
 			}

@@ -66,3 +66,10 @@ func idlePauseOf(c *cobra.Command, idle time.Duration) (ms int64, _ error) {
 	}
 	return idle.Milliseconds(), sandbox.CheckIdlePause(idle)
 }
+
+// warnShortLived warns of a copy that has inherited a timeout like that of `sandbox run`, which its user never chose.
+func warnShortLived(a *cli.App, r client.SandboxCreateRequest, s *client.Sandbox) {
+	if r.SnapshotID != "" && r.Timeout == nil && s.Timeout == client.Seconds(abandonedAfter) && s.OnTimeout == client.OnTimeoutKill {
+		a.Warnf("the sandbox has its snapshot's timeout, and is deleted after %s without use; --timeout never prevents that", abandonedAfter)
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
+	"os"
+	"os/signal"
 	"strings"
 	"syscall"
 	"time"
@@ -118,17 +120,31 @@ func (r *runner) prepare(c *cobra.Command) error {
 }
 
 func (r *runner) run(ctx context.Context, api *client.Client) error {
-	uninterrupted := context.WithoutCancel(ctx)
+	uninterrupted, received := context.WithoutCancel(ctx), make(chan os.Signal, 1)
+	signal.Notify(received, syscall.SIGTERM)
+	defer signal.Stop(received)
+	creating := ctx
+	if !signal.Ignored(syscall.SIGHUP) { // it is under nohup
+		var release context.CancelFunc
+		creating, release = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer release()
+	}
 	stop := showProgress(ctx, r.app, api, r.create)
-	created, err := api.CreateSandbox(ctx, r.create)
+	created, err := api.CreateSandbox(creating, r.create)
 	if stop(); err != nil {
-		if ctx.Err() == nil {
+		if creating.Err() == nil {
 			return err
 		}
 		// The master may have created the sandbox already. If this fails too, its timeout deletes it.
 		bounded, cancel := context.WithTimeout(uninterrupted, signalTimeout)
 		defer cancel()
 		_ = api.DeleteSandboxByRequestID(bounded, r.create.RequestID)
+		switch {
+		case len(received) > 0:
+			return signalStatus(int(syscall.SIGTERM))
+		case ctx.Err() == nil:
+			return signalStatus(int(syscall.SIGHUP))
+		}
 		return signalStatus(int(syscall.SIGINT))
 	}
 	r.exec.SandboxID = created.SandboxID

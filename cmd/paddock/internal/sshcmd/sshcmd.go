@@ -98,12 +98,14 @@ func serverRequest(ctx context.Context, a *cli.App, name, user string, home bool
 		user = ""
 	}
 	// Some names and ends of IDs have the form of a run's ID. A sandbox comes first.
-	err = a.WithSandbox(ctx, name, func(_ *client.Client, id string) error {
-		r = client.ExecRequest{SandboxID: id, Command: serverCommand, User: user}
-		return nil
-	})
-	if noSandbox := errors.Is(err, fault.SandboxNotFound) || errors.Is(err, fault.Unsupported) || sandbox.CheckReference(name) != nil; !noSandbox || !runcmd.IsID(name) {
-		return r, err
+	if !a.OnlyCloudGiven() || !runcmd.IsID(name) { // otherwise the key may not be for the master that this would ask
+		err = a.WithSandbox(ctx, name, func(_ *client.Client, id string) error {
+			r = client.ExecRequest{SandboxID: id, Command: serverCommand, User: user}
+			return nil
+		})
+		if noSandbox := errors.Is(err, fault.SandboxNotFound) || errors.Is(err, fault.Unsupported) || sandbox.CheckReference(name) != nil; !noSandbox || !runcmd.IsID(name) {
+			return r, err
+		}
 	}
 	command := serverCommand
 	if !home {

@@ -29,7 +29,9 @@ func execCommand(a *cli.App) *cobra.Command {
 	onTerminal := c.Flags().BoolP("tty", "t", false, "run the command on a terminal")
 	c.RunE = withAPI(a, func(ctx context.Context, api *workspaces.Client, args []string) error {
 		r.Command = args[1:]
-		a.WarnOfTakenFlags(c, r.Command)
+		if err := a.CheckTakenFlags(c, r.Command); err != nil {
+			return err
+		}
 		return attach(ctx, a, api, args[0], *r, *onTerminal)
 	})
 	return c
