@@ -68,9 +68,10 @@ test-slice: ## Run a seeded slice of the long tests [TEST_SEED=n]
 test-long: ## Run the long model tests, fuzzing, soaks and emulated machines [TEST_SEED=n]
 	@scripts/shards.sh run 'long-*' 'fuzz-*'
 
-test-package: build package ## Check the files in dist/, and run a sandbox from the tarball
+test-package: build package ## Check the files in dist/, and run sandboxes from the tarball and from the image under Docker
 	@scripts/setup.sh test
-	@scripts/test-deploy.sh ./test/deploy/dist -skip 'TestMakeInstall|TestGoInstall'
+	@scripts/setup.sh docker
+	@scripts/test-deploy.sh ./test/deploy/dist ./test/deploy/docker -skip 'TestMakeInstall|TestGoInstall|TestArm64Runs|TestCompose|CgroupV2'
 
 test-deploy: build package ## Install the package under systemd in an emulated machine, and the chart on Kubernetes [PKG=./dir]
 	@scripts/setup.sh deploy

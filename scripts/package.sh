@@ -6,17 +6,19 @@
 . "$ROOT/scripts/programs.sh"
 . "$ROOT/scripts/stage.sh"
 has_microvm() { [[ $ARCH = amd64 && $native = amd64 ]]; }
+has_image() { [[ $ARCH = "$native" || $ARCH = arm64 ]]; }
 kinds=("$@")
 if [ $# = 0 ]; then
 	kinds=(deb rpm tar chart sbom)
 	! has_microvm || kinds+=(microvm)
-	if [ "$ARCH" = "$native" ]; then kinds+=(image clients); else say "skipping the image, which must be built on an $ARCH machine, and the clients"; fi
+	if has_image; then kinds+=(image); else say "skipping the image, which must be built on an $ARCH machine"; fi
+	[ "$ARCH" != "$native" ] || kinds+=(clients)
 fi
 for kind in "${kinds[@]}"; do
 	case $kind in
 	deb | rpm | tar | chart | sbom | clients) ;;
 	microvm) has_microvm || die "the microvm package is only for amd64, and must be built on such a machine" ;;
-	image) [ "$ARCH" = "$native" ] || die "the image for $ARCH must be built on an $ARCH machine" ;;
+	image) has_image || die "the image for $ARCH must be built on an $ARCH machine" ;;
 	*) die "usage: package.sh [deb] [rpm] [tar] [microvm] [image] [chart] [sbom] [clients]" ;;
 	esac
 done
@@ -125,13 +127,24 @@ make_chart() {
 	(cd "$work/helm" && find paddock -type f | LC_ALL=C sort | archive --mode=644 --files-from=-) | gzip -n >"$out/paddock-$VERSION.tgz"
 }
 
+# on_target COMMAND...: runs a command that executes programs of the image's architecture.
+on_target() { if [ "$ARCH" = "$native" ]; then "$@"; else "$ROOT/scripts/emulate-arm64.sh" "$@"; fi; }
+
 # base_layer FILE: Debian without apt, with the programs that the roles run.
 base_layer() {
-	mmdebstrap --quiet --mode=root --format=tar --variant=essential --include="$base_packages" \
+	on_target mmdebstrap --quiet --mode=root --format=tar --architectures="$ARCH" --skip=check/qemu --variant=essential --include="$base_packages" \
 		--dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
 		--dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-include=/usr/share/doc/*/copyright' \
 		--customize-hook='rm -f "$1/etc/resolv.conf" "$1/etc/hostname" "$1/etc/apt/sources.list"' bookworm - | gzip -n >"$work/base"
 	mv "$work/base" "$1"
+}
+
+# starter_layer FILE: the starter base as an OCI layout, where `paddock up --container` looks for it.
+starter_layer() {
+	on_target "$ROOT/scripts/starter-image.sh" "$ARCH" "$work/starter/usr/share/paddock/base"
+	chmod -R u=rwX,go=rX "$work/starter"
+	archive -C "$work/starter" usr | gzip -n -1 >"$work/starter.gz"
+	mv "$work/starter.gz" "$1"
 }
 
 # blob TYPE FILE: copies the file into the image, and prints the fields of its descriptor.
@@ -145,11 +158,13 @@ blob() {
 # make_image writes an OCI layout, with the manifest.json that `docker load` reads.
 make_image() {
 	base_packages=ca-certificates,nftables,iproute2,e2fsprogs,kmod
-	local base image=$work/image name=$image_name:$VERSION
+	local base starter image=$work/image name=$image_name:$VERSION
 	base=$ROOT/.cache/image-base-$ARCH-$(digest <<<"$base_packages" | cut -c1-12).tar.gz
+	starter=$ROOT/.cache/image-starter-$ARCH-$(cd "$ROOT" && cat scripts/starter-image.sh internal/templates/starter/{starter.go,context.go,files/Dockerfile,files/*.sh} | digest | cut -c1-12).tar.gz
 	mkdir -p "$ROOT/.cache" "$image/blobs/sha256"
-	# A base older than a week is rebuilt, for Debian's fixes.
+	# Layers older than a week are rebuilt, for Debian's fixes.
 	[ -n "$(find "$base" -mtime -7 2>/dev/null)" ] || base_layer "$base"
+	[ -n "$(find "$starter" -mtime -7 2>/dev/null)" ] || starter_layer "$starter"
 	lay_out "$staged" "$work/layer/usr"
 	! has_microvm || cp -al "$staged_microvm"/bin/* "$work/layer/usr/lib/paddock/"
 	archive -C "$work/layer" usr | gzip -n -3 >"$work/top"
@@ -157,11 +172,11 @@ make_image() {
 		{"architecture":"$ARCH","os":"linux","created":"$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)",
 		"config":{"Entrypoint":["/usr/bin/paddock"],"Cmd":["up"],"Env":["PATH=/usr/sbin:/usr/bin:/sbin:/bin"],
 		"Labels":{"org.opencontainers.image.title":"paddock","org.opencontainers.image.version":"$VERSION"}},
-		"rootfs":{"type":"layers","diff_ids":["sha256:$(gzip -dc "$base" | digest)","sha256:$(gzip -dc "$work/top" | digest)"]}}
+		"rootfs":{"type":"layers","diff_ids":["sha256:$(gzip -dc "$base" | digest)","sha256:$(gzip -dc "$starter" | digest)","sha256:$(gzip -dc "$work/top" | digest)"]}}
 	EOF
 	cat >"$work/manifest" <<-EOF
 		{"schemaVersion":2,"mediaType":"application/vnd.oci.image.manifest.v1+json","config":{$(blob config.v1+json "$work/config")},
-		"layers":[{$(blob layer.v1.tar+gzip "$base")},{$(blob layer.v1.tar+gzip "$work/top")}]}
+		"layers":[{$(blob layer.v1.tar+gzip "$base")},{$(blob layer.v1.tar+gzip "$starter")},{$(blob layer.v1.tar+gzip "$work/top")}]}
 	EOF
 	cat >"$image/index.json" <<-EOF
 		{"schemaVersion":2,"manifests":[{$(blob manifest.v1+json "$work/manifest"),"platform":{"architecture":"$ARCH","os":"linux"},
@@ -169,7 +184,7 @@ make_image() {
 	EOF
 	cat >"$image/manifest.json" <<-EOF
 		[{"Config":"blobs/sha256/$(digest <"$work/config")","RepoTags":["$name"],
-		"Layers":["blobs/sha256/$(digest <"$base")","blobs/sha256/$(digest <"$work/top")"]}]
+		"Layers":["blobs/sha256/$(digest <"$base")","blobs/sha256/$(digest <"$starter")","blobs/sha256/$(digest <"$work/top")"]}]
 	EOF
 	echo '{"imageLayoutVersion":"1.0.0"}' >"$image/oci-layout"
 	archive -C "$image" -f "$out/paddock-$VERSION-image-$ARCH.tar" blobs index.json manifest.json oci-layout

@@ -47,10 +47,7 @@ provide_programs() {
 		unpack skopeo skopeo
 		launcher bin/skopeo skopeo usr/bin/skopeo
 	fi
-	if ! has buildah; then # as for skopeo
-		unpack buildah buildah
-		launcher bin/buildah buildah usr/bin/buildah
-	fi
+	provide_buildah
 	if ! has promtool; then # since Debian 13 it has a package of its own
 		update_lists prometheus
 		extract "$TOOLS/debian/promtool" "$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus)"
@@ -58,6 +55,13 @@ provide_programs() {
 	fi
 	provide_balancers
 	provide_busybox
+}
+
+# Installing buildah would bring iptables and a DHCP service.
+provide_buildah() {
+	! has buildah || return 0
+	unpack buildah buildah
+	launcher bin/buildah buildah usr/bin/buildah
 }
 
 provide_balancers() {

@@ -18,11 +18,12 @@
 #   desktop: ui, with the desktop starter's packages and E2B's desktop SDKs
 #   forge: run, with Gitea and Squid; llama: llama.cpp and a small model
 #   kubernetes: chart, with the programs of Kubernetes
-#   package: run, with nfpm; deploy: test, package and chart, with Kubernetes
+#   package: run, with nfpm and buildah; deploy: test, package, docker and chart, with Kubernetes
+#   docker: Debian 13's Docker, and stand-ins for the Dockerfile's base images; arm64: an emulated arm64 machine
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
-levels='run|demo|microvm|ui|real|team|harnesses|everyday|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|bench|check|docs|chart|kubernetes|package|deploy'
+levels='run|demo|microvm|ui|real|team|harnesses|everyday|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|bench|check|docs|chart|kubernetes|package|docker|arm64|deploy'
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
 runsc=$ROOT/bin/runsc build_runsc=runsc.sh
@@ -50,6 +51,13 @@ docs) provide_site_generator; exit ;;
 chart) provide_chart_tools; exit ;;
 kubernetes) provide_chart_tools; provide_kubernetes_programs; exit ;;
 package) programs=run ;;
+docker) quiet "Docker" "$ROOT/scripts/docker-engine.sh"; exit ;;
+arm64)
+	install_missing qemu-system-aarch64=qemu-system-arm umoci=umoci
+	provide_busybox
+	quiet "kernel for arm64" "$ROOT/scripts/arm64-kernel.sh"
+	exit
+	;;
 ui)
 	"$0" run
 	provide_browser
@@ -106,6 +114,7 @@ llama)
 deploy)
 	"$0" test
 	"$0" package
+	"$0" docker
 	provide_chart_tools
 	quiet "systemd image" "$ROOT/scripts/systemd-image.sh"
 	quiet "image of MariaDB and Redis" "$ROOT/scripts/image.sh" mariadb-server,redis-server
@@ -171,7 +180,8 @@ fi
 [[ $level != package && $level != check ]] || provide_release_tools
 if [ "$level" = package ]; then # package.sh builds its own gVisor, with the version stamped in
 	tool tools/nfpm github.com/goreleaser/nfpm/v2/cmd/nfpm "$TOOLS/bin/nfpm"
-	install_missing zip=zip unzip=unzip depmod=kmod xz=xz-utils
+	install_missing zip=zip unzip=unzip depmod=kmod xz=xz-utils runc=runc
+	provide_buildah
 	exit
 fi
 

@@ -18,6 +18,7 @@ var otherFlags = map[string]string{
 	"docs/faults.md":              "--network",
 	"docs/guides/agents.md":       "--token",
 	"docs/guides/builds.md":       "--checksum --chmod --chown --device --exclude --from --keep-git-dir --link --network --parents --platform --security --unpack",
+	"docs/guides/container.md":    "--env --network --privileged --publish --stop-timeout --tmpfs --volume",
 	"docs/guides/desktop.md":      "--no-sandbox",
 	"docs/guides/docker.md":       "--cpus --network --privileged",
 	"docs/guides/e2b.md":          "--mount",

@@ -16,13 +16,16 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
-      - uses: actions/setup-go@4a3601121dd01d1626a1e23e37211e3254c1c06c # v6.4.0
-        with:
-          go-version: "1.26"
-          cache: false
-      - run: go install "github.com/paddock-dev/paddock/cmd/paddock@${VERSION:-latest}"
+      # The Linux tarball of `make package`, from an address of your own.
+      - run: |
+          cd "$(mktemp -d)"
+          curl --fail --silent --show-error --location --output paddock.tar.gz "${PADDOCK_TARBALL_URL:?}"
+          echo "${PADDOCK_TARBALL_SHA256:?}  paddock.tar.gz" | sha256sum --check
+          tar -xf paddock.tar.gz --strip-components=1
+          echo "$PWD/bin" >>"$GITHUB_PATH"
         env:
-          VERSION: ${{ vars.PADDOCK_VERSION }}
+          PADDOCK_TARBALL_URL: ${{ vars.PADDOCK_TARBALL_URL }}
+          PADDOCK_TARBALL_SHA256: ${{ vars.PADDOCK_TARBALL_SHA256 }}
       # Only the URL reaches the shell. The server reads the text.
       - run: paddock run --from "$URL" --pr --timeout 45m
         env:

@@ -2,15 +2,20 @@
 # A label starts no pipeline in GitLab, so add a pipeline schedule with the variable PADDOCK_POLL=true.
 # Project members who may edit labels can start runs. See docs/guides/follow-ups.md.
 paddock:
-  image: golang:1.26
+  image: debian:13-slim
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule" && $PADDOCK_POLL == "true"
   resource_group: paddock
   variables:
     GIT_STRATEGY: none
   before_script:
-    - apt-get update -qq && apt-get install -qq jq
-    - go install "github.com/paddock-dev/paddock/cmd/paddock@${PADDOCK_VERSION:-latest}"
+    - apt-get update -qq && apt-get install -qq curl git jq
+    # The Linux tarball of `make package`, from an address of your own.
+    - cd "$(mktemp -d)"
+    - curl --fail --silent --show-error --location --output paddock.tar.gz "${PADDOCK_TARBALL_URL:?}"
+    - echo "${PADDOCK_TARBALL_SHA256:?}  paddock.tar.gz" | sha256sum --check
+    - tar -xf paddock.tar.gz --strip-components=1
+    - export PATH="$PWD/bin:$PATH"
   script:
     # Only numbers reach the shell. The server reads the text.
     - |

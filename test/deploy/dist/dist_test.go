@@ -97,10 +97,15 @@ func TestMakeInstallFromACloneMatchesThePackage(t *testing.T) {
 		diff -r --no-dereference ../deb/usr ../installed/usr`, "REPOSITORY="+root)
 }
 
-func TestArm64IsCrossCompiled(t *testing.T) {
+func needArm64(t *testing.T) {
+	t.Helper()
 	if found, _ := filepath.Glob(os.Getenv("PADDOCK_DIST") + "/*-linux-arm64.tar.gz"); found == nil {
 		t.Skip("run make package ARCH=arm64 first")
 	}
+}
+
+func TestArm64IsCrossCompiled(t *testing.T) {
+	needArm64(t)
 	dir, _ := unpack(t, "arm64")
 	for _, name := range []string{"paddock", "paddock-guest", "paddock-vminit", "runsc"} {
 		f, err := elf.Open(filepath.Join(dir, "bin", name))

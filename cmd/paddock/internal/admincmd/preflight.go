@@ -14,7 +14,7 @@ import (
 )
 
 // missingProgram is the remedy for a program that `go install` does not provide.
-const missingProgram = "this paddock works as a client; to run a server, install the .deb, .rpm or tarball, or run `make install` in a clone (docs/guides/install.md); or set "
+const missingProgram = "this paddock works as a client; to run a server, install the .deb, .rpm or tarball, or run `make up` or `make install` in a clone (docs/guides/install.md); or set "
 
 // Listener is an address that a role listens on, and its setting.
 type Listener struct{ Role, Key, Address string }

@@ -33,6 +33,11 @@ func printBannerWhenReady(a *cli.App, dir *datadir.Dir, p *process) serve.Func {
 			return err
 		}
 		close(p.announced)
+		if p.container {
+			if err := p.finishContainerStart(ctx, a); err != nil {
+				return err
+			}
+		}
 		<-ctx.Done() // returning would stop the process
 		return nil
 	}
@@ -63,7 +68,13 @@ func printBanner(a *cli.App, dir *datadir.Dir, p *process, name string) error {
 		cli.Printf(a.Stderr, "  TLS             on, with the CA in %s\n", ca)
 	}
 	if name == "up" {
-		cli.Printf(a.Stderr, "  API key         %s\n  on stop         %s\n", describeAPIKey(a, dir, p), onStopText[p.cfg.Cubelet.OnStop])
+		onStop := onStopText[p.cfg.Cubelet.OnStop]
+		if p.cfg.Cubelet.OnStop == "keep" && endsWithContainer() {
+			onStop = "running sandboxes and their files are LOST with the container; `up --container` pauses them"
+		}
+		cli.Printf(a.Stderr, "  API key         %s\n  on stop         %s\n", describeAPIKey(a, dir, p), onStop)
+	}
+	if name == "up" && !p.container {
 		cli.Printf(a.Stderr, "\nNext, in another terminal:\n  paddock tpl starter base --data-dir %s\n", dir.Path)
 	}
 	if p.cfg.Auth.InsecureOpen {
@@ -79,13 +90,13 @@ var onStopText = map[string]string{
 }
 
 // describeAPIKey returns the location of the API key. It includes the key itself only on a
-// terminal, because otherwise standard error is a log.
+// terminal, because otherwise standard error is a log. Docker logs a container's terminal too.
 func describeAPIKey(a *cli.App, dir *datadir.Dir, p *process) string {
 	where := "in " + dir.Path + "/secrets/api-key"
 	if p.keyConfigured {
 		where = "as configured in auth.api_key"
 	}
-	if cli.IsTerminal(a.Stderr) {
+	if cli.IsTerminal(a.Stderr) && !p.container && !endsWithContainer() {
 		return fmt.Sprintf("%s (%s)", p.cfg.Auth.APIKey.Reveal(), where)
 	}
 	return where
@@ -95,14 +106,16 @@ func describeAPIKey(a *cli.App, dir *datadir.Dir, p *process) string {
 func reportStop(ctx context.Context, a *cli.App, p *process) {
 	r := p.cubelet.Stopped()
 	p.log.InfoContext(ctx, "cubelet stopped", slog.Int("left_running", r.Running), slog.Int("left_paused", r.Paused), slog.Int("deleted", r.Deleted))
-	fmt.Fprint(a.Stderr, describeStop(r))
+	fmt.Fprint(a.Stderr, describeStop(r, p.container || endsWithContainer()))
 }
 
-func describeStop(r cubelet.StopReport) (text string) {
+func describeStop(r cubelet.StopReport, inContainer bool) (text string) {
 	if r.Deleted > 0 {
 		text += fmt.Sprintf("Deleted %s with all files, because cubelet.on_stop is kill.\n", sandboxCount(r.Deleted, "running"))
 	}
-	if r.Running > 0 {
+	if r.Running > 0 && inContainer {
+		text += fmt.Sprintf("Lost %s: only paused sandboxes outlive the container.\n", sandboxCount(r.Running, "running"))
+	} else if r.Running > 0 {
 		text += fmt.Sprintf("Kept %s: files and processes stay, and the next start adopts them.\n"+
 			"To free the machine, start again and run `paddock sandbox delete`. Only paused sandboxes survive a reboot.\n", sandboxCount(r.Running, "running"))
 	}

@@ -52,16 +52,23 @@ var allRoles = []string{"master", "templatecenter", "cubelet", "proxy", "e2b", "
 
 // UpCommand returns `paddock up`.
 func UpCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	var container bool
+	cmd := &cobra.Command{
 		Use: "up", Short: "Run all roles in one process", Args: cli.Args(0, 0),
 		Long: `Run the master, template center, cubelet, proxy, e2b, cloud and controller roles in one process. They
 still communicate over HTTP and gRPC. Sandboxes keep running when the process stops, and the next
 start adopts them; cubelet.on_stop can pause or delete them instead. The controller takes the lease
-after the first ` + "`paddock agent add`" + `, unless controller.lease says otherwise.`,
+after the first ` + "`paddock agent add`" + `, unless controller.lease says otherwise.
+
+--container is for the main process of a Docker container (docs/guides/container.md). It checks the
+container's privileges and volume, opens the master, the proxy and the E2B API on all of the container's
+interfaces, pauses sandboxes at a stop, keeps the host's ID, and provides the template base.`,
 		Example: `  paddock up
   paddock up --data-dir /srv/paddock --config paddock.yaml`,
-		RunE: func(c *cobra.Command, _ []string) error { return runRoles(c.Context(), a, "up", allRoles) },
+		RunE: func(c *cobra.Command, _ []string) error { return runRoles(c.Context(), a, "up", allRoles, container) },
 	}
+	cmd.Flags().BoolVar(&container, "container", false, "run as the main process of a Docker container")
+	return cmd
 }
 
 // RoleCommands returns a command for each role.
@@ -79,7 +86,7 @@ func RoleCommands(a *cli.App) []*cobra.Command {
 		list = append(list, &cobra.Command{
 			Use: role, Short: short, Args: cli.Args(0, 0),
 			Example: "  paddock " + role + " --config /etc/paddock/paddock.yaml",
-			RunE:    func(c *cobra.Command, _ []string) error { return runRoles(c.Context(), a, role, []string{role}) },
+			RunE:    func(c *cobra.Command, _ []string) error { return runRoles(c.Context(), a, role, []string{role}, false) },
 		})
 	}
 	return list
@@ -110,11 +117,13 @@ type process struct {
 
 	encryptionKeys *keyring.Ring // nil without a master or cloud role
 
+	configFile    string           // empty if there is none
+	container     bool             // started with --container
 	keyConfigured bool             // the API key comes from the configuration, not from the data directory
 	cubelet       *cubelet.Cubelet // nil if the process does not run that role
 }
 
-func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err error) {
+func runRoles(ctx context.Context, a *cli.App, name string, roles []string, container bool) (err error) {
 	if os.Getpid() == 1 && slices.Contains(roles, "cubelet") && ctx.Err() == nil {
 		status, err := child.RunUnderInit()
 		if err == nil && status != 0 {
@@ -126,7 +135,11 @@ func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err
 		return err
 	}
 	notifySocket := takeNotifySocket()
-	loaded, err := a.Load()
+	load := (*cli.App).Load
+	if container {
+		load = loadForContainer
+	}
+	loaded, err := load(a)
 	if err != nil {
 		return err
 	}
@@ -149,7 +162,7 @@ func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err
 	if cfg.Auth, err = dir.Secrets(cfg.Auth); err != nil {
 		return err
 	}
-	p := &process{version: a.Version, cfg: cfg, keyConfigured: loaded.Config.Auth.APIKey != "", log: logs.New(a.Stderr, cfg.Log.Level, cfg.Log.Format), metrics: telemetry.NewRegistry()}
+	p := &process{version: a.Version, cfg: cfg, configFile: loaded.File, container: container, keyConfigured: loaded.Config.Auth.APIKey != "", log: logs.New(a.Stderr, cfg.Log.Level, cfg.Log.Format), metrics: telemetry.NewRegistry()}
 	if slices.Contains(roles, "cloud") || slices.Contains(roles, "master") {
 		if p.encryptionKeys, err = keyring.Open(cfg.WorkspaceAPI, dir); err != nil {
 			return err
@@ -404,6 +417,9 @@ func (p *process) openCenter(ctx context.Context, l net.Listener) error {
 
 func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
 	port := l.Addr().(*net.TCPAddr).Port // serve.Listen uses TCP
+	if err := checkRunsc(p.cfg.Cubelet); err != nil {
+		return err
+	}
 	refused, err := p.openRenewer()
 	if err != nil {
 		return err
