@@ -19,7 +19,7 @@ func TestOnlyATerminalGetsNamesAliasesAndAges(t *testing.T) {
 	master := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.String() {
 		case "/cube/sandbox/list":
-			fmt.Fprintf(w, `{"data": [{"sandbox_id": "i1", "name": "dev", "status": "RUNNING", "template_id": "tpl-1", "host_id": "h", "sandbox_ip": "10.0.0.2", "created_at": %q},
+			fmt.Fprintf(w, `{"data": [{"sandbox_id": "i1", "name": "dev", "status": "RUNNING", "template_id": "tpl-1", "host_id": "h", "sandbox_ip": "127.0.0.2", "created_at": %q},
 				{"sandbox_id": "i2", "status": "ALLOCATING", "template_id": "tpl-2", "created_at": %[1]q}]}`, created)
 		case "/cube/template?template_id=tpl-1":
 			_, _ = io.WriteString(w, `{"alias": "base"}`)
@@ -35,7 +35,7 @@ func TestOnlyATerminalGetsNamesAliasesAndAges(t *testing.T) {
 		}
 	}
 	check("in a pipe", clitest.Program(Command).Run(t, args...).Stdout,
-		"SANDBOX_ID STATUS TEMPLATE_ID HOST IP CREATED_AT DURABLE REASON i1 RUNNING tpl-1 h 10.0.0.2 "+created+" no i2 ALLOCATING tpl-2 "+created+" no")
+		"SANDBOX_ID STATUS TEMPLATE_ID HOST IP CREATED_AT DURABLE REASON i1 RUNNING tpl-1 h 127.0.0.2 "+created+" no i2 ALLOCATING tpl-2 "+created+" no")
 
 	screen, fd, err := pty.Open(24, 200)
 	clitest.Must(t, err)
@@ -44,7 +44,7 @@ func TestOnlyATerminalGetsNamesAliasesAndAges(t *testing.T) {
 	clitest.Program(Command).Exec(t.Context(), args, nil, tty, tty)
 	clitest.Must(t, tty.Close())
 	shown, _ := io.ReadAll(screen) // a closed terminal ends with an error
-	check("on a terminal", string(shown), "SANDBOX_ID NAME STATUS TEMPLATE HOST IP AGE DURABLE REASON i1 dev RUNNING base h 10.0.0.2 5h no i2 - ALLOCATING tpl-2 - - 5h no")
+	check("on a terminal", string(shown), "SANDBOX_ID NAME STATUS TEMPLATE HOST IP AGE DURABLE REASON i1 dev RUNNING base h 127.0.0.2 5h no i2 - ALLOCATING tpl-2 - - 5h no")
 }
 
 func TestAges(t *testing.T) {
