@@ -87,7 +87,7 @@ func endsWithContainer() bool {
 func (p *process) finishContainerStart(ctx context.Context, a *cli.App) error {
 	err := p.provideBase(ctx, a)
 	if ctx.Err() != nil {
-		return nil
+		return nil //nolint:nilerr // the server is stopping
 	}
 	docker := "docker exec " + containerName()
 	if err != nil { // the server is of use without it
