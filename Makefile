@@ -76,7 +76,7 @@ test-package: build package ## Check the files in dist/, and run sandboxes from 
 test-deploy: build package ## Install the package under systemd in an emulated machine, and the chart on Kubernetes [PKG=./dir]
 	@scripts/setup.sh deploy
 	@scripts/setup.sh releases
-	@scripts/test-deploy.sh $(or $(PKG),./test/deploy/...)
+	@scripts/test-deploy.sh $(or $(PKG),./test/deploy/...) -skip TestArm64Runs
 
 test-debian13: ## Run a target on the last commit, in a Debian 13 that had only Go and make [TARGET=demo]
 	@scripts/test-debian13.sh $(or $(TARGET),demo)

@@ -51,7 +51,7 @@ func (c *cluster) pushServerImage(references ...string) {
 }
 
 func (c *cluster) imageArchive(dist string) string {
-	archives, err := filepath.Glob(filepath.Join(dist, "paddock-*-image-*.tar"))
+	archives, err := filepath.Glob(filepath.Join(dist, "paddock-*-image-"+runtime.GOARCH+".tar"))
 	if err != nil || len(archives) != 1 {
 		c.t.Fatalf("%s must have one image archive, but has %q: run make package", dist, archives)
 	}

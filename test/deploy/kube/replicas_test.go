@@ -148,7 +148,7 @@ helm install paddock dist/paddock-*.tgz -n paddock -f values.yaml -f git.yaml --
 	// The upgrade changes the image's tag, so it replaces every pod.
 	const pods = `kubectl -n paddock get pods -l paddock.dev/plane -o name`
 	old := strings.Fields(c.sh(pods))
-	c.sh(`skopeo copy oci-archive:$(ls dist/paddock-*-image-*.tar) docker://$REGISTRY/paddock:next
+	c.sh(`skopeo copy oci-archive:$(ls dist/paddock-*-image-$(dpkg --print-architecture).tar) docker://$REGISTRY/paddock:next
 helm upgrade paddock dist/paddock-*.tgz -n paddock --reuse-values --set image.tag=next --wait --timeout 10m
 kubectl -n paddock wait --for=delete --timeout=10m ` + strings.Join(old, " "))
 	l.awaitRound()
