@@ -5773,7 +5773,7 @@ components:
           description: When the copied state was saved.
           type: string
         stored_bytes:
-          description: Size before compression; counts against the storage quota.
+          description: Size before compression; counts against the storage quota, except what it shares with the copies of its sandbox and snapshots.
           type: integer
           format: int64
         memory:
@@ -8378,6 +8378,9 @@ components:
         guest:
           description: The memory comes with a guest other than its template's.
           type: boolean
+        areas:
+          description: The copy has live pages in place of an archive and an image.
+          type: boolean
     NetworkConfig:
       description: A sandbox's network policy. Outbound traffic is denied unless the policy allows it. `allowOut` takes precedence over `denyOut`.
       type: object
@@ -9012,6 +9015,17 @@ components:
         guests:
           description: It can restore memory that comes with a guest other than its template's.
           type: boolean
+        areas:
+          description: It transfers packed state as live pages, and can use presigned links for that.
+          type: boolean
+        takes_runtimes:
+          description: It accepts other versions of runsc from a master.
+          type: boolean
+        retired_runtimes:
+          description: The versions that it does not accept.
+          type: array
+          items:
+            type: string
         saves:
           description: Has, by driver, what memory that this host saves requires of others.
           type: object

@@ -18,7 +18,7 @@ const (
 type Durability struct {
 	Status      string `json:"status"`                 // DurableStored for the latest state, DurableOutdated for an earlier one, DurablePending or DurableFailed
 	AsOf        string `json:"as_of,omitempty"`        // when the copied state was saved
-	StoredBytes int64  `json:"stored_bytes,omitempty"` // size before compression; counts against the storage quota
+	StoredBytes int64  `json:"stored_bytes,omitempty"` // size before compression; counts against the storage quota, except what it shares with the copies of its sandbox and snapshots
 	Memory      bool   `json:"memory,omitempty"`       // the copy includes memory
 	Reason      string `json:"reason,omitempty"`       // why the latest state is not durable
 }

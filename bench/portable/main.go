@@ -50,7 +50,10 @@ func run(ctx context.Context) error {
 			if r.open(); *only != "volume" {
 				figures = r.measureSandbox()
 			}
-			return append(figures, r.measureVolume())
+			if figures = append(figures, r.measureVolume()); *only != "volume" {
+				figures = append(figures, r.measureDrain())
+			}
+			return figures
 		})
 	}
 	if *only == "" || *only == "s3" {

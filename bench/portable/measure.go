@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
@@ -116,6 +117,37 @@ func (r *rig) measureVolume() bench.Figure {
 	return bench.Figure{
 		Name: "portable.second_upload_share", Value: second / first, Unit: "x", N: 1,
 		Note: fmt.Sprintf("%.1f over %.1f MiB stored, after 1%% of a volume's data changed in pieces of 256 KiB", second/(1<<20), first/(1<<20)),
+	}
+}
+
+// measureDrain leaves a host drained.
+func (r *rig) measureDrain() bench.Figure {
+	const snapshots, mib = 10, 25
+	created := bench.Must(r.Master.CreateSandbox(r.ctx, client.SandboxCreateRequest{TemplateID: template}))
+	r.shell(created.SandboxID, fmt.Sprintf(writeFiles, mib))
+	for n := range snapshots {
+		r.shell(created.SandboxID, fmt.Sprint("echo ", n, " >/step"))
+		r.Must("sandbox", "snapshot", created.SandboxID)
+	}
+	used := func() (bytes float64) {
+		seen := map[uint64]bool{}
+		for _, host := range hosts {
+			for path := range r.files(r.Dir, host, "cubelet", "snapshots") {
+				var st unix.Stat_t
+				if bench.Check(unix.Stat(path, &st)); !seen[st.Ino] {
+					seen[st.Ino], bytes = true, bytes+float64(st.Blocks*512)
+				}
+			}
+		}
+		return bytes
+	}
+	before := used()
+	r.MustSlowly("", "host", "drain", created.HostID, "--move", "--wait", "--timeout", waitTime.String())
+	r.Eventually("the drained host has no snapshots", func() bool { return len(r.files(r.Dir, created.HostID, "cubelet", "snapshots")) == 0 })
+	after := used()
+	return bench.Figure{
+		Name: "portable.moved_snapshots_growth", Value: after / before, Unit: "x", N: 1,
+		Note: fmt.Sprintf("%.1f over %.1f MiB of disk for %d snapshots of a sandbox with %d MiB of files, after and before a drain", after/(1<<20), before/(1<<20), snapshots, mib),
 	}
 }
 

@@ -44,7 +44,9 @@ func (r *rig) measureRequests(b *bucket) []bench.Figure {
 		defer r.start(host)
 		return b.count(func() { r.resume(new(samples), box, want) })
 	}
-	first, moved, unchanged := pause(), move(), pause()
+	first, moved := pause(), move()
+	relayed, direct := float64(b.relayed.Load()), float64(b.direct.Load())
+	unchanged := pause()
 	for i := range r.uploads {
 		r.resume(new(samples), box, want)
 		r.shell(box, fmt.Sprintf(changeSome, i))
@@ -62,6 +64,10 @@ func (r *rig) measureRequests(b *bucket) []bench.Figure {
 		perGiB(".pause", first, "a first durable pause"),
 		perGiB(".resume", moved, "a resume on another host"),
 		perGiB(".late_resume", late, fmt.Sprintf("the same after %d uploads that each change 1%% of the files' data", r.uploads)),
+		{
+			Name: "portable.master_bytes_share", Value: relayed / (relayed + direct), Unit: "x", N: 1,
+			Note: fmt.Sprintf("%.2f of %.0f MiB to and from the store, in the first pause and resume", relayed/(1<<20), (relayed+direct)/(1<<20)),
+		},
 		{Name: "portable.unchanged_pause_requests", Value: unchanged, Unit: "requests", N: 1, Note: "a durable pause just after the resume"},
 		{
 			Name: "portable.later_pause_share", Value: bench.Median(later) / added[0], Unit: "x", N: len(later),

@@ -95,11 +95,11 @@ func (r *rig) shell(box, script string) string {
 	return out.String()
 }
 
-// files returns the sizes of the files below a directory.
+// files returns the sizes of the files below a directory, without the master's copy of runsc.
 func (r *rig) files(dir ...string) map[string]int64 {
 	sizes := map[string]int64{}
 	bench.Check(filepath.WalkDir(filepath.Join(dir...), func(path string, _ fs.DirEntry, err error) error {
-		if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() {
+		if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() && filepath.Ext(path) != ".program" {
 			sizes[path] = info.Size()
 		}
 		return ignore.NotExist(err)

@@ -28,7 +28,7 @@ var rawReaders = map[string]string{
 		cmd/paddock/internal/ctlcmd/message.go:readArgument cmd/paddock/internal/workspacecmd/plugin.go:uploadFile
 		cmd/paddock/internal/templatecmd/buildsecrets.go:readSecretFile cmd/paddock/internal/templatecmd/fromimage.go
 		cmd/paddock/internal/installcmd/machine.go:convertEnvFile
-		internal/platform/datadir/datadir.go:readKey internal/templates/artifact internal/templates/templatecenter
+		internal/master/transfer/runtimes.go internal/platform/datadir/datadir.go:readKey internal/templates/artifact internal/templates/templatecenter
 		internal/templates/rootfs/blobcache internal/templates/rootfs/inject.go internal/templates/rootfs/rootfs.go
 		internal/templates/rootfs/source/archive.go internal/workspaces/agentpkg/source/npm.go`,
 	"a file that is only locked, synced or tested": `

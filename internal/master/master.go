@@ -79,6 +79,8 @@ type Deps struct {
 	Keys     *keyring.Ring // nil: the configured encryption keys
 	// Readiness serves the readiness route. If nil, the master is always ready.
 	Readiness *serve.Readiness
+	// RunscVersion returns the version of the program in cubelet.runsc, or "". If nil, the master stores no runtime.
+	RunscVersion func() string
 }
 
 // Master is the control plane. Create one with New.
@@ -179,7 +181,10 @@ func New(d Deps) (m *Master, err error) {
 	onHosts := deletion.Guard{HeardSince: uptime.HeardSince}
 	m.durable = durable.New(durable.Config{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Tasks: m.tasks, Hosts: m.hostConns, Fleet: m.fleet, Placer: m.placer, Routing: m.routing,
-		Transfer: transfer.New(transfer.Config{Store: c.ArtifactStore, Hosts: m.hostConns, Keys: m.keys.Materials, Finalized: m.db.Finalized, CheckIdentity: durable.SameStore(m.db)}), Fetch: fetcher.FetchArtifact,
+		Transfer: transfer.New(transfer.Config{
+			Store: c.ArtifactStore, Hosts: m.hostConns, Keys: m.keys.Materials, Format: durable.FormatOf(m.db), CheckIdentity: durable.SameStore(m.db), Log: d.Log,
+		}),
+		Fetch: fetcher.FetchArtifact, Runsc: c.Cubelet.Runsc, RunscVersion: d.RunscVersion,
 		HostStaleAfter: c.Master.HostStaleAfter, Timeout: c.Master.DurableTimeout, Retention: c.Master.DurableRetention, Deletion: onHosts, Interval: max(c.Master.SweepInterval, time.Second),
 	})
 	m.uploader = &durable.Uploader{Service: m.durable, Mode: c.Master.DurableState}

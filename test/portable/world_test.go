@@ -152,7 +152,7 @@ func (w *world) deleteReturned() error {
 // of a killed collection, which expires after hours, and what the store always keeps.
 func (w *world) storedObjects() (paths []string) {
 	w.Check(filepath.WalkDir(filepath.Join(w.StoreDir, "saved-state"), func(path string, d fs.DirEntry, err error) error {
-		if err == nil && !d.IsDir() && !strings.HasPrefix(d.Name(), ".") && !strings.HasSuffix(path, ".keys") && !strings.HasSuffix(path, ".sweep") {
+		if err == nil && !d.IsDir() && !strings.HasPrefix(d.Name(), ".") && !strings.HasSuffix(path, ".keys") && !strings.Contains(path, "/runtimes/") && !strings.HasSuffix(path, ".sweep") {
 			paths = append(paths, path)
 		}
 		return ignore.NotExist(err)

@@ -47,6 +47,7 @@ type Inspection struct {
 	images sync.Map // template.ArtifactID to func() error
 
 	checkedVersions sync.Map // likewise, by the version of a volume
+	restorable      sync.Map // likewise, by what a copy needs
 }
 
 // Inspect returns an Inspection. With read, it decrypts all data of each copy.

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
@@ -37,8 +38,10 @@ func (svc *Service) constraints(ctx context.Context, sub subject) (r scheduler.R
 // and the target checks the runtime when it installs the copy.
 func (sub subject) needs(ctx context.Context, tx *store.Tx) (n host.Needs, _ error) {
 	if sub.stored.Current || sub.holder == "" {
-		err := json.Unmarshal(sub.stored.Needs, &n)
-		return n, err
+		if err := json.Unmarshal(sub.stored.Needs, &n); err != nil {
+			return n, err
+		}
+		return markSupplied(ctx, tx, n)
 	}
 	f, err := sandboxdb.GetHost(ctx, tx, sub.holder)
 	switch {
@@ -53,7 +56,7 @@ func (sub subject) needs(ctx context.Context, tx *store.Tx) (n host.Needs, _ err
 	if sub.sandbox.State.Runs() || sub.sandbox.Lifecycle.WithMemory || sub.snapshot.WithMemory {
 		n = f.MemoryNeeds(cmp.Or(sub.sandbox.Lifecycle.Driver, sub.snapshot.Driver, host.DriverRunsc))
 	}
-	return n, nil
+	return markSupplied(ctx, tx, n)
 }
 
 // Requiring returns r for the hosts that can restore state with these needs.
@@ -92,12 +95,35 @@ func (svc *Service) choose(ctx context.Context, sub subject, m move) (c placemen
 	if rules := svc.Placer.Rules.Load(); m.dryRun {
 		c.Decision, err = svc.decide(ctx, c.Request)
 	} else if err = svc.Placer.Score(ctx, rules, &c.Request); err == nil {
-		c.Decision, c.At, err = svc.Placer.Choose(ctx, rules, c.Request)
+		near := c.Request
+		if !m.Run {
+			near.Pin = svc.hostOfFamily(ctx, sub, near)
+		}
+		if c.Decision, c.At, err = svc.Placer.Choose(ctx, rules, near); placement.IsNoFit(err) && near.Pin != c.Request.Pin { // it has filled up
+			c.Decision, c.At, err = svc.Placer.Choose(ctx, rules, c.Request)
+		}
 	}
 	if placement.IsNoFit(err) && sub.Kind == sandbox.KindSandbox && fault.Of(err) == fault.NoHost && svc.Fits(ctx, Requiring(r, needs.FilesOnly())) == nil {
 		err = fault.Wrap(fault.MemoryIncompatible, err, "no other host can restore the memory of %s, but one can restore its files", sub.Object)
 	}
 	return c, err
+}
+
+// hostOfFamily returns a host that can take r and has another state of the same sandbox, whose pages the object would
+// share there. It returns r.Pin if there is none.
+func (svc *Service) hostOfFamily(ctx context.Context, sub subject, r scheduler.Request) host.ID {
+	if sub.Kind == sandbox.KindVolume || r.Pin != "" {
+		return r.Pin
+	}
+	hosts, _ := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]host.ID, error) { // it is only a preference
+		return durabledb.HostsOfFamily(ctx, tx, sub.family())
+	})
+	for _, r.Pin = range hosts {
+		if !slices.Contains(r.Exclude, r.Pin) && svc.Fits(ctx, r) == nil {
+			return r.Pin
+		}
+	}
+	return ""
 }
 
 // Fits returns why no host can take r, and reserves nothing.

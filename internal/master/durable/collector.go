@@ -43,6 +43,8 @@ type Collector struct {
 
 	endedAt time.Time // of the last search for ended objects, by the database's clock
 	after   string    // the last copy that such a search has examined in its turn
+
+	recounted string // the last copy of a full page of recounts
 }
 
 // Run collects until ctx ends. An unreachable store does not delay the work on hosts.
@@ -51,6 +53,10 @@ func (gc *Collector) Run(ctx context.Context) {
 	loops.Go(func() {
 		gc.Service.repeat(ctx, "paddock_master_spares", "failed to remove saved state from a host", gc.cleanHosts)
 	})
+	loops.Go(func() {
+		gc.Service.repeat(ctx, "paddock_master_shares", "failed to count the bytes that durable copies share", gc.recount)
+	})
+	loops.Go(func() { gc.Service.keepRuntimesRegularly(ctx) })
 	gc.Service.repeat(ctx, "paddock_master_copies", "failed to collect saved state in the object store", gc.cleanStore)
 	loops.Wait()
 }

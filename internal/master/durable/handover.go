@@ -49,7 +49,7 @@ func (svc *Service) handOver(ctx context.Context, sub subject, c placement.Choic
 	if err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return h.begin(ctx, tx, sub) }); err != nil {
 		return err
 	}
-	req := transfer.Install{Generation: int64(h.generation()), VolumeGenerations: map[string]int64{}, FilesOnly: opts.FilesOnly}
+	req := transfer.Install{Family: h.family(), Generation: int64(h.generation()), VolumeGenerations: map[string]int64{}, FilesOnly: opts.FilesOnly}
 	for _, v := range h.volumes {
 		req.VolumeGenerations[string(v.ID)] = h.epoch
 	}
@@ -237,15 +237,25 @@ func isDamage(err error) bool {
 	return errors.Is(err, fault.DurableCopyMissing) || errors.Is(err, fault.DurableCopyDamaged)
 }
 
-// install puts a copy and its template on a host, and records whether the copy was readable.
+// install puts a copy, its template and its runtime on a host, and records whether the copy was readable.
 func (svc *Service) install(ctx context.Context, c sandbox.Copy, to host.ID, req transfer.Install) error {
-	req.Tenant, req.Name = c.Tenant, c.Manifest
+	if req.Tenant, req.Name = c.Tenant, c.Manifest; isCorrupt(c) {
+		req.Family = "" // so that the host reads all of it
+	}
 	err := svc.whileRegistered(ctx, to, func(ctx context.Context, f host.Record) error {
-		for fetched := false; ; fetched = true {
+		for fetched, supplied := false, false; ; {
 			usage, err := svc.Transfer.Install(ctx, f, req)
-			if svc.Fleet.ObserveUsage(to, usage); fetched || !errors.Is(err, fault.ArtifactNotFound) {
+			if svc.Fleet.ObserveUsage(to, usage); !supplied && errors.Is(err, fault.MemoryIncompatible) {
+				var failed error
+				if supplied, failed = svc.supplyRuntime(ctx, c, f); !supplied || failed != nil {
+					return cmp.Or(failed, err)
+				}
+				continue
+			}
+			if fetched || !errors.Is(err, fault.ArtifactNotFound) {
 				return err
 			}
+			fetched = true
 			a, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (template.Artifact, error) { return templatedb.GetArtifact(ctx, tx, c.ArtifactID) })
 			if err == nil {
 				err = svc.Fetch(ctx, a, f)

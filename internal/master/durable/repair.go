@@ -90,6 +90,12 @@ func (in *Inspection) Verify(ctx context.Context, id string) (Verdict, error) {
 		}
 	}
 	if v.Problem == nil {
+		if err := in.checkRestorable(ctx, c); errors.Is(err, fault.MemoryIncompatible) {
+			v.Problem, v.Remedy = err, fault.Describe(err).Remedy
+			return v, nil
+		} else if err != nil {
+			return v, err
+		}
 		if c.Current || c.Error == "" || !in.svc.mayUpload(ctx, sub) {
 			return v, nil
 		}

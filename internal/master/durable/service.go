@@ -62,6 +62,9 @@ type Config struct {
 	// Secrets decrypts what a sandbox's host needs for its injection rules.
 	Secrets func(context.Context, sandbox.Sandbox) (*hostpb.EgressSecrets, error)
 
+	Runsc        string        // the path of the runsc that was installed with this master, if any
+	RunscVersion func() string // may be nil
+
 	HostStaleAfter time.Duration
 	Timeout        time.Duration // of one transfer
 	Interval       time.Duration // of background work

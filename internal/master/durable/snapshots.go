@@ -90,7 +90,7 @@ func (svc *Service) cacheSnapshot(ctx context.Context, o sandbox.Object, to host
 	if err := record(false); err != nil {
 		return err
 	}
-	if err := svc.install(ctx, sub.stored, to, transfer.Install{}); err != nil {
+	if err := svc.install(ctx, sub.stored, to, transfer.Install{Family: sub.family()}); err != nil {
 		return err
 	}
 	return record(true)

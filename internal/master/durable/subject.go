@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -66,6 +67,9 @@ func (sub subject) reload(ctx context.Context, tx *store.Tx) (subject, error) {
 }
 
 func (sub subject) generation() sandbox.Generation { return sub.sandbox.Lifecycle.Generation }
+
+// family returns the ID of a sandbox or volume, or of a snapshot's source.
+func (sub subject) family() string { return cmp.Or(string(sub.snapshot.SandboxID), sub.ID) }
 
 func (sub subject) overtaken() error {
 	return fault.New(fault.StateConflict, "%s was used, moved or deleted during its transfer", sub.Object)

@@ -99,8 +99,10 @@ func (svc *Service) planUpload(ctx context.Context, o sandbox.Object, u upload) 
 }
 
 func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbox.Copy, err error) {
-	req := transfer.Upload{Tenant: sub.Tenant, Name: transfer.NewName(), Kind: transfer.Kind(sub.Kind), ID: sub.ID}
-	req.Family = cmp.Or(string(sub.snapshot.SandboxID), sub.ID)
+	req := transfer.Upload{Tenant: sub.Tenant, Name: transfer.NewName(), Kind: transfer.Kind(sub.Kind), ID: sub.ID, Family: sub.family()}
+	for _, v := range sub.volumes {
+		req.Volumes = append(req.Volumes, string(v.ID))
+	}
 	if u.autosave {
 		req.Kind = transfer.Autosave
 	}
@@ -109,6 +111,9 @@ func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbo
 	}
 	earlier, err := svc.copiesOf(ctx, sub)
 	if err != nil {
+		return c, err
+	}
+	if req.Flat, err = svc.hasOlderHost(ctx); err != nil {
 		return c, err
 	}
 	req.Verify = slices.ContainsFunc(earlier, isCorrupt)
@@ -140,9 +145,14 @@ func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbo
 	if err != nil {
 		return c, err
 	}
+	var share durabledb.Share
 	if sub.Kind != sandbox.KindVolume {
 		// An unreachable template center stops neither a drain nor the uploads in the background.
 		if err := svc.Inspect(false).dependencies(ctx, sub.Object, sent); isDamage(err) || err != nil && u.confirm {
+			return c, err
+		}
+		share = durabledb.Share{ID: sub.ID, Tenant: sub.Tenant, Manifest: sent.Name, Family: req.Family, WithMemory: sent.WithMemory}
+		if share, err = svc.measureShare(ctx, share); err != nil {
 			return c, err
 		}
 	}
@@ -153,7 +163,7 @@ func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbo
 		return c, err
 	}
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		if err = publish(ctx, tx, sub, sent, u); err == nil {
+		if err = publish(ctx, tx, sub, sent, share, u); err == nil {
 			c, err = durabledb.Get(ctx, tx, sub.ID)
 		}
 		return err
@@ -162,6 +172,14 @@ func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbo
 		svc.advanceStore(ctx)
 	}
 	return c, err
+}
+
+// hasOlderHost reports whether a host of 0.4.0 or 0.3.0 is running, which must be able to install new copies too.
+func (svc *Service) hasOlderHost(ctx context.Context) (bool, error) {
+	view, now, err := svc.Fleet.View(ctx)
+	return err == nil && slices.ContainsFunc(view.Hosts(), func(f host.Record) bool {
+		return f.Restore != nil && !f.Restore.Areas && host.HealthOf(f, now, svc.HostStaleAfter) != host.Unknown
+	}), err
 }
 
 // parts returns the objects that an upload of sub stores, by the names of their manifests.
@@ -199,7 +217,7 @@ func (sub subject) track(ctx context.Context, tx *store.Tx) error {
 }
 
 // publish makes an upload the copy of sub and of its volumes, unless sub has changed.
-func publish(ctx context.Context, tx *store.Tx, sub subject, sent transfer.Copy, u upload) error {
+func publish(ctx context.Context, tx *store.Tx, sub subject, sent transfer.Copy, share durabledb.Share, u upload) error {
 	storage, err := tenantdb.LockStorage(ctx, tx, sub.Tenant)
 	if err != nil {
 		return err
@@ -231,10 +249,15 @@ func publish(ctx context.Context, tx *store.Tx, sub subject, sent transfer.Copy,
 		}
 		more += grown
 	}
+	if share.ID != "" {
+		if _, err := durabledb.SetShare(ctx, tx, share); err != nil { // if a base has changed, the recount follows soon
+			return err
+		}
+	}
 	if u.move {
 		return nil
 	}
-	return storage.Fit(more)
+	return storage.Fit(more - share.Bytes)
 }
 
 // publishPart completes and stores c, and returns by how many bytes it exceeds the earlier copy.
@@ -252,12 +275,16 @@ func publishPart(ctx context.Context, tx *store.Tx, c sandbox.Copy, part transfe
 	if c, err = Describing(c, part); err != nil {
 		return 0, err
 	}
+	freed, err := durabledb.Freed(ctx, tx, c.ID)
+	if err != nil {
+		return 0, err
+	}
 	if read, err := sandboxdb.IsRead(ctx, tx, earlier.Manifest); err != nil {
 		return 0, err
 	} else if read {
-		earlier.Bytes = 0 // it still counts
+		freed = 0 // it still counts
 	}
-	return c.Bytes - earlier.Bytes, durabledb.Put(ctx, tx, c)
+	return c.Bytes - freed, durabledb.Put(ctx, tx, c)
 }
 
 // uploadFailed records the cause for the object's status, and returns the error for the caller.

@@ -12,6 +12,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
+var heldSnapshotStates = []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapReady}
+
 // contents returns the sandboxes of a host, and the snapshots and volumes whose data it has. Their
 // tenants are IDs.
 func contents(ctx context.Context, tx *store.Tx, id host.ID) ([]client.HostItem, error) {
@@ -19,7 +21,7 @@ func contents(ctx context.Context, tx *store.Tx, id host.ID) ([]client.HostItem,
 	if err != nil {
 		return nil, err
 	}
-	snapshots, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: id, States: []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapReady}, Limit: sandboxdb.NoLimit})
+	snapshots, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: id, States: heldSnapshotStates, Limit: sandboxdb.NoLimit})
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,7 +80,9 @@ func drainKey(f host.Record) int64 {
 type move struct {
 	moveKey
 	item client.HostItem
-	turn int // its position among the moves of its host
+	// family is the ID of the item, or of a snapshot's source. Its moves run one after another, so that each can share
+	// the pages of the one before.
+	family string
 
 	err      error // of the last attempt
 	failures int   // consecutive
@@ -112,19 +115,20 @@ func (mv *Mover) round(ctx context.Context) error {
 	mv.moves = map[moveKey]*move{}
 	byHost := map[host.ID][]*move{}
 	for _, m := range moves {
-		m.turn = len(byHost[m.from])
 		mv.moves[m.moveKey], byHost[m.from] = m, append(byHost[m.from], m)
 	}
 	if len(moves) == 0 {
 		return nil
 	}
 	mv.nextScan = time.Time{}
-	slices.SortStableFunc(moves, func(a, b *move) int { return a.turn - b.turn })
+	families := inTurns(moves)
 	_, err = mv.DB.WithLock(ctx, "paddock_master_moves", 0, func(ctx context.Context) error {
-		errs, began := make([]error, len(moves)), time.Now()
-		hostconn.Each(moves, min(movesPerHost*len(byHost), mv.State.Transfers()), func(i int, m *move) {
-			if time.Since(began) < roundLength {
-				errs[i] = mv.advance(ctx, m)
+		errs, began := make([]error, len(families)), time.Now()
+		hostconn.Each(families, min(movesPerHost*len(byHost), mv.State.Transfers()), func(i int, f *family) {
+			for _, m := range f.moves {
+				if time.Since(began) < roundLength {
+					errs[i] = errors.Join(errs[i], mv.advance(ctx, m))
+				}
 			}
 		})
 		err := errors.Join(errs...)
@@ -134,6 +138,28 @@ func (mv *Mover) round(ctx context.Context) error {
 		return err
 	})
 	return err
+}
+
+// family is the moves of one family from one host.
+type family struct {
+	moves []*move
+	turn  int // its position among the families of its host
+}
+
+// inTurns groups moves by family, and lets the hosts take turns.
+func inTurns(moves []*move) (families []*family) {
+	found, turns := map[[2]string]*family{}, map[host.ID]int{}
+	for _, m := range moves {
+		key := [2]string{string(m.from), m.family}
+		if found[key] == nil {
+			found[key] = &family{turn: turns[m.from]}
+			families = append(families, found[key])
+			turns[m.from]++
+		}
+		found[key].moves = append(found[key].moves, m)
+	}
+	slices.SortStableFunc(families, func(a, b *family) int { return a.turn - b.turn })
+	return families
 }
 
 // plan lists the work of a round. Sandboxes that are waiting to be resumed come first.
@@ -152,11 +178,12 @@ func (mv *Mover) plan(ctx context.Context, tx *store.Tx) (moves []*move, _ error
 	for _, f := range hosts {
 		drains[f.ID] = drainKey(f)
 	}
+	sources := map[string]string{} // of snapshots
 	add := func(from host.ID, item client.HostItem) {
 		key := moveKey{item.ID, from, drains[from]}
 		m := mv.moves[key]
 		if m == nil {
-			m = &move{moveKey: key, item: item}
+			m = &move{moveKey: key, item: item, family: cmp.Or(sources[item.ID], item.ID)}
 		}
 		moves, skip[item.ID] = append(moves, m), true
 	}
@@ -171,6 +198,16 @@ func (mv *Mover) plan(ctx context.Context, tx *store.Tx) (moves []*move, _ error
 		held, err := holders(ctx, tx, f.ID)
 		if err != nil {
 			return nil, err
+		}
+		snapshots, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: f.ID, States: heldSnapshotStates, Limit: sandboxdb.NoLimit})
+		if err != nil {
+			return nil, err
+		}
+		for _, n := range snapshots {
+			sources[string(n.ID)] = string(n.SandboxID)
+		}
+		if i := slices.IndexFunc(items, func(item client.HostItem) bool { return item.Kind == client.HostItemSnapshot }); i >= 0 {
+			slices.Reverse(items[i:]) // the newest snapshot is the most like its sandbox
 		}
 		for _, item := range items {
 			if !skip[item.ID] && held[item.ID] == "" { // a volume moves with its holder

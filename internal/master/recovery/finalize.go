@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
@@ -39,6 +40,9 @@ func (svc *Service) serveFinalize(r *http.Request) (client.InstallationResponse,
 func Finalize(ctx context.Context, db *store.Store) error {
 	return db.Update(ctx, func(tx *store.Tx) error {
 		if changed, err := installdb.Finalize(ctx, tx); !changed {
+			return err
+		}
+		if err := durabledb.MarkUncounted(ctx, tx); err != nil {
 			return err
 		}
 		return audit.Record(ctx, tx, audit.ActionUpgradeFinalize, "format "+strconv.Itoa(installdb.Latest))

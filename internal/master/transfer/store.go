@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path"
 	"path/filepath"
 	"strings"
@@ -31,7 +32,7 @@ var manifestKey = lazyregexp.New(`^[a-z0-9-]{1,128}\.(manifest|keys|record|delet
 var namespace = blob.Namespace{
 	Noun: "saved state", DirSetting: "artifact_store.state_dir", Unavailable: fault.StoreUnavailable,
 	CheckKey: func(key string) error {
-		if key == "chunks" || chunks.IsKey(key) || chunks.IsPackKey(key) || manifestKey.MatchString(key) {
+		if key == "chunks" || chunks.IsKey(key) || chunks.IsPackKey(key) || manifestKey.MatchString(key) || runtimeKey.MatchString(key) {
 			return nil
 		}
 		return fault.New(fault.InvalidInput, "saved state key %.200q", key)
@@ -41,6 +42,16 @@ var namespace = blob.Namespace{
 	},
 }
 
+// Format is a format of copies. All can be read.
+type Format int
+
+// The formats.
+const (
+	Loose  Format = iota // an object for each chunk; version 0.3.0 reads no other
+	Packed               // version 0.4.0
+	Areas                // live pages, in packs with keys of their own, under names that are keyed for each family
+)
+
 // Config holds the dependencies of a Service.
 type Config struct {
 	Store config.ArtifactStore
@@ -48,8 +59,9 @@ type Config struct {
 	// Keys returns secrets that are independent for each purpose and tenant: the current one first, and the
 	// original one last.
 	Keys func(ctx context.Context, purpose, tenant string) ([]config.Secret, error)
-	// Finalized reports whether copies may have a format that version 0.3.0 cannot read.
-	Finalized func(ctx context.Context) (bool, error)
+	// Format returns the newest format that copies may have.
+	Format func(ctx context.Context) (Format, error)
+	Log    *slog.Logger
 	// CheckIdentity, if set, may reject the store before each operation.
 	CheckIdentity func(ctx context.Context, identity string) error
 }
@@ -60,6 +72,7 @@ type Service struct {
 	// A resume never waits for an upload.
 	uploads, installs chan struct{}
 	bucket            atomic.Pointer[string] // the identity of a bucket that was seen to exist
+	links             links
 
 	mu    sync.Mutex
 	blobs blob.Store // nil until the first use
@@ -145,11 +158,11 @@ func (s *Service) Delete(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	packed, err := s.cfg.Finalized(ctx)
+	format, err := s.cfg.Format(ctx)
 	if err != nil {
 		return err
 	}
-	return store.RemoveSealed(ctx, name, !packed)
+	return store.RemoveSealed(ctx, name, format == Loose)
 }
 
 // List calls each for every copy.
@@ -191,11 +204,11 @@ func (s *Service) Collect(ctx context.Context) (chunks.Collected, error) {
 	if err != nil {
 		return chunks.Collected{}, err
 	}
-	packed, err := s.cfg.Finalized(ctx)
+	format, err := s.cfg.Format(ctx)
 	if err != nil {
 		return chunks.Collected{}, err
 	}
-	removed, err := store.CollectSealed(ctx, !packed)
+	removed, err := store.CollectSealed(ctx, format == Loose)
 	if errors.Is(err, fault.DurableCopyDamaged) {
 		err = fmt.Errorf("%w; some space is not freed until you restore or remove that object", err)
 	}

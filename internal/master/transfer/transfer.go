@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -27,10 +28,12 @@ type Upload struct {
 	Name       string // from NewName
 	Kind       Kind
 	ID         string
-	Family     string // the ID of the sandbox or volume, or of a snapshot's source
-	Generation int64  // that a sandbox must have on the host
-	MinVersion int64  // that a volume must have there
-	Verify     bool   // an earlier copy was damaged: read the chunks that exist
+	Family     string   // the ID of the sandbox or volume, or of a snapshot's source
+	Generation int64    // that a sandbox must have on the host
+	MinVersion int64    // that a volume must have there
+	Volumes    []string // the IDs of a sandbox's
+	Flat       bool     // some hosts cannot install areas
+	Verify     bool     // an earlier copy was damaged: read the chunks that exist
 }
 
 // Upload stores state of a host, and returns when the copy is durable. It fails with
@@ -40,15 +43,16 @@ func (s *Service) Upload(ctx context.Context, from host.Record, u Upload) (c Cop
 	if err != nil {
 		return c, err
 	}
-	naming, err := s.cfg.Keys(ctx, namingPurpose, u.Tenant)
+	format, err := s.cfg.Format(ctx)
 	if err != nil {
 		return c, err
 	}
-	packed, err := s.cfg.Finalized(ctx)
+	modern := format == Areas && usesAreas(from)
+	export, err := s.export(ctx, u, modern)
 	if err != nil {
 		return c, err
 	}
-	export := &hostpb.StateExport{Kind: protoKinds[u.Kind], Id: u.ID, Generation: u.Generation, MinVersion: u.MinVersion, NamingKey: naming[len(naming)-1].Reveal()}
+	direct := s.newDirect(from)
 	err = s.withLink(ctx, from, s.uploads, func(ctx context.Context, link *statelink.Link) error {
 		link.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Export{Export: export}})
 		state, err := link.Accept()
@@ -58,7 +62,12 @@ func (s *Service) Upload(ctx context.Context, from host.Record, u Upload) (c Cop
 		if state.GetKind() != export.GetKind() || state.GetId() != u.ID {
 			return fault.New(fault.StateConflict, "host %s sent other state than %s %s", from.ID, u.Kind, u.ID)
 		}
-		if c, err = v.write(ctx, u, packed, state, chunks.Source{Fetch: link.Fetch, Repair: u.Verify}); err == nil {
+		source := chunks.Source{Fetch: link.Fetch, Repair: u.Verify}
+		if modern && direct.mayPut(ctx) {
+			source.Put = direct.putter(link)
+		}
+		if c, err = v.write(ctx, u, format, state, source); err == nil {
+			direct.succeeded(ctx)
 			link.Done(nil)
 			_, _ = link.Next() // waits for the end of the call, so that the host has released the state
 		}
@@ -67,9 +76,28 @@ func (s *Service) Upload(ctx context.Context, from host.Record, u Upload) (c Cop
 	return c, err
 }
 
+func usesAreas(h host.Record) bool { return h.Restore != nil && h.Restore.Areas }
+
+// export gives a host the naming keys for an upload: those of its families, or else the tenant's.
+func (s *Service) export(ctx context.Context, u Upload, byFamily bool) (*hostpb.StateExport, error) {
+	names, err := s.naming(ctx, u.Tenant)
+	if err != nil {
+		return nil, err
+	}
+	export := &hostpb.StateExport{Kind: protoKinds[u.Kind], Id: u.ID, Generation: u.Generation, MinVersion: u.MinVersion, NamingKey: names.tenant.Reveal()}
+	if byFamily {
+		export.Areas, export.NamingKey, export.VolumeNamingKeys = !u.Flat, names.of(cmp.Or(u.Family, u.ID)), map[string]string{}
+		for _, id := range u.Volumes {
+			export.VolumeNamingKeys[id] = names.of(id)
+		}
+	}
+	return export, nil
+}
+
 // Install selects a copy and its generations on the host; see hostpb.StateInstall.
 type Install struct {
 	Tenant, Name      string
+	Family            string // as in Upload; without it, the host downloads the pages that it has too
 	Generation        int64
 	VolumeGenerations map[string]int64
 	FilesOnly         bool
@@ -89,6 +117,17 @@ func (s *Service) Install(ctx context.Context, to host.Record, i Install) (truth
 		if err != nil {
 			return err
 		}
+		// An older host would take the pages for a flat image.
+		if why := to.Restore.Lacks(host.Needs{Areas: state.Needs().Areas}); why != "" {
+			return errTooOld(to, why)
+		}
+		if state.Needs().Areas && i.Family != "" {
+			names, err := s.naming(ctx, i.Tenant)
+			if err != nil {
+				return err
+			}
+			install.NamingKey = names.of(i.Family)
+		}
 		reader, err := v.NewReader(ctx, v.keys, f)
 		if err != nil {
 			return err
@@ -96,7 +135,15 @@ func (s *Service) Install(ctx context.Context, to host.Record, i Install) (truth
 		defer reader.Close()
 		link.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Install{Install: install}})
 		state.Order = reader.Order()
-		truth, err = link.Offer(state, statelink.Window, reader.Read)
+		direct, sender := s.newDirect(to), statelink.Sender{Read: reader.Read, Readers: statelink.Window}
+		if direct.allowed() {
+			state.Packs, sender.Answer = direct.offer(ctx, reader.Incoming())
+		}
+		done, err := link.Offer(state, sender)
+		if truth = done.GetTruth(); err == nil {
+			direct.note(done.GetFailure())
+			direct.succeeded(ctx)
+		}
 		return err
 	})
 	return truth, err
@@ -113,9 +160,13 @@ func (s *Service) Drop(ctx context.Context, on host.Record, id string, generatio
 
 func checkHost(h host.Record) error {
 	if why := h.Restore.Lacks(host.Needs{}); why != "" {
-		return &fault.Error{Code: fault.Unsupported, Message: "host " + string(h.ID) + ": " + why, Remedy: "upgrade the host"}
+		return errTooOld(h, why)
 	}
 	return nil
+}
+
+func errTooOld(h host.Record, why string) error {
+	return &fault.Error{Code: fault.Unsupported, Message: "host " + string(h.ID) + ": " + why, Remedy: "upgrade the host"}
 }
 
 // withLink waits for one of the slots, and runs a transfer.

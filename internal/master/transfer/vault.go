@@ -3,11 +3,14 @@ package transfer
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
+	"errors"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
+	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/secrets"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
@@ -15,8 +18,9 @@ import (
 
 // The purposes of a tenant's keys. They are part of the stored format.
 const (
-	sealingPurpose = "saved state"
-	namingPurpose  = "saved state names"
+	sealingPurpose      = "saved state"
+	namingPurpose       = "saved state names"
+	familyNamingPurpose = "saved state names of families"
 )
 
 // vault is the store with the keys of one tenant.
@@ -41,6 +45,26 @@ func (s *Service) vault(ctx context.Context, tenant string) (v vault, _ error) {
 	return v, err
 }
 
+// naming has the secrets from which hosts derive the names of a tenant's chunks. A rotation does not change them.
+type naming struct {
+	tenant   config.Secret
+	families *secrets.Key
+}
+
+func (s *Service) naming(ctx context.Context, tenant string) (n naming, _ error) {
+	materials, err := s.cfg.Keys(ctx, namingPurpose, tenant)
+	if err != nil {
+		return n, err
+	}
+	n.tenant = materials[len(materials)-1]
+	if materials, err = s.cfg.Keys(ctx, familyNamingPurpose, tenant); err == nil {
+		n.families, err = secrets.Derive(materials[len(materials)-1], familyNamingPurpose)
+	}
+	return n, err
+}
+
+func (n naming) of(family string) string { return hex.EncodeToString(n.families.MAC(family)) }
+
 func (v vault) read(ctx context.Context, name string) (statelink.State, chunks.Sealed, error) {
 	f, err := v.OpenSealed(ctx, v.keys, name)
 	state := statelink.State{SavedState: &hostpb.SavedState{}, Index: f.Index}
@@ -51,7 +75,7 @@ func (v vault) read(ctx context.Context, name string) (statelink.State, chunks.S
 }
 
 // write stores state and its volumes, in packs or as loose chunks. After an error, it tries to leave no manifest.
-func (v vault) write(ctx context.Context, u Upload, packed bool, state statelink.State, from chunks.Source) (c Copy, err error) {
+func (v vault) write(ctx context.Context, u Upload, format Format, state statelink.State, from chunks.Source) (c Copy, err error) {
 	c = describe(u.Name, state)
 	copies := append([]Copy{c}, c.Volumes...)
 	loose, files := make([]chunks.Sealed, len(copies)), make([]chunks.Packed, len(copies))
@@ -65,9 +89,9 @@ func (v vault) write(ctx context.Context, u Upload, packed bool, state statelink
 			family = cmp.Or(u.Family, family)
 		}
 		loose[i] = chunks.Sealed{Name: copies[i].Name, Metadata: metadata, Index: p.Index}
-		files[i] = chunks.Packed{Sealed: loose[i], Family: u.Tenant + "/" + family, Lineage: string(copies[i].Kind) + "/" + p.GetId(), At: p.at}
+		files[i] = chunks.Packed{Sealed: loose[i], Family: u.Tenant + "/" + family, Lineage: string(copies[i].Kind) + "/" + p.GetId(), At: p.at, KeyPerPack: format == Areas}
 	}
-	if packed {
+	if format != Loose {
 		c.SentBytes, err = v.PutPacked(ctx, v.keys, files[0], files[1:], from)
 	} else {
 		c.SentBytes, err = v.PutSealed(ctx, v.keys, loose[0], loose[1:], from)
@@ -78,7 +102,7 @@ func (v vault) write(ctx context.Context, u Upload, packed bool, state statelink
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	for _, f := range files {
-		_ = v.RemoveSealed(ctx, f.Name, !packed) // otherwise List shows it
+		_ = v.RemoveSealed(ctx, f.Name, format == Loose) // otherwise List shows it
 	}
 	return Copy{}, err
 }
@@ -104,4 +128,41 @@ func (s *Service) inspect(ctx context.Context, tenant, name string, read bool) (
 		return Copy{}, err
 	}
 	return describe(name, state), v.CheckSealed(ctx, v.keys, f, read)
+}
+
+// Shared returns how many bytes of a copy are in chunks that other copies have too. Volumes do not count, nor does
+// another copy that cannot be read.
+func (s *Service) Shared(ctx context.Context, tenant, name string, others []string) (shared int64, _ error) {
+	if len(others) == 0 {
+		return 0, nil
+	}
+	v, err := s.vault(ctx, tenant)
+	if err != nil {
+		return 0, err
+	}
+	have := map[chunks.Name]bool{}
+	for _, other := range others {
+		state, _, err := v.read(ctx, other)
+		if err != nil && !errors.Is(err, fault.DurableCopyMissing) && !errors.Is(err, fault.DurableCopyDamaged) {
+			return 0, err
+		}
+		eachOwnChunk(state, func(r chunks.Ref) { have[r.Name] = true })
+	}
+	state, _, err := v.read(ctx, name)
+	eachOwnChunk(state, func(r chunks.Ref) {
+		if have[r.Name] {
+			shared += int64(r.Size)
+		}
+	})
+	return shared, err
+}
+
+func eachOwnChunk(s statelink.State, do func(chunks.Ref)) {
+	for f, index := range s.EachFile() {
+		for _, r := range index {
+			if f.GetVolumeId() == "" && !r.Hole() {
+				do(r)
+			}
+		}
+	}
 }

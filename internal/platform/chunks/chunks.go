@@ -15,6 +15,7 @@
 //	packs/data/FAMILY/NAME.dead                 no new write may build on those refs
 //	packs/writers/NAME.draft                    the families of a write in progress
 //	packs/queue/FAMILY.NAME.ID                  NAME was removed
+//	packs/queue/FAMILY.late.ID                  a pack may still arrive from a failed request
 //	packs/queue/FAMILY.trim                     the family has garbage that can wait
 //
 // Any number of processes may read, write and collect at once. They need no lock, only a store whose

@@ -14,7 +14,9 @@ import (
 const (
 	// MaxRefs is the length of the longest Index whose manifest can be stored.
 	MaxRefs = maxManifest / (2 * entryBytes)
-	maxHole = 1 << 30
+	// MaxChunk is the size of the largest Ref that is not a hole.
+	MaxChunk = maxChunk
+	maxHole  = 1 << 30
 )
 
 // ErrMismatch means that data is not that of its Ref.
@@ -119,6 +121,14 @@ func (x Index) AppendEncoded(b []byte) (_ Index, ok bool) {
 		x = append(x, r)
 	}
 	return x, true
+}
+
+// Matches reports whether data is that of r.
+func (r Ref) Matches(data []byte, name func([]byte) Name) bool {
+	if r.Hole() {
+		return bytes.Count(data, []byte{0}) == len(data)
+	}
+	return checksum(data) == r.CRC && name(data) == r.Name
 }
 
 // Pack reads the chunk at offset, and lends its packed form to use: an S2 block if that saves a

@@ -69,6 +69,7 @@ type packReader struct {
 	*table
 	r      *Reader
 	family *family
+	key    func() (*secrets.Key, error)
 
 	mu       sync.Mutex
 	versions []version
@@ -77,16 +78,18 @@ type packReader struct {
 }
 
 func (r *Reader) newPack(fam *family, t *table) *packReader {
-	return &packReader{table: t, r: r, family: fam, versions: fam.packs[t.pack]}
+	p := &packReader{table: t, r: r, family: fam, versions: fam.packs[t.pack]}
+	p.key = sync.OnceValues(p.findKey)
+	return p
 }
 
 func (p *packReader) errLost(state string) error {
 	return fault.New(p.r.store.faults.Corrupt, "pack %s/%s is %s", p.r.store.blobs.Location(p.family.dir()), p.pack, state)
 }
 
-func (p *packReader) key() (*secrets.Key, error) {
-	if key := p.r.keys.find(p.keyID); key != nil {
-		return key, nil
+func (p *packReader) findKey() (*secrets.Key, error) {
+	if root := p.r.keys.find(p.keyID); root != nil {
+		return p.table.key(root)
 	}
 	return nil, p.errLost("sealed with an unknown encryption key")
 }

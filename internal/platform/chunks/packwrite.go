@@ -31,6 +31,8 @@ type Packed struct {
 	Family  string // only files of one family share packs
 	Lineage string // is equal for successive versions of the same data
 	At      int    // of a part: where its index begins in that of the whole
+	// KeyPerPack gives each new pack of the file and its parts a key of its own, which version 0.4.0 cannot derive.
+	KeyPerPack bool
 }
 
 // packWriter is one call of PutPacked.
@@ -40,14 +42,16 @@ type packWriter struct {
 	file    Sealed
 	from    Source
 	limiter Limiter
+	derive  bool // see Packed.KeyPerPack
 
 	packs, added atomic.Int64
+	unsure       atomic.Bool // the source did not store a pack that it was offered
 }
 
 // PutPacked is like PutSealed, but stores the chunks in packs. Those of a part go to the part's family,
 // which must differ from all others. After an error, the caller removes f and the parts with RemoveSealed.
 func (s *Store) PutPacked(ctx context.Context, keys Keys, f Packed, parts []Packed, from Source) (int64, error) {
-	var d draft
+	d := draft{Direct: from.Put != nil}
 	for _, file := range append([]Packed{f}, parts...) {
 		id := digits(file.Family, familyDigits)
 		if slices.Contains(d.Families, id) {
@@ -63,8 +67,11 @@ func (s *Store) PutPacked(ctx context.Context, keys Keys, f Packed, parts []Pack
 	if err := s.setDurably(ctx, key, encoded); err != nil {
 		return 0, err
 	}
-	w := &packWriter{Store: s, keys: keys, file: f.Sealed, from: from, limiter: NewLimiter()}
-	if err = w.write(ctx, f, parts, d.Families); err == nil {
+	w := &packWriter{Store: s, keys: keys, file: f.Sealed, from: from, limiter: NewLimiter(), derive: f.KeyPerPack}
+	if err = w.write(ctx, f, parts, d.Families); err == nil && w.unsure.Load() {
+		err = s.enqueue(ctx, lateFile, d.Families...)
+	}
+	if err == nil {
 		err = s.confirm(ctx, f.Name, key)
 	}
 	if err != nil {
@@ -121,9 +128,14 @@ func (w *packWriter) writeChunks(ctx context.Context, id string, p Packed, files
 	batches := missingBatches(p, tables)
 	added := make([]*table, len(batches))
 	err = eachOf(ctx, len(batches), lanes, func(i int) (err error) {
-		added[i], err = w.writePack(ctx, fam, batches[i])
+		if added[i], err = w.delegate(ctx, fam, batches[i]); added[i] == nil && err == nil {
+			added[i], err = w.writePack(ctx, fam, batches[i])
+		}
 		return err
 	})
+	if err == nil && w.from.Put != nil && len(added) > 0 {
+		err = w.checkStored(ctx, id, added)
+	}
 	if err != nil {
 		return err
 	}
@@ -222,20 +234,33 @@ func missingBatches(p Packed, tables []*table) (batches [][]int) {
 	return batches
 }
 
+// newPack returns the empty table of another pack with that many slots, and the key of its object.
+func (w *packWriter) newPack(fam *family, slots int) (t *table, object string) {
+	t = &table{pack: fmt.Sprintf("%s_%d", w.file.Name, w.packs.Add(1)), keyID: w.keys[0].ID()}
+	if w.derive {
+		t.keyID += derivedSuffix
+	}
+	var all slotSet
+	for i := range slots {
+		all.add(i)
+	}
+	return t, fam.packKey(t.pack, all)
+}
+
 // writePack stores chunks in the order of their arrival.
 func (w *packWriter) writePack(ctx context.Context, fam *family, positions []int) (*table, error) {
 	ctx, cancel := context.WithTimeout(ctx, packTimeout)
 	defer cancel()
-	t := &table{pack: fmt.Sprintf("%s_%d", w.file.Name, w.packs.Add(1)), keyID: w.keys[0].ID()}
-	var all slotSet
-	for i := range positions {
-		all.add(i)
+	t, object := w.newPack(fam, len(positions))
+	key, err := t.key(w.keys[0])
+	if err != nil {
+		return nil, err
 	}
 	var mu sync.Mutex
-	return t, w.blobs.SetFrom(ctx, fam.packKey(t.pack, all), func(out io.Writer) error {
+	return t, w.blobs.SetFrom(ctx, object, func(out io.Writer) error {
 		return eachOf(ctx, len(positions), workers/lanes, func(i int) error {
 			defer w.limiter.Enter()()
-			return w.fetchSealed(w.keys, w.file, positions[i], w.from, func(sealed []byte) error {
+			return w.fetchSealed(key, w.file, positions[i], w.from, func(sealed []byte) error {
 				slot := Ref{w.file.Index[positions[i]].Name, uint32(len(sealed) - secrets.Overhead), checksum(sealed)}
 				w.added.Add(int64(len(sealed)))
 				mu.Lock()

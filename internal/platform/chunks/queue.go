@@ -18,6 +18,7 @@ import (
 type draft struct {
 	Files    []string `json:"files"`
 	Families []string `json:"families"`
+	Direct   bool     `json:"direct,omitempty"` // another machine stores its packs
 
 	began time.Time // by the store's clock
 }
@@ -65,6 +66,11 @@ func (s *Store) abandon(ctx context.Context, key string, d draft) error {
 			return err
 		}
 	}
+	if d.Direct {
+		if err := s.enqueue(ctx, lateFile, d.Families...); err != nil {
+			return err
+		}
+	}
 	return s.blobs.Remove(ctx, key)
 }
 
@@ -108,7 +114,9 @@ func (s *Store) listQueue(ctx context.Context) (map[string]job, error) {
 	return jobs, s.blobs.List(ctx, queueDir, func(key string, i blob.Info) error {
 		p := strings.Split(path.Base(key), ".")
 		j := jobs[p[0]]
-		if len(p) == 3 {
+		if len(p) == 3 && p[1] == lateFile && time.Since(i.Modified) < lateAfter {
+			return nil
+		} else if len(p) == 3 {
 			j.entries = append(j.entries, entry{key, p[1], i.Modified})
 		} else if key == trimKey(p[0]) {
 			j.deferred = i.Modified

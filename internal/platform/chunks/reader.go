@@ -91,11 +91,7 @@ func (r *Reader) Order() (positions []int32) {
 	if len(r.packs) == 0 {
 		return nil
 	}
-	first := map[Name]int32{}
-	for i, c := range slices.Backward(r.file.Index) {
-		first[c.Name] = int32(i)
-	}
-	delete(first, Name{})
+	first := r.firstPositions()
 	for together := range slices.Chunk(r.packs, lanes) {
 		for slot := range packSlots {
 			for _, p := range together {
@@ -109,6 +105,15 @@ func (r *Reader) Order() (positions []int32) {
 		}
 	}
 	return positions
+}
+
+func (r *Reader) firstPositions() map[Name]int32 {
+	first := map[Name]int32{}
+	for i, c := range slices.Backward(r.file.Index) {
+		first[c.Name] = int32(i)
+	}
+	delete(first, Name{})
+	return first
 }
 
 // Read lends the result of Ref.Pack for the chunk at a position to use.

@@ -27,7 +27,9 @@ const (
 // Keys open sealed files. The first one also seals new data.
 type Keys []*secrets.Key
 
+// find returns the key with an ID, or from which that of a pack is derived.
 func (k Keys) find(id string) *secrets.Key {
+	id = strings.TrimSuffix(id, derivedSuffix)
 	for _, key := range k {
 		if key.ID() == id {
 			return key
@@ -111,10 +113,13 @@ type Source struct {
 	Fetch func(position int) ([]byte, error)
 	// Repair reads the chunks that the store has, and also fetches the damaged ones.
 	Repair bool
+	// Put, if set, lets the source store a pack itself, and needs Packed.KeyPerPack. It returns the size and the CRC of
+	// each sealed chunk, or nothing if the chunks are to be fetched after all. Calls are concurrent.
+	Put func(context.Context, Outgoing) (Index, error)
 }
 
 // fetchSealed lends the sealed form of a chunk of f to use.
-func (s *Store) fetchSealed(keys Keys, f Sealed, position int, from Source, use func(sealed []byte) error) error {
+func (s *Store) fetchSealed(key *secrets.Key, f Sealed, position int, from Source, use func(sealed []byte) error) error {
 	packed, err := from.Fetch(position)
 	if err != nil {
 		return err
@@ -125,7 +130,7 @@ func (s *Store) fetchSealed(keys Keys, f Sealed, position int, from Source, use 
 	}
 	buf, release := borrow(len(packed))
 	defer release()
-	return use(keys[0].SealBytes(buf[:0], packed, r.Name[:]))
+	return use(key.SealBytes(buf[:0], packed, r.Name[:]))
 }
 
 // PutSealed stores f durably as loose chunks, and returns the size of those that it added. It also stores
@@ -145,7 +150,7 @@ func (s *Store) PutSealed(ctx context.Context, keys Keys, f Sealed, parts []Seal
 				return err
 			}
 		}
-		return s.fetchSealed(keys, f, int(distinct[i][0]), from, func(sealed []byte) error {
+		return s.fetchSealed(keys[0], f, int(distinct[i][0]), from, func(sealed []byte) error {
 			added.Add(int64(len(sealed)))
 			return bounded(ctx, func(ctx context.Context) error { return s.blobs.Set(ctx, sum(r.Name).key(), sealed) })
 		})

@@ -100,7 +100,7 @@ type S3 struct {
 	Region     string        `yaml:"region" env:"CUBE_S3_REGION" doc:"region; empty: that of an AWS endpoint, and us-east-1 for other stores"`
 	PathStyle  bool          `yaml:"use_path_style" env:"CUBE_S3_USE_PATH_STYLE" doc:"true: the bucket is in the path; false: it is in the host name (virtual-host style), unless the endpoint is an IP address"`
 	UseSSL     bool          `yaml:"use_ssl" env:"CUBE_S3_USE_SSL" doc:"use TLS for an endpoint without a scheme; always on for AWS host names"`
-	Presign    bool          `yaml:"presign" env:"CUBE_S3_PRESIGN" doc:"redirect downloads to a presigned object store URL; false: the template center serves the data itself"`
+	Presign    bool          `yaml:"presign" env:"CUBE_S3_PRESIGN" doc:"let hosts download artifacts and transfer saved state with presigned URLs; false: the template center and the master relay the data"`
 	PresignFor time.Duration `yaml:"presign_for" env:"CUBE_S3_PRESIGN_FOR" doc:"lifetime of a presigned URL, at most 168h; URLs are signed per request and never stored"`
 	Prefix     string        `yaml:"artifact_prefix" env:"CUBE_S3_ARTIFACT_PREFIX" doc:"prefix of every object key"`
 
@@ -265,7 +265,7 @@ type Cubelet struct {
 	MaxSandboxes      int           `yaml:"max_sandboxes" env:"PADDOCK_MAX_SANDBOXES" doc:"maximum number of sandboxes on this host"`
 	HeartbeatInterval time.Duration `yaml:"heartbeat_interval" env:"PADDOCK_HEARTBEAT_INTERVAL" doc:"interval between heartbeats to the master"`
 	StartTimeout      time.Duration `yaml:"start_timeout" env:"PADDOCK_START_TIMEOUT" doc:"timeout for a sandbox to start and its guest agent to respond"`
-	AllowedRedirects  []string      `yaml:"redirect_to" env:"PADDOCK_REDIRECT_TO" preferred:"allowed_redirects,PADDOCK_ALLOWED_REDIRECTS" doc:"host:port of object stores on private addresses to which artifact downloads may be redirected; artifact_store.s3.endpoint is always allowed"`
+	AllowedRedirects  []string      `yaml:"redirect_to" env:"PADDOCK_REDIRECT_TO" preferred:"allowed_redirects,PADDOCK_ALLOWED_REDIRECTS" doc:"host:port of object stores on private addresses to which artifact downloads may be redirected and with which saved state may be transferred; artifact_store.s3.endpoint is always allowed"`
 	MicroVM           MicroVM       `yaml:"microvm"`
 	Warm              Warm          `yaml:"warm"`
 	// For nodes that a provider manages.

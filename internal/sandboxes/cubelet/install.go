@@ -10,6 +10,8 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
+	"github.com/paddock-dev/paddock/internal/platform/chunks"
+	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statefiles"
@@ -55,7 +57,8 @@ func (c *Cubelet) Install(ctx context.Context, link *statelink.Link, r *hostpb.S
 	}
 	defer c.heartbeatSoon()
 	defer end()
-	if err = statefiles.Receive(ctx, link, state, in.paths); err == nil {
+	receiver := statefiles.Receiver{Link: link, State: state, Paths: in.paths, Store: c.images.StoreClient(), Related: in.related(), NamingKey: config.Secret(r.GetNamingKey())}
+	if err = receiver.Receive(ctx); err == nil {
 		err = in.commit(ctx)
 	}
 	for _, path := range in.paths {
@@ -67,6 +70,29 @@ func (c *Cubelet) Install(ctx context.Context, link *statelink.Link, r *hostpb.S
 
 // stateDraft is the directory in which the files of the saved state arrive.
 func (in *install) stateDraft() string { return filepath.Join(in.draft, "state") }
+
+// related returns the directories of the states of the same family on this host. A repair trusts none of them.
+func (in *install) related() (dirs []string) {
+	c, family := in.c, in.state.GetId()
+	if in.damaged != nil {
+		return nil
+	}
+	if in.snapshot != nil {
+		family = in.snapshot.SandboxID
+	}
+	for _, snap := range c.ledger.snapshots.List() {
+		if snap.SandboxID == family || in.sandbox != nil && snap.ID == in.sandbox.Snapshot {
+			dirs = append(dirs, snap.Path())
+		}
+	}
+	if s, err := c.Find(family); err == nil {
+		e, _, _ := s.observe()
+		if dirs = append(dirs, c.saved.Origin(e.BoxID())); e.Saved != nil {
+			dirs = append(dirs, c.saved.Source(e.BoxID(), e.Saved).Path)
+		}
+	}
+	return dirs
+}
 
 // admitLocked reserves disk space, unless the host has the state already.
 func (in *install) admitLocked() (work bool, _ error) {
@@ -124,7 +150,7 @@ func (in *install) planLocked() error {
 		size, data := index.Size()
 		if id == "" {
 			if in.paths[f] != "" {
-				saved += data
+				saved += spaceFor(f, index)
 			}
 			continue
 		}
@@ -146,6 +172,15 @@ func (in *install) planLocked() error {
 	}
 	in.bytes += saved
 	return nil
+}
+
+// spaceFor returns the disk space of a file of saved state. An area also stores its zeros.
+func spaceFor(f *hostpb.StateFile, index chunks.Index) int64 {
+	size, data := index.Size()
+	if len(f.GetArea()) > 0 {
+		return size
+	}
+	return data
 }
 
 func (in *install) checkArtifact() error {

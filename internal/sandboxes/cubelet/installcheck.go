@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
@@ -105,6 +106,8 @@ func (in *install) parseFiles(volumes []string) error {
 	var found []string
 	for _, f := range in.state.GetFiles() {
 		switch id, path := f.GetVolumeId(), f.GetPath(); {
+		case len(f.GetArea()) > 0 != isAreaPath(path), id != "" && path != "":
+			return in.errInvalid("it has an unknown file")
 		case id != "" && in.request.GetRepair():
 			found = append(found, id)
 		case id != "" && in.request.GetVolumeGenerations()[id] < 1:
@@ -115,7 +118,7 @@ func (in *install) parseFiles(volumes []string) error {
 			in.paths[f] = filepath.Join(in.draft, in.sandbox.ID, path)
 		case !savedstate.IsData(path):
 			return in.errInvalid("it has an unknown file")
-		case in.withMemory || path == savedstate.LayerFile:
+		case in.withMemory || !strings.HasPrefix(path, savedstate.MemoryDir+"/"):
 			in.paths[f] = filepath.Join(in.stateDraft(), path)
 		}
 	}
@@ -123,6 +126,10 @@ func (in *install) parseFiles(volumes []string) error {
 		return in.errInvalid("its files do not match its record")
 	}
 	return nil
+}
+
+func isAreaPath(path string) bool {
+	return path == savedstate.MemoryDir+"/"+savedstate.PagesFile || path == savedstate.FilesDir+"/"+savedstate.PagesFile
 }
 
 func (in *install) checkNeeds() error {

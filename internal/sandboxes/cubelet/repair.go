@@ -25,8 +25,8 @@ func (in *install) admitRepairLocked() (work bool, _ error) {
 		in.damaged = c.saved.Source(s.box.ID, s.status.Saved)
 	}
 	for f, index := range in.state.EachFile() {
-		if _, data := index.Size(); in.paths[f] != "" {
-			in.bytes += data
+		if in.paths[f] != "" {
+			in.bytes += spaceFor(f, index)
 		}
 	}
 	return true, c.ledger.admitTransferLocked(&in.transfer)

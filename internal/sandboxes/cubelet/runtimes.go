@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
@@ -93,6 +95,11 @@ func Runtimes(cfg config.Config) ([]*Runtime, error) {
 		}
 	}
 	return slices.SortedFunc(maps.Values(all), func(a, b *Runtime) int { return cmp.Compare(a.Version, b.Version) }), nil
+}
+
+// InstallRuntime stores a version of runsc that a master sends.
+func (c *Cubelet) InstallRuntime(version, sha256 string, size int64, from io.Reader) error {
+	return transferError(runtimeStore(c.dir).Add(version, sha256, size, diskbudget.HostReserve, from), "runtime "+version)
 }
 
 // RetireRuntime stops this machine's use of a version, and returns the state that needed it.

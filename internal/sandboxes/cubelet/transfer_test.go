@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -30,26 +31,31 @@ import (
 // stateStore is the master's side of transfers.
 type stateStore struct {
 	*transfer.Service
-	t     *testing.T
-	dir   string
-	loose *bool // write the format of version 0.3.0
+	t      *testing.T
+	dir    string
+	format *transfer.Format
 }
 
 func newStateStore(t *testing.T) stateStore {
-	pool, dir := hostconn.NewPool(nil, "token", nil), t.TempDir()
+	return newStateStoreIn(t, config.ArtifactStore{StateDir: t.TempDir()})
+}
+
+func newStateStoreIn(t *testing.T, store config.ArtifactStore) stateStore {
+	pool := hostconn.NewPool(nil, "token", nil)
 	t.Cleanup(func() { check(t, pool.Close()) })
 	keys := func(_ context.Context, purpose, tenant string) ([]config.Secret, error) {
 		return []config.Secret{config.Secret(purpose + tenant)}, nil
 	}
-	loose := new(false)
-	finalized := func(context.Context) (bool, error) { return !*loose, nil }
-	return stateStore{transfer.New(transfer.Config{Store: config.ArtifactStore{StateDir: dir}, Hosts: pool, Keys: keys, Finalized: finalized}), t, dir, loose}
+	format := new(transfer.Areas)
+	c := transfer.Config{Store: store, Hosts: pool, Keys: keys, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	c.Format = func(context.Context) (transfer.Format, error) { return *format, nil }
+	return stateStore{transfer.New(c), t, store.StateDir, format}
 }
 
 // record gives each start of a cubelet its own ID, and so its own connection: it may reuse a port.
 func (f *fixture) record() host.Record {
 	port := netip.MustParseAddrPort(f.address).Port()
-	return host.Record{Registration: host.Registration{ID: host.ID(fmt.Sprintf("%p", f.host)), IP: "127.0.0.1", GRPCPort: int(port), Restore: &host.Restore{}}}
+	return host.Record{Registration: host.Registration{ID: host.ID(fmt.Sprintf("%p", f.host)), IP: "127.0.0.1", GRPCPort: int(port), Restore: &host.Restore{Areas: true}}}
 }
 
 func (s stateStore) tryUpload(f *fixture, kind transfer.Kind, id string, generation int64) (transfer.Copy, error) {
@@ -69,7 +75,7 @@ func (s stateStore) install(f *fixture, c transfer.Copy, generation int64) error
 	for _, v := range c.Volumes {
 		volumes[v.ID] = generation
 	}
-	_, err := s.Install(f.ctx(), f.record(), transfer.Install{Tenant: "one", Name: c.Name, Generation: generation, VolumeGenerations: volumes, FilesOnly: !c.WithMemory})
+	_, err := s.Install(f.ctx(), f.record(), transfer.Install{Tenant: "one", Family: "all", Name: c.Name, Generation: generation, VolumeGenerations: volumes, FilesOnly: !c.WithMemory})
 	return err
 }
 
@@ -145,10 +151,10 @@ func TestSandboxMovesWithItsVolumeAndReturns(t *testing.T) {
 	wantFault(t, "a late drop", store.drop(b, box, 2), fault.StaleGeneration)
 	check(t, b.write(box, "/work/space/note", []byte("on b")))
 	check(t, b.pause(box, 4, false))
-	*store.loose = true
+	*store.format = transfer.Loose
 	second := store.upload(b, transfer.Sandbox, box, 4)
 
-	*store.loose = false
+	*store.format = transfer.Areas
 	_, failure := a.stalledUpload(hostpb.StateKind_STATE_KIND_SANDBOX, box, 2)
 	check(t, a.resume(box, 3))
 	wantFault(t, "an upload during a resume", failure(), fault.StaleGeneration)
@@ -270,7 +276,7 @@ func TestSnapshotIsInstalledAndUnsuitableStateIsRefused(t *testing.T) {
 		c.change(changed.SavedState)
 		link := f.link(&hostpb.StateFrame{Message: &hostpb.StateFrame_Install{Install: &hostpb.StateInstall{Name: "copy", Generation: 2}}})
 		remove := sync.OnceFunc(func() { _, _ = f.cube.Delete(t.Context(), box, "request") })
-		_, err := link.Offer(changed, 1, func(int, func([]byte) error) error { remove(); return nil })
+		_, err := link.Offer(changed, statelink.Sender{Readers: 1, Read: func(int, func([]byte) error) error { remove(); return nil }})
 		remove() // waits for the first call
 		wantFault(t, what, fromGRPC(err), c.want)
 	}

@@ -66,7 +66,9 @@ func (c *Cubelet) beginTransfer(ctx context.Context, t *transfer, admitLocked fu
 
 // restorable describes the saved state that this host can restore.
 func (env *environment) restorable() *host.Restore {
-	r := &host.Restore{Arch: goruntime.GOARCH, Guests: true, Saves: map[string]host.Needs{}}
+	r := &host.Restore{Arch: goruntime.GOARCH, Guests: true, Areas: true, Saves: map[string]host.Needs{}}
+	_, r.TakesRuntimes = env.drivers[host.DriverRunsc]
+	r.Retired = runtimeStore(env.dir).Retired()
 	for _, name := range host.Drivers() {
 		if !env.capabilities(name).SavesMemory {
 			continue

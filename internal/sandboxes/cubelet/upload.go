@@ -8,7 +8,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/egress"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
@@ -34,7 +33,7 @@ type upload struct {
 func (c *Cubelet) Upload(ctx context.Context, link *statelink.Link, r *hostpb.StateExport) error {
 	u := &upload{c: c}
 	u.State = &hostpb.SavedState{Kind: r.GetKind(), Id: r.GetId(), SavedAt: timestamppb.Now()}
-	u.Scratch = c.ledger.snapshots.Dir
+	u.Export, u.Scratch, u.Store = r, c.ledger.snapshots.Dir, c.images.StoreClient()
 	var open func() error
 	end, err := c.beginTransfer(ctx, &transfer{ids: []string{r.GetId()}, abort: link.Abort}, func() (_ bool, err error) {
 		open, err = u.selectLocked(ctx, r)
@@ -46,7 +45,7 @@ func (c *Cubelet) Upload(ctx context.Context, link *statelink.Link, r *hostpb.St
 	defer end()
 	defer u.Close()
 	if err = open(); err == nil {
-		err = u.Send(ctx, link, config.Secret(r.GetNamingKey()))
+		err = u.Send(ctx, link)
 	}
 	return transferError(err, r.GetId())
 }

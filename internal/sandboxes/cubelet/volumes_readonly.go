@@ -25,7 +25,7 @@ func (c *Cubelet) installVersion(ctx context.Context, link *statelink.Link, stat
 	if err := cmp.Or(sandbox.CheckVolumeID(m.ID), sandbox.CheckVolumeVersion(name)); err != nil {
 		return err
 	}
-	if state.GetKind() != hostpb.StateKind_STATE_KIND_VOLUME || len(files) != 1 {
+	if state.GetKind() != hostpb.StateKind_STATE_KIND_VOLUME || len(files) != 1 || state.Needs().Areas {
 		return fault.New(fault.InvalidInput, "install of %s: it is not the copy of a volume", name)
 	}
 	t := &transfer{ids: []string{m.File()}, writes: true, abort: link.Abort}
@@ -44,7 +44,8 @@ func (c *Cubelet) installVersion(ctx context.Context, link *statelink.Link, stat
 	defer end()
 	draft := c.volumes.DraftPath()
 	defer removeDraft(draft)
-	if err = statefiles.Receive(ctx, link, state, map[*hostpb.StateFile]string{files[0]: draft}); err == nil {
+	receiver := statefiles.Receiver{Link: link, State: state, Paths: map[*hostpb.StateFile]string{files[0]: draft}, Store: c.images.StoreClient()}
+	if err = receiver.Receive(ctx); err == nil {
 		err = c.volumes.Seal(ctx, m, draft)
 	}
 	if err == nil {

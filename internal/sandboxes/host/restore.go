@@ -9,10 +9,13 @@ import (
 
 // Restore describes the saved state that a host can restore.
 type Restore struct {
-	Arch        string   `json:"arch"`                   // the CPU architecture, such as amd64
-	Runtimes    []string `json:"runtimes,omitempty"`     // versions of all drivers' runtimes whose memory it can restore
-	CPUFeatures []string `json:"cpu_features,omitempty"` // names of CPU features
-	Guests      bool     `json:"guests,omitempty"`       // it can restore memory that comes with a guest other than its template's
+	Arch          string   `json:"arch"`                       // the CPU architecture, such as amd64
+	Runtimes      []string `json:"runtimes,omitempty"`         // versions of all drivers' runtimes whose memory it can restore
+	CPUFeatures   []string `json:"cpu_features,omitempty"`     // names of CPU features
+	Guests        bool     `json:"guests,omitempty"`           // it can restore memory that comes with a guest other than its template's
+	Areas         bool     `json:"areas,omitempty"`            // it transfers packed state as live pages, and can use presigned links for that
+	TakesRuntimes bool     `json:"takes_runtimes,omitempty"`   // it accepts other versions of runsc from a master
+	Retired       []string `json:"retired_runtimes,omitempty"` // the versions that it does not accept
 	// Saves has, by driver, what memory that this host saves requires of others.
 	Saves map[string]Needs `json:"saves,omitempty"`
 }
@@ -23,10 +26,13 @@ type Needs struct {
 	Runtime     string   `json:"runtime,omitempty"`      // version of the runtime that saved the memory
 	CPUFeatures []string `json:"cpu_features,omitempty"` // names of CPU features
 	Guest       bool     `json:"guest,omitempty"`        // the memory comes with a guest other than its template's
+	Areas       bool     `json:"areas,omitempty"`        // the copy has live pages in place of an archive and an image
+	// Supplied says that the masters can give Runtime to a host. It is not stored.
+	Supplied bool `json:"-"`
 }
 
 // FilesOnly returns the needs of the same state without its memory. Its record still names the guest.
-func (n Needs) FilesOnly() Needs { return Needs{Arch: n.Arch, Guest: n.Guest} }
+func (n Needs) FilesOnly() Needs { return Needs{Arch: n.Arch, Guest: n.Guest, Areas: n.Areas} }
 
 // Lacks returns why the host cannot restore state with these needs, or "" if it can.
 func (r *Restore) Lacks(n Needs) string {
@@ -37,7 +43,9 @@ func (r *Restore) Lacks(n Needs) string {
 		return "its architecture is " + r.Arch + ", not " + n.Arch
 	case n.Guest && !r.Guests:
 		return "its cubelet is too old to restore memory with a guest of its own"
-	case n.Runtime != "" && !slices.Contains(r.Runtimes, n.Runtime):
+	case n.Areas && !r.Areas:
+		return "its cubelet is too old for the format of the copy"
+	case n.Runtime != "" && !slices.Contains(r.Runtimes, n.Runtime) && (!n.Supplied || !r.TakesRuntimes || slices.Contains(r.Retired, n.Runtime)):
 		return "it lacks runtime " + n.Runtime
 	}
 	missing := slices.DeleteFunc(slices.Clone(n.CPUFeatures), func(f string) bool { return slices.Contains(r.CPUFeatures, f) })
@@ -53,7 +61,7 @@ func (r *Restore) Check() error {
 	if r == nil {
 		return nil
 	}
-	names := slices.Concat([]string{r.Arch}, r.Runtimes, r.CPUFeatures)
+	names := slices.Concat([]string{r.Arch}, r.Runtimes, r.Retired, r.CPUFeatures)
 	for driver, n := range r.Saves {
 		names = append(append(names, driver, n.Arch, n.Runtime), n.CPUFeatures...)
 	}

@@ -9,12 +9,13 @@
 package hostpb
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -4894,6 +4895,9 @@ type StateFrame struct {
 	//	*StateFrame_Chunk
 	//	*StateFrame_Done
 	//	*StateFrame_Order
+	//	*StateFrame_Pack
+	//	*StateFrame_Ask
+	//	*StateFrame_Answer
 	Message       isStateFrame_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5008,6 +5012,33 @@ func (x *StateFrame) GetOrder() []byte {
 	return nil
 }
 
+func (x *StateFrame) GetPack() *StatePack {
+	if x != nil {
+		if x, ok := x.Message.(*StateFrame_Pack); ok {
+			return x.Pack
+		}
+	}
+	return nil
+}
+
+func (x *StateFrame) GetAsk() *StatePack {
+	if x != nil {
+		if x, ok := x.Message.(*StateFrame_Ask); ok {
+			return x.Ask
+		}
+	}
+	return nil
+}
+
+func (x *StateFrame) GetAnswer() *StatePack {
+	if x != nil {
+		if x, ok := x.Message.(*StateFrame_Answer); ok {
+			return x.Answer
+		}
+	}
+	return nil
+}
+
 type isStateFrame_Message interface {
 	isStateFrame_Message()
 }
@@ -5048,6 +5079,21 @@ type StateFrame_Order struct {
 	Order []byte `protobuf:"bytes,8,opt,name=order,proto3,oneof"`
 }
 
+type StateFrame_Pack struct {
+	// Before state: a pack that the receiver may read from the store itself. It has
+	// positions, offsets and sizes.
+	Pack *StatePack `protobuf:"bytes,9,opt,name=pack,proto3,oneof"`
+}
+
+type StateFrame_Ask struct {
+	// From the receiver. The sender returns an answer with the same number.
+	Ask *StatePack `protobuf:"bytes,10,opt,name=ask,proto3,oneof"`
+}
+
+type StateFrame_Answer struct {
+	Answer *StatePack `protobuf:"bytes,11,opt,name=answer,proto3,oneof"`
+}
+
 func (*StateFrame_Export) isStateFrame_Message() {}
 
 func (*StateFrame_Install) isStateFrame_Message() {}
@@ -5064,6 +5110,185 @@ func (*StateFrame_Done) isStateFrame_Message() {}
 
 func (*StateFrame_Order) isStateFrame_Message() {}
 
+func (*StateFrame_Pack) isStateFrame_Message() {}
+
+func (*StateFrame_Ask) isStateFrame_Message() {}
+
+func (*StateFrame_Answer) isStateFrame_Message() {}
+
+// StatePack is a step of the direct transfer of one pack between a host and the store.
+//
+// In an upload, the master asks with key and positions, and the host seals those chunks
+// and answers with sizes, checksums and md5. The master then asks with a url, to which
+// the host sends the pack. In an install, the host asks with the number of a pack that
+// was offered, and the answer has its key and url.
+type StatePack struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Number uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	// The secret that seals this pack, and no other.
+	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// For each chunk, in the order of the pack: its position in the index, and the offset,
+	// size and CRC-32C of its sealed form.
+	Positions []uint32 `protobuf:"varint,3,rep,packed,name=positions,proto3" json:"positions,omitempty"`
+	Offsets   []uint32 `protobuf:"varint,4,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
+	Sizes     []uint32 `protobuf:"varint,5,rep,packed,name=sizes,proto3" json:"sizes,omitempty"`
+	Checksums []uint32 `protobuf:"fixed32,6,rep,packed,name=checksums,proto3" json:"checksums,omitempty"`
+	Md5       []byte   `protobuf:"bytes,7,opt,name=md5,proto3" json:"md5,omitempty"`
+	// A presigned link, which is a secret.
+	Url string `protobuf:"bytes,8,opt,name=url,proto3" json:"url,omitempty"`
+	// Why the host could not store the pack.
+	Failure       *StoreFailure `protobuf:"bytes,9,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatePack) Reset() {
+	*x = StatePack{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatePack) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatePack) ProtoMessage() {}
+
+func (x *StatePack) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatePack.ProtoReflect.Descriptor instead.
+func (*StatePack) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{69}
+}
+
+func (x *StatePack) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *StatePack) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *StatePack) GetPositions() []uint32 {
+	if x != nil {
+		return x.Positions
+	}
+	return nil
+}
+
+func (x *StatePack) GetOffsets() []uint32 {
+	if x != nil {
+		return x.Offsets
+	}
+	return nil
+}
+
+func (x *StatePack) GetSizes() []uint32 {
+	if x != nil {
+		return x.Sizes
+	}
+	return nil
+}
+
+func (x *StatePack) GetChecksums() []uint32 {
+	if x != nil {
+		return x.Checksums
+	}
+	return nil
+}
+
+func (x *StatePack) GetMd5() []byte {
+	if x != nil {
+		return x.Md5
+	}
+	return nil
+}
+
+func (x *StatePack) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *StatePack) GetFailure() *StoreFailure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
+// StoreFailure is a host's report of a direct request that failed.
+type StoreFailure struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Cause string                 `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
+	// Requests for other packs would fail too.
+	Lasting       bool `protobuf:"varint,2,opt,name=lasting,proto3" json:"lasting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoreFailure) Reset() {
+	*x = StoreFailure{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoreFailure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoreFailure) ProtoMessage() {}
+
+func (x *StoreFailure) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoreFailure.ProtoReflect.Descriptor instead.
+func (*StoreFailure) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{70}
+}
+
+func (x *StoreFailure) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *StoreFailure) GetLasting() bool {
+	if x != nil {
+		return x.Lasting
+	}
+	return false
+}
+
 type StateExport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  StateKind              `protobuf:"varint,1,opt,name=kind,proto3,enum=paddock.host.v1.StateKind" json:"kind,omitempty"`
@@ -5073,14 +5298,18 @@ type StateExport struct {
 	// The secret from which chunk names are derived. It decrypts nothing.
 	NamingKey string `protobuf:"bytes,4,opt,name=naming_key,json=namingKey,proto3" json:"naming_key,omitempty"`
 	// For STATE_KIND_VOLUME, as in VolumeMount.
-	MinVersion    int64 `protobuf:"varint,5,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MinVersion int64 `protobuf:"varint,5,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
+	// Send packed state as areas. The chunks of each volume then have the naming key that
+	// volume_naming_keys has for its ID.
+	Areas            bool              `protobuf:"varint,6,opt,name=areas,proto3" json:"areas,omitempty"`
+	VolumeNamingKeys map[string]string `protobuf:"bytes,7,rep,name=volume_naming_keys,json=volumeNamingKeys,proto3" json:"volume_naming_keys,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *StateExport) Reset() {
 	*x = StateExport{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5092,7 +5321,7 @@ func (x *StateExport) String() string {
 func (*StateExport) ProtoMessage() {}
 
 func (x *StateExport) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5105,7 +5334,7 @@ func (x *StateExport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateExport.ProtoReflect.Descriptor instead.
 func (*StateExport) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{69}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *StateExport) GetKind() StateKind {
@@ -5143,6 +5372,20 @@ func (x *StateExport) GetMinVersion() int64 {
 	return 0
 }
 
+func (x *StateExport) GetAreas() bool {
+	if x != nil {
+		return x.Areas
+	}
+	return false
+}
+
+func (x *StateExport) GetVolumeNamingKeys() map[string]string {
+	if x != nil {
+		return x.VolumeNamingKeys
+	}
+	return nil
+}
+
 type StateInstall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the stored copy, which identifies a retry.
@@ -5159,14 +5402,16 @@ type StateInstall struct {
 	// Only repair the saved memory and files of a snapshot or a paused sandbox that the
 	// host has. The copy is the sandbox's state at generation. Hosts without VerifyState
 	// do not know this field.
-	Repair        bool `protobuf:"varint,6,opt,name=repair,proto3" json:"repair,omitempty"`
+	Repair bool `protobuf:"varint,6,opt,name=repair,proto3" json:"repair,omitempty"`
+	// For a copy with areas, whose chunks the host may have already.
+	NamingKey     string `protobuf:"bytes,7,opt,name=naming_key,json=namingKey,proto3" json:"naming_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StateInstall) Reset() {
 	*x = StateInstall{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5178,7 +5423,7 @@ func (x *StateInstall) String() string {
 func (*StateInstall) ProtoMessage() {}
 
 func (x *StateInstall) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5191,7 +5436,7 @@ func (x *StateInstall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateInstall.ProtoReflect.Descriptor instead.
 func (*StateInstall) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{70}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *StateInstall) GetName() string {
@@ -5236,6 +5481,13 @@ func (x *StateInstall) GetRepair() bool {
 	return false
 }
 
+func (x *StateInstall) GetNamingKey() string {
+	if x != nil {
+		return x.NamingKey
+	}
+	return ""
+}
+
 // SavedState describes the content of a transfer. It is also a stored format.
 type SavedState struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -5266,7 +5518,7 @@ type SavedState struct {
 
 func (x *SavedState) Reset() {
 	*x = SavedState{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5278,7 +5530,7 @@ func (x *SavedState) String() string {
 func (*SavedState) ProtoMessage() {}
 
 func (x *SavedState) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5291,7 +5543,7 @@ func (x *SavedState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedState.ProtoReflect.Descriptor instead.
 func (*SavedState) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{71}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SavedState) GetKind() StateKind {
@@ -5423,13 +5675,16 @@ type StateFile struct {
 	ModifiedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=modified_at,json=modifiedAt,proto3" json:"modified_at,omitempty"`
 	// See VolumeList.
 	VolumeVersion int64 `protobuf:"varint,5,opt,name=volume_version,json=volumeVersion,proto3" json:"volume_version,omitempty"`
+	// Set if the file is the live pages of an area, one after another. It says where they
+	// belong, in the encoding of cubelet/packs.
+	Area          []byte `protobuf:"bytes,6,opt,name=area,proto3" json:"area,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StateFile) Reset() {
 	*x = StateFile{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5441,7 +5696,7 @@ func (x *StateFile) String() string {
 func (*StateFile) ProtoMessage() {}
 
 func (x *StateFile) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5454,7 +5709,7 @@ func (x *StateFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateFile.ProtoReflect.Descriptor instead.
 func (*StateFile) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{72}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *StateFile) GetPath() string {
@@ -5492,6 +5747,13 @@ func (x *StateFile) GetVolumeVersion() int64 {
 	return 0
 }
 
+func (x *StateFile) GetArea() []byte {
+	if x != nil {
+		return x.Area
+	}
+	return nil
+}
+
 type StateChunk struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Position uint32                 `protobuf:"varint,1,opt,name=position,proto3" json:"position,omitempty"`
@@ -5503,7 +5765,7 @@ type StateChunk struct {
 
 func (x *StateChunk) Reset() {
 	*x = StateChunk{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5515,7 +5777,7 @@ func (x *StateChunk) String() string {
 func (*StateChunk) ProtoMessage() {}
 
 func (x *StateChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5528,7 +5790,7 @@ func (x *StateChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateChunk.ProtoReflect.Descriptor instead.
 func (*StateChunk) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{73}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *StateChunk) GetPosition() uint32 {
@@ -5548,14 +5810,16 @@ func (x *StateChunk) GetData() []byte {
 type StateDone struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The host's usage after an install.
-	Truth         *HostTruth `protobuf:"bytes,1,opt,name=truth,proto3" json:"truth,omitempty"`
+	Truth *HostTruth `protobuf:"bytes,1,opt,name=truth,proto3" json:"truth,omitempty"`
+	// Why it stopped reading from the store itself.
+	Failure       *StoreFailure `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StateDone) Reset() {
 	*x = StateDone{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5567,7 +5831,7 @@ func (x *StateDone) String() string {
 func (*StateDone) ProtoMessage() {}
 
 func (x *StateDone) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5580,7 +5844,7 @@ func (x *StateDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateDone.ProtoReflect.Descriptor instead.
 func (*StateDone) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *StateDone) GetTruth() *HostTruth {
@@ -5588,6 +5852,119 @@ func (x *StateDone) GetTruth() *HostTruth {
 		return x.Truth
 	}
 	return nil
+}
+
+func (x *StateDone) GetFailure() *StoreFailure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
+type InstallRuntimeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only in the first message.
+	Version   string `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
+	Sha256    string `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	SizeBytes int64  `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	// The next part of the program.
+	Data          []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InstallRuntimeRequest) Reset() {
+	*x = InstallRuntimeRequest{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstallRuntimeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstallRuntimeRequest) ProtoMessage() {}
+
+func (x *InstallRuntimeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstallRuntimeRequest.ProtoReflect.Descriptor instead.
+func (*InstallRuntimeRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
+}
+
+func (x *InstallRuntimeRequest) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *InstallRuntimeRequest) GetSha256() string {
+	if x != nil {
+		return x.Sha256
+	}
+	return ""
+}
+
+func (x *InstallRuntimeRequest) GetSizeBytes() int64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+func (x *InstallRuntimeRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+type InstallRuntimeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InstallRuntimeResponse) Reset() {
+	*x = InstallRuntimeResponse{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstallRuntimeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstallRuntimeResponse) ProtoMessage() {}
+
+func (x *InstallRuntimeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstallRuntimeResponse.ProtoReflect.Descriptor instead.
+func (*InstallRuntimeResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
 }
 
 type DropStateRequest struct {
@@ -5601,7 +5978,7 @@ type DropStateRequest struct {
 
 func (x *DropStateRequest) Reset() {
 	*x = DropStateRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5613,7 +5990,7 @@ func (x *DropStateRequest) String() string {
 func (*DropStateRequest) ProtoMessage() {}
 
 func (x *DropStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5626,7 +6003,7 @@ func (x *DropStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropStateRequest.ProtoReflect.Descriptor instead.
 func (*DropStateRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DropStateRequest) GetId() string {
@@ -5652,7 +6029,7 @@ type DropStateResponse struct {
 
 func (x *DropStateResponse) Reset() {
 	*x = DropStateResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5664,7 +6041,7 @@ func (x *DropStateResponse) String() string {
 func (*DropStateResponse) ProtoMessage() {}
 
 func (x *DropStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5677,7 +6054,7 @@ func (x *DropStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropStateResponse.ProtoReflect.Descriptor instead.
 func (*DropStateResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DropStateResponse) GetTruth() *HostTruth {
@@ -5699,7 +6076,7 @@ type VerifyStateRequest struct {
 
 func (x *VerifyStateRequest) Reset() {
 	*x = VerifyStateRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5711,7 +6088,7 @@ func (x *VerifyStateRequest) String() string {
 func (*VerifyStateRequest) ProtoMessage() {}
 
 func (x *VerifyStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5724,7 +6101,7 @@ func (x *VerifyStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyStateRequest.ProtoReflect.Descriptor instead.
 func (*VerifyStateRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *VerifyStateRequest) GetId() string {
@@ -5754,7 +6131,7 @@ type VerifyStateResponse struct {
 
 func (x *VerifyStateResponse) Reset() {
 	*x = VerifyStateResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5766,7 +6143,7 @@ func (x *VerifyStateResponse) String() string {
 func (*VerifyStateResponse) ProtoMessage() {}
 
 func (x *VerifyStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5779,7 +6156,7 @@ func (x *VerifyStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyStateResponse.ProtoReflect.Descriptor instead.
 func (*VerifyStateResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *VerifyStateResponse) GetDamage() string {
@@ -5807,7 +6184,7 @@ type ExportRootRequest struct {
 
 func (x *ExportRootRequest) Reset() {
 	*x = ExportRootRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5819,7 +6196,7 @@ func (x *ExportRootRequest) String() string {
 func (*ExportRootRequest) ProtoMessage() {}
 
 func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5832,7 +6209,7 @@ func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootRequest.ProtoReflect.Descriptor instead.
 func (*ExportRootRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{79}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ExportRootRequest) GetSandboxId() string {
@@ -5858,7 +6235,7 @@ type ExportRootResponse struct {
 
 func (x *ExportRootResponse) Reset() {
 	*x = ExportRootResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5870,7 +6247,7 @@ func (x *ExportRootResponse) String() string {
 func (*ExportRootResponse) ProtoMessage() {}
 
 func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5883,7 +6260,7 @@ func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootResponse.ProtoReflect.Descriptor instead.
 func (*ExportRootResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{80}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ExportRootResponse) GetData() []byte {
@@ -5906,7 +6283,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5918,7 +6295,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5931,7 +6308,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{81}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ReadLogsRequest) GetSandboxId() string {
@@ -5964,7 +6341,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5976,7 +6353,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5989,7 +6366,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ReadLogsResponse) GetData() []byte {
@@ -6017,7 +6394,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6029,7 +6406,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6042,7 +6419,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ExecRequest) GetMessage() isExecRequest_Message {
@@ -6180,7 +6557,7 @@ type ExecAttach struct {
 
 func (x *ExecAttach) Reset() {
 	*x = ExecAttach{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6192,7 +6569,7 @@ func (x *ExecAttach) String() string {
 func (*ExecAttach) ProtoMessage() {}
 
 func (x *ExecAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6205,7 +6582,7 @@ func (x *ExecAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecAttach.ProtoReflect.Descriptor instead.
 func (*ExecAttach) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ExecAttach) GetSandboxId() string {
@@ -6252,7 +6629,7 @@ type ExecAttached struct {
 
 func (x *ExecAttached) Reset() {
 	*x = ExecAttached{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6264,7 +6641,7 @@ func (x *ExecAttached) String() string {
 func (*ExecAttached) ProtoMessage() {}
 
 func (x *ExecAttached) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6277,7 +6654,7 @@ func (x *ExecAttached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecAttached.ProtoReflect.Descriptor instead.
 func (*ExecAttached) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ExecAttached) GetCommandId() string {
@@ -6325,7 +6702,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6337,7 +6714,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6350,7 +6727,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{86}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *TerminalSize) GetColumns() uint32 {
@@ -6390,7 +6767,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6402,7 +6779,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6415,7 +6792,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{87}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ExecStart) GetSandboxId() string {
@@ -6498,7 +6875,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6510,7 +6887,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6523,7 +6900,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{88}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ExecResponse) GetMessage() isExecResponse_Message {
@@ -6638,7 +7015,7 @@ type ExecStarted struct {
 
 func (x *ExecStarted) Reset() {
 	*x = ExecStarted{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6650,7 +7027,7 @@ func (x *ExecStarted) String() string {
 func (*ExecStarted) ProtoMessage() {}
 
 func (x *ExecStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6663,7 +7040,7 @@ func (x *ExecStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStarted.ProtoReflect.Descriptor instead.
 func (*ExecStarted) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{89}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ExecStarted) GetPid() uint32 {
@@ -6689,7 +7066,7 @@ type ExecExited struct {
 
 func (x *ExecExited) Reset() {
 	*x = ExecExited{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6701,7 +7078,7 @@ func (x *ExecExited) String() string {
 func (*ExecExited) ProtoMessage() {}
 
 func (x *ExecExited) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6714,7 +7091,7 @@ func (x *ExecExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecExited.ProtoReflect.Descriptor instead.
 func (*ExecExited) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{90}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ExecExited) GetExitCode() int32 {
@@ -6765,7 +7142,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6777,7 +7154,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6790,7 +7167,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{91}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *SignalRequest) GetSandboxId() string {
@@ -6822,7 +7199,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6834,7 +7211,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6847,7 +7224,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{92}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{96}
 }
 
 type ResizeTerminalRequest struct {
@@ -6862,7 +7239,7 @@ type ResizeTerminalRequest struct {
 
 func (x *ResizeTerminalRequest) Reset() {
 	*x = ResizeTerminalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6874,7 +7251,7 @@ func (x *ResizeTerminalRequest) String() string {
 func (*ResizeTerminalRequest) ProtoMessage() {}
 
 func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6887,7 +7264,7 @@ func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalRequest.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{93}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ResizeTerminalRequest) GetSandboxId() string {
@@ -6919,7 +7296,7 @@ type ResizeTerminalResponse struct {
 
 func (x *ResizeTerminalResponse) Reset() {
 	*x = ResizeTerminalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6931,7 +7308,7 @@ func (x *ResizeTerminalResponse) String() string {
 func (*ResizeTerminalResponse) ProtoMessage() {}
 
 func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6944,7 +7321,7 @@ func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalResponse.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{94}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{98}
 }
 
 type ReadFileRequest struct {
@@ -6960,7 +7337,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6972,7 +7349,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6985,7 +7362,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{95}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ReadFileRequest) GetSandboxId() string {
@@ -7029,7 +7406,7 @@ type ReadFileResponse struct {
 
 func (x *ReadFileResponse) Reset() {
 	*x = ReadFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7041,7 +7418,7 @@ func (x *ReadFileResponse) String() string {
 func (*ReadFileResponse) ProtoMessage() {}
 
 func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7054,7 +7431,7 @@ func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileResponse.ProtoReflect.Descriptor instead.
 func (*ReadFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{96}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ReadFileResponse) GetData() []byte {
@@ -7092,7 +7469,7 @@ type ListDirectoryRequest struct {
 
 func (x *ListDirectoryRequest) Reset() {
 	*x = ListDirectoryRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7104,7 +7481,7 @@ func (x *ListDirectoryRequest) String() string {
 func (*ListDirectoryRequest) ProtoMessage() {}
 
 func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7117,7 +7494,7 @@ func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryRequest.ProtoReflect.Descriptor instead.
 func (*ListDirectoryRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{97}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ListDirectoryRequest) GetSandboxId() string {
@@ -7166,7 +7543,7 @@ type ListDirectoryResponse struct {
 
 func (x *ListDirectoryResponse) Reset() {
 	*x = ListDirectoryResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7178,7 +7555,7 @@ func (x *ListDirectoryResponse) String() string {
 func (*ListDirectoryResponse) ProtoMessage() {}
 
 func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7191,7 +7568,7 @@ func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryResponse.ProtoReflect.Descriptor instead.
 func (*ListDirectoryResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{98}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ListDirectoryResponse) GetEntries() []*DirectoryEntry {
@@ -7226,7 +7603,7 @@ type DirectoryEntry struct {
 
 func (x *DirectoryEntry) Reset() {
 	*x = DirectoryEntry{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7238,7 +7615,7 @@ func (x *DirectoryEntry) String() string {
 func (*DirectoryEntry) ProtoMessage() {}
 
 func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7251,7 +7628,7 @@ func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryEntry.ProtoReflect.Descriptor instead.
 func (*DirectoryEntry) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{99}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *DirectoryEntry) GetName() string {
@@ -7316,7 +7693,7 @@ type WriteFileRequest struct {
 
 func (x *WriteFileRequest) Reset() {
 	*x = WriteFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7328,7 +7705,7 @@ func (x *WriteFileRequest) String() string {
 func (*WriteFileRequest) ProtoMessage() {}
 
 func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7341,7 +7718,7 @@ func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{100}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *WriteFileRequest) GetMessage() isWriteFileRequest_Message {
@@ -7402,7 +7779,7 @@ type WriteFileTarget struct {
 
 func (x *WriteFileTarget) Reset() {
 	*x = WriteFileTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7414,7 +7791,7 @@ func (x *WriteFileTarget) String() string {
 func (*WriteFileTarget) ProtoMessage() {}
 
 func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7427,7 +7804,7 @@ func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileTarget.ProtoReflect.Descriptor instead.
 func (*WriteFileTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{101}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *WriteFileTarget) GetSandboxId() string {
@@ -7485,7 +7862,7 @@ type WriteFileResponse struct {
 
 func (x *WriteFileResponse) Reset() {
 	*x = WriteFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7497,7 +7874,7 @@ func (x *WriteFileResponse) String() string {
 func (*WriteFileResponse) ProtoMessage() {}
 
 func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7510,7 +7887,7 @@ func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{102}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *WriteFileResponse) GetWrittenBytes() int64 {
@@ -7547,7 +7924,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7559,7 +7936,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7572,7 +7949,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{103}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ForwardRequest) GetMessage() isForwardRequest_Message {
@@ -7631,7 +8008,7 @@ type ForwardTarget struct {
 
 func (x *ForwardTarget) Reset() {
 	*x = ForwardTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7643,7 +8020,7 @@ func (x *ForwardTarget) String() string {
 func (*ForwardTarget) ProtoMessage() {}
 
 func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7656,7 +8033,7 @@ func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardTarget.ProtoReflect.Descriptor instead.
 func (*ForwardTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{104}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ForwardTarget) GetSandboxId() string {
@@ -7701,7 +8078,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7713,7 +8090,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7726,7 +8103,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{105}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ForwardResponse) GetMessage() isForwardResponse_Message {
@@ -7794,7 +8171,7 @@ type ForwardOpened struct {
 
 func (x *ForwardOpened) Reset() {
 	*x = ForwardOpened{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7806,7 +8183,7 @@ func (x *ForwardOpened) String() string {
 func (*ForwardOpened) ProtoMessage() {}
 
 func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7819,7 +8196,7 @@ func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardOpened.ProtoReflect.Descriptor instead.
 func (*ForwardOpened) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{106}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{110}
 }
 
 var File_paddock_host_v1_host_proto protoreflect.FileDescriptor
@@ -8267,7 +8644,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"host_guest\x18\x04 \x01(\bR\thostGuest\"\x7f\n" +
 	"\x17RollbackSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x120\n" +
-	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xec\x02\n" +
+	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\x84\x04\n" +
 	"\n" +
 	"StateFrame\x126\n" +
 	"\x06export\x18\x01 \x01(\v2\x1c.paddock.host.v1.StateExportH\x00R\x06export\x129\n" +
@@ -8277,8 +8654,25 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x04want\x18\x05 \x01(\rH\x00R\x04want\x123\n" +
 	"\x05chunk\x18\x06 \x01(\v2\x1b.paddock.host.v1.StateChunkH\x00R\x05chunk\x120\n" +
 	"\x04done\x18\a \x01(\v2\x1a.paddock.host.v1.StateDoneH\x00R\x04done\x12\x16\n" +
-	"\x05order\x18\b \x01(\fH\x00R\x05orderB\t\n" +
-	"\amessage\"\xad\x01\n" +
+	"\x05order\x18\b \x01(\fH\x00R\x05order\x120\n" +
+	"\x04pack\x18\t \x01(\v2\x1a.paddock.host.v1.StatePackH\x00R\x04pack\x12.\n" +
+	"\x03ask\x18\n" +
+	" \x01(\v2\x1a.paddock.host.v1.StatePackH\x00R\x03ask\x124\n" +
+	"\x06answer\x18\v \x01(\v2\x1a.paddock.host.v1.StatePackH\x00R\x06answerB\t\n" +
+	"\amessage\"\xfe\x01\n" +
+	"\tStatePack\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1c\n" +
+	"\tpositions\x18\x03 \x03(\rR\tpositions\x12\x18\n" +
+	"\aoffsets\x18\x04 \x03(\rR\aoffsets\x12\x14\n" +
+	"\x05sizes\x18\x05 \x03(\rR\x05sizes\x12\x1c\n" +
+	"\tchecksums\x18\x06 \x03(\aR\tchecksums\x12\x10\n" +
+	"\x03md5\x18\a \x01(\fR\x03md5\x12\x10\n" +
+	"\x03url\x18\b \x01(\tR\x03url\x127\n" +
+	"\afailure\x18\t \x01(\v2\x1d.paddock.host.v1.StoreFailureR\afailure\">\n" +
+	"\fStoreFailure\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x18\n" +
+	"\alasting\x18\x02 \x01(\bR\alasting\"\xea\x02\n" +
 	"\vStateExport\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.paddock.host.v1.StateKindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1e\n" +
@@ -8288,7 +8682,12 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\n" +
 	"naming_key\x18\x04 \x01(\tR\tnamingKey\x12\x1f\n" +
 	"\vmin_version\x18\x05 \x01(\x03R\n" +
-	"minVersion\"\xc1\x02\n" +
+	"minVersion\x12\x14\n" +
+	"\x05areas\x18\x06 \x01(\bR\x05areas\x12`\n" +
+	"\x12volume_naming_keys\x18\a \x03(\v22.paddock.host.v1.StateExport.VolumeNamingKeysEntryR\x10volumeNamingKeys\x1aC\n" +
+	"\x15VolumeNamingKeysEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe0\x02\n" +
 	"\fStateInstall\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -8298,7 +8697,9 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\n" +
 	"files_only\x18\x04 \x01(\bR\tfilesOnly\x12\x1b\n" +
 	"\tread_only\x18\x05 \x01(\bR\breadOnly\x12\x16\n" +
-	"\x06repair\x18\x06 \x01(\bR\x06repair\x1aD\n" +
+	"\x06repair\x18\x06 \x01(\bR\x06repair\x12\x1d\n" +
+	"\n" +
+	"naming_key\x18\a \x01(\tR\tnamingKey\x1aD\n" +
 	"\x16VolumeGenerationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xcd\x04\n" +
@@ -8328,20 +8729,29 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x06record\x18\x0f \x01(\fR\x06record\x120\n" +
 	"\x05files\x18\x10 \x03(\v2\x1a.paddock.host.v1.StateFileR\x05files\x12\x1d\n" +
 	"\n" +
-	"with_guest\x18\x11 \x01(\bR\twithGuest\"\xb8\x01\n" +
+	"with_guest\x18\x11 \x01(\bR\twithGuest\"\xcc\x01\n" +
 	"\tStateFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1b\n" +
 	"\tvolume_id\x18\x02 \x01(\tR\bvolumeId\x12\x16\n" +
 	"\x06chunks\x18\x03 \x01(\rR\x06chunks\x12;\n" +
 	"\vmodified_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"modifiedAt\x12%\n" +
-	"\x0evolume_version\x18\x05 \x01(\x03R\rvolumeVersion\"<\n" +
+	"\x0evolume_version\x18\x05 \x01(\x03R\rvolumeVersion\x12\x12\n" +
+	"\x04area\x18\x06 \x01(\fR\x04area\"<\n" +
 	"\n" +
 	"StateChunk\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"=\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"v\n" +
 	"\tStateDone\x120\n" +
-	"\x05truth\x18\x01 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"B\n" +
+	"\x05truth\x18\x01 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\x127\n" +
+	"\afailure\x18\x02 \x01(\v2\x1d.paddock.host.v1.StoreFailureR\afailure\"|\n" +
+	"\x15InstallRuntimeRequest\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\tR\aversion\x12\x16\n" +
+	"\x06sha256\x18\x02 \x01(\tR\x06sha256\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x03 \x01(\x03R\tsizeBytes\x12\x12\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"\x18\n" +
+	"\x16InstallRuntimeResponse\"B\n" +
 	"\x10DropStateRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -8525,7 +8935,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x12STATE_KIND_SANDBOX\x10\x01\x12\x17\n" +
 	"\x13STATE_KIND_AUTOSAVE\x10\x02\x12\x17\n" +
 	"\x13STATE_KIND_SNAPSHOT\x10\x03\x12\x15\n" +
-	"\x11STATE_KIND_VOLUME\x10\x042\xec\x18\n" +
+	"\x11STATE_KIND_VOLUME\x10\x042\xd1\x19\n" +
 	"\vHostService\x12a\n" +
 	"\x0eEnsureArtifact\x12&.paddock.host.v1.EnsureArtifactRequest\x1a'.paddock.host.v1.EnsureArtifactResponse\x12]\n" +
 	"\fReadArtifact\x12$.paddock.host.v1.ReadArtifactRequest\x1a%.paddock.host.v1.ReadArtifactResponse0\x01\x12a\n" +
@@ -8549,7 +8959,8 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\fDeleteVolume\x12$.paddock.host.v1.DeleteVolumeRequest\x1a%.paddock.host.v1.DeleteVolumeResponse\x12d\n" +
 	"\x0fRollbackSandbox\x12'.paddock.host.v1.RollbackSandboxRequest\x1a(.paddock.host.v1.RollbackSandboxResponse\x12M\n" +
 	"\rTransferState\x12\x1b.paddock.host.v1.StateFrame\x1a\x1b.paddock.host.v1.StateFrame(\x010\x01\x12R\n" +
-	"\tDropState\x12!.paddock.host.v1.DropStateRequest\x1a\".paddock.host.v1.DropStateResponse\x12X\n" +
+	"\tDropState\x12!.paddock.host.v1.DropStateRequest\x1a\".paddock.host.v1.DropStateResponse\x12c\n" +
+	"\x0eInstallRuntime\x12&.paddock.host.v1.InstallRuntimeRequest\x1a'.paddock.host.v1.InstallRuntimeResponse(\x01\x12X\n" +
 	"\vVerifyState\x12#.paddock.host.v1.VerifyStateRequest\x1a$.paddock.host.v1.VerifyStateResponse\x12W\n" +
 	"\n" +
 	"ExportRoot\x12\".paddock.host.v1.ExportRootRequest\x1a#.paddock.host.v1.ExportRootResponse0\x01\x12Q\n" +
@@ -8577,133 +8988,141 @@ func file_paddock_host_v1_host_proto_rawDescGZIP() []byte {
 	return file_paddock_host_v1_host_proto_rawDescData
 }
 
-var file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 116)
-var file_paddock_host_v1_host_proto_goTypes = []any{
-	(SandboxState)(0),               // 0: paddock.host.v1.SandboxState
-	(StateKind)(0),                  // 1: paddock.host.v1.StateKind
-	(*ErrorDetail)(nil),             // 2: paddock.host.v1.ErrorDetail
-	(*Resources)(nil),               // 3: paddock.host.v1.Resources
-	(*EnsureArtifactRequest)(nil),   // 4: paddock.host.v1.EnsureArtifactRequest
-	(*EnsureArtifactResponse)(nil),  // 5: paddock.host.v1.EnsureArtifactResponse
-	(*ReadArtifactRequest)(nil),     // 6: paddock.host.v1.ReadArtifactRequest
-	(*ReadArtifactResponse)(nil),    // 7: paddock.host.v1.ReadArtifactResponse
-	(*RemoveArtifactRequest)(nil),   // 8: paddock.host.v1.RemoveArtifactRequest
-	(*RemoveArtifactResponse)(nil),  // 9: paddock.host.v1.RemoveArtifactResponse
-	(*CreateSandboxRequest)(nil),    // 10: paddock.host.v1.CreateSandboxRequest
-	(*PreloadRequest)(nil),          // 11: paddock.host.v1.PreloadRequest
-	(*PreloadResponse)(nil),         // 12: paddock.host.v1.PreloadResponse
-	(*CheckpointTerms)(nil),         // 13: paddock.host.v1.CheckpointTerms
-	(*VolumeMount)(nil),             // 14: paddock.host.v1.VolumeMount
-	(*ReadOnlyVolume)(nil),          // 15: paddock.host.v1.ReadOnlyVolume
-	(*DeleteVolumeRequest)(nil),     // 16: paddock.host.v1.DeleteVolumeRequest
-	(*DeleteVolumeResponse)(nil),    // 17: paddock.host.v1.DeleteVolumeResponse
-	(*Privileges)(nil),              // 18: paddock.host.v1.Privileges
-	(*HostMount)(nil),               // 19: paddock.host.v1.HostMount
-	(*Egress)(nil),                  // 20: paddock.host.v1.Egress
-	(*InjectRule)(nil),              // 21: paddock.host.v1.InjectRule
-	(*EgressSecrets)(nil),           // 22: paddock.host.v1.EgressSecrets
-	(*GetEgressLogRequest)(nil),     // 23: paddock.host.v1.GetEgressLogRequest
-	(*GetEgressLogResponse)(nil),    // 24: paddock.host.v1.GetEgressLogResponse
-	(*EgressLogEntry)(nil),          // 25: paddock.host.v1.EgressLogEntry
-	(*Resolver)(nil),                // 26: paddock.host.v1.Resolver
-	(*Probe)(nil),                   // 27: paddock.host.v1.Probe
-	(*HttpGetProbe)(nil),            // 28: paddock.host.v1.HttpGetProbe
-	(*HttpHeader)(nil),              // 29: paddock.host.v1.HttpHeader
-	(*TcpSocketProbe)(nil),          // 30: paddock.host.v1.TcpSocketProbe
-	(*ExecProbe)(nil),               // 31: paddock.host.v1.ExecProbe
-	(*CreateSandboxResponse)(nil),   // 32: paddock.host.v1.CreateSandboxResponse
-	(*HostTruth)(nil),               // 33: paddock.host.v1.HostTruth
-	(*DeleteSandboxRequest)(nil),    // 34: paddock.host.v1.DeleteSandboxRequest
-	(*DeleteSandboxResponse)(nil),   // 35: paddock.host.v1.DeleteSandboxResponse
-	(*GetSandboxRequest)(nil),       // 36: paddock.host.v1.GetSandboxRequest
-	(*GetSandboxResponse)(nil),      // 37: paddock.host.v1.GetSandboxResponse
-	(*ListSandboxesRequest)(nil),    // 38: paddock.host.v1.ListSandboxesRequest
-	(*SandboxFilter)(nil),           // 39: paddock.host.v1.SandboxFilter
-	(*ListChangesRequest)(nil),      // 40: paddock.host.v1.ListChangesRequest
-	(*ListChangesResponse)(nil),     // 41: paddock.host.v1.ListChangesResponse
-	(*ListSandboxesResponse)(nil),   // 42: paddock.host.v1.ListSandboxesResponse
-	(*VolumeList)(nil),              // 43: paddock.host.v1.VolumeList
-	(*GetRecordRequest)(nil),        // 44: paddock.host.v1.GetRecordRequest
-	(*GetRecordResponse)(nil),       // 45: paddock.host.v1.GetRecordResponse
-	(*Sandbox)(nil),                 // 46: paddock.host.v1.Sandbox
-	(*StartExit)(nil),               // 47: paddock.host.v1.StartExit
-	(*StatSandboxesRequest)(nil),    // 48: paddock.host.v1.StatSandboxesRequest
-	(*StatSandboxesResponse)(nil),   // 49: paddock.host.v1.StatSandboxesResponse
-	(*SandboxStats)(nil),            // 50: paddock.host.v1.SandboxStats
-	(*PauseSandboxRequest)(nil),     // 51: paddock.host.v1.PauseSandboxRequest
-	(*HoldSandboxRequest)(nil),      // 52: paddock.host.v1.HoldSandboxRequest
-	(*HoldSandboxResponse)(nil),     // 53: paddock.host.v1.HoldSandboxResponse
-	(*PauseSandboxResponse)(nil),    // 54: paddock.host.v1.PauseSandboxResponse
-	(*ResumeSandboxRequest)(nil),    // 55: paddock.host.v1.ResumeSandboxRequest
-	(*ResumeSandboxResponse)(nil),   // 56: paddock.host.v1.ResumeSandboxResponse
-	(*UpdateSandboxRequest)(nil),    // 57: paddock.host.v1.UpdateSandboxRequest
-	(*UpdateSandboxResponse)(nil),   // 58: paddock.host.v1.UpdateSandboxResponse
-	(*ResizeSandboxRequest)(nil),    // 59: paddock.host.v1.ResizeSandboxRequest
-	(*ResizeSandboxResponse)(nil),   // 60: paddock.host.v1.ResizeSandboxResponse
-	(*CreateSnapshotRequest)(nil),   // 61: paddock.host.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),  // 62: paddock.host.v1.CreateSnapshotResponse
-	(*Snapshot)(nil),                // 63: paddock.host.v1.Snapshot
-	(*DeleteSnapshotRequest)(nil),   // 64: paddock.host.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),  // 65: paddock.host.v1.DeleteSnapshotResponse
-	(*ListSnapshotsRequest)(nil),    // 66: paddock.host.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),   // 67: paddock.host.v1.ListSnapshotsResponse
-	(*RollbackSandboxRequest)(nil),  // 68: paddock.host.v1.RollbackSandboxRequest
-	(*RollbackSandboxResponse)(nil), // 69: paddock.host.v1.RollbackSandboxResponse
-	(*StateFrame)(nil),              // 70: paddock.host.v1.StateFrame
-	(*StateExport)(nil),             // 71: paddock.host.v1.StateExport
-	(*StateInstall)(nil),            // 72: paddock.host.v1.StateInstall
-	(*SavedState)(nil),              // 73: paddock.host.v1.SavedState
-	(*StateFile)(nil),               // 74: paddock.host.v1.StateFile
-	(*StateChunk)(nil),              // 75: paddock.host.v1.StateChunk
-	(*StateDone)(nil),               // 76: paddock.host.v1.StateDone
-	(*DropStateRequest)(nil),        // 77: paddock.host.v1.DropStateRequest
-	(*DropStateResponse)(nil),       // 78: paddock.host.v1.DropStateResponse
-	(*VerifyStateRequest)(nil),      // 79: paddock.host.v1.VerifyStateRequest
-	(*VerifyStateResponse)(nil),     // 80: paddock.host.v1.VerifyStateResponse
-	(*ExportRootRequest)(nil),       // 81: paddock.host.v1.ExportRootRequest
-	(*ExportRootResponse)(nil),      // 82: paddock.host.v1.ExportRootResponse
-	(*ReadLogsRequest)(nil),         // 83: paddock.host.v1.ReadLogsRequest
-	(*ReadLogsResponse)(nil),        // 84: paddock.host.v1.ReadLogsResponse
-	(*ExecRequest)(nil),             // 85: paddock.host.v1.ExecRequest
-	(*ExecAttach)(nil),              // 86: paddock.host.v1.ExecAttach
-	(*ExecAttached)(nil),            // 87: paddock.host.v1.ExecAttached
-	(*TerminalSize)(nil),            // 88: paddock.host.v1.TerminalSize
-	(*ExecStart)(nil),               // 89: paddock.host.v1.ExecStart
-	(*ExecResponse)(nil),            // 90: paddock.host.v1.ExecResponse
-	(*ExecStarted)(nil),             // 91: paddock.host.v1.ExecStarted
-	(*ExecExited)(nil),              // 92: paddock.host.v1.ExecExited
-	(*SignalRequest)(nil),           // 93: paddock.host.v1.SignalRequest
-	(*SignalResponse)(nil),          // 94: paddock.host.v1.SignalResponse
-	(*ResizeTerminalRequest)(nil),   // 95: paddock.host.v1.ResizeTerminalRequest
-	(*ResizeTerminalResponse)(nil),  // 96: paddock.host.v1.ResizeTerminalResponse
-	(*ReadFileRequest)(nil),         // 97: paddock.host.v1.ReadFileRequest
-	(*ReadFileResponse)(nil),        // 98: paddock.host.v1.ReadFileResponse
-	(*ListDirectoryRequest)(nil),    // 99: paddock.host.v1.ListDirectoryRequest
-	(*ListDirectoryResponse)(nil),   // 100: paddock.host.v1.ListDirectoryResponse
-	(*DirectoryEntry)(nil),          // 101: paddock.host.v1.DirectoryEntry
-	(*WriteFileRequest)(nil),        // 102: paddock.host.v1.WriteFileRequest
-	(*WriteFileTarget)(nil),         // 103: paddock.host.v1.WriteFileTarget
-	(*WriteFileResponse)(nil),       // 104: paddock.host.v1.WriteFileResponse
-	(*ForwardRequest)(nil),          // 105: paddock.host.v1.ForwardRequest
-	(*ForwardTarget)(nil),           // 106: paddock.host.v1.ForwardTarget
-	(*ForwardResponse)(nil),         // 107: paddock.host.v1.ForwardResponse
-	(*ForwardOpened)(nil),           // 108: paddock.host.v1.ForwardOpened
-	nil,                             // 109: paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	nil,                             // 110: paddock.host.v1.CreateSandboxRequest.MetadataEntry
-	nil,                             // 111: paddock.host.v1.EgressSecrets.ValuesEntry
-	nil,                             // 112: paddock.host.v1.VolumeList.SizesEntry
-	nil,                             // 113: paddock.host.v1.VolumeList.VersionsEntry
-	nil,                             // 114: paddock.host.v1.GetRecordResponse.MetadataEntry
-	nil,                             // 115: paddock.host.v1.Sandbox.StepUsEntry
-	nil,                             // 116: paddock.host.v1.StateInstall.VolumeGenerationsEntry
-	nil,                             // 117: paddock.host.v1.ExecStart.EnvsEntry
-	(*timestamppb.Timestamp)(nil),   // 118: google.protobuf.Timestamp
-}
+var (
+	file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+	file_paddock_host_v1_host_proto_msgTypes  = make([]protoimpl.MessageInfo, 121)
+	file_paddock_host_v1_host_proto_goTypes   = []any{
+		SandboxState(0),                 // 0: paddock.host.v1.SandboxState
+		StateKind(0),                    // 1: paddock.host.v1.StateKind
+		(*ErrorDetail)(nil),             // 2: paddock.host.v1.ErrorDetail
+		(*Resources)(nil),               // 3: paddock.host.v1.Resources
+		(*EnsureArtifactRequest)(nil),   // 4: paddock.host.v1.EnsureArtifactRequest
+		(*EnsureArtifactResponse)(nil),  // 5: paddock.host.v1.EnsureArtifactResponse
+		(*ReadArtifactRequest)(nil),     // 6: paddock.host.v1.ReadArtifactRequest
+		(*ReadArtifactResponse)(nil),    // 7: paddock.host.v1.ReadArtifactResponse
+		(*RemoveArtifactRequest)(nil),   // 8: paddock.host.v1.RemoveArtifactRequest
+		(*RemoveArtifactResponse)(nil),  // 9: paddock.host.v1.RemoveArtifactResponse
+		(*CreateSandboxRequest)(nil),    // 10: paddock.host.v1.CreateSandboxRequest
+		(*PreloadRequest)(nil),          // 11: paddock.host.v1.PreloadRequest
+		(*PreloadResponse)(nil),         // 12: paddock.host.v1.PreloadResponse
+		(*CheckpointTerms)(nil),         // 13: paddock.host.v1.CheckpointTerms
+		(*VolumeMount)(nil),             // 14: paddock.host.v1.VolumeMount
+		(*ReadOnlyVolume)(nil),          // 15: paddock.host.v1.ReadOnlyVolume
+		(*DeleteVolumeRequest)(nil),     // 16: paddock.host.v1.DeleteVolumeRequest
+		(*DeleteVolumeResponse)(nil),    // 17: paddock.host.v1.DeleteVolumeResponse
+		(*Privileges)(nil),              // 18: paddock.host.v1.Privileges
+		(*HostMount)(nil),               // 19: paddock.host.v1.HostMount
+		(*Egress)(nil),                  // 20: paddock.host.v1.Egress
+		(*InjectRule)(nil),              // 21: paddock.host.v1.InjectRule
+		(*EgressSecrets)(nil),           // 22: paddock.host.v1.EgressSecrets
+		(*GetEgressLogRequest)(nil),     // 23: paddock.host.v1.GetEgressLogRequest
+		(*GetEgressLogResponse)(nil),    // 24: paddock.host.v1.GetEgressLogResponse
+		(*EgressLogEntry)(nil),          // 25: paddock.host.v1.EgressLogEntry
+		(*Resolver)(nil),                // 26: paddock.host.v1.Resolver
+		(*Probe)(nil),                   // 27: paddock.host.v1.Probe
+		(*HttpGetProbe)(nil),            // 28: paddock.host.v1.HttpGetProbe
+		(*HttpHeader)(nil),              // 29: paddock.host.v1.HttpHeader
+		(*TcpSocketProbe)(nil),          // 30: paddock.host.v1.TcpSocketProbe
+		(*ExecProbe)(nil),               // 31: paddock.host.v1.ExecProbe
+		(*CreateSandboxResponse)(nil),   // 32: paddock.host.v1.CreateSandboxResponse
+		(*HostTruth)(nil),               // 33: paddock.host.v1.HostTruth
+		(*DeleteSandboxRequest)(nil),    // 34: paddock.host.v1.DeleteSandboxRequest
+		(*DeleteSandboxResponse)(nil),   // 35: paddock.host.v1.DeleteSandboxResponse
+		(*GetSandboxRequest)(nil),       // 36: paddock.host.v1.GetSandboxRequest
+		(*GetSandboxResponse)(nil),      // 37: paddock.host.v1.GetSandboxResponse
+		(*ListSandboxesRequest)(nil),    // 38: paddock.host.v1.ListSandboxesRequest
+		(*SandboxFilter)(nil),           // 39: paddock.host.v1.SandboxFilter
+		(*ListChangesRequest)(nil),      // 40: paddock.host.v1.ListChangesRequest
+		(*ListChangesResponse)(nil),     // 41: paddock.host.v1.ListChangesResponse
+		(*ListSandboxesResponse)(nil),   // 42: paddock.host.v1.ListSandboxesResponse
+		(*VolumeList)(nil),              // 43: paddock.host.v1.VolumeList
+		(*GetRecordRequest)(nil),        // 44: paddock.host.v1.GetRecordRequest
+		(*GetRecordResponse)(nil),       // 45: paddock.host.v1.GetRecordResponse
+		(*Sandbox)(nil),                 // 46: paddock.host.v1.Sandbox
+		(*StartExit)(nil),               // 47: paddock.host.v1.StartExit
+		(*StatSandboxesRequest)(nil),    // 48: paddock.host.v1.StatSandboxesRequest
+		(*StatSandboxesResponse)(nil),   // 49: paddock.host.v1.StatSandboxesResponse
+		(*SandboxStats)(nil),            // 50: paddock.host.v1.SandboxStats
+		(*PauseSandboxRequest)(nil),     // 51: paddock.host.v1.PauseSandboxRequest
+		(*HoldSandboxRequest)(nil),      // 52: paddock.host.v1.HoldSandboxRequest
+		(*HoldSandboxResponse)(nil),     // 53: paddock.host.v1.HoldSandboxResponse
+		(*PauseSandboxResponse)(nil),    // 54: paddock.host.v1.PauseSandboxResponse
+		(*ResumeSandboxRequest)(nil),    // 55: paddock.host.v1.ResumeSandboxRequest
+		(*ResumeSandboxResponse)(nil),   // 56: paddock.host.v1.ResumeSandboxResponse
+		(*UpdateSandboxRequest)(nil),    // 57: paddock.host.v1.UpdateSandboxRequest
+		(*UpdateSandboxResponse)(nil),   // 58: paddock.host.v1.UpdateSandboxResponse
+		(*ResizeSandboxRequest)(nil),    // 59: paddock.host.v1.ResizeSandboxRequest
+		(*ResizeSandboxResponse)(nil),   // 60: paddock.host.v1.ResizeSandboxResponse
+		(*CreateSnapshotRequest)(nil),   // 61: paddock.host.v1.CreateSnapshotRequest
+		(*CreateSnapshotResponse)(nil),  // 62: paddock.host.v1.CreateSnapshotResponse
+		(*Snapshot)(nil),                // 63: paddock.host.v1.Snapshot
+		(*DeleteSnapshotRequest)(nil),   // 64: paddock.host.v1.DeleteSnapshotRequest
+		(*DeleteSnapshotResponse)(nil),  // 65: paddock.host.v1.DeleteSnapshotResponse
+		(*ListSnapshotsRequest)(nil),    // 66: paddock.host.v1.ListSnapshotsRequest
+		(*ListSnapshotsResponse)(nil),   // 67: paddock.host.v1.ListSnapshotsResponse
+		(*RollbackSandboxRequest)(nil),  // 68: paddock.host.v1.RollbackSandboxRequest
+		(*RollbackSandboxResponse)(nil), // 69: paddock.host.v1.RollbackSandboxResponse
+		(*StateFrame)(nil),              // 70: paddock.host.v1.StateFrame
+		(*StatePack)(nil),               // 71: paddock.host.v1.StatePack
+		(*StoreFailure)(nil),            // 72: paddock.host.v1.StoreFailure
+		(*StateExport)(nil),             // 73: paddock.host.v1.StateExport
+		(*StateInstall)(nil),            // 74: paddock.host.v1.StateInstall
+		(*SavedState)(nil),              // 75: paddock.host.v1.SavedState
+		(*StateFile)(nil),               // 76: paddock.host.v1.StateFile
+		(*StateChunk)(nil),              // 77: paddock.host.v1.StateChunk
+		(*StateDone)(nil),               // 78: paddock.host.v1.StateDone
+		(*InstallRuntimeRequest)(nil),   // 79: paddock.host.v1.InstallRuntimeRequest
+		(*InstallRuntimeResponse)(nil),  // 80: paddock.host.v1.InstallRuntimeResponse
+		(*DropStateRequest)(nil),        // 81: paddock.host.v1.DropStateRequest
+		(*DropStateResponse)(nil),       // 82: paddock.host.v1.DropStateResponse
+		(*VerifyStateRequest)(nil),      // 83: paddock.host.v1.VerifyStateRequest
+		(*VerifyStateResponse)(nil),     // 84: paddock.host.v1.VerifyStateResponse
+		(*ExportRootRequest)(nil),       // 85: paddock.host.v1.ExportRootRequest
+		(*ExportRootResponse)(nil),      // 86: paddock.host.v1.ExportRootResponse
+		(*ReadLogsRequest)(nil),         // 87: paddock.host.v1.ReadLogsRequest
+		(*ReadLogsResponse)(nil),        // 88: paddock.host.v1.ReadLogsResponse
+		(*ExecRequest)(nil),             // 89: paddock.host.v1.ExecRequest
+		(*ExecAttach)(nil),              // 90: paddock.host.v1.ExecAttach
+		(*ExecAttached)(nil),            // 91: paddock.host.v1.ExecAttached
+		(*TerminalSize)(nil),            // 92: paddock.host.v1.TerminalSize
+		(*ExecStart)(nil),               // 93: paddock.host.v1.ExecStart
+		(*ExecResponse)(nil),            // 94: paddock.host.v1.ExecResponse
+		(*ExecStarted)(nil),             // 95: paddock.host.v1.ExecStarted
+		(*ExecExited)(nil),              // 96: paddock.host.v1.ExecExited
+		(*SignalRequest)(nil),           // 97: paddock.host.v1.SignalRequest
+		(*SignalResponse)(nil),          // 98: paddock.host.v1.SignalResponse
+		(*ResizeTerminalRequest)(nil),   // 99: paddock.host.v1.ResizeTerminalRequest
+		(*ResizeTerminalResponse)(nil),  // 100: paddock.host.v1.ResizeTerminalResponse
+		(*ReadFileRequest)(nil),         // 101: paddock.host.v1.ReadFileRequest
+		(*ReadFileResponse)(nil),        // 102: paddock.host.v1.ReadFileResponse
+		(*ListDirectoryRequest)(nil),    // 103: paddock.host.v1.ListDirectoryRequest
+		(*ListDirectoryResponse)(nil),   // 104: paddock.host.v1.ListDirectoryResponse
+		(*DirectoryEntry)(nil),          // 105: paddock.host.v1.DirectoryEntry
+		(*WriteFileRequest)(nil),        // 106: paddock.host.v1.WriteFileRequest
+		(*WriteFileTarget)(nil),         // 107: paddock.host.v1.WriteFileTarget
+		(*WriteFileResponse)(nil),       // 108: paddock.host.v1.WriteFileResponse
+		(*ForwardRequest)(nil),          // 109: paddock.host.v1.ForwardRequest
+		(*ForwardTarget)(nil),           // 110: paddock.host.v1.ForwardTarget
+		(*ForwardResponse)(nil),         // 111: paddock.host.v1.ForwardResponse
+		(*ForwardOpened)(nil),           // 112: paddock.host.v1.ForwardOpened
+		nil,                             // 113: paddock.host.v1.CreateSandboxRequest.EnvsEntry
+		nil,                             // 114: paddock.host.v1.CreateSandboxRequest.MetadataEntry
+		nil,                             // 115: paddock.host.v1.EgressSecrets.ValuesEntry
+		nil,                             // 116: paddock.host.v1.VolumeList.SizesEntry
+		nil,                             // 117: paddock.host.v1.VolumeList.VersionsEntry
+		nil,                             // 118: paddock.host.v1.GetRecordResponse.MetadataEntry
+		nil,                             // 119: paddock.host.v1.Sandbox.StepUsEntry
+		nil,                             // 120: paddock.host.v1.StateExport.VolumeNamingKeysEntry
+		nil,                             // 121: paddock.host.v1.StateInstall.VolumeGenerationsEntry
+		nil,                             // 122: paddock.host.v1.ExecStart.EnvsEntry
+		(*timestamppb.Timestamp)(nil),   // 123: google.protobuf.Timestamp
+	}
+)
+
 var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	3,   // 0: paddock.host.v1.CreateSandboxRequest.resources:type_name -> paddock.host.v1.Resources
-	109, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	110, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	113, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	114, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
 	20,  // 3: paddock.host.v1.CreateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
 	26,  // 4: paddock.host.v1.CreateSandboxRequest.resolver:type_name -> paddock.host.v1.Resolver
 	27,  // 5: paddock.host.v1.CreateSandboxRequest.probe:type_name -> paddock.host.v1.Probe
@@ -8715,10 +9134,10 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	13,  // 11: paddock.host.v1.CreateSandboxRequest.checkpoint_terms:type_name -> paddock.host.v1.CheckpointTerms
 	33,  // 12: paddock.host.v1.DeleteVolumeResponse.truth:type_name -> paddock.host.v1.HostTruth
 	21,  // 13: paddock.host.v1.Egress.inject:type_name -> paddock.host.v1.InjectRule
-	111, // 14: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
+	115, // 14: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
 	25,  // 15: paddock.host.v1.GetEgressLogResponse.entries:type_name -> paddock.host.v1.EgressLogEntry
-	118, // 16: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
-	118, // 17: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
+	123, // 16: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
+	123, // 17: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
 	28,  // 18: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
 	30,  // 19: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
 	31,  // 20: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
@@ -8732,18 +9151,18 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	39,  // 28: paddock.host.v1.ListSandboxesRequest.filter:type_name -> paddock.host.v1.SandboxFilter
 	46,  // 29: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
 	43,  // 30: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
-	112, // 31: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
-	113, // 32: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
-	114, // 33: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
+	116, // 31: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
+	117, // 32: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
+	118, // 33: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
 	0,   // 34: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
 	3,   // 35: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
-	118, // 36: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
-	115, // 37: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
+	123, // 36: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
+	119, // 37: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
 	47,  // 38: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
-	118, // 39: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
-	118, // 40: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
+	123, // 39: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
+	123, // 40: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
 	50,  // 41: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
-	118, // 42: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
+	123, // 42: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
 	46,  // 43: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
 	33,  // 44: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
 	22,  // 45: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
@@ -8756,114 +9175,122 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	33,  // 52: paddock.host.v1.ResizeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
 	63,  // 53: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
 	33,  // 54: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	118, // 55: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	123, // 55: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
 	3,   // 56: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
 	33,  // 57: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
 	63,  // 58: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
 	46,  // 59: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
 	33,  // 60: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	71,  // 61: paddock.host.v1.StateFrame.export:type_name -> paddock.host.v1.StateExport
-	72,  // 62: paddock.host.v1.StateFrame.install:type_name -> paddock.host.v1.StateInstall
-	73,  // 63: paddock.host.v1.StateFrame.state:type_name -> paddock.host.v1.SavedState
-	75,  // 64: paddock.host.v1.StateFrame.chunk:type_name -> paddock.host.v1.StateChunk
-	76,  // 65: paddock.host.v1.StateFrame.done:type_name -> paddock.host.v1.StateDone
-	1,   // 66: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
-	116, // 67: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
-	1,   // 68: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
-	118, // 69: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
-	74,  // 70: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
-	118, // 71: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
-	33,  // 72: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
-	33,  // 73: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
-	15,  // 74: paddock.host.v1.VerifyStateResponse.damaged_versions:type_name -> paddock.host.v1.ReadOnlyVolume
-	89,  // 75: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
-	86,  // 76: paddock.host.v1.ExecRequest.attach:type_name -> paddock.host.v1.ExecAttach
-	117, // 77: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
-	88,  // 78: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
-	91,  // 79: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
-	92,  // 80: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
-	87,  // 81: paddock.host.v1.ExecResponse.attached:type_name -> paddock.host.v1.ExecAttached
-	88,  // 82: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
-	101, // 83: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
-	118, // 84: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
-	103, // 85: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
-	106, // 86: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
-	108, // 87: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
-	4,   // 88: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
-	6,   // 89: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
-	8,   // 90: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
-	10,  // 91: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
-	34,  // 92: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
-	36,  // 93: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
-	38,  // 94: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
-	40,  // 95: paddock.host.v1.HostService.ListChanges:input_type -> paddock.host.v1.ListChangesRequest
-	48,  // 96: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
-	51,  // 97: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
-	55,  // 98: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
-	57,  // 99: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
-	59,  // 100: paddock.host.v1.HostService.ResizeSandbox:input_type -> paddock.host.v1.ResizeSandboxRequest
-	23,  // 101: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
-	61,  // 102: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
-	64,  // 103: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
-	66,  // 104: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
-	44,  // 105: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
-	16,  // 106: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
-	68,  // 107: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
-	70,  // 108: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
-	77,  // 109: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
-	79,  // 110: paddock.host.v1.HostService.VerifyState:input_type -> paddock.host.v1.VerifyStateRequest
-	81,  // 111: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
-	83,  // 112: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
-	85,  // 113: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
-	85,  // 114: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
-	93,  // 115: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
-	95,  // 116: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
-	11,  // 117: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
-	97,  // 118: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
-	102, // 119: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
-	99,  // 120: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
-	105, // 121: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
-	52,  // 122: paddock.host.v1.HostService.HoldSandbox:input_type -> paddock.host.v1.HoldSandboxRequest
-	5,   // 123: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
-	7,   // 124: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
-	9,   // 125: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
-	32,  // 126: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
-	35,  // 127: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
-	37,  // 128: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
-	42,  // 129: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
-	41,  // 130: paddock.host.v1.HostService.ListChanges:output_type -> paddock.host.v1.ListChangesResponse
-	49,  // 131: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
-	54,  // 132: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
-	56,  // 133: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
-	58,  // 134: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
-	60,  // 135: paddock.host.v1.HostService.ResizeSandbox:output_type -> paddock.host.v1.ResizeSandboxResponse
-	24,  // 136: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
-	62,  // 137: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
-	65,  // 138: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
-	67,  // 139: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
-	45,  // 140: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
-	17,  // 141: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
-	69,  // 142: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
-	70,  // 143: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
-	78,  // 144: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
-	80,  // 145: paddock.host.v1.HostService.VerifyState:output_type -> paddock.host.v1.VerifyStateResponse
-	82,  // 146: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
-	84,  // 147: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
-	90,  // 148: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
-	90,  // 149: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
-	94,  // 150: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
-	96,  // 151: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
-	12,  // 152: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
-	98,  // 153: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
-	104, // 154: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
-	100, // 155: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
-	107, // 156: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
-	53,  // 157: paddock.host.v1.HostService.HoldSandbox:output_type -> paddock.host.v1.HoldSandboxResponse
-	123, // [123:158] is the sub-list for method output_type
-	88,  // [88:123] is the sub-list for method input_type
-	88,  // [88:88] is the sub-list for extension type_name
-	88,  // [88:88] is the sub-list for extension extendee
-	0,   // [0:88] is the sub-list for field type_name
+	73,  // 61: paddock.host.v1.StateFrame.export:type_name -> paddock.host.v1.StateExport
+	74,  // 62: paddock.host.v1.StateFrame.install:type_name -> paddock.host.v1.StateInstall
+	75,  // 63: paddock.host.v1.StateFrame.state:type_name -> paddock.host.v1.SavedState
+	77,  // 64: paddock.host.v1.StateFrame.chunk:type_name -> paddock.host.v1.StateChunk
+	78,  // 65: paddock.host.v1.StateFrame.done:type_name -> paddock.host.v1.StateDone
+	71,  // 66: paddock.host.v1.StateFrame.pack:type_name -> paddock.host.v1.StatePack
+	71,  // 67: paddock.host.v1.StateFrame.ask:type_name -> paddock.host.v1.StatePack
+	71,  // 68: paddock.host.v1.StateFrame.answer:type_name -> paddock.host.v1.StatePack
+	72,  // 69: paddock.host.v1.StatePack.failure:type_name -> paddock.host.v1.StoreFailure
+	1,   // 70: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
+	120, // 71: paddock.host.v1.StateExport.volume_naming_keys:type_name -> paddock.host.v1.StateExport.VolumeNamingKeysEntry
+	121, // 72: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	1,   // 73: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
+	123, // 74: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
+	76,  // 75: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
+	123, // 76: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
+	33,  // 77: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
+	72,  // 78: paddock.host.v1.StateDone.failure:type_name -> paddock.host.v1.StoreFailure
+	33,  // 79: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
+	15,  // 80: paddock.host.v1.VerifyStateResponse.damaged_versions:type_name -> paddock.host.v1.ReadOnlyVolume
+	93,  // 81: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
+	90,  // 82: paddock.host.v1.ExecRequest.attach:type_name -> paddock.host.v1.ExecAttach
+	122, // 83: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
+	92,  // 84: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
+	95,  // 85: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
+	96,  // 86: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
+	91,  // 87: paddock.host.v1.ExecResponse.attached:type_name -> paddock.host.v1.ExecAttached
+	92,  // 88: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
+	105, // 89: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
+	123, // 90: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
+	107, // 91: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
+	110, // 92: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
+	112, // 93: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
+	4,   // 94: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
+	6,   // 95: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
+	8,   // 96: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
+	10,  // 97: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
+	34,  // 98: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
+	36,  // 99: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
+	38,  // 100: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
+	40,  // 101: paddock.host.v1.HostService.ListChanges:input_type -> paddock.host.v1.ListChangesRequest
+	48,  // 102: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
+	51,  // 103: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
+	55,  // 104: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
+	57,  // 105: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
+	59,  // 106: paddock.host.v1.HostService.ResizeSandbox:input_type -> paddock.host.v1.ResizeSandboxRequest
+	23,  // 107: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
+	61,  // 108: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
+	64,  // 109: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
+	66,  // 110: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
+	44,  // 111: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
+	16,  // 112: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
+	68,  // 113: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
+	70,  // 114: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
+	81,  // 115: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
+	79,  // 116: paddock.host.v1.HostService.InstallRuntime:input_type -> paddock.host.v1.InstallRuntimeRequest
+	83,  // 117: paddock.host.v1.HostService.VerifyState:input_type -> paddock.host.v1.VerifyStateRequest
+	85,  // 118: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
+	87,  // 119: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
+	89,  // 120: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
+	89,  // 121: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
+	97,  // 122: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
+	99,  // 123: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
+	11,  // 124: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
+	101, // 125: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
+	106, // 126: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
+	103, // 127: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
+	109, // 128: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
+	52,  // 129: paddock.host.v1.HostService.HoldSandbox:input_type -> paddock.host.v1.HoldSandboxRequest
+	5,   // 130: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
+	7,   // 131: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
+	9,   // 132: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
+	32,  // 133: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
+	35,  // 134: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
+	37,  // 135: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
+	42,  // 136: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
+	41,  // 137: paddock.host.v1.HostService.ListChanges:output_type -> paddock.host.v1.ListChangesResponse
+	49,  // 138: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
+	54,  // 139: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
+	56,  // 140: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
+	58,  // 141: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
+	60,  // 142: paddock.host.v1.HostService.ResizeSandbox:output_type -> paddock.host.v1.ResizeSandboxResponse
+	24,  // 143: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
+	62,  // 144: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
+	65,  // 145: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
+	67,  // 146: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
+	45,  // 147: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
+	17,  // 148: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
+	69,  // 149: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
+	70,  // 150: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
+	82,  // 151: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
+	80,  // 152: paddock.host.v1.HostService.InstallRuntime:output_type -> paddock.host.v1.InstallRuntimeResponse
+	84,  // 153: paddock.host.v1.HostService.VerifyState:output_type -> paddock.host.v1.VerifyStateResponse
+	86,  // 154: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
+	88,  // 155: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
+	94,  // 156: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
+	94,  // 157: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
+	98,  // 158: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
+	100, // 159: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
+	12,  // 160: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
+	102, // 161: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
+	108, // 162: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
+	104, // 163: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
+	111, // 164: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
+	53,  // 165: paddock.host.v1.HostService.HoldSandbox:output_type -> paddock.host.v1.HoldSandboxResponse
+	130, // [130:166] is the sub-list for method output_type
+	94,  // [94:130] is the sub-list for method input_type
+	94,  // [94:94] is the sub-list for extension type_name
+	94,  // [94:94] is the sub-list for extension extendee
+	0,   // [0:94] is the sub-list for field type_name
 }
 
 func init() { file_paddock_host_v1_host_proto_init() }
@@ -8885,8 +9312,11 @@ func file_paddock_host_v1_host_proto_init() {
 		(*StateFrame_Chunk)(nil),
 		(*StateFrame_Done)(nil),
 		(*StateFrame_Order)(nil),
+		(*StateFrame_Pack)(nil),
+		(*StateFrame_Ask)(nil),
+		(*StateFrame_Answer)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[83].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[87].OneofWrappers = []any{
 		(*ExecRequest_Start)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_CloseStdin)(nil),
@@ -8895,7 +9325,7 @@ func file_paddock_host_v1_host_proto_init() {
 		(*ExecRequest_Ack)(nil),
 		(*ExecRequest_HangUp)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[88].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[92].OneofWrappers = []any{
 		(*ExecResponse_Started)(nil),
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
@@ -8903,17 +9333,17 @@ func file_paddock_host_v1_host_proto_init() {
 		(*ExecResponse_Attached)(nil),
 		(*ExecResponse_InputAck)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[96].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[100].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[100].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[104].OneofWrappers = []any{
 		(*WriteFileRequest_Target)(nil),
 		(*WriteFileRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[101].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[103].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[105].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[107].OneofWrappers = []any{
 		(*ForwardRequest_Target)(nil),
 		(*ForwardRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[105].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[109].OneofWrappers = []any{
 		(*ForwardResponse_Opened)(nil),
 		(*ForwardResponse_Data)(nil),
 		(*ForwardResponse_Closed)(nil),
@@ -8924,7 +9354,7 @@ func file_paddock_host_v1_host_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_host_v1_host_proto_rawDesc), len(file_paddock_host_v1_host_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   116,
+			NumMessages:   121,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

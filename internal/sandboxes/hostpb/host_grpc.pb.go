@@ -10,6 +10,7 @@ package hostpb
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -43,6 +44,7 @@ const (
 	HostService_RollbackSandbox_FullMethodName = "/paddock.host.v1.HostService/RollbackSandbox"
 	HostService_TransferState_FullMethodName   = "/paddock.host.v1.HostService/TransferState"
 	HostService_DropState_FullMethodName       = "/paddock.host.v1.HostService/DropState"
+	HostService_InstallRuntime_FullMethodName  = "/paddock.host.v1.HostService/InstallRuntime"
 	HostService_VerifyState_FullMethodName     = "/paddock.host.v1.HostService/VerifyState"
 	HostService_ExportRoot_FullMethodName      = "/paddock.host.v1.HostService/ExportRoot"
 	HostService_ReadLogs_FullMethodName        = "/paddock.host.v1.HostService/ReadLogs"
@@ -140,6 +142,9 @@ type HostServiceClient interface {
 	// its return. It succeeds if there is none, and fails with stale_generation if the
 	// copy's generation is higher than the request's.
 	DropState(ctx context.Context, in *DropStateRequest, opts ...grpc.CallOption) (*DropStateResponse, error)
+	// InstallRuntime stores a version of runsc that saved memory needs, unless the host's
+	// operator has retired it.
+	InstallRuntime(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[InstallRuntimeRequest, InstallRuntimeResponse], error)
 	// VerifyState compares saved state with its checksums. Damage is a result, not an error.
 	VerifyState(ctx context.Context, in *VerifyStateRequest, opts ...grpc.CallOption) (*VerifyStateResponse, error)
 	// ExportRoot streams the root file system of a sandbox or snapshot, both the
@@ -426,6 +431,19 @@ func (c *hostServiceClient) DropState(ctx context.Context, in *DropStateRequest,
 	return out, nil
 }
 
+func (c *hostServiceClient) InstallRuntime(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[InstallRuntimeRequest, InstallRuntimeResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[2], HostService_InstallRuntime_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[InstallRuntimeRequest, InstallRuntimeResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type HostService_InstallRuntimeClient = grpc.ClientStreamingClient[InstallRuntimeRequest, InstallRuntimeResponse]
+
 func (c *hostServiceClient) VerifyState(ctx context.Context, in *VerifyStateRequest, opts ...grpc.CallOption) (*VerifyStateResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(VerifyStateResponse)
@@ -438,7 +456,7 @@ func (c *hostServiceClient) VerifyState(ctx context.Context, in *VerifyStateRequ
 
 func (c *hostServiceClient) ExportRoot(ctx context.Context, in *ExportRootRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportRootResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[2], HostService_ExportRoot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[3], HostService_ExportRoot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -457,7 +475,7 @@ type HostService_ExportRootClient = grpc.ServerStreamingClient[ExportRootRespons
 
 func (c *hostServiceClient) ReadLogs(ctx context.Context, in *ReadLogsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadLogsResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[3], HostService_ReadLogs_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[4], HostService_ReadLogs_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -476,7 +494,7 @@ type HostService_ReadLogsClient = grpc.ServerStreamingClient[ReadLogsResponse]
 
 func (c *hostServiceClient) Exec(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[4], HostService_Exec_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[5], HostService_Exec_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -489,7 +507,7 @@ type HostService_ExecClient = grpc.BidiStreamingClient[ExecRequest, ExecResponse
 
 func (c *hostServiceClient) Attach(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[5], HostService_Attach_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[6], HostService_Attach_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -522,7 +540,7 @@ func (c *hostServiceClient) ResizeTerminal(ctx context.Context, in *ResizeTermin
 
 func (c *hostServiceClient) Preload(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PreloadRequest, PreloadResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[6], HostService_Preload_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[7], HostService_Preload_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -535,7 +553,7 @@ type HostService_PreloadClient = grpc.ClientStreamingClient[PreloadRequest, Prel
 
 func (c *hostServiceClient) ReadFile(ctx context.Context, in *ReadFileRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadFileResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[7], HostService_ReadFile_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[8], HostService_ReadFile_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -554,7 +572,7 @@ type HostService_ReadFileClient = grpc.ServerStreamingClient[ReadFileResponse]
 
 func (c *hostServiceClient) WriteFile(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteFileRequest, WriteFileResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[8], HostService_WriteFile_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[9], HostService_WriteFile_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -577,7 +595,7 @@ func (c *hostServiceClient) ListDirectory(ctx context.Context, in *ListDirectory
 
 func (c *hostServiceClient) Forward(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ForwardRequest, ForwardResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[9], HostService_Forward_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[10], HostService_Forward_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -590,7 +608,7 @@ type HostService_ForwardClient = grpc.BidiStreamingClient[ForwardRequest, Forwar
 
 func (c *hostServiceClient) HoldSandbox(ctx context.Context, in *HoldSandboxRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[HoldSandboxResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[10], HostService_HoldSandbox_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[11], HostService_HoldSandbox_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -689,6 +707,9 @@ type HostServiceServer interface {
 	// its return. It succeeds if there is none, and fails with stale_generation if the
 	// copy's generation is higher than the request's.
 	DropState(context.Context, *DropStateRequest) (*DropStateResponse, error)
+	// InstallRuntime stores a version of runsc that saved memory needs, unless the host's
+	// operator has retired it.
+	InstallRuntime(grpc.ClientStreamingServer[InstallRuntimeRequest, InstallRuntimeResponse]) error
 	// VerifyState compares saved state with its checksums. Damage is a result, not an error.
 	VerifyState(context.Context, *VerifyStateRequest) (*VerifyStateResponse, error)
 	// ExportRoot streams the root file system of a sandbox or snapshot, both the
@@ -746,105 +767,143 @@ type UnimplementedHostServiceServer struct{}
 func (UnimplementedHostServiceServer) EnsureArtifact(context.Context, *EnsureArtifactRequest) (*EnsureArtifactResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method EnsureArtifact not implemented")
 }
+
 func (UnimplementedHostServiceServer) ReadArtifact(*ReadArtifactRequest, grpc.ServerStreamingServer[ReadArtifactResponse]) error {
 	return status.Error(codes.Unimplemented, "method ReadArtifact not implemented")
 }
+
 func (UnimplementedHostServiceServer) RemoveArtifact(context.Context, *RemoveArtifactRequest) (*RemoveArtifactResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveArtifact not implemented")
 }
+
 func (UnimplementedHostServiceServer) CreateSandbox(context.Context, *CreateSandboxRequest) (*CreateSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateSandbox not implemented")
 }
+
 func (UnimplementedHostServiceServer) DeleteSandbox(context.Context, *DeleteSandboxRequest) (*DeleteSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteSandbox not implemented")
 }
+
 func (UnimplementedHostServiceServer) GetSandbox(context.Context, *GetSandboxRequest) (*GetSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetSandbox not implemented")
 }
+
 func (UnimplementedHostServiceServer) ListSandboxes(context.Context, *ListSandboxesRequest) (*ListSandboxesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSandboxes not implemented")
 }
+
 func (UnimplementedHostServiceServer) ListChanges(context.Context, *ListChangesRequest) (*ListChangesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListChanges not implemented")
 }
+
 func (UnimplementedHostServiceServer) StatSandboxes(context.Context, *StatSandboxesRequest) (*StatSandboxesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StatSandboxes not implemented")
 }
+
 func (UnimplementedHostServiceServer) PauseSandbox(context.Context, *PauseSandboxRequest) (*PauseSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PauseSandbox not implemented")
 }
+
 func (UnimplementedHostServiceServer) ResumeSandbox(context.Context, *ResumeSandboxRequest) (*ResumeSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResumeSandbox not implemented")
 }
+
 func (UnimplementedHostServiceServer) UpdateSandbox(context.Context, *UpdateSandboxRequest) (*UpdateSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpdateSandbox not implemented")
 }
+
 func (UnimplementedHostServiceServer) ResizeSandbox(context.Context, *ResizeSandboxRequest) (*ResizeSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResizeSandbox not implemented")
 }
+
 func (UnimplementedHostServiceServer) GetEgressLog(context.Context, *GetEgressLogRequest) (*GetEgressLogResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetEgressLog not implemented")
 }
+
 func (UnimplementedHostServiceServer) CreateSnapshot(context.Context, *CreateSnapshotRequest) (*CreateSnapshotResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateSnapshot not implemented")
 }
+
 func (UnimplementedHostServiceServer) DeleteSnapshot(context.Context, *DeleteSnapshotRequest) (*DeleteSnapshotResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteSnapshot not implemented")
 }
+
 func (UnimplementedHostServiceServer) ListSnapshots(context.Context, *ListSnapshotsRequest) (*ListSnapshotsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSnapshots not implemented")
 }
+
 func (UnimplementedHostServiceServer) GetRecord(context.Context, *GetRecordRequest) (*GetRecordResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetRecord not implemented")
 }
+
 func (UnimplementedHostServiceServer) DeleteVolume(context.Context, *DeleteVolumeRequest) (*DeleteVolumeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteVolume not implemented")
 }
+
 func (UnimplementedHostServiceServer) RollbackSandbox(context.Context, *RollbackSandboxRequest) (*RollbackSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RollbackSandbox not implemented")
 }
+
 func (UnimplementedHostServiceServer) TransferState(grpc.BidiStreamingServer[StateFrame, StateFrame]) error {
 	return status.Error(codes.Unimplemented, "method TransferState not implemented")
 }
+
 func (UnimplementedHostServiceServer) DropState(context.Context, *DropStateRequest) (*DropStateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DropState not implemented")
 }
+
+func (UnimplementedHostServiceServer) InstallRuntime(grpc.ClientStreamingServer[InstallRuntimeRequest, InstallRuntimeResponse]) error {
+	return status.Error(codes.Unimplemented, "method InstallRuntime not implemented")
+}
+
 func (UnimplementedHostServiceServer) VerifyState(context.Context, *VerifyStateRequest) (*VerifyStateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method VerifyState not implemented")
 }
+
 func (UnimplementedHostServiceServer) ExportRoot(*ExportRootRequest, grpc.ServerStreamingServer[ExportRootResponse]) error {
 	return status.Error(codes.Unimplemented, "method ExportRoot not implemented")
 }
+
 func (UnimplementedHostServiceServer) ReadLogs(*ReadLogsRequest, grpc.ServerStreamingServer[ReadLogsResponse]) error {
 	return status.Error(codes.Unimplemented, "method ReadLogs not implemented")
 }
+
 func (UnimplementedHostServiceServer) Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error {
 	return status.Error(codes.Unimplemented, "method Exec not implemented")
 }
+
 func (UnimplementedHostServiceServer) Attach(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error {
 	return status.Error(codes.Unimplemented, "method Attach not implemented")
 }
+
 func (UnimplementedHostServiceServer) Signal(context.Context, *SignalRequest) (*SignalResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Signal not implemented")
 }
+
 func (UnimplementedHostServiceServer) ResizeTerminal(context.Context, *ResizeTerminalRequest) (*ResizeTerminalResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResizeTerminal not implemented")
 }
+
 func (UnimplementedHostServiceServer) Preload(grpc.ClientStreamingServer[PreloadRequest, PreloadResponse]) error {
 	return status.Error(codes.Unimplemented, "method Preload not implemented")
 }
+
 func (UnimplementedHostServiceServer) ReadFile(*ReadFileRequest, grpc.ServerStreamingServer[ReadFileResponse]) error {
 	return status.Error(codes.Unimplemented, "method ReadFile not implemented")
 }
+
 func (UnimplementedHostServiceServer) WriteFile(grpc.ClientStreamingServer[WriteFileRequest, WriteFileResponse]) error {
 	return status.Error(codes.Unimplemented, "method WriteFile not implemented")
 }
+
 func (UnimplementedHostServiceServer) ListDirectory(context.Context, *ListDirectoryRequest) (*ListDirectoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListDirectory not implemented")
 }
+
 func (UnimplementedHostServiceServer) Forward(grpc.BidiStreamingServer[ForwardRequest, ForwardResponse]) error {
 	return status.Error(codes.Unimplemented, "method Forward not implemented")
 }
+
 func (UnimplementedHostServiceServer) HoldSandbox(*HoldSandboxRequest, grpc.ServerStreamingServer[HoldSandboxResponse]) error {
 	return status.Error(codes.Unimplemented, "method HoldSandbox not implemented")
 }
@@ -1247,6 +1306,13 @@ func _HostService_DropState_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _HostService_InstallRuntime_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(HostServiceServer).InstallRuntime(&grpc.GenericServerStream[InstallRuntimeRequest, InstallRuntimeResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type HostService_InstallRuntimeServer = grpc.ClientStreamingServer[InstallRuntimeRequest, InstallRuntimeResponse]
+
 func _HostService_VerifyState_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(VerifyStateRequest)
 	if err := dec(in); err != nil {
@@ -1512,6 +1578,11 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "TransferState",
 			Handler:       _HostService_TransferState_Handler,
 			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "InstallRuntime",
+			Handler:       _HostService_InstallRuntime_Handler,
 			ClientStreams: true,
 		},
 		{

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -37,6 +38,8 @@ type Link struct {
 	received chan *hostpb.StateFrame // all but chunks and empty frames
 	window   chan struct{}
 	wanted   sync.Map // position to chan []byte
+	asked    sync.Map // number to chan *hostpb.StatePack
+	failure  atomic.Pointer[hostpb.StoreFailure]
 }
 
 // New starts a link. The context ends when the link fails, with the reason as its cause. The caller must
@@ -91,6 +94,12 @@ func (l *Link) receive() error {
 				return errProtocol("a chunk was not requested")
 			}
 			waiter.(chan []byte) <- frame.GetChunk().GetData()
+		case frame.GetAnswer() != nil:
+			waiter, ok := l.asked.LoadAndDelete(frame.GetAnswer().GetNumber())
+			if !ok {
+				return errProtocol("an answer was not requested")
+			}
+			waiter.(chan *hostpb.StatePack) <- frame.GetAnswer()
 		case frame.GetMessage() != nil:
 			select {
 			case l.received <- frame:
@@ -148,40 +157,81 @@ func (l *Link) Fetch(position int) ([]byte, error) {
 	}
 }
 
-// Done tells the sender that the transfer has succeeded. A host reports its usage.
-func (l *Link) Done(truth *hostpb.HostTruth) {
-	l.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Done{Done: &hostpb.StateDone{Truth: truth}}})
+// Ask returns the sender's answer about a pack. Up to Window calls for different packs may be concurrent.
+func (l *Link) Ask(ctx context.Context, about *hostpb.StatePack) (*hostpb.StatePack, error) {
+	arrived := make(chan *hostpb.StatePack, 1)
+	l.asked.Store(about.GetNumber(), arrived)
+	l.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Ask{Ask: about}})
+	select {
+	case answer := <-arrived:
+		return answer, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	case <-l.ctx.Done():
+		return nil, context.Cause(l.ctx)
+	}
 }
 
-// ReadFunc lends the packed chunk at a position to use.
-type ReadFunc func(position int, use func(packed []byte) error) error
+// NoteFailure makes Done report that a request to the store has failed.
+func (l *Link) NoteFailure(f *hostpb.StoreFailure) { l.failure.Store(f) }
 
-// serve sends chunks until the receiver is done. After a failure, calls of read may outlast it.
-func (l *Link) serve(index chunks.Index, readers int, read ReadFunc) (*hostpb.HostTruth, error) {
-	wants := make(chan uint32, Window)
+// Done tells the sender that the transfer has succeeded. A host reports its usage.
+func (l *Link) Done(truth *hostpb.HostTruth) {
+	l.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Done{Done: &hostpb.StateDone{Truth: truth, Failure: l.failure.Load()}}})
+}
+
+// Sender has what a receiver can ask for. After a failure, its calls may outlast the transfer.
+type Sender struct {
+	// Read lends the packed chunk at a position to use.
+	Read    func(position int, use func(packed []byte) error) error
+	Readers int // concurrent calls of Read
+	// Answer, if set, takes a step of a direct transfer.
+	Answer func(ask *hostpb.StatePack) (*hostpb.StatePack, error)
+}
+
+// serve sends chunks and answers until the receiver is done.
+func (l *Link) serve(index chunks.Index, from Sender) (*hostpb.StateDone, error) {
+	wants, asks := make(chan uint32, Window), make(chan struct{}, Window)
 	defer close(wants)
-	for range readers {
+	for range from.Readers {
 		go func() {
 			for position := range wants {
-				l.sendChunk(position, read)
+				l.sendChunk(position, from)
 			}
 		}()
 	}
 	for {
 		frame, err := l.Next()
 		if err != nil || frame.GetDone() != nil {
-			return frame.GetDone().GetTruth(), err
+			return frame.GetDone(), err
+		}
+		if ask := frame.GetAsk(); ask != nil && from.Answer != nil && len(asks) < Window {
+			asks <- struct{}{}
+			go func() {
+				answer, err := from.Answer(ask)
+				if <-asks; err != nil {
+					l.fail(err)
+					return
+				}
+				answer.Number = ask.GetNumber()
+				l.send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Answer{Answer: answer}})
+			}()
+			continue
 		}
 		want, ok := frame.GetMessage().(*hostpb.StateFrame_Want)
-		if !ok || int(want.Want) >= len(index) || index[want.Want].Hole() || len(wants) == Window {
+		if !ok || !hasData(index, want.Want) || len(wants) == Window {
 			return nil, errProtocol("an invalid request for a chunk")
 		}
 		wants <- want.Want
 	}
 }
 
-func (l *Link) sendChunk(position uint32, read ReadFunc) {
-	err := read(int(position), func(packed []byte) error {
+func hasData(index chunks.Index, position uint32) bool {
+	return int(position) < len(index) && !index[position].Hole()
+}
+
+func (l *Link) sendChunk(position uint32, from Sender) {
+	err := from.Read(int(position), func(packed []byte) error {
 		l.send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Chunk{Chunk: &hostpb.StateChunk{Position: position, Data: packed}}})
 		return nil
 	})

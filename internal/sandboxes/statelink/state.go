@@ -22,6 +22,8 @@ type State struct {
 	Index chunks.Index
 	// Order has first positions of chunks, as the sender reads them fastest. It may be incomplete.
 	Order []int32
+	// Packs are those that the receiver may read from the store itself.
+	Packs []*hostpb.StatePack
 }
 
 // Wants returns the positions of each chunk, in the order in which to ask for them.
@@ -47,7 +49,26 @@ func (s *State) addOrder(encoded []byte) error {
 
 // Needs returns what a host must have to restore s.
 func (s State) Needs() host.Needs {
-	return host.Needs{Arch: s.GetArch(), Runtime: s.GetRuntime(), CPUFeatures: s.GetCpuFeatures(), Guest: s.GetWithGuest()}
+	areas := slices.ContainsFunc(s.GetFiles(), func(f *hostpb.StateFile) bool { return len(f.GetArea()) > 0 })
+	return host.Needs{Arch: s.GetArch(), Runtime: s.GetRuntime(), CPUFeatures: s.GetCpuFeatures(), Guest: s.GetWithGuest(), Areas: areas}
+}
+
+// CheckPack returns an error unless p names chunks of s, and no more than a pack holds.
+func (s State) CheckPack(p *hostpb.StatePack) error {
+	positions := p.GetPositions()
+	if slices.ContainsFunc(positions, func(at uint32) bool { return !hasData(s.Index, at) }) || !s.Index.FitsPack(positions) {
+		return errProtocol("a pack does not match the index")
+	}
+	return nil
+}
+
+// addPack adds the content of a frame, which comes after the index.
+func (s *State) addPack(p *hostpb.StatePack) error {
+	if n := len(p.GetPositions()); len(p.GetOffsets()) != n || len(p.GetSizes()) != n || len(s.Packs) == len(s.Index) {
+		return errProtocol("a pack is incomplete")
+	}
+	s.Packs = append(s.Packs, p)
+	return s.CheckPack(p)
 }
 
 // EachFile yields the files with their parts of the index.
@@ -76,9 +97,8 @@ func (s State) check() error {
 	return (&host.Restore{Arch: s.GetArch(), Runtimes: []string{s.GetRuntime()}, CPUFeatures: s.GetCpuFeatures()}).Check()
 }
 
-// Offer sends s and then the chunks that the receiver asks for, with that many concurrent calls of read. It
-// returns the argument of the receiver's Done.
-func (l *Link) Offer(s State, readers int, read ReadFunc) (*hostpb.HostTruth, error) {
+// Offer sends s and then what the receiver asks for, until that is done.
+func (l *Link) Offer(s State, from Sender) (*hostpb.StateDone, error) {
 	for part := range slices.Chunk(s.Index, refsPerFrame) {
 		l.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Index{Index: part.Encode(nil)}})
 	}
@@ -86,8 +106,11 @@ func (l *Link) Offer(s State, readers int, read ReadFunc) (*hostpb.HostTruth, er
 		encoded, _ := binary.Append(nil, binary.BigEndian, part) // cannot fail for numbers
 		l.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Order{Order: encoded}})
 	}
+	for _, p := range s.Packs {
+		l.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Pack{Pack: p}})
+	}
 	l.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_State{State: s.SavedState}})
-	return l.serve(s.Index, readers, read)
+	return l.serve(s.Index, from)
 }
 
 // Accept returns the state that the other side offers.
@@ -102,6 +125,12 @@ func (l *Link) Accept() (s State, _ error) {
 		}
 		if order := frame.GetOrder(); len(order) > 0 {
 			if err := s.addOrder(order); err != nil {
+				return s, err
+			}
+			continue
+		}
+		if p := frame.GetPack(); p != nil {
+			if err := s.addPack(p); err != nil {
 				return s, err
 			}
 			continue

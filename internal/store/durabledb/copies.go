@@ -94,15 +94,19 @@ func Lock(ctx context.Context, tx *store.Tx, o sandbox.Object) error {
 	return err
 }
 
-// Put replaces the copy of an object that tx has locked.
+// Put replaces the copy of an object that tx has locked. It counts in full until SetShare.
 func Put(ctx context.Context, tx *store.Tx, c sandbox.Copy) error {
 	if err := Delete(ctx, tx, c.ID); err != nil {
 		return err
 	}
+	family, err := familyOf(ctx, tx, c)
+	if err != nil {
+		return err
+	}
 	countCopy(tx, c.Tenant, c.Bytes, 1)
-	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO durable_copy (`+copyColumns+`) VALUES (`+store.Placeholders(13)+`, ?, ?, 0, 0)`,
+	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO durable_copy (`+copyColumns+`, family, stored_us, recount) VALUES (`+store.Placeholders(13)+`, ?, ?, 0, 0, ?, ?, ?)`,
 		c.ID, string(c.Kind), []byte(c.Tenant), []byte(c.Name), c.Manifest, string(c.Writer), int64(c.Generation), int64(c.HostGeneration), max(0, c.AsOf.UnixMicro()), c.Bytes,
-		c.WithMemory, string(c.ArtifactID), store.NotNull(c.Needs), []byte{}, []byte{})
+		c.WithMemory, string(c.ArtifactID), store.NotNull(c.Needs), []byte{}, []byte{}, family, tx.Now.UnixMicro(), min(len(family), 1))
 }
 
 func countCopy(tx *store.Tx, tenant string, size, n int64) {
@@ -111,18 +115,21 @@ func countCopy(tx *store.Tx, tenant string, size, n int64) {
 
 // Delete removes the copy of an object, if it has one, and marks its manifest as replaced.
 func Delete(ctx context.Context, tx *store.Tx, id string) error {
-	var tenant, manifest, artifact string
-	var size int64
-	if found, err := tx.Row(ctx, `SELECT tenant, manifest, artifact_id, size_bytes FROM durable_copy WHERE id = ?`+tx.ForUpdate(), []any{id}, &tenant, &manifest, &artifact, &size); !found {
+	var tenant, manifest, artifact, family string
+	var size, shared int64
+	if found, err := tx.Row(ctx, `SELECT tenant, manifest, artifact_id, size_bytes, family, shared_bytes FROM durable_copy WHERE id = ?`+tx.ForUpdate(),
+		[]any{id}, &tenant, &manifest, &artifact, &size, &family, &shared); !found {
 		return err
 	}
 	if _, err := tx.Exec(ctx, `UPDATE durable_manifest`+tx.ByKey("durable_manifest")+` SET status = ?, changed_us = ?, object_id = ?, artifact_id = ?, size_bytes = ? WHERE name = ? AND status = ?`,
 		string(Replaced), tx.Now.UnixMicro(), id, artifact, size, manifest, string(Published)); err != nil {
 		return err
 	}
-	countCopy(tx, tenant, size, -1)
-	_, err := tx.Exec(ctx, `DELETE FROM durable_copy WHERE id = ?`, id)
-	return err
+	countCopy(tx, tenant, size-shared, -1)
+	if _, err := tx.Exec(ctx, `DELETE FROM durable_copy WHERE id = ?`, id); err != nil || family == "" {
+		return err
+	}
+	return bequeath(ctx, tx, tenant, family, manifest, size-shared)
 }
 
 // RecordFailure stores why an upload failed, and delays the next one in the background.

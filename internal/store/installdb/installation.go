@@ -24,6 +24,10 @@ const StepCounters = 39
 // StepNames is the migration that added the names of sandboxes. Version 0.4.0 would neither check nor free them.
 const StepNames = 42
 
+// StepSharedCopies is the migration that added the bytes that durable copies share. Version 0.4.0 would not count those
+// again after a delete, and can read neither copies with areas nor packs with keys of their own.
+const StepSharedCopies = 43
+
 // Installation is the row that every database has.
 type Installation struct {
 	ID     string

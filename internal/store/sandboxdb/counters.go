@@ -40,7 +40,7 @@ var (
 	endedSandboxes = source{"sandbox", "state = 'terminated'", "state", "0, 0, 0"}
 	snapshots      = source{"snapshot", "state IN ('creating', 'ready')", "'" + counterSnapshots + "'", "0, 0, SUM(size_bytes)"}
 	volumes        = source{"volume", "name > x'2f' AND state <> 'deleting'", "'" + counterVolumes + "'", "0, 0, SUM(size_bytes)"} // after afterDiscarded
-	copies         = source{"durable_copy", "1 = 1", "'" + CounterCopies + "'", "0, 0, SUM(size_bytes)"}
+	copies         = source{"durable_copy", "1 = 1", "'" + CounterCopies + "'", "0, 0, SUM(size_bytes - shared_bytes)"}
 )
 
 // sum returns what the rows that match w add to the counters.
@@ -155,7 +155,7 @@ func parseCounter(name string) (state sandbox.State, suffix string) {
 	return sandbox.State(text), name[len(text):]
 }
 
-// StoredBytes returns the size of a tenant's durable copies.
+// StoredBytes returns the size of a tenant's durable copies, without what they share.
 func StoredBytes(ctx context.Context, tx *store.Tx, tenant string) (int64, error) {
 	counts, err := countersOf(ctx, tx, allOf(tenant), copies)
 	return counts[store.Counter{Tenant: tenant, Name: CounterCopies}].DiskBytes, err

@@ -75,6 +75,13 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{39, `ALTER TABLE host DROP COLUMN artifacts_digest`},
 		{41, `ALTER TABLE installation DROP COLUMN rewound_us`},
 		{42, `ALTER TABLE sandbox DROP COLUMN given_name`},
+		{43, `DROP INDEX durable_copy_family`},
+		{43, `DROP INDEX durable_copy_recount`},
+		{43, `ALTER TABLE durable_copy DROP COLUMN family`},
+		{43, `ALTER TABLE durable_copy DROP COLUMN stored_us`},
+		{43, `ALTER TABLE durable_copy DROP COLUMN shared_bytes`},
+		{43, `ALTER TABLE durable_copy DROP COLUMN bases`},
+		{43, `ALTER TABLE durable_copy DROP COLUMN recount`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {

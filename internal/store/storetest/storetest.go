@@ -33,6 +33,7 @@ func Run(t *testing.T, fresh, migrated Fresh) {
 		{"DuplicatesAreRejected", duplicatesAreRejected},
 		{"SpecsAreHeldByActiveJobs", specsAreHeldByActiveJobs},
 		{"ListsAreInOrder", listsAreInOrder},
+		{"CopiesCountSharedBytesOnce", copiesCountSharedBytesOnce},
 		{"SandboxNamesHaveOneHolder", sandboxNamesHaveOneHolder},
 		{"TheLaterSandboxKeepsAName", theLaterSandboxKeepsAName},
 		{"SandboxPagesSeek", sandboxPagesSeek},

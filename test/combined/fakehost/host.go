@@ -154,7 +154,7 @@ func (h *Host) registration(status roleapi.HostStatusRequest) roleapi.HostRegist
 			host.DriverRunsc: {SavesFiles: true, SavesMemory: true, Volumes: true, ReadOnlyVolumes: true, IdlePause: true},
 		},
 		Restore: &host.Restore{
-			Arch: runtime.GOARCH, Runtimes: []string{runtimeVersion}, Guests: true,
+			Arch: runtime.GOARCH, Runtimes: []string{runtimeVersion}, Guests: true, Areas: true,
 			Saves: map[string]host.Needs{host.DriverRunsc: {Arch: runtime.GOARCH, Runtime: runtimeVersion}},
 		},
 	}

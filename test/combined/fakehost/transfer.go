@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"net/http"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -12,7 +13,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statefiles"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -30,10 +30,10 @@ func (h *Host) TransferState(stream hostpb.HostService_TransferStateServer) erro
 	link, ctx := statelink.New(stream.Context(), stream)
 	first, err := link.Next()
 	if r := first.GetExport(); r != nil {
-		set := &statefiles.Set{Scratch: dir, State: &hostpb.SavedState{Kind: r.GetKind(), Id: r.GetId(), SavedAt: timestamppb.Now()}}
+		set := &statefiles.Set{Export: r, Store: http.DefaultClient, Scratch: dir, State: &hostpb.SavedState{Kind: r.GetKind(), Id: r.GetId(), SavedAt: timestamppb.Now()}}
 		defer set.Close()
 		if err = h.locked(func() error { return h.export(set, r) }); err == nil {
-			err = set.Send(ctx, link, config.Secret(r.GetNamingKey()))
+			err = set.Send(ctx, link)
 		}
 	} else if err == nil {
 		err = h.receive(ctx, link, first.GetInstall(), dir)
@@ -108,7 +108,8 @@ func (h *Host) receive(ctx context.Context, link *statelink.Link, r *hostpb.Stat
 	for i, f := range state.GetFiles() {
 		paths[f] = filepath.Join(dir, strconv.Itoa(i))
 	}
-	if err := statefiles.Receive(ctx, link, state, paths); err != nil {
+	receiver := statefiles.Receiver{Link: link, State: state, Paths: paths, Store: http.DefaultClient}
+	if err := receiver.Receive(ctx); err != nil {
 		return err
 	}
 	in := incoming{volumes: map[string]*volume{}}

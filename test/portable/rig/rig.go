@@ -124,6 +124,9 @@ func (c *Cluster) Host(id string) *Host {
 	return nil
 }
 
+// Program returns the path of one of Paddock's programs.
+func (c *Cluster) Program(name string) string { return filepath.Join(c.base.Bin, name) }
+
 // Check ends the test if err is not nil.
 func (c *Cluster) Check(err error) {
 	c.tb.Helper()

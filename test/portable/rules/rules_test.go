@@ -56,6 +56,9 @@ func unavailableStore(c *cluster) {
 func fullStore(c *cluster) {
 	c.awaitNoCopies()
 	dir := c.stateDir()
+	c.Eventually("the master's copy of runsc", func() error {
+		return exec.Command("sh", "-ec", `ls $0/runtimes/*.record && rm -r $0/runtimes`, dir).Run()
+	})
 	c.Check(exec.Command("sh", "-ec", `mkdir $0.small; mount -t tmpfs -o size=1m tmpfs $0.small; cp -a $0/. $0.small; mount --bind $0.small $0; umount $0.small`, dir).Run())
 	unmount := sync.OnceFunc(func() { c.Check(syscall.Unmount(dir, syscall.MNT_DETACH)) })
 	defer unmount()

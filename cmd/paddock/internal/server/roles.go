@@ -39,6 +39,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostgrpc"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/sandboxes/enroll"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/proxy"
@@ -340,6 +341,7 @@ func (p *process) openMaster(ctx context.Context, listeners map[string]net.Liste
 	}
 	ready := p.readyIf("master", db.Reachable)
 	d := master.Deps{Config: p.cfg, Version: p.version, Readiness: ready, Keys: p.encryptionKeys, TLS: p.controlKeys, Store: db, Log: p.log.With("role", "master"), Metrics: p.metrics}
+	d.RunscVersion = func() string { return runsc.Describe(p.cfg.Cubelet.Runsc).Version }
 	if p.progress != nil {
 		d.Progress = p.progress
 	}

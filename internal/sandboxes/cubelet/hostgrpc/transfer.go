@@ -43,3 +43,33 @@ func (s *Server) VerifyState(ctx context.Context, r *hostpb.VerifyStateRequest) 
 	resp, err := s.c.VerifyState(ctx, r.GetId(), r.GetQuick())
 	return resp, serve.GRPCError(err)
 }
+
+// InstallRuntime stores a version of runsc.
+func (s *Server) InstallRuntime(stream hostpb.HostService_InstallRuntimeServer) error {
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	if err := s.c.InstallRuntime(first.GetVersion(), first.GetSha256(), first.GetSizeBytes(), &runtimeReader{stream, first.GetData()}); err != nil {
+		return serve.GRPCError(err)
+	}
+	return stream.SendAndClose(&hostpb.InstallRuntimeResponse{})
+}
+
+type runtimeReader struct {
+	stream hostpb.HostService_InstallRuntimeServer
+	rest   []byte
+}
+
+func (r *runtimeReader) Read(b []byte) (int, error) {
+	for len(r.rest) == 0 {
+		next, err := r.stream.Recv()
+		if err != nil {
+			return 0, err
+		}
+		r.rest = next.GetData()
+	}
+	n := copy(b, r.rest)
+	r.rest = r.rest[n:]
+	return n, nil
+}

@@ -44,6 +44,9 @@ func newHTTPClients(cluster *tls.Config, listed []string) *httpClients {
 	return &httpClients{cluster: newClient(newTransport(cluster)), secure: cluster != nil, stores: newClient(guard.Transport(newTransport(nil), dialTimeout))}
 }
 
+// StoreClient returns the client for presigned links of object stores.
+func (s *Store) StoreClient() *http.Client { return s.clients.stores }
+
 func newClient(transport http.RoundTripper) *http.Client {
 	return &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }

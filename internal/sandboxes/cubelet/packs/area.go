@@ -92,12 +92,20 @@ func (a *Area) ReadAt(p []byte, offset int64) (n int, _ error) {
 	defer batches.Put(buffer)
 	for e := range a.between(offset/PageSize, (offset+int64(len(p))+PageSize-1)/PageSize) {
 		data := buffer[:e.count*PageSize]
+		inPlace := offset+int64(n) == e.page*PageSize && len(p)-n >= len(data)
+		if inPlace {
+			data = p[n:][:len(data)]
+		}
 		if e.pack == nil {
 			clear(data)
 		} else if e.pack.read(data, e.at) != 0 {
 			return n, e.pack.errDamaged()
 		}
-		n += copy(p[n:], data[max(0, offset-e.page*PageSize):])
+		if inPlace {
+			n += len(data)
+		} else {
+			n += copy(p[n:], data[max(0, offset-e.page*PageSize):])
+		}
 	}
 	return n, nil
 }
@@ -170,9 +178,11 @@ func (i Image) Distrust() {
 }
 
 // Pages returns the live pages in order, which is gVisor's pages file.
-func (i Image) Pages() *io.SectionReader {
+func (i Image) Pages() *io.SectionReader { return pagesOf(i.Memory, i.Files) }
+
+func pagesOf(areas ...*Area) *io.SectionReader {
 	var v view
-	for _, a := range []*Area{i.Memory, i.Files} {
+	for _, a := range areas {
 		for _, e := range a.extents {
 			v.add(a, e.page*PageSize, e.count*PageSize)
 		}

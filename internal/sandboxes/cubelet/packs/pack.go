@@ -11,7 +11,9 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -57,6 +59,13 @@ type pack struct {
 }
 
 func packName(id uint64) string { return fmt.Sprintf("%016x", id) + savedstate.PackSuffix }
+
+// newPack describes a pack in dir for that many pages. Its file must get its time when it is complete.
+func newPack(dir string, pages int64) pack {
+	id := rand.Uint64()
+	// The time is in the past, so that even an immediate change of the file shows.
+	return pack{id: id, pages: headerPages(pages) + pages, modified: time.Now().Add(-2 * time.Second).UnixNano(), path: filepath.Join(dir, packName(id))}
+}
 
 // headerPages returns the number of pages that the checksums of n pages take.
 func headerPages(n int64) int64 { return n/(PageSize/crc32.Size-1) + 1 }

@@ -9,7 +9,6 @@ import (
 	"hash/crc32"
 	"io"
 	"iter"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -157,9 +156,7 @@ func (d *draft) place() (copied int64) {
 	_, written := d.usage()
 	at := headerPages(written)
 	if written > 0 {
-		id := rand.Uint64()
-		// The time is in the past, so that even an immediate change of the file shows.
-		d.fresh = pack{id: id, pages: at + written, modified: time.Now().Add(-2 * time.Second).UnixNano(), path: filepath.Join(d.Dir, packName(id))}
+		d.fresh = newPack(d.Dir, written)
 		d.result.packs = append(d.result.packs, &d.fresh)
 	}
 	for _, p := range d.pieces {

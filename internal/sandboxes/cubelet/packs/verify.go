@@ -44,14 +44,9 @@ func Verify(ctx context.Context, dir string, ofFiles, quick bool) error {
 }
 
 // Repair rewrites damaged pages in their packs, which repairs every state and running sandbox that shares them.
-// derived is a result of Image.Pages or Area.Layer, and path is an intact copy of it. A page stays damaged
+// derived is a result of Image.Pages, Area.Pages or Area.Layer, and intact is a copy of it. A page stays damaged
 // unless the copy matches its checksum.
-func Repair(ctx context.Context, derived *io.SectionReader, path string) error {
-	intact, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer intact.Close()
+func Repair(ctx context.Context, derived *io.SectionReader, intact io.ReaderAt) (err error) {
 	outer, _, _ := derived.Outer()
 	buffer, written := new(batch), map[*pack]*os.File{}
 	for _, p := range outer.(*view).parts { // see view.reader

@@ -81,7 +81,12 @@ func Flatten(ctx context.Context, dir string, image packs.Image) (f Flat, _ erro
 
 // RepairPages is packs.Repair for image, given the directory of a flat checkpoint of the same state.
 func RepairPages(ctx context.Context, image packs.Image, flat string) error {
-	return packs.Repair(ctx, image.Pages(), filepath.Join(flat, pagesFile))
+	intact, err := os.Open(filepath.Join(flat, pagesFile))
+	if err != nil {
+		return err
+	}
+	defer intact.Close()
+	return packs.Repair(ctx, image.Pages(), intact)
 }
 
 // writeFlat copies a packed checkpoint, for a program that does not know packs.

@@ -2,6 +2,8 @@ package runsc
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,14 +12,17 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/child"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
@@ -111,6 +116,17 @@ func (s Store) retiredMark(version string) string {
 	return filepath.Join(string(s), "retired-"+version)
 }
 
+// Retired lists the versions that were retired.
+func (s Store) Retired() (versions []string) {
+	entries, _ := os.ReadDir(string(s)) // Add checks again
+	for _, e := range entries {
+		if version, ok := strings.CutPrefix(e.Name(), "retired-"); ok && ownVersion.MatchString(version) {
+			versions = append(versions, version)
+		}
+	}
+	return versions
+}
+
 // Bundled returns the older version that b contains, or "" if there is none or it was retired.
 func (s Store) Bundled(b Build) string {
 	if _, err := os.Stat(s.retiredMark(b.bundled)); err == nil {
@@ -157,6 +173,47 @@ func (d *Driver) UseStore(s Store, reserve int64) error {
 		return errors.Join(err, os.Remove(draft))
 	}
 	return os.Rename(draft, path)
+}
+
+var adding sync.Mutex // guards the draft of Add
+
+// Add stores a version from a reader, if it has the size and the digest and leaves reserve bytes free.
+func (s Store) Add(version, sha256hex string, size, reserve int64, from io.Reader) error {
+	if !ownVersion.MatchString(version) {
+		return fault.New(fault.InvalidInput, "%.100q is not a version of Paddock's runsc", version)
+	}
+	adding.Lock()
+	defer adding.Unlock()
+	if s.Path(version) != "" {
+		return nil
+	}
+	if _, err := os.Stat(s.retiredMark(version)); err == nil {
+		return &fault.Error{
+			Code: fault.MemoryIncompatible, Message: "runtime " + version + " was retired on this host",
+			Remedy: "resume with --files-only, or delete " + s.retiredMark(version) + " on the host",
+		}
+	}
+	draft := filepath.Join(string(s), "download")
+	defer os.Remove(draft)
+	if err := os.MkdirAll(string(s), 0o700); err != nil {
+		return err
+	}
+	if problem := diskbudget.Problem(string(s), size+reserve); problem != "" {
+		return fault.New(fault.DiskFull, "runtime %s: %s", version, problem)
+	}
+	f, err := os.OpenFile(draft, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	digest := sha256.New()
+	_, err = io.Copy(io.MultiWriter(f, digest), io.LimitReader(from, size))
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if hex.EncodeToString(digest.Sum(nil)) != sha256hex {
+		return fault.New(fault.ChecksumMismatch, "runtime %s does not have its SHA-256", version)
+	}
+	return os.Rename(draft, filepath.Join(string(s), version))
 }
 
 func copyFrom(to *os.File, path string) error {

@@ -17,7 +17,8 @@ import (
 const (
 	FilesDir   = "files" // replaces LayerFile in a packed state
 	PackSuffix = ".pack"
-	ListFile   = "list" // in FilesDir
+	ListFile   = "list"       // in FilesDir
+	PagesFile  = "live-pages" // stands for the index and the packs of a directory, in a transfer
 
 	// AutosaveFile, in the directory of a running sandbox's box, is the latest copy of its layer.
 	AutosaveFile = "autosave.tar"

@@ -47,9 +47,9 @@ func LastPauseOf(pid int, startTime string) string {
 	return fmt.Sprintf("%s/%d-%s", LastPauseDir, pid, startTime)
 }
 
-// IsData reports whether a relative path names the layer or a part of the memory image.
+// IsData reports whether a relative path of a transfer names a part of the file changes or of the memory image.
 func IsData(path string) bool {
-	return path == LayerFile || strings.HasPrefix(path, MemoryDir+"/") && fs.ValidPath(path)
+	return path == LayerFile || path == FilesDir+"/"+ListFile || path == FilesDir+"/"+PagesFile || strings.HasPrefix(path, MemoryDir+"/") && fs.ValidPath(path)
 }
 
 // State describes a saved state directory.

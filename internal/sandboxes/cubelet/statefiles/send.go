@@ -2,10 +2,12 @@
 package statefiles
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -31,7 +33,9 @@ var readers = min(runtime.NumCPU(), 4)
 // Set is saved state with its open files, which stay readable if they are removed.
 type Set struct {
 	State   *hostpb.SavedState
-	Scratch string // a directory for temporary files
+	Export  *hostpb.StateExport
+	Scratch string       // a directory for temporary files
+	Store   *http.Client // for the links that the master gives
 
 	files []io.ReaderAt // in the order of State.Files; each is an *os.File or an *io.SectionReader
 	areas []*packs.Area
@@ -49,12 +53,16 @@ func (s *Set) Close() {
 	}
 }
 
-// Add adds the file at path. The time of a layer becomes that of the state.
+// Add adds the file at path. The time of a layer or a list becomes that of the state.
 func (s *Set) Add(as *hostpb.StateFile, path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
+	return s.addOpen(as, f)
+}
+
+func (s *Set) addOpen(as *hostpb.StateFile, f *os.File) error {
 	info, err := f.Stat()
 	if err != nil {
 		return errors.Join(err, f.Close())
@@ -65,7 +73,7 @@ func (s *Set) Add(as *hostpb.StateFile, path string) error {
 
 func (s *Set) add(as *hostpb.StateFile, f io.ReaderAt, modified time.Time) {
 	s.files, s.State.Files = append(s.files, f), append(s.State.Files, as)
-	if as.ModifiedAt = timestamppb.New(modified); as.GetPath() == savedstate.LayerFile {
+	if as.ModifiedAt = timestamppb.New(modified); as.GetPath() == savedstate.LayerFile || as.GetPath() == listPath {
 		s.State.SavedAt = as.GetModifiedAt()
 	}
 }
@@ -81,20 +89,18 @@ func (s *Set) addDir(dir string) error {
 
 // Send offers the files on a link, until the receiver has what it needs. Whoever changes a file must first
 // abort the link, which then sends nothing more.
-func (s *Set) Send(ctx context.Context, link *statelink.Link, namingKey config.Secret) error {
-	key, err := secrets.Derive(namingKey, "chunk names")
-	if err != nil {
-		return err
-	}
-	name, err := key.Fingerprinter()
-	if err != nil {
-		return err
-	}
+func (s *Set) Send(ctx context.Context, link *statelink.Link) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	indexes := make([]chunks.Index, len(s.files))
 	scans, scanning := errgroup.WithContext(ctx)
 	scans.SetLimit(readers)
 	for i, f := range s.State.GetFiles() {
-		scans.Go(func() (err error) {
+		scans.Go(func() error {
+			name, err := namer(config.Secret(cmp.Or(s.Export.GetVolumeNamingKeys()[f.GetVolumeId()], s.Export.GetNamingKey())))
+			if err != nil {
+				return err
+			}
 			indexes[i], err = scan(scanning, s.files[i], f.GetPath() == savedstate.LayerFile, name)
 			f.Chunks = uint32(len(indexes[i]))
 			return err
@@ -105,15 +111,26 @@ func (s *Set) Send(ctx context.Context, link *statelink.Link, namingKey config.S
 	}
 	state := statelink.State{SavedState: s.State, Index: slices.Concat(indexes...)}
 	places := placesOf(state, s.files)
-	_, err = link.Offer(state, readers, func(position int, use func([]byte) error) error {
+	read := func(position int, use func([]byte) error) error {
 		at := places[position]
 		err := state.Index[position].Pack(at.file, at.offset, use)
 		if errors.Is(err, chunks.ErrMismatch) {
 			return fault.New(fault.StateConflict, "a file of %s changed during its upload", s.State.GetId())
 		}
 		return savedstate.OrDiskFault(err)
-	})
+	}
+	direct := &packSender{ctx: ctx, store: s.Store, state: state, read: read}
+	_, err := link.Offer(state, statelink.Sender{Read: read, Readers: readers, Answer: direct.answer})
 	return err
+}
+
+// namer returns the function that names chunks under a key.
+func namer(namingKey config.Secret) (func([]byte) chunks.Name, error) {
+	key, err := secrets.Derive(namingKey, "chunk names")
+	if err != nil {
+		return nil, err
+	}
+	return key.Fingerprinter()
 }
 
 // place locates a chunk.

@@ -126,6 +126,7 @@ func (s *Snapshots) Replace(ctx context.Context, snap *Snapshot, draft string) e
 }
 
 func (s *Snapshots) swap(ctx context.Context, snap *Snapshot, staged, aside string) (err error) {
+	inodes := savedstate.InodesOf(staged)
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
 	old, gone := s.all[snap.ID], fault.New(fault.SnapshotNotFound, "snapshot %s on host %s", snap.ID, s.NodeID)
@@ -147,6 +148,7 @@ func (s *Snapshots) swap(ctx context.Context, snap *Snapshot, staged, aside stri
 	}
 	s.uncountLocked(old)
 	snap.removed, s.all[snap.ID] = old.removed, snap
+	s.countLocked(snap, inodes)
 	s.ChangedLocked()
 	return nil
 }

@@ -92,9 +92,11 @@ func (s *Snapshots) Install(snap *Snapshot, draft string) error {
 		return err
 	}
 	close(snap.done)
+	inodes := savedstate.InodesOf(snap.path)
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
 	s.all[snap.ID] = snap
+	s.countLocked(snap, inodes)
 	s.ChangedLocked()
 	return nil
 }
