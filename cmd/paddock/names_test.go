@@ -2,9 +2,12 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/login"
+	"github.com/paddock-dev/paddock/internal/platform/clientfile"
+	"github.com/paddock-dev/paddock/test/service"
 )
 
 // someSandbox is an ID for tests whose master knows no names.
@@ -32,6 +38,24 @@ func commandLinesWith(c *cobra.Command, name string) (lines []string) {
 		lines = append(lines, commandLinesWith(sub, name)...)
 	}
 	return lines
+}
+
+// A name that looks like a run's ID could be a sandbox's, but the master of a stored login must not get another server's key.
+func TestSSHToARunWithOnlyTheCloudsAddress(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	master := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("the master got %s", r.URL) }))
+	defer master.Close()
+	_, err := (&login.Login{Address: master.URL, APIKey: "of the master"}).Save()
+	check(t, err)
+
+	dir, address, file := t.TempDir(), service.FreeAddr(t), filepath.Join(t.TempDir(), "paddock.yaml")
+	check(t, os.WriteFile(file, fmt.Appendf(nil, `{data_dir: %s, control: {grpc_addr: "127.0.0.1:0", http_addr: %q}}`, dir, address), 0o600))
+	inBackground(t.Context(), t, "cloud", "--config", file).await(t, `control +\S+\n`)
+	cloud, err := clientfile.Cloud.Read(dir)
+	check(t, err)
+
+	ssh := inBackground(t.Context(), t, "sandbox", "ssh", "--stdio", "--cloud-address", "http://"+address, "--api-key", cloud.APIKey, "0123abcd")
+	ssh.await(t, "0123abcd is neither a sandbox nor a run")
 }
 
 func TestEveryCommandTakesASandboxByName(t *testing.T) {

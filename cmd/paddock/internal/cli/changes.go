@@ -9,7 +9,7 @@ import (
 // Change is the result of a call that returns no object, such as a delete.
 type Change struct {
 	Kind   string `json:"kind"`   // such as "sandbox"
-	ID     string `json:"id"`     // as the command line named it
+	ID     string `json:"id"`     // as the command line named it, but a sandbox's ID in place of its name
 	Result string `json:"result"` // such as "deleted"
 }
 

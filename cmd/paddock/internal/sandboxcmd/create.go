@@ -1,6 +1,7 @@
 package sandboxcmd
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"time"
@@ -51,7 +52,9 @@ func createCommand(a *cli.App) *cobra.Command {
 						warnOverridden(a, res, resp.Sandbox)
 					}
 					warnUnreachable(a, resp.Sandbox)
-					warnShortLived(a, r, resp.Sandbox)
+					if inheritsTimeout(r) {
+						warnShortLived(a, resp.Sandbox)
+					}
 				}
 				return a.Show(resp, func(w io.Writer) {
 					cli.Printf(w, "%v\n", resp.SandboxID)
@@ -97,13 +100,29 @@ func createBatch(a *cli.App, c *cobra.Command, r client.SandboxCreateRequest, re
 		if stop(); err != nil {
 			return err
 		}
-		if (requested.CPU != "" || requested.Mem != "") && len(resp.Warnings) == 0 && len(resp.Data) > 0 && resp.Data[0].Error == nil {
-			if s, err := api.GetSandbox(c.Context(), resp.Data[0].SandboxID); err == nil && s != nil { // the ids matter more than the warning
+		if (requested.CPU != "" || requested.Mem != "") && len(resp.Warnings) == 0 {
+			if s := firstCreated(c.Context(), api, resp); s != nil {
 				warnOverridden(a, requested, s)
 			}
 		}
+		if inheritsTimeout(r) {
+			warnShortLived(a, firstCreated(c.Context(), api, resp))
+		}
 		return showBatch(a, resp)
 	})
+}
+
+// firstCreated returns a sandbox of a batch for a warning, or nil. It ignores errors, because the IDs matter more.
+func firstCreated(ctx context.Context, api *client.Client, resp client.SandboxBatchResponse) *client.Sandbox {
+	for _, item := range resp.Data {
+		if item.Error == nil {
+			if s, err := api.GetSandbox(ctx, item.SandboxID); err == nil {
+				return s
+			}
+			break
+		}
+	}
+	return nil
 }
 
 // showBatch prints the IDs of the created sandboxes and returns the first failure.

@@ -76,6 +76,9 @@ func cloneCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if r.Timeout == nil {
+				warnShortLived(a, firstCreated(c.Context(), api, resp))
+			}
 			return showBatch(a, resp)
 		}),
 	}
