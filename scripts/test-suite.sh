@@ -47,8 +47,13 @@ fuzz)
 	done
 	;;
 deploy)
-	step scripts/package.sh
-	[[ $selected != *Arm64* ]] || ARCH=arm64 step scripts/package.sh
+	# Only the files that the tests use are built.
+	case ${packages[*]}:$selected in
+	*/dist:*Arm64*) ARCH=arm64 step scripts/package.sh tar image ;;
+	*/dist:*) step scripts/package.sh ;;
+	*/docker:*) step scripts/package.sh tar image ;;
+	*) step scripts/package.sh deb rpm tar microvm image chart ;;
+	esac
 	[ $status != 0 ] || TEST_TIER=long step scripts/test-deploy.sh "${packages[@]}" -run "$selected"
 	;;
 *) die "unknown suite '$suite'" ;;
