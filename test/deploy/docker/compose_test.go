@@ -69,4 +69,11 @@ func TestComposeFromAClone(t *testing.T) {
 		e.awaitReady(container)
 		e.checkWitness(id)
 	}
+
+	// Another version changes every program of the image.
+	e.expect(`cd clone && echo 99.0.0 >VERSION
+		docker compose up -d --wait --build >&2
+		docker compose exec paddock paddock --version`, "99.0.0")
+	e.awaitReady(container)
+	e.checkWitness(id)
 }
