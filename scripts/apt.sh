@@ -63,9 +63,9 @@ unpack() {
 	extract "$dir" "$@" "${libraries[@]}"
 }
 
-# launcher COMMAND NAME PATH [ARGUMENTS]: writes the script .tools/COMMAND, which
-# runs PATH of .tools/debian/NAME with the libraries there. ARGUMENTS is shell
-# text that may use $root and "$@".
+# launcher COMMAND NAME PATH [ARGUMENTS [VARIABLES]]: writes the script .tools/COMMAND, which
+# runs PATH of .tools/debian/NAME with the libraries there. ARGUMENTS and VARIABLES are
+# shell text that may use $root and "$@".
 launcher() {
 	local script=$TOOLS/$1 arguments=${4:-'"$@"'} libraries=lib/$(uname -m)-linux-gnu
 	[ -x "$TOOLS/debian/$2/$3" ] || die "the packages of $2 have no $3"
@@ -73,7 +73,7 @@ launcher() {
 	cat >"$script.new" <<-EOF
 		#!/bin/bash
 		root=\$(cd "\${0%/*}/../debian/$2" && pwd)
-		LD_LIBRARY_PATH=\$root/usr/$libraries:\$root/$libraries exec -a "\${0##*/}" "\$root/$3" $arguments
+		${5:+$5 }LD_LIBRARY_PATH=\$root/usr/$libraries:\$root/$libraries exec -a "\${0##*/}" "\$root/$3" $arguments
 	EOF
 	chmod +x "$script.new"
 	mv "$script.new" "$script"

@@ -57,11 +57,12 @@ provide_programs() {
 	provide_busybox
 }
 
-# Installing buildah would bring iptables and a DHCP service.
+# Installing buildah would bring iptables and a DHCP service. Debian 13's buildah
+# needs netavark to exist, even for a build on the host's network.
 provide_buildah() {
 	! has buildah || return 0
-	unpack buildah buildah
-	launcher bin/buildah buildah usr/bin/buildah
+	unpack buildah buildah netavark
+	launcher bin/buildah buildah usr/bin/buildah '"$@"' 'CONTAINERS_HELPER_BINARY_DIR=$root/usr/lib/podman'
 }
 
 provide_balancers() {

@@ -15,6 +15,7 @@ in_store() {
 	HOME=$work TMPDIR=$work unshare --mount --net buildah --root "$work/root" --runroot "$work/run" --storage-driver vfs --cgroup-manager cgroupfs \
 		"$1" --signature-policy "$work/policy.json" "${@:2}"
 }
+# The default limits of Debian 13's buildah are so high that they need CAP_SYS_RESOURCE.
 quiet "starter base for $1" in_store build --isolation oci --runtime runc --network host --http-proxy=false --platform "linux/$1" --squash --identity-label=false \
-	--file "$ROOT/internal/templates/starter/files/Dockerfile" --target base --tag base "$work/context"
+	--ulimit nofile=4096 --ulimit nproc=4096 --file "$ROOT/internal/templates/starter/files/Dockerfile" --target base --tag base "$work/context"
 in_store push --quiet base "oci:$2"
