@@ -6662,6 +6662,10 @@ components:
           type: array
           items:
             type: string
+        wake_room_bytes:
+          description: The free disk space that creates leave, so that the largest paused sandbox can resume.
+          type: integer
+          format: int64
       required:
         - node_id
         - host_ip
@@ -7189,6 +7193,9 @@ components:
         artifacts_digest:
           description: Identifies the stored list of the host's artifacts. It is empty while a master may need the list itself.
           type: string
+        paused_disk:
+          description: "What a paused sandbox reserves: saved or full. If it is absent, the host keeps its last value."
+          type: string
         mark:
           description: "Absent: the host keeps its mark."
           $ref: "#/components/schemas/Mark"
@@ -7302,6 +7309,12 @@ components:
             format: int64
         same_local_templates:
           description: Replaces an unchanged list of artifacts. It is the artifacts_digest of the last response.
+          type: string
+        sleepers:
+          description: Absent unless paused sandboxes reserve only what they saved.
+          $ref: "#/components/schemas/Sleepers"
+        disk:
+          description: Identifies the file system of the host's data, until the machine restarts.
           type: string
         machine:
           description: Tells apart machines that claim one host ID, as DIRECTORY/BOOT.
@@ -9473,6 +9486,9 @@ components:
         moving:
           description: Set while a drain has paused the sandbox to resume it on another host.
           type: boolean
+        evicted:
+          description: Set while a paused sandbox is only in the object store, because its host needed the disk space.
+          type: boolean
         idle_pause_ms:
           description: The value from its create, or 0 if it has no idle pause.
           type: integer
@@ -10294,6 +10310,22 @@ components:
           type: boolean
       required:
         - shared
+    Sleepers:
+      description: Describes the disk space of a host's paused sandboxes. It is zero without `saved`.
+      type: object
+      properties:
+        wake_room:
+          description: Bytes of the free space that only a resume may take.
+          type: integer
+          format: int64
+        bytes:
+          description: What their eviction would free, with their volumes and cached templates.
+          type: integer
+          format: int64
+        excess:
+          description: The part of bytes that the host needs back.
+          type: integer
+          format: int64
     Snapshot:
       description: The saved state of a sandbox, stored on that sandbox's host.
       type: object

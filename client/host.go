@@ -41,6 +41,9 @@ type Host struct {
 	// RunscCapabilities are the capabilities that sandboxes may add under the runsc driver.
 	RunscCapabilities   []string `json:"runsc_capabilities,omitempty"`
 	MicroVMCapabilities []string `json:"microvm_capabilities,omitempty"` // the capabilities that sandboxes may add under the microvm driver
+
+	// WakeRoomBytes is the free disk space that creates leave, so that the largest paused sandbox can resume.
+	WakeRoomBytes int64 `json:"wake_room_bytes,omitempty"`
 }
 
 // Resources is an amount of a host's capacity.

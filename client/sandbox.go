@@ -55,6 +55,8 @@ type Sandbox struct {
 	Phase string `json:"phase,omitempty"`
 	// Moving is set while a drain has paused the sandbox to resume it on another host.
 	Moving bool `json:"moving,omitempty"`
+	// Evicted is set while a paused sandbox is only in the object store, because its host needed the disk space.
+	Evicted bool `json:"evicted,omitempty"`
 	// IdlePauseMS is the value from its create, or 0 if it has no idle pause.
 	IdlePauseMS int64 `json:"idle_pause_ms,omitempty"`
 	// Idle is set from the start of an idle pause until the sandbox runs again. Any use

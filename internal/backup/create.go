@@ -91,7 +91,11 @@ func (c *creator) create() error {
 	if err != nil {
 		return err
 	}
-	if err := c.reportGaps(m.gaps); err != nil {
+	evicted, err := c.reportEvicted()
+	if err != nil {
+		return err
+	}
+	if err := c.reportGaps(append(m.gaps, evicted...)); err != nil {
 		return err
 	}
 	c.pool.closeExcept(m.files)

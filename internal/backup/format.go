@@ -53,6 +53,9 @@ type Manifest struct {
 	DurableCopies int `json:"durable_copies"`
 	// AsOfLastPause names the idle-pause sandboxes that were awake. They lack what they did since they woke or were rolled back.
 	AsOfLastPause []string `json:"as_of_last_pause,omitempty"`
+	// Evicted counts the sandboxes that the saved database has only in the object store. EvictedIDs has the first thousand.
+	Evicted    int      `json:"evicted,omitempty"`
+	EvictedIDs []string `json:"evicted_ids,omitempty"`
 	// Omitted says what the backup lacks, and what to do about it.
 	Omitted []string `json:"omitted"`
 }

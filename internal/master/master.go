@@ -172,7 +172,6 @@ func New(d Deps) (m *Master, err error) {
 	if err != nil {
 		return nil, err
 	}
-	m.backlog = backlog.New(backlog.Config{DB: m.db, Log: d.Log, Metrics: d.Metrics, Fleet: m.fleet, Placer: m.placer})
 	m.routing = routing.New(m.db, m.outbox, c.Redis)
 	m.egress = &egress.Service{DB: m.db, Log: d.Log, Keys: m.keys, Tasks: m.tasks, CheckNames: c.Master.DomainFilter == client.DomainFilterNames}
 
@@ -189,6 +188,12 @@ func New(d Deps) (m *Master, err error) {
 	})
 	m.uploader = &durable.Uploader{Service: m.durable, Mode: c.Master.DurableState}
 	m.stateGC = &durable.Collector{Service: m.durable}
+	pausedDisk := &masterdb.PausedDisk{DB: m.db, Setting: c.Master.PausedDisk}
+	evictor := durable.NewEvictor(durable.EvictorConfig{Service: m.durable, Metrics: d.Metrics, PausedDisk: pausedDisk, Uploads: c.Master.DurableState != "off"})
+	if c.ArtifactStore.Backend != "s3" {
+		evictor.StoreDir = c.ArtifactStore.StateDir
+	}
+	m.backlog = backlog.New(backlog.Config{DB: m.db, Log: d.Log, Metrics: d.Metrics, Fleet: m.fleet, Placer: m.placer, Evictor: evictor})
 	m.lifecycle = lifecycle.New(lifecycle.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper,
 		Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing, Egress: m.egress,
@@ -198,7 +203,7 @@ func New(d Deps) (m *Master, err error) {
 	m.keys.Archive, m.rotation = m.durable.Transfer, rotation.New(m.keys, m.egress, d.Log)
 	m.egress.Send = m.lifecycle.SendNetwork
 	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Durable: m.durable, Deletion: onHosts})
-	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Uptime: uptime, Deletion: onHosts}
+	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Uptime: uptime, Deletion: onHosts, CheckStore: m.durable.CheckStore}
 	m.create = create.New(create.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns,
 		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Egress: m.egress, Lifecycle: m.lifecycle, Durable: m.durable,
@@ -219,7 +224,7 @@ func New(d Deps) (m *Master, err error) {
 		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing,
 		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates, Prefetch: fetcher.Prefetch, Egress: m.egress,
 		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr, Uptime: uptime, StartMoves: m.mover.Wake.Fire, ReleaseHost: m.durable.ReleaseHost,
-		HostStaleAfter: c.Master.HostStaleAfter,
+		HostStaleAfter: c.Master.HostStaleAfter, PausedDisk: pausedDisk, EvictExcess: evictor.EvictExcess,
 	}
 	m.drainer = &hosts.Drainer{DB: m.db, Log: d.Log, Outbox: m.outbox, Lifecycle: m.lifecycle, Deletion: onHosts}
 	m.kubeNodes = &kubenodes.Reconciler{

@@ -150,6 +150,10 @@ type HostStatusRequest struct {
 	Idle map[string]int64 `json:"idle,omitempty" max:"64"`
 	// SameArtifacts replaces an unchanged list of artifacts. It is the artifacts_digest of the last response.
 	SameArtifacts string `json:"same_local_templates,omitempty"`
+	// Sleepers is absent unless paused sandboxes reserve only what they saved.
+	Sleepers host.Sleepers `json:"sleepers,omitempty,omitzero"`
+	// Disk identifies the file system of the host's data, until the machine restarts.
+	Disk string `json:"disk,omitempty"`
 	HostOrigin
 }
 
@@ -185,6 +189,8 @@ type HostStatusAnswer struct {
 	Authorities string `json:"authorities,omitempty"`
 	// ArtifactsDigest identifies the stored list of the host's artifacts. It is empty while a master may need the list itself.
 	ArtifactsDigest string `json:"artifacts_digest,omitempty"`
+	// PausedDisk is what a paused sandbox reserves: saved or full. If it is absent, the host keeps its last value.
+	PausedDisk host.PausedDisk `json:"paused_disk,omitempty"`
 	HostMarkAnswer
 }
 

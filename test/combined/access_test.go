@@ -229,7 +229,7 @@ func (w *world) withoutWaking(s *sandbox, do func()) {
 	before := w.show(s)
 	do()
 	if after := w.show(s); isAsleep(before) && !w.draining {
-		w.check(unless(isAsleep(after) && after.Generation == before.Generation,
+		w.check(unless(isAsleep(after) && (after.Generation == before.Generation || before.Evicted), // an install raises it
 			"%s was woken: %s became %s", s.id, asJSON(before), asJSON(after)))
 	}
 }

@@ -67,6 +67,7 @@ var exclusiveOperations = []operation{
 	{"revoke a grant", 2, (*world).revokeGrant},
 	{"damage a snapshot", 2, (*world).damageSnapshot},
 	{"damage a sandbox", 2, (*world).damageSandbox},
+	{"evict", 4, (*world).evict},
 	{"drain", 3, (*world).drain},
 	{"lose a disk", 1, (*world).loseDisk},
 	{"rewind the database", 1, (*world).rewind},

@@ -101,6 +101,7 @@ func (w *world) hostSettings() []string {
 
 func newRealHosts(w *world) hosts {
 	r := realHosts{w, map[string][]string{}}
+	w.moveStoreToOwnDisk()
 	w.Setenv(w.hostSettings()...)
 	w.Setenv("PADDOCK_NODE_ID=" + hostIDs[0])
 	for _, id := range hostIDs {

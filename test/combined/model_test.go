@@ -196,7 +196,7 @@ func (w *world) compareSandboxes() (err error) {
 		if ok = isPaused(shown); s.pausedBy == "" {
 			ok = shown.Status == client.SandboxRunning || shown.Idle && s.idlePauseMS > 0 || shown.Moving && w.draining
 		}
-		ok = ok && (slices.Contains(phases[s.pausedBy], shown.Phase) || shown.Moving)
+		ok = ok && (slices.Contains(phases[s.pausedBy], shown.Phase) || shown.Moving || shown.Evicted && shown.Phase == "stored")
 		err = errors.Join(err, unless(ok, "%s should be paused by %q, and is %s", s.id, cmp.Or(s.pausedBy, "nothing"), asJSON(shown)), w.events.match(shown))
 	}
 	for id, s := range all {

@@ -10,10 +10,11 @@ import (
 
 func (w *world) crashMaster() { w.crashNext = true }
 
-func (w *world) restartMaster() {
-	uploads := oneOf(w, "on", "off")
+func (w *world) restartMaster() { w.startMaster(oneOf(w, "on", "off")) }
+
+func (w *world) startMaster(uploads string) {
 	w.logf("operator: kill the master, and start it with background uploads %s", uploads)
-	w.crashNext, w.crashed = false, true
+	w.crashNext, w.crashed, w.uploads = false, true, uploads == "on"
 	w.WaitStarted(w.Spawn("master", "master", "PADDOCK_DURABLE_STATE="+uploads))
 	w.await("the master", func() error { return w.operator.Health(w.ctx) })
 }
@@ -27,7 +28,11 @@ func (w *world) crashCubelet() {
 
 // drain moves everything off a host, while the tenants go on.
 func (w *world) drain() {
-	id := w.show(w.unpaused(w.pick(portable, oneOf(w, idlePause, noIdlePause, noIdlePause)))).HostID
+	s := w.unpaused(w.pick(portable, oneOf(w, idlePause, noIdlePause, noIdlePause)))
+	if w.show(s).Evicted {
+		w.read(s)
+	}
+	id := w.show(s).HostID
 	w.startWaiter()
 	w.startWaiter()
 	w.logf("operator: drain %s", id)

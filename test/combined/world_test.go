@@ -62,6 +62,7 @@ type world struct {
 	crashNext bool // the master is killed during the next call that is safe to repeat
 	rewound   bool // until the recovery
 	crashed   bool // in this step
+	uploads   bool // the master makes copies unasked
 }
 
 type entry struct {

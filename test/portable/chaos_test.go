@@ -83,6 +83,9 @@ var firstRounds = []round{
 	{user: 1, action: "durable snapshot or volume", failure: "rewound database"},
 	{user: 0, action: "durable pause", failure: "empty database"},
 	{user: 2, action: "durable pause", failure: lostObject},
+	{user: 1, action: eviction, failure: "store outage"},
+	{user: 2, action: eviction, failure: "rewound database"},
+	{user: 1, action: eviction, failure: "wiped disk"},
 }
 
 func TestDurableStateSurvivesFailures(t *testing.T) {
@@ -112,6 +115,9 @@ func (w *world) play(r round) {
 	u := w.users[r.user]
 	if r.failure == lostObject {
 		w.bringAllToHosts()
+		if r.action == eviction { // nothing could repair its copy
+			r.action = "durable pause"
+		}
 	}
 	u.settle()
 	w.backUp()
@@ -142,7 +148,9 @@ func (w *world) play(r round) {
 		})
 	}
 	for _, h := range w.Hosts {
-		h.Await("healthy")
+		if h.Await("healthy"); r.action == eviction {
+			h.LimitDisk(nil)
+		}
 	}
 	w.Eventually("one holder of everything", func() error { return errors.Join(w.holders(), w.deleteReturned()) })
 	w.check()

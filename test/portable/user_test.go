@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/test/portable/history"
 	"github.com/paddock-dev/paddock/test/portable/rig"
@@ -216,6 +218,7 @@ var actions = map[string]func(*user, context.Context) error{
 		}
 		return err
 	},
+	eviction: (*user).evict,
 	"drain": func(u *user, ctx context.Context) error {
 		_, err := u.API.DrainHost(ctx, u.host, client.HostDrainRequest{Move: true})
 		return ignore.Error(err, fault.HostUnknown)
@@ -225,6 +228,25 @@ var actions = map[string]func(*user, context.Context) error{
 func (u *user) pauseDurably(ctx context.Context) error {
 	_, err := u.API.PauseSandbox(ctx, client.PauseRequest{SandboxID: u.sandbox, Durable: true})
 	if err == nil {
+		u.note(history.Durable, 0)
+	}
+	return err
+}
+
+const eviction = "eviction"
+
+// evict leaves the sandbox's host without disk space until the end of the round.
+func (u *user) evict(ctx context.Context) error {
+	s, err := u.API.PauseSandbox(ctx, client.PauseRequest{SandboxID: u.sandbox})
+	if err == nil && !s.Evicted {
+		err = u.Host(u.host).RequestDisk(new(int64(1)))
+	}
+	for err == nil && !s.Evicted && s.HostID != "" {
+		if err = backoff.Sleep(ctx, 20*time.Millisecond); err == nil {
+			s, err = u.API.GetSandbox(ctx, u.sandbox)
+		}
+	}
+	if err == nil && s.Evicted {
 		u.note(history.Durable, 0)
 	}
 	return err

@@ -55,6 +55,14 @@ func (svc *Service) liveHost(ctx context.Context, id string) (hostpb.HostService
 	if err != nil {
 		return nil, "", err
 	}
+	if s.Evicted() { // its logs are in its copy
+		if err := svc.Lifecycle.EnsureHost(ctx, s.ID); err != nil {
+			return nil, "", err
+		}
+		if s, err = svc.DB.Sandbox(ctx, s.ID); err != nil {
+			return nil, "", err
+		}
+	}
 	if s.HostID == "" || s.State == sandbox.Terminating || s.State == sandbox.Terminated {
 		return nil, "", lifecycle.StateError(s)
 	}

@@ -87,6 +87,7 @@ const (
 	ActionVolumeRestore   = "volume.restore"
 	ActionStatePersist    = "state.persist"
 	ActionStateMove       = "state.move"
+	ActionStateEvict      = "state.evict"
 
 	ActionStateAdopt      = "state.adopt"
 	ActionStateErase      = "state.erase"

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"math/bits"
 	"slices"
 	"strings"
 	"sync"
@@ -41,9 +42,12 @@ func (r Request) size() (sum host.Resources) {
 
 // shape is equal for requests that fit in the same places.
 func (r Request) shape() string {
-	s := r.Sandboxes[0]
+	s, size := r.Sandboxes[0], r.size()
+	if r.Wake { // what each lacks depends on what it saved, and a line for each would be slow
+		size.DiskBytes = int64(bits.Len64(uint64(size.DiskBytes)))
+	}
 	text, _ := json.Marshal([]any{ // these types cannot fail
-		len(r.Sandboxes), r.size(), s.Template, s.Artifact, s.InstanceType, s.Driver, s.Affinity, s.Scope, s.Pin, s.Direct, s.EgressProxy, s.Volumes, s.ReadOnly, s.Pause, s.IdlePause, r.Wake,
+		len(r.Sandboxes), size, s.Template, s.Artifact, s.InstanceType, s.Driver, s.Affinity, s.Scope, s.Pin, s.Direct, s.EgressProxy, s.Volumes, s.ReadOnly, s.Pause, s.IdlePause, r.Wake,
 	})
 	return string(text)
 }
@@ -111,10 +115,10 @@ type vacantFleet struct {
 }
 
 // vacantDisk estimates the most disk that h would offer if it were empty. A host offers less while sandboxes run,
-// because it keeps room to save their files and memory.
+// because it keeps room to save their files and memory, and while paused ones keep their templates.
 func vacantDisk(h *host.Record) int64 {
 	limit, _ := h.Settings.Quota.Apply(h.Capacity, 0)
-	return max(h.Allocatable.DiskBytes, min(limit.DiskBytes, h.Allocatable.DiskBytes+2*h.Allocated.DiskBytes+h.Allocated.MemBytes))
+	return max(h.Allocatable.DiskBytes, min(limit.DiskBytes, h.Allocatable.DiskBytes+2*h.Allocated.DiskBytes+h.Allocated.MemBytes+h.Sleepers.Bytes))
 }
 
 // withoutArtifacts returns r as if every host had its artifacts.

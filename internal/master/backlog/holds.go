@@ -22,7 +22,7 @@ type hold struct {
 	Since time.Time      `json:"since"` // when it became its tenant's oldest create without capacity, by the database's clock
 	Size  host.Resources `json:"size"`
 	Hosts []host.ID      `json:"hosts"`
-	// DiskOnly means that the create lacks only disk space, of which a wake-up takes none.
+	// DiskOnly means that the create lacks only disk space, to which a wake-up has the first claim.
 	DiskOnly bool `json:"disk_only,omitempty"`
 
 	began  time.Time // when it first had hosts

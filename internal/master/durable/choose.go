@@ -84,8 +84,9 @@ func (svc *Service) choose(ctx context.Context, sub subject, m move) (c placemen
 	if m.FilesOnly {
 		needs = needs.FilesOnly()
 	}
-	if !m.Run {
-		r.Resources = host.Resources{DiskBytes: r.Resources.DiskBytes + sub.sandbox.Lifecycle.SavedBytes}
+	if r.Wake = m.Run; !m.Run {
+		r.WakeBytes = sub.sandbox.Resources.DiskBytes
+		r.Resources = host.Resources{DiskBytes: r.Resources.DiskBytes - r.WakeBytes + sub.sandbox.Lifecycle.SavedBytes}
 	}
 	if r.Seed, r.Exclude = rand.Uint64(), m.failed; sub.holder != "" {
 		r.Exclude = append(slices.Clone(m.failed), sub.holder)
@@ -124,6 +125,19 @@ func (svc *Service) hostOfFamily(ctx context.Context, sub subject, r scheduler.R
 		}
 	}
 	return ""
+}
+
+// Request returns what a host needs for Relocate.
+func (svc *Service) Request(ctx context.Context, o sandbox.Object, opts Options) (scheduler.Request, error) {
+	sub, err := svc.read(ctx, o)
+	if err != nil {
+		return scheduler.Request{}, err
+	}
+	c, err := svc.choose(ctx, sub, move{Options: opts, dryRun: true})
+	if c.Request.Sandbox != "" { // whether or not a host fits now
+		err = nil
+	}
+	return c.Request, err
 }
 
 // Fits returns why no host can take r, and reserves nothing.

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
 // How long a host keeps a cached snapshot after its last use, in units of Config.Interval.
@@ -105,30 +106,44 @@ func (svc *Service) dropSpare(ctx context.Context, f host.Record, p sandbox.Spar
 				return err
 			}
 		}
-		var claimed sandbox.Spare
-		var unchanged bool
-		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-			claimed, unchanged, err = durabledb.AbandonSpare(ctx, tx, p)
-			return err
-		})
-		if err != nil || !unchanged {
-			return err
-		}
-		if err := svc.removeFromHost(ctx, f, p); err != nil {
-			return ignore.Error(err, fault.VolumeInUse) // by a quarantined sandbox
-		}
-		return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-			_, err := durabledb.TakeSpare(ctx, tx, claimed)
-			return err
-		})
+		return svc.removeSpare(ctx, f, p)
 	})
 }
 
-func (svc *Service) removeFromHost(ctx context.Context, f host.Record, p sandbox.Spare) error {
+// removeSpare removes p and then its row, unless that has changed. The caller holds the locks of its transfers.
+func (svc *Service) removeSpare(ctx context.Context, f host.Record, p sandbox.Spare) error {
+	var claimed sandbox.Spare
+	var unchanged, evicted bool
+	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		if claimed, unchanged, err = durabledb.AbandonSpare(ctx, tx, p); err != nil || p.Kind != sandbox.KindSandbox {
+			return err
+		}
+		s, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(p.ID))
+		evicted = s.Evicted()
+		return ignore.Error(err, fault.SandboxNotFound)
+	})
+	if err != nil || !unchanged {
+		return err
+	}
+	if err := svc.removeFromHost(ctx, f, p, evicted); err != nil {
+		return ignore.Error(err, fault.VolumeInUse) // by a quarantined sandbox
+	}
+	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		_, err := durabledb.TakeSpare(ctx, tx, claimed)
+		return err
+	})
+}
+
+func (svc *Service) removeFromHost(ctx context.Context, f host.Record, p sandbox.Spare, evicted bool) error {
 	if p.Kind == sandbox.KindSnapshot {
 		resp, err := hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.DeleteSnapshot, &hostpb.DeleteSnapshotRequest{SnapshotId: p.ID})
 		svc.Fleet.ObserveUsage(f.ID, resp.GetTruth())
 		return err
+	}
+	if evicted {
+		resp, err := hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.DropState, &hostpb.DropStateRequest{Id: p.ID, Generation: p.Generation, Evicted: true})
+		svc.Fleet.ObserveUsage(f.ID, resp.GetTruth())
+		return ignore.Error(err, fault.StaleGeneration)
 	}
 	usage, err := svc.Transfer.Drop(ctx, f, p.ID, p.Generation)
 	svc.Fleet.ObserveUsage(f.ID, usage)

@@ -336,6 +336,7 @@ func (f *Cache) applyUsage(id host.ID, t *hostpb.HostTruth) bool {
 	}
 	h.Usage.Revision, h.Usage.Creating = t.GetRevision(), int64(t.GetCreating())
 	h.Allocated, h.Sandboxes = resourcesFromProto(t.GetAllocated()), int(t.GetSandboxes())
+	h.Sleepers = host.Sleepers{WakeRoom: t.GetSleepers().GetWakeRoom(), Bytes: t.GetSleepers().GetBytes(), Excess: t.GetSleepers().GetExcess()}
 	if t.GetAllocatable() != nil {
 		h.Allocatable = resourcesFromProto(t.GetAllocatable())
 	}

@@ -100,6 +100,10 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	if err != nil {
 		return resp, err
 	}
+	pausedDisk, err := svc.PausedDisk.Get(ctx)
+	if err != nil {
+		return resp, err
+	}
 	var stored storedHeartbeat
 	shared := installdb.WillCompare(store.WillRead(ctx, id), installdb.Host(id))
 	err = masterdb.RetryConflicts(ctx, func() error {
@@ -114,6 +118,9 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	svc.Fleet.ObserveHeartbeat(id, status)
 	svc.Egress.Refresh(ctx, id, req.Secrets)
 	svc.Lifecycle.PauseIdle(ctx, id, req.Idle)
+	if req.Sleepers.Excess > 0 {
+		svc.EvictExcess(id)
+	}
 	for _, t := range warm {
 		if t.Refused == "" && !slices.Contains(stored.artifacts, t.ArtifactID) {
 			svc.Prefetch(ctx, template.ID(t.TemplateID), id)
@@ -121,6 +128,7 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	}
 	return roleapi.HostStatusAnswer{
 		Envelope: httpapi.OK(r, req.RequestID), Quota: &stored.Quota, ArtifactsDigest: stored.ArtifactsDigest, Warm: warm, DeletedTemplates: deleted, Authorities: svc.TLS.Authorities(), HostMarkAnswer: stored.mark,
+		PausedDisk: pausedDisk,
 	}, nil
 }
 
@@ -165,6 +173,7 @@ func (svc *Service) storeHeartbeat(r *http.Request, tx *store.Tx, id host.ID, re
 func statusOf(q roleapi.HostStatusRequest) host.Status {
 	return host.Status{
 		Ready: q.Ready, Reason: httpapi.Clip(q.Reason), Allocated: q.Allocated, Sandboxes: q.Sandboxes, Artifacts: q.Artifacts[:min(len(q.Artifacts), host.MaxArtifacts)], CPUUtil: q.CPUUtil, CurrentAllocatable: q.Allocatable, QuotaRevision: q.QuotaRevision,
+		Sleepers: q.Sleepers, Disk: q.Disk,
 		Usage: host.Usage{
 			CPUType: q.CPUType, CPULoad: q.CPULoad, MemUsedBytes: q.MemUsedMiB << 20, DataDisk: q.DataDisk, StorageDisk: q.StorageDisk, SysDisk: q.SysDisk,
 			Creating: q.Creating, CreateLimit: q.CreateLimit, MaxSandboxes: q.MaxSandboxes, Revision: q.Revision,

@@ -41,6 +41,8 @@ type Service struct {
 	ResolveWarmTemplates func(ctx context.Context, names []string) ([]roleapi.WarmTemplate, error)
 	Prefetch             func(context.Context, template.ID, host.ID) // fetches an on-demand template in the background
 	StartMoves           func()
+	PausedDisk           *masterdb.PausedDisk
+	EvictExcess          func(host.ID) // in the background
 	// ReleaseHost takes what is durable off a lost host, and returns it.
 	ReleaseHost func(context.Context, *store.Tx, host.ID) ([]client.HostItem, error)
 	// CheckCopies is durable.Service.CheckHost.

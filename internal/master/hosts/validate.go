@@ -80,6 +80,9 @@ func checkStatus(r roleapi.HostStatusRequest) error {
 		{"realtime_create_num", r.Creating, maxAmount},
 		{"create_concurrent_num", r.CreateLimit, maxAmount},
 		{"max_mvm_num", r.MaxSandboxes, maxAmount},
+		{"sleepers.wake_room", r.Sleepers.WakeRoom, maxAmount},
+		{"sleepers.bytes", r.Sleepers.Bytes, maxAmount},
+		{"sleepers.excess", r.Sleepers.Excess, maxAmount},
 	} {
 		if f.value < 0 || f.value > f.limit {
 			return fault.New(fault.InvalidInput, "%s %d: must be 0 to %d", f.name, f.value, f.limit)
@@ -88,6 +91,8 @@ func checkStatus(r roleapi.HostStatusRequest) error {
 	switch {
 	case !(r.CPULoad >= 0 && r.CPULoad <= 1e9):
 		return fault.New(fault.InvalidInput, "cpu_load_usage %v is out of range", r.CPULoad)
+	case len(r.Disk) > maxNameLength:
+		return fault.New(fault.InvalidInput, "disk must have at most %d characters", maxNameLength)
 	case len(r.CPUType) > maxNameLength:
 		return fault.New(fault.InvalidInput, "cpu_type must have at most %d characters", maxNameLength)
 	case slices.ContainsFunc(r.Artifacts, func(a string) bool { return len(a) > maxNameLength }):

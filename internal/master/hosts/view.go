@@ -21,6 +21,7 @@ func (svc *Service) hostView(ctx context.Context, tx *store.Tx, f host.Record, p
 		Health: string(health), Quarantined: f.Settings.Quarantined, Cordoned: f.Cordoned, Capacity: client.Resources(f.Capacity), Allocatable: client.Resources(f.Allocatable), Allocated: client.Resources(f.Allocated), Sandboxes: f.Sandboxes, Artifacts: f.Artifacts,
 		CPUUtil: f.CPUUtil, Revision: f.Usage.Revision, HeartbeatAt: httpapi.Timestamp(f.HeartbeatAt), RegisteredAt: httpapi.OptionalTimestamp(f.RegisteredAt),
 		Drivers: f.OfferedDrivers(), DefaultDriver: cmp.Or(f.DefaultDriver, host.DriverRunsc), RunscCapabilities: f.RunscCapabilities, MicroVMCapabilities: f.MicroVMCapabilities,
+		WakeRoomBytes: f.Sleepers.WakeRoom,
 		Usage: client.HostUsage{
 			CPUType: f.Usage.CPUType, CPULoad: f.Usage.CPULoad, MemUsedMiB: f.Usage.MemUsedBytes >> 20, DataDisk: f.Usage.DataDisk, StorageDisk: f.Usage.StorageDisk, SysDisk: f.Usage.SysDisk,
 			Creating: f.Usage.Creating, CreateLimit: f.Usage.CreateLimit, MaxSandboxes: f.Usage.MaxSandboxes,

@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
@@ -35,6 +36,8 @@ type Expirer struct {
 	Hosts    *hostconn.Pool
 	Uptime   Uptime
 	Deletion deletion.Guard
+	// CheckStore fails during an outage of the store of saved state.
+	CheckStore func(context.Context) error
 
 	swept expiryCursor
 }
@@ -141,6 +144,9 @@ func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) err
 		return err
 	}
 	rows = slices.DeleteFunc(rows, func(s sandbox.Sandbox) bool { return !mayExpire(s, verdict) })
+	if rows, err = ex.spareUnreachable(ctx, rows); err != nil {
+		return err
+	}
 	rows = rows[:min(len(rows), sweep.BatchSize)]
 	deletes := func(s sandbox.Sandbox) bool {
 		return s.State == sandbox.Running && s.Lifecycle.OnTimeout != sandbox.Pause
@@ -172,6 +178,27 @@ func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) err
 	return errors.Join(errs...)
 }
 
+// spareUnreachable returns rows without those that their timeout would delete while the outage of a store keeps their
+// users from waking them. It restarts their idle timers, as the return of a host does.
+func (ex *Expirer) spareUnreachable(ctx context.Context, rows []sandbox.Sandbox) ([]sandbox.Sandbox, error) {
+	atRisk := func(s sandbox.Sandbox) bool { return s.Evicted() && s.Lifecycle.OnTimeout != sandbox.Pause }
+	if !slices.ContainsFunc(rows, atRisk) || ex.CheckStore(ctx) == nil {
+		return rows, nil
+	}
+	err := ex.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		for _, s := range rows {
+			if !atRisk(s) || spec.HasDeadline(s) {
+				continue
+			}
+			if err := sandboxdb.ExtendExpiry(ctx, tx, s.ID, tx.Now); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return slices.DeleteFunc(rows, atRisk), err
+}
+
 // mayExpire reports whether the timeout of s applies now. A pause loses nothing, so it always does.
 func mayExpire(s sandbox.Sandbox, verdict deletion.Verdict) bool {
 	if s.State != sandbox.Running && !s.Idle() {
@@ -199,7 +226,15 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 		if err != nil || !over {
 			return err
 		}
-		if s.Idle() && (s.Lifecycle.OnTimeout == sandbox.Pause || s.Loss().IsDamage()) { // 0.4.0 can leave a damaged one idle
+		damaged := s.Loss().IsDamage() // 0.4.0 can leave a damaged one idle
+		if s.Evicted() {
+			c, err := durabledb.Get(ctx, tx, id)
+			if err != nil {
+				return err
+			}
+			damaged = !c.Durable()
+		}
+		if s.Idle() && (s.Lifecycle.OnTimeout == sandbox.Pause || damaged) {
 			_, err = sandboxdb.StayPaused(ctx, tx, s, sandbox.CauseTimeout)
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/backlog"
 	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
@@ -44,8 +45,11 @@ func (r *resumer) move(ctx context.Context) error {
 		r.meet(sandbox.NoObstacle, nil)
 	case errors.Is(err, fault.QuotaExceeded):
 		r.meet(sandbox.QuotaIsFull, err)
+	case s.Evicted() && (errors.Is(err, fault.InsufficientCapacity) || errors.Is(err, fault.TemplateCacheFull)): // which the scheduler could not see
+		r.NoTarget = true
+		r.meet(sandbox.HostIsFull, fault.Wrap(fault.NoCapacity, err, "no host has room for the evicted sandbox %s", s.ID))
 	case !placement.IsNoFit(err):
-		return err
+		return explainOutage(s, err)
 	default:
 		obstacle := sandbox.RestoreFailed
 		if errors.Is(err, fault.NoCapacity) {
@@ -59,13 +63,47 @@ func (r *resumer) move(ctx context.Context) error {
 	return r.read(ctx)
 }
 
-// ensureHost installs a paused sandbox that is on no host. The caller reports a missing sandbox.
-func (svc *Service) ensureHost(ctx context.Context, id sandbox.ID) error {
+// explainOutage says why a sandbox that its user only paused depends on the object store.
+func explainOutage(s sandbox.Sandbox, err error) error {
+	if !s.Evicted() || !errors.Is(err, fault.StoreUnavailable) {
+		return err
+	}
+	return &fault.Error{
+		Code: fault.StoreUnavailable, Message: "sandbox " + string(s.ID) + " was evicted to the object store, and cannot be read from there now", Cause: err,
+		Remedy: "try again when the store is back; the sandbox stays paused, and loses nothing",
+	}
+}
+
+// EnsureHost installs a paused sandbox that is on no host. The caller reports a missing sandbox.
+func (svc *Service) EnsureHost(ctx context.Context, id sandbox.ID) error {
 	s, err := svc.DB.Sandbox(ctx, id)
-	if err == nil && s.Detached() {
+	if err != nil || !s.Detached() {
+		return ignore.Error(err, fault.SandboxNotFound)
+	}
+	_, err = svc.Durable.Relocate(ctx, s.Object(), "", durable.Options{})
+	if errors.Is(err, fault.NoCapacity) && svc.Backlog.Reclaim(ctx, func() (backlog.Request, bool) {
+		need, err := svc.Durable.Request(ctx, s.Object(), durable.Options{})
+		return backlog.Request{Sandboxes: []backlog.Sandbox{{Request: need}}}, err == nil
+	}) {
 		_, err = svc.Durable.Relocate(ctx, s.Object(), "", durable.Options{})
 	}
-	return ignore.Error(err, fault.SandboxNotFound)
+	return explainOutage(s, ignore.Error(err, fault.SandboxNotFound))
+}
+
+// onHost runs do after EnsureHost, and once more if it fails because an eviction came in between.
+func (svc *Service) onHost(ctx context.Context, id sandbox.ID, do func() error) (err error) {
+	for range 2 {
+		if err = svc.EnsureHost(ctx, id); err != nil {
+			return err
+		}
+		if err = do(); err == nil {
+			return nil
+		}
+		if s, _ := svc.DB.Sandbox(ctx, id); !s.Evicted() { // also if it cannot be read
+			break
+		}
+	}
+	return err
 }
 
 // endOrRelease handles a sandbox that is missing from its host, or has exited there. If the host is to

@@ -74,6 +74,8 @@ func (r *resumer) run(ctx context.Context) error {
 			err = r.discard(ctx)
 		case sandbox.StepMove:
 			err = r.move(ctx)
+		case sandbox.StepReclaim:
+			err = r.reclaim(ctx)
 		case sandbox.StepStart:
 			err = r.start(ctx)
 		case sandbox.StepRetry:

@@ -96,10 +96,15 @@ func (svc *Service) CreateSnapshot(ctx context.Context, req client.SnapshotReque
 
 // CreateSnapshotForClones is like CreateSnapshot. If clones is positive, the host saves only what
 // creates need, and prepares for that many.
-func (svc *Service) CreateSnapshotForClones(parent context.Context, req client.SnapshotRequest, ttl time.Duration, clones int) (n sandbox.Snapshot, err error) {
-	if err := svc.ensureHost(parent, sandbox.ID(req.SandboxID)); err != nil {
-		return n, err
-	}
+func (svc *Service) CreateSnapshotForClones(ctx context.Context, req client.SnapshotRequest, ttl time.Duration, clones int) (n sandbox.Snapshot, err error) {
+	err = svc.onHost(ctx, sandbox.ID(req.SandboxID), func() (err error) {
+		n, err = svc.createSnapshot(ctx, req, ttl, clones)
+		return err
+	})
+	return n, err
+}
+
+func (svc *Service) createSnapshot(parent context.Context, req client.SnapshotRequest, ttl time.Duration, clones int) (n sandbox.Snapshot, err error) {
 	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
 	sub := store.Submission{Holder: masterdb.Holder(ctx, snapshotCreator), ID: req.RequestID}
@@ -158,6 +163,11 @@ func (svc *Service) CreateSnapshotForClones(parent context.Context, req client.S
 			account, err := quota.Open(ctx, tx, s.Tenant)
 			if err != nil {
 				return nil, err
+			}
+			if s.State == sandbox.Paused { // from here on, the snapshot's row prevents an eviction
+				if now, err := sandboxdb.LockSandbox(ctx, tx, s.ID); err != nil || now.Evicted() {
+					return nil, cmp.Or(err, StateError(now))
+				}
 			}
 			if err := account.Take(reserved); err != nil {
 				return nil, err

@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/backlog"
+	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
@@ -123,7 +124,11 @@ func (svc *Service) awaitRoom(ctx context.Context, s sandbox.Sandbox, call sandb
 			cancel(errWakeOutdated)
 		}
 	})()
-	room, err := svc.Backlog.Wait(needed, svc.wakeRequest(ctx, s), deadline, lost)
+	request, err := svc.wakeRequest(ctx, s, call)
+	if err != nil {
+		return nil, err
+	}
+	room, err := svc.Backlog.Wait(needed, request, deadline, lost)
 	if err != nil && serving.Err() != nil && ctx.Err() == nil {
 		err = fault.New(fault.ServerStopping, "the master stopped while the sandbox waited for room")
 	}
@@ -131,16 +136,47 @@ func (svc *Service) awaitRoom(ctx context.Context, s sandbox.Sandbox, call sandb
 }
 
 // wakeRequest returns what a wake-up waits for, in the same line as the sandbox's create.
-func (svc *Service) wakeRequest(ctx context.Context, s sandbox.Sandbox) backlog.Request {
-	need := scheduler.Request{Sandbox: s.ID, Template: s.TemplateID, Labels: s.Metadata, Resources: s.Resources, Direct: s.HostID}
-	need.Resources.DiskBytes = 0 // it has kept its disk
+func (svc *Service) wakeRequest(ctx context.Context, s sandbox.Sandbox, call sandbox.Call) (backlog.Request, error) {
+	need, err := svc.resumeNeeds(ctx, s, call)
 	r := backlog.Request{Owner: s.Tenant, Sandboxes: []backlog.Sandbox{{Request: need}}, Wake: true}
 	if s.Tenant != tenant.OperatorOwner {
 		r.Queue, r.Quota = svc.DB.TenantNamer(ctx)(s.Tenant), quota.ForResume(s.Resources)
-		return r
+		return r, err
 	}
 	var created client.SandboxCreateRequest
 	_ = json.Unmarshal(s.Request, &created) // without a namespace, it takes the default's turns
 	r.Queue = cmp.Or(s.Metadata[spec.LabelCaller], created.Namespace, "default")
-	return r
+	return r, err
+}
+
+// resumeNeeds returns what a resume needs of the sandbox's host, or of any if it has none.
+func (svc *Service) resumeNeeds(ctx context.Context, s sandbox.Sandbox, call sandbox.Call) (scheduler.Request, error) {
+	if s.Detached() {
+		need, err := svc.Durable.Request(ctx, s.Object(), durable.Options{Run: true, FilesOnly: call.FilesOnly})
+		need.Exclude = nil // a host that has received it since
+		return need, err
+	}
+	view, _, err := svc.Fleet.View(ctx)
+	if err != nil {
+		return scheduler.Request{}, err
+	}
+	need := scheduler.Request{Sandbox: s.ID, Template: s.TemplateID, Labels: s.Metadata, Resources: s.Resources, Direct: s.HostID, Wake: true}
+	f, _ := view.Host(s.HostID) // it has no wake room if its paused sandboxes keep their disks
+	need.Resources.DiskBytes = max(0, min(s.Resources.DiskBytes-s.Lifecycle.SavedBytes, f.Sleepers.WakeRoom))
+	return need, nil
+}
+
+// reclaim lets a resume that does not wait try again, if evictions give it the room that it lacks.
+func (r *resumer) reclaim(ctx context.Context) error {
+	r.releaseRoom()
+	r.Reclaimed = true
+	if !r.svc.Backlog.Reclaim(ctx, func() (backlog.Request, bool) {
+		request, err := r.svc.wakeRequest(ctx, r.row, r.call)
+		return request, err == nil
+	}) {
+		return nil
+	}
+	r.Known, r.Moves, r.NoTarget = false, 0, false
+	r.meet(sandbox.NoObstacle, nil)
+	return r.read(ctx)
 }

@@ -104,6 +104,7 @@ func (c *Config) checkMaster(k *checker) {
 	k.positive("master.create_timeout", m.CreateTimeout)
 	k.positive("master.fetch_timeout", m.FetchTimeout)
 	k.oneOf("master.e2b_wait", m.E2BWait, "auto", "on", "off")
+	k.oneOf("master.paused_disk", m.PausedDisk, "auto", "saved", "full")
 	k.oneOf("master.durable_state", m.DurableState, "auto", "on", "off")
 	k.positive("master.durable_timeout", m.DurableTimeout)
 	k.positive("master.durable_retention", m.DurableRetention)

@@ -41,6 +41,7 @@ func Default() Config {
 			FetchTimeout:      30 * time.Minute,
 			E2BWait:           "auto",
 			DurableState:      "auto",
+			PausedDisk:        "auto",
 			DurableTimeout:    time.Hour,
 			DurableRetention:  24 * time.Hour,
 			SweepInterval:     5 * time.Second,

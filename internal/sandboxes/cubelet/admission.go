@@ -47,7 +47,7 @@ func (c *Cubelet) admit(e journal.Entry) (s *Runner, owner bool, err error) {
 	}
 	withVolumes := e
 	withVolumes.Resources.DiskBytes += newBytes
-	if err := c.ledger.checkAdmissionLocked(withVolumes, host.Resources{}); err != nil {
+	if err := c.ledger.checkAdmissionLocked(withVolumes, host.Resources{}, c.ledger.leftByCreateLocked(e.Resources.DiskBytes)); err != nil {
 		return nil, false, err
 	}
 	if _, err := os.Stat(c.images.Path(e.ArtifactID)); err != nil {
@@ -107,7 +107,7 @@ func (c *Cubelet) admitNextLocked(s *Runner, phase journal.Phase, generation int
 	if err := cmp.Or(c.checkDriver(e), c.rulesFault()); err != nil {
 		return nil, err
 	}
-	if err := c.ledger.checkAdmissionLocked(e, s.reservation()); err != nil {
+	if err := c.ledger.checkAdmissionLocked(e, s.reservation(), 0); err != nil {
 		return nil, err
 	}
 	if s.state == paused {
@@ -149,6 +149,8 @@ func (s *Runner) reservation() host.Resources {
 	case s.reserved:
 		// The scheduler cannot know the overhead in advance, so it counts only once the sandbox is admitted.
 		return s.size().Add(host.Resources{MemBytes: s.driver.Overhead(s.size().MemBytes)})
+	case s.status.Saved != nil && s.ledger.reservesSaved && s.state != rollingBack: // a rollback passes its disk on
+		return host.Resources{DiskBytes: s.savedBytesLocked()}
 	case s.status.Saved != nil:
 		return host.Resources{DiskBytes: max(s.size().DiskBytes, s.savedBytesLocked())}
 	}

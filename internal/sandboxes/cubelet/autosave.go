@@ -22,7 +22,7 @@ func (c *Cubelet) autosave(ctx context.Context, s *Runner) error {
 // writeAutosave also calls whileFrozen, after the files are read. The caller holds s.opMu.
 func (c *Cubelet) writeAutosave(ctx context.Context, s *Runner, whileFrozen func() error) error {
 	if growth := s.measure() - c.saved.AutosaveBytes(s.box.ID); growth > 0 {
-		if err := c.cache.makeSpare(ctx, s, growth); err != nil {
+		if err := c.cache.makeSpare(ctx, s, whileAwake, growth); err != nil {
 			return err
 		}
 	}

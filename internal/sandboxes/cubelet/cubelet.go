@@ -28,6 +28,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/diskspace"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/durable"
@@ -78,6 +79,7 @@ type Cubelet struct {
 	version  string
 	port     int
 	origin   origin
+	disk     string         // see diskspace.ID
 	physical host.Resources // before overcommit, as measured at startup
 
 	cancelBase    context.CancelFunc
@@ -156,6 +158,10 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	}
 	_, missing := os.Stat(filepath.Join(dir, finalizedFile))
 	c.finalized.Store(missing == nil)
+	c.ledger.openPausedDisk()
+	if c.disk, err = diskspace.ID(dir); err != nil {
+		c.log.WarnContext(ctx, "cannot identify the disk, so no paused sandbox is evicted to a directory", slog.String("error", err.Error()))
+	}
 	if c.ledger.volumeSizes, err = c.volumes.Open(); err != nil {
 		return nil, fault.Wrap(fault.DataDirUnusable, err, "volumes")
 	}

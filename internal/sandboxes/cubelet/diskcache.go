@@ -44,7 +44,13 @@ func (d *diskCache) evictToward(ctx context.Context, bytes int64) (again bool) {
 	_, templates := d.env.images.Evictable(d.ledger.neededArtifactsLocked())
 	_, versions := d.ledger.idleVersionsLocked()
 	d.ledger.Unlock()
-	return templates+versions+d.env.prepared.EvictableBytes() >= bytes && (d.reclaim(ctx, 0) || d.evictIdleVersion() || d.env.prepared.EvictOne())
+	if short := bytes - templates - versions - d.env.prepared.EvictableBytes(); short > 0 {
+		d.ledger.Lock()
+		defer d.ledger.Unlock()
+		d.askForEvictionLocked(short)
+		return false
+	}
+	return d.reclaim(ctx, 0) || d.evictIdleVersion() || d.env.prepared.EvictOne()
 }
 
 func (d *diskCache) idleLocked(keep string) (next string, bytes int64) {
@@ -56,6 +62,22 @@ func (d *diskCache) idleLocked(keep string) (next string, bytes int64) {
 	busy[keep] = true
 	next, bytes = d.env.images.Evictable(busy)
 	return cmp.Or(next, version), bytes + versions
+}
+
+func (d *diskCache) sleepersLocked() int64 {
+	if d.env.images.CacheUsage().Artifacts == 0 {
+		return 0
+	}
+	_, idle := d.env.images.Evictable(d.ledger.neededArtifactsLocked())
+	_, all := d.env.images.Evictable(d.ledger.artifactsLocked(func(s *Runner) bool { return !s.asleepLocked() }))
+	return max(0, all-idle)
+}
+
+// askForEvictionLocked has the master evict paused sandboxes for the next attempt of what lacked bytes, if that helps.
+func (d *diskCache) askForEvictionLocked(bytes int64) {
+	if d.ledger.noteShortageLocked(bytes, time.Now()) {
+		d.env.heartbeatSoon()
+	}
 }
 
 // settings configures the cache of on-demand templates.
@@ -77,6 +99,9 @@ func (d *diskCache) reclaim(ctx context.Context, bytes int64) (again bool) {
 	d.ledger.Lock()
 	id, evictable := d.env.images.Evictable(d.ledger.neededArtifactsLocked())
 	if id == "" || evictable < bytes {
+		if short := bytes - evictable; short > 0 && short <= d.sleepersLocked() {
+			d.askForEvictionLocked(short)
+		}
 		d.ledger.Unlock()
 		return false
 	}
@@ -129,10 +154,10 @@ func (d *diskCache) dropPreparedLocked(id string) {
 }
 
 // makeSpare is checkSpare after the eviction of what is cached. s must not be a warm sandbox.
-func (d *diskCache) makeSpare(ctx context.Context, s *Runner, need int64) error {
+func (d *diskCache) makeSpare(ctx context.Context, s *Runner, kind lifetime, need int64) error {
 	for {
-		if short := need - d.ledger.diskNow(nil).Spare(); short <= 0 || ctx.Err() != nil || !d.evictToward(ctx, short) {
-			return d.ledger.checkSpare(s, need)
+		if short := need - d.ledger.diskFor(kind).Spare(); short <= 0 || ctx.Err() != nil || !d.evictToward(ctx, short) {
+			return d.ledger.checkSpare(s, kind, need)
 		}
 	}
 }

@@ -1,6 +1,11 @@
 package cubelet
 
-import "context"
+import (
+	"context"
+	"log/slog"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
+)
 
 // DropState removes a sandbox or volume that has moved to another host, unless the copy here has a higher
 // generation. Unlike a delete, it allows the object to return.
@@ -25,6 +30,23 @@ func (c *Cubelet) DropState(ctx context.Context, id string, generation int64) er
 		return c.removeVolume(id)
 	}
 	return c.dropSandbox(ctx, id, generation)
+}
+
+// DropEvicted is DropState for a sandbox that then exists only in the object store. It leaves a record for backups, and
+// for the retirement of a runtime.
+func (c *Cubelet) DropEvicted(ctx context.Context, id string, generation int64) error {
+	s, err := c.Find(id)
+	if err != nil {
+		return c.DropState(ctx, id, generation)
+	}
+	e, _, _ := s.observe()
+	if err := c.DropState(ctx, id, generation); err != nil || e.Saved == nil { // first, because the disk may be full
+		return err
+	}
+	if err := statestore.RecordEviction(c.dir, *e.Saved); err != nil {
+		c.log.WarnContext(ctx, "failed to record an eviction", slog.String("sandbox_id", id), slog.String("error", err.Error()))
+	}
+	return nil
 }
 
 func (c *Cubelet) dropSandbox(ctx context.Context, id string, generation int64) error {

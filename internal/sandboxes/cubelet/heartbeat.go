@@ -18,6 +18,7 @@ func (c *Cubelet) Reported() <-chan struct{} { return c.reported }
 func (c *Cubelet) applyHeartbeat(ctx context.Context, sent roleapi.HostStatusRequest, response roleapi.HostStatusAnswer) {
 	c.applyMark(ctx, response.HostMarkAnswer)
 	c.applyWarmPolicy(ctx, response.Warm, sent.Artifacts)
+	c.applyPausedDisk(ctx, response.PausedDisk)
 	c.warm.dropTemplates(response.DeletedTemplates)
 	if response.Quota != nil {
 		c.updateQuota(ctx, *response.Quota)
@@ -71,7 +72,7 @@ func (c *Cubelet) heartbeatRequest() (roleapi.HostStatusRequest, error) {
 	request.Revision, request.Allocated, request.Allocatable, request.QuotaRevision = c.ledger.revision.next, c.ledger.usedLocked(), &allocatable, c.ledger.quota.Revision
 	request.Creating, request.CreateLimit, request.MaxSandboxes = c.ledger.creatingLocked(), c.ledger.createLimit, allocatable.Slots
 	request.Secrets, request.HostOrigin = c.ledger.heldSecretsLocked(), c.originLocked(artifacts)
-	request.Idle = c.ledger.reportIdleLocked()
+	request.Idle, request.Sleepers, request.Disk = c.ledger.reportIdleLocked(), c.ledger.sleepersLocked(), c.disk
 	request.Warm, request.KeepWarm = c.warm.countLocked(), c.cfg.Cubelet.Warm.Names()
 	for _, s := range c.ledger.sandboxes {
 		if s.reserved {

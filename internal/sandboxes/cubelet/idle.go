@@ -144,7 +144,7 @@ func (s *Runner) keepLastPause() {
 	if s.spec.IdlePause <= 0 || len(s.spec.Volumes) > 0 || s.filesOnly || s.env.saved.HasOwnOrigin(s.box.ID) {
 		return
 	}
-	if s.ledger.checkSpare(s, s.status.Saved.Bytes) == nil {
+	if s.ledger.checkSpare(s, whileAwake, s.status.Saved.Bytes) == nil {
 		_ = s.env.saved.LinkLastPause(s.box.ID, s.status.Saved, s.status.Kernel) // a backup reports that it is missing
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
@@ -17,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statefiles"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
 )
 
@@ -123,8 +125,12 @@ func (in *install) admitLocked() (work bool, _ error) {
 // admitTransferLocked makes room on the disk for what t installs.
 func (l *ledger) admitTransferLocked(t *transfer) error {
 	used := l.usedLocked().DiskBytes
+	if sandbox.CheckID(t.ids[0]) != nil { // a sandbox may be about to resume, which only the scheduler knows
+		used += l.diskLocked(nil).WakeRoom
+	}
 	l.reclaimDiskLocked(used+t.bytes, t.artifact)
 	if free := l.allocatable.DiskBytes - used; t.bytes > free {
+		l.noteShortageLocked(t.bytes-free, time.Now())
 		return l.withUsageLocked(fault.New(fault.InsufficientCapacity, "%s needs %d MiB of disk; host %s has %d MiB free", t.ids[0], t.bytes>>20, l.nodeID, max(free, 0)>>20))
 	}
 	return nil
@@ -167,7 +173,7 @@ func (in *install) planLocked() error {
 			in.bytes += max(data, size-in.c.ledger.volumeSizes[id])
 		}
 	}
-	if in.sandbox != nil {
+	if in.sandbox != nil && !in.c.ledger.reservesSaved {
 		saved = max(saved, in.sandbox.Resources.DiskBytes)
 	}
 	in.bytes += saved

@@ -41,6 +41,9 @@ type ledger struct {
 	warmArtifacts  map[string]bool  // of the templates that cubelet.warm names
 	tombstones     tombstones
 
+	reservesSaved bool // a paused sandbox reserves only its saved state
+	shortage      shortage
+
 	defaultAllocatable host.Resources // from the machine and the configuration
 	quota              host.Quota     // the operator's override
 	allocatable        host.Resources // in effect: defaultAllocatable with the quota and the measured disk
@@ -54,6 +57,8 @@ type evictor interface {
 	// idleLocked returns the next artifact or volume version to evict, other than keep, and the size of all that could be.
 	idleLocked(keep string) (next string, bytes int64)
 	evictArtifactLocked(id string) bool
+	// sleepersLocked returns the size of the cached artifacts that only paused sandboxes need.
+	sleepersLocked() int64
 }
 
 func newLedger(cfg config.Cubelet, dir string) *ledger {
@@ -67,9 +72,9 @@ func newLedger(cfg config.Cubelet, dir string) *ledger {
 func (l *ledger) freeLocked() host.Resources { return l.allocatable.Sub(l.usedLocked()) }
 
 // checkAdmissionLocked decides whether the host can start e, counting the resources that the
-// sandbox already holds as free. It returns fault.InsufficientCapacity without enough capacity and
-// fault.HostBusy if creates are throttled by the concurrency limit; both carry the host's usage.
-func (l *ledger) checkAdmissionLocked(e journal.Entry, held host.Resources) error {
+// sandbox already holds as free, and leaving some bytes of the disk. It returns fault.InsufficientCapacity without
+// enough capacity and fault.HostBusy if creates are throttled by the concurrency limit; both carry the host's usage.
+func (l *ledger) checkAdmissionLocked(e journal.Entry, held host.Resources, leave int64) error {
 	if l.closing {
 		return fault.New(fault.HostUnreachable, "host %s is shutting down", l.nodeID)
 	}
@@ -77,11 +82,12 @@ func (l *ledger) checkAdmissionLocked(e journal.Entry, held host.Resources) erro
 		return fault.New(fault.DataDirUnusable, "host %s cannot write its revision counter to %s", l.nodeID, l.revision.path)
 	}
 	used := l.usedLocked()
-	l.reclaimDiskLocked(used.DiskBytes-held.DiskBytes+e.Resources.DiskBytes, e.ArtifactID)
+	l.reclaimDiskLocked(used.DiskBytes-held.DiskBytes+e.Resources.DiskBytes+leave, e.ArtifactID)
 	free := l.allocatable.Sub(used).Add(held)
-	free.DiskBytes = max(free.DiskBytes, held.DiskBytes) // a paused sandbox keeps its disk when the capacity falls
+	free.DiskBytes = max(free.DiskBytes-leave, held.DiskBytes) // a paused sandbox keeps its disk when the capacity falls
 	if !e.Resources.Fits(free) {
-		return l.withUsageLocked(fault.New(fault.InsufficientCapacity, "sandbox %s requests %s; host %s has %s free of %s", e.ID, formatResources(e.Resources), l.nodeID, formatResources(free), formatResources(l.allocatable)))
+		return l.withUsageLocked(fault.New(fault.InsufficientCapacity, "sandbox %s requests %s; host %s has %s free of %s%s",
+			e.ID, formatResources(e.Resources), l.nodeID, formatResources(free), formatResources(l.allocatable), wakeRoomNote(leave)))
 	}
 	if limit := l.createLimit; limit > 0 && l.creatingLocked() >= limit {
 		return l.withUsageLocked(fault.New(fault.HostBusy, "sandbox %s: host %s has reached its limit of %d concurrent creates", e.ID, l.nodeID, limit))
@@ -136,6 +142,9 @@ func (l *ledger) usageLocked() *hostpb.HostTruth {
 		if s.reserved {
 			t.Sandboxes++
 		}
+	}
+	if s := l.sleepersLocked(); s != (host.Sleepers{}) {
+		t.Sleepers = &hostpb.Sleepers{WakeRoom: s.WakeRoom, Bytes: s.Bytes, Excess: s.Excess}
 	}
 	return t
 }

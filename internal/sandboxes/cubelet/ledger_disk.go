@@ -28,6 +28,9 @@ func (l *ledger) diskLocked(without *Runner) (a diskbudget.Account) {
 			continue
 		}
 		a.Unwritten += held - written
+		if s.asleepLocked() {
+			a.WakeRoom = max(a.WakeRoom, s.size().DiskBytes-held)
+		}
 		if s.reserved && !s.removingLocked() {
 			// A pause frees the writable layer only when the saved state is complete.
 			a.Pauses += max(0, s.disk.saved-held)
@@ -78,10 +81,25 @@ func (l *ledger) diskNow(without *Runner) diskbudget.Account {
 	return l.diskLocked(without)
 }
 
+// lifetime is how long a copy of a sandbox's state stays on the disk.
+type lifetime bool
+
+const (
+	lasting    lifetime = false
+	whileAwake lifetime = true // see diskbudget.Account.WhileAwake
+)
+
+func (l *ledger) diskFor(kind lifetime) diskbudget.Account {
+	if kind == whileAwake {
+		return l.diskNow(nil).WhileAwake()
+	}
+	return l.diskNow(nil)
+}
+
 // checkSpare returns fault.DiskFull if need more bytes for a copy of s would take reserved space.
-func (l *ledger) checkSpare(s *Runner, need int64) error {
-	if a := l.diskNow(nil); a.Spare() < need {
-		return fault.New(fault.DiskFull, "a copy of sandbox %s needs %d MiB more in %s, where %d MiB are reserved for sandboxes and their pauses",
+func (l *ledger) checkSpare(s *Runner, kind lifetime, need int64) error {
+	if a := l.diskFor(kind); a.Spare() < need {
+		return fault.New(fault.DiskFull, "a copy of sandbox %s needs %d MiB more in %s, where %d MiB are reserved for sandboxes and their pauses and resumes",
 			s.id, (need-a.Spare())>>20+1, l.dir, (a.Free-a.Spare())>>20)
 	}
 	return nil

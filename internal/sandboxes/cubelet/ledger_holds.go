@@ -92,10 +92,15 @@ func (l *ledger) checkUnusedLocked(id string) error {
 // neededArtifactsLocked returns the artifacts that must not be evicted: those of sandboxes, with their
 // paused state and autosaves, of snapshots, and of the templates that cubelet.warm names.
 func (l *ledger) neededArtifactsLocked() map[string]bool {
+	return l.artifactsLocked(func(*Runner) bool { return true })
+}
+
+// artifactsLocked is neededArtifactsLocked if only some sandboxes count.
+func (l *ledger) artifactsLocked(counts func(*Runner) bool) map[string]bool {
 	needed := map[string]bool{}
 	maps.Copy(needed, l.warmArtifacts)
 	for _, s := range l.sandboxes {
-		if s.state != exited || s.reserved || s.status.Saved != nil {
+		if counts(s) && (s.state != exited || s.reserved || s.status.Saved != nil) {
 			needed[s.spec.ArtifactID] = true
 		}
 	}

@@ -14,7 +14,7 @@ import (
 // pages are a timing channel, so they stay within a tenant. A resume keeps its image only if that serves the
 // next save too, and takes no disk space that is reserved.
 func (s *Runner) mayShare(packed bool) bool {
-	if s.status.Phase == journal.Resuming && (!packed || s.ledger.checkSpare(s, s.status.Saved.Bytes) != nil) {
+	if s.status.Phase == journal.Resuming && (!packed || s.ledger.checkSpare(s, whileAwake, s.status.Saved.Bytes) != nil) {
 		return false
 	}
 	return s.env.cfg.Cubelet.ShareMemory && s.source.BelongsTo(s.spec.Tenant)

@@ -117,6 +117,10 @@ func RetireRuntime(cfg config.Config, version string, force bool) (*Runtime, err
 		return &fault.Error{Code: fault.StateConflict, Message: "runtime " + version + why + fault.ClipEnd(strings.Join(ids, ", "), 500), Remedy: remedy}
 	}
 	r := all[i]
+	evicted, _, err := statestore.Evictions(filepath.Join(cfg.DataDir, "cubelet"))
+	if err != nil {
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "the record of evictions")
+	}
 	switch saved := slices.Concat(r.Paused, r.Snapshots); {
 	case r.State == runtimeInstalled:
 		return nil, conflict(" is the installed one", nil, "upgrade Paddock first")
@@ -124,6 +128,8 @@ func RetireRuntime(cfg config.Config, version string, force bool) (*Runtime, err
 		return nil, conflict(" is running ", r.Running, "delete each sandbox, or pause it and resume it with --files-only")
 	case len(saved) > 0 && !force:
 		return nil, conflict(" is needed by the saved memory of ", saved, "resume the sandboxes with --files-only and delete the snapshots, or give up their memory with --force")
+	case !force && slices.ContainsFunc(evicted, func(saved string) bool { return runsc.Needs(saved) == version }):
+		return nil, conflict(" may be needed by sandboxes that were evicted from this host", nil, "resume the evicted sandboxes with --files-only or keep the runtime on another host, and then add --force")
 	}
 	if err := runtimeStore(filepath.Join(cfg.DataDir, "cubelet")).Retire(version); err != nil {
 		return nil, fault.Wrap(fault.DataDirUnusable, err, "runtime %s", version)

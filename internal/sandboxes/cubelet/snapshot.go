@@ -101,16 +101,16 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Runner, snap *statestore
 	saved, err = snap.Save(func(draft string) (savedstate.State, error) {
 		writer, need := s.incrementalWriter(ctx), s.measure()
 		if writer.Packing != nil {
-			need, writer.Packing.Room = 0, func(bytes int64) error { return c.cache.makeSpare(ctx, s, bytes) }
+			need, writer.Packing.Room = 0, func(bytes int64) error { return c.cache.makeSpare(ctx, s, lasting, bytes) }
 		}
-		if err := c.cache.makeSpare(ctx, s, need); err != nil {
+		if err := c.cache.makeSpare(ctx, s, lasting, need); err != nil {
 			return savedstate.State{}, err
 		}
 		writer.SkipLayer = snap.NoLayer
 		writer.Captured = func() error { return s.unfreeze(ctx) }
 		written, err := writer.Save(ctx, c.dir, draft, snap.WithMemory)
 		if err == nil {
-			err = c.cache.makeSpare(ctx, s, 0) // only now is its size known
+			err = c.cache.makeSpare(ctx, s, lasting, 0) // only now is its size known
 		}
 		if err == nil {
 			err = point(ctx, "cubelet.snapshot.kept")

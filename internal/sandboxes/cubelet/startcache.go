@@ -79,14 +79,14 @@ func (s *Runner) checkpointStart(ctx context.Context, path string, prepare func(
 	}
 	writer := s.stateWriter()
 	writer.SkipLayer = true
-	if err := s.ledger.checkSpare(s, writer.FileBytes()+writer.MemoryBytes()); err != nil {
+	if err := s.ledger.checkSpare(s, lasting, writer.FileBytes()+writer.MemoryBytes()); err != nil {
 		return saved, err
 	}
 	saved, err = writer.Save(ctx, s.env.dir, path, true)
 	if err != nil {
 		return saved, err
 	}
-	return saved, s.ledger.checkSpare(s, 0)
+	return saved, s.ledger.checkSpare(s, lasting, 0)
 }
 
 // needsProbe reports whether the start of s waits for its probe. Restored programs are ready, except

@@ -183,7 +183,7 @@ func (u *upload) addAttachedVolumes(ctx context.Context, s *Runner) error {
 		if s.can.Machine {
 			at = "" // the host has not mounted it
 		}
-		err := c.volumes.CopyAttached(ctx, m.ID, at, draft, func(bytes int64) error { return c.cache.makeSpare(ctx, s, bytes) })
+		err := c.volumes.CopyAttached(ctx, m.ID, at, draft, func(bytes int64) error { return c.cache.makeSpare(ctx, s, whileAwake, bytes) })
 		if err == nil {
 			err = u.addImage(m.ID, draft)
 		}

@@ -103,6 +103,9 @@ type Status struct {
 	CurrentAllocatable *Resources `json:"Room"` // the stored key
 	// QuotaRevision is the revision of the quota that the host has applied, or 0.
 	QuotaRevision int64
+
+	Sleepers Sleepers `json:",omitzero"`
+	Disk     string   `json:",omitempty"` // see diskspace.ID; empty if unknown
 }
 
 // Usage holds a host's measurements, as opposed to its allocations.

@@ -9,13 +9,12 @@
 package hostpb
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -2533,7 +2532,9 @@ type HostTruth struct {
 	Allocatable *Resources `protobuf:"bytes,3,opt,name=allocatable,proto3" json:"allocatable,omitempty"`
 	Sandboxes   int32      `protobuf:"varint,4,opt,name=sandboxes,proto3" json:"sandboxes,omitempty"`
 	// The number of creates in progress.
-	Creating      int32 `protobuf:"varint,5,opt,name=creating,proto3" json:"creating,omitempty"`
+	Creating int32 `protobuf:"varint,5,opt,name=creating,proto3" json:"creating,omitempty"`
+	// Absent unless paused sandboxes reserve only what they saved.
+	Sleepers      *Sleepers `protobuf:"bytes,6,opt,name=sleepers,proto3" json:"sleepers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2603,6 +2604,77 @@ func (x *HostTruth) GetCreating() int32 {
 	return 0
 }
 
+func (x *HostTruth) GetSleepers() *Sleepers {
+	if x != nil {
+		return x.Sleepers
+	}
+	return nil
+}
+
+// The disk space of a host's paused sandboxes.
+type Sleepers struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The part of the free space that only a resume may take.
+	WakeRoom int64 `protobuf:"varint,1,opt,name=wake_room,json=wakeRoom,proto3" json:"wake_room,omitempty"`
+	// What their eviction would free, with their volumes and cached templates.
+	Bytes int64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// The part of bytes that the host needs back.
+	Excess        int64 `protobuf:"varint,3,opt,name=excess,proto3" json:"excess,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Sleepers) Reset() {
+	*x = Sleepers{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sleepers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sleepers) ProtoMessage() {}
+
+func (x *Sleepers) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sleepers.ProtoReflect.Descriptor instead.
+func (*Sleepers) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *Sleepers) GetWakeRoom() int64 {
+	if x != nil {
+		return x.WakeRoom
+	}
+	return 0
+}
+
+func (x *Sleepers) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Sleepers) GetExcess() int64 {
+	if x != nil {
+		return x.Excess
+	}
+	return 0
+}
+
 type DeleteSandboxRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
@@ -2615,7 +2687,7 @@ type DeleteSandboxRequest struct {
 
 func (x *DeleteSandboxRequest) Reset() {
 	*x = DeleteSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2627,7 +2699,7 @@ func (x *DeleteSandboxRequest) String() string {
 func (*DeleteSandboxRequest) ProtoMessage() {}
 
 func (x *DeleteSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2640,7 +2712,7 @@ func (x *DeleteSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSandboxRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{32}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DeleteSandboxRequest) GetSandboxId() string {
@@ -2676,7 +2748,7 @@ type DeleteSandboxResponse struct {
 
 func (x *DeleteSandboxResponse) Reset() {
 	*x = DeleteSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2688,7 +2760,7 @@ func (x *DeleteSandboxResponse) String() string {
 func (*DeleteSandboxResponse) ProtoMessage() {}
 
 func (x *DeleteSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2701,7 +2773,7 @@ func (x *DeleteSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSandboxResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{33}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeleteSandboxResponse) GetExisted() bool {
@@ -2727,7 +2799,7 @@ type GetSandboxRequest struct {
 
 func (x *GetSandboxRequest) Reset() {
 	*x = GetSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2739,7 +2811,7 @@ func (x *GetSandboxRequest) String() string {
 func (*GetSandboxRequest) ProtoMessage() {}
 
 func (x *GetSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2752,7 +2824,7 @@ func (x *GetSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSandboxRequest.ProtoReflect.Descriptor instead.
 func (*GetSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{34}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetSandboxRequest) GetSandboxId() string {
@@ -2771,7 +2843,7 @@ type GetSandboxResponse struct {
 
 func (x *GetSandboxResponse) Reset() {
 	*x = GetSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2783,7 +2855,7 @@ func (x *GetSandboxResponse) String() string {
 func (*GetSandboxResponse) ProtoMessage() {}
 
 func (x *GetSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2796,7 +2868,7 @@ func (x *GetSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSandboxResponse.ProtoReflect.Descriptor instead.
 func (*GetSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{35}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetSandboxResponse) GetSandbox() *Sandbox {
@@ -2816,7 +2888,7 @@ type ListSandboxesRequest struct {
 
 func (x *ListSandboxesRequest) Reset() {
 	*x = ListSandboxesRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2828,7 +2900,7 @@ func (x *ListSandboxesRequest) String() string {
 func (*ListSandboxesRequest) ProtoMessage() {}
 
 func (x *ListSandboxesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2841,7 +2913,7 @@ func (x *ListSandboxesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxesRequest.ProtoReflect.Descriptor instead.
 func (*ListSandboxesRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{36}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListSandboxesRequest) GetFilter() *SandboxFilter {
@@ -2864,7 +2936,7 @@ type SandboxFilter struct {
 
 func (x *SandboxFilter) Reset() {
 	*x = SandboxFilter{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2876,7 +2948,7 @@ func (x *SandboxFilter) String() string {
 func (*SandboxFilter) ProtoMessage() {}
 
 func (x *SandboxFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2889,7 +2961,7 @@ func (x *SandboxFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SandboxFilter.ProtoReflect.Descriptor instead.
 func (*SandboxFilter) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{37}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SandboxFilter) GetSandboxIds() []string {
@@ -2923,7 +2995,7 @@ type ListChangesRequest struct {
 
 func (x *ListChangesRequest) Reset() {
 	*x = ListChangesRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2935,7 +3007,7 @@ func (x *ListChangesRequest) String() string {
 func (*ListChangesRequest) ProtoMessage() {}
 
 func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2948,7 +3020,7 @@ func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListChangesRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{38}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListChangesRequest) GetCursor() string {
@@ -2973,7 +3045,7 @@ type ListChangesResponse struct {
 
 func (x *ListChangesResponse) Reset() {
 	*x = ListChangesResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2985,7 +3057,7 @@ func (x *ListChangesResponse) String() string {
 func (*ListChangesResponse) ProtoMessage() {}
 
 func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2998,7 +3070,7 @@ func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListChangesResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{39}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListChangesResponse) GetSandboxIds() []string {
@@ -3042,7 +3114,7 @@ type ListSandboxesResponse struct {
 
 func (x *ListSandboxesResponse) Reset() {
 	*x = ListSandboxesResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3054,7 +3126,7 @@ func (x *ListSandboxesResponse) String() string {
 func (*ListSandboxesResponse) ProtoMessage() {}
 
 func (x *ListSandboxesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3067,7 +3139,7 @@ func (x *ListSandboxesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxesResponse.ProtoReflect.Descriptor instead.
 func (*ListSandboxesResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{40}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListSandboxesResponse) GetSandboxes() []*Sandbox {
@@ -3104,7 +3176,7 @@ type VolumeList struct {
 
 func (x *VolumeList) Reset() {
 	*x = VolumeList{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3116,7 +3188,7 @@ func (x *VolumeList) String() string {
 func (*VolumeList) ProtoMessage() {}
 
 func (x *VolumeList) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3129,7 +3201,7 @@ func (x *VolumeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeList.ProtoReflect.Descriptor instead.
 func (*VolumeList) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{41}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *VolumeList) GetSizes() map[string]int64 {
@@ -3156,7 +3228,7 @@ type GetRecordRequest struct {
 
 func (x *GetRecordRequest) Reset() {
 	*x = GetRecordRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3168,7 +3240,7 @@ func (x *GetRecordRequest) String() string {
 func (*GetRecordRequest) ProtoMessage() {}
 
 func (x *GetRecordRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3181,7 +3253,7 @@ func (x *GetRecordRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRecordRequest.ProtoReflect.Descriptor instead.
 func (*GetRecordRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{42}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetRecordRequest) GetId() string {
@@ -3205,7 +3277,7 @@ type GetRecordResponse struct {
 
 func (x *GetRecordResponse) Reset() {
 	*x = GetRecordResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3217,7 +3289,7 @@ func (x *GetRecordResponse) String() string {
 func (*GetRecordResponse) ProtoMessage() {}
 
 func (x *GetRecordResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3230,7 +3302,7 @@ func (x *GetRecordResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRecordResponse.ProtoReflect.Descriptor instead.
 func (*GetRecordResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{43}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetRecordResponse) GetRecord() []byte {
@@ -3300,7 +3372,7 @@ type Sandbox struct {
 
 func (x *Sandbox) Reset() {
 	*x = Sandbox{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3312,7 +3384,7 @@ func (x *Sandbox) String() string {
 func (*Sandbox) ProtoMessage() {}
 
 func (x *Sandbox) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3325,7 +3397,7 @@ func (x *Sandbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sandbox.ProtoReflect.Descriptor instead.
 func (*Sandbox) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{44}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Sandbox) GetSandboxId() string {
@@ -3474,7 +3546,7 @@ type StartExit struct {
 
 func (x *StartExit) Reset() {
 	*x = StartExit{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3486,7 +3558,7 @@ func (x *StartExit) String() string {
 func (*StartExit) ProtoMessage() {}
 
 func (x *StartExit) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3499,7 +3571,7 @@ func (x *StartExit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartExit.ProtoReflect.Descriptor instead.
 func (*StartExit) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{45}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *StartExit) GetExitCode() int32 {
@@ -3533,7 +3605,7 @@ type StatSandboxesRequest struct {
 
 func (x *StatSandboxesRequest) Reset() {
 	*x = StatSandboxesRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3545,7 +3617,7 @@ func (x *StatSandboxesRequest) String() string {
 func (*StatSandboxesRequest) ProtoMessage() {}
 
 func (x *StatSandboxesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3558,7 +3630,7 @@ func (x *StatSandboxesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatSandboxesRequest.ProtoReflect.Descriptor instead.
 func (*StatSandboxesRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{46}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *StatSandboxesRequest) GetSandboxIds() []string {
@@ -3577,7 +3649,7 @@ type StatSandboxesResponse struct {
 
 func (x *StatSandboxesResponse) Reset() {
 	*x = StatSandboxesResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3589,7 +3661,7 @@ func (x *StatSandboxesResponse) String() string {
 func (*StatSandboxesResponse) ProtoMessage() {}
 
 func (x *StatSandboxesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3602,7 +3674,7 @@ func (x *StatSandboxesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatSandboxesResponse.ProtoReflect.Descriptor instead.
 func (*StatSandboxesResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{47}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StatSandboxesResponse) GetSandboxes() []*SandboxStats {
@@ -3633,7 +3705,7 @@ type SandboxStats struct {
 
 func (x *SandboxStats) Reset() {
 	*x = SandboxStats{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3645,7 +3717,7 @@ func (x *SandboxStats) String() string {
 func (*SandboxStats) ProtoMessage() {}
 
 func (x *SandboxStats) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3658,7 +3730,7 @@ func (x *SandboxStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SandboxStats.ProtoReflect.Descriptor instead.
 func (*SandboxStats) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{48}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SandboxStats) GetSandboxId() string {
@@ -3760,7 +3832,7 @@ type PauseSandboxRequest struct {
 
 func (x *PauseSandboxRequest) Reset() {
 	*x = PauseSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3772,7 +3844,7 @@ func (x *PauseSandboxRequest) String() string {
 func (*PauseSandboxRequest) ProtoMessage() {}
 
 func (x *PauseSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3785,7 +3857,7 @@ func (x *PauseSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSandboxRequest.ProtoReflect.Descriptor instead.
 func (*PauseSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{49}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PauseSandboxRequest) GetSandboxId() string {
@@ -3825,7 +3897,7 @@ type HoldSandboxRequest struct {
 
 func (x *HoldSandboxRequest) Reset() {
 	*x = HoldSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3837,7 +3909,7 @@ func (x *HoldSandboxRequest) String() string {
 func (*HoldSandboxRequest) ProtoMessage() {}
 
 func (x *HoldSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3850,7 +3922,7 @@ func (x *HoldSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldSandboxRequest.ProtoReflect.Descriptor instead.
 func (*HoldSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{50}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *HoldSandboxRequest) GetSandboxId() string {
@@ -3868,7 +3940,7 @@ type HoldSandboxResponse struct {
 
 func (x *HoldSandboxResponse) Reset() {
 	*x = HoldSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3880,7 +3952,7 @@ func (x *HoldSandboxResponse) String() string {
 func (*HoldSandboxResponse) ProtoMessage() {}
 
 func (x *HoldSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3893,7 +3965,7 @@ func (x *HoldSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldSandboxResponse.ProtoReflect.Descriptor instead.
 func (*HoldSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{51}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{52}
 }
 
 type PauseSandboxResponse struct {
@@ -3906,7 +3978,7 @@ type PauseSandboxResponse struct {
 
 func (x *PauseSandboxResponse) Reset() {
 	*x = PauseSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3918,7 +3990,7 @@ func (x *PauseSandboxResponse) String() string {
 func (*PauseSandboxResponse) ProtoMessage() {}
 
 func (x *PauseSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3931,7 +4003,7 @@ func (x *PauseSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSandboxResponse.ProtoReflect.Descriptor instead.
 func (*PauseSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{52}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PauseSandboxResponse) GetSandbox() *Sandbox {
@@ -3964,7 +4036,7 @@ type ResumeSandboxRequest struct {
 
 func (x *ResumeSandboxRequest) Reset() {
 	*x = ResumeSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3976,7 +4048,7 @@ func (x *ResumeSandboxRequest) String() string {
 func (*ResumeSandboxRequest) ProtoMessage() {}
 
 func (x *ResumeSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3989,7 +4061,7 @@ func (x *ResumeSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeSandboxRequest.ProtoReflect.Descriptor instead.
 func (*ResumeSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{53}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ResumeSandboxRequest) GetSandboxId() string {
@@ -4037,7 +4109,7 @@ type ResumeSandboxResponse struct {
 
 func (x *ResumeSandboxResponse) Reset() {
 	*x = ResumeSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4121,7 @@ func (x *ResumeSandboxResponse) String() string {
 func (*ResumeSandboxResponse) ProtoMessage() {}
 
 func (x *ResumeSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4134,7 @@ func (x *ResumeSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeSandboxResponse.ProtoReflect.Descriptor instead.
 func (*ResumeSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{54}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ResumeSandboxResponse) GetSandbox() *Sandbox {
@@ -4097,7 +4169,7 @@ type UpdateSandboxRequest struct {
 
 func (x *UpdateSandboxRequest) Reset() {
 	*x = UpdateSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4109,7 +4181,7 @@ func (x *UpdateSandboxRequest) String() string {
 func (*UpdateSandboxRequest) ProtoMessage() {}
 
 func (x *UpdateSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4122,7 +4194,7 @@ func (x *UpdateSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSandboxRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{55}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *UpdateSandboxRequest) GetSandboxId() string {
@@ -4178,7 +4250,7 @@ type UpdateSandboxResponse struct {
 
 func (x *UpdateSandboxResponse) Reset() {
 	*x = UpdateSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4190,7 +4262,7 @@ func (x *UpdateSandboxResponse) String() string {
 func (*UpdateSandboxResponse) ProtoMessage() {}
 
 func (x *UpdateSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4203,7 +4275,7 @@ func (x *UpdateSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSandboxResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{56}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *UpdateSandboxResponse) GetSandbox() *Sandbox {
@@ -4232,7 +4304,7 @@ type ResizeSandboxRequest struct {
 
 func (x *ResizeSandboxRequest) Reset() {
 	*x = ResizeSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4244,7 +4316,7 @@ func (x *ResizeSandboxRequest) String() string {
 func (*ResizeSandboxRequest) ProtoMessage() {}
 
 func (x *ResizeSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4257,7 +4329,7 @@ func (x *ResizeSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeSandboxRequest.ProtoReflect.Descriptor instead.
 func (*ResizeSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{57}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ResizeSandboxRequest) GetSandboxId() string {
@@ -4291,7 +4363,7 @@ type ResizeSandboxResponse struct {
 
 func (x *ResizeSandboxResponse) Reset() {
 	*x = ResizeSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4303,7 +4375,7 @@ func (x *ResizeSandboxResponse) String() string {
 func (*ResizeSandboxResponse) ProtoMessage() {}
 
 func (x *ResizeSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4316,7 +4388,7 @@ func (x *ResizeSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeSandboxResponse.ProtoReflect.Descriptor instead.
 func (*ResizeSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{58}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ResizeSandboxResponse) GetSandbox() *Sandbox {
@@ -4349,7 +4421,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4361,7 +4433,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4374,7 +4446,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{59}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CreateSnapshotRequest) GetSnapshotId() string {
@@ -4422,7 +4494,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4434,7 +4506,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4447,7 +4519,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{60}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CreateSnapshotResponse) GetSnapshot() *Snapshot {
@@ -4484,7 +4556,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4496,7 +4568,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4509,7 +4581,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{61}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Snapshot) GetSnapshotId() string {
@@ -4591,7 +4663,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4603,7 +4675,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4616,7 +4688,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{62}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DeleteSnapshotRequest) GetSnapshotId() string {
@@ -4636,7 +4708,7 @@ type DeleteSnapshotResponse struct {
 
 func (x *DeleteSnapshotResponse) Reset() {
 	*x = DeleteSnapshotResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4648,7 +4720,7 @@ func (x *DeleteSnapshotResponse) String() string {
 func (*DeleteSnapshotResponse) ProtoMessage() {}
 
 func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4661,7 +4733,7 @@ func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{63}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DeleteSnapshotResponse) GetExisted() bool {
@@ -4686,7 +4758,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4698,7 +4770,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4711,7 +4783,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{64}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{65}
 }
 
 type ListSnapshotsResponse struct {
@@ -4723,7 +4795,7 @@ type ListSnapshotsResponse struct {
 
 func (x *ListSnapshotsResponse) Reset() {
 	*x = ListSnapshotsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4735,7 +4807,7 @@ func (x *ListSnapshotsResponse) String() string {
 func (*ListSnapshotsResponse) ProtoMessage() {}
 
 func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4748,7 +4820,7 @@ func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{65}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListSnapshotsResponse) GetSnapshots() []*Snapshot {
@@ -4771,7 +4843,7 @@ type RollbackSandboxRequest struct {
 
 func (x *RollbackSandboxRequest) Reset() {
 	*x = RollbackSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4783,7 +4855,7 @@ func (x *RollbackSandboxRequest) String() string {
 func (*RollbackSandboxRequest) ProtoMessage() {}
 
 func (x *RollbackSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4796,7 +4868,7 @@ func (x *RollbackSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackSandboxRequest.ProtoReflect.Descriptor instead.
 func (*RollbackSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{66}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RollbackSandboxRequest) GetSandboxId() string {
@@ -4837,7 +4909,7 @@ type RollbackSandboxResponse struct {
 
 func (x *RollbackSandboxResponse) Reset() {
 	*x = RollbackSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4849,7 +4921,7 @@ func (x *RollbackSandboxResponse) String() string {
 func (*RollbackSandboxResponse) ProtoMessage() {}
 
 func (x *RollbackSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4862,7 +4934,7 @@ func (x *RollbackSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackSandboxResponse.ProtoReflect.Descriptor instead.
 func (*RollbackSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{67}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RollbackSandboxResponse) GetSandbox() *Sandbox {
@@ -4905,7 +4977,7 @@ type StateFrame struct {
 
 func (x *StateFrame) Reset() {
 	*x = StateFrame{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4917,7 +4989,7 @@ func (x *StateFrame) String() string {
 func (*StateFrame) ProtoMessage() {}
 
 func (x *StateFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4930,7 +5002,7 @@ func (x *StateFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateFrame.ProtoReflect.Descriptor instead.
 func (*StateFrame) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{68}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *StateFrame) GetMessage() isStateFrame_Message {
@@ -5144,7 +5216,7 @@ type StatePack struct {
 
 func (x *StatePack) Reset() {
 	*x = StatePack{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5156,7 +5228,7 @@ func (x *StatePack) String() string {
 func (*StatePack) ProtoMessage() {}
 
 func (x *StatePack) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5169,7 +5241,7 @@ func (x *StatePack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatePack.ProtoReflect.Descriptor instead.
 func (*StatePack) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{69}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *StatePack) GetNumber() uint32 {
@@ -5247,7 +5319,7 @@ type StoreFailure struct {
 
 func (x *StoreFailure) Reset() {
 	*x = StoreFailure{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5259,7 +5331,7 @@ func (x *StoreFailure) String() string {
 func (*StoreFailure) ProtoMessage() {}
 
 func (x *StoreFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5272,7 +5344,7 @@ func (x *StoreFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreFailure.ProtoReflect.Descriptor instead.
 func (*StoreFailure) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{70}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *StoreFailure) GetCause() string {
@@ -5309,7 +5381,7 @@ type StateExport struct {
 
 func (x *StateExport) Reset() {
 	*x = StateExport{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5321,7 +5393,7 @@ func (x *StateExport) String() string {
 func (*StateExport) ProtoMessage() {}
 
 func (x *StateExport) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5334,7 +5406,7 @@ func (x *StateExport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateExport.ProtoReflect.Descriptor instead.
 func (*StateExport) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{71}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *StateExport) GetKind() StateKind {
@@ -5411,7 +5483,7 @@ type StateInstall struct {
 
 func (x *StateInstall) Reset() {
 	*x = StateInstall{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5423,7 +5495,7 @@ func (x *StateInstall) String() string {
 func (*StateInstall) ProtoMessage() {}
 
 func (x *StateInstall) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5436,7 +5508,7 @@ func (x *StateInstall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateInstall.ProtoReflect.Descriptor instead.
 func (*StateInstall) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{72}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *StateInstall) GetName() string {
@@ -5518,7 +5590,7 @@ type SavedState struct {
 
 func (x *SavedState) Reset() {
 	*x = SavedState{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5530,7 +5602,7 @@ func (x *SavedState) String() string {
 func (*SavedState) ProtoMessage() {}
 
 func (x *SavedState) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5543,7 +5615,7 @@ func (x *SavedState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedState.ProtoReflect.Descriptor instead.
 func (*SavedState) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{73}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SavedState) GetKind() StateKind {
@@ -5684,7 +5756,7 @@ type StateFile struct {
 
 func (x *StateFile) Reset() {
 	*x = StateFile{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5696,7 +5768,7 @@ func (x *StateFile) String() string {
 func (*StateFile) ProtoMessage() {}
 
 func (x *StateFile) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5709,7 +5781,7 @@ func (x *StateFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateFile.ProtoReflect.Descriptor instead.
 func (*StateFile) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *StateFile) GetPath() string {
@@ -5765,7 +5837,7 @@ type StateChunk struct {
 
 func (x *StateChunk) Reset() {
 	*x = StateChunk{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5777,7 +5849,7 @@ func (x *StateChunk) String() string {
 func (*StateChunk) ProtoMessage() {}
 
 func (x *StateChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5790,7 +5862,7 @@ func (x *StateChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateChunk.ProtoReflect.Descriptor instead.
 func (*StateChunk) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *StateChunk) GetPosition() uint32 {
@@ -5819,7 +5891,7 @@ type StateDone struct {
 
 func (x *StateDone) Reset() {
 	*x = StateDone{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5831,7 +5903,7 @@ func (x *StateDone) String() string {
 func (*StateDone) ProtoMessage() {}
 
 func (x *StateDone) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5844,7 +5916,7 @@ func (x *StateDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateDone.ProtoReflect.Descriptor instead.
 func (*StateDone) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *StateDone) GetTruth() *HostTruth {
@@ -5875,7 +5947,7 @@ type InstallRuntimeRequest struct {
 
 func (x *InstallRuntimeRequest) Reset() {
 	*x = InstallRuntimeRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5887,7 +5959,7 @@ func (x *InstallRuntimeRequest) String() string {
 func (*InstallRuntimeRequest) ProtoMessage() {}
 
 func (x *InstallRuntimeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5900,7 +5972,7 @@ func (x *InstallRuntimeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallRuntimeRequest.ProtoReflect.Descriptor instead.
 func (*InstallRuntimeRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *InstallRuntimeRequest) GetVersion() string {
@@ -5939,7 +6011,7 @@ type InstallRuntimeResponse struct {
 
 func (x *InstallRuntimeResponse) Reset() {
 	*x = InstallRuntimeResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5951,7 +6023,7 @@ func (x *InstallRuntimeResponse) String() string {
 func (*InstallRuntimeResponse) ProtoMessage() {}
 
 func (x *InstallRuntimeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5964,21 +6036,23 @@ func (x *InstallRuntimeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallRuntimeResponse.ProtoReflect.Descriptor instead.
 func (*InstallRuntimeResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{79}
 }
 
 type DropStateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ID of a sandbox or volume.
-	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Generation    int64  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Id         string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Generation int64  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	// The sandbox has moved to no other host, and exists only in the object store.
+	Evicted       bool `protobuf:"varint,3,opt,name=evicted,proto3" json:"evicted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DropStateRequest) Reset() {
 	*x = DropStateRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5990,7 +6064,7 @@ func (x *DropStateRequest) String() string {
 func (*DropStateRequest) ProtoMessage() {}
 
 func (x *DropStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6003,7 +6077,7 @@ func (x *DropStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropStateRequest.ProtoReflect.Descriptor instead.
 func (*DropStateRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{79}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DropStateRequest) GetId() string {
@@ -6020,6 +6094,13 @@ func (x *DropStateRequest) GetGeneration() int64 {
 	return 0
 }
 
+func (x *DropStateRequest) GetEvicted() bool {
+	if x != nil {
+		return x.Evicted
+	}
+	return false
+}
+
 type DropStateResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Truth         *HostTruth             `protobuf:"bytes,1,opt,name=truth,proto3" json:"truth,omitempty"`
@@ -6029,7 +6110,7 @@ type DropStateResponse struct {
 
 func (x *DropStateResponse) Reset() {
 	*x = DropStateResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6041,7 +6122,7 @@ func (x *DropStateResponse) String() string {
 func (*DropStateResponse) ProtoMessage() {}
 
 func (x *DropStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6054,7 +6135,7 @@ func (x *DropStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropStateResponse.ProtoReflect.Descriptor instead.
 func (*DropStateResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{80}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *DropStateResponse) GetTruth() *HostTruth {
@@ -6076,7 +6157,7 @@ type VerifyStateRequest struct {
 
 func (x *VerifyStateRequest) Reset() {
 	*x = VerifyStateRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6088,7 +6169,7 @@ func (x *VerifyStateRequest) String() string {
 func (*VerifyStateRequest) ProtoMessage() {}
 
 func (x *VerifyStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6101,7 +6182,7 @@ func (x *VerifyStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyStateRequest.ProtoReflect.Descriptor instead.
 func (*VerifyStateRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{81}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *VerifyStateRequest) GetId() string {
@@ -6131,7 +6212,7 @@ type VerifyStateResponse struct {
 
 func (x *VerifyStateResponse) Reset() {
 	*x = VerifyStateResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6143,7 +6224,7 @@ func (x *VerifyStateResponse) String() string {
 func (*VerifyStateResponse) ProtoMessage() {}
 
 func (x *VerifyStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6156,7 +6237,7 @@ func (x *VerifyStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyStateResponse.ProtoReflect.Descriptor instead.
 func (*VerifyStateResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *VerifyStateResponse) GetDamage() string {
@@ -6184,7 +6265,7 @@ type ExportRootRequest struct {
 
 func (x *ExportRootRequest) Reset() {
 	*x = ExportRootRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6196,7 +6277,7 @@ func (x *ExportRootRequest) String() string {
 func (*ExportRootRequest) ProtoMessage() {}
 
 func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6209,7 +6290,7 @@ func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootRequest.ProtoReflect.Descriptor instead.
 func (*ExportRootRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ExportRootRequest) GetSandboxId() string {
@@ -6235,7 +6316,7 @@ type ExportRootResponse struct {
 
 func (x *ExportRootResponse) Reset() {
 	*x = ExportRootResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6247,7 +6328,7 @@ func (x *ExportRootResponse) String() string {
 func (*ExportRootResponse) ProtoMessage() {}
 
 func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6260,7 +6341,7 @@ func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootResponse.ProtoReflect.Descriptor instead.
 func (*ExportRootResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ExportRootResponse) GetData() []byte {
@@ -6283,7 +6364,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6295,7 +6376,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6308,7 +6389,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ReadLogsRequest) GetSandboxId() string {
@@ -6341,7 +6422,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6353,7 +6434,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6366,7 +6447,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{86}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ReadLogsResponse) GetData() []byte {
@@ -6394,7 +6475,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6406,7 +6487,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6419,7 +6500,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{87}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ExecRequest) GetMessage() isExecRequest_Message {
@@ -6557,7 +6638,7 @@ type ExecAttach struct {
 
 func (x *ExecAttach) Reset() {
 	*x = ExecAttach{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6569,7 +6650,7 @@ func (x *ExecAttach) String() string {
 func (*ExecAttach) ProtoMessage() {}
 
 func (x *ExecAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6582,7 +6663,7 @@ func (x *ExecAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecAttach.ProtoReflect.Descriptor instead.
 func (*ExecAttach) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{88}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ExecAttach) GetSandboxId() string {
@@ -6629,7 +6710,7 @@ type ExecAttached struct {
 
 func (x *ExecAttached) Reset() {
 	*x = ExecAttached{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6641,7 +6722,7 @@ func (x *ExecAttached) String() string {
 func (*ExecAttached) ProtoMessage() {}
 
 func (x *ExecAttached) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6654,7 +6735,7 @@ func (x *ExecAttached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecAttached.ProtoReflect.Descriptor instead.
 func (*ExecAttached) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{89}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ExecAttached) GetCommandId() string {
@@ -6702,7 +6783,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6714,7 +6795,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6727,7 +6808,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{90}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *TerminalSize) GetColumns() uint32 {
@@ -6767,7 +6848,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6779,7 +6860,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6792,7 +6873,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{91}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ExecStart) GetSandboxId() string {
@@ -6875,7 +6956,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6887,7 +6968,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6900,7 +6981,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{92}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ExecResponse) GetMessage() isExecResponse_Message {
@@ -7015,7 +7096,7 @@ type ExecStarted struct {
 
 func (x *ExecStarted) Reset() {
 	*x = ExecStarted{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7027,7 +7108,7 @@ func (x *ExecStarted) String() string {
 func (*ExecStarted) ProtoMessage() {}
 
 func (x *ExecStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7040,7 +7121,7 @@ func (x *ExecStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStarted.ProtoReflect.Descriptor instead.
 func (*ExecStarted) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{93}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ExecStarted) GetPid() uint32 {
@@ -7066,7 +7147,7 @@ type ExecExited struct {
 
 func (x *ExecExited) Reset() {
 	*x = ExecExited{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7078,7 +7159,7 @@ func (x *ExecExited) String() string {
 func (*ExecExited) ProtoMessage() {}
 
 func (x *ExecExited) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7091,7 +7172,7 @@ func (x *ExecExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecExited.ProtoReflect.Descriptor instead.
 func (*ExecExited) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{94}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ExecExited) GetExitCode() int32 {
@@ -7142,7 +7223,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7154,7 +7235,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7167,7 +7248,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{95}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SignalRequest) GetSandboxId() string {
@@ -7199,7 +7280,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7211,7 +7292,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7224,7 +7305,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{96}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{97}
 }
 
 type ResizeTerminalRequest struct {
@@ -7239,7 +7320,7 @@ type ResizeTerminalRequest struct {
 
 func (x *ResizeTerminalRequest) Reset() {
 	*x = ResizeTerminalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7251,7 +7332,7 @@ func (x *ResizeTerminalRequest) String() string {
 func (*ResizeTerminalRequest) ProtoMessage() {}
 
 func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7264,7 +7345,7 @@ func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalRequest.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{97}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ResizeTerminalRequest) GetSandboxId() string {
@@ -7296,7 +7377,7 @@ type ResizeTerminalResponse struct {
 
 func (x *ResizeTerminalResponse) Reset() {
 	*x = ResizeTerminalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7308,7 +7389,7 @@ func (x *ResizeTerminalResponse) String() string {
 func (*ResizeTerminalResponse) ProtoMessage() {}
 
 func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7321,7 +7402,7 @@ func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalResponse.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{98}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{99}
 }
 
 type ReadFileRequest struct {
@@ -7337,7 +7418,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7349,7 +7430,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7362,7 +7443,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{99}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ReadFileRequest) GetSandboxId() string {
@@ -7406,7 +7487,7 @@ type ReadFileResponse struct {
 
 func (x *ReadFileResponse) Reset() {
 	*x = ReadFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7418,7 +7499,7 @@ func (x *ReadFileResponse) String() string {
 func (*ReadFileResponse) ProtoMessage() {}
 
 func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7431,7 +7512,7 @@ func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileResponse.ProtoReflect.Descriptor instead.
 func (*ReadFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{100}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ReadFileResponse) GetData() []byte {
@@ -7469,7 +7550,7 @@ type ListDirectoryRequest struct {
 
 func (x *ListDirectoryRequest) Reset() {
 	*x = ListDirectoryRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7481,7 +7562,7 @@ func (x *ListDirectoryRequest) String() string {
 func (*ListDirectoryRequest) ProtoMessage() {}
 
 func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7494,7 +7575,7 @@ func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryRequest.ProtoReflect.Descriptor instead.
 func (*ListDirectoryRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{101}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ListDirectoryRequest) GetSandboxId() string {
@@ -7543,7 +7624,7 @@ type ListDirectoryResponse struct {
 
 func (x *ListDirectoryResponse) Reset() {
 	*x = ListDirectoryResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7555,7 +7636,7 @@ func (x *ListDirectoryResponse) String() string {
 func (*ListDirectoryResponse) ProtoMessage() {}
 
 func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7568,7 +7649,7 @@ func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryResponse.ProtoReflect.Descriptor instead.
 func (*ListDirectoryResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{102}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListDirectoryResponse) GetEntries() []*DirectoryEntry {
@@ -7603,7 +7684,7 @@ type DirectoryEntry struct {
 
 func (x *DirectoryEntry) Reset() {
 	*x = DirectoryEntry{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7615,7 +7696,7 @@ func (x *DirectoryEntry) String() string {
 func (*DirectoryEntry) ProtoMessage() {}
 
 func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7628,7 +7709,7 @@ func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryEntry.ProtoReflect.Descriptor instead.
 func (*DirectoryEntry) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{103}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *DirectoryEntry) GetName() string {
@@ -7693,7 +7774,7 @@ type WriteFileRequest struct {
 
 func (x *WriteFileRequest) Reset() {
 	*x = WriteFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7705,7 +7786,7 @@ func (x *WriteFileRequest) String() string {
 func (*WriteFileRequest) ProtoMessage() {}
 
 func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7718,7 +7799,7 @@ func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{104}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *WriteFileRequest) GetMessage() isWriteFileRequest_Message {
@@ -7779,7 +7860,7 @@ type WriteFileTarget struct {
 
 func (x *WriteFileTarget) Reset() {
 	*x = WriteFileTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7791,7 +7872,7 @@ func (x *WriteFileTarget) String() string {
 func (*WriteFileTarget) ProtoMessage() {}
 
 func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7804,7 +7885,7 @@ func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileTarget.ProtoReflect.Descriptor instead.
 func (*WriteFileTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{105}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *WriteFileTarget) GetSandboxId() string {
@@ -7862,7 +7943,7 @@ type WriteFileResponse struct {
 
 func (x *WriteFileResponse) Reset() {
 	*x = WriteFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7874,7 +7955,7 @@ func (x *WriteFileResponse) String() string {
 func (*WriteFileResponse) ProtoMessage() {}
 
 func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7887,7 +7968,7 @@ func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{106}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *WriteFileResponse) GetWrittenBytes() int64 {
@@ -7924,7 +8005,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7936,7 +8017,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7949,7 +8030,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{107}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ForwardRequest) GetMessage() isForwardRequest_Message {
@@ -8008,7 +8089,7 @@ type ForwardTarget struct {
 
 func (x *ForwardTarget) Reset() {
 	*x = ForwardTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8020,7 +8101,7 @@ func (x *ForwardTarget) String() string {
 func (*ForwardTarget) ProtoMessage() {}
 
 func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8033,7 +8114,7 @@ func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardTarget.ProtoReflect.Descriptor instead.
 func (*ForwardTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{108}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ForwardTarget) GetSandboxId() string {
@@ -8078,7 +8159,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8090,7 +8171,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8103,7 +8184,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{109}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ForwardResponse) GetMessage() isForwardResponse_Message {
@@ -8171,7 +8252,7 @@ type ForwardOpened struct {
 
 func (x *ForwardOpened) Reset() {
 	*x = ForwardOpened{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8183,7 +8264,7 @@ func (x *ForwardOpened) String() string {
 func (*ForwardOpened) ProtoMessage() {}
 
 func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8196,7 +8277,7 @@ func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardOpened.ProtoReflect.Descriptor instead.
 func (*ForwardOpened) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{110}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{111}
 }
 
 var File_paddock_host_v1_host_proto protoreflect.FileDescriptor
@@ -8422,13 +8503,18 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\acommand\x18\x01 \x03(\tR\acommand\"}\n" +
 	"\x15CreateSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x120\n" +
-	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xd9\x01\n" +
+	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\x90\x02\n" +
 	"\tHostTruth\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x128\n" +
 	"\tallocated\x18\x02 \x01(\v2\x1a.paddock.host.v1.ResourcesR\tallocated\x12<\n" +
 	"\vallocatable\x18\x03 \x01(\v2\x1a.paddock.host.v1.ResourcesR\vallocatable\x12\x1c\n" +
 	"\tsandboxes\x18\x04 \x01(\x05R\tsandboxes\x12\x1a\n" +
-	"\bcreating\x18\x05 \x01(\x05R\bcreating\"c\n" +
+	"\bcreating\x18\x05 \x01(\x05R\bcreating\x125\n" +
+	"\bsleepers\x18\x06 \x01(\v2\x19.paddock.host.v1.SleepersR\bsleepers\"U\n" +
+	"\bSleepers\x12\x1b\n" +
+	"\twake_room\x18\x01 \x01(\x03R\bwakeRoom\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x16\n" +
+	"\x06excess\x18\x03 \x01(\x03R\x06excess\"c\n" +
 	"\x14DeleteSandboxRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x16\n" +
@@ -8751,12 +8837,13 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\n" +
 	"size_bytes\x18\x03 \x01(\x03R\tsizeBytes\x12\x12\n" +
 	"\x04data\x18\x04 \x01(\fR\x04data\"\x18\n" +
-	"\x16InstallRuntimeResponse\"B\n" +
+	"\x16InstallRuntimeResponse\"\\\n" +
 	"\x10DropStateRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x03R\n" +
-	"generation\"E\n" +
+	"generation\x12\x18\n" +
+	"\aevicted\x18\x03 \x01(\bR\aevicted\"E\n" +
 	"\x11DropStateResponse\x120\n" +
 	"\x05truth\x18\x01 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\":\n" +
 	"\x12VerifyStateRequest\x12\x0e\n" +
@@ -8988,141 +9075,139 @@ func file_paddock_host_v1_host_proto_rawDescGZIP() []byte {
 	return file_paddock_host_v1_host_proto_rawDescData
 }
 
-var (
-	file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-	file_paddock_host_v1_host_proto_msgTypes  = make([]protoimpl.MessageInfo, 121)
-	file_paddock_host_v1_host_proto_goTypes   = []any{
-		SandboxState(0),                 // 0: paddock.host.v1.SandboxState
-		StateKind(0),                    // 1: paddock.host.v1.StateKind
-		(*ErrorDetail)(nil),             // 2: paddock.host.v1.ErrorDetail
-		(*Resources)(nil),               // 3: paddock.host.v1.Resources
-		(*EnsureArtifactRequest)(nil),   // 4: paddock.host.v1.EnsureArtifactRequest
-		(*EnsureArtifactResponse)(nil),  // 5: paddock.host.v1.EnsureArtifactResponse
-		(*ReadArtifactRequest)(nil),     // 6: paddock.host.v1.ReadArtifactRequest
-		(*ReadArtifactResponse)(nil),    // 7: paddock.host.v1.ReadArtifactResponse
-		(*RemoveArtifactRequest)(nil),   // 8: paddock.host.v1.RemoveArtifactRequest
-		(*RemoveArtifactResponse)(nil),  // 9: paddock.host.v1.RemoveArtifactResponse
-		(*CreateSandboxRequest)(nil),    // 10: paddock.host.v1.CreateSandboxRequest
-		(*PreloadRequest)(nil),          // 11: paddock.host.v1.PreloadRequest
-		(*PreloadResponse)(nil),         // 12: paddock.host.v1.PreloadResponse
-		(*CheckpointTerms)(nil),         // 13: paddock.host.v1.CheckpointTerms
-		(*VolumeMount)(nil),             // 14: paddock.host.v1.VolumeMount
-		(*ReadOnlyVolume)(nil),          // 15: paddock.host.v1.ReadOnlyVolume
-		(*DeleteVolumeRequest)(nil),     // 16: paddock.host.v1.DeleteVolumeRequest
-		(*DeleteVolumeResponse)(nil),    // 17: paddock.host.v1.DeleteVolumeResponse
-		(*Privileges)(nil),              // 18: paddock.host.v1.Privileges
-		(*HostMount)(nil),               // 19: paddock.host.v1.HostMount
-		(*Egress)(nil),                  // 20: paddock.host.v1.Egress
-		(*InjectRule)(nil),              // 21: paddock.host.v1.InjectRule
-		(*EgressSecrets)(nil),           // 22: paddock.host.v1.EgressSecrets
-		(*GetEgressLogRequest)(nil),     // 23: paddock.host.v1.GetEgressLogRequest
-		(*GetEgressLogResponse)(nil),    // 24: paddock.host.v1.GetEgressLogResponse
-		(*EgressLogEntry)(nil),          // 25: paddock.host.v1.EgressLogEntry
-		(*Resolver)(nil),                // 26: paddock.host.v1.Resolver
-		(*Probe)(nil),                   // 27: paddock.host.v1.Probe
-		(*HttpGetProbe)(nil),            // 28: paddock.host.v1.HttpGetProbe
-		(*HttpHeader)(nil),              // 29: paddock.host.v1.HttpHeader
-		(*TcpSocketProbe)(nil),          // 30: paddock.host.v1.TcpSocketProbe
-		(*ExecProbe)(nil),               // 31: paddock.host.v1.ExecProbe
-		(*CreateSandboxResponse)(nil),   // 32: paddock.host.v1.CreateSandboxResponse
-		(*HostTruth)(nil),               // 33: paddock.host.v1.HostTruth
-		(*DeleteSandboxRequest)(nil),    // 34: paddock.host.v1.DeleteSandboxRequest
-		(*DeleteSandboxResponse)(nil),   // 35: paddock.host.v1.DeleteSandboxResponse
-		(*GetSandboxRequest)(nil),       // 36: paddock.host.v1.GetSandboxRequest
-		(*GetSandboxResponse)(nil),      // 37: paddock.host.v1.GetSandboxResponse
-		(*ListSandboxesRequest)(nil),    // 38: paddock.host.v1.ListSandboxesRequest
-		(*SandboxFilter)(nil),           // 39: paddock.host.v1.SandboxFilter
-		(*ListChangesRequest)(nil),      // 40: paddock.host.v1.ListChangesRequest
-		(*ListChangesResponse)(nil),     // 41: paddock.host.v1.ListChangesResponse
-		(*ListSandboxesResponse)(nil),   // 42: paddock.host.v1.ListSandboxesResponse
-		(*VolumeList)(nil),              // 43: paddock.host.v1.VolumeList
-		(*GetRecordRequest)(nil),        // 44: paddock.host.v1.GetRecordRequest
-		(*GetRecordResponse)(nil),       // 45: paddock.host.v1.GetRecordResponse
-		(*Sandbox)(nil),                 // 46: paddock.host.v1.Sandbox
-		(*StartExit)(nil),               // 47: paddock.host.v1.StartExit
-		(*StatSandboxesRequest)(nil),    // 48: paddock.host.v1.StatSandboxesRequest
-		(*StatSandboxesResponse)(nil),   // 49: paddock.host.v1.StatSandboxesResponse
-		(*SandboxStats)(nil),            // 50: paddock.host.v1.SandboxStats
-		(*PauseSandboxRequest)(nil),     // 51: paddock.host.v1.PauseSandboxRequest
-		(*HoldSandboxRequest)(nil),      // 52: paddock.host.v1.HoldSandboxRequest
-		(*HoldSandboxResponse)(nil),     // 53: paddock.host.v1.HoldSandboxResponse
-		(*PauseSandboxResponse)(nil),    // 54: paddock.host.v1.PauseSandboxResponse
-		(*ResumeSandboxRequest)(nil),    // 55: paddock.host.v1.ResumeSandboxRequest
-		(*ResumeSandboxResponse)(nil),   // 56: paddock.host.v1.ResumeSandboxResponse
-		(*UpdateSandboxRequest)(nil),    // 57: paddock.host.v1.UpdateSandboxRequest
-		(*UpdateSandboxResponse)(nil),   // 58: paddock.host.v1.UpdateSandboxResponse
-		(*ResizeSandboxRequest)(nil),    // 59: paddock.host.v1.ResizeSandboxRequest
-		(*ResizeSandboxResponse)(nil),   // 60: paddock.host.v1.ResizeSandboxResponse
-		(*CreateSnapshotRequest)(nil),   // 61: paddock.host.v1.CreateSnapshotRequest
-		(*CreateSnapshotResponse)(nil),  // 62: paddock.host.v1.CreateSnapshotResponse
-		(*Snapshot)(nil),                // 63: paddock.host.v1.Snapshot
-		(*DeleteSnapshotRequest)(nil),   // 64: paddock.host.v1.DeleteSnapshotRequest
-		(*DeleteSnapshotResponse)(nil),  // 65: paddock.host.v1.DeleteSnapshotResponse
-		(*ListSnapshotsRequest)(nil),    // 66: paddock.host.v1.ListSnapshotsRequest
-		(*ListSnapshotsResponse)(nil),   // 67: paddock.host.v1.ListSnapshotsResponse
-		(*RollbackSandboxRequest)(nil),  // 68: paddock.host.v1.RollbackSandboxRequest
-		(*RollbackSandboxResponse)(nil), // 69: paddock.host.v1.RollbackSandboxResponse
-		(*StateFrame)(nil),              // 70: paddock.host.v1.StateFrame
-		(*StatePack)(nil),               // 71: paddock.host.v1.StatePack
-		(*StoreFailure)(nil),            // 72: paddock.host.v1.StoreFailure
-		(*StateExport)(nil),             // 73: paddock.host.v1.StateExport
-		(*StateInstall)(nil),            // 74: paddock.host.v1.StateInstall
-		(*SavedState)(nil),              // 75: paddock.host.v1.SavedState
-		(*StateFile)(nil),               // 76: paddock.host.v1.StateFile
-		(*StateChunk)(nil),              // 77: paddock.host.v1.StateChunk
-		(*StateDone)(nil),               // 78: paddock.host.v1.StateDone
-		(*InstallRuntimeRequest)(nil),   // 79: paddock.host.v1.InstallRuntimeRequest
-		(*InstallRuntimeResponse)(nil),  // 80: paddock.host.v1.InstallRuntimeResponse
-		(*DropStateRequest)(nil),        // 81: paddock.host.v1.DropStateRequest
-		(*DropStateResponse)(nil),       // 82: paddock.host.v1.DropStateResponse
-		(*VerifyStateRequest)(nil),      // 83: paddock.host.v1.VerifyStateRequest
-		(*VerifyStateResponse)(nil),     // 84: paddock.host.v1.VerifyStateResponse
-		(*ExportRootRequest)(nil),       // 85: paddock.host.v1.ExportRootRequest
-		(*ExportRootResponse)(nil),      // 86: paddock.host.v1.ExportRootResponse
-		(*ReadLogsRequest)(nil),         // 87: paddock.host.v1.ReadLogsRequest
-		(*ReadLogsResponse)(nil),        // 88: paddock.host.v1.ReadLogsResponse
-		(*ExecRequest)(nil),             // 89: paddock.host.v1.ExecRequest
-		(*ExecAttach)(nil),              // 90: paddock.host.v1.ExecAttach
-		(*ExecAttached)(nil),            // 91: paddock.host.v1.ExecAttached
-		(*TerminalSize)(nil),            // 92: paddock.host.v1.TerminalSize
-		(*ExecStart)(nil),               // 93: paddock.host.v1.ExecStart
-		(*ExecResponse)(nil),            // 94: paddock.host.v1.ExecResponse
-		(*ExecStarted)(nil),             // 95: paddock.host.v1.ExecStarted
-		(*ExecExited)(nil),              // 96: paddock.host.v1.ExecExited
-		(*SignalRequest)(nil),           // 97: paddock.host.v1.SignalRequest
-		(*SignalResponse)(nil),          // 98: paddock.host.v1.SignalResponse
-		(*ResizeTerminalRequest)(nil),   // 99: paddock.host.v1.ResizeTerminalRequest
-		(*ResizeTerminalResponse)(nil),  // 100: paddock.host.v1.ResizeTerminalResponse
-		(*ReadFileRequest)(nil),         // 101: paddock.host.v1.ReadFileRequest
-		(*ReadFileResponse)(nil),        // 102: paddock.host.v1.ReadFileResponse
-		(*ListDirectoryRequest)(nil),    // 103: paddock.host.v1.ListDirectoryRequest
-		(*ListDirectoryResponse)(nil),   // 104: paddock.host.v1.ListDirectoryResponse
-		(*DirectoryEntry)(nil),          // 105: paddock.host.v1.DirectoryEntry
-		(*WriteFileRequest)(nil),        // 106: paddock.host.v1.WriteFileRequest
-		(*WriteFileTarget)(nil),         // 107: paddock.host.v1.WriteFileTarget
-		(*WriteFileResponse)(nil),       // 108: paddock.host.v1.WriteFileResponse
-		(*ForwardRequest)(nil),          // 109: paddock.host.v1.ForwardRequest
-		(*ForwardTarget)(nil),           // 110: paddock.host.v1.ForwardTarget
-		(*ForwardResponse)(nil),         // 111: paddock.host.v1.ForwardResponse
-		(*ForwardOpened)(nil),           // 112: paddock.host.v1.ForwardOpened
-		nil,                             // 113: paddock.host.v1.CreateSandboxRequest.EnvsEntry
-		nil,                             // 114: paddock.host.v1.CreateSandboxRequest.MetadataEntry
-		nil,                             // 115: paddock.host.v1.EgressSecrets.ValuesEntry
-		nil,                             // 116: paddock.host.v1.VolumeList.SizesEntry
-		nil,                             // 117: paddock.host.v1.VolumeList.VersionsEntry
-		nil,                             // 118: paddock.host.v1.GetRecordResponse.MetadataEntry
-		nil,                             // 119: paddock.host.v1.Sandbox.StepUsEntry
-		nil,                             // 120: paddock.host.v1.StateExport.VolumeNamingKeysEntry
-		nil,                             // 121: paddock.host.v1.StateInstall.VolumeGenerationsEntry
-		nil,                             // 122: paddock.host.v1.ExecStart.EnvsEntry
-		(*timestamppb.Timestamp)(nil),   // 123: google.protobuf.Timestamp
-	}
-)
-
+var file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 122)
+var file_paddock_host_v1_host_proto_goTypes = []any{
+	(SandboxState)(0),               // 0: paddock.host.v1.SandboxState
+	(StateKind)(0),                  // 1: paddock.host.v1.StateKind
+	(*ErrorDetail)(nil),             // 2: paddock.host.v1.ErrorDetail
+	(*Resources)(nil),               // 3: paddock.host.v1.Resources
+	(*EnsureArtifactRequest)(nil),   // 4: paddock.host.v1.EnsureArtifactRequest
+	(*EnsureArtifactResponse)(nil),  // 5: paddock.host.v1.EnsureArtifactResponse
+	(*ReadArtifactRequest)(nil),     // 6: paddock.host.v1.ReadArtifactRequest
+	(*ReadArtifactResponse)(nil),    // 7: paddock.host.v1.ReadArtifactResponse
+	(*RemoveArtifactRequest)(nil),   // 8: paddock.host.v1.RemoveArtifactRequest
+	(*RemoveArtifactResponse)(nil),  // 9: paddock.host.v1.RemoveArtifactResponse
+	(*CreateSandboxRequest)(nil),    // 10: paddock.host.v1.CreateSandboxRequest
+	(*PreloadRequest)(nil),          // 11: paddock.host.v1.PreloadRequest
+	(*PreloadResponse)(nil),         // 12: paddock.host.v1.PreloadResponse
+	(*CheckpointTerms)(nil),         // 13: paddock.host.v1.CheckpointTerms
+	(*VolumeMount)(nil),             // 14: paddock.host.v1.VolumeMount
+	(*ReadOnlyVolume)(nil),          // 15: paddock.host.v1.ReadOnlyVolume
+	(*DeleteVolumeRequest)(nil),     // 16: paddock.host.v1.DeleteVolumeRequest
+	(*DeleteVolumeResponse)(nil),    // 17: paddock.host.v1.DeleteVolumeResponse
+	(*Privileges)(nil),              // 18: paddock.host.v1.Privileges
+	(*HostMount)(nil),               // 19: paddock.host.v1.HostMount
+	(*Egress)(nil),                  // 20: paddock.host.v1.Egress
+	(*InjectRule)(nil),              // 21: paddock.host.v1.InjectRule
+	(*EgressSecrets)(nil),           // 22: paddock.host.v1.EgressSecrets
+	(*GetEgressLogRequest)(nil),     // 23: paddock.host.v1.GetEgressLogRequest
+	(*GetEgressLogResponse)(nil),    // 24: paddock.host.v1.GetEgressLogResponse
+	(*EgressLogEntry)(nil),          // 25: paddock.host.v1.EgressLogEntry
+	(*Resolver)(nil),                // 26: paddock.host.v1.Resolver
+	(*Probe)(nil),                   // 27: paddock.host.v1.Probe
+	(*HttpGetProbe)(nil),            // 28: paddock.host.v1.HttpGetProbe
+	(*HttpHeader)(nil),              // 29: paddock.host.v1.HttpHeader
+	(*TcpSocketProbe)(nil),          // 30: paddock.host.v1.TcpSocketProbe
+	(*ExecProbe)(nil),               // 31: paddock.host.v1.ExecProbe
+	(*CreateSandboxResponse)(nil),   // 32: paddock.host.v1.CreateSandboxResponse
+	(*HostTruth)(nil),               // 33: paddock.host.v1.HostTruth
+	(*Sleepers)(nil),                // 34: paddock.host.v1.Sleepers
+	(*DeleteSandboxRequest)(nil),    // 35: paddock.host.v1.DeleteSandboxRequest
+	(*DeleteSandboxResponse)(nil),   // 36: paddock.host.v1.DeleteSandboxResponse
+	(*GetSandboxRequest)(nil),       // 37: paddock.host.v1.GetSandboxRequest
+	(*GetSandboxResponse)(nil),      // 38: paddock.host.v1.GetSandboxResponse
+	(*ListSandboxesRequest)(nil),    // 39: paddock.host.v1.ListSandboxesRequest
+	(*SandboxFilter)(nil),           // 40: paddock.host.v1.SandboxFilter
+	(*ListChangesRequest)(nil),      // 41: paddock.host.v1.ListChangesRequest
+	(*ListChangesResponse)(nil),     // 42: paddock.host.v1.ListChangesResponse
+	(*ListSandboxesResponse)(nil),   // 43: paddock.host.v1.ListSandboxesResponse
+	(*VolumeList)(nil),              // 44: paddock.host.v1.VolumeList
+	(*GetRecordRequest)(nil),        // 45: paddock.host.v1.GetRecordRequest
+	(*GetRecordResponse)(nil),       // 46: paddock.host.v1.GetRecordResponse
+	(*Sandbox)(nil),                 // 47: paddock.host.v1.Sandbox
+	(*StartExit)(nil),               // 48: paddock.host.v1.StartExit
+	(*StatSandboxesRequest)(nil),    // 49: paddock.host.v1.StatSandboxesRequest
+	(*StatSandboxesResponse)(nil),   // 50: paddock.host.v1.StatSandboxesResponse
+	(*SandboxStats)(nil),            // 51: paddock.host.v1.SandboxStats
+	(*PauseSandboxRequest)(nil),     // 52: paddock.host.v1.PauseSandboxRequest
+	(*HoldSandboxRequest)(nil),      // 53: paddock.host.v1.HoldSandboxRequest
+	(*HoldSandboxResponse)(nil),     // 54: paddock.host.v1.HoldSandboxResponse
+	(*PauseSandboxResponse)(nil),    // 55: paddock.host.v1.PauseSandboxResponse
+	(*ResumeSandboxRequest)(nil),    // 56: paddock.host.v1.ResumeSandboxRequest
+	(*ResumeSandboxResponse)(nil),   // 57: paddock.host.v1.ResumeSandboxResponse
+	(*UpdateSandboxRequest)(nil),    // 58: paddock.host.v1.UpdateSandboxRequest
+	(*UpdateSandboxResponse)(nil),   // 59: paddock.host.v1.UpdateSandboxResponse
+	(*ResizeSandboxRequest)(nil),    // 60: paddock.host.v1.ResizeSandboxRequest
+	(*ResizeSandboxResponse)(nil),   // 61: paddock.host.v1.ResizeSandboxResponse
+	(*CreateSnapshotRequest)(nil),   // 62: paddock.host.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),  // 63: paddock.host.v1.CreateSnapshotResponse
+	(*Snapshot)(nil),                // 64: paddock.host.v1.Snapshot
+	(*DeleteSnapshotRequest)(nil),   // 65: paddock.host.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),  // 66: paddock.host.v1.DeleteSnapshotResponse
+	(*ListSnapshotsRequest)(nil),    // 67: paddock.host.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),   // 68: paddock.host.v1.ListSnapshotsResponse
+	(*RollbackSandboxRequest)(nil),  // 69: paddock.host.v1.RollbackSandboxRequest
+	(*RollbackSandboxResponse)(nil), // 70: paddock.host.v1.RollbackSandboxResponse
+	(*StateFrame)(nil),              // 71: paddock.host.v1.StateFrame
+	(*StatePack)(nil),               // 72: paddock.host.v1.StatePack
+	(*StoreFailure)(nil),            // 73: paddock.host.v1.StoreFailure
+	(*StateExport)(nil),             // 74: paddock.host.v1.StateExport
+	(*StateInstall)(nil),            // 75: paddock.host.v1.StateInstall
+	(*SavedState)(nil),              // 76: paddock.host.v1.SavedState
+	(*StateFile)(nil),               // 77: paddock.host.v1.StateFile
+	(*StateChunk)(nil),              // 78: paddock.host.v1.StateChunk
+	(*StateDone)(nil),               // 79: paddock.host.v1.StateDone
+	(*InstallRuntimeRequest)(nil),   // 80: paddock.host.v1.InstallRuntimeRequest
+	(*InstallRuntimeResponse)(nil),  // 81: paddock.host.v1.InstallRuntimeResponse
+	(*DropStateRequest)(nil),        // 82: paddock.host.v1.DropStateRequest
+	(*DropStateResponse)(nil),       // 83: paddock.host.v1.DropStateResponse
+	(*VerifyStateRequest)(nil),      // 84: paddock.host.v1.VerifyStateRequest
+	(*VerifyStateResponse)(nil),     // 85: paddock.host.v1.VerifyStateResponse
+	(*ExportRootRequest)(nil),       // 86: paddock.host.v1.ExportRootRequest
+	(*ExportRootResponse)(nil),      // 87: paddock.host.v1.ExportRootResponse
+	(*ReadLogsRequest)(nil),         // 88: paddock.host.v1.ReadLogsRequest
+	(*ReadLogsResponse)(nil),        // 89: paddock.host.v1.ReadLogsResponse
+	(*ExecRequest)(nil),             // 90: paddock.host.v1.ExecRequest
+	(*ExecAttach)(nil),              // 91: paddock.host.v1.ExecAttach
+	(*ExecAttached)(nil),            // 92: paddock.host.v1.ExecAttached
+	(*TerminalSize)(nil),            // 93: paddock.host.v1.TerminalSize
+	(*ExecStart)(nil),               // 94: paddock.host.v1.ExecStart
+	(*ExecResponse)(nil),            // 95: paddock.host.v1.ExecResponse
+	(*ExecStarted)(nil),             // 96: paddock.host.v1.ExecStarted
+	(*ExecExited)(nil),              // 97: paddock.host.v1.ExecExited
+	(*SignalRequest)(nil),           // 98: paddock.host.v1.SignalRequest
+	(*SignalResponse)(nil),          // 99: paddock.host.v1.SignalResponse
+	(*ResizeTerminalRequest)(nil),   // 100: paddock.host.v1.ResizeTerminalRequest
+	(*ResizeTerminalResponse)(nil),  // 101: paddock.host.v1.ResizeTerminalResponse
+	(*ReadFileRequest)(nil),         // 102: paddock.host.v1.ReadFileRequest
+	(*ReadFileResponse)(nil),        // 103: paddock.host.v1.ReadFileResponse
+	(*ListDirectoryRequest)(nil),    // 104: paddock.host.v1.ListDirectoryRequest
+	(*ListDirectoryResponse)(nil),   // 105: paddock.host.v1.ListDirectoryResponse
+	(*DirectoryEntry)(nil),          // 106: paddock.host.v1.DirectoryEntry
+	(*WriteFileRequest)(nil),        // 107: paddock.host.v1.WriteFileRequest
+	(*WriteFileTarget)(nil),         // 108: paddock.host.v1.WriteFileTarget
+	(*WriteFileResponse)(nil),       // 109: paddock.host.v1.WriteFileResponse
+	(*ForwardRequest)(nil),          // 110: paddock.host.v1.ForwardRequest
+	(*ForwardTarget)(nil),           // 111: paddock.host.v1.ForwardTarget
+	(*ForwardResponse)(nil),         // 112: paddock.host.v1.ForwardResponse
+	(*ForwardOpened)(nil),           // 113: paddock.host.v1.ForwardOpened
+	nil,                             // 114: paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	nil,                             // 115: paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	nil,                             // 116: paddock.host.v1.EgressSecrets.ValuesEntry
+	nil,                             // 117: paddock.host.v1.VolumeList.SizesEntry
+	nil,                             // 118: paddock.host.v1.VolumeList.VersionsEntry
+	nil,                             // 119: paddock.host.v1.GetRecordResponse.MetadataEntry
+	nil,                             // 120: paddock.host.v1.Sandbox.StepUsEntry
+	nil,                             // 121: paddock.host.v1.StateExport.VolumeNamingKeysEntry
+	nil,                             // 122: paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	nil,                             // 123: paddock.host.v1.ExecStart.EnvsEntry
+	(*timestamppb.Timestamp)(nil),   // 124: google.protobuf.Timestamp
+}
 var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	3,   // 0: paddock.host.v1.CreateSandboxRequest.resources:type_name -> paddock.host.v1.Resources
-	113, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	114, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	114, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	115, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
 	20,  // 3: paddock.host.v1.CreateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
 	26,  // 4: paddock.host.v1.CreateSandboxRequest.resolver:type_name -> paddock.host.v1.Resolver
 	27,  // 5: paddock.host.v1.CreateSandboxRequest.probe:type_name -> paddock.host.v1.Probe
@@ -9134,163 +9219,164 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	13,  // 11: paddock.host.v1.CreateSandboxRequest.checkpoint_terms:type_name -> paddock.host.v1.CheckpointTerms
 	33,  // 12: paddock.host.v1.DeleteVolumeResponse.truth:type_name -> paddock.host.v1.HostTruth
 	21,  // 13: paddock.host.v1.Egress.inject:type_name -> paddock.host.v1.InjectRule
-	115, // 14: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
+	116, // 14: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
 	25,  // 15: paddock.host.v1.GetEgressLogResponse.entries:type_name -> paddock.host.v1.EgressLogEntry
-	123, // 16: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
-	123, // 17: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
+	124, // 16: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
+	124, // 17: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
 	28,  // 18: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
 	30,  // 19: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
 	31,  // 20: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
 	29,  // 21: paddock.host.v1.HttpGetProbe.headers:type_name -> paddock.host.v1.HttpHeader
-	46,  // 22: paddock.host.v1.CreateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	47,  // 22: paddock.host.v1.CreateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
 	33,  // 23: paddock.host.v1.CreateSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
 	3,   // 24: paddock.host.v1.HostTruth.allocated:type_name -> paddock.host.v1.Resources
 	3,   // 25: paddock.host.v1.HostTruth.allocatable:type_name -> paddock.host.v1.Resources
-	33,  // 26: paddock.host.v1.DeleteSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	46,  // 27: paddock.host.v1.GetSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	39,  // 28: paddock.host.v1.ListSandboxesRequest.filter:type_name -> paddock.host.v1.SandboxFilter
-	46,  // 29: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
-	43,  // 30: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
-	116, // 31: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
-	117, // 32: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
-	118, // 33: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
-	0,   // 34: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
-	3,   // 35: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
-	123, // 36: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
-	119, // 37: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
-	47,  // 38: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
-	123, // 39: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
-	123, // 40: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
-	50,  // 41: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
-	123, // 42: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
-	46,  // 43: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	33,  // 44: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	22,  // 45: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
-	46,  // 46: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	33,  // 47: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	20,  // 48: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
-	22,  // 49: paddock.host.v1.UpdateSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
-	46,  // 50: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	46,  // 51: paddock.host.v1.ResizeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	33,  // 52: paddock.host.v1.ResizeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	63,  // 53: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
-	33,  // 54: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	123, // 55: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	3,   // 56: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
-	33,  // 57: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	63,  // 58: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
-	46,  // 59: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	33,  // 60: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	73,  // 61: paddock.host.v1.StateFrame.export:type_name -> paddock.host.v1.StateExport
-	74,  // 62: paddock.host.v1.StateFrame.install:type_name -> paddock.host.v1.StateInstall
-	75,  // 63: paddock.host.v1.StateFrame.state:type_name -> paddock.host.v1.SavedState
-	77,  // 64: paddock.host.v1.StateFrame.chunk:type_name -> paddock.host.v1.StateChunk
-	78,  // 65: paddock.host.v1.StateFrame.done:type_name -> paddock.host.v1.StateDone
-	71,  // 66: paddock.host.v1.StateFrame.pack:type_name -> paddock.host.v1.StatePack
-	71,  // 67: paddock.host.v1.StateFrame.ask:type_name -> paddock.host.v1.StatePack
-	71,  // 68: paddock.host.v1.StateFrame.answer:type_name -> paddock.host.v1.StatePack
-	72,  // 69: paddock.host.v1.StatePack.failure:type_name -> paddock.host.v1.StoreFailure
-	1,   // 70: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
-	120, // 71: paddock.host.v1.StateExport.volume_naming_keys:type_name -> paddock.host.v1.StateExport.VolumeNamingKeysEntry
-	121, // 72: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
-	1,   // 73: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
-	123, // 74: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
-	76,  // 75: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
-	123, // 76: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
-	33,  // 77: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
-	72,  // 78: paddock.host.v1.StateDone.failure:type_name -> paddock.host.v1.StoreFailure
-	33,  // 79: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
-	15,  // 80: paddock.host.v1.VerifyStateResponse.damaged_versions:type_name -> paddock.host.v1.ReadOnlyVolume
-	93,  // 81: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
-	90,  // 82: paddock.host.v1.ExecRequest.attach:type_name -> paddock.host.v1.ExecAttach
-	122, // 83: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
-	92,  // 84: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
-	95,  // 85: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
-	96,  // 86: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
-	91,  // 87: paddock.host.v1.ExecResponse.attached:type_name -> paddock.host.v1.ExecAttached
-	92,  // 88: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
-	105, // 89: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
-	123, // 90: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
-	107, // 91: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
-	110, // 92: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
-	112, // 93: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
-	4,   // 94: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
-	6,   // 95: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
-	8,   // 96: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
-	10,  // 97: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
-	34,  // 98: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
-	36,  // 99: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
-	38,  // 100: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
-	40,  // 101: paddock.host.v1.HostService.ListChanges:input_type -> paddock.host.v1.ListChangesRequest
-	48,  // 102: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
-	51,  // 103: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
-	55,  // 104: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
-	57,  // 105: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
-	59,  // 106: paddock.host.v1.HostService.ResizeSandbox:input_type -> paddock.host.v1.ResizeSandboxRequest
-	23,  // 107: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
-	61,  // 108: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
-	64,  // 109: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
-	66,  // 110: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
-	44,  // 111: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
-	16,  // 112: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
-	68,  // 113: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
-	70,  // 114: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
-	81,  // 115: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
-	79,  // 116: paddock.host.v1.HostService.InstallRuntime:input_type -> paddock.host.v1.InstallRuntimeRequest
-	83,  // 117: paddock.host.v1.HostService.VerifyState:input_type -> paddock.host.v1.VerifyStateRequest
-	85,  // 118: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
-	87,  // 119: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
-	89,  // 120: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
-	89,  // 121: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
-	97,  // 122: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
-	99,  // 123: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
-	11,  // 124: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
-	101, // 125: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
-	106, // 126: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
-	103, // 127: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
-	109, // 128: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
-	52,  // 129: paddock.host.v1.HostService.HoldSandbox:input_type -> paddock.host.v1.HoldSandboxRequest
-	5,   // 130: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
-	7,   // 131: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
-	9,   // 132: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
-	32,  // 133: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
-	35,  // 134: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
-	37,  // 135: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
-	42,  // 136: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
-	41,  // 137: paddock.host.v1.HostService.ListChanges:output_type -> paddock.host.v1.ListChangesResponse
-	49,  // 138: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
-	54,  // 139: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
-	56,  // 140: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
-	58,  // 141: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
-	60,  // 142: paddock.host.v1.HostService.ResizeSandbox:output_type -> paddock.host.v1.ResizeSandboxResponse
-	24,  // 143: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
-	62,  // 144: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
-	65,  // 145: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
-	67,  // 146: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
-	45,  // 147: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
-	17,  // 148: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
-	69,  // 149: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
-	70,  // 150: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
-	82,  // 151: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
-	80,  // 152: paddock.host.v1.HostService.InstallRuntime:output_type -> paddock.host.v1.InstallRuntimeResponse
-	84,  // 153: paddock.host.v1.HostService.VerifyState:output_type -> paddock.host.v1.VerifyStateResponse
-	86,  // 154: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
-	88,  // 155: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
-	94,  // 156: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
-	94,  // 157: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
-	98,  // 158: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
-	100, // 159: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
-	12,  // 160: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
-	102, // 161: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
-	108, // 162: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
-	104, // 163: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
-	111, // 164: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
-	53,  // 165: paddock.host.v1.HostService.HoldSandbox:output_type -> paddock.host.v1.HoldSandboxResponse
-	130, // [130:166] is the sub-list for method output_type
-	94,  // [94:130] is the sub-list for method input_type
-	94,  // [94:94] is the sub-list for extension type_name
-	94,  // [94:94] is the sub-list for extension extendee
-	0,   // [0:94] is the sub-list for field type_name
+	34,  // 26: paddock.host.v1.HostTruth.sleepers:type_name -> paddock.host.v1.Sleepers
+	33,  // 27: paddock.host.v1.DeleteSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	47,  // 28: paddock.host.v1.GetSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	40,  // 29: paddock.host.v1.ListSandboxesRequest.filter:type_name -> paddock.host.v1.SandboxFilter
+	47,  // 30: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
+	44,  // 31: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
+	117, // 32: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
+	118, // 33: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
+	119, // 34: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
+	0,   // 35: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
+	3,   // 36: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
+	124, // 37: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
+	120, // 38: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
+	48,  // 39: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
+	124, // 40: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
+	124, // 41: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
+	51,  // 42: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
+	124, // 43: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
+	47,  // 44: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	33,  // 45: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	22,  // 46: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
+	47,  // 47: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	33,  // 48: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	20,  // 49: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
+	22,  // 50: paddock.host.v1.UpdateSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
+	47,  // 51: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	47,  // 52: paddock.host.v1.ResizeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	33,  // 53: paddock.host.v1.ResizeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	64,  // 54: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
+	33,  // 55: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	124, // 56: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	3,   // 57: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
+	33,  // 58: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	64,  // 59: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
+	47,  // 60: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	33,  // 61: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	74,  // 62: paddock.host.v1.StateFrame.export:type_name -> paddock.host.v1.StateExport
+	75,  // 63: paddock.host.v1.StateFrame.install:type_name -> paddock.host.v1.StateInstall
+	76,  // 64: paddock.host.v1.StateFrame.state:type_name -> paddock.host.v1.SavedState
+	78,  // 65: paddock.host.v1.StateFrame.chunk:type_name -> paddock.host.v1.StateChunk
+	79,  // 66: paddock.host.v1.StateFrame.done:type_name -> paddock.host.v1.StateDone
+	72,  // 67: paddock.host.v1.StateFrame.pack:type_name -> paddock.host.v1.StatePack
+	72,  // 68: paddock.host.v1.StateFrame.ask:type_name -> paddock.host.v1.StatePack
+	72,  // 69: paddock.host.v1.StateFrame.answer:type_name -> paddock.host.v1.StatePack
+	73,  // 70: paddock.host.v1.StatePack.failure:type_name -> paddock.host.v1.StoreFailure
+	1,   // 71: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
+	121, // 72: paddock.host.v1.StateExport.volume_naming_keys:type_name -> paddock.host.v1.StateExport.VolumeNamingKeysEntry
+	122, // 73: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	1,   // 74: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
+	124, // 75: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
+	77,  // 76: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
+	124, // 77: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
+	33,  // 78: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
+	73,  // 79: paddock.host.v1.StateDone.failure:type_name -> paddock.host.v1.StoreFailure
+	33,  // 80: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
+	15,  // 81: paddock.host.v1.VerifyStateResponse.damaged_versions:type_name -> paddock.host.v1.ReadOnlyVolume
+	94,  // 82: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
+	91,  // 83: paddock.host.v1.ExecRequest.attach:type_name -> paddock.host.v1.ExecAttach
+	123, // 84: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
+	93,  // 85: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
+	96,  // 86: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
+	97,  // 87: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
+	92,  // 88: paddock.host.v1.ExecResponse.attached:type_name -> paddock.host.v1.ExecAttached
+	93,  // 89: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
+	106, // 90: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
+	124, // 91: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
+	108, // 92: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
+	111, // 93: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
+	113, // 94: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
+	4,   // 95: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
+	6,   // 96: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
+	8,   // 97: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
+	10,  // 98: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
+	35,  // 99: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
+	37,  // 100: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
+	39,  // 101: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
+	41,  // 102: paddock.host.v1.HostService.ListChanges:input_type -> paddock.host.v1.ListChangesRequest
+	49,  // 103: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
+	52,  // 104: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
+	56,  // 105: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
+	58,  // 106: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
+	60,  // 107: paddock.host.v1.HostService.ResizeSandbox:input_type -> paddock.host.v1.ResizeSandboxRequest
+	23,  // 108: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
+	62,  // 109: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
+	65,  // 110: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
+	67,  // 111: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
+	45,  // 112: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
+	16,  // 113: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
+	69,  // 114: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
+	71,  // 115: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
+	82,  // 116: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
+	80,  // 117: paddock.host.v1.HostService.InstallRuntime:input_type -> paddock.host.v1.InstallRuntimeRequest
+	84,  // 118: paddock.host.v1.HostService.VerifyState:input_type -> paddock.host.v1.VerifyStateRequest
+	86,  // 119: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
+	88,  // 120: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
+	90,  // 121: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
+	90,  // 122: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
+	98,  // 123: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
+	100, // 124: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
+	11,  // 125: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
+	102, // 126: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
+	107, // 127: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
+	104, // 128: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
+	110, // 129: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
+	53,  // 130: paddock.host.v1.HostService.HoldSandbox:input_type -> paddock.host.v1.HoldSandboxRequest
+	5,   // 131: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
+	7,   // 132: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
+	9,   // 133: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
+	32,  // 134: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
+	36,  // 135: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
+	38,  // 136: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
+	43,  // 137: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
+	42,  // 138: paddock.host.v1.HostService.ListChanges:output_type -> paddock.host.v1.ListChangesResponse
+	50,  // 139: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
+	55,  // 140: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
+	57,  // 141: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
+	59,  // 142: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
+	61,  // 143: paddock.host.v1.HostService.ResizeSandbox:output_type -> paddock.host.v1.ResizeSandboxResponse
+	24,  // 144: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
+	63,  // 145: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
+	66,  // 146: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
+	68,  // 147: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
+	46,  // 148: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
+	17,  // 149: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
+	70,  // 150: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
+	71,  // 151: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
+	83,  // 152: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
+	81,  // 153: paddock.host.v1.HostService.InstallRuntime:output_type -> paddock.host.v1.InstallRuntimeResponse
+	85,  // 154: paddock.host.v1.HostService.VerifyState:output_type -> paddock.host.v1.VerifyStateResponse
+	87,  // 155: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
+	89,  // 156: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
+	95,  // 157: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
+	95,  // 158: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
+	99,  // 159: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
+	101, // 160: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
+	12,  // 161: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
+	103, // 162: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
+	109, // 163: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
+	105, // 164: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
+	112, // 165: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
+	54,  // 166: paddock.host.v1.HostService.HoldSandbox:output_type -> paddock.host.v1.HoldSandboxResponse
+	131, // [131:167] is the sub-list for method output_type
+	95,  // [95:131] is the sub-list for method input_type
+	95,  // [95:95] is the sub-list for extension type_name
+	95,  // [95:95] is the sub-list for extension extendee
+	0,   // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_paddock_host_v1_host_proto_init() }
@@ -9303,7 +9389,7 @@ func file_paddock_host_v1_host_proto_init() {
 		(*Probe_TcpSocket)(nil),
 		(*Probe_Exec)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[68].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[69].OneofWrappers = []any{
 		(*StateFrame_Export)(nil),
 		(*StateFrame_Install)(nil),
 		(*StateFrame_Index)(nil),
@@ -9316,7 +9402,7 @@ func file_paddock_host_v1_host_proto_init() {
 		(*StateFrame_Ask)(nil),
 		(*StateFrame_Answer)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[87].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[88].OneofWrappers = []any{
 		(*ExecRequest_Start)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_CloseStdin)(nil),
@@ -9325,7 +9411,7 @@ func file_paddock_host_v1_host_proto_init() {
 		(*ExecRequest_Ack)(nil),
 		(*ExecRequest_HangUp)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[92].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[93].OneofWrappers = []any{
 		(*ExecResponse_Started)(nil),
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
@@ -9333,17 +9419,17 @@ func file_paddock_host_v1_host_proto_init() {
 		(*ExecResponse_Attached)(nil),
 		(*ExecResponse_InputAck)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[100].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[104].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[101].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[105].OneofWrappers = []any{
 		(*WriteFileRequest_Target)(nil),
 		(*WriteFileRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[105].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[107].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[106].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[108].OneofWrappers = []any{
 		(*ForwardRequest_Target)(nil),
 		(*ForwardRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[109].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[110].OneofWrappers = []any{
 		(*ForwardResponse_Opened)(nil),
 		(*ForwardResponse_Data)(nil),
 		(*ForwardResponse_Closed)(nil),
@@ -9354,7 +9440,7 @@ func file_paddock_host_v1_host_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_host_v1_host_proto_rawDesc), len(file_paddock_host_v1_host_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   121,
+			NumMessages:   122,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -10,7 +10,6 @@ package hostpb
 
 import (
 	context "context"
-
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -767,143 +766,108 @@ type UnimplementedHostServiceServer struct{}
 func (UnimplementedHostServiceServer) EnsureArtifact(context.Context, *EnsureArtifactRequest) (*EnsureArtifactResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method EnsureArtifact not implemented")
 }
-
 func (UnimplementedHostServiceServer) ReadArtifact(*ReadArtifactRequest, grpc.ServerStreamingServer[ReadArtifactResponse]) error {
 	return status.Error(codes.Unimplemented, "method ReadArtifact not implemented")
 }
-
 func (UnimplementedHostServiceServer) RemoveArtifact(context.Context, *RemoveArtifactRequest) (*RemoveArtifactResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveArtifact not implemented")
 }
-
 func (UnimplementedHostServiceServer) CreateSandbox(context.Context, *CreateSandboxRequest) (*CreateSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateSandbox not implemented")
 }
-
 func (UnimplementedHostServiceServer) DeleteSandbox(context.Context, *DeleteSandboxRequest) (*DeleteSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteSandbox not implemented")
 }
-
 func (UnimplementedHostServiceServer) GetSandbox(context.Context, *GetSandboxRequest) (*GetSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetSandbox not implemented")
 }
-
 func (UnimplementedHostServiceServer) ListSandboxes(context.Context, *ListSandboxesRequest) (*ListSandboxesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSandboxes not implemented")
 }
-
 func (UnimplementedHostServiceServer) ListChanges(context.Context, *ListChangesRequest) (*ListChangesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListChanges not implemented")
 }
-
 func (UnimplementedHostServiceServer) StatSandboxes(context.Context, *StatSandboxesRequest) (*StatSandboxesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StatSandboxes not implemented")
 }
-
 func (UnimplementedHostServiceServer) PauseSandbox(context.Context, *PauseSandboxRequest) (*PauseSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PauseSandbox not implemented")
 }
-
 func (UnimplementedHostServiceServer) ResumeSandbox(context.Context, *ResumeSandboxRequest) (*ResumeSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResumeSandbox not implemented")
 }
-
 func (UnimplementedHostServiceServer) UpdateSandbox(context.Context, *UpdateSandboxRequest) (*UpdateSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpdateSandbox not implemented")
 }
-
 func (UnimplementedHostServiceServer) ResizeSandbox(context.Context, *ResizeSandboxRequest) (*ResizeSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResizeSandbox not implemented")
 }
-
 func (UnimplementedHostServiceServer) GetEgressLog(context.Context, *GetEgressLogRequest) (*GetEgressLogResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetEgressLog not implemented")
 }
-
 func (UnimplementedHostServiceServer) CreateSnapshot(context.Context, *CreateSnapshotRequest) (*CreateSnapshotResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateSnapshot not implemented")
 }
-
 func (UnimplementedHostServiceServer) DeleteSnapshot(context.Context, *DeleteSnapshotRequest) (*DeleteSnapshotResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteSnapshot not implemented")
 }
-
 func (UnimplementedHostServiceServer) ListSnapshots(context.Context, *ListSnapshotsRequest) (*ListSnapshotsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSnapshots not implemented")
 }
-
 func (UnimplementedHostServiceServer) GetRecord(context.Context, *GetRecordRequest) (*GetRecordResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetRecord not implemented")
 }
-
 func (UnimplementedHostServiceServer) DeleteVolume(context.Context, *DeleteVolumeRequest) (*DeleteVolumeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteVolume not implemented")
 }
-
 func (UnimplementedHostServiceServer) RollbackSandbox(context.Context, *RollbackSandboxRequest) (*RollbackSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RollbackSandbox not implemented")
 }
-
 func (UnimplementedHostServiceServer) TransferState(grpc.BidiStreamingServer[StateFrame, StateFrame]) error {
 	return status.Error(codes.Unimplemented, "method TransferState not implemented")
 }
-
 func (UnimplementedHostServiceServer) DropState(context.Context, *DropStateRequest) (*DropStateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DropState not implemented")
 }
-
 func (UnimplementedHostServiceServer) InstallRuntime(grpc.ClientStreamingServer[InstallRuntimeRequest, InstallRuntimeResponse]) error {
 	return status.Error(codes.Unimplemented, "method InstallRuntime not implemented")
 }
-
 func (UnimplementedHostServiceServer) VerifyState(context.Context, *VerifyStateRequest) (*VerifyStateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method VerifyState not implemented")
 }
-
 func (UnimplementedHostServiceServer) ExportRoot(*ExportRootRequest, grpc.ServerStreamingServer[ExportRootResponse]) error {
 	return status.Error(codes.Unimplemented, "method ExportRoot not implemented")
 }
-
 func (UnimplementedHostServiceServer) ReadLogs(*ReadLogsRequest, grpc.ServerStreamingServer[ReadLogsResponse]) error {
 	return status.Error(codes.Unimplemented, "method ReadLogs not implemented")
 }
-
 func (UnimplementedHostServiceServer) Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error {
 	return status.Error(codes.Unimplemented, "method Exec not implemented")
 }
-
 func (UnimplementedHostServiceServer) Attach(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error {
 	return status.Error(codes.Unimplemented, "method Attach not implemented")
 }
-
 func (UnimplementedHostServiceServer) Signal(context.Context, *SignalRequest) (*SignalResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Signal not implemented")
 }
-
 func (UnimplementedHostServiceServer) ResizeTerminal(context.Context, *ResizeTerminalRequest) (*ResizeTerminalResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResizeTerminal not implemented")
 }
-
 func (UnimplementedHostServiceServer) Preload(grpc.ClientStreamingServer[PreloadRequest, PreloadResponse]) error {
 	return status.Error(codes.Unimplemented, "method Preload not implemented")
 }
-
 func (UnimplementedHostServiceServer) ReadFile(*ReadFileRequest, grpc.ServerStreamingServer[ReadFileResponse]) error {
 	return status.Error(codes.Unimplemented, "method ReadFile not implemented")
 }
-
 func (UnimplementedHostServiceServer) WriteFile(grpc.ClientStreamingServer[WriteFileRequest, WriteFileResponse]) error {
 	return status.Error(codes.Unimplemented, "method WriteFile not implemented")
 }
-
 func (UnimplementedHostServiceServer) ListDirectory(context.Context, *ListDirectoryRequest) (*ListDirectoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListDirectory not implemented")
 }
-
 func (UnimplementedHostServiceServer) Forward(grpc.BidiStreamingServer[ForwardRequest, ForwardResponse]) error {
 	return status.Error(codes.Unimplemented, "method Forward not implemented")
 }
-
 func (UnimplementedHostServiceServer) HoldSandbox(*HoldSandboxRequest, grpc.ServerStreamingServer[HoldSandboxResponse]) error {
 	return status.Error(codes.Unimplemented, "method HoldSandbox not implemented")
 }

@@ -65,6 +65,8 @@ type Transition struct {
 
 	Move Move `json:"move,omitzero"`
 
+	Evicted bool `json:"evicted,omitempty"` // see Sandbox.Evicted
+
 	Idle    bool  `json:"idle,omitempty"`     // see Sandbox.Idle
 	UsageUS int64 `json:"usage_us,omitempty"` // end of the usage interval that the last idle pause closed
 }

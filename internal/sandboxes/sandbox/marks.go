@@ -39,7 +39,7 @@ func (s *Sandbox) End(cause Cause, reason string) {
 
 // StayPaused makes an ordinary pause of a paused sandbox, as if cause had paused it.
 func (s *Sandbox) StayPaused(cause Cause) {
-	s.Lifecycle.Pending, s.ExpiresAt = Transition{Cause: cause, PausedBy: cause, Loss: s.Loss()}, time.Time{}
+	s.Lifecycle.Pending, s.ExpiresAt = Transition{Cause: cause, PausedBy: cause, Loss: s.Loss(), Evicted: s.Evicted()}, time.Time{}
 }
 
 // MarkDamaged records damage that a check has found in a sleeping sandbox. Its timeout must not delete what is intact.
@@ -89,8 +89,22 @@ func (s *Sandbox) Detach(c Copy) {
 	l.Pending, l.WithMemory, l.SavedBytes = t, c.WithMemory, c.Bytes
 }
 
+// Evictable reports whether the sandbox may leave its host for its durable copy. A loss keeps it there: the host may
+// have what a recovery needs, and the next resume must report it.
+func (s Sandbox) Evictable() bool {
+	return s.State == Paused && s.HostID != "" && !s.Moving() && s.Loss() == LossNone
+}
+
+// Evict takes an Evictable sandbox from its host. Unlike Detach, it changes neither what wakes it nor its expiry.
+func (s *Sandbox) Evict() {
+	s.Reason = "evicted from host " + string(s.HostID) + " to the object store"
+	s.HostID, s.Lifecycle.Pending.Evicted = "", true
+}
+
 // Reinstalled records that a host has installed the sandbox's durable copy, which has none of its earlier damage.
-func (s *Sandbox) Reinstalled() { s.Reason, s.Lifecycle.Pending.Loss = "", LossNone }
+func (s *Sandbox) Reinstalled() {
+	s.Reason, s.Lifecycle.Pending.Loss, s.Lifecycle.Pending.Evicted = "", LossNone, false
+}
 
 // WantedFor is how long a call that waits for a wake-up holds off the sandbox's expiry, unless it renews that. It is
 // also the time that the call gets in a sandbox whose expiry has passed meanwhile.

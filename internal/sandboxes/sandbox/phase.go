@@ -61,7 +61,7 @@ var Phases = []PhaseRule{
 	{PhaseRunning, ChargeAll, true, WakeNever, "It runs."},
 	{PhaseRollingBack, ChargeAll, false, WakeNever, "It is returning to a snapshot."},
 	{PhaseIdling, ChargeAll, true, WakeAlways, "An idle pause is saving it."},
-	{PhaseIdle, ChargeSpace, true, WakeAlways, "It sleeps in an idle pause."},
+	{PhaseIdle, ChargeSpace, true, WakeAlways, "It sleeps in an idle pause, on its host or evicted to the object store."},
 	{PhaseIdleMoving, ChargeSpace, true, WakeAlways, "A drain moves it while it sleeps. Calls wait."},
 	{PhaseWaking, ChargeAll, true, WakeAlways, "A use is ending its idle pause."},
 	{PhaseMoving, ChargeAll, false, WakeNever, "A drain has paused it, and will resume it. Calls wait."},
@@ -141,6 +141,9 @@ func (s Sandbox) MovingFrom() host.ID { return host.ID(s.Lifecycle.Pending.Move.
 
 // Detached reports whether only the sandbox's durable copy exists. A drain may still be moving it.
 func (s Sandbox) Detached() bool { return s.State == Paused && s.HostID == "" }
+
+// Evicted reports whether the sandbox is Detached because its host needed the disk space. It may be idle.
+func (s Sandbox) Evicted() bool { return s.Detached() && s.Lifecycle.Pending.Evicted }
 
 // Ended reports whether the sandbox is terminating or terminated.
 func (s Sandbox) Ended() bool { return s.State == Terminating || s.State == Terminated }

@@ -50,6 +50,7 @@ type Progress struct {
 	HasRoom    bool // the queue has let it go ahead
 	Moves      int
 	NoTarget   bool // no other host can take the sandbox
+	Reclaimed  bool // StepReclaim was taken
 	Verified   bool // StepRepair was taken
 	Intact     bool // and left no damage
 	Discarded  bool // it has tried to replace damaged state
@@ -77,6 +78,7 @@ const (
 	StepRepair    Step = "repair"  // verify its state on its host, and repair that from current copies
 	StepDiscard   Step = "discard" // give up damaged state for the durable copy
 	StepMove      Step = "move"
+	StepReclaim   Step = "reclaim" // evict other paused sandboxes, if it lacks only their disk space
 	StepStart     Step = "start"
 	StepRetry     Step = "retry"   // call a busy host again
 	StepConfirm   Step = "confirm" // ask the host whether it has stopped the sandbox
@@ -186,6 +188,8 @@ func (c Call) afterObstacle(s Sandbox, p Progress) Step {
 		return StepMove
 	case !failed && c.Wakes(s):
 		return StepQueue
+	case p.Obstacle == HostIsFull && !p.Reclaimed:
+		return StepReclaim
 	}
 	return StepFail
 }

@@ -26,6 +26,8 @@ func walk(s sandbox.Sandbox, c sandbox.Call, durable bool, obstacle sandbox.Obst
 			}
 		case sandbox.StepRepair:
 			p.Verified = true
+		case sandbox.StepReclaim:
+			p.Reclaimed = true
 		case sandbox.StepDiscard:
 			p.Discarded, p.Stranded, p.Obstacle = true, true, sandbox.NoObstacle
 		case sandbox.StepMove:

@@ -69,6 +69,7 @@ const (
 	OnRollbackFailed     Event = "rollback_void"
 	OnRollbackPaused     Event = "rollback_kept"
 	OnMoved              Event = "moved"
+	OnEvicted            Event = "evicted"
 	OnHostLost           Event = "host_lost"
 	OnTerminateRequested Event = "end_asked"
 	OnGone               Event = "gone"
@@ -97,6 +98,7 @@ var Machine = fsm.Must(fsm.Spec[State, Event, fsm.None]{
 		{On: OnRollbackFailed, From: []State{RollingBack}, To: Running, Why: "the operation failed; the sandbox is still running"},
 		{On: OnRollbackPaused, From: []State{RollingBack}, To: Paused, Why: "the snapshot's state was restored, but the sandbox failed to start from it"},
 		{On: OnMoved, From: []State{Paused}, To: Paused, Why: "another host has installed its durable copy"},
+		{On: OnEvicted, From: []State{Paused}, To: Paused, Why: "its host needed the disk space, and it has a verified durable copy"},
 		{On: OnHostLost, From: []State{Running, Pausing, Paused, Resuming, RollingBack}, To: Paused, Why: "its host was removed or has lost it, and it has a durable copy"},
 		{On: OnTerminateRequested, From: []State{Allocating, Starting, Running, Pausing, Paused, Resuming, RollingBack, Terminating}, To: Terminating, Why: "requested, or a transitional state timed out"},
 		{On: OnGone, From: []State{Terminating}, To: Terminated},

@@ -266,6 +266,9 @@ func (c *cycle) sandboxLimit(i int) int64 {
 }
 
 func underLimit(c *cycle, m uint64) uint64 {
+	if c.req.WakeBytes > 0 {
+		return m // a paused sandbox does not count
+	}
 	if l := &c.s.limits; l.SandboxShare == 1 && len(l.MaxByType) == 0 {
 		if n := c.p.maxSandboxes + c.h.maxOpen; n < c.p.minSandboxLimit && (n < l.MaxSandboxes || l.MaxSandboxes == 0) {
 			return m
@@ -314,7 +317,7 @@ func createsBelow(c *cycle, m uint64) uint64 {
 // fits returns the hosts in m that have at least the requested amount free in one dimension.
 func (c *cycle) fits(dim int, m uint64) uint64 {
 	p, h, requested := c.p, c.h, c.requested[dim]
-	if c.degraded && c.s.limits.DegradedReserve > 0 {
+	if c.degraded && c.s.limits.DegradedReserve > 0 || dim == dimDisk && c.req.concernsWakeRoom() {
 		return filterLanes(m, func(i int) bool { return requested <= c.available(dim, i) })
 	}
 	switch {
@@ -346,8 +349,17 @@ func (c *cycle) available(dim, i int) int64 {
 	if c.degraded {
 		n -= int64(float64(c.p.allocatable[dim][i]) * c.s.limits.DegradedReserve)
 	}
+	if dim == dimDisk && c.req.concernsWakeRoom() {
+		room := clampAmount(c.p.hosts[i].Sleepers.WakeRoom) // which free excludes
+		if n += room; !c.req.Wake {
+			n -= max(room, clampAmount(c.req.WakeBytes))
+		}
+	}
 	return n
 }
+
+// concernsWakeRoom reports whether r has another claim to a host's disk than a create.
+func (r *Request) concernsWakeRoom() bool { return r.Wake || r.WakeBytes > 0 }
 
 func resourceFilter(dim int, name, unit string) filter {
 	return filter{
@@ -355,7 +367,7 @@ func resourceFilter(dim int, name, unit string) filter {
 		direct:   true,
 		pass: func(c *cycle, m uint64) uint64 {
 			if c.requested[dim] == 0 && c.req.Direct != "" {
-				return m // a wake-up needs no disk, even if its host has less than it has promised
+				return m // a wake-up that has kept its disk needs none, even if its host has less than it has promised
 			}
 			return c.fits(dim, m)
 		},

@@ -261,6 +261,14 @@ func (l *Ledger) Reserved(id host.ID) host.Resources {
 	return l.byHost[id].resources
 }
 
+// Has reports whether a sandbox has a reservation.
+func (l *Ledger) Has(id sandbox.ID) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, ok := l.open[id]
+	return ok
+}
+
 // Len returns the number of reservations.
 func (l *Ledger) Len() int {
 	l.mu.Lock()

@@ -90,6 +90,7 @@ func (p *page) put(i int, h *host.Record) {
 	p.local[i] = orHeartbeat(h.Usage.LocalMetricAt, p.heartbeat[i])
 	p.meta[i] = orHeartbeat(h.Usage.MetadataAt, p.heartbeat[i])
 	allocatable, used := amounts(h.Allocatable), amounts(h.Allocated)
+	used[dimDisk] = clampAmount(used[dimDisk]) + clampAmount(h.Sleepers.WakeRoom)
 	for d := range dims {
 		all := clampAmount(allocatable[d])
 		p.allocatable[d][i], p.free[d][i], p.reciprocal[d][i] = all, all-clampAmount(used[d]), 0

@@ -45,6 +45,11 @@ type Request struct {
 	Pin          host.ID   // the host that has the volumes' data; unlike Direct, all filters apply
 	Exclude      []host.ID // hosts where this request already failed
 	Breakers     *Breakers // may be nil
+	// Wake lets a resume use the disk space that creates leave free; see host.Sleepers.
+	Wake bool `json:",omitempty"`
+	// WakeBytes is the disk space that a sandbox which stays paused will need to resume. It must be free, but the
+	// paused sandboxes of a host share it, so it is not reserved.
+	WakeBytes int64 `json:",omitempty"`
 	// Replaces is a reservation that has kept room for this request. The decision releases it first.
 	Replaces sandbox.ID `json:"-"`
 	// Unfit returns why a host cannot restore the saved state that the sandbox starts from, or "". It may be nil.

@@ -28,6 +28,10 @@ const StepNames = 42
 // again after a delete, and can read neither copies with areas nor packs with keys of their own.
 const StepSharedCopies = 43
 
+// StepEviction is the migration that came with the eviction of paused sandboxes. Version 0.4.0 would not wait for
+// room to wake one, and would let it expire during an outage.
+const StepEviction = 44
+
 // Installation is the row that every database has.
 type Installation struct {
 	ID     string

@@ -52,7 +52,7 @@ func extendExpiries[ID ~string](ctx context.Context, tx *store.Tx, ids []ID, use
 
 // ExpiryFilter selects among the sandboxes whose timeout has passed.
 type ExpiryFilter struct {
-	StaleBefore   time.Time // skips those that run on a host with no heartbeat since
+	StaleBefore   time.Time // skips those whose host has sent no heartbeat since, and evicted ones if all hosts have not
 	DeadlinesOnly bool      // only running or idle E2B sandboxes
 	// SuspendedSince skips earlier timeouts while deletion is suspended, so that those that wait are not read again.
 	SuspendedSince time.Time
@@ -81,6 +81,7 @@ func ListExpired(ctx context.Context, tx *store.Tx, f ExpiryFilter) ([]sandbox.S
 	w.AndIf(f.DeadlinesOnly, hasDeadline, e2bOptions, cubeOption)
 	w.And("(state <> ? OR "+isIdle+")", string(sandbox.Paused))
 	w.And("(state NOT IN (?, ?) OR host_id NOT IN (SELECT id FROM host WHERE heard_us < ?))", string(sandbox.Running), string(sandbox.Paused), f.StaleBefore.UnixMicro())
+	w.And("(state <> ? OR LENGTH(host_id) > 0 OR COALESCE((SELECT MAX(heard_us) FROM host), ?) >= ?)", string(sandbox.Paused), f.StaleBefore.UnixMicro(), f.StaleBefore.UnixMicro())
 	list, err := store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox`+tx.ByIndex("sandbox_due")+w.SQL()+` LIMIT ?`, append(w.Args, f.Limit)...)
 	slices.SortStableFunc(list, func(a, b sandbox.Sandbox) int { return a.ChangedAt.Compare(b.ChangedAt) })
 	return list, err
@@ -120,9 +121,14 @@ func RestartIdleTimers(ctx context.Context, tx *store.Tx, id host.ID) error {
 }
 
 // ApplyReturn calls ExtendExpiry with the time of RestartIdleTimers for some sandboxes of a host, and returns how many
-// it changed. It must precede their expiry. It leaves out those whose timeout was set since.
+// it changed. It must precede their expiry. It leaves out those whose timeout was set since. For sandboxes on no host,
+// the host that reported last stands in, since its return also follows an outage of the masters or the database.
 func ApplyReturn(ctx context.Context, tx *store.Tx, on host.ID, rows ...sandbox.Sandbox) (extended int64, _ error) {
-	us, _, err := store.First(ctx, tx, store.ScanValue[int64], `SELECT returned_us FROM host WHERE id = ?`, []byte(on))
+	which, args := `WHERE id = ?`, []any{[]byte(on)}
+	if on == "" {
+		which, args = `ORDER BY heard_us DESC LIMIT 1`, nil
+	}
+	us, _, err := store.First(ctx, tx, store.ScanValue[int64], `SELECT returned_us FROM host `+which, args...)
 	if err != nil {
 		return 0, err
 	}

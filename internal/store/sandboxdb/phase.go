@@ -16,6 +16,9 @@ const (
 	// HasIdleMark is Sandbox.Idle for a row that is known to be paused.
 	HasIdleMark = `(INSTR(wish, '"idle":true') > 0)`
 
+	// HasEvictedMark is Sandbox.Evicted for a row that is known to be paused on no host.
+	HasEvictedMark = `(INSTR(wish, '"evicted":true') > 0)`
+
 	isIdle = `(` + inPause + ` AND ` + HasIdleMark + `)`
 	// chargesOnlySpace matches the phases with sandbox.ChargeSpace.
 	chargesOnlySpace = `(state = 'paused' AND (` + HasIdleMark + ` OR NOT (` + hasMove + `)))`

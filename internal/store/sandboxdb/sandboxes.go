@@ -240,7 +240,7 @@ func FinishTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on s
 		u.Set = append(u.Set, store.Column{Name: "ended_paused", Value: true})
 		next.Stored.EndedPaused = true
 	}
-	if on == sandbox.OnMoved { // its new host's last return does not apply to it
+	if on == sandbox.OnMoved || on == sandbox.OnEvicted { // another host's last return does not apply to it
 		u.Set = append(u.Set, store.Column{Name: "timeout_set_us", Value: tx.Now.UnixMicro()})
 	}
 	if took := createDuration(tx, s, on); took != 0 {

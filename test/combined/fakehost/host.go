@@ -53,6 +53,7 @@ type Host struct {
 	mu        sync.Mutex // held during each unary call
 	revision  int64
 	mark      host.Mark
+	quota     host.Quota        // a limit of the disk, if it has one, leaves no room for paused sandboxes
 	artifacts map[string]string // SHA-256 by ID
 	sandboxes map[string]*sandbox
 	snapshots map[string]*snapshot
@@ -139,6 +140,7 @@ func (h *Host) sendHeartbeats(ctx context.Context) {
 		registered, last = !errors.Is(err, fault.HostUnknown), status
 		h.mu.Lock()
 		h.mark = cmp.Or(answer.Mark, h.mark)
+		h.quota = *cmp.Or(answer.Quota, &h.quota)
 		h.mu.Unlock()
 	}
 }
@@ -167,6 +169,7 @@ func (h *Host) status() roleapi.HostStatusRequest {
 	r := roleapi.HostStatusRequest{
 		Ready: true, Revision: h.revision, Allocated: h.used(), Sandboxes: int(h.used().Slots), Artifacts: slices.Collect(maps.Keys(h.artifacts)),
 		HostOrigin: roleapi.HostOrigin{Machine: host.Machine(h.o.ID + "/boot"), Mark: h.mark, HasData: len(h.artifacts) > 0}, Idle: map[string]int64{},
+		Sleepers: h.sleepers(), Disk: h.o.ID, Allocatable: new(h.allocatable()), QuotaRevision: h.quota.Revision,
 	}
 	for id, s := range h.sandboxes {
 		if s.idle() {
@@ -180,11 +183,30 @@ func (h *Host) capacity() host.Resources {
 	return host.Resources{MilliCPU: 64_000, MemBytes: 64 << 30, DiskBytes: 1 << 40, Slots: h.o.Slots}
 }
 
+func (h *Host) allocatable() host.Resources {
+	r, _ := h.quota.Apply(h.capacity(), 0)
+	return r
+}
+
+func (h *Host) sleepers() (all host.Sleepers) {
+	for _, s := range h.sandboxes {
+		if !s.running() {
+			all.Bytes, all.WakeRoom = all.Bytes+savedBytes, max(all.WakeRoom, s.Info.GetResources().GetDiskBytes()-savedBytes)
+		}
+	}
+	if h.quota.DiskBytes != nil {
+		all.Excess = all.Bytes
+	}
+	return all
+}
+
 func (h *Host) used() (sum host.Resources) {
 	for _, s := range h.sandboxes {
 		r := s.Info.GetResources()
-		if sum.DiskBytes += r.GetDiskBytes(); s.running() {
-			sum = sum.Add(host.Resources{MilliCPU: r.GetMilliCpu(), MemBytes: r.GetMemBytes(), Slots: 1})
+		if s.running() {
+			sum = sum.Add(host.Resources{MilliCPU: r.GetMilliCpu(), MemBytes: r.GetMemBytes(), DiskBytes: r.GetDiskBytes(), Slots: 1})
+		} else {
+			sum.DiskBytes += savedBytes
 		}
 	}
 	return sum
@@ -195,7 +217,11 @@ func (h *Host) usage() *hostpb.HostTruth {
 		return &hostpb.Resources{MilliCpu: r.MilliCPU, MemBytes: r.MemBytes, DiskBytes: r.DiskBytes, Slots: r.Slots}
 	}
 	h.revision++
-	return &hostpb.HostTruth{Revision: h.revision, Allocated: message(h.used()), Allocatable: message(h.capacity()), Sandboxes: int32(h.used().Slots)}
+	s := h.sleepers()
+	return &hostpb.HostTruth{
+		Revision: h.revision, Allocated: message(h.used()), Allocatable: message(h.allocatable()), Sandboxes: int32(h.used().Slots),
+		Sleepers: &hostpb.Sleepers{WakeRoom: s.WakeRoom, Bytes: s.Bytes, Excess: s.Excess},
+	}
 }
 
 func (h *Host) admit() error {

@@ -43,6 +43,8 @@ type Options struct {
 	Shared bool
 	// Env has settings for all processes. They override the cluster's own.
 	Env []string
+	// Disk, such as "2G", gives each host an ext4 file system of that size, which Host.Wipe cannot erase.
+	Disk string
 }
 
 // Cluster is a running installation.
@@ -107,6 +109,9 @@ func New(tb testing.TB, o Options) *Cluster {
 
 	c.Master, c.Center = c.Role("master", storage...), c.Role("templatecenter", storage...)
 	for i, name := range names {
+		if o.Disk != "" {
+			c.mountDisk(filepath.Join(c.Dir, name), o.Disk)
+		}
 		c.Hosts = append(c.Hosts, c.newHost(name, i))
 	}
 	for _, h := range c.Hosts {

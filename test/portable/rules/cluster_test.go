@@ -24,7 +24,11 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T) *cluster {
-	c := &cluster{t: t, Cluster: rig.New(t, rig.Options{Hosts: 2, Env: []string{"PADDOCK_DURABLE_STATE=off", "PADDOCK_MAX_SANDBOXES=2"}})}
+	return startCluster(t, rig.Options{Hosts: 2, Env: []string{"PADDOCK_DURABLE_STATE=off", "PADDOCK_MAX_SANDBOXES=2"}})
+}
+
+func startCluster(t *testing.T, o rig.Options) *cluster {
+	c := &cluster{t: t, Cluster: rig.New(t, o)}
 	var err error
 	c.db, err = store.Open(t.Context(), store.Options{DSN: "sqlite:" + filepath.Join(c.Dir, "control", "paddock.db")})
 	c.Check(err)

@@ -99,11 +99,14 @@ func contents(m backup.Manifest) string {
 	if m.Database {
 		what = "the database and files"
 	}
-	var awake string
+	var notes string
 	if n := len(m.AsOfLastPause); n > 0 {
-		awake = fmt.Sprintf(", of which as of their last pause: %d", n)
+		notes = fmt.Sprintf(", of which as of their last pause: %d", n)
 	}
-	return fmt.Sprintf("%s (sandboxes: %d%s, snapshots: %d, volumes: %d, durable copies: %d)", what, m.Sandboxes, awake, m.Snapshots, m.Volumes, m.DurableCopies)
+	if m.Evicted > 0 {
+		notes += fmt.Sprintf(", evicted to the object store: %d", m.Evicted)
+	}
+	return fmt.Sprintf("%s (sandboxes: %d%s, snapshots: %d, volumes: %d, durable copies: %d)", what, m.Sandboxes, notes, m.Snapshots, m.Volumes, m.DurableCopies)
 }
 
 func warnOmitted(a *cli.App, m backup.Manifest) {

@@ -118,6 +118,9 @@ func printHost(w io.Writer, h *client.Host) {
 	}{{"capacity", h.Capacity}, {"allocatable", h.Allocatable}, {"allocated", h.Allocated}} {
 		line(f.name, "%dm CPU, %d MiB memory, %d MiB disk, %d sandboxes", f.value.MilliCPU, f.value.MemBytes>>20, f.value.DiskBytes>>20, f.value.Slots)
 	}
+	if h.WakeRoomBytes > 0 {
+		line("wake_room", "%d MiB disk", h.WakeRoomBytes>>20)
+	}
 	line("sandboxes", "%d", h.Sandboxes)
 	if h.Quarantined > 0 {
 		line("quarantined", "%d", h.Quarantined)

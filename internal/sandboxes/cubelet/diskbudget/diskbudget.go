@@ -33,6 +33,8 @@ type Account struct {
 	Pauses     int64 // what pausing all running sandboxes in turn would take now, beyond their reservations
 	Largest    int64 // writable layer of a running sandbox, of which a pause needs a copy
 	WorstPause int64 // the largest saved state that a running sandbox can come to have
+
+	WakeRoom int64 // the most that a paused sandbox needs for its resume, beyond its reservation
 }
 
 // pool is the space that nothing but sandboxes, snapshots and volumes occupies. Their writes and
@@ -46,12 +48,18 @@ func (a Account) CopyRoom() int64 { return min(a.Largest, a.pool()/4, maxGrowthR
 // headroom is the part of the pool that admission never gives away.
 func (a Account) headroom() int64 { return HostReserve + max(a.Pauses, a.CopyRoom()) }
 
-// Spare is the free space that snapshots and autosaves may take.
-func (a Account) Spare() int64 { return a.Free - max(MinFree, a.Unwritten+a.headroom()) }
+// Spare is the free space that snapshots and prepared images may take.
+func (a Account) Spare() int64 { return a.Free - max(MinFree, a.Unwritten+a.headroom()+a.WakeRoom) }
+
+// WhileAwake returns the account for what a sandbox keeps only while it runs. Like its resume, that may use WakeRoom.
+func (a Account) WhileAwake() Account {
+	a.WakeRoom = 0
+	return a
+}
 
 // Reserved is the part of Free that templates and caches must leave.
 func (a Account) Reserved() int64 {
-	return a.Unwritten + MinFree + max(a.Pauses, min(a.WorstPause, a.pool()/3, maxGrowthRoom))
+	return a.Unwritten + a.WakeRoom + MinFree + max(a.Pauses, min(a.WorstPause, a.pool()/3, maxGrowthRoom))
 }
 
 // PauseRoom is the free space for a memory image that exceeds its reservation. It includes a quarter of the
@@ -73,6 +81,13 @@ func (a Account) Allocatable(quota *int64) int64 {
 		limit = *quota
 	}
 	return max(0, min(limit, a.pool()-a.headroom()))
+}
+
+// Excess returns how many of the bytes of paused sandboxes should leave a host that has spare bytes left for creates.
+// The aim is room for another sandbox as large as the largest paused one, and at least a tenth of the disk. They may
+// keep another tenth, since evicting less than that gains little and slows every wake-up.
+func Excess(bytes, allocatable, spare, largest int64) int64 {
+	return max(0, min(max(largest, allocatable/10)-spare, bytes-allocatable/10))
 }
 
 // Problem returns why the disk of dir cannot take need more bytes, or "".

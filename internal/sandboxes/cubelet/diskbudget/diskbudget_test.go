@@ -32,3 +32,28 @@ func TestBelowTheFloorOnlyPausesHaveRoom(t *testing.T) {
 		t.Errorf("%d bytes are allocatable, %d spare, and %d for a pause", a.Allocatable(nil), a.Spare(), a.PauseRoom())
 	}
 }
+
+func TestSnapshotsAndCachesLeaveRoomToWake(t *testing.T) {
+	without := Account{Free: 10 << 30}
+	a := Account{Free: 10 << 30, WakeRoom: 4 << 30}
+	if without.Spare()-a.Spare() < 3<<30 || a.Reserved()-without.Reserved() != 4<<30 {
+		t.Errorf("%d MiB are spare, and %d reserved", a.Spare()>>20, a.Reserved()>>20)
+	}
+	if a.WhileAwake().Spare() != without.Spare() || a.PauseRoom() != without.PauseRoom() || a.Allocatable(nil) != without.Allocatable(nil) {
+		t.Error("autosaves, pauses or resumes cannot use the room")
+	}
+}
+
+func TestExcess(t *testing.T) {
+	for _, c := range []struct{ bytes, spare, largest, want int64 }{
+		{bytes: 800, spare: 100, largest: 50, want: 0},
+		{bytes: 800, spare: 40, largest: 50, want: 60},
+		{bytes: 600, spare: 100, largest: 250, want: 150},
+		{bytes: 130, spare: -200, largest: 250, want: 30},
+		{bytes: 90, spare: -200, largest: 250, want: 0}, // running sandboxes have filled it
+	} {
+		if got := Excess(c.bytes, 1000, c.spare, c.largest); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}

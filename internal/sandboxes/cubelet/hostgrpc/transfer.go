@@ -34,7 +34,11 @@ func (s *Server) DropState(ctx context.Context, r *hostpb.DropStateRequest) (*ho
 	if sandbox.CheckID(r.GetId()) != nil && sandbox.CheckVolumeID(r.GetId()) != nil {
 		return nil, serve.GRPCError(fault.New(fault.InvalidInput, "%.128q is not the ID of a sandbox or volume", r.GetId()))
 	}
-	err := s.c.DropState(ctx, r.GetId(), r.GetGeneration())
+	drop := s.c.DropState
+	if r.GetEvicted() {
+		drop = s.c.DropEvicted
+	}
+	err := drop(ctx, r.GetId(), r.GetGeneration())
 	return &hostpb.DropStateResponse{Truth: s.c.Usage()}, serve.GRPCError(err)
 }
 

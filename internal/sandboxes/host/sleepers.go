@@ -1,0 +1,17 @@
+package host
+
+// PausedDisk is what a paused sandbox reserves on its host.
+type PausedDisk string
+
+// The values of PausedDisk.
+const (
+	ReserveSaved PausedDisk = "saved" // its saved state
+	ReserveFull  PausedDisk = "full"  // at least its writable layer's size
+)
+
+// Sleepers describes the disk space of a host's paused sandboxes. It is zero without ReserveSaved.
+type Sleepers struct {
+	WakeRoom int64 `json:"wake_room,omitempty"` // bytes of the free space that only a resume may take
+	Bytes    int64 `json:"bytes,omitempty"`     // what their eviction would free, with their volumes and cached templates
+	Excess   int64 `json:"excess,omitempty"`    // the part of bytes that the host needs back
+}
