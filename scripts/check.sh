@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Static checks: formatting, generated code, compatibility, linters, vulnerabilities.
 . "$(dirname "$0")/lib.sh"
+. "$ROOT/scripts/programs.sh"
 cd "$ROOT"
 PATH=$TOOLS/node_modules/.bin:$PATH
 # The flags of `make build`, so that the linters find its packages in the build cache.
@@ -51,6 +52,12 @@ examples() (
 		PYTHONPATH=$TOOLS/e2b-python mypy --strict --cache-dir "$ROOT/.cache/mypy" examples/python &&
 		prettier --check --config web/.prettierrc.json examples/*/main.js && eslint --config web/eslint.config.js examples/{javascript,playwright}
 )
+python_sdk() (
+	cd sdk/python
+	PATH=$TOOLS/python/bin:$PATH
+	PYTHONPATH=$TOOLS/docs "$PYTHON" tools/generate.py --check && ruff check --no-cache && ruff format --no-cache --diff &&
+		PYTHONPATH=$TOOLS/sdk-python mypy --cache-dir "$ROOT/.cache/mypy-sdk"
+)
 generated_client() (
 	out=$(mktemp -d)
 	trap 'rm -rf "$out"' EXIT
@@ -63,6 +70,7 @@ quiet "format" formatted
 quiet "shards" scripts/shards.sh check
 quiet "Python" interpreter
 quiet "Python tests" python_tests
+quiet "Python SDK" python_sdk
 quiet "manual" manual
 quiet "workflows" actionlint .github/workflows/*.yml examples/ci/{github,gitea}.yml
 quiet "generated code" generated

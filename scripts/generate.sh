@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Writes generated code and generated documents.
 . "$(dirname "$0")/lib.sh"
+. "$ROOT/scripts/programs.sh"
 cd "$ROOT"
 PATH=$TOOLS/node_modules/.bin:$PATH
 buf lint
@@ -14,3 +15,5 @@ buf generate
 UPDATE=1 CGO_ENABLED=0 quiet "documents" go test -trimpath -vet=off -count=1 -run 'Document|Diagram|^Test(Descriptors|Reference|MetricsDoc)$' \
 	./internal/{fault,platform/config,master,templates/{template,templatecenter},sandboxes/{sandbox,scheduler,cubelet},workspaces/{workspace,workspacehttp}} \
 	./control/controlpb ./cmd/paddock ./test/compat
+# After the OpenAPI documents, which it reads. The site generator's packages include PyYAML.
+PATH=$TOOLS/python/bin:$PATH PYTHONPATH=$TOOLS/docs quiet "Python SDK" "$PYTHON" sdk/python/tools/generate.py

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the release files into DIST (default dist/), with their SHA256SUMS.
-# usage: package.sh [deb] [rpm] [tar] [microvm] [image] [chart] [sbom] [clients]; the default is all of them.
+# usage: package.sh [deb] [rpm] [tar] [microvm] [image] [chart] [sbom] [clients] [python]; the default is all of them.
 # See stage.sh for VERSION, ARCH and BIN. IMAGE_NAME is the image's repository.
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
@@ -12,14 +12,14 @@ if [ $# = 0 ]; then
 	kinds=(deb rpm tar chart sbom)
 	! has_microvm || kinds+=(microvm)
 	if has_image; then kinds+=(image); else say "skipping the image, which must be built on an $ARCH machine"; fi
-	[ "$ARCH" != "$native" ] || kinds+=(clients)
+	[ "$ARCH" != "$native" ] || kinds+=(clients python)
 fi
 for kind in "${kinds[@]}"; do
 	case $kind in
-	deb | rpm | tar | chart | sbom | clients) ;;
+	deb | rpm | tar | chart | sbom | clients | python) ;;
 	microvm) has_microvm || die "the microvm package is only for amd64, and must be built on such a machine" ;;
 	image) has_image || die "the image for $ARCH must be built on an $ARCH machine" ;;
-	*) die "usage: package.sh [deb] [rpm] [tar] [microvm] [image] [chart] [sbom] [clients]" ;;
+	*) die "usage: package.sh [deb] [rpm] [tar] [microvm] [image] [chart] [sbom] [clients] [python]" ;;
 	esac
 done
 image_name=${IMAGE_NAME:-localhost/paddock}
@@ -103,6 +103,11 @@ make_clients() {
 	client darwin arm64
 	client darwin amd64
 	client windows amd64
+}
+
+make_python() {
+	"$ROOT/scripts/python-wheel.sh" "$out" "$VERSION"
+	rm -f "$dist"/paddock_sandbox-*.whl
 }
 
 # make_sbom reads the modules from the programs, and the console's packages from their lock file.
@@ -206,5 +211,5 @@ for name in paddock paddock-microvm; do
 	find "$dist" -maxdepth 1 -type f -name "${name}[-_][0-9]*" ! -name "${name}[-_]${VERSION}[-_.]*" -delete
 done
 mv -f "$out"/* "$dist/"
-(cd "$dist" && shopt -s nullglob && sha256sum paddock{,-microvm}[-_][0-9]* >SHA256SUMS)
+(cd "$dist" && shopt -s nullglob && sha256sum paddock{,-microvm,_sandbox}[-_][0-9]* >SHA256SUMS)
 say "wrote Paddock $VERSION to $dist"

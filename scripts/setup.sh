@@ -9,6 +9,7 @@
 #   release: the newest release; releases: all of them; mysql: MySQL 8; builds: the image with build tools
 #   kernels: the packages of the code interpreter with R and Java
 #   compilers: the packages of `base --with build`, and sources for it to compile
+#   python: Python 3.10, with wheels of what sdk/python needs
 #   microvm: run, with QEMU 10 and a kernel; chart: only Helm and OpenTofu
 #   ui: run, with Chromium and what else the console's tests need
 #   real: run, with the agents, projects and packages of test/real
@@ -23,7 +24,7 @@
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
-levels='run|demo|microvm|ui|real|team|harnesses|everyday|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|bench|check|docs|chart|kubernetes|package|docker|arm64|deploy'
+levels='run|demo|microvm|ui|real|team|harnesses|everyday|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|python|bench|check|docs|chart|kubernetes|package|docker|arm64|deploy'
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
 runsc=$ROOT/bin/runsc build_runsc=runsc.sh
@@ -44,6 +45,7 @@ compilers)
 	quiet "packages with native code" "$ROOT/scripts/native-packages.sh"
 	exit
 	;;
+python) provide_oldest_python; exit ;;
 team) provide_pip; quiet "base image" "$ROOT/scripts/image.sh"; quiet "published project" "$ROOT/scripts/small-project.sh"; exit ;;
 run | microvm) programs=$level level=run ;;
 test | bench | check) programs=test ;;
@@ -182,6 +184,7 @@ if [ "$level" = package ]; then # package.sh builds its own gVisor, with the ver
 	tool tools/nfpm github.com/goreleaser/nfpm/v2/cmd/nfpm "$TOOLS/bin/nfpm"
 	install_missing zip=zip unzip=unzip depmod=kmod xz=xz-utils runc=runc
 	provide_buildah
+	provide_sdk_packages
 	exit
 fi
 
@@ -208,6 +211,7 @@ fi
 [ "$level" = run ] || modules test/e2b e2b
 [ "$level" = run ] || provide_python_sdk
 [ "$level" = run ] || provide_cube_sdk
+[ "$level" = run ] || provide_sdk_packages
 [[ $level != test && $level != check ]] || python_packages examples/openapi/requirements.txt openapi-python openapi-python-client
 [ "$level" = run ] || provide_node22
 [ "$level" != test ] || provide_chart_tools

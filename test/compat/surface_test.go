@@ -1,6 +1,6 @@
 // Package compat checks that everything in the released surface still exists:
-// routes, commands, settings, fault codes, metrics, protos and Go packages. It reads today's
-// surface from the code, never from generated documents.
+// routes, commands, settings, fault codes, metrics, protos, Go packages and the Python SDK.
+// It reads today's surface from the code, never from generated documents.
 package compat
 
 import (
@@ -86,6 +86,7 @@ func TestReleasedSurface(t *testing.T) {
 	release := os.Getenv("RELEASE") != ""
 	for kind, read := range map[string]func(*testing.T) surface{
 		"routes": routes, "commands": commands, "settings": settings, "faults": faults, "metrics": metrics, "protos": protos, "packages": packages,
+		"python": python,
 	} {
 		t.Run(kind, func(t *testing.T) {
 			path := filepath.Join("baseline", kind+".txt")

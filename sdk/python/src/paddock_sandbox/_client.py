@@ -1,0 +1,307 @@
+"""The entry point."""
+
+import base64
+import math
+import os
+from collections.abc import AsyncIterator, Mapping, Sequence
+from pathlib import Path
+from typing import Literal
+
+from . import _context, _create, _runs, _wire, models
+from ._build import AsyncBuild
+from ._errors import UnavailableError, invalid
+from ._http import Json, Repeat, Transport, segment
+from ._login import find_target
+from ._runs import AsyncRun
+from ._sandbox import AsyncSandbox, snapshot_id
+from ._tasks import Backoff
+from ._wire import decode, size_bytes, strings, whole
+
+
+class AsyncClient:
+    """A client of one master. Times are seconds, `cpu` is cores, and sizes are strings such as "512Mi" or "4Gi".
+
+    What is not passed comes from PADDOCK_ADDRESS, PADDOCK_API_KEY and PADDOCK_CA_FILE, else from `paddock login`, else
+    from the server on this machine. A call that is safe to repeat is retried for `retry_time` while a master restarts.
+    """
+
+    def __init__(
+        self, address: str | None = None, api_key: str | None = None, *, ca_file: str | os.PathLike[str] | None = None, retry_time: float = 30
+    ) -> None:
+        self._http = Transport(find_target(address, api_key, os.fspath(ca_file or "")), retry_time)
+
+    async def __aenter__(self) -> "AsyncClient":
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Closes the HTTP connections. Sandboxes keep running."""
+        await self._http.close()
+
+    async def create(
+        self,
+        template: str | None = None,
+        *,
+        image: str | None = None,
+        snapshot: models.Snapshot | str | None = None,
+        name: str | None = None,
+        reuse: bool = False,
+        wait: float = 0,
+        cpu: float | None = None,
+        memory: str | None = None,
+        disk: str | None = None,
+        shm: str | None = None,
+        timeout: float | None = None,
+        on_timeout: Literal["kill", "pause"] | None = None,
+        auto_resume: bool = False,
+        idle_pause: float | None = None,
+        env: Mapping[str, str] | None = None,
+        labels: Mapping[str, str] | None = None,
+        ports: Sequence[int] | None = None,
+        network: models.NetworkConfig | None = None,
+        volumes: Sequence[models.NamedVolumeMount] | None = None,
+        command: str | Sequence[str] | None = None,
+        cwd: str | None = None,
+        user: str | None = None,
+        capabilities: Sequence[str] | None = None,
+        driver: str | None = None,
+        registry_auth: tuple[str, str] | None = None,
+    ) -> AsyncSandbox:
+        """Creates a sandbox from a template, an image or a snapshot. If the call is cancelled or fails, none remains.
+
+        `wait` is how long to queue for room, and for an image's first build. `reuse` returns the sandbox that has `name`,
+        if there is one. `timeout` ends the sandbox after that long without use, and `idle_pause` pauses it until its
+        next use. `network` is merged with the template's policy, which by default allows nothing. `command` replaces
+        the start command. `registry_auth` is a user and a password. An option that the template overrides is an error.
+        """
+        if sum(source is not None for source in (template, image, snapshot)) != 1:
+            raise invalid("a sandbox needs exactly one source", "pass a template, image or snapshot")
+        container = _wire.container(cpu, memory, shm, command, cwd, user, capabilities)
+        body = {
+            "template_id": template,
+            "image": image,
+            "snapshot_id": None if snapshot is None else snapshot_id(snapshot),
+            "name": name,
+            "reuse": reuse or None,
+            "wait": whole("wait", wait or None),
+            "writable_layer_size": disk,
+            "timeout": _wire.lifetime(timeout),
+            "on_timeout": on_timeout,
+            "auto_resume": auto_resume,
+            "idle_pause_ms": -1 if idle_pause == math.inf else whole("idle_pause", idle_pause, 1000),
+            "create_time_env_vars": env,
+            "labels": labels,
+            "exposed_ports": ports,
+            "cube_network_config": network,
+            "named_volumes": volumes,
+            "containers": [container] if container else None,
+            "driver": driver,
+            **_wire.registry_login(registry_auth),
+        }
+        if "security_context" in container and image is None:
+            await _create.check_security(self._http, body, user, strings(capabilities) or [])
+
+        async def accept(answer: Json) -> AsyncSandbox:
+            _create.check_honored(answer)
+            return AsyncSandbox(self._http, answer.get("sandbox"))
+
+        return await _create.create(self._http, "/cube/sandbox", body, accept, wait)
+
+    async def get(self, sandbox: str) -> AsyncSandbox:
+        """Finds a sandbox by its name, its ID, or at least the last 8 digits of its ID."""
+        return AsyncSandbox(self._http, (await self._http.get("/cube/sandbox/find", ref=sandbox)).get("sandbox"))
+
+    async def sandboxes(self, *, labels: Mapping[str, str] | None = None, states: Sequence[str] | None = None) -> list[AsyncSandbox]:
+        """Returns the sandboxes that have all of `labels`, newest first. Without `states`, it omits terminated ones."""
+        found = await self._http.pages("/cube/sandbox/list", label=[f"{key}={value}" for key, value in (labels or {}).items()], state=strings(states))
+        return [AsyncSandbox(self._http, info) for info in found]
+
+    async def queue(self) -> list[models.WaitingCreates]:
+        """Returns the creates that wait for room, and why."""
+        return [decode(models.WaitingCreates, group) for group in await self._http.pages("/cube/sandbox/queue")]
+
+    async def snapshots(self, *, sandbox_id: str | None = None) -> list[models.Snapshot]:
+        """Returns the tenant's snapshots, or those of one sandbox, oldest first."""
+        return [decode(models.Snapshot, item) for item in await self._http.pages("/cube/snapshots", sandbox_id=sandbox_id, own="true")]
+
+    async def delete_snapshot(self, snapshot: models.Snapshot | str) -> None:
+        """Deletes a snapshot. The sandboxes that were created from it are not affected."""
+        await self._http.delete("/cube/snapshot", {"snapshot_id": snapshot_id(snapshot)}, Repeat.ALWAYS)
+
+    async def create_volume(self, name: str, size: str) -> models.NamedVolume:
+        """Creates a disk that outlives sandboxes, or returns the one that has this name and size."""
+        answer = await self._http.post("/cube/volume", {"name": name, "size_bytes": size_bytes(size)}, Repeat.ORDERED)
+        return decode(models.NamedVolume, answer.get("volume"))
+
+    async def volumes(self) -> list[models.NamedVolume]:
+        """Returns the tenant's volumes."""
+        return [decode(models.NamedVolume, item) for item in await self._http.pages("/cube/volumes", own="true")]
+
+    async def delete_volume(self, name: str) -> None:
+        """Deletes a volume and its data."""
+        await self._http.delete("/cube/volume", {"name": name}, Repeat.NEVER)  # a new volume may have the name by then
+
+    async def build(
+        self,
+        context: str | os.PathLike[str] | None = None,
+        *,
+        dockerfile: str | os.PathLike[str] | None = None,
+        text: str | None = None,
+        image: str | None = None,
+        alias: str | None = None,
+        target: str | None = None,
+        args: Mapping[str, str] | None = None,
+        secrets: Mapping[str, bytes | str] | None = None,
+        no_cache: bool = False,
+        build_cpu: float | None = None,
+        build_memory: str | None = None,
+        build_disk: str | None = None,
+        build_network: models.NetworkConfig | None = None,
+        cpu: float | None = None,
+        memory: str | None = None,
+        disk: str | None = None,
+        shm: str | None = None,
+        env: Mapping[str, str] | None = None,
+        ports: Sequence[int] | None = None,
+        network: models.NetworkConfig | None = None,
+        command: str | Sequence[str] | None = None,
+        cwd: str | None = None,
+        user: str | None = None,
+        capabilities: Sequence[str] | None = None,
+        driver: str | None = None,
+        registry: str | None = None,
+        registry_auth: tuple[str, str] | None = None,
+    ) -> AsyncBuild:
+        """Starts to build a template from a directory with a Dockerfile, or from an image.
+
+        `dockerfile` names another file, relative to `context`, and `text` gives its content. The `build_` options are
+        for the sandboxes that execute RUN. Those from `cpu` to `driver` are for the template's sandboxes; a create can
+        choose `cpu` and `memory` only if they are not set here. `registry` is the host that `registry_auth` is for.
+        """
+        spec: Json = _wire.encode(
+            {"target": target, "args": args, "no_cache": no_cache or None, "registry": registry}
+            | {"cpu": _wire.cores(build_cpu), "memory": build_memory, "disk": build_disk, "network": build_network}
+        )
+        overrides = _wire.container(cpu, memory, shm, command, cwd, user, capabilities)
+        if env:
+            overrides["envs"] = [{"key": key, "value": value} for key, value in env.items()]
+        body: Json = {
+            "requestID": _wire.request_id(),
+            "alias": alias,
+            "driver": driver,
+            "writable_layer_size": disk,
+            "exposed_ports": ports,
+            "distribution": "auto",
+            "container_overrides": overrides or None,
+            "cube_network_config": network,
+            **_wire.registry_login(registry_auth),
+        }
+        if image is not None:
+            if context or dockerfile or text or secrets or spec:
+                raise invalid("image excludes the options of a Dockerfile's build", "name the image after FROM instead")
+            body |= {"source_image_ref": image, "writable_layer_size": disk or "1Gi"}
+            return AsyncBuild(self._http, await self._http.post("/cube/template/from-image", body, Repeat.ALWAYS))
+        if dockerfile and text is not None:
+            raise invalid("dockerfile and text exclude each other", "pass one of them")
+        body["build"] = spec | await _context.prepare(self._http, None if context is None else Path(context), dockerfile, text)
+        if secrets:
+            body["secrets"] = {key: base64.b64encode(value.encode() if isinstance(value, str) else value).decode() for key, value in secrets.items()}
+        return AsyncBuild(self._http, await self._http.post("/cube/template/build", body, Repeat.ALWAYS))
+
+    async def template(self, template: str) -> models.Template:
+        """Returns a template by its ID or alias."""
+        if not template:  # the route would list all templates
+            raise invalid("the template's name is empty", "pass its ID or alias")
+        return decode(models.Template, await self._http.get("/cube/template", template_id=template))
+
+    async def delete_template(self, template: str) -> None:
+        """Deletes a template that no sandbox or snapshot uses."""
+        await self._http.delete("/cube/template", {"template_id": template}, Repeat.NEVER)
+
+    async def events(
+        self, *, types: Sequence[str] | None = None, subject: str | None = None, after: str | None = None, follow: bool = False
+    ) -> AsyncIterator[models.Event]:
+        """Yields the retained events, oldest first, or those after an event's `cursor`.
+
+        `types` are such as "sandbox.paused" or "sandbox", and `subject` is an object's ID. With `follow`, it then waits
+        for new events, also through an outage.
+        """
+        backoff, limit = Backoff(), 1000
+        while True:
+            position: Json = {"after": after, "wait": 25 if follow else None} if after else {"oldest_first": "true"}
+            try:
+                page = await self._http.get("/cube/events", type=strings(types), subject=subject, limit=limit, **position)
+            except UnavailableError:
+                if not (follow and self._http.reached and await backoff.wait(math.inf)):
+                    raise
+                continue
+            events = page.get("data") or ()
+            for event in events:
+                yield decode(models.Event, event)
+            if not follow and not events:
+                return
+            after, backoff = page["cursor"], Backoff()
+
+    async def start_run(
+        self,
+        prompt: str,
+        *,
+        repository: str | None = None,
+        ref: str | None = None,
+        credential: str | None = None,
+        agent: str | None = None,
+        model: str | None = None,
+        template: str | None = None,
+        cpu: float | None = None,
+        memory: str | None = None,
+        disk: str | None = None,
+        network: models.NetworkConfig | None = None,
+        setup: models.RunSetup | None = None,
+        check: str | None = None,
+        publish: models.RunPublish | None = None,
+        timeout: float | None = None,
+        token_budget: int | None = None,
+        keep_open: bool = False,
+        resume: str | None = None,
+    ) -> AsyncRun:
+        """Gives an agent a task in the Git repository at an https URL, or continues the run with the ID `resume`.
+
+        `check` is a shell command that judges the result. With `keep_open`, the run waits for messages until `Run.end`.
+        """
+        body = {
+            "prompt": prompt,
+            "repository": repository,
+            "ref": ref,
+            "credential": credential,
+            "agent": agent,
+            "model": model,
+            "template": template,
+            "cpuMillis": whole("cpu", cpu, 1000),
+            "memoryBytes": size_bytes(memory),
+            "diskBytes": size_bytes(disk),
+            "network": network,
+            "setup": setup,
+            "check": check,
+            "publish": publish,
+            "timeoutSeconds": whole("timeout", timeout),
+            "tokenBudget": token_budget,
+            "keepOpen": keep_open,
+            "resume": resume,
+        }
+        return await _runs.start(self._http, body)
+
+    async def get_run(self, run_id: str) -> AsyncRun:
+        """Finds a run by its ID."""
+        return AsyncRun(self._http, await self._http.get(f"{_runs.runs_path()}/{segment(run_id)}"))
+
+    async def runs(self) -> AsyncIterator[AsyncRun]:
+        """Yields the tenant's runs, newest first."""
+        cursor = None
+        while True:
+            page = await self._http.get(_runs.runs_path(), limit=100, after=cursor)
+            for run in page.get("items") or ():
+                yield AsyncRun(self._http, run)
+            if not (cursor := page.get("nextCursor")):
+                return

@@ -1,0 +1,43 @@
+"""Creates sandboxes as they were requested, and so that none is left if the caller does not get them."""
+
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+from ._errors import InvalidError, PaddockError
+from ._http import Json, Repeat, Transport
+from ._tasks import finish, log
+from ._wire import request_id
+
+T = TypeVar("T")
+
+
+async def create(http: Transport, path: str, body: Json, accept: Callable[[Json], Awaitable[T]], wait: float = 0) -> T:
+    """Revokes the request unless `accept` returns. That also stops a request that has yet to arrive."""
+    key, answer = request_id(), None
+    try:
+        answer = await http.post(path, body | {"requestID": key}, Repeat.ALWAYS, wait=wait)
+        return await accept(answer)
+    except BaseException as failure:
+        if answer is not None or not (isinstance(failure, PaddockError) and failure._without_effect):
+            try:
+                await finish(lambda: http.post("/cube/sandbox/revoke", {"create_request_id": key}, Repeat.ALWAYS))
+            except PaddockError as error:
+                log.warning("a sandbox of the request %s may remain: %s", key, error)
+        raise
+
+
+def check_honored(answer: Json) -> None:
+    """Refuses a new sandbox whose create the master has partly ignored."""
+    for warning in () if answer.get("reused") else answer.get("warnings") or ():
+        if warning.startswith("unknown field"):
+            raise InvalidError("unsupported", f"the master is too old for this request: {warning}", "omit the option, or upgrade the master")
+        if "has no effect" in warning:
+            raise InvalidError("invalid_input", warning, "omit the option, or use a template that does not set it")
+
+
+async def check_security(http: Transport, body: Json, user: str | None, capabilities: list[str]) -> None:
+    """The master prefers a template's user and capabilities to those of a create, without a warning."""
+    planned = (await http.post("/cube/sandbox/preview", body, Repeat.ALWAYS))["cubelet_request"]
+    granted = planned.get("privileges", {}).get("capabilities", ())
+    if (user and planned.get("user") != user) or any(f"CAP_{name.upper().removeprefix('CAP_')}" not in granted for name in capabilities):
+        raise InvalidError("invalid_input", "the template or snapshot sets the user and the capabilities", "omit them, or set them in the build")

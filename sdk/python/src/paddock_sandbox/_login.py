@@ -1,0 +1,107 @@
+"""Finds the server and the key as the `paddock` command does."""
+
+import codecs
+import json
+import os
+import ssl
+import sys
+from dataclasses import dataclass, field
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from ._errors import InvalidError, UnavailableError, invalid
+
+
+@dataclass(frozen=True)
+class Target:
+    address: str
+    key: str = field(repr=False)
+    tls: ssl.SSLContext | None
+
+
+def read_text(path: Path) -> str:
+    """Reads a file that a person may have saved, with any byte order mark and line ending."""
+    data = path.read_bytes()
+    try:
+        text = data.decode("utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
+    except UnicodeError:
+        raise invalid(f"{path} is not UTF-8 text", "save it as UTF-8") from None
+    return text.replace("\r\n", "\n").replace("\r", "\n")
+
+
+def _given(value: str | None, variable: str) -> str:
+    return (value or os.environ.get(variable, "")).removeprefix("\ufeff").strip()
+
+
+def _canonical(address: str) -> str:
+    try:
+        url = urlsplit(address)
+        valid = url.scheme in ("http", "https") and url.hostname and url.port != 0 and "@" not in url.netloc and not url.query + url.fragment
+    except ValueError:
+        valid = False
+    if not valid:  # the message omits the text, which may hold a password
+        raise invalid("the master's address is not a valid URL", "use http://HOST:PORT or https://HOST:PORT")
+    return f"{url.scheme}://{url.netloc.lower().removesuffix(':80' if url.scheme == 'http' else ':443')}{url.path.rstrip('/')}"
+
+
+def _settings(path: Path) -> dict[str, str]:
+    """Returns the content of a login or of a server's file for clients, or nothing if this user has none."""
+    try:
+        saved = json.loads(read_text(path))
+        return {name: saved.get(name, "").strip() for name in ("api_key", "ca", "ca_file")} | {"address": _canonical(saved["address"].strip())}
+    except OSError:
+        return {}
+    except (ValueError, AttributeError, KeyError, InvalidError):
+        raise invalid(f"{path} is damaged", "run `paddock login URL` again") from None
+
+
+def _login_file() -> Path:
+    if sys.platform == "win32":
+        base = os.environ.get("APPDATA", "")
+    elif sys.platform == "darwin":
+        base = os.path.expanduser("~/Library/Application Support")
+    else:
+        base = os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config")
+    return Path(base, "paddock", "login.json")
+
+
+def _saved(address: str) -> dict[str, str]:
+    """Returns the settings for address, or for the default server. A saved key never goes to another server."""
+    data_dir = os.environ.get("PADDOCK_DATA_DIR")
+    files = [] if data_dir or os.environ.get("PADDOCK_CONFIG") else [_login_file()]
+    for file in [*files, Path(data_dir or "/var/lib/paddock", "cli.json")]:
+        try:
+            saved = _settings(file)
+        except InvalidError:
+            if address:
+                continue
+            raise
+        if saved and address in ("", saved["address"]):
+            return saved
+    return {}
+
+
+def _trust(ca_file: str, pem: str) -> ssl.SSLContext:
+    context = ssl.create_default_context()
+    try:
+        if ca_file or pem:
+            context.load_verify_locations(cadata=read_text(Path(ca_file)).encode("ascii", "ignore").decode() if ca_file else pem)
+    except (OSError, ValueError) as error:
+        raise invalid(f"cannot use the CA of {ca_file or 'the login'}: {error}", "name a PEM file, such as the cluster's ca.crt") from None
+    return context
+
+
+def find_target(address: str | None, api_key: str | None, ca_file: str | None) -> Target:
+    address = _given(address, "PADDOCK_ADDRESS")
+    address = address and _canonical(address)
+    saved = _saved(address)
+    address = address or saved.get("address")
+    if not address:
+        remedy = "run `paddock login URL`, set PADDOCK_ADDRESS and PADDOCK_API_KEY, or set PADDOCK_DATA_DIR to the data directory of a local server"
+        raise UnavailableError("peer_unavailable", "no master address is configured", remedy)
+    key = _given(api_key, "PADDOCK_API_KEY") or saved.get("api_key", "")
+    if not (key.isascii() and key.isprintable()):
+        raise invalid("the API key contains a line break or another invalid character", "pass the key alone, on one line")
+    if address.startswith("http:"):
+        return Target(address, key, None)
+    return Target(address, key, _trust(_given(ca_file, "PADDOCK_CA_FILE") or saved.get("ca_file", ""), saved.get("ca", "")))

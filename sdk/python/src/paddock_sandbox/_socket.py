@@ -1,0 +1,118 @@
+"""A WebSocket to the master. Text messages are JSON, and binary ones a channel's number and data."""
+
+import asyncio
+import json
+from contextlib import suppress
+from typing import Any
+from urllib.parse import urlencode
+
+from websockets.asyncio.client import ClientConnection, connect
+from websockets.exceptions import InvalidStatus, WebSocketException
+
+from ._errors import from_detail
+from ._http import Interrupted, Json, Transport
+from ._tasks import background
+from ._wire import encode
+
+MAX_DATA = 64 << 10
+_TICK = 2  # seconds between the master's keepalives
+_KEEPALIVE_TICKS = 5
+_SILENT_TICKS = 5
+_UNREADY_TICKS = 30  # a master without its database may send nothing but keepalives
+
+
+class _Connect(connect):
+    def process_redirect(self, exc: Exception) -> Exception:
+        return exc  # a redirect would disclose the key
+
+
+class Socket:
+    def __init__(self, http: Transport, connection: ClientConnection) -> None:
+        self._http, self._connection = http, connection
+        # Counting ticks, unlike time, does not blame the master for a blocked event loop.
+        self._ticks = self._silent = self._unready = 0
+        self._receiving = self._ready = False
+        self.silent_limit = _SILENT_TICKS
+        self._keepalive: asyncio.Task[None] | None = None
+        self._timer = asyncio.get_running_loop().call_later(_TICK, self._tick)
+
+    @classmethod
+    async def dial(cls, http: Transport, path: str, query: Json) -> "Socket":
+        target = http.target
+        try:
+            connection = await _Connect(
+                f"ws{target.address.removeprefix('http')}{path}?{urlencode(encode(query))}",
+                additional_headers={"X-API-KEY": target.key},
+                ssl=target.tls,
+                proxy=None,
+                compression=None,
+                open_timeout=30,
+                ping_interval=None,
+                close_timeout=1,
+                max_queue=2,
+            )
+        except InvalidStatus as error:
+            raise http.refusal(error.response.status_code, bytes(error.response.body)) from None
+        except (OSError, EOFError, asyncio.TimeoutError, WebSocketException) as error:
+            raise http.broken(error, sent=isinstance(error, ConnectionResetError) or not isinstance(error, OSError)) from error
+        http.reached = True
+        return cls(http, connection)
+
+    def _tick(self) -> None:
+        self._ticks += 1
+        self._silent += self._receiving
+        self._unready += not self._ready
+        if self._silent > self.silent_limit or self._unready > _UNREADY_TICKS:
+            return self.abort()
+        self._timer = asyncio.get_running_loop().call_later(_TICK, self._tick)
+        if self._ticks % _KEEPALIVE_TICKS == 0 and (not self._keepalive or self._keepalive.done()):
+            self._keepalive = background(self.send({}))
+
+    async def send(self, message: Json | bytes) -> None:
+        """Sends a message or input. It leaves failures for the receiving side to report."""
+        with suppress(WebSocketException, OSError):
+            await self._connection.send(b"\0" + message if isinstance(message, bytes) else json.dumps(message))
+
+    async def receive(self) -> Json | bytes:
+        """Returns the next message that is not a keepalive, and raises the errors that the master reports."""
+        while True:
+            self._receiving, self._silent = True, 0
+            try:
+                data = await self._connection.recv()
+            except WebSocketException as error:
+                raise self._http.broken(error, sent=True) from error
+            finally:
+                self._receiving = False
+            if isinstance(data, bytes):
+                return data
+            message: dict[str, Any] = json.loads(data)
+            if "error" in message:
+                failure = from_detail(message["error"])
+                raise Interrupted(failure) if message.get("reconnect") else failure
+            if message.get("waking"):
+                self._unready = 0
+            elif message:
+                self._ready = True
+                return message
+
+    async def ready(self) -> Json:
+        message = await self.receive()
+        if isinstance(message, bytes) or "ready" not in message:
+            raise self._http.broken(ValueError("the stream did not begin as expected"), sent=True).error
+        return dict(message["ready"])
+
+    async def close(self, last: Json) -> None:
+        """Sends a last message. Closing with unread data would reset the connection, which could destroy that message."""
+        timer = asyncio.get_running_loop().call_later(1, self.abort)
+        try:
+            await self.send(last)
+            with suppress(WebSocketException):
+                while True:
+                    await self._connection.recv()
+        finally:
+            timer.cancel()
+            self.abort()
+
+    def abort(self) -> None:
+        self._timer.cancel()
+        self._connection.transport.abort()
