@@ -178,18 +178,18 @@ func New(d Deps) (m *Master, err error) {
 	fetcher := &templates.Fetcher{Tasks: m.tasks} // completed below: trials need creates, and creates need fetches
 	uptime := lifecycle.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
 	onHosts := deletion.Guard{HeardSince: uptime.HeardSince}
+	pausedDisk := &masterdb.PausedDisk{DB: m.db, Setting: c.Master.PausedDisk}
 	m.durable = durable.New(durable.Config{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Tasks: m.tasks, Hosts: m.hostConns, Fleet: m.fleet, Placer: m.placer, Routing: m.routing,
 		Transfer: transfer.New(transfer.Config{
 			Store: c.ArtifactStore, Hosts: m.hostConns, Keys: m.keys.Materials, Format: durable.FormatOf(m.db), CheckIdentity: durable.SameStore(m.db), Log: d.Log,
 		}),
-		Fetch: fetcher.FetchArtifact, Runsc: c.Cubelet.Runsc, RunscVersion: d.RunscVersion,
+		Fetch: fetcher.FetchArtifact, Runsc: c.Cubelet.Runsc, RunscVersion: d.RunscVersion, PausedDisk: pausedDisk,
 		HostStaleAfter: c.Master.HostStaleAfter, Timeout: c.Master.DurableTimeout, Retention: c.Master.DurableRetention, Deletion: onHosts, Interval: max(c.Master.SweepInterval, time.Second),
 	})
 	m.uploader = &durable.Uploader{Service: m.durable, Mode: c.Master.DurableState}
 	m.stateGC = &durable.Collector{Service: m.durable}
-	pausedDisk := &masterdb.PausedDisk{DB: m.db, Setting: c.Master.PausedDisk}
-	evictor := durable.NewEvictor(durable.EvictorConfig{Service: m.durable, Metrics: d.Metrics, PausedDisk: pausedDisk, Uploads: c.Master.DurableState != "off"})
+	evictor := durable.NewEvictor(durable.EvictorConfig{Service: m.durable, Metrics: d.Metrics, Uploads: c.Master.DurableState != "off"})
 	if c.ArtifactStore.Backend != "s3" {
 		evictor.StoreDir = c.ArtifactStore.StateDir
 	}

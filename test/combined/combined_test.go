@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -75,7 +76,7 @@ var exclusiveOperations = []operation{
 }
 
 func TestFeaturesOnFakeHosts(t *testing.T) {
-	w := newWorld(t, newFakeHosts)
+	w := newWorld(t, newFakeHosts, service.S3(t).Env()...) // hosts transfer directly
 	rounds := tier.Size(2, 4, 12)
 	w.play(rounds)
 	// A few rounds can miss a rare option.

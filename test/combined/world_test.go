@@ -70,7 +70,7 @@ type entry struct {
 	text string
 }
 
-func newWorld(t *testing.T, newHosts func(*world) hosts) *world {
+func newWorld(t *testing.T, newHosts func(*world) hosts, env ...string) *world {
 	w := &world{t: t, ctx: t.Context(), rng: rand.New(rand.NewPCG(tier.Seed(t), 0)), patience: cluster.Patience, hostDir: t.TempDir()}
 	if seconds, err := strconv.Atoi(os.Getenv("TEST_PATIENCE")); err == nil {
 		w.patience = time.Duration(seconds) * time.Second
@@ -82,6 +82,7 @@ func newWorld(t *testing.T, newHosts func(*world) hosts) *world {
 		// No limit of the servers may end a wait before the test's does.
 		"PADDOCK_HOST_STALE_AFTER=5m", "PADDOCK_START_TIMEOUT=4m", "PADDOCK_CREATE_TIMEOUT=5m", "PADDOCK_TRANSITION_TIMEOUT=5m",
 	}})
+	w.Setenv(env...)
 	t.Cleanup(w.report)
 	w.coverage = newCoverage(t)
 	w.operator = w.newClient(w.APIKey)

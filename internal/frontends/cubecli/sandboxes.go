@@ -173,7 +173,17 @@ func (h *handler) listSandboxes(r *http.Request) (any, error) {
 			resp.Data = append(resp.Data, dataOf(b, x.HostIP))
 		}
 	}
-	return resp, nil
+	if req.HostID != "" || resp.EndIndex < len(hosts) || len(page) == 0 && req.StartIndex > 1 {
+		return resp, nil
+	}
+	// The last page also has the sandboxes that are only in the object store.
+	paused, err := h.api.ListSandboxes(r.Context(), client.SandboxQuery{States: []string{client.SandboxPaused}, Labels: req.Filter.Labels})
+	for _, b := range paused {
+		if b.HostID == "" {
+			resp.Data = append(resp.Data, dataOf(b, ""))
+		}
+	}
+	return resp, err
 }
 
 type infoRequest struct {

@@ -44,6 +44,7 @@ func (svc *Service) usage(ctx context.Context, ids []string) (all []client.Sandb
 	byHost := map[host.ID][]string{}
 	err = svc.DB.View(ctx, func(tx *store.Tx) error {
 		clear(byHost)
+		all = []client.SandboxUsage{}
 		if len(ids) == 0 {
 			list, err := sandboxdb.ListPlaced(ctx, tx, []sandbox.State{sandbox.Running})
 			for _, s := range list {
@@ -56,6 +57,13 @@ func (svc *Service) usage(ctx context.Context, ids []string) (all []client.Sandb
 			if err != nil {
 				return err
 			}
+			if s.Evicted() {
+				all = append(all, client.SandboxUsage{
+					SandboxID: id, At: httpapi.Timestamp(tx.Now), MilliCPULimit: s.Resources.MilliCPU, MemLimitBytes: s.Resources.MemBytes,
+					DiskBytes: s.Lifecycle.SavedBytes, DiskLimitBytes: s.Resources.DiskBytes,
+				})
+				continue
+			}
 			if s.HostID == "" || s.State == sandbox.Terminating || s.State == sandbox.Terminated {
 				return lifecycle.StateError(s)
 			}
@@ -66,7 +74,6 @@ func (svc *Service) usage(ctx context.Context, ids []string) (all []client.Sandb
 	if err != nil {
 		return nil, nil, err
 	}
-	all = []client.SandboxUsage{}
 	var mu sync.Mutex
 	var last error
 	hostconn.Each(slices.Collect(maps.Keys(byHost)), hostconn.MaxParallelCalls, func(_ int, at host.ID) {

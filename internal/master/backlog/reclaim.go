@@ -80,7 +80,7 @@ func (b *Backlog) fitWithout(ctx context.Context, r Request, emptied []host.ID) 
 	for _, h := range v.Hosts() {
 		reserved, empty := b.Fleet.Ledger.Reserved(h.ID), slices.Contains(emptied, h.ID)
 		if empty {
-			h.Allocatable.DiskBytes += h.Sleepers.Bytes
+			h.Allocatable.DiskBytes, h.Sleepers.WakeRoom = h.Allocatable.DiskBytes+h.Sleepers.Bytes, 0
 		}
 		if h.Allocated = h.Allocated.Add(reserved); empty || reserved != (host.Resources{}) {
 			changed = append(changed, h)

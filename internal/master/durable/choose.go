@@ -85,7 +85,11 @@ func (svc *Service) choose(ctx context.Context, sub subject, m move) (c placemen
 		needs = needs.FilesOnly()
 	}
 	if r.Wake = m.Run; !m.Run {
-		r.WakeBytes = sub.sandbox.Resources.DiskBytes
+		if mode, err := svc.PausedDisk.Get(ctx); err != nil {
+			return c, err
+		} else if mode == host.ReserveSaved { // otherwise the host reserves the whole disk
+			r.WakeBytes = sub.sandbox.Resources.DiskBytes
+		}
 		r.Resources = host.Resources{DiskBytes: r.Resources.DiskBytes - r.WakeBytes + sub.sandbox.Lifecycle.SavedBytes}
 	}
 	if r.Seed, r.Exclude = rand.Uint64(), m.failed; sub.holder != "" {

@@ -35,7 +35,7 @@ var (
 // checkAllowed returns errNotAllowed unless the installation and its store let sandboxes leave a host.
 func (ev *Evictor) checkAllowed(ctx context.Context, f host.Record) error {
 	svc := ev.Service
-	if mode, err := ev.PausedDisk.Get(ctx); mode != host.ReserveSaved {
+	if mode, err := ev.Service.PausedDisk.Get(ctx); mode != host.ReserveSaved {
 		return cmp.Or(err, errNotAllowed)
 	}
 	if ev.StoreDir != "" {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/diskspace"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -31,11 +30,10 @@ const (
 
 // EvictorConfig holds the dependencies and settings of an Evictor.
 type EvictorConfig struct {
-	Service    *Service
-	Metrics    prometheus.Registerer
-	PausedDisk *masterdb.PausedDisk
-	Uploads    bool   // it may upload a sandbox that is not durable yet
-	StoreDir   string // of durable copies; empty on S3
+	Service  *Service
+	Metrics  prometheus.Registerer
+	Uploads  bool   // it may upload a sandbox that is not durable yet
+	StoreDir string // of durable copies; empty on S3
 }
 
 // Evictor takes paused sandboxes from hosts that lack disk space, and leaves them in the object store.

@@ -51,6 +51,8 @@ type Config struct {
 	Transfer  *transfer.Service
 	Deletion  deletion.Guard
 
+	PausedDisk *masterdb.PausedDisk
+
 	// Constraints returns what a sandbox requires of any host, or why it cannot leave its own.
 	Constraints func(context.Context, sandbox.Sandbox) (scheduler.Request, error)
 	// Fetch returns when a host has an artifact.

@@ -39,7 +39,8 @@ type Expirer struct {
 	// CheckStore fails during an outage of the store of saved state.
 	CheckStore func(context.Context) error
 
-	swept expiryCursor
+	swept  expiryCursor
+	outage atomic.Pointer[time.Time] // when CheckStore last failed
 }
 
 // Uptime tells an outage from idleness. A host that has no recent heartbeat, or none since this master
@@ -103,6 +104,7 @@ func (ex *Expirer) list(ctx context.Context, cursor *expiryCursor, deadlinesOnly
 	return store.Read(ctx, ex.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
 		list, err := sandboxdb.ListExpired(ctx, tx, sandboxdb.ExpiryFilter{
 			StaleBefore: ex.Uptime.HeardSince(tx.Now), DeadlinesOnly: deadlinesOnly, SuspendedSince: cursor.get(), Limit: maxExpired,
+			SkipEvictedDeadlines: ex.storeIsDown(),
 		})
 		if err == nil && len(list) < maxExpired {
 			cursor.advance(tx.Now, list)
@@ -182,8 +184,14 @@ func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) err
 // users from waking them. It restarts their idle timers, as the return of a host does.
 func (ex *Expirer) spareUnreachable(ctx context.Context, rows []sandbox.Sandbox) ([]sandbox.Sandbox, error) {
 	atRisk := func(s sandbox.Sandbox) bool { return s.Evicted() && s.Lifecycle.OnTimeout != sandbox.Pause }
-	if !slices.ContainsFunc(rows, atRisk) || ex.CheckStore(ctx) == nil {
+	if !slices.ContainsFunc(rows, atRisk) {
 		return rows, nil
+	}
+	if !ex.storeIsDown() {
+		if ex.CheckStore(ctx) == nil {
+			return rows, nil
+		}
+		ex.outage.Store(new(time.Now()))
 	}
 	err := ex.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		for _, s := range rows {
@@ -197,6 +205,14 @@ func (ex *Expirer) spareUnreachable(ctx context.Context, rows []sandbox.Sandbox)
 		return nil
 	})
 	return slices.DeleteFunc(rows, atRisk), err
+}
+
+// outageTime is how long a failed check of the store counts. Each check can delay the expiry of other sandboxes.
+const outageTime = 15 * time.Second
+
+func (ex *Expirer) storeIsDown() bool {
+	at := ex.outage.Load()
+	return at != nil && time.Since(*at) < outageTime
 }
 
 // mayExpire reports whether the timeout of s applies now. A pause loses nothing, so it always does.

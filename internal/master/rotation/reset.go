@@ -33,10 +33,15 @@ func (svc *Service) serveReset(r *http.Request, req client.EncryptionKeyResetReq
 			return err
 		}
 		if req.Confirm != s.Pinned {
+			evicted, err := durabledb.Evicted(ctx, tx)
+			if err != nil {
+				return err
+			}
 			return &fault.Error{
 				Code: fault.InvalidInput,
-				Message: fmt.Sprintf("giving up key %s needs confirmation: it deletes secrets and certificate authorities (%d), and abandons durable copies (%d), model keys and Git credentials",
-					s.Pinned, len(lost), copies),
+				Message: fmt.Sprintf("giving up key %s needs confirmation: it deletes secrets and certificate authorities (%d), and abandons durable copies (%d), model keys and Git credentials; "+
+					"evicted sandboxes and their volumes (%d) have no other copy, and are lost",
+					s.Pinned, len(lost), copies, len(evicted)),
 				Remedy: "if no backup has the key, run `paddock encryption-key reset --confirm " + s.Pinned + "`",
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -86,6 +87,9 @@ func (l *ledger) checkAdmissionLocked(e journal.Entry, held host.Resources, leav
 	free := l.allocatable.Sub(used).Add(held)
 	free.DiskBytes = max(free.DiskBytes-leave, held.DiskBytes) // a paused sandbox keeps its disk when the capacity falls
 	if !e.Resources.Fits(free) {
+		if lacking := e.Resources.DiskBytes - free.DiskBytes; lacking <= l.hiddenLocked(e, held, leave) && e.Resources.Sub(host.Resources{DiskBytes: lacking}).Fits(free) {
+			l.noteShortageLocked(lacking, time.Now())
+		}
 		return l.withUsageLocked(fault.New(fault.InsufficientCapacity, "sandbox %s requests %s; host %s has %s free of %s%s",
 			e.ID, formatResources(e.Resources), l.nodeID, formatResources(free), formatResources(l.allocatable), wakeRoomNote(leave)))
 	}

@@ -12,7 +12,7 @@ import (
 // needs of the sandbox without, which may be nil.
 func (l *ledger) diskLocked(without *Runner) (a diskbudget.Account) {
 	a.Free, _ = diskspace.Available(l.dir) // the heartbeat reports a failure
-	a.Floor = l.diskFloor()
+	a.Floor, a.Quota = l.diskFloor(), l.quota.DiskBytes
 	a.Free -= a.Floor
 	var transient int64
 	for _, s := range l.sandboxes {

@@ -5,10 +5,11 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
-// shortageTime is how long the host asks for the space that a snapshot, a download or an install has lacked.
+// shortageTime is how long the host asks for the space that a start, a snapshot, a download or an install has lacked.
 const shortageTime = time.Minute
 
 // shortage limits the bytes of paused sandboxes for a while.
@@ -35,6 +36,15 @@ func (l *ledger) leftByCreateLocked(layer int64) int64 {
 	before := a.Allocatable(l.quota.DiskBytes)
 	a.Largest = max(a.Largest, layer)
 	return a.WakeRoom + before - a.Allocatable(l.quota.DiskBytes)
+}
+
+// hiddenLocked returns how much more disk space a start needs than the master knows. If it lacks only that, the master
+// sees no reason to evict.
+func (l *ledger) hiddenLocked(e journal.Entry, held host.Resources, leave int64) int64 {
+	if e.Saved != nil {
+		return e.Saved.Bytes - held.DiskBytes // what it shares with snapshots
+	}
+	return leave - l.sleepersLocked().WakeRoom
 }
 
 func wakeRoomNote(bytes int64) string {

@@ -56,7 +56,9 @@ type ExpiryFilter struct {
 	DeadlinesOnly bool      // only running or idle E2B sandboxes
 	// SuspendedSince skips earlier timeouts while deletion is suspended, so that those that wait are not read again.
 	SuspendedSince time.Time
-	Limit          int
+	// SkipEvictedDeadlines skips the paused E2B sandboxes on no host, which could otherwise fill the list.
+	SkipEvictedDeadlines bool
+	Limit                int
 }
 
 // ListExpired returns the sandboxes that match f, except those whose expiry waits for the end of a suspension.
@@ -79,6 +81,7 @@ func ListExpired(ctx context.Context, tx *store.Tx, f ExpiryFilter) ([]sandbox.S
 	}
 	w.And("expires_us >= ? AND expires_us <= ?", since, tx.Now.UnixMicro())
 	w.AndIf(f.DeadlinesOnly, hasDeadline, e2bOptions, cubeOption)
+	w.AndIf(f.SkipEvictedDeadlines, "(state <> 'paused' OR LENGTH(host_id) > 0 OR NOT "+hasDeadline+")", e2bOptions, cubeOption)
 	w.And("(state <> ? OR "+isIdle+")", string(sandbox.Paused))
 	w.And("(state NOT IN (?, ?) OR host_id NOT IN (SELECT id FROM host WHERE heard_us < ?))", string(sandbox.Running), string(sandbox.Paused), f.StaleBefore.UnixMicro())
 	w.And("(state <> ? OR LENGTH(host_id) > 0 OR COALESCE((SELECT MAX(heard_us) FROM host), ?) >= ?)", string(sandbox.Paused), f.StaleBefore.UnixMicro(), f.StaleBefore.UnixMicro())

@@ -117,6 +117,9 @@ func longestAsleepLeavesFirst(c *cluster, all ...sleeper) {
 		c.t.Fatalf("evicted: %v; the first was %+v, and is %+v", c.evicted(all...), before, after)
 	}
 	c.Check(c.volumeIs("data", "IN_USE nowhere DURABLE"))
+	if usage := c.Must("sandbox", "metrics", all[0].id, created); !strings.Contains(usage, all[0].id) || !strings.Contains(usage, created) {
+		c.t.Errorf("the usage lacks a sandbox:\n%s", usage)
+	}
 	if entries, _, err := c.API.ListAuditPage(c.t.Context(), client.AuditQuery{Subject: all[0].id, Action: "state.evict"}); len(entries) != 1 {
 		c.t.Errorf("the audit log has %+v: %v", entries, err)
 	}

@@ -34,7 +34,8 @@ type Account struct {
 	Largest    int64 // writable layer of a running sandbox, of which a pause needs a copy
 	WorstPause int64 // the largest saved state that a running sandbox can come to have
 
-	WakeRoom int64 // the most that a paused sandbox needs for its resume, beyond its reservation
+	WakeRoom int64  // the most that a paused sandbox needs for its resume, beyond its reservation
+	Quota    *int64 // the operator's limit of admission, if any
 }
 
 // pool is the space that nothing but sandboxes, snapshots and volumes occupies. Their writes and
@@ -49,7 +50,13 @@ func (a Account) CopyRoom() int64 { return min(a.Largest, a.pool()/4, maxGrowthR
 func (a Account) headroom() int64 { return HostReserve + max(a.Pauses, a.CopyRoom()) }
 
 // Spare is the free space that snapshots and prepared images may take.
-func (a Account) Spare() int64 { return a.Free - max(MinFree, a.Unwritten+a.headroom()+a.WakeRoom) }
+func (a Account) Spare() int64 {
+	spare := a.Free - max(MinFree, a.Unwritten+a.headroom()+a.WakeRoom)
+	if a.WakeRoom > 0 { // the resume must also be admitted
+		spare = min(spare, a.Allocatable(a.Quota)-a.Written-a.Unwritten-a.WakeRoom)
+	}
+	return spare
+}
 
 // WhileAwake returns the account for what a sandbox keeps only while it runs. Like its resume, that may use WakeRoom.
 func (a Account) WhileAwake() Account {
@@ -59,7 +66,11 @@ func (a Account) WhileAwake() Account {
 
 // Reserved is the part of Free that templates and caches must leave.
 func (a Account) Reserved() int64 {
-	return a.Unwritten + a.WakeRoom + MinFree + max(a.Pauses, min(a.WorstPause, a.pool()/3, maxGrowthRoom))
+	margin := MinFree + max(a.Pauses, min(a.WorstPause, a.pool()/3, maxGrowthRoom))
+	if a.WakeRoom > 0 && a.Quota == nil { // the resume is admitted only within nine tenths of the pool
+		margin = max(margin, (a.Written+a.Unwritten+a.WakeRoom)/9+1)
+	}
+	return a.Unwritten + a.WakeRoom + margin
 }
 
 // PauseRoom is the free space for a memory image that exceeds its reservation. It includes a quarter of the

@@ -36,11 +36,25 @@ func TestBelowTheFloorOnlyPausesHaveRoom(t *testing.T) {
 func TestSnapshotsAndCachesLeaveRoomToWake(t *testing.T) {
 	without := Account{Free: 10 << 30}
 	a := Account{Free: 10 << 30, WakeRoom: 4 << 30}
-	if without.Spare()-a.Spare() < 3<<30 || a.Reserved()-without.Reserved() != 4<<30 {
+	if without.Spare()-a.Spare() < 3<<30 || a.Reserved()-without.Reserved() < 4<<30 {
 		t.Errorf("%d MiB are spare, and %d reserved", a.Spare()>>20, a.Reserved()>>20)
 	}
 	if a.WhileAwake().Spare() != without.Spare() || a.PauseRoom() != without.PauseRoom() || a.Allocatable(nil) != without.Allocatable(nil) {
 		t.Error("autosaves, pauses or resumes cannot use the room")
+	}
+}
+
+func TestASleeperIsAdmittedAfterAllElseHasBeenTaken(t *testing.T) {
+	for _, quota := range []*int64{nil, new(int64(70 << 30))} {
+		before := Account{Free: 80 << 30, Written: 20 << 30, Unwritten: 5 << 30, WakeRoom: 10 << 30, Quota: quota}
+		snapshots, templates := before, before
+		snapshots.Free, snapshots.Written = before.Free-before.Spare(), before.Written+before.Spare()
+		templates.Free = before.Reserved()
+		for what, a := range map[string]Account{"snapshots": snapshots, "templates": templates} {
+			if left := a.Allocatable(quota) - a.Written - a.Unwritten; left < a.WakeRoom || a.Free == before.Free {
+				t.Errorf("%s have left %d MiB for a resume", what, left>>20)
+			}
+		}
 	}
 }
 
