@@ -29,7 +29,7 @@ func TestManySleepersOnOneHost(t *testing.T) {
 		for i := range count {
 			all.Go(func() error {
 				if ctx.Err() != nil {
-					return nil
+					return ctx.Err()
 				}
 				if err := do(ctx, i); err != nil {
 					return fmt.Errorf("%s, sandbox %d: %w", what, i, err)
