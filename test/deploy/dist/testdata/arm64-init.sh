@@ -3,6 +3,7 @@
 export PATH=/usr/sbin:/usr/bin HOME=/root
 for pair in proc=/proc sysfs=/sys cgroup2=/sys/fs/cgroup devtmpfs=/dev tmpfs=/run; do /busybox mount -t "${pair%=*}" none "${pair#*=}"; done
 ln -s /proc/self/fd /dev/fd
+/busybox hostname arm64 # the default node ID; the kernel's "(none)" is not a valid one
 modprobe loop
 ip link set lo up
 ulimit -n 1048576
