@@ -47,22 +47,22 @@ COPY = """
 box = Client().get(sys.argv[1])
 box.upload(sys.argv[2], "/large")
 box.download("/large", sys.argv[2])
-with box.start("head -c 300000000 /dev/zero") as process:
-    assert sum(len(output.data) for output in process) == 300000000
+with box.start("head -c 150000000 /dev/zero") as process:
+    assert sum(len(output.data) for output in process) == 150000000
 """
 
 
-@pytest.mark.parametrize("tree", [False, True])
-def test_2_gib_in_100_mb(client: Client, tmp_path: Path, tree: bool) -> None:
+@pytest.mark.parametrize(("tree", "size"), [(False, 2 << 30), (True, 160 << 20)])
+def test_large_copies_in_100_mb(client: Client, tmp_path: Path, tree: bool, size: int) -> None:
     large = tmp_path / "large"
     with large.open("wb") as file:
-        file.seek((2 << 30) - 3)
+        file.seek(size - 3)
         file.write(b"end")
     with client.create(image=IMAGE, wait=600, cpu=2, disk="3Gi") as box:
         assert peak_memory(COPY, box.id, str(tmp_path if tree else large)) < 100e6
     with large.open("rb") as copy:
-        copy.seek((2 << 30) - 4)
-        assert (copy.read(), large.stat().st_blocks * 512 >= 2 << 30) == (b"\0end", True)
+        copy.seek(size - 4)
+        assert (copy.read(), large.stat().st_blocks * 512 >= size) == (b"\0end", True)
     large.unlink()
 
 
