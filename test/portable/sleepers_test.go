@@ -28,8 +28,8 @@ func TestManySleepersOnOneHost(t *testing.T) {
 		all.SetLimit(3)
 		for i := range count {
 			all.Go(func() error {
-				if ctx.Err() != nil {
-					return ctx.Err()
+				if err := ctx.Err(); err != nil {
+					return err
 				}
 				if err := do(ctx, i); err != nil {
 					return fmt.Errorf("%s, sandbox %d: %w", what, i, err)

@@ -111,8 +111,11 @@ func markSupplied(ctx context.Context, tx *store.Tx, n host.Needs) (_ host.Needs
 // supplyRuntime gives a host the runtime of a copy, and reports whether there was one to give.
 func (svc *Service) supplyRuntime(ctx context.Context, c sandbox.Copy, to host.Record) (bool, error) {
 	var n host.Needs
-	if json.Unmarshal(c.Needs, &n) != nil || to.Restore == nil || !to.Restore.TakesRuntimes {
+	if to.Restore == nil || !to.Restore.TakesRuntimes {
 		return false, nil
+	}
+	if err := json.Unmarshal(c.Needs, &n); err != nil {
+		return false, err
 	}
 	r, found, err := svc.storedRuntime(ctx, n)
 	if !found {

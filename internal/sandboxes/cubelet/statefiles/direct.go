@@ -196,7 +196,7 @@ func (r *Receiver) readPacks(ctx context.Context, wants [][]int32) ([][]int32, e
 		}
 		group.Go(func() error {
 			if len(slots) == 0 || hopeless.Load() || running.Err() != nil {
-				return nil
+				return running.Err()
 			}
 			failure, err := r.readPack(running, p, slots, func(c chunks.Ref, packed []byte) error {
 				err := r.write(wants[index[c]], packed)
