@@ -229,11 +229,11 @@ await "the deletion of the artifact's files" 60 bytes_gone
 stop
 trap - EXIT
 
-# Only the host's own files may remain: its identity, its disk reservation and its copy of runsc.
+# Only the host's own files may remain: its identity, its disk reservation, its settings and its copy of runsc.
 left=$(
 	leftovers
 	find "$data/cubelet" "$data/artifacts" "$data/work" -type f ! -name .store-id ! -name .owner-artifact 2>/dev/null |
-		grep -vE '/cubelet/(revision|tag|node-id|installation|finalized|reserved|runtimes/[^/]+)$' || true
+		grep -vE '/cubelet/(revision|tag|node-id|installation|finalized|reserved|reserves-saved|runtimes/[^/]+)$' || true
 )
 rm -rf "$work"
 [ -z "$left" ] || die "cleanup is incomplete: $left"
