@@ -35,8 +35,8 @@ func wantFound(t *testing.T, c *client.Client, ref, id string) {
 	}
 }
 
-// holdCreates makes h's next create wait for its result, and returns when one does.
-func holdCreates(t *testing.T, h *fakeHost, start func()) chan<- error {
+// holdCreate starts a create, and returns when it waits on h for its result.
+func holdCreate(t *testing.T, h *fakeHost, c *client.Client, q client.SandboxCreateRequest) (func() (string, error), chan<- error) {
 	t.Helper()
 	arrived, result := make(chan struct{}), make(chan error, 1)
 	h.set(func(h *fakeHost) {
@@ -51,9 +51,14 @@ func holdCreates(t *testing.T, h *fakeHost, start func()) chan<- error {
 			}
 		}
 	})
-	start()
-	wait(t, "the create reaches its host", arrived)
-	return result
+	created, ended := createAsync(t.Context(), c, q), make(chan error, 1)
+	go func() { ended <- errOf(created()) }()
+	select {
+	case <-arrived:
+	case err := <-ended:
+		t.Fatalf("the create did not reach its host: %v", err)
+	}
+	return created, result
 }
 
 func TestNamesBelongToATenant(t *testing.T) {
@@ -240,30 +245,32 @@ func TestWaitingCreatesShareAName(t *testing.T) {
 
 func TestReuseOutlivesAHolderThatFails(t *testing.T) {
 	t.Parallel()
-	onBoth(t, func(t *testing.T, dsn string) {
-		r, h := sharedRig(t, dsn)
-		ctx := t.Context()
-		for _, failure := range []error{nil, fault.New(fault.InvalidInput, "the host rejects it")} {
-			var first func() (string, error)
-			result := holdCreates(t, h, func() { first = createAsync(ctx, r.api, namedCreate("dev")) })
-			starting, err := r.api.FindSandbox(ctx, "dev")
-			must(t, err)
-			refused(t, r.createError(namedCreate("dev")), fault.AlreadyExists)
-			brief, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
-			_, err = r.api.CreateSandbox(brief, getOrCreate("dev", 0))
-			if cancel(); !errors.Is(err, context.DeadlineExceeded) {
-				t.Fatalf("a reuse did not wait for the start: %v", err)
-			}
-			second := createAsync(ctx, r.api, getOrCreate("dev", 0))
-			result <- failure
-			_, firstErr := first()
-			id, err := second()
-			if err != nil || (firstErr == nil) != (failure == nil) || (id == starting.SandboxID) != (failure == nil) {
-				t.Fatalf("after %v: the first got %v for %s; the second %s, %v", failure, firstErr, starting.SandboxID, id, err)
-			}
-			must(t, r.api.DeleteSandbox(ctx, id))
-		}
-	})
+	// Each case has its own master, because the request that is abandoned here could take the name in the next.
+	for name, failure := range map[string]error{"it starts": nil, "it fails": fault.New(fault.InvalidInput, "the host rejects it")} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			onBoth(t, func(t *testing.T, dsn string) {
+				r, h := sharedRig(t, dsn)
+				ctx := t.Context()
+				first, result := holdCreate(t, h, r.api, namedCreate("dev"))
+				starting, err := r.api.FindSandbox(ctx, "dev")
+				must(t, err)
+				refused(t, r.createError(namedCreate("dev")), fault.AlreadyExists)
+				brief, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+				_, err = r.api.CreateSandbox(brief, getOrCreate("dev", 0))
+				if cancel(); !errors.Is(err, context.DeadlineExceeded) {
+					t.Fatalf("a reuse did not wait for the start: %v", err)
+				}
+				second := createAsync(ctx, r.api, getOrCreate("dev", 0))
+				result <- failure
+				_, firstErr := first()
+				id, err := second()
+				if err != nil || (firstErr == nil) != (failure == nil) || (id == starting.SandboxID) != (failure == nil) {
+					t.Fatalf("the first got %v for %s; the second %s, %v", firstErr, starting.SandboxID, id, err)
+				}
+			})
+		})
+	}
 }
 
 func TestReuseTakesOverFromAStoppedMaster(t *testing.T) {

@@ -68,7 +68,11 @@ func (svc *Service) createOrReuse(r *http.Request, job *waitable, req client.San
 		if !ok || !req.Reuse {
 			return nil, err
 		}
-		other, err := svc.reuse(r, taken.Holder.ID, start.Add(wait-apicall.Elapsed(r.Header)))
+		var deadline time.Time
+		if wait > 0 {
+			deadline = start.Add(wait - apicall.Elapsed(r.Header))
+		}
+		other, err := svc.reuse(r, taken.Holder.ID, deadline)
 		if !other.row.Ended() {
 			return other, err
 		}
@@ -149,7 +153,7 @@ func (svc *Service) checkNameFree(ctx context.Context, name, requestID string) e
 	return *taken
 }
 
-// reuse waits until a sandbox is usable or has ended. A resume may wait for room until deadline.
+// reuse waits until a sandbox is usable or has ended. A resume may wait for room until deadline, unless that is zero.
 func (svc *Service) reuse(r *http.Request, id sandbox.ID, deadline time.Time) (other *reused, err error) {
 	ctx, limit := r.Context(), svc.CreateTimeout+sandbox.MaxProbeTime+svc.FetchTimeout
 	following, cancel := context.WithTimeout(ctx, limit)

@@ -26,7 +26,7 @@ func (svc *Service) Reuse(ctx context.Context, s sandbox.Sandbox, deadline time.
 	if !s.Idle() {
 		r := resumer{svc: svc, id: s.ID, call: sandbox.Call{Purpose: sandbox.ForResume}}
 		err = r.run(ctx)
-		if (errors.Is(err, fault.NoCapacity) || errors.Is(err, fault.QuotaExceeded)) && time.Now().Before(deadline) {
+		if (errors.Is(err, fault.NoCapacity) || errors.Is(err, fault.QuotaExceeded)) && !deadline.IsZero() {
 			r = resumer{svc: svc, id: s.ID, call: sandbox.Call{Purpose: sandbox.ForResume, Patient: true}, deadline: deadline}
 			err = r.run(ctx)
 		}

@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -77,7 +79,8 @@ func (c *cluster) leaveRoomFor70MiB(sleepers ...sleeper) {
 var createOf80MiB = []string{"sandbox", "create", rig.Template, "--cpu", "1", "--memory", "128Mi", "--disk", "80Mi"}
 
 func TestEviction(t *testing.T) {
-	c := startCluster(t, rig.Options{Hosts: 1, Disk: "2G"})
+	cubemaster := service.FreeAddr(t)
+	c := startCluster(t, rig.Options{Hosts: 1, Disk: "2G", Env: []string{"PADDOCK_CUBEMASTER_LISTEN=" + cubemaster}})
 	c.Must("volume", "create", "data", "--size", "16Mi")
 	idle := c.newSleeper(rig.Template, "--idle-pause", "100ms", "--timeout", "2h", "--volume", "data:/data")
 	c.shell(idle.id, "echo kept >/data/file", "")
@@ -88,6 +91,7 @@ func TestEviction(t *testing.T) {
 	evictedSandboxOutlastsOutage(c, idle)
 	damagedCopyIsReplacedFirst(c, idle, second, third)
 	backupReportsEvictions(c, idle, second, third)
+	listShowsEvictions(c, cubemaster, idle, second, third)
 
 	// What needs its host brings it back, and leaves it paused.
 	c.Must("sandbox", "logs", second.id)
@@ -106,6 +110,19 @@ func TestEviction(t *testing.T) {
 	c.shell(c.create(rig.Template, "--volume", "data:/data"), "cat /data/file", "kept")
 	c.clear()
 	fullDiskLosesSleeperAndImage(c)
+}
+
+// cubemastercli lists sandboxes host by host.
+func listShowsEvictions(c *cluster, address string, all ...sleeper) {
+	resp, err := http.Get("http://" + address + "/cube/sandbox/list")
+	c.Check(err)
+	list, err := io.ReadAll(resp.Body)
+	c.Check(errors.Join(err, resp.Body.Close()))
+	for _, s := range all {
+		if !c.info(s.id).Evicted || strings.Count(string(list), `"sandbox_id":"`+s.id) != 1 {
+			c.t.Errorf("%s must be evicted, and once in %s", s.id, list)
+		}
+	}
 }
 
 func longestAsleepLeavesFirst(c *cluster, all ...sleeper) {
