@@ -108,6 +108,9 @@ func (c *Cubelet) admitNextLocked(s *Runner, phase journal.Phase, generation int
 		return nil, err
 	}
 	if err := c.ledger.checkAdmissionLocked(e, s.reservation(), 0); err != nil {
+		if s.state == paused && c.ledger.diskProblem() != "" { // that says more than a lack of capacity
+			err = cmp.Or(c.ledger.checkResumeSpace(s), err)
+		}
 		return nil, err
 	}
 	if s.state == paused {
