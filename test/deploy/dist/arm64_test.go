@@ -2,6 +2,7 @@ package dist
 
 import (
 	"context"
+	"io"
 	"os/exec"
 	"strings"
 	"testing"
@@ -31,12 +32,13 @@ func TestArm64RunsASandbox(t *testing.T) {
 		"-machine", "virt", "-accel", "tcg", "-cpu", "neoverse-n1", "-m", "3072", "-device", "virtio-rng-pci", "-drive", "if=virtio,format=raw,cache=unsafe,file=disk",
 		"-kernel", kernel+"/vmlinuz", "-initrd", kernel+"/initrd", "-append", "console=ttyAMA0 quiet panic=-1 nowatchdog cryptomgr.notests mitigations=off init_on_alloc=0")
 	qemu.Dir = dir
-	out, err := qemu.CombinedOutput()
-	console := strings.ReplaceAll(string(out), "\r", "")
-	t.Logf("console:\n%s", console)
-	if err != nil {
+	var out strings.Builder
+	qemu.Stdout = io.MultiWriter(&out, t.Output())
+	qemu.Stderr = qemu.Stdout
+	if err := qemu.Run(); err != nil {
 		t.Fatalf("QEMU: %v", err)
 	}
+	console := strings.ReplaceAll(out.String(), "\r", "")
 	for _, want := range []string{"command: aarch64 42", "after the resume: a file, and a process", "exit status 0"} {
 		if !strings.Contains(console, "\n"+want+"\n") {
 			t.Errorf("the machine did not print %q", want)

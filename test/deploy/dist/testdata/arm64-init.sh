@@ -20,6 +20,7 @@ server=$!
 	paddock tpl create-from-image --image oci:/usr/share/paddock/base --alias base
 	echo "base is imported after $SECONDS s"
 	id=$(paddock sandbox create base)
+	echo "the sandbox runs after $SECONDS s"
 	paddock sandbox exec "$id" -- python3 -c 'import platform; print("command:", platform.machine(), 6 * 7)'
 	paddock sandbox exec "$id" -- sh -c 'echo a file >/root/note; setsid -f sleep infinity </dev/null >/dev/null 2>&1'
 	paddock sandbox pause "$id"
