@@ -59,11 +59,11 @@ func withStore(dsn string, migrate bool, fn func(context.Context, *store.Tx) err
 	return errors.Join(s.Update(ctx, func(tx *store.Tx) error { return fn(ctx, tx) }), s.Close())
 }
 
-// deleteRows empties every table except those that the migrations fill.
+// deleteRows empties every table except those that the migrations fill, and resets the installation.
 func deleteRows(ctx context.Context, tx *store.Tx) error {
 	tables, err := store.Collect(ctx, tx, store.ScanValue[string], `SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name NOT IN ('schema_step', 'goose_db_version', 'installation')`)
 	if err == nil {
-		_, err = tx.Exec(ctx, `UPDATE installation SET format = ?, recovered_us = 0, rewound_us = 0, discard_us = 0`, installdb.Latest)
+		err = resetInstallation(ctx, tx)
 	}
 	if err == nil {
 		_, err = tx.Exec(ctx, `SET foreign_key_checks = 0`)
@@ -72,6 +72,15 @@ func deleteRows(ctx context.Context, tx *store.Tx) error {
 		if err == nil {
 			_, err = tx.Exec(ctx, "DELETE FROM `"+table+"`")
 		}
+	}
+	return err
+}
+
+// resetInstallation replaces the row with that of a new database, so that columns with a default need no mention here.
+func resetInstallation(ctx context.Context, tx *store.Tx) error {
+	i, err := installdb.Get(ctx, tx)
+	if err == nil {
+		_, err = tx.Exec(ctx, `REPLACE INTO installation (id, name, format, finalized_step, recovered_us, discard_us) VALUES (1, ?, ?, ?, 0, 0)`, i.ID, installdb.Latest, store.LatestStep())
 	}
 	return err
 }
