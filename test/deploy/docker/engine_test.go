@@ -4,17 +4,15 @@ package docker
 
 import (
 	"context"
-	"crypto/rand"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/test/dockerengine"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -23,31 +21,11 @@ const (
 	patience   = 40 * time.Minute // for one script, which may build Paddock or run under emulation
 )
 
-// bootScript runs dockerd with the root $1, as the first process of new PID and mount namespaces.
-// A link shared/NAME.source in the root names a directory to mount at shared/NAME.
-const bootScript = `cd "$1" && shift
-mount -o bind . "$PWD" && cd "$PWD"
-mount -t proc proc proc
-mount -t sysfs sys sys
-mount -o rbind /sys/fs/cgroup sys/fs/cgroup
-mount -o rbind /dev dev
-mount -t tmpfs run run
-for link in shared/*.source; do [ ! -L "$link" ] || mount -o bind "$link" "${link%.source}"; done
-pivot_root . mnt
-umount --lazy /mnt
-# dockerd would give a containerd of its own only 15 seconds to start, which is too little under emulation.
-containerd &
-until [ -S /run/containerd/containerd.sock ]; do kill -0 $!; sleep 0.1; done
-exec tini -- dockerd --containerd /run/containerd/containerd.sock "$@"`
-
-var cleanEnv = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root"}
-
 // engine is a Debian 13 with Docker. It shares the test's network namespace.
 type engine struct {
 	t    *testing.T
 	root string
-	pid  int
-	stop func()
+	*dockerengine.Engine
 }
 
 func must(t *testing.T, err error) {
@@ -93,62 +71,23 @@ func newRoot(t *testing.T) string {
 
 func startEngine(t *testing.T, root string) *engine {
 	t.Helper()
-	group := "paddock-test-" + rand.Text()[:8]
-	log, err := os.Create(filepath.Join(root, "dockerd.log"))
-	must(t, err)
-	defer log.Close()
-	c := exec.Command("sh", "-ec", bootScript, "sh", root, "--cgroup-parent=/"+group)
-	c.Env, c.Stdout, c.Stderr = cleanEnv, log, log
-	c.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID, Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
-	must(t, c.Start())
-	ended := make(chan struct{})
-	go func() { _ = c.Wait(); close(ended) }()
-	e := &engine{t: t, root: root, pid: c.Process.Pid}
-	e.stop = func() {
-		_ = c.Process.Signal(syscall.SIGTERM) // it may have ended
-		<-ended
-		removeCgroups(group)
-	}
-	t.Cleanup(e.stop)
-	for {
-		text, err := os.ReadFile(log.Name())
-		must(t, err)
-		if strings.Contains(string(text), "API listen on") {
-			break
-		}
-		select {
-		case <-ended:
-			t.Fatalf("dockerd has ended:\n%s", text)
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
+	e := &engine{t, root, dockerengine.Start(t, root, 0)}
 	t.Cleanup(func() {
-		select {
-		case <-ended:
-		default:
-			if t.Failed() {
-				t.Log(e.sh(`for c in $(docker ps -aq); do docker logs --tail 60 $c 2>&1; done; tail -n 10 /dockerd.log`))
-			}
-			e.sh(`docker ps -aq | xargs -r docker rm --force`)
+		if !e.Running() {
+			return
 		}
+		if t.Failed() {
+			t.Log(e.sh(`for c in $(docker ps -aq); do docker logs --tail 60 $c 2>&1; done; tail -n 10 /dockerd.log`))
+		}
+		e.sh(`docker ps -aq | xargs -r docker rm --force`)
 	})
 	return e
-}
-
-// removeCgroups removes the empty groups that the engine leaves.
-func removeCgroups(parent string) {
-	for _, pattern := range []string{"/*/" + parent + "/*", "/" + parent + "/*", "/*/" + parent, "/" + parent} {
-		dirs, _ := filepath.Glob("/sys/fs/cgroup" + pattern) // the pattern is valid
-		for _, dir := range dirs {
-			_ = syscall.Rmdir(dir) // it fails for a group's files
-		}
-	}
 }
 
 // sh runs a script in root's home directory, and returns its standard output.
 func (e *engine) sh(script string, env ...string) string {
 	e.t.Helper()
-	return output(e.t, "cd\n"+script, append(env, cleanEnv...), "nsenter", "-t", strconv.Itoa(e.pid), "-m", "-p", "/usr/bin/bash")
+	return output(e.t, "cd\n"+script, append(env, dockerengine.Env()...), e.Enter("/usr/bin/bash")...)
 }
 
 // expect runs a script whose output must contain each of want, and returns the output.

@@ -124,7 +124,7 @@ func TestDockerRunOnCgroupV2(t *testing.T) {
 		e.awaitReady("paddock")
 		e.logIn("paddock")
 		e.sh(e.guide("A new image") + "rm -r dist")
-		e.stop()
+		e.Stop()
 		machine.Emulated(t, machine.Options{MemoryMiB: 3072, Timeout: patience, Env: []string{"RUN=" + run}, Prepare: func(root string) {
 			must(t, os.Rename(e.root, root+"/engine"))
 		}})
