@@ -22,8 +22,15 @@ func TestArm64RunsASandbox(t *testing.T) {
 		cd "$DIR"
 		diff -r "$PROGRAMS/bin" root/usr/lib/paddock
 		cp -a "$KERNEL"/root/* root/
+		# Emulation is too slow to convert all of the packaged base, so the machine imports its Python and shell tools.
+		mkdir base
+		tar -xf "$(ls -S root/usr/share/paddock/base/blobs/sha256/* | head -n 1)" -C base
+		rm -r base/usr/{share,include} base/usr/lib/{file,git-core,python3} base/var/lib base/usr/bin/{git,perl,rg}* base/usr/lib/aarch64-linux-gnu/{lib{node,icu,perl}*,perl*,*.a}
+		find base/usr/lib/aarch64-linux-gnu -type f -size +700k ! -name 'lib[cm].so*' ! -name 'libsystemd*' -delete
+		umoci init --layout root/root/image && umoci new --image root/root/image:base && umoci insert --image root/root/image:base base /
+		umoci config --image root/root/image:base --architecture arm64 && umoci gc --layout root/root/image
 		/usr/sbin/mke2fs -q -t ext4 -O ^has_journal -d root disk 20G
-		rm -r oci root`, "DIR="+dir, "V="+version, "PROGRAMS="+programs, "KERNEL="+kernel)
+		rm -r oci root base`, "DIR="+dir, "V="+version, "PROGRAMS="+programs, "KERNEL="+kernel)
 
 	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Minute)
 	defer cancel()

@@ -11,13 +11,14 @@ ulimit -n 1048576
 # Emulation is slow.
 export PADDOCK_START_TIMEOUT=10m PADDOCK_CREATE_TIMEOUT=12m PADDOCK_TRANSITION_TIMEOUT=10m PADDOCK_HOST_STALE_AFTER=5m PADDOCK_HEARTBEAT_INTERVAL=10s
 export PADDOCK_WARM_MAX_PER_TEMPLATE=0 PADDOCK_NETWORK_POOL=0
-paddock up &>/root/log &
+# With one processor for goroutines, each system call of a lease's renewal would wait behind all of a build's workers.
+GOMAXPROCS=20 paddock up &>/root/log &
 server=$!
 (
 	set -eo pipefail
 	until grep -q '^Next' /root/log; do kill -0 $server; sleep 2; done
 	echo "the server runs after $SECONDS s"
-	paddock tpl create-from-image --image oci:/usr/share/paddock/base --alias base
+	paddock tpl create-from-image --image oci:/root/image --alias base
 	echo "base is imported after $SECONDS s"
 	id=$(paddock sandbox create base)
 	echo "the sandbox runs after $SECONDS s"
