@@ -85,6 +85,10 @@ harnesses)
 	quiet "Go modules" go -C "$ROOT" mod download
 	quiet "packages of the starter templates" "$ROOT/scripts/debian-mirror.sh"
 	quiet "image of the harnesses' tasks" "$ROOT/scripts/harness-image.sh"
+	for service in redis-server postgresql; do quiet "image with $service" "$ROOT/scripts/image.sh" $service; done
+	provide_sdk_packages
+	provide_python_checks
+	"$0" docker
 	exit
 	;;
 everyday)
@@ -138,6 +142,7 @@ provide_programs $programs
 images() {
 	trap - INT # background jobs ignore Ctrl-C by default
 	quiet "E2B image" "$ROOT/scripts/e2b-image.sh"
+	[ "$level" != bench ] || quiet "image with redis-server" "$ROOT/scripts/image.sh" redis-server
 	[ "$level" != bench ] || quiet "image with build tools" "$ROOT/scripts/tools-image.sh"
 	[ "$level" != test ] || quiet "base image" "$ROOT/scripts/image.sh"
 }

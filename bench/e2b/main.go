@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/test/cluster"
@@ -27,15 +28,15 @@ func run(ctx context.Context) error {
 	flags.IntVar(&o.rounds, "n", 31, "rounds of the create and of each list")
 	flags.IntVar(&o.burst, "burst", 100, "creates at once")
 	flags.IntVar(&o.stored, "stored", 100_000, "sandboxes stored for the long list; the short one has a tenth")
-	flags.StringVar(&o.only, "only", "", "measure one group of figures: e2b, python, paired or desktop")
+	flags.StringVar(&o.only, "only", "", "measure one group of figures: e2b, python, compose, paired or desktop")
 	flags.IntVar(&o.desktops, "desktops", 5, "desktops to start, and clones of one")
 	flags.StringVar(&o.desktopImage, "desktop-image", "", "directory of the desktop starter's image: imported if it exists, else written after the build")
 	_ = flags.Parse(os.Args[1:]) // it exits on an error
 	if o.rounds < 1 || o.burst < 1 || o.desktops < 1 || o.stored < 10*pageSize {
 		return fmt.Errorf("-n, -burst and -desktops must be positive, and -stored at least %d", 10*pageSize)
 	}
-	if o.only != "" && o.only != "e2b" && o.only != "python" && o.only != "paired" && o.only != "desktop" {
-		return errors.New("-only must be e2b, python, paired or desktop")
+	if !slices.Contains([]string{"", "e2b", "python", "compose", "paired", "desktop"}, o.only) {
+		return errors.New("-only must be e2b, python, compose, paired or desktop")
 	}
 	if err := bench.Isolate(); err != nil {
 		return fmt.Errorf("enter a network namespace: %w", err)
@@ -52,6 +53,9 @@ func run(ctx context.Context) error {
 	}
 	if (o.only == "" || o.only == "python") && err == nil {
 		err = cluster.Standalone(ctx, func(tb cluster.TB) { figures = append(figures, newServer(tb, o).pythonVersusE2B()) })
+	}
+	if (o.only == "" || o.only == "compose") && err == nil {
+		err = cluster.Standalone(ctx, func(tb cluster.TB) { figures = append(figures, composeWarmVersusCold(tb)) })
 	}
 	if (o.only == "" || o.only == "paired") && err == nil {
 		err = cluster.Standalone(ctx, func(tb cluster.TB) { figures = append(figures, measurePaired(tb, o)...) })

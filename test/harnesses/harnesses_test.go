@@ -1,5 +1,5 @@
 // Package harnesses_test runs Python evaluation harnesses and agent frameworks, as published, against
-// `paddock up` with its default settings. They get only the variables of `paddock env`.
+// `paddock up` with its default settings. They use E2B's API, or the backends in sdk/python.
 package harnesses_test
 
 import (
@@ -25,10 +25,14 @@ type server struct {
 	image string // the base of the tasks
 }
 
-func start(t *testing.T, env ...string) server {
+func needHarnesses(t *testing.T) {
 	if os.Getenv("TEST_REAL") == "" {
 		t.Skip("needs the harnesses: run make test-real")
 	}
+}
+
+func start(t *testing.T, env ...string) server {
+	needHarnesses(t)
 	service.ServeOutside(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "outside") }))
 	c := cluster.Start(t, cluster.Options{Defaults: true, Env: append(env, "DEBIAN_MIRROR="+service.DebianMirror(t), "DEBIAN_SECURITY_MIRROR=none")})
 	s := server{c, c.Registry + "/tasks:latest"}
@@ -70,10 +74,16 @@ func (s server) run(t *testing.T, dir, venv, program string, args ...string) {
 	s.For(t).Check(err)
 }
 
-// command returns a program of a virtual environment, with its telemetry and other downloads off.
-func (s server) command(t *testing.T, dir, venv, program string, args ...string) *exec.Cmd {
+// isolated returns a program of a virtual environment, with its telemetry and other downloads off.
+func isolated(t *testing.T, dir, venv, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), service.Tool("harnesses", venv, "bin", program), args...)
 	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "PATH=/usr/bin:/bin", "HARBOR_TELEMETRY=off", "OPENAI_AGENTS_DISABLE_TRACING=1", "LITELLM_LOCAL_MODEL_COST_MAP=True"}
+	return cmd
+}
+
+// command is isolated with the variables of E2B's SDKs.
+func (s server) command(t *testing.T, dir, venv, program string, args ...string) *exec.Cmd {
+	cmd := isolated(t, dir, venv, program, args...)
 	for name, value := range rig.Env(t, s.For(t)) {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}

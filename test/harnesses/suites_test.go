@@ -3,6 +3,7 @@ package harnesses_test
 import (
 	"encoding/xml"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -88,13 +89,21 @@ func TestProviderSuites(t *testing.T) {
 	s.checkNoSandboxes(t)
 }
 
-// pytest runs a suite and returns its report. The exit status would not tell excused tests from others.
 func (s server) pytest(t *testing.T, suite string, options []string) []junitCase {
 	c, dir := s.For(t), t.TempDir()
 	file, err := filepath.Abs(filepath.Join("suites", "test_"+suite+".py"))
 	c.Check(err)
-	args := append([]string{"-B", "-m", "pytest", "-q", "--tb=short", "--disable-warnings", "-p", "no:cacheprovider", "--junitxml", "report.xml", file}, options...)
-	out, status := s.command(t, dir, "suite-"+suite, "python", args...).CombinedOutput()
+	return s.report(t, s.command(t, dir, "suite-"+suite, "python", pytestArgs(file, options...)...), dir)
+}
+
+func pytestArgs(file string, options ...string) []string {
+	return append([]string{"-B", "-m", "pytest", "-q", "--tb=short", "--disable-warnings", "-p", "no:cacheprovider", "--junitxml", "report.xml", file}, options...)
+}
+
+// report runs pytest and returns its report. The exit status would not tell excused tests from others.
+func (s server) report(t *testing.T, pytest *exec.Cmd, dir string) []junitCase {
+	c := s.For(t)
+	out, status := pytest.CombinedOutput()
 	t.Logf("%s\n%v", out, status)
 	text, err := os.ReadFile(filepath.Join(dir, "report.xml"))
 	c.Check(err)

@@ -2,22 +2,19 @@ package harnesses_test
 
 import "github.com/paddock-dev/paddock/test/service"
 
-// task is a task for Harbor. IMAGE stands for the base image.
-type task struct {
-	instruction, config string
-	dockerfile          string            // the lines after FROM
-	files               map[string]string // of the build context
-	solution, check     string            // bash scripts
-}
+const (
+	fetch   = "curl -fsS http://" + service.OutsideAddress
+	connect = "(: </dev/tcp/" + service.OutsideAddress + "/80)"
+)
 
-const fetch = "curl -fsS http://" + service.OutsideAddress
-
-var tasks = map[string]task{
+// simpleTasks run under every backend.
+var simpleTasks = map[string]task{
 	"python-bug": {
 		instruction: "Fix median for lists of even length.",
 		dockerfile:  "WORKDIR /app\nCOPY src/ ./",
 		files:       map[string]string{"src/stats.py": "def median(v):\n    return sorted(v)[len(v) // 2]"},
 		solution:    "echo 'from statistics import median' >stats.py",
+		wrong:       "echo 'from statistics import median_low as median' >stats.py",
 		check:       "python3 -c 'import stats; assert stats.median([4, 1, 2, 3]) == 2.5'",
 	},
 	"c-build": {
@@ -26,7 +23,8 @@ var tasks = map[string]task{
 		dockerfile:  "ENV CC=tcc\nWORKDIR /src\nCOPY *.c /src/",
 		files:       map[string]string{"answer.c": "#include <stdio.h>\nint main(void) { printf(\"%d\", 6 * seven); return 0; }"},
 		solution:    "sed -i s/seven/7/ answer.c\nmake answer",
-		check:       "test $(./answer) = 42\ngrep 'MemTotal: *786432 kB' /proc/meminfo",
+		wrong:       "sed -i s/seven/8/ answer.c\nmake answer",
+		check:       "test $(./answer) = 42",
 	},
 	"git-recovery": {
 		instruction: "Recover the commit that was reset away.",
@@ -50,6 +48,7 @@ with sqlite3.connect("sales.db") as db:
 		config:      "[verifier]\nuser = \"root\"",
 		dockerfile:  "RUN useradd -m worker\nUSER worker\nWORKDIR /home/worker",
 		solution:    "test ! -w /etc/passwd\ninstall -m 600 /dev/null ~/key",
+		wrong:       "install -m 644 /dev/null ~/key",
 		check:       "test $(stat -c %U:%a /home/worker/key) = worker:600",
 	},
 	"variables": {
@@ -63,12 +62,47 @@ with sqlite3.connect("sales.db") as db:
 	"background-server": {
 		instruction: "Serve /etc on port 8080, and leave the server running.",
 		solution:    "nohup python3 -m http.server -d /etc 8080 &>/dev/null &\ncurl -fsS --retry 300 --retry-delay 1 --retry-all-errors 127.0.0.1:8080/passwd",
+		wrong:       "timeout 1 python3 -m http.server -d /etc 8080 || true",
 		check:       "curl -fsS 127.0.0.1:8080/passwd | grep ^root:",
 	},
 	"large-file": {
 		instruction: "Write 1200 MiB of zeros to /var/large.",
 		solution:    "dd if=/dev/zero of=/var/large bs=1M count=1200",
 		check:       "test $(stat -c %s /var/large) = $((1200 << 20))",
+	},
+}
+
+// dockerTasks need what Harbor's E2B backend lacks.
+var dockerTasks = map[string]task{
+	"multi-stage": {
+		instruction: "Write the output of the compiled program to the file answer in the working directory.",
+		files: map[string]string{
+			"Dockerfile": "FROM IMAGE AS build\nCOPY tool.c /\nRUN tcc -o /tool /tool.c\nFROM IMAGE\nCOPY --from=build /tool /usr/local/bin/",
+			"tool.c":     "#include <stdio.h>\nint main(void) { puts(\"compiled\"); return 0; }",
+		},
+		solution: "tool >answer",
+		wrong:    "tool >~/answer",
+		check:    "test ! -e /tool.c\ngrep -x compiled /answer",
+	},
+	"entrypoint": {
+		instruction: "Copy the token that the entrypoint has written to /tmp/answer.",
+		config:      "[environment.env]\nTOKEN = \"started\"\n[environment.healthcheck]\ncommand = \"test -s /run/token\"\ninterval_sec = 1\nretries = 60",
+		dockerfile:  "COPY --chmod=755 start /\nENTRYPOINT [\"/start\"]\nCMD [\"false\"]",
+		files:       map[string]string{"start": "#!/bin/sh\necho \"$TOKEN $*\" >/run/token\nexec \"$@\""},
+		solution:    "cp /run/token /tmp/answer",
+		check:       "grep -x 'started sh -c sleep infinity' /tmp/answer",
+	},
+}
+
+// policyTasks cannot run under Harbor's Docker backend here: it needs an image from Docker Hub for a network
+// policy, and its containers see the host's memory.
+var policyTasks = map[string]task{
+	"memory-size": {
+		instruction: "Write the size of the memory to /tmp/answer.",
+		config:      "[environment]\ndocker_image = \"IMAGE\"\nmemory_mb = 768",
+		files:       map[string]string{"README": "A task needs this directory."},
+		solution:    "grep MemTotal /proc/meminfo >/tmp/answer",
+		check:       "grep ' 786432 kB' /tmp/answer",
 	},
 	"offline-agent": {
 		instruction: "Write offline to /tmp/answer if the server cannot be reached.",

@@ -63,6 +63,7 @@ class AsyncClient:
         network: models.NetworkConfig | None = None,
         volumes: Sequence[models.NamedVolumeMount] | None = None,
         command: str | Sequence[str] | None = None,
+        args: Sequence[str] | None = None,
         cwd: str | None = None,
         user: str | None = None,
         capabilities: Sequence[str] | None = None,
@@ -74,11 +75,12 @@ class AsyncClient:
         `wait` is how long to queue for room, and for an image's first build. `reuse` returns the sandbox that has `name`,
         if there is one. `timeout` ends the sandbox after that long without use, and `idle_pause` pauses it until its
         next use. `network` is merged with the template's policy, which by default allows nothing. `command` replaces
-        the start command. `registry_auth` is a user and a password. An option that the template overrides is an error.
+        the start command, and `args` only what follows the image's entrypoint. `registry_auth` is a user and a password.
+        An option that the template overrides is an error.
         """
         if sum(source is not None for source in (template, image, snapshot)) != 1:
             raise invalid("a sandbox needs exactly one source", "pass a template, image or snapshot")
-        container = _wire.container(cpu, memory, shm, command, cwd, user, capabilities)
+        container = _wire.container(cpu, memory, shm, command, cwd, user, capabilities) | _wire.encode({"args": strings(args)})
         body = {
             "template_id": template,
             "image": image,
@@ -161,6 +163,8 @@ class AsyncClient:
         build_network: models.NetworkConfig | None = None,
         cpu: float | None = None,
         memory: str | None = None,
+        max_cpu: float | None = None,
+        max_memory: str | None = None,
         disk: str | None = None,
         shm: str | None = None,
         env: Mapping[str, str] | None = None,
@@ -178,13 +182,15 @@ class AsyncClient:
 
         `dockerfile` names another file, relative to `context`, and `text` gives its content. The `build_` options are
         for the sandboxes that execute RUN. Those from `cpu` to `driver` are for the template's sandboxes; a create can
-        choose `cpu` and `memory` only if they are not set here. `registry` is the host that `registry_auth` is for.
+        choose `cpu` and `memory` only if they are not set here, or up to a `max_`. `registry` is the host that `registry_auth` is for.
         """
         spec: Json = _wire.encode(
             {"target": target, "args": args, "no_cache": no_cache or None, "registry": registry}
             | {"cpu": _wire.cores(build_cpu), "memory": build_memory, "disk": build_disk, "network": build_network}
         )
         overrides = _wire.container(cpu, memory, shm, command, cwd, user, capabilities)
+        if maximum := _wire.encode({"cpu": _wire.cores(max_cpu), "mem": max_memory}):
+            overrides["max_resources"] = maximum
         if env:
             overrides["envs"] = [{"key": key, "value": value} for key, value in env.items()]
         body: Json = {

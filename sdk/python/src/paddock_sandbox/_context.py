@@ -56,12 +56,15 @@ def select(root: Path, rules: list[Rule], prefix: str = "") -> Iterator[str]:
                 yield below
 
 
+def read_rules(root: Path, dockerfile: Path | None) -> list[Rule]:
+    candidates = [*([Path(f"{dockerfile}.dockerignore")] if dockerfile else []), root / ".dockerignore"]
+    return next((parse_ignore(read_text(file)) for file in candidates if file.exists()), [])
+
+
 def _write(root: Path, dockerfile: Path | None, archive: IO[bytes]) -> str:
     """Equal files give an equal archive, which is uploaded once."""
-    candidates = [*([Path(f"{dockerfile}.dockerignore")] if dockerfile else []), root / ".dockerignore"]
-    rules = next((parse_ignore(read_text(file)) for file in candidates if file.exists()), [])
     digest = hashlib.sha256()
-    for data in pack(root, select(root, rules), times=False):
+    for data in pack(root, select(root, read_rules(root, dockerfile)), times=False):
         digest.update(data)
         archive.write(data)
     return f"sha256:{digest.hexdigest()}"

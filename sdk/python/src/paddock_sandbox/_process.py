@@ -58,12 +58,15 @@ class AsyncProcess:
     async def wait(self, *, max_output: int = MAX_OUTPUT) -> Result:
         """Waits for the end. The result has the last `max_output` unread bytes of each stream."""
         while output := await self._command.read():
-            kept = self._kept[output.stream]
-            kept += output.data
-            if len(kept) > max_output:
-                del kept[: len(kept) - max_output]
-                self._truncated = True
+            self._keep(output, max_output)
         return self._result()
+
+    def _keep(self, output: Output, max_output: int) -> None:
+        kept = self._kept[output.stream]
+        kept += output.data
+        if len(kept) > max_output:
+            del kept[: len(kept) - max_output]
+            self._truncated = True
 
     async def close(self) -> None:
         """Kills the command unless it has ended, and releases its connection."""

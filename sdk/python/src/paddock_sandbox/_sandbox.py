@@ -86,7 +86,7 @@ class AsyncSandbox:
         bytes of each stream. If the connection is lost, the command continues and the call reattaches.
         """
         async with await self.start(command, cwd=cwd, user=user, env=env, stdin=stdin is not None, timeout=timeout) as process:
-            feeder = None if stdin is None else background(_feed(process, stdin))
+            feeder = None if stdin is None else background(feed(process, stdin))
             try:
                 result = await process.wait(max_output=max_output)
             finally:
@@ -255,7 +255,7 @@ class AsyncSandbox:
             raise ConflictError("port_not_open", f"sandbox {self.id} does not expose port {port}", "add it with update(ports=...)")
 
 
-async def _feed(process: AsyncProcess, source: bytes | str | IO[bytes]) -> None:
+async def feed(process: AsyncProcess, source: bytes | str | IO[bytes]) -> None:
     try:
         if isinstance(source, bytes | str):
             await process.write(source)

@@ -64,6 +64,7 @@ class Client:
         network: models.NetworkConfig | None = None,
         volumes: Sequence[models.NamedVolumeMount] | None = None,
         command: str | Sequence[str] | None = None,
+        args: Sequence[str] | None = None,
         cwd: str | None = None,
         user: str | None = None,
         capabilities: Sequence[str] | None = None,
@@ -75,7 +76,8 @@ class Client:
         `wait` is how long to queue for room, and for an image's first build. `reuse` returns the sandbox that has `name`,
         if there is one. `timeout` ends the sandbox after that long without use, and `idle_pause` pauses it until its
         next use. `network` is merged with the template's policy, which by default allows nothing. `command` replaces
-        the start command. `registry_auth` is a user and a password. An option that the template overrides is an error.
+        the start command, and `args` only what follows the image's entrypoint. `registry_auth` is a user and a password.
+        An option that the template overrides is an error.
         """
         return wrap(
             Sandbox,
@@ -101,6 +103,7 @@ class Client:
                     network=network,
                     volumes=volumes,
                     command=command,
+                    args=args,
                     cwd=cwd,
                     user=user,
                     capabilities=capabilities,
@@ -161,6 +164,8 @@ class Client:
         build_network: models.NetworkConfig | None = None,
         cpu: float | None = None,
         memory: str | None = None,
+        max_cpu: float | None = None,
+        max_memory: str | None = None,
         disk: str | None = None,
         shm: str | None = None,
         env: Mapping[str, str] | None = None,
@@ -178,7 +183,7 @@ class Client:
 
         `dockerfile` names another file, relative to `context`, and `text` gives its content. The `build_` options are
         for the sandboxes that execute RUN. Those from `cpu` to `driver` are for the template's sandboxes; a create can
-        choose `cpu` and `memory` only if they are not set here. `registry` is the host that `registry_auth` is for.
+        choose `cpu` and `memory` only if they are not set here, or up to a `max_`. `registry` is the host that `registry_auth` is for.
         """
         return wrap(
             Build,
@@ -199,6 +204,8 @@ class Client:
                     build_network=build_network,
                     cpu=cpu,
                     memory=memory,
+                    max_cpu=max_cpu,
+                    max_memory=max_memory,
                     disk=disk,
                     shm=shm,
                     env=env,

@@ -1,0 +1,136 @@
+"""Runs a Compose project with Docker Compose, in one sandbox whose template already has the project's images."""
+
+import asyncio
+import json
+import posixpath
+from collections.abc import Mapping
+from pathlib import PurePosixPath
+from typing import Any
+
+from .. import _archive, models
+from .._client import AsyncClient
+from .._errors import AuthError, BuildError, ConflictError, InvalidError, NotFoundError, PaddockError
+from .._output import Result
+from .._sandbox import AsyncSandbox
+from . import logins, templates
+from .lease import GIB, Lease, Size, policy
+from .project import Project
+from .service import DOCKER, Service
+
+DIRECTORY = "/srv/task"
+_FILES = "/srv/compose"
+_CLIENT_CONFIG = "/dev/shm/docker"  # a commit leaves out /dev
+_SHARED = ("/var/run/docker.sock", "/run/docker.sock", "/etc/localtime", "/etc/timezone", "/dev/shm", "/sys/fs/cgroup")
+
+
+class Compose:
+    """A project in a sandbox. `config` is Docker Compose's reading of it."""
+
+    def __init__(self, box: AsyncSandbox, project: Project) -> None:
+        self.box, self._project = box, project
+        self.config: dict[str, Any] = {}
+
+    async def _run(self, *arguments: str) -> Result:
+        files = [f"--file={_FILES}/{i}.yaml" for i in range(len(self._project.files))]
+        command = [DOCKER, "compose", "--project-name=task", f"--project-directory={DIRECTORY}", "--ansi=never", *files, *arguments]
+        return await self.box.run(command, user="root", cwd=DIRECTORY, env=self._project.environment | {"DOCKER_CONFIG": _CLIENT_CONFIG})
+
+    async def _must(self, kind: type[PaddockError], code: str, remedy: str, *arguments: str) -> str:
+        result = await self._run(*arguments)
+        if result.exit_code:
+            output = "\n".join([result.stdout[-3000:], result.stderr[-3000:], result.reason]).strip()
+            if arguments[0] == "up":
+                output += "\n" + (await self._run("logs", "--tail=20")).stdout[-6000:]
+            raise kind(code, f"docker compose {arguments[0]} failed with status {result.exit_code}:\n{output}", remedy)
+        return result.stdout
+
+    async def load(self) -> None:
+        """Copies the project, and refuses what its services would silently lack."""
+        await self.box.run(["mkdir", "-p", DIRECTORY, *self._project.mounts], user="root", check=True)
+        if self._project.directory:
+            await self.box.upload(self._project.directory, DIRECTORY, user="root")
+        for i, text in enumerate(self._project.files):
+            await self.box.write(f"{_FILES}/{i}.yaml", text, user="root")
+        self.config = json.loads(await self._must(InvalidError, "invalid_input", "correct the Compose file", "config", "--format=json"))
+        for name, service in self.config["services"].items():
+            if service.get("runtime") == "nvidia" or service.get("deploy", {}).get("resources", {}).get("reservations", {}).get("devices"):
+                raise InvalidError("unsupported", f"service {name} needs a GPU, and sandboxes have none", "run the task elsewhere")
+            for volume in service.get("volumes", ()):
+                source = PurePosixPath(posixpath.normpath(volume.get("source", "")))
+                if volume["type"] == "bind" and not any(map(source.is_relative_to, [DIRECTORY, *self._project.mounts, *_SHARED])):
+                    message = f"service {name} mounts {source}, which is outside the task's directory"
+                    raise InvalidError("unsupported", message, "move those files into the task's directory")
+
+    async def fetch_images(self) -> None:
+        """Builds and pulls the images, and then removes all else of the project."""
+        images = [service["image"] for service in self.config["services"].values() if "image" in service]
+        for build in filter(None, (service.get("build") for service in self.config["services"].values())):
+            file = posixpath.join(build["context"], build.get("dockerfile", "Dockerfile"))
+            images += logins.base_images(build.get("dockerfile_inline") or (await self.box.run(["cat", file], user="root")).stdout)
+        found = await asyncio.to_thread(logins.find, images)
+        await self.box.write(f"{_CLIENT_CONFIG}/config.json", logins.docker_config(found), user="root")
+        remedy = "correct the task, or run `docker login` for a private image"
+        await self._must(BuildError, "build_step_failed", remedy, "build")
+        await self._must(BuildError, "build_step_failed", remedy, "pull", "--quiet", "--ignore-buildable", "--policy=missing")
+        await self.box.run(f"docker builder prune --all --force && rm -r {DIRECTORY} {_FILES} {_CLIENT_CONFIG}", user="root", cwd="/", check=True)
+
+    async def up(self, network: models.NetworkConfig) -> dict[str, Service]:
+        """Starts the services under the policy, and returns those that run when all are healthy."""
+        await self.box.update(network=network)  # a create's policy is only added to the template's
+        await self._must(ConflictError, "sandbox_not_ready", "correct the service", "up", "--detach", "--wait", "--no-build", "--pull=never")
+        listed = await self.box.run([DOCKER, "ps", "--all", "--format", '{{.Label "com.docker.compose.service"}} {{.ID}}'], user="root", check=True)
+        return {name: Service(self.box, container) for name, container in map(str.split, listed.stdout.splitlines())}
+
+
+async def start(client: AsyncClient, project: Project, size: Size, labels: Mapping[str, str], rebuild: bool = False) -> tuple[Lease, Compose]:
+    """Returns a sandbox that is ready for `Compose.up`. It has room for Docker and for services without a size, beyond `size`."""
+    try:
+        template = await _provide(client, project, size, labels, rebuild)
+        lease = await Lease.create(client, template, cpu=size.cpu + 1, memory=size.memory + 2 * GIB, disk=size.disk, network=policy(), labels=labels)
+    except AuthError as error:
+        error.message = f"a task with services needs Docker in its sandbox: {error.message}"
+        raise
+    try:
+        compose = Compose(lease.box, project)
+        await compose.load()
+    except BaseException:
+        await lease.end()
+        raise
+    return lease, compose
+
+
+async def _provide(client: AsyncClient, project: Project, size: Size, labels: Mapping[str, str], rebuild: bool) -> str:
+    docker = await templates.find(client, "docker")
+    if not docker:
+        remedy = "run `paddock tpl starter docker`, and `paddock tpl share docker` for other tenants; docs/guides/docker.md has the hosts' setting"
+        raise NotFoundError("template_not_found", "a task with services needs the template docker", remedy)
+
+    async def resizable() -> str:
+        return await templates.complete(await client.build(text=f"FROM template://{docker}", alias=base_alias, max_cpu=1024, max_memory="1024Gi"))
+
+    async def commit() -> str:
+        base = await templates.once(client, base_alias, resizable)
+        while True:
+            try:  # the name keeps other processes from doing the same work
+                memory, disk, online = max(size.memory, 2 * GIB) + GIB, max(size.disk, 10 * GIB), policy(internet=True)
+                builder = await Lease.create(client, base, name=alias, cpu=2, memory=memory, disk=disk, network=online, labels=labels)
+                break
+            except ConflictError as error:
+                if error.code != "already_exists":
+                    raise
+                await asyncio.sleep(2)
+        try:
+            if not rebuild and (found := await templates.find(client, alias)):
+                return found
+            compose = Compose(builder.box, project)
+            await compose.load()
+            await compose.fetch_images()
+            return await templates.complete(await builder.box.commit(alias=alias))
+        finally:
+            await builder.end()
+
+    root, builds = project.directory, any("build" in service or "extends" in service for service in project.services.values())
+    names = () if root is None else _archive.walk(root) if builds or not project.services else filter(lambda name: (root / name).exists(), [".env"])
+    base_alias = templates.alias_for("docker", docker)
+    alias = templates.alias_for("compose", docker, project.images, root and await asyncio.to_thread(templates.digest, root, names))
+    return await templates.once(client, alias, commit, rebuild)

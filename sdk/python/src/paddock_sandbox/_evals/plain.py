@@ -1,0 +1,114 @@
+"""Recognizes a Compose file with one service that a sandbox can run without Docker."""
+
+import math
+import re
+import shlex
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from .lease import Size
+from .project import Project
+from .templates import Dockerfile
+
+_HONORED = {"image", "build", "command", "working_dir", "environment", "network_mode", "cpus", "mem_limit", "shm_size", "deploy"}
+_WITHOUT_EFFECT = {"init", "stop_grace_period", "pull_policy"}
+
+
+@dataclass(frozen=True)
+class Plain:
+    name: str
+    source: Dockerfile | str
+    size: Size
+    args: list[str] | None
+    env: dict[str, str]
+    cwd: str | None
+    shm: str | None
+    online: bool
+
+
+def recognize(project: Project, document: Mapping[str, Any]) -> Plain | None:
+    """Returns None for whatever only Docker Compose reads correctly, which then also reports the file's mistakes."""
+    directory = project.directory or Path()
+    try:
+        ((name, service),) = _interpolate(document["services"], project.environment).items()
+        _only(document, {"services", "version", "name"})
+        _only(service, _HONORED | _WITHOUT_EFFECT)
+        _only(service.get("deploy", {}), {"resources"})
+        _only(service.get("deploy", {}).get("resources", {}), {"limits"})
+        if (directory / ".env").exists() and "$" in "".join(project.files):
+            return None
+        command, shm = service.get("command"), service.get("shm_size")
+        return Plain(
+            name,
+            _dockerfile(directory, service["build"], project.environment) if "build" in service else str(service["image"]),
+            size_of(service),
+            shlex.split(command) if isinstance(command, str) else command and [str(word) for word in command],
+            _pairs(service.get("environment"), project.environment),
+            service.get("working_dir"),
+            f"{_mebibytes(shm)}Mi" if shm else None,
+            {None: True, "bridge": True, "none": False}[service.get("network_mode")],
+        )
+    except (AttributeError, KeyError, TypeError, ValueError):
+        return None
+
+
+def total_size(project: Project) -> Size:
+    """Adds up the services' limits."""
+    sizes = []
+    for service in project.services.values():
+        try:
+            sizes.append(size_of(_interpolate({key: service[key] for key in ("cpus", "mem_limit", "deploy") if key in service}, project.environment)))
+        except (AttributeError, TypeError, ValueError):
+            continue  # Docker Compose judges it
+    return Size(sum(size.stated_cpu or 0 for size in sizes) or None, sum(size.stated_memory or 0 for size in sizes) or None)
+
+
+def size_of(service: Mapping[str, Any]) -> Size:
+    limits = service.get("deploy", {}).get("resources", {}).get("limits", {})
+    cpu, memory = service.get("cpus") or limits.get("cpus"), service.get("mem_limit") or limits.get("memory")
+    return Size(float(cpu) if cpu else None, _mebibytes(memory) if memory else None)
+
+
+def _only(settings: Mapping[str, Any], known: set[str]) -> None:
+    if any(key not in known and not key.startswith("x-") for key in settings):
+        raise ValueError
+
+
+def _mebibytes(size: object) -> int:
+    if not (match := re.fullmatch(r"([\d.]+) ?([kmgt]?)i?b?", str(size).lower())):
+        raise ValueError
+    return math.ceil(float(match[1]) * (1 << 10 * " kmgt".index(match[2] or " ")) / (1 << 20))
+
+
+def _dockerfile(directory: Path, build: Any, variables: Mapping[str, str]) -> Dockerfile:
+    build = {"context": build} if isinstance(build, str) else build
+    _only(build, {"context", "dockerfile", "target", "args"})
+    if not (context := directory / build.get("context", ".")).is_dir():
+        raise ValueError
+    return Dockerfile(context, build.get("dockerfile", "Dockerfile"), build.get("target"), _pairs(build.get("args"), variables))
+
+
+def _pairs(settings: Any, variables: Mapping[str, str]) -> dict[str, str]:
+    if isinstance(settings, list):
+        settings = {name: value if equals else None for name, equals, value in (item.partition("=") for item in settings)}
+    if not all(isinstance(value, str | None) or type(value) is int for value in (settings or {}).values()):
+        raise ValueError  # the versions of YAML disagree on such values
+    values = {name: variables.get(name) if value is None else str(value) for name, value in (settings or {}).items()}
+    return {name: value for name, value in values.items() if value is not None}
+
+
+def _interpolate(value: Any, variables: Mapping[str, str]) -> Any:
+    def replace(match: re.Match[str]) -> str:
+        if match[0] == "$":
+            raise ValueError  # another form
+        found = "$" if match[0] == "$$" else variables.get(match["bare"] or match["name"])
+        return match["default"] or "" if found is None or (not found and match["colon"]) else found
+
+    if isinstance(value, dict):
+        return {key: _interpolate(item, variables) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_interpolate(item, variables) for item in value]
+    pattern = r"\$(?:\$|(?P<bare>[A-Za-z_]\w*)|\{(?P<name>\w+)(?:(?P<colon>:?)-(?P<default>[^$}]*))?\})?"
+    return re.sub(pattern, replace, value) if isinstance(value, str) else value

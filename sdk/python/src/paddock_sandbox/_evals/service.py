@@ -1,0 +1,85 @@
+"""A container of Docker in a sandbox."""
+
+import posixpath
+import uuid
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+
+from .._errors import NotFoundError, PaddockError
+from .._output import Result
+from .._process import AsyncProcess
+from .._sandbox import AsyncSandbox
+from .._tasks import finish
+from .container import Container, Exec, NotStartedError, absolute
+
+DOCKER = "/usr/bin/docker"
+
+# The end of `docker exec` does not end its command, so the command's processes are found by a variable.
+_MARK = "PADDOCK_EXEC"
+_KILL = r"""for _ in 1 2 3; do kill -KILL $(grep -lszxF "$1" /proc/[0-9]*/environ | cut -d/ -f3) 2>/dev/null || break; done"""
+
+
+class ServiceStoppedError(Exception):
+    """A command was given to a container that does not run."""
+
+
+class Service(Container):
+    def __init__(self, box: AsyncSandbox, container: str) -> None:
+        super().__init__(box, own_limit=False)
+        self.container = container
+
+    @asynccontextmanager
+    async def _start(self, command: Exec) -> AsyncIterator[AsyncProcess]:
+        mark, has_input = f"{_MARK}={uuid.uuid4().hex}", command.stdin is not None
+        options = {"--workdir": command.cwd, "--user": command.user, "--interactive": "true" if has_input else None, "--env": mark}
+        flags = [f"{flag}={value}" for flag, value in options.items() if value] + [f"--env={name}={value}" for name, value in command.env.items()]
+        try:
+            argv = [DOCKER, "exec", *flags, self.container, *command.argv]
+            async with await self.box.start(argv, user="root", stdin=has_input, timeout=command.timeout) as process:
+                yield process
+        except BaseException:
+            with suppress(PaddockError):
+                await finish(lambda: self.box.run(["/bin/sh", "-c", _KILL, "sh", mark], user="root", timeout=60))
+            raise
+
+    async def _check(self, result: Result) -> Result:
+        output = (result.stdout_bytes[:1000] + result.stderr_bytes[:1000]).decode(errors="replace").strip()
+        if result.exit_code in (126, 127) and output.startswith(("OCI runtime exec failed", "unable to find user")):
+            raise NotStartedError(output)
+        if result.exit_code == 1 and output.startswith("Error response from daemon: container") and "is not running" in output:
+            raise ServiceStoppedError(output)
+        return result
+
+    async def _docker(self, *arguments: str, check: bool = True) -> Result:
+        return await self.box.run([DOCKER, *arguments], user="root", check=check)
+
+    @asynccontextmanager
+    async def _staged(self, name: str) -> AsyncIterator[str]:
+        directory = f"/var/tmp/copy-{uuid.uuid4().hex}"
+        try:
+            yield f"{directory}/{name}"
+        finally:
+            with suppress(PaddockError):
+                await finish(lambda: self.box.run(["rm", "-rf", directory], user="root"))
+
+    async def upload(self, source: Path, target: str) -> None:
+        target, is_directory = absolute(target), source.is_dir()  # noqa: ASYNC240
+        async with self._staged(source.name or "files") as staged:
+            await self.box.upload(source, staged, user="root")
+            copy = "cp", "--quiet", staged + "/." * is_directory, f"{self.container}:{target}"
+            if (await self._docker(*copy, check=False)).exit_code:
+                await self._docker("exec", "--user=root", self.container, "mkdir", "-p", target if is_directory else posixpath.dirname(target))
+                await self._docker(*copy)
+
+    async def download(self, source: str, target: Path) -> None:
+        async with self._staged(posixpath.basename(posixpath.normpath(source)).strip(".") or "files") as staged:
+            script = 'mkdir "${2%/*}" && exec docker cp --quiet --follow-link "$1" "$2"'
+            result = await self.box.run(["/bin/sh", "-c", script, "sh", f"{self.container}:{absolute(source)}", staged], user="root")
+            if result.exit_code:
+                missing = "Could not find the file" in result.stderr
+                raise NotFoundError("file_not_found", result.stderr.strip()) if missing else PaddockError("command_failed", result.stderr.strip())
+            await self.box.download(staged, target, user="root")
+
+    async def stop(self) -> None:
+        await self._docker("stop", self.container)

@@ -1,0 +1,234 @@
+"""A backend for Inspect AI: `sandbox="paddock"`. Inspect finds it through the package's entry point."""
+
+import errno
+import json
+import os
+import posixpath
+import shlex
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, Literal, overload
+
+from inspect_ai.util import (
+    ComposeConfig,
+    ExecResult,
+    OutputLimitExceededError,
+    SandboxConnection,
+    SandboxEnvironment,
+    SandboxEnvironmentConfigType,
+    SandboxEnvironmentLimits,
+    SandboxTimeoutError,
+    SandboxUnavailableError,
+    SandboxUserUnsupportedError,
+    is_dockerfile,
+    sandboxenv,
+)
+
+from ._client import AsyncClient
+from ._errors import CommandTimeoutError, invalid
+from ._evals import compose, plain, single
+from ._evals.container import Container, Exec, NotStartedError
+from ._evals.lease import Lease, connect, policy
+from ._evals.project import Project, parse
+from ._evals.service import Service, ServiceStoppedError
+from ._login import read_text
+from ._output import Result
+from ._tasks import finish
+
+__all__ = ["PaddockSandboxEnvironment"]
+
+_LABELS = {"harness": "inspect"}
+_DEFAULT = {"command": "tail -f /dev/null", "network_mode": "none"}  # as under Inspect's Docker backend
+_DEFAULT_IMAGE = "python:3.12-bookworm"
+
+# Files are read and written by commands, because the guest's file calls have root's permissions. The image's PATH is not trusted.
+_PROLOGUE = "export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin\n"
+_REGULAR = 'if [ -d "$1" ]; then echo Is a directory >&2; exit 1; elif [ -e "$1" ] && [ ! -f "$1" ]; then echo Invalid argument >&2; exit 1; fi\n'
+_READ = _REGULAR + 'exec head -c "$2" "$1"'
+_WRITE = _REGULAR + 'mkdir -p "${1%/*}/" && exec tee "$1" >/dev/null'
+_FILE_ERRORS = (errno.EACCES, errno.EPERM, errno.ENOENT, errno.EISDIR, errno.ENOTDIR, errno.EROFS, errno.ENOSPC, errno.EINVAL)
+
+
+class _Sample:
+    """The sandbox of one sample."""
+
+    live: set["_Sample"] = set()
+
+    def __init__(self) -> None:
+        self.client: AsyncClient = connect()
+        self.lease: Lease | None = None
+        self.live.add(self)
+
+    async def end(self, keep: bool = False) -> None:
+        self.live.discard(self)
+        try:
+            if self.lease:
+                await self.lease.end(keep=keep)
+                if keep:
+                    print(f"The sandbox {self.lease.box.id} remains. Remove it with: inspect sandbox cleanup paddock {self.lease.box.id}")
+        finally:
+            await finish(self.client.close)
+
+
+def _project(config: SandboxEnvironmentConfigType | None, metadata: Mapping[str, object]) -> Project:
+    def only(source: Mapping[str, object]) -> str:
+        return json.dumps({"services": {"default": {**source, **_DEFAULT}}})
+
+    if config is None:
+        return Project(None, [only({"image": _DEFAULT_IMAGE})], {})
+    if isinstance(config, ComposeConfig):
+        return Project(None, [config.model_dump_json(by_alias=True, exclude_none=True)], {})
+    if not isinstance(config, str):
+        raise invalid(f"{type(config).__name__} is not a configuration of this backend", "name a Dockerfile or a Compose file")
+    file = Path(config).absolute()
+    text = read_text(file)
+    if is_dockerfile(config):
+        return Project(file.parent, [only({"build": {"dockerfile": file.name.replace("$", "$$")}})], {})
+    variables = {f"SAMPLE_METADATA_{key.replace(' ', '_').upper()}": value for key, value in metadata.items()}
+    return Project(file.parent, [text], {name: str(value) for name, value in variables.items() if name in text})
+
+
+def _online(config: Mapping[str, Any]) -> bool:
+    """Says whether Docker would let any service out."""
+    networks = config.get("networks", {})
+    return any(
+        service.get("network_mode") in ("bridge", "host") or any(not networks[name].get("internal") for name in service.get("networks", ()))
+        for service in config["services"].values()
+    )
+
+
+@sandboxenv(name="paddock")
+class PaddockSandboxEnvironment(SandboxEnvironment):
+    """A sample's sandbox, or one of its Compose services. It finds the server as `Client` does."""
+
+    def __init__(self, sample: _Sample, container: Container, directory: str) -> None:
+        super().__init__()
+        self._sample, self._container, self._directory = sample, container, directory
+
+    @classmethod
+    def config_files(cls) -> list[str]:
+        return ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml", "Dockerfile"]
+
+    @classmethod
+    async def sample_init(
+        cls, task_name: str, config: SandboxEnvironmentConfigType | None, metadata: dict[str, str]
+    ) -> dict[str, SandboxEnvironment]:
+        project = _project(config, metadata)
+        marked = [name for name, service in project.services.items() if service.get("x-default")]
+        default = marked[-1] if marked else "default"
+        if project.services and default not in project.services:
+            raise invalid("the Compose file has no default service", "name a service default, or give one `x-default: true`")
+        sample = _Sample()
+        containers: dict[str, Container] = {}
+        try:
+            if one := plain.recognize(project, parse(project.files[0])):
+                network = policy(internet=one.online)
+                sample.lease, containers[one.name] = await single.start(
+                    sample.client, one.source, one.size, args=one.args, env=one.env, network=network, labels=_LABELS, cwd=one.cwd, shm=one.shm
+                )
+            else:
+                sample.lease, loaded = await compose.start(sample.client, project, plain.total_size(project), _LABELS)
+                containers.update(await loaded.up(policy(internet=_online(loaded.config))))
+            environments: dict[str, SandboxEnvironment] = {}
+            for name in dict.fromkeys([default, *containers]):
+                try:
+                    directory = (await containers[name].run(Exec(["/bin/sh", "-c", "pwd"]), 1 << 16)).stdout.strip()
+                except NotStartedError:
+                    directory = "/"
+                except ServiceStoppedError:
+                    if name == default:
+                        raise
+                    continue
+                environments[name] = cls(sample, containers[name], directory)
+        except BaseException:
+            await sample.end()
+            raise
+        return environments
+
+    @classmethod
+    async def sample_cleanup(
+        cls, task_name: str, config: SandboxEnvironmentConfigType | None, environments: dict[str, SandboxEnvironment], interrupted: bool
+    ) -> None:
+        await next(iter(environments.values())).as_type(cls)._sample.end()
+
+    @classmethod
+    async def task_cleanup(cls, task_name: str, config: SandboxEnvironmentConfigType | None, cleanup: bool) -> None:
+        for sample in list(_Sample.live):  # Inspect calls this when all tasks of a run have ended
+            await sample.end(keep=not cleanup)
+
+    @classmethod
+    async def cli_cleanup(cls, id: str | None) -> None:
+        async with connect() as client:
+            for box in [await client.get(id)] if id else await client.sandboxes(labels=_LABELS):
+                await box.delete()
+                print(f"Deleted the sandbox {box.id}")
+
+    def _path(self, path: str) -> str:
+        return posixpath.join(self._directory, path)
+
+    async def _run(self, command: Exec, max_output: int) -> Result:
+        try:
+            return await self._container.run(command, max_output)
+        except CommandTimeoutError as error:
+            output = error.result.stdout + error.result.stderr
+            raise SandboxTimeoutError(f"Command timed out after {command.timeout} seconds", output or None, reason="command") from error
+        except ServiceStoppedError as error:
+            raise SandboxUnavailableError(str(error)) from error
+        except NotStartedError as error:
+            if error.unknown_user:
+                raise SandboxUserUnsupportedError(str(error)) from error
+            if error.denied:
+                raise PermissionError(str(error)) from error
+            return Result(exit_code=error.status, stdout_bytes=b"", stderr_bytes=str(error).encode())
+
+    async def exec(
+        self,
+        cmd: list[str],
+        input: str | bytes | None = None,
+        cwd: str | None = None,
+        env: dict[str, str] | None = None,
+        user: str | None = None,
+        timeout: int | None = None,
+        timeout_retry: bool = True,
+        concurrency: bool = True,
+    ) -> ExecResult[str]:
+        command = Exec(cmd, self._path(cwd) if cwd else None, user or None, env or {}, input, timeout or None)
+        result = await self._run(command, SandboxEnvironmentLimits.MAX_EXEC_OUTPUT_SIZE)
+        return ExecResult(result.exit_code == 0, result.exit_code, result.stdout, result.stderr)
+
+    async def _on_file(self, script: str, file: str, user: str | None, contents: bytes | str | None = None) -> bytes:
+        if user == "":
+            raise SandboxUserUnsupportedError("the user's name is empty")
+        limit = SandboxEnvironmentLimits.MAX_READ_FILE_SIZE + 1
+        argv = ["/bin/sh", "-c", _PROLOGUE + script, "sh", self._path(file), str(limit)]
+        result = await self._run(Exec(argv, "/", user, stdin=contents, timeout=600), limit)
+        if result.exit_code:
+            reason = result.stderr.strip()
+            number = next((number for number in _FILE_ERRORS if reason.endswith(os.strerror(number))), errno.EIO)
+            raise OSError(number, reason if number == errno.EIO else os.strerror(number), file)
+        if len(result.stdout_bytes) == limit:
+            raise OutputLimitExceededError(limit_str=SandboxEnvironmentLimits.MAX_READ_FILE_SIZE_STR, truncated_output=None)
+        return result.stdout_bytes
+
+    async def write_file(self, file: str, contents: str | bytes, *, user: str | None = None) -> None:
+        await self._on_file(_WRITE, file, user, contents)
+
+    @overload
+    async def read_file(self, file: str, text: Literal[True] = True, *, user: str | None = None) -> str: ...
+
+    @overload
+    async def read_file(self, file: str, text: Literal[False], *, user: str | None = None) -> bytes: ...
+
+    async def read_file(self, file: str, text: bool = True, *, user: str | None = None) -> str | bytes:
+        content = await self._on_file(_READ, file, user)
+        return content.decode() if text else content
+
+    async def connection(self, *, user: str | None = None) -> SandboxConnection:
+        container, as_user = self._container, ["--user", user] if user else []
+        inner = (
+            ["--user", "root", "--", "docker", "exec", "-it", *as_user, container.container] if isinstance(container, Service) else [*as_user, "--"]
+        )
+        return SandboxConnection(type="paddock", command=shlex.join(["paddock", "sandbox", "exec", "-it", container.box.id, *inner, "bash", "-l"]))
+
+    def default_polling_interval(self) -> float:
+        return 0.5

@@ -1,0 +1,62 @@
+package harnesses_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+func TestInspectBackend(t *testing.T) {
+	needHarnesses(t)
+	b := startBackend(t, map[string]string{"redis": service.Downloaded(t, "image.sh", "redis-server")})
+	t.Run("types", func(t *testing.T) { checkTypes(t, "suite-inspect", "inspect") })
+	t.Run("evaluation", func(t *testing.T) {
+		script, err := filepath.Abs("with_inspect_backend.py")
+		b.For(t).Check(err)
+		before := b.countTemplates(t)
+		check(t, b.onPaddock(t, t.TempDir(), "suite-inspect", "python", script, service.OutsideAddress, service.OutsideAddress))
+		// The Dockerfile, the image, the project with services, and the latter's base.
+		if built := b.countTemplates(t) - before; built != 4 {
+			t.Errorf("%d templates were built, want 4", built)
+		}
+	})
+	t.Run("self-check", func(t *testing.T) {
+		const one = "services:\n  default:\n    image: " + service.OutsideAddress + "/redis:latest\n    command: tail -f /dev/null\n    init: true\n    network_mode: none\n"
+		const withoutOverride = one + "    cap_drop: [DAC_OVERRIDE]\n" // this needs Docker, and subjects root to files' permissions
+		docker := b.startDocker(t)
+		for _, compose := range []string{one, withoutOverride} {
+			reference := b.selfCheck(t, docker, "docker", compose)
+			for name, problem := range b.selfCheck(t, b.onPaddock, "paddock", compose) {
+				if reference[name] == "" {
+					t.Errorf("%s passes only under Docker: %s", name, problem)
+				}
+			}
+		}
+	})
+	b.checkNoSandboxes(t)
+}
+
+// selfCheck runs Inspect's suite, and returns the problem of each test that has not passed.
+func (b backend) selfCheck(t *testing.T, launch launcher, name, compose string) map[string]string {
+	c, dir := b.For(t), t.TempDir()
+	suite, err := os.ReadFile("suites/test_inspect_backend.py")
+	c.Check(err)
+	c.Check(os.WriteFile(dir+"/test_suite.py", suite, 0o644))
+	c.Check(os.WriteFile(dir+"/compose.yaml", []byte(compose), 0o644))
+	cmd := launch(t, dir, "suite-inspect", "python", pytestArgs("test_suite.py", "-o", "asyncio_mode=auto",
+		"-o", "asyncio_default_test_loop_scope=module", "-o", "asyncio_default_fixture_loop_scope=module")...)
+	cmd.Env = append(cmd.Env, "TEST_BACKEND="+name, "TEST_COMPOSE=compose.yaml")
+	cases, problems := b.report(t, cmd, dir), map[string]string{}
+	for _, test := range cases {
+		if problem := test.problem(); problem != "" {
+			problems[test.Name] = problem
+		}
+	}
+	t.Logf("%s passes %d of %d", name, len(cases)-len(problems), len(cases))
+	if len(cases) != 50 || len(problems) > 5 {
+		t.Errorf("%s: %d of %d tests did not pass", name, len(problems), len(cases))
+	}
+	return problems
+}
