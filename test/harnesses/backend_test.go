@@ -84,7 +84,8 @@ func (b backend) startDocker(t *testing.T) launcher {
 
 // checkTypes runs the type checker on a backend, with its framework.
 func checkTypes(t *testing.T, venv, module string) {
-	cmd := exec.CommandContext(t.Context(), service.Tool("python", "bin", "mypy"), "--config-file=", "--strict", "--follow-untyped-imports", "--cache-dir", t.TempDir(),
+	cmd := exec.CommandContext(t.Context(), service.Tool("python", "bin", "mypy"), "--config-file=", "--strict", "--follow-untyped-imports", "--untyped-calls-exclude=yaml",
+		"--cache-dir", t.TempDir(),
 		"--python-executable", service.Tool("harnesses", venv, "bin", "python"), "--python-version", "3.13", "-m", "paddock_sandbox."+module)
 	cmd.Dir = service.Tool("..", "sdk", "python", "src")
 	check(t, cmd)

@@ -93,8 +93,6 @@ volumes: {data: {}}`,
 		config: `artifacts = [{ source = "/tmp/visits", service = "cache" }, { source = "/tmp/evidence", service = "cache" }]
 ` + onRedis + `[verifier]
 environment_mode = "separate"
-[verifier.environment]
-docker_image = "REGISTRY/redis:latest"
 [[verifier.collect]]
 service = "cache"
 command = "redis-cli get visits >/tmp/visits; mkdir /tmp/evidence; redis-cli dbsize >/tmp/evidence/keys"`,

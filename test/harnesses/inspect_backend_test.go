@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/paddock-dev/paddock/test/harnesses/rig"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -16,17 +17,17 @@ func TestInspectBackend(t *testing.T) {
 		script, err := filepath.Abs("with_inspect_backend.py")
 		b.For(t).Check(err)
 		before := b.countTemplates(t)
-		check(t, b.onPaddock(t, t.TempDir(), "suite-inspect", "python", script, service.OutsideAddress, service.OutsideAddress))
+		check(t, b.onPaddock(t, t.TempDir(), "suite-inspect", "python", script, rig.Registry, service.OutsideAddress))
 		// The Dockerfile, the image, the project with services, and the latter's base.
 		if built := b.countTemplates(t) - before; built != 4 {
 			t.Errorf("%d templates were built, want 4", built)
 		}
 	})
 	t.Run("self-check", func(t *testing.T) {
-		const one = "services:\n  default:\n    image: " + service.OutsideAddress + "/redis:latest\n    command: tail -f /dev/null\n    init: true\n    network_mode: none\n"
-		const withoutOverride = one + "    cap_drop: [DAC_OVERRIDE]\n" // this needs Docker, and subjects root to files' permissions
+		const one = "services:\n  default:\n    image: " + rig.Registry + "/redis:latest\n    command: tail -f /dev/null\n    init: true\n    network_mode: none\n"
+		const withCompose = one + "    hostname: needs-docker\n"
 		docker := b.startDocker(t)
-		for _, compose := range []string{one, withoutOverride} {
+		for _, compose := range []string{one, withCompose} {
 			reference := b.selfCheck(t, docker, "docker", compose)
 			for name, problem := range b.selfCheck(t, b.onPaddock, "paddock", compose) {
 				if reference[name] == "" {
@@ -55,7 +56,7 @@ func (b backend) selfCheck(t *testing.T, launch launcher, name, compose string) 
 		}
 	}
 	t.Logf("%s passes %d of %d", name, len(cases)-len(problems), len(cases))
-	if len(cases) != 50 || len(problems) > 5 {
+	if len(cases) != 50 || len(problems) > 3 {
 		t.Errorf("%s: %d of %d tests did not pass", name, len(problems), len(cases))
 	}
 	return problems

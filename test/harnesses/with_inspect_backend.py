@@ -32,7 +32,8 @@ def file(name, text):
     return "paddock", name
 
 
-dockerfile = file("Dockerfile", f"FROM {image}\nWORKDIR /app\nRUN echo built >origin\n")
+dockerfile = file("Dockerfile", f"FROM {image}\nWORKDIR /app\nRUN echo built >origin\nCOPY . /context\n")
+Path(".env").write_text("MODEL_KEY=secret\n")
 one = file(
     "one.compose.yaml",
     f"""services:
@@ -52,6 +53,7 @@ several = file(
 services:
   default: {{image: {image}, command: sleep infinity, init: true, networks: [front], environment: {{WHO: "$SAMPLE_METADATA_WHO"}}}}
   near: {{<<: *cache, networks: [front]}}
+  seed: {{image: {image}, command: "true", network_mode: none}}
   far: {{<<: *cache, networks: [back]}}
 networks:
   front: {{internal: true}}
@@ -63,6 +65,7 @@ walls = f"echo $WHO; {reach('near', 6379)}; {reach('172.29.0.2', 6379)}; {reach(
 samples = [
     Sample(id="files", input="cat words origin", files={"words": "a\n"}, target="a\nbuilt\n"),
     Sample(id="setup", input="cat /tmp/ready", setup="#!/bin/bash\necho ready >/tmp/ready\n", target="ready\n"),
+    Sample(id="keys", input="ls -A /context | grep -x -e Dockerfile -e .env -e logs", target="Dockerfile\n"),
     Sample(id="offline", input=reach(outside, 80), target="closed\n"),
     Sample(id="online", input=reach(outside, 80), target="open\n", sandbox=one),
     Sample(id="metadata", input="echo $WHO $PRICE $PWD", metadata={"who": "sample"}, target="sample $1 /\n", sandbox=one),

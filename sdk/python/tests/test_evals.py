@@ -8,11 +8,13 @@ from pathlib import Path
 import pytest
 from support import IMAGE
 
-from paddock_sandbox import AsyncClient, CapacityError, CommandTimeoutError, InvalidError
+from paddock_sandbox import AsyncClient, BuildError, CapacityError, CommandTimeoutError, InvalidError
 from paddock_sandbox._evals import logins, plain, single, templates
 from paddock_sandbox._evals.container import Exec, NotStartedError
 from paddock_sandbox._evals.lease import Size, policy
+from paddock_sandbox._evals.once import once
 from paddock_sandbox._evals.project import Project, parse
+from paddock_sandbox._evals.tree import Tree
 
 SMALL = Size(0.5, 128, 64)
 
@@ -22,25 +24,51 @@ async def test_an_environment_is_built_once(tmp_path: Path) -> None:
     (tmp_path / "Dockerfile").write_text(f"FROM {IMAGE}\nCOPY tool /\n")
     (tmp_path / ".dockerignore").write_text("ignored\n")
     (tmp_path / "tool").write_text("one")
-    async with AsyncClient() as client:
 
-        async def provide() -> str:
-            return await templates.provide(client, templates.Dockerfile(tmp_path), memory="128Mi", disk="64Mi")
+    async def provide() -> str:
+        return await templates.of_dockerfile(templates.Dockerfile(Tree(tmp_path, lambda path: path.name == "logs")), memory="128Mi", disk="64Mi")
 
-        (first,) = set(await asyncio.gather(provide(), provide(), provide()))
-        (tmp_path / "logs").mkdir()
-        (tmp_path / "logs/run.eval").write_text("written meanwhile")
-        (tmp_path / "ignored").write_text("two")
-        assert await provide() == first
-        (tmp_path / "tool").chmod(0o755)
-        assert await provide() != first
+    (first,) = set(await asyncio.gather(provide(), provide(), provide()))
+    (tmp_path / "logs").mkdir()
+    (tmp_path / "logs/run.eval").write_text("written meanwhile")
+    (tmp_path / "ignored").write_text("two")
+    assert await provide() == first
+    (tmp_path / "tool").chmod(0o755)
+    assert await provide() != first
+
+
+@pytest.mark.anyio
+async def test_waiters_share_an_attempt_until_the_last_one_leaves() -> None:
+    began, proceed, ended = asyncio.Event(), asyncio.Event(), []
+
+    async def make(client: AsyncClient) -> str:
+        began.set()
+        try:
+            await proceed.wait()
+            raise BuildError("build_step_failed", "a step has failed")
+        finally:
+            ended.append(proceed.is_set())
+
+    for leaving in 3, 1:
+        began.clear()
+        waiters = [asyncio.create_task(once("eval-test-shared", make)) for _ in range(3)]
+        await began.wait()
+        for waiter in waiters[:leaving]:
+            waiter.cancel()
+        await asyncio.wait(waiters[:leaving])
+        if leaving == 1:
+            proceed.set()
+    assert [type(result) for result in await asyncio.gather(*waiters[1:], return_exceptions=True)] == [BuildError, BuildError]
+    assert ended == [False, True]
+    await asyncio.gather(*(once("eval-test-shared", make, source=source) for source in "aba"), return_exceptions=True)
+    assert len(ended) == 4
 
 
 @pytest.mark.anyio
 async def test_a_single_container_behaves_as_under_docker(tmp_path: Path) -> None:
     (tmp_path / "Dockerfile").write_text(f'FROM {IMAGE}\nENTRYPOINT ["sh", "-c", "mkfifo /tmp/f; echo $WHO $0 >/tmp/f"]\nCMD ["replaced"]\n')
     async with AsyncClient() as client:
-        source = templates.Dockerfile(tmp_path)
+        source = templates.Dockerfile(Tree(tmp_path))
         lease, main = await single.start(client, source, SMALL, args=["argument"], env={"WHO": "task"}, network=policy(), labels={})
         try:
             heard: list[str] = []
@@ -63,7 +91,7 @@ async def test_a_single_container_behaves_as_under_docker(tmp_path: Path) -> Non
             greedy = Exec(["busybox", "dd", "if=/dev/zero", "of=/dev/null", "bs=400M", "count=1"])
             assert (await main.run(greedy, 100)).exit_code == 137
             with pytest.raises(CapacityError, match="ran out of memory"):
-                await single.Single(lease.box, own_limit=False).run(greedy, 100)
+                await single.Single(lease.box, own_limit=False).run(Exec(["id"]), 100)  # after the kill
         finally:
             await lease.end()
         assert (await lease.box.refresh()).status in ("TERMINATING", "TERMINATED")
@@ -107,14 +135,21 @@ def test_a_broken_compose_file(text: str) -> None:
 
 def test_only_named_variables_leave_and_only_some_rebuild(monkeypatch: pytest.MonkeyPatch) -> None:
     text = """services:
-      a: {image: "app:${TAG}", environment: [KEY, "LITERAL=$$ESCAPED", "P=$PATH"], ports: !reset []}
+      a: {image: "app:${TAG}", environment: [KEY, "LITERAL=$$ESCAPED"], ports: !reset []}
       b: {build: {args: {ARGUMENT: }}}"""
     for name in "TAG", "KEY", "LITERAL", "ESCAPED", "ARGUMENT", "UNRELATED":
         monkeypatch.setenv(name, "1")
     first = Project(None, [text], {"OF_TASK": "1"})
     assert set(first.environment) == {"TAG", "KEY", "ARGUMENT", "OF_TASK"}
-    rebuilt = {name for name in first.environment if Project(None, [text], {name: "2"}).images != first.images}
+    rebuilt = {name for name in first.environment if Project(None, [text], {name: "2"}).images() != first.images()}
     assert rebuilt == {"TAG", "ARGUMENT"}
+
+
+def test_included_files_decide_the_images(tmp_path: Path) -> None:
+    project = Project(Tree(tmp_path), ["include: [more.yaml]\nservices: {a: {image: app}}"], {})
+    before = project.images()
+    (tmp_path / "more.yaml").write_text("services: {b: {image: other}}")
+    assert project.images() != before
 
 
 def test_logins_are_those_of_the_images(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

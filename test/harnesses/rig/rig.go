@@ -22,7 +22,7 @@ import (
 
 // The registry of the tasks' images, and their variable. Outside /v2, the registry answers "outside".
 const (
-	Registry = service.OutsideAddress
+	Registry = service.OutsideAddress + ":80" // without a port, BuildKit tries only HTTPS
 	Password = "password-of-the-registry"
 	Path     = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 )

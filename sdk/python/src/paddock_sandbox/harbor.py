@@ -1,8 +1,13 @@
 """A backend for Harbor: `harbor run --env paddock_sandbox.harbor:PaddockEnvironment`."""
 
+import asyncio
 import json
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
+from typing import Literal
 
 from harbor.constants import MAIN_SERVICE_NAME
 from harbor.environments.base import BaseEnvironment, ExecResult, SandboxBuildFailedError, ServiceOperationsUnsupportedError
@@ -14,14 +19,17 @@ from harbor.models.task.config import NetworkMode, NetworkPolicy
 
 from . import models
 from ._client import AsyncClient
-from ._errors import BuildError, CommandTimeoutError, InvalidError
+from ._errors import BuildError, InvalidError, PaddockError, UnavailableError
 from ._evals import compose, single
 from ._evals.container import Container, Exec, NotStartedError
 from ._evals.lease import Lease, Size, connect, policy
 from ._evals.project import Project
 from ._evals.service import Service, ServiceStoppedError
 from ._evals.templates import Dockerfile
+from ._evals.tree import Tree
 from ._login import read_text
+from ._output import Result
+from ._tasks import background
 
 __all__ = ["PaddockEnvironment"]
 
@@ -34,6 +42,10 @@ def _network(wanted: NetworkPolicy) -> models.NetworkConfig:
     return policy(internet=wanted.network_mode == NetworkMode.PUBLIC, allow=allowed)
 
 
+class RuntimeRequestError(RuntimeError):
+    """The platform has failed a trial. Harbor knows an error by its class's name: it scores after an unknown one, but not after this."""
+
+
 class PaddockEnvironment(BaseEnvironment):
     """Runs a task in a sandbox. It finds the server as `Client` does."""
 
@@ -41,6 +53,7 @@ class PaddockEnvironment(BaseEnvironment):
 
     _client: AsyncClient | None = None
     _lease: Lease | None = None
+    _failure: PaddockError | None = None
 
     @staticmethod
     def type() -> str:
@@ -71,6 +84,10 @@ class PaddockEnvironment(BaseEnvironment):
     def _containers(self) -> dict[str, Container]:
         return {}
 
+    @cached_property
+    def _commands(self) -> set[asyncio.Task[Result]]:
+        return set()
+
     @property
     def _uses_compose(self) -> bool:
         return bool(self._compose_files)
@@ -93,7 +110,7 @@ class PaddockEnvironment(BaseEnvironment):
                 self._lease, project = await compose.start(self._client, self._project(image, size), size, labels, force_build)
                 self._containers.update(await project.up(network))
             else:
-                source, env = image or Dockerfile(self.environment_dir), self._startup_env()
+                source, env = image or Dockerfile(Tree(self.environment_dir)), self._startup_env()
                 self._lease, self._containers[MAIN_SERVICE_NAME] = await single.start(
                     self._client, source, size, args=_IDLE, env=env, network=network, labels=labels, rebuild=force_build
                 )
@@ -113,8 +130,8 @@ class PaddockEnvironment(BaseEnvironment):
         first, last = (json.dumps({"services": {MAIN_SERVICE_NAME: part}}) for part in (source | limits | {"command": _IDLE}, overrides))
         variables = {"MAIN_IMAGE_NAME": "task-main", "CONTEXT_DIR": compose.DIRECTORY, "CPUS": f"{size.cpu}", "MEMORY": f"{size.memory}M"}
         variables |= legacy_log_mount_env_vars(self._mounts, host_value="target") | ({"PREBUILT_IMAGE_NAME": image} if image else {})
-        directory = self.environment_dir if self.environment_dir.is_dir() else None
-        return Project(directory, [first, *map(read_text, self._compose_files), last], env | variables, logs)
+        tree = Tree(self.environment_dir) if self.environment_dir.is_dir() else None
+        return Project(tree, [first, *map(read_text, self._compose_files), last], env | variables, logs)
 
     async def stop(self, delete: bool) -> None:
         client, lease, self._client, self._lease = self._client, self._lease, None, None
@@ -125,6 +142,10 @@ class PaddockEnvironment(BaseEnvironment):
                 if not delete:
                     self.logger.warning("The sandbox %s remains until you delete it", lease.box.id)
         finally:
+            for command in self._commands:
+                command.cancel()
+            await asyncio.gather(*self._commands, return_exceptions=True)
+            self._commands.clear()
             if client:
                 await client.close()
 
@@ -136,7 +157,12 @@ class PaddockEnvironment(BaseEnvironment):
         return self._containers[name]
 
     async def _apply_network_policy(self, network_policy: NetworkPolicy) -> None:
-        await self._container().box.update(network=_network(network_policy))
+        network = _network(network_policy)
+        if self._uses_compose and network.allow_internet_access:
+            # Containers keep the name server of their start. A rule with a domain keeps the sandbox's resolver there.
+            network = replace(network, deny_out=["resolver.invalid"])
+        with self._never_scored():
+            await self._container().box.update(network=network)
 
     async def exec(
         self, command: str, cwd: str | None = None, env: dict[str, str] | None = None, timeout_sec: int | None = None, user: str | int | None = None
@@ -161,22 +187,51 @@ class PaddockEnvironment(BaseEnvironment):
     async def _run(
         self, service: str | None, argv: list[str], cwd: str | None, env: dict[str, str] | None, timeout: int | None, user: str | int | None
     ) -> ExecResult:
-        command = Exec(argv, cwd, None if user is None else str(user), env or {}, timeout=timeout or None)
-        try:
-            result = await self._container(service).run(command, _MAX_OUTPUT, self._output_callback())
-        except CommandTimeoutError as error:
-            raise RuntimeError(f"Command timed out after {timeout} seconds") from error
-        except NotStartedError as error:
-            return ExecResult(stderr=str(error), return_code=error.status)
-        except ServiceStoppedError as error:
-            return ExecResult(stderr=str(error), return_code=1)
+        """As under Docker, a command outlives its timeout and its caller, so that the servers which it has started do too."""
+        container, callback, attached = self._container(service), self._output_callback(), True
+
+        async def listen(text: str, stream: Literal["stdout", "stderr"]) -> None:
+            if attached and callback:
+                await callback(text, stream)
+
+        with self._never_scored():
+            task = background(container.run(Exec(argv, cwd, None if user is None else str(user), env or {}), _MAX_OUTPUT, listen))
+            self._commands.add(task)
+            try:
+                await asyncio.wait([task], timeout=timeout or None)
+            finally:
+                attached = False
+            if not task.done():
+                raise RuntimeError(f"Command timed out after {timeout} seconds")
+            self._commands.discard(task)
+            try:
+                result = task.result()
+            except NotStartedError as error:
+                return ExecResult(stderr=str(error), return_code=error.status)
+            except ServiceStoppedError as error:
+                return ExecResult(stderr=str(error), return_code=1)
         return ExecResult(stdout=result.stdout or None, stderr=result.stderr or None, return_code=result.exit_code)
 
+    @contextmanager
+    def _never_scored(self) -> Iterator[None]:
+        """After a failure of the platform, no further command runs, because an agent may catch the error."""
+        try:
+            if self._failure:
+                raise self._failure
+            yield
+        except PaddockError as error:
+            self._failure = error
+            raise RuntimeRequestError(str(error)) from error
+
     async def upload_file(self, source_path: Path | str, target_path: str) -> None:
-        await self._container().upload(Path(source_path), target_path)
+        try:
+            await self._container().upload(Path(source_path), target_path)
+        except UnavailableError as error:
+            self._failure = error
+            raise RuntimeRequestError(str(error)) from error
 
     async def upload_dir(self, source_dir: Path | str, target_dir: str) -> None:
-        await self._container().upload(Path(source_dir), target_dir)
+        await self.upload_file(source_dir, target_dir)
 
     async def download_file(self, source_path: str, target_path: Path | str) -> None:
         await self._container().download(source_path, Path(target_path))

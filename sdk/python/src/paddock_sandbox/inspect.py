@@ -5,7 +5,8 @@ import json
 import os
 import posixpath
 import shlex
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import cache
 from pathlib import Path
 from typing import Any, Literal, overload
 
@@ -31,6 +32,7 @@ from ._evals.container import Container, Exec, NotStartedError
 from ._evals.lease import Lease, connect, policy
 from ._evals.project import Project, parse
 from ._evals.service import Service, ServiceStoppedError
+from ._evals.tree import Tree
 from ._login import read_text
 from ._output import Result
 from ._tasks import finish
@@ -70,6 +72,23 @@ class _Sample:
             await finish(self.client.close)
 
 
+@cache  # so that the samples' projects are equal
+def _own_files(here: Path) -> Callable[[Path], bool]:
+    """Recognizes what Inspect writes beside a task, and the file from which it has loaded the models' keys."""
+    keys = [directory / ".env" for directory in (here, *here.parents) if (directory / ".env").is_file()][:1]
+    own = {here / os.environ.get("INSPECT_LOG_DIR", "logs"), *keys}
+    return lambda path: path.suffix == ".eval" or path.name == "__pycache__" or Path(os.path.normpath(here / path)) in own
+
+
+def _check(project: Project, default: str) -> None:
+    if project.services and default not in project.services:
+        raise invalid("the Compose file has no default service", "name a service default, or give one `x-default: true`")
+    built = {service.get("image") for service in project.services.values() if "build" in service}
+    for name, service in project.services.items():
+        if (service.get("x-local") or service.get("pull_policy") == "never") and "build" not in service and service.get("image") not in built:
+            raise invalid(f"the image of service {name} is only in this machine's Docker", "push it to a registry, or give the service a build")
+
+
 def _project(config: SandboxEnvironmentConfigType | None, metadata: Mapping[str, object]) -> Project:
     def only(source: Mapping[str, object]) -> str:
         return json.dumps({"services": {"default": {**source, **_DEFAULT}}})
@@ -81,11 +100,11 @@ def _project(config: SandboxEnvironmentConfigType | None, metadata: Mapping[str,
     if not isinstance(config, str):
         raise invalid(f"{type(config).__name__} is not a configuration of this backend", "name a Dockerfile or a Compose file")
     file = Path(config).absolute()
-    text = read_text(file)
+    text, tree = read_text(file), Tree(file.parent, _own_files(Path.cwd()))
     if is_dockerfile(config):
-        return Project(file.parent, [only({"build": {"dockerfile": file.name.replace("$", "$$")}})], {})
+        return Project(tree, [only({"build": {"dockerfile": file.name.replace("$", "$$")}})], {})
     variables = {f"SAMPLE_METADATA_{key.replace(' ', '_').upper()}": value for key, value in metadata.items()}
-    return Project(file.parent, [text], {name: str(value) for name, value in variables.items() if name in text})
+    return Project(tree, [text], {name: str(value) for name, value in variables.items() if name in text})
 
 
 def _online(config: Mapping[str, Any]) -> bool:
@@ -116,8 +135,7 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
         project = _project(config, metadata)
         marked = [name for name, service in project.services.items() if service.get("x-default")]
         default = marked[-1] if marked else "default"
-        if project.services and default not in project.services:
-            raise invalid("the Compose file has no default service", "name a service default, or give one `x-default: true`")
+        _check(project, default)
         sample = _Sample()
         containers: dict[str, Container] = {}
         try:
@@ -128,7 +146,7 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
                 )
             else:
                 sample.lease, loaded = await compose.start(sample.client, project, plain.total_size(project), _LABELS)
-                containers.update(await loaded.up(policy(internet=_online(loaded.config))))
+                containers.update(await loaded.up(policy(internet=_online(loaded.config)), allow_exits=True))
             environments: dict[str, SandboxEnvironment] = {}
             for name in dict.fromkeys([default, *containers]):
                 try:

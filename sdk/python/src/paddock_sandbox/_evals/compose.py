@@ -3,23 +3,27 @@
 import asyncio
 import json
 import posixpath
+import re
 from collections.abc import Mapping
 from pathlib import PurePosixPath
 from typing import Any
 
-from .. import _archive, models
+from .. import models
 from .._client import AsyncClient
 from .._errors import AuthError, BuildError, ConflictError, InvalidError, NotFoundError, PaddockError
 from .._output import Result
 from .._sandbox import AsyncSandbox
 from . import logins, templates
 from .lease import GIB, Lease, Size, policy
+from .once import alias_for, find, once
 from .project import Project
 from .service import DOCKER, Service
 
 DIRECTORY = "/srv/task"
 _FILES = "/srv/compose"
 _CLIENT_CONFIG = "/dev/shm/docker"  # a commit leaves out /dev
+_FOR_THE_CLIENT = re.compile(r"PATH|DOCKER_(HOST|CONTEXT|TLS_VERIFY)|COMPOSE_.*")
+_LONGEST_START = 3600
 _SHARED = ("/var/run/docker.sock", "/run/docker.sock", "/etc/localtime", "/etc/timezone", "/dev/shm", "/sys/fs/cgroup")
 
 
@@ -30,36 +34,35 @@ class Compose:
         self.box, self._project = box, project
         self.config: dict[str, Any] = {}
 
-    async def _run(self, *arguments: str) -> Result:
+    async def _run(self, *arguments: str, timeout: float | None = None) -> Result:
         files = [f"--file={_FILES}/{i}.yaml" for i in range(len(self._project.files))]
         command = [DOCKER, "compose", "--project-name=task", f"--project-directory={DIRECTORY}", "--ansi=never", *files, *arguments]
-        return await self.box.run(command, user="root", cwd=DIRECTORY, env=self._project.environment | {"DOCKER_CONFIG": _CLIENT_CONFIG})
+        env = {name: value for name, value in self._project.environment.items() if not _FOR_THE_CLIENT.fullmatch(name)}
+        return await self.box.run(command, user="root", cwd=DIRECTORY, env=env | {"DOCKER_CONFIG": _CLIENT_CONFIG}, timeout=timeout)
 
     async def _must(self, kind: type[PaddockError], code: str, remedy: str, *arguments: str) -> str:
         result = await self._run(*arguments)
         if result.exit_code:
-            output = "\n".join([result.stdout[-3000:], result.stderr[-3000:], result.reason]).strip()
-            if arguments[0] == "up":
-                output += "\n" + (await self._run("logs", "--tail=20")).stdout[-6000:]
-            raise kind(code, f"docker compose {arguments[0]} failed with status {result.exit_code}:\n{output}", remedy)
+            raise kind(code, _failure(arguments[0], result), remedy)
         return result.stdout
 
     async def load(self) -> None:
         """Copies the project, and refuses what its services would silently lack."""
         await self.box.run(["mkdir", "-p", DIRECTORY, *self._project.mounts], user="root", check=True)
-        if self._project.directory:
-            await self.box.upload(self._project.directory, DIRECTORY, user="root")
+        if self._project.tree:
+            await self._project.tree.upload(self.box, DIRECTORY)
         for i, text in enumerate(self._project.files):
             await self.box.write(f"{_FILES}/{i}.yaml", text, user="root")
         self.config = json.loads(await self._must(InvalidError, "invalid_input", "correct the Compose file", "config", "--format=json"))
         for name, service in self.config["services"].items():
             if service.get("runtime") == "nvidia" or service.get("deploy", {}).get("resources", {}).get("reservations", {}).get("devices"):
                 raise InvalidError("unsupported", f"service {name} needs a GPU, and sandboxes have none", "run the task elsewhere")
-            for volume in service.get("volumes", ()):
-                source = PurePosixPath(posixpath.normpath(volume.get("source", "")))
-                if volume["type"] == "bind" and not any(map(source.is_relative_to, [DIRECTORY, *self._project.mounts, *_SHARED])):
-                    message = f"service {name} mounts {source}, which is outside the task's directory"
-                    raise InvalidError("unsupported", message, "move those files into the task's directory")
+            needed = [volume["source"] for volume in service.get("volumes", ()) if volume["type"] == "bind"]
+            needed += [context for context in [service.get("build", {}).get("context", "")] if context.startswith("/")]
+            for path in needed:
+                if not _within(path, DIRECTORY, *self._project.mounts, *_SHARED):
+                    message = f"service {name} needs {path}, which is outside the task's directory, {DIRECTORY} in the sandbox"
+                    raise InvalidError("unsupported", message, "move those files below the directory of the Compose file")
 
     async def fetch_images(self) -> None:
         """Builds and pulls the images, and then removes all else of the project."""
@@ -74,12 +77,30 @@ class Compose:
         await self._must(BuildError, "build_step_failed", remedy, "pull", "--quiet", "--ignore-buildable", "--policy=missing")
         await self.box.run(f"docker builder prune --all --force && rm -r {DIRECTORY} {_FILES} {_CLIENT_CONFIG}", user="root", cwd="/", check=True)
 
-    async def up(self, network: models.NetworkConfig) -> dict[str, Service]:
-        """Starts the services under the policy, and returns those that run when all are healthy."""
+    async def up(self, network: models.NetworkConfig, allow_exits: bool = False) -> dict[str, Service]:
+        """Starts the services under the policy, and returns when all are healthy. With `allow_exits`, they may also end with status 0."""
         await self.box.update(network=network)  # a create's policy is only added to the template's
-        await self._must(ConflictError, "sandbox_not_ready", "correct the service", "up", "--detach", "--wait", "--no-build", "--pull=never")
-        listed = await self.box.run([DOCKER, "ps", "--all", "--format", '{{.Label "com.docker.compose.service"}} {{.ID}}'], user="root", check=True)
-        return {name: Service(self.box, container) for name, container in map(str.split, listed.stdout.splitlines())}
+        awaited: list[str] = []
+        while True:
+            result = await self._run("up", "--detach", "--wait", "--no-build", "--pull=never", *awaited, timeout=_LONGEST_START)
+            listed = [json.loads(line) for line in (await self._run("ps", "--all", "--format=json")).stdout.splitlines()]
+            if not result.exit_code:
+                return {container["Service"]: Service(self.box, container["ID"]) for container in listed}
+            ended = {container["Service"] for container in listed if container["State"] == "exited" and not container["ExitCode"]}
+            rest = sorted(set(self.config["services"]) - ended)
+            if not (allow_exits and ended and rest) or awaited[1:] == rest:
+                logs = await self._run("logs", "--tail=20")
+                raise ConflictError("sandbox_not_ready", f"{_failure('up', result)}\n{logs.stdout[-6000:]}", "correct the service")
+            awaited = ["--no-deps", *rest]
+
+
+def _failure(action: str, result: Result) -> str:
+    output = "\n".join([result.stdout[-3000:], result.stderr[-3000:], result.reason]).strip()
+    return f"docker compose {action} failed with status {result.exit_code}:\n{output}"
+
+
+def _within(path: str, *directories: str) -> bool:
+    return any(map(PurePosixPath(posixpath.normpath(path)).is_relative_to, directories))
 
 
 async def start(client: AsyncClient, project: Project, size: Size, labels: Mapping[str, str], rebuild: bool = False) -> tuple[Lease, Compose]:
@@ -100,16 +121,16 @@ async def start(client: AsyncClient, project: Project, size: Size, labels: Mappi
 
 
 async def _provide(client: AsyncClient, project: Project, size: Size, labels: Mapping[str, str], rebuild: bool) -> str:
-    docker = await templates.find(client, "docker")
+    docker = await find(client, "docker")
     if not docker:
         remedy = "run `paddock tpl starter docker`, and `paddock tpl share docker` for other tenants; docs/guides/docker.md has the hosts' setting"
         raise NotFoundError("template_not_found", "a task with services needs the template docker", remedy)
 
-    async def resizable() -> str:
+    async def resizable(client: AsyncClient) -> str:
         return await templates.complete(await client.build(text=f"FROM template://{docker}", alias=base_alias, max_cpu=1024, max_memory="1024Gi"))
 
-    async def commit() -> str:
-        base = await templates.once(client, base_alias, resizable)
+    async def commit(client: AsyncClient) -> str:
+        base = await once(base_alias, resizable)
         while True:
             try:  # the name keeps other processes from doing the same work
                 memory, disk, online = max(size.memory, 2 * GIB) + GIB, max(size.disk, 10 * GIB), policy(internet=True)
@@ -120,7 +141,7 @@ async def _provide(client: AsyncClient, project: Project, size: Size, labels: Ma
                     raise
                 await asyncio.sleep(2)
         try:
-            if not rebuild and (found := await templates.find(client, alias)):
+            if not rebuild and (found := await find(client, alias)):
                 return found
             compose = Compose(builder.box, project)
             await compose.load()
@@ -129,8 +150,5 @@ async def _provide(client: AsyncClient, project: Project, size: Size, labels: Ma
         finally:
             await builder.end()
 
-    root, builds = project.directory, any("build" in service or "extends" in service for service in project.services.values())
-    names = () if root is None else _archive.walk(root) if builds or not project.services else filter(lambda name: (root / name).exists(), [".env"])
-    base_alias = templates.alias_for("docker", docker)
-    alias = templates.alias_for("compose", docker, project.images, root and await asyncio.to_thread(templates.digest, root, names))
-    return await templates.once(client, alias, commit, rebuild)
+    base_alias, alias = alias_for("docker", docker), alias_for("compose", docker, await asyncio.to_thread(project.images))
+    return await once(alias, commit, rebuild, source=project)  # another project with these images may be at fault

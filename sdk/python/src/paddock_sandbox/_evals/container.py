@@ -55,11 +55,18 @@ class Container(ABC):
             finally:
                 if feeder and not feeder.cancel() and not feeder.cancelled():
                     feeder.result()
-        if result.reason.startswith("oom") and not self._own_limit:
+        if result.reason.startswith("pids"):
+            raise CapacityError("no_capacity", f"sandbox {self.box.id} has reached its limit of processes", "give the task more memory")
+        if not self._own_limit and (result.reason.startswith("oom") or await self._had_memory_kill()):
             raise CapacityError(
                 "no_capacity", f"sandbox {self.box.id} ran out of memory, at a limit that is not the task's", "give the task more memory"
             )
         return await self._check(result)
+
+    async def _had_memory_kill(self) -> bool:
+        """A command reports only the kills while it runs, and not those of a server between commands."""
+        usage = await self.box._http.get("/cube/sandbox/metrics", sandbox_id=self.box.id)
+        return any(sandbox.get("oom_kills") for sandbox in usage.get("data") or ())
 
     async def _check(self, result: Result) -> Result:
         return result

@@ -48,7 +48,10 @@ class Size:
 class Lease:
     """A sandbox whose timeout is renewed until `end`. It has no idle pause, which would stop its servers."""
 
+    count = 0  # of this process
+
     def __init__(self, box: AsyncSandbox) -> None:
+        Lease.count += 1
         self.box, self._renewal = box, background(self._renew())
 
     @classmethod
@@ -98,5 +101,6 @@ class Lease:
 
     async def end(self, *, keep: bool = False) -> None:
         """Deletes the sandbox, or leaves it without a timeout."""
+        Lease.count -= 1
         self._renewal.cancel()
         await (self.box.set_timeout(math.inf) if keep else self.box._discard())

@@ -11,6 +11,7 @@ from typing import Any
 from .lease import Size
 from .project import Project
 from .templates import Dockerfile
+from .tree import Tree
 
 _HONORED = {"image", "build", "command", "working_dir", "environment", "network_mode", "cpus", "mem_limit", "shm_size", "deploy"}
 _WITHOUT_EFFECT = {"init", "stop_grace_period", "pull_policy"}
@@ -30,19 +31,19 @@ class Plain:
 
 def recognize(project: Project, document: Mapping[str, Any]) -> Plain | None:
     """Returns None for whatever only Docker Compose reads correctly, which then also reports the file's mistakes."""
-    directory = project.directory or Path()
+    tree = project.tree
     try:
         ((name, service),) = _interpolate(document["services"], project.environment).items()
         _only(document, {"services", "version", "name"})
         _only(service, _HONORED | _WITHOUT_EFFECT)
         _only(service.get("deploy", {}), {"resources"})
         _only(service.get("deploy", {}).get("resources", {}), {"limits"})
-        if (directory / ".env").exists() and "$" in "".join(project.files):
+        if tree and tree.among([".env"]) and (tree.root / ".env").exists() and "$" in "".join(project.files):
             return None
         command, shm = service.get("command"), service.get("shm_size")
         return Plain(
             name,
-            _dockerfile(directory, service["build"], project.environment) if "build" in service else str(service["image"]),
+            _dockerfile(tree or Tree(Path()), service["build"], project.environment) if "build" in service else str(service["image"]),
             size_of(service),
             shlex.split(command) if isinstance(command, str) else command and [str(word) for word in command],
             _pairs(service.get("environment"), project.environment),
@@ -82,12 +83,12 @@ def _mebibytes(size: object) -> int:
     return math.ceil(float(match[1]) * (1 << 10 * " kmgt".index(match[2] or " ")) / (1 << 20))
 
 
-def _dockerfile(directory: Path, build: Any, variables: Mapping[str, str]) -> Dockerfile:
+def _dockerfile(tree: Tree, build: Any, variables: Mapping[str, str]) -> Dockerfile:
     build = {"context": build} if isinstance(build, str) else build
     _only(build, {"context", "dockerfile", "target", "args"})
-    if not (context := directory / build.get("context", ".")).is_dir():
+    if not (context := tree.root / build.get("context", ".")).is_dir():
         raise ValueError
-    return Dockerfile(context, build.get("dockerfile", "Dockerfile"), build.get("target"), _pairs(build.get("args"), variables))
+    return Dockerfile(Tree(context, tree.omits), build.get("dockerfile", "Dockerfile"), build.get("target"), _pairs(build.get("args"), variables))
 
 
 def _pairs(settings: Any, variables: Mapping[str, str]) -> dict[str, str]:

@@ -5,14 +5,13 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from pathlib import Path
 from typing import Any
 
 import yaml
 
 from .._errors import invalid
+from .tree import Tree
 
-_FOR_THE_CLIENT = re.compile(r"PATH|DOCKER_(HOST|CONFIG|CONTEXT|TLS_VERIFY)|COMPOSE_.*")
 _CHOOSE_IMAGES = ("image", "build", "platform", "profiles")
 
 
@@ -51,9 +50,9 @@ def _variables(value: object, key: str = "") -> Iterator[str]:
 
 @dataclass(frozen=True)
 class Project:
-    """`files` has the text of each Compose file, in the order of their precedence. Their paths are relative to `directory`."""
+    """`files` has the text of each Compose file, in the order of their precedence. Their paths are relative to `tree`."""
 
-    directory: Path | None
+    tree: Tree | None
     files: Sequence[str]
     variables: Mapping[str, str]
     mounts: Sequence[str] = ()
@@ -76,16 +75,19 @@ class Project:
     def environment(self) -> dict[str, str]:
         """The project's variables, and those of this process that the files name. No others leave this machine."""
         named = {name: os.environ[name] for name in _variables(self._documents) if name in os.environ}
-        return {name: value for name, value in (named | dict(self.variables)).items() if not _FOR_THE_CLIENT.fullmatch(name)}
+        return named | dict(self.variables)
 
-    @property
     def images(self) -> object:
-        """All that decides which images the project has, besides the files of its directory."""
+        """Returns all that decides which images the project has."""
         services = [(name, service) for document in self._documents for name, service in document["services"].items()]
-        if any("include" in document for document in self._documents) or any("extends" in service for _, service in services):
-            return self.files, self.environment
+        indirect = any("include" in document for document in self._documents) or any("extends" in service for _, service in services)
+        builds = indirect or any("build" in service for _, service in services)
+        names = [name for name in self.tree.names() if builds or name == ".env"] if self.tree else []
+        files = self.tree.digest(names) if self.tree and names else None
+        if indirect:
+            return files, self.files, self.environment
         parts: list[object] = []
         for name, merged in self.services.items():
             chosen = [{key: service[key] for key in _CHOOSE_IMAGES if key in service} for other, service in services if other == name]
             parts.append([name if "build" in merged else "", *filter(None, chosen)])  # a built image is named after its service
-        return sorted(set(map(repr, parts))), {name: self.environment.get(name) for name in _variables(parts)}
+        return files, sorted(set(map(repr, parts))), {name: self.environment.get(name) for name in _variables(parts)}

@@ -15,9 +15,10 @@ from .container import Container, Exec, NotStartedError, absolute
 
 DOCKER = "/usr/bin/docker"
 
-# The end of `docker exec` does not end its command, so the command's processes are found by a variable.
+# The end of `docker exec` does not end its command, so the command's session is found by a variable.
 _MARK = "PADDOCK_EXEC"
-_KILL = r"""for _ in 1 2 3; do kill -KILL $(grep -lszxF "$1" /proc/[0-9]*/environ | cut -d/ -f3) 2>/dev/null || break; done"""
+_KILL = r"""first=$(grep -lszxF "$1" /proc/[0-9]*/environ | cut -d/ -f3 | sort -n | head -n 1)
+session=$(ps -o sid= -p "$first") && [ $session -gt 1 ] && pkill -KILL -s $session"""
 
 
 class ServiceStoppedError(Exception):

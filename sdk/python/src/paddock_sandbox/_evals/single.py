@@ -49,7 +49,12 @@ async def start(
     rebuild: bool = False,
 ) -> tuple[Lease, Single]:
     """`args` replace the image's CMD, and follow its ENTRYPOINT."""
-    template = await templates.provide(client, source, memory=f"{max(size.memory, 2 * GIB)}Mi", disk=f"{max(size.disk, 8 * GIB)}Mi", rebuild=rebuild)
+    if isinstance(source, str):
+        template = await templates.of_image(source, rebuild)
+    else:
+        template = await templates.of_dockerfile(
+            source, memory=f"{max(size.memory, 2 * GIB)}Mi", disk=f"{max(size.disk, 8 * GIB)}Mi", rebuild=rebuild
+        )
     cwd = cwd or await _working_directory(client, template)
     lease = await Lease.create(
         client, template, cpu=size.cpu, memory=size.memory, disk=size.disk, network=network, labels=labels, env=env, args=args, cwd=cwd, shm=shm

@@ -1,0 +1,49 @@
+"""The files of a task's directory that go to the server. A template's alias covers exactly these."""
+
+import hashlib
+import os
+import shutil
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from .. import _archive, _transfer
+from .._sandbox import AsyncSandbox
+
+
+@dataclass(frozen=True)
+class Tree:
+    root: Path
+    omits: Callable[[Path], bool] | None = None
+
+    def names(self, prefix: str = "") -> Iterator[str]:
+        for name in sorted(os.listdir(self.root / prefix)):
+            path = self.root / prefix / name
+            if not (self.omits and self.omits(path)):
+                yield prefix + name
+                if path.is_dir() and not path.is_symlink():
+                    yield from self.names(f"{prefix}{name}/")
+
+    def among(self, names: Iterable[str]) -> list[str]:
+        """Returns those of the names that are not omitted."""
+        omits = self.omits or (lambda _: False)
+        return [name for name in names if not any(omits(self.root / part) for part in [Path(name), *Path(name).parents[:-1]])]
+
+    def digest(self, names: Iterable[str]) -> str:
+        """Covers names, modes, links and contents."""
+        total = hashlib.sha256()
+        for data in _archive.pack(self.root, names, times=False):
+            total.update(data)
+        return total.hexdigest()
+
+    def copy(self, names: Iterable[str], target: Path) -> None:
+        for name in names:
+            if (source := self.root / name).is_symlink() or source.is_file():
+                shutil.copy(source, target / name, follow_symlinks=False)
+            elif source.is_dir():
+                (target / name).mkdir()
+                (target / name).chmod(source.stat().st_mode | 0o700)
+
+    async def upload(self, box: AsyncSandbox, target: str) -> None:
+        content = _transfer.from_thread(lambda: _archive.pack(self.root, self.names(), times=True))
+        await _transfer.put(box._http, box._file(target, "root") | {"archive": "true"}, content)
