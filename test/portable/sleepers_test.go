@@ -2,7 +2,6 @@ package portable
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/test/portable/rig"
 	"github.com/paddock-dev/paddock/test/tier"
 )
@@ -106,11 +104,8 @@ func TestManySleepersOnOneHost(t *testing.T) {
 	c.Hosts[0].LimitDisk(nil)
 
 	each("waking", func(ctx context.Context, i int) error {
-		// The place of an evicted one is chosen as for a create, so the scheduler may briefly count the others twice.
-		for deadline := time.Now().Add(rig.Patience); !isIdle(i); time.Sleep(100 * time.Millisecond) {
-			if _, err := c.API.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: ids[i]}); err == nil {
-				break
-			} else if !errors.Is(err, fault.NoCapacity) || time.Now().After(deadline) {
+		if !isIdle(i) {
+			if _, err := c.API.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: ids[i]}); err != nil {
 				return err
 			}
 		}

@@ -29,6 +29,7 @@ type resumer struct {
 	reserved bool   // a move has left a reservation
 
 	waitingSince time.Time // zero unless the previous step was a wait
+	reportsDue   time.Time // see reportDelay
 	polls        *backoff.Backoff
 	endLead      func()
 

@@ -25,6 +25,10 @@ import (
 // wakePoll is how often a wake-up that waits for room checks whether it is still needed.
 const wakePoll = 500 * time.Millisecond
 
+// reportDelay is how long the resume of an evicted sandbox tries to find a host. Unlike other resumes, it depends on
+// the hosts' last reports, which lack the latest pauses, and count a start that also still has its reservation.
+const reportDelay = 5 * time.Second
+
 var errWakeOutdated = errors.New("the sandbox was woken, paused, moved or deleted meanwhile")
 
 // authorize checks a wake-up before it waits or changes anything, and then keeps the sandbox from expiring.
@@ -170,10 +174,16 @@ func (svc *Service) resumeNeeds(ctx context.Context, s sandbox.Sandbox, call san
 func (r *resumer) reclaim(ctx context.Context) error {
 	r.releaseRoom()
 	r.Reclaimed = true
-	if !r.svc.Backlog.Reclaim(ctx, func() (backlog.Request, bool) {
+	fits := r.svc.Backlog.Reclaim(ctx, func() (backlog.Request, bool) {
 		request, err := r.svc.wakeRequest(ctx, r.row, r.call)
 		return request, err == nil
-	}) {
+	})
+	if r.reportsDue.IsZero() {
+		r.reportsDue = time.Now().Add(reportDelay)
+	}
+	if r.row.Evicted() && time.Now().Before(r.reportsDue) && r.delays.Wait(ctx) == nil {
+		r.Reclaimed = false
+	} else if !fits {
 		return nil
 	}
 	r.Known, r.Moves, r.NoTarget = false, 0, false

@@ -41,6 +41,8 @@ def main() -> None:
         for node in ast.parse(path.read_bytes()).body:
             if isinstance(node, ast.ClassDef) and (path.stem == "models" or node.name in exported):
                 print(*describe(f"models.{node.name}" if path.stem == "models" else node.name, node), sep="\n")
+            elif isinstance(node, ast.ClassDef) and path.stem in ("harbor", "inspect") and node.name.startswith("Paddock"):
+                print(f"{path.stem}.{node.name}")  # its methods are the framework's
 
 
 if __name__ == "__main__":

@@ -99,7 +99,14 @@ func TestEviction(t *testing.T) {
 	c.await(second.id, "PAUSED host0 DURABLE")
 	c.await(third.id, "PAUSED host0 DURABLE")
 
-	_, err := c.API.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: idle.id, Timeout: 1})
+	// A resume does not fail because the host's last report is out of date.
+	c.Hosts[0].LimitDisk(new(int64(1)))
+	c.awaitEvicted(second)
+	c.Check(c.Hosts[0].RequestDisk(nil))
+	_, err := c.API.ResumeSandbox(t.Context(), client.ResumeRequest{SandboxID: second.id})
+	c.Check(err)
+
+	_, err = c.API.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: idle.id, Timeout: 1})
 	c.Check(err)
 	c.Eventually("the expiry", func() error {
 		if s := c.info(idle.id); s.Status != client.SandboxTerminated {
