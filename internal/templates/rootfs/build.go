@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
@@ -121,24 +122,45 @@ func (b *build) create(name string) (*os.File, error) {
 func (b *build) applyLayers(ctx context.Context) (out []receipt.Layer, err error) {
 	// Allow for each entry's header and padding on top of the file contents.
 	maxBytes := b.limits.FileBytes + b.limits.Entries*2048 + 1<<20
-	feeds := newFeeds(ctx, b.layers, b.dir, maxBytes)
+	packed := slices.DeleteFunc(slices.Clone(b.layers), func(l layerSource) bool { return l.unpacked != nil })
+	feeds := newFeeds(ctx, packed, b.dir, maxBytes)
 	defer func() {
 		if closeErr := feeds.close(); err == nil {
 			err = diskFault(closeErr, b.dir)
 		}
 	}()
 	out = []receipt.Layer{}
-	for i, f := range feeds.list {
-		n, err := b.writer.applyLayer(ctx, f)
+	next := feeds.list
+	for i, l := range b.layers {
+		applied := receipt.Layer{Digest: l.digest, DiffID: l.diffID, SizeBytes: l.size}
+		if l.unpacked != nil {
+			applied.ArchiveBytes = l.unpacked.Size
+			applied.Entries, err = b.writer.applyLocalLayer(ctx, &localLayer{l.unpacked.File, l.diffID}, l.unpacked.Size)
+		} else {
+			applied.Entries, applied.ArchiveBytes, err = b.applyFeed(ctx, next[0])
+			next = next[1:]
+		}
 		if err != nil {
-			return nil, layerFault(f.cause(err), b.reference, i)
+			return nil, layerFault(err, b.reference, i)
 		}
 		if err := fail.Point("rootfs.layer"); err != nil {
 			return nil, err
 		}
-		out = append(out, receipt.Layer{Digest: f.layer.digest, DiffID: f.layer.diffID, SizeBytes: f.layer.size, ArchiveBytes: f.size, Entries: n})
+		out = append(out, applied)
 	}
 	return out, nil
+}
+
+func (b *build) applyFeed(ctx context.Context, f *feed) (entries, size int64, err error) {
+	if f.layer.draft != nil {
+		entries, err = b.writer.applyAndKeep(ctx, f, f.layer.draft, f.layer.diffID)
+	} else {
+		entries, err = b.writer.applyLayer(ctx, f)
+	}
+	if err != nil {
+		return 0, 0, f.cause(err)
+	}
+	return entries, f.size, nil
 }
 
 // applyLocalLayers is applyLayers for layers whose contents can be deferred.

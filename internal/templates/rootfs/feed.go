@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/templates/rootfs/blobcache"
 )
 
 const (
@@ -67,6 +68,9 @@ type layerSource struct {
 	size   int64
 	diffID string // digest of the uncompressed archive
 	open   func(ctx context.Context) (archiveReader, error)
+
+	unpacked *blobcache.Derived // the verified archive, if the cache has it
+	draft    *blobcache.Derived // otherwise where to keep it; may be nil
 }
 
 // archiveReader reads the decompressed archive of a layer.

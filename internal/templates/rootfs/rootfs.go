@@ -55,7 +55,7 @@ type Request struct {
 	// as host:port, or host:* for every port of a host.
 	InsecureRegistries []string
 	// Tenant owns the image, and is empty for the operator. A tenant's build is untrusted (see
-	// source.Request) and shares neither its content key nor the cache, because a registry that the tenant
+	// source.Request) and shares neither its content key nor cached layers, because a registry that the tenant
 	// controls can claim any layer digest.
 	Tenant           string
 	TenantRegistries []string // see source.Request.PrivateRegistries
@@ -87,6 +87,7 @@ type Image struct {
 	Layers          int
 
 	req       Request
+	cache     *blobcache.Cache // for unpacked layers; unlike req.Cache, also a tenant's
 	src       *source.Image
 	progress  *progress
 	guestSum  string
@@ -98,10 +99,11 @@ type Image struct {
 // fault.ToolMissing if the guest binary is missing, and fault.InvalidInput for an invalid policy or
 // certificate.
 func Resolve(ctx context.Context, r Request) (*Image, error) {
+	cache := r.Cache
 	if r.Tenant != tenant.OperatorOwner {
 		r.Cache = nil
 	}
-	im := &Image{Reference: r.Reference, req: r}
+	im := &Image{Reference: r.Reference, req: r, cache: cache}
 	if err := r.Policy.Check(); err != nil {
 		return nil, err
 	}

@@ -26,15 +26,18 @@ func (im *Image) FileBytes() int64 { return im.uncompressedBytes(0) + im.guestSi
 // uncompressedBytes estimates the uncompressed size of the layers from index first on.
 func (im *Image) uncompressedBytes(first int) (n int64) {
 	for i, l := range im.src.Layers {
-		switch {
-		case i < first:
-		case l.Compression == source.None:
-			n += l.Size
-		default:
-			n += l.Size * expansionFactor
+		if i >= first {
+			n += expandedSize(l)
 		}
 	}
 	return n
+}
+
+func expandedSize(l source.Layer) int64 {
+	if l.Compression == source.None {
+		return l.Size
+	}
+	return l.Size * expansionFactor
 }
 
 // WriteTo atomically creates the ext4 image at path, which must be on the same file system as the work
@@ -59,21 +62,25 @@ func (im *Image) produce(ctx context.Context, path string, to *Consumer) (Result
 		return Result{}, err
 	}
 	im.progress.enter(template.PhasePulling)
-	for attempt := 1; ; attempt++ {
-		res, err := im.attempt(ctx, path, to)
-		if err == nil || attempt == maxAttempts || !errors.Is(err, fault.LayerDamaged) {
+	for attempt, keep := 1, true; ; attempt++ {
+		b, release := im.newBuild(), func() {}
+		if b.consumer = to; keep {
+			release = im.useUnpacked(ctx, b.layers, need)
+		}
+		res, err := im.attempt(ctx, b, path)
+		if release(); errors.Is(err, errNotKept) {
+			keep = false
+		} else if err == nil || attempt >= maxAttempts || !errors.Is(err, fault.LayerDamaged) {
 			return res, err
 		}
 	}
 }
 
 // attempt runs one build, fetching the layers concurrently.
-func (im *Image) attempt(ctx context.Context, path string, to *Consumer) (Result, error) {
+func (im *Image) attempt(ctx context.Context, b *build, path string) (Result, error) {
 	if err := fail.Point("rootfs.pull"); err != nil {
 		return Result{}, err
 	}
-	b := im.newBuild()
-	b.consumer = to
 	var err error
 	if b.local, err = im.src.Files(ctx); err != nil {
 		return Result{}, err
@@ -147,7 +154,7 @@ func (im *Image) ensureSpace(ctx context.Context, need int64) error {
 	if free == nil {
 		free = FreeBytes
 	}
-	return EnsureSpace(ctx, im.req.Cache, im.Reference, im.req.WorkDir, need, func() (int64, error) {
+	return EnsureSpace(ctx, im.cache, im.Reference, im.req.WorkDir, need, func() (int64, error) {
 		have, err := free(im.req.WorkDir)
 		if err != nil {
 			return 0, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir %s", im.req.WorkDir)

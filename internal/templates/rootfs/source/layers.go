@@ -104,8 +104,8 @@ func (im *Image) layerError(i int, err error) error {
 	return wrapImageError(im.Reference, wrapLayerError(i, im.Layers[i].Digest, err))
 }
 
-// Fetch downloads all layers into the cache in parallel, base layer first. Without a cache it does nothing.
-// Open may be called before or during Fetch.
+// Fetch downloads the layers that were not received yet into the cache, in parallel and base layer first. Without a
+// cache it does nothing. Open may be called before or during Fetch.
 func (im *Image) Fetch(ctx context.Context) error {
 	if im.cache == nil {
 		return nil
@@ -113,6 +113,9 @@ func (im *Image) Fetch(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxParallelFetches)
 	for i := range im.Layers {
+		if im.progress.isComplete(i) {
+			continue
+		}
 		group.Go(func() error {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
@@ -123,6 +126,9 @@ func (im *Image) Fetch(ctx context.Context) error {
 	}
 	return group.Wait()
 }
+
+// Omit counts layer i as received, because the caller has its content. Fetch then leaves it out.
+func (im *Image) Omit(i int) { im.progress.update(i, im.Layers[i].Size, true) }
 
 // pinLayer returns layer i from the cache, downloading it if necessary, and pins it until Close.
 func (im *Image) pinLayer(ctx context.Context, i int) (CachedBlob, error) {
@@ -232,6 +238,12 @@ type progress struct {
 
 func newProgress(report func(int64, int), layers int) *progress {
 	return &progress{report: report, received: make([]int64, layers), complete: make([]bool, layers)}
+}
+
+func (p *progress) isComplete(i int) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.complete[i]
 }
 
 // update records the number of bytes received for layer i. Reading or downloading a layer again does not

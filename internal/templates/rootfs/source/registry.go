@@ -82,7 +82,7 @@ func openRepository(ctx context.Context, repo name.Repository, identifier string
 	if err != nil {
 		return nil, errors.Join(err, o.close())
 	}
-	im.cache = r.Cache
+	im.cache, im.Remote = r.Cache, true
 	return im, nil
 }
 

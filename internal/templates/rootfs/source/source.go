@@ -138,6 +138,7 @@ type Image struct {
 	RawConfig       []byte // the JSON that ConfigDigest addresses
 	Layers          []Layer
 	CompressedBytes int64 // total for all layers
+	Remote          bool  // the layers come from a registry
 
 	origin   origin
 	verified bool
