@@ -18,6 +18,8 @@
 //	packs/queue/FAMILY.late.ID                  a pack may still arrive from a failed request
 //	packs/queue/FAMILY.trim                     the family has garbage that can wait
 //
+// A plain file can use those packs too; see [Store.PutInPacks].
+//
 // Any number of processes may read, write and collect at once. They need no lock, only a store whose
 // listings show every completed write; see [Store.Collect].
 package chunks
@@ -77,7 +79,8 @@ type Faults struct {
 type Store struct {
 	blobs   blob.Store
 	faults  Faults
-	guesses guesses
+	guesses guesses[[2]uint32] // by size and CRC
+	recent  guesses[[32]byte]  // by fingerprint
 	scans   scans
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/platform/blob"
+	"github.com/paddock-dev/paddock/internal/platform/sketch"
 )
 
 const (
@@ -87,10 +88,37 @@ func (s *Store) listFamily(ctx context.Context, id string) (*family, error) {
 // bases returns the files that a write builds on, newest first: the last of its own lineage and of a few others.
 func (f *family) bases(lineage string) (list []refs) {
 	seen := map[string]bool{}
-	for _, r := range slices.SortedFunc(maps.Values(f.refs), func(a, b refs) int { return cmp.Or(b.serial-a.serial, strings.Compare(b.file, a.file)) }) {
-		if _, dead := f.dead[r.file]; !dead && !seen[r.lineage] && (len(list) < maxBases || r.lineage == lineage) {
+	for _, r := range f.alive() {
+		if !seen[r.lineage] && (len(list) < maxBases || r.lineage == lineage) {
 			list, seen[r.lineage] = append(list, r), true
 		}
 	}
 	return list
+}
+
+// similar is bases for a plain file: the few that together have most of it, and then the newest.
+func (f *family) similar(to sketch.Sketch) (list []refs) {
+	alive := f.alive()
+	sketches := make([]sketch.Sketch, len(alive))
+	for i, r := range alive {
+		sketches[i] = sketch.Sketch(r.lineage)
+	}
+	for _, i := range to.Cover(sketches, maxBases) {
+		list = append(list, alive[i])
+	}
+	for _, r := range alive[:min(len(alive), maxBases)] {
+		if !slices.Contains(list, r) {
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
+// alive returns the files that a write may build on, newest first.
+func (f *family) alive() []refs {
+	all := slices.SortedFunc(maps.Values(f.refs), func(a, b refs) int { return cmp.Or(b.serial-a.serial, strings.Compare(b.file, a.file)) })
+	return slices.DeleteFunc(all, func(r refs) bool {
+		_, dead := f.dead[r.file]
+		return dead
+	})
 }

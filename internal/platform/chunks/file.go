@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"sort"
 	"sync"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -25,6 +24,7 @@ type File struct {
 	store    *Store
 	name     string
 	manifest manifest
+	packed   *packedFile // nil if its chunks are loose
 
 	mu    sync.Mutex
 	cache []cachedChunk // least recently used first
@@ -37,14 +37,43 @@ type cachedChunk struct {
 
 // Open reads the manifest of a file. ctx also governs the file's reads.
 func (s *Store) Open(ctx context.Context, name string) (*File, error) {
-	m, err := s.readManifest(ctx, name+ManifestSuffix)
+	b, err := s.readEncoded(ctx, name+ManifestSuffix)
 	if err != nil {
 		return nil, err
 	}
-	f := &File{CacheChunks: 2, ctx: ctx, store: s, name: name, manifest: m}
-	f.SectionReader = io.NewSectionReader(readerAtFunc(f.readAt), 0, m.size())
-	return f, nil
+	if files := decodePointer(b); len(files) > 0 {
+		p, err := s.openPacked(ctx, files)
+		if err != nil {
+			return nil, err
+		}
+		return s.newFile(ctx, name, p.manifest, p), nil
+	}
+	m, ok := decodeManifest(b)
+	if !ok {
+		return nil, s.errManifest(name + ManifestSuffix)
+	}
+	return s.newFile(ctx, name, m, nil), nil
 }
+
+func (s *Store) newFile(ctx context.Context, name string, m manifest, p *packedFile) *File {
+	f := &File{CacheChunks: 2, ctx: ctx, store: s, name: name, manifest: m, packed: p}
+	f.SectionReader = io.NewSectionReader(readerAtFunc(f.readAt), 0, m.size())
+	return f
+}
+
+// Reopen is like Open, but makes no request, and shares what f knows of its packs.
+func (f *File) Reopen(ctx context.Context) *File {
+	return f.store.newFile(ctx, f.name, f.manifest, f.packed)
+}
+
+// InPacks reports whether the file is one of PutInPacks.
+func (f *File) InPacks() bool { return f.packed != nil }
+
+// Layout locates the chunks of a file in packs. It fails with the code Corrupt unless all of those exist.
+func (f *File) Layout() (*Layout, error) { return f.packed.locate(f.ctx, nil) }
+
+// Failed reports whether a read of a file in packs has found it damaged, removed or replaced.
+func (f *File) Failed() bool { return f.packed.failed.Load() }
 
 type readerAtFunc func(b []byte, offset int64) (int, error)
 
@@ -55,6 +84,10 @@ func (f *File) Close() error { return nil }
 
 // Check fails with the code Corrupt unless every chunk exists. It reads none.
 func (f *File) Check() error {
+	if f.InPacks() {
+		_, err := f.Layout()
+		return err
+	}
 	missing, err := f.store.missing(f.ctx, f.manifest.distinct(), false)
 	if err != nil || len(missing) == 0 {
 		return err
@@ -68,17 +101,19 @@ func (f *File) errChunk(c chunk, state string) error {
 
 // readAt fills b, which lies within the file.
 func (f *File) readAt(b []byte, offset int64) (int, error) {
-	m, end := f.manifest, offset+int64(len(b))
-	m = m[sort.Search(len(m), func(i int) bool { return m[i].end() > offset }):]
-	m = m[:sort.Search(len(m), func(i int) bool { return m[i].offset >= end })]
+	end := offset + int64(len(b))
+	_, m := f.manifest.within(offset, end)
 	read := func(i int) error {
 		from, to := max(offset, m[i].offset), min(end, m[i].end())
 		return f.readPart(m[i], b[from-offset:to-offset], from-m[i].offset)
 	}
 	var err error
-	if len(m) == 1 {
+	switch {
+	case len(m) == 1:
 		err = read(0)
-	} else {
+	case f.InPacks() && len(m) > 2:
+		err = f.packed.read(f.ctx, b, offset)
+	default:
 		err = each(f.ctx, len(m), read)
 	}
 	if err != nil {
@@ -124,9 +159,12 @@ func (f *File) cached(c chunk) []byte {
 	return nil
 }
 
-// readChunk removes a chunk that is damaged in two reads, so that Check notices the loss in every file
+// readChunk removes a loose chunk that is damaged in two reads, so that Check notices the loss in every file
 // that shares it, and the next Put stores it again.
 func (f *File) readChunk(c chunk, b []byte) error {
+	if f.InPacks() {
+		return f.packed.read(f.ctx, b, c.offset)
+	}
 	err := f.store.load(f.ctx, c, b)
 	if errors.Is(err, errDamaged) {
 		err = f.store.load(f.ctx, c, b)

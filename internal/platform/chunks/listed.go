@@ -15,6 +15,9 @@ const keysPerRequest = 80
 // CheckByListing is Check with few requests: it lists the store's chunks, and asks for single ones only
 // if the store is far larger than the file. It returns its cost, in listed keys.
 func (f *File) CheckByListing() (cost int, _ error) {
+	if f.InPacks() {
+		return 0, f.Check()
+	}
 	unseen := map[string]chunk{}
 	for _, c := range f.manifest.distinct() {
 		unseen[c.sum.key()] = c

@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"hash/crc32"
 	"slices"
+	"sort"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 )
@@ -53,6 +54,12 @@ func (m manifest) size() int64 {
 	return m[len(m)-1].end()
 }
 
+// within returns the chunks that overlap a range, and the position of the first.
+func (m manifest) within(offset, end int64) (first int, _ manifest) {
+	first = sort.Search(len(m), func(i int) bool { return m[i].end() > offset })
+	return first, m[first:sort.Search(len(m), func(i int) bool { return m[i].offset >= end })]
+}
+
 // distinct returns each chunk once, without holes.
 func (m manifest) distinct() (list []chunk) {
 	seen := map[sum]bool{}
@@ -91,18 +98,6 @@ func decodeManifest(b []byte) (m manifest, ok bool) {
 	return m, true
 }
 
-// readManifest reads the manifest of a plain file.
-func (s *Store) readManifest(ctx context.Context, key string) (manifest, error) {
-	b, err := s.readEncoded(ctx, key)
-	if err != nil {
-		return nil, err
-	}
-	if m, ok := decodeManifest(b); ok {
-		return m, nil
-	}
-	return nil, s.errManifest(key)
-}
-
 // readSums returns the chunks that a manifest or a draft of either kind uses.
 func (s *Store) readSums(ctx context.Context, key string) (sums []byte, _ error) {
 	b, err := s.readEncoded(ctx, key)
@@ -120,7 +115,7 @@ func decodeSums(b []byte) (sums []byte, _ bool) {
 	if names, _, ok := splitSealed(b, sealedMagic); ok {
 		return names, true
 	}
-	if len(familiesOf(b)) > 0 {
+	if len(familiesOf(b)) > 0 || len(decodePointer(b)) > 0 {
 		return nil, true
 	}
 	m, ok := decodeManifest(b)

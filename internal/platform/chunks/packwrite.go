@@ -15,6 +15,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/secrets"
+	"github.com/paddock-dev/paddock/internal/platform/sketch"
 )
 
 const (
@@ -33,6 +34,9 @@ type Packed struct {
 	At      int    // of a part: where its index begins in that of the whole
 	// KeyPerPack gives each new pack of the file and its parts a key of its own, which version 0.4.0 cannot derive.
 	KeyPerPack bool
+
+	// sketch is set for a plain file. It takes the place of Lineage, and selects the files to build on.
+	sketch sketch.Sketch
 }
 
 // packWriter is one call of PutPacked.
@@ -43,6 +47,7 @@ type packWriter struct {
 	from    Source
 	limiter Limiter
 	derive  bool // see Packed.KeyPerPack
+	ordered bool // each pack has its chunks in the order of the file, so that a range of that is a range of the pack
 
 	packs, added atomic.Int64
 	unsure       atomic.Bool // the source did not store a pack that it was offered
@@ -67,7 +72,7 @@ func (s *Store) PutPacked(ctx context.Context, keys Keys, f Packed, parts []Pack
 	if err := s.setDurably(ctx, key, encoded); err != nil {
 		return 0, err
 	}
-	w := &packWriter{Store: s, keys: keys, file: f.Sealed, from: from, limiter: NewLimiter(), derive: f.KeyPerPack}
+	w := &packWriter{Store: s, keys: keys, file: f.Sealed, from: from, limiter: NewLimiter(), derive: f.KeyPerPack, ordered: f.sketch != ""}
 	if err = w.write(ctx, f, parts, d.Families); err == nil && w.unsure.Load() {
 		err = s.enqueue(ctx, lateFile, d.Families...)
 	}
@@ -118,7 +123,11 @@ func (w *packWriter) writeChunks(ctx context.Context, id string, p Packed, files
 		return err
 	}
 	lineage := digits(p.Lineage, lineageDigits)
-	tables, err := w.reusable(ctx, fam, lineage, p.Index)
+	bases := fam.bases(lineage)
+	if p.sketch != "" {
+		lineage, bases = string(p.sketch), fam.similar(p.sketch)
+	}
+	tables, err := w.reusable(ctx, fam, bases, p.Index)
 	if err == nil && w.from.Repair {
 		tables, err = w.intact(ctx, fam, tables)
 	}
@@ -153,14 +162,14 @@ func (w *packWriter) writeChunks(ctx context.Context, id string, p Packed, files
 
 // reusable returns the tables of the chunks of x that need not be stored again. It takes only chunks that a
 // live file uses, so a chunk that has become garbage stays garbage.
-func (w *packWriter) reusable(ctx context.Context, fam *family, lineage string, x Index) ([]*table, error) {
+func (w *packWriter) reusable(ctx context.Context, fam *family, bases []refs, x Index) ([]*table, error) {
 	wanted := map[Name]int64{}
 	for _, r := range x {
 		wanted[r.Name] = r.weight()
 	}
 	delete(wanted, Name{})
 	tables, weights, total := map[string]*table{}, map[string]int64{}, int64(0)
-	for _, base := range fam.bases(lineage) {
+	for _, base := range bases {
 		if len(wanted) == 0 {
 			break
 		}
@@ -247,7 +256,7 @@ func (w *packWriter) newPack(fam *family, slots int) (t *table, object string) {
 	return t, fam.packKey(t.pack, all)
 }
 
-// writePack stores chunks in the order of their arrival.
+// writePack stores chunks in the order of their arrival, unless they must be ordered.
 func (w *packWriter) writePack(ctx context.Context, fam *family, positions []int) (*table, error) {
 	ctx, cancel := context.WithTimeout(ctx, packTimeout)
 	defer cancel()
@@ -257,8 +266,12 @@ func (w *packWriter) writePack(ctx context.Context, fam *family, positions []int
 		return nil, err
 	}
 	var mu sync.Mutex
+	fetches := workers / lanes
+	if w.ordered {
+		fetches = 1
+	}
 	return t, w.blobs.SetFrom(ctx, object, func(out io.Writer) error {
-		return eachOf(ctx, len(positions), workers/lanes, func(i int) error {
+		return eachOf(ctx, len(positions), fetches, func(i int) error {
 			defer w.limiter.Enter()()
 			return w.fetchSealed(key, w.file, positions[i], w.from, func(sealed []byte) error {
 				slot := Ref{w.file.Index[positions[i]].Name, uint32(len(sealed) - secrets.Overhead), checksum(sealed)}

@@ -34,11 +34,15 @@ func (s *Store) Plan(ctx context.Context, r io.Reader, size int64) (Plan, error)
 
 // PutPlanned is the second half of Put. It reads from r only the chunks that it writes, and fails if they have changed.
 func (s *Store) PutPlanned(ctx context.Context, name string, r io.ReaderAt, p Plan) error {
-	replaces, err := s.blobs.Has(ctx, name+ManifestSuffix)
-	if err != nil {
+	old, err := s.readEncoded(ctx, name+ManifestSuffix)
+	if err != nil && !s.isLoss(err) {
 		return err
 	}
-	return s.publish(ctx, name, p.chunks.encode(), func() error { return s.putChunks(ctx, r, p.chunks, replaces || s.local()) })
+	replaces := !errors.Is(err, s.faults.Missing)
+	if err := s.publish(ctx, name, p.chunks.encode(), func() error { return s.putChunks(ctx, r, p.chunks, replaces || s.local()) }); err != nil {
+		return err
+	}
+	return s.removePacked(ctx, decodePointer(old)...)
 }
 
 // DraftKey returns a new key at which a manifest protects its chunks from collectors for some hours.

@@ -32,6 +32,9 @@ const StepSharedCopies = 43
 // room to wake one, and would let it expire during an outage.
 const StepEviction = 44
 
+// StepImagePacks is the migration that came with images in packs, which version 0.4.0 cannot read.
+const StepImagePacks = 45
+
 // Installation is the row that every database has.
 type Installation struct {
 	ID     string

@@ -82,6 +82,7 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{43, `ALTER TABLE durable_copy DROP COLUMN shared_bytes`},
 		{43, `ALTER TABLE durable_copy DROP COLUMN bases`},
 		{43, `ALTER TABLE durable_copy DROP COLUMN recount`},
+		{45, `ALTER TABLE artifact_store DROP COLUMN sketch`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {

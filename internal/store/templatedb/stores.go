@@ -71,3 +71,14 @@ func OrphanStores(ctx context.Context, tx *store.Tx, before time.Time, limit int
 func ArtifactsWithoutStore(ctx context.Context, tx *store.Tx, after template.ArtifactID, limit int) ([]template.Artifact, error) {
 	return store.Collect(ctx, tx, scanArtifact, `SELECT `+artifactColumns+` FROM artifact WHERE state = 'ready' AND id > ? AND NOT EXISTS (SELECT 1 FROM artifact_store s WHERE s.artifact_id = artifact.id) ORDER BY id LIMIT ?`, string(after), limitOf(limit))
 }
+
+// PutSketch adds a sample of an artifact's chunks to the record that PutStore wrote, if there is one.
+func PutSketch(ctx context.Context, tx *store.Tx, id template.ArtifactID, sketch string) error {
+	_, err := tx.Exec(ctx, `UPDATE artifact_store SET sketch = ? WHERE artifact_id = ?`, sketch, string(id))
+	return err
+}
+
+// Sketches returns what PutSketch stored. The value is empty for other artifacts.
+func Sketches(ctx context.Context, tx *store.Tx, ids []template.ArtifactID) (map[template.ArtifactID]string, error) {
+	return byArtifact(ctx, tx, `SELECT artifact_id, sketch FROM artifact_store`, "artifact_id", ids)
+}

@@ -18,9 +18,9 @@ var namespace = blob.Namespace{
 
 var keyPattern = lazyregexp.New(`^[a-z0-9][a-z0-9._-]{0,127}$`)
 
-// checkKey rejects keys that could be the name of a temporary file, and paths other than those of chunks.
+// checkKey rejects keys that could be the name of a temporary file, and paths other than those of chunks and packs.
 func checkKey(key string) error {
-	if !keyPattern.MatchString(key) && !chunks.IsKey(key) {
+	if !keyPattern.MatchString(key) && !chunks.IsKey(key) && !chunks.IsPackKey(key) {
 		return fault.New(fault.InvalidInput, "artifact key %q", key)
 	}
 	return nil

@@ -15,6 +15,10 @@ const (
 	ManifestVersion = 1
 	// ManifestType is the media type of a manifest. Error responses never have it.
 	ManifestType = "application/vnd.paddock.chunks+json"
+	// LayoutType is the media type of a chunks.Layout with links. A host asks the route of the manifest for it, if
+	// the manifest came with HeaderLayout.
+	LayoutType   = "application/vnd.paddock.packs+json"
+	HeaderLayout = "X-Paddock-Packs"
 
 	minChunkBytes = 4 << 10
 	maxChunkBytes = 16 << 20

@@ -22,12 +22,15 @@ type Store struct {
 	blob.Store
 	// Chunked is the layout of new images. Both layouts are always readable.
 	Chunked bool
+	// Direct means that hosts may fetch the chunks from the store. New images are then in packs, once MayPack agrees.
+	Direct  bool
+	MayPack func(context.Context) (bool, error) // nil means never
 
 	chunks *chunks.Store
 }
 
 func newStore(blobs blob.Store, chunked bool) *Store {
-	return &Store{blobs, chunked, chunks.New(blobs, chunks.Faults{Missing: fault.ArtifactNotFound, Corrupt: fault.ArtifactCorrupt, Unavailable: fault.StoreUnavailable})}
+	return &Store{Store: blobs, Chunked: chunked, chunks: chunks.New(blobs, chunks.Faults{Missing: fault.ArtifactNotFound, Corrupt: fault.ArtifactCorrupt, Unavailable: fault.StoreUnavailable})}
 }
 
 // Open opens the configured store.
@@ -42,7 +45,9 @@ func Open(c config.ArtifactStore) (_ *Store, err error) {
 		return nil, err
 	}
 	redirects := c.Backend == "s3" && c.S3.Presign
-	return newStore(blobs, c.Layout == "chunks" || c.Layout != "whole" && !redirects), nil
+	s := newStore(blobs, c.Layout == "chunks" || c.Layout != "whole" && !redirects)
+	s.Direct = redirects && s.Chunked
+	return s, nil
 }
 
 // FindDir returns the store at path, or nil if the directory does not exist. It modifies nothing.
@@ -82,7 +87,7 @@ func (s *Store) openChunks(ctx context.Context, key string) (io.ReadSeekCloser, 
 }
 
 // Stat returns the metadata of key. It fails with fault.ArtifactCorrupt if an image lacks a chunk, which
-// takes a request for each chunk to find out.
+// takes a request for each loose chunk to find out.
 func (s *Store) Stat(ctx context.Context, key string) (blob.Info, error) {
 	if !isImage(key) {
 		return s.Store.Stat(ctx, key)
@@ -104,7 +109,7 @@ func (s *Store) PutFile(ctx context.Context, key, file string) error {
 		if err := s.Store.PutFile(ctx, key, file); err != nil || !isImage(key) {
 			return err
 		}
-		return s.chunks.Remove(ctx, key)
+		return s.removeChunks(ctx, key)
 	}
 	f, err := os.Open(file)
 	if err != nil {
@@ -112,13 +117,17 @@ func (s *Store) PutFile(ctx context.Context, key, file string) error {
 	}
 	defer f.Close()
 	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	p, err := s.Plan(ctx, io.NewSectionReader(f, 0, size), size)
 	if err == nil {
-		err = s.chunks.Put(ctx, key, f, size)
+		err = s.PutPlanned(ctx, key, f, p)
 	}
 	if err != nil {
 		return err
 	}
-	return errors.Join(s.Store.Remove(ctx, key), os.Remove(file))
+	return os.Remove(file)
 }
 
 // Plan reads an image for PutPlanned.
@@ -128,7 +137,15 @@ func (s *Store) Plan(ctx context.Context, image io.Reader, size int64) (chunks.P
 
 // PutPlanned stores an image in chunks, and replaces any data at key.
 func (s *Store) PutPlanned(ctx context.Context, key string, image io.ReaderAt, p chunks.Plan) error {
-	if err := s.chunks.PutPlanned(ctx, key, image, p); err != nil {
+	packs, err := s.packs(ctx)
+	if err != nil {
+		return err
+	}
+	put := s.chunks.PutPlanned
+	if packs {
+		put = s.chunks.PutInPacks
+	}
+	if err := put(ctx, key, image, p); err != nil {
 		return err
 	}
 	return s.Store.Remove(ctx, key)
@@ -139,8 +156,36 @@ func (s *Store) Remove(ctx context.Context, key string) error {
 	if err := s.Store.Remove(ctx, key); err != nil || !isImage(key) {
 		return err
 	}
-	return s.chunks.Remove(ctx, key)
+	return s.removeChunks(ctx, key)
+}
+
+// packs reports whether new images are stored in packs.
+func (s *Store) packs(ctx context.Context) (bool, error) {
+	if !s.Direct || s.MayPack == nil {
+		return false, nil
+	}
+	return s.MayPack(ctx)
+}
+
+func (s *Store) removeChunks(ctx context.Context, key string) error {
+	if s.Backend() == "dir" {
+		return s.chunks.Remove(ctx, key)
+	}
+	packs, err := s.packs(ctx)
+	if err != nil {
+		return err
+	}
+	return s.chunks.RemovePlain(ctx, key, !packs)
 }
 
 // Collect removes the chunks that no image needs.
-func (s *Store) Collect(ctx context.Context) (chunks.Collected, error) { return s.chunks.Collect(ctx) }
+func (s *Store) Collect(ctx context.Context) (chunks.Collected, error) {
+	if s.Backend() == "dir" {
+		return s.chunks.Collect(ctx)
+	}
+	packs, err := s.packs(ctx)
+	if err != nil {
+		return chunks.Collected{}, err
+	}
+	return s.chunks.CollectSealed(ctx, !packs) // an earlier setting may have left packs
+}

@@ -26,7 +26,7 @@ const removeWait = 5 * time.Second
 // serveDownload serves an artifact or a range of it. An error must never have status 200, or a client would
 // store the message as an image.
 func (c *Center) serveDownload(w http.ResponseWriter, r *http.Request) {
-	a, err := c.authorizeDownload(r)
+	a, err := c.authorize(r, auth.ForDownload)
 	if err != nil {
 		serve.WriteError(w, r, err)
 		return
@@ -37,7 +37,7 @@ func (c *Center) serveDownload(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	searched := c.storeName(r.Context())
-	data, info, err := c.openData(r.Context(), objectKey(a.ID))
+	data, info, err := c.openForDownload(r.Context(), a)
 	if err != nil {
 		serve.WriteError(w, r, c.confirmMissing(r.Context(), a, searched, err))
 		return
@@ -86,9 +86,9 @@ func (w *countingWriter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// authorizeDownload checks the request's ticket and returns the artifact. A request without a token cannot
+// authorize checks that the request has a ticket for that purpose, and returns the artifact. A request without a token cannot
 // find out whether the artifact exists.
-func (c *Center) authorizeDownload(r *http.Request) (a template.Artifact, err error) {
+func (c *Center) authorize(r *http.Request, purpose string) (a template.Artifact, err error) {
 	id := r.URL.Query().Get("artifact_id")
 	if err := template.CheckID(id); err != nil {
 		return a, err
@@ -104,7 +104,7 @@ func (c *Center) authorizeDownload(r *http.Request) (a template.Artifact, err er
 		return err
 	})
 	if err == nil {
-		err = c.checkTicket(a, given, now)
+		err = c.checkTicket(a, given, purpose, now)
 	}
 	switch {
 	case err != nil:
@@ -116,12 +116,12 @@ func (c *Center) authorizeDownload(r *http.Request) (a template.Artifact, err er
 }
 
 // checkTicket verifies that given is an unexpired ticket for the artifact's current data.
-func (c *Center) checkTicket(a template.Artifact, given string, now time.Time) error {
+func (c *Center) checkTicket(a template.Artifact, given, purpose string, now time.Time) error {
 	if a.Token == "" { // the key would depend only on the roles' shared secret
 		return fault.New(fault.TokenRejected, "download of artifact %s", a.ID)
 	}
 	check := func(key auth.TicketKey) error { return key.Check(given, now, "download of artifact "+string(a.ID)) }
-	return auth.CheckTicket(c.cfg.Auth.CallbackToken, c.cfg.Auth.AlternateCallbackToken, check, a.Token, auth.ForDownload, string(a.ID), a.SHA256)
+	return auth.CheckTicket(c.cfg.Auth.CallbackToken, c.cfg.Auth.AlternateCallbackToken, check, a.Token, purpose, string(a.ID), a.SHA256)
 }
 
 // serveDelete deletes an artifact's data and then its row. It is idempotent.

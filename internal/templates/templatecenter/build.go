@@ -415,6 +415,8 @@ func (c *Center) ensureArtifact(ctx context.Context, j claim, im *rootfs.Image, 
 	if _, done.ManifestSHA256, err = manifestOf(res.Receipt).Encode(); err != nil {
 		return done, err
 	}
+	c.downloads.Delete(id)
+	c.recordSketch(ctx, id, manifestOf(res.Receipt))
 	return done, fail.Point("templatecenter.after_store")
 }
 

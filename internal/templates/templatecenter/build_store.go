@@ -4,10 +4,17 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
+	"slices"
 
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/platform/sketch"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/templates/artifact"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
@@ -55,6 +62,21 @@ func (c *Center) prepareStore(ctx context.Context, j claim, id template.Artifact
 		}
 	}
 	return c.beginStore(ctx, id)
+}
+
+// sketchBins is the size of the sketches with which masters compare artifacts.
+const sketchBins = 64
+
+// recordSketch lets the scheduler find the hosts that have most of an artifact.
+func (c *Center) recordSketch(ctx context.Context, id template.ArtifactID, m artifact.Manifest) {
+	sums, err := m.Sums()
+	if err == nil {
+		sample := sketch.Of(slices.Values(sums), sketchBins)
+		err = c.db.Update(ctx, func(tx *store.Tx) error { return templatedb.PutSketch(ctx, tx, id, string(sample)) })
+	}
+	if err != nil && ctx.Err() == nil {
+		c.log.WarnContext(ctx, "failed to record a sample of the artifact's chunks", slog.String("artifact_id", string(id)), logs.Err(err))
+	}
 }
 
 func logImage(logf func(string, ...any), res rootfs.Result) {

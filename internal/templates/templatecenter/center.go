@@ -75,6 +75,7 @@ type Center struct {
 
 	registries *source.Registries
 	chunks     rootfs.KnownChunks
+	downloads  sync.Map // template.ArtifactID to *openImage
 	verified   verifiedFiles
 	measuring  chan struct{} // limits the exports that hash their image
 
@@ -146,7 +147,7 @@ func (c *Center) open() (err error) {
 		return errors.Join(err, c.cache.Close(), c.work.Close())
 	}
 	c.legacy = findLegacy(c.cfg.ArtifactStore)
-	c.artifacts = artifacts
+	c.artifacts, artifacts.MayPack = artifacts, c.mayPack
 	c.guard = &installation.Writer{Guard: installation.Guard{DB: c.db, Log: c.log, Store: markedStore{artifacts, c.db}, Recognize: c.recognize}}
 	return nil
 }

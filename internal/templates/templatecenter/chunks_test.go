@@ -44,7 +44,7 @@ func TestImagesShareChunks(t *testing.T) {
 				if dir = d.Config.ArtifactStore.Dir; backend == "s3" {
 					s3 := service.S3(t)
 					toS3(s3)(d)
-					dir, d.Config.ArtifactStore.Layout, d.Config.ArtifactStore.S3.Presign = filepath.Join(s3.Dir, s3.Bucket, "art"), "chunks", true
+					dir = filepath.Join(s3.Dir, s3.Bucket, "art") // without presigned links, the chunks are loose
 				}
 			})
 			ref := r.image("shifted", strings.Repeat("x", 8192)+string(content))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/blob"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/roleapi"
@@ -53,13 +54,17 @@ func manifestOf(r *rootfs.Receipt) artifact.Manifest {
 
 // serveManifest serves the chunk manifest from an artifact's receipt. It is authorized like a download.
 func (c *Center) serveManifest(w http.ResponseWriter, r *http.Request) {
-	if err := c.writeManifest(w, r); err != nil {
+	write := c.writeManifest
+	if r.Header.Get("Accept") == artifact.LayoutType {
+		write = c.writeLayout
+	}
+	if err := write(w, r); err != nil {
 		serve.WriteError(w, r, err)
 	}
 }
 
 func (c *Center) writeManifest(w http.ResponseWriter, r *http.Request) error {
-	a, err := c.authorizeDownload(r)
+	a, err := c.authorize(r, auth.ForDownload)
 	if err != nil {
 		return err
 	}
@@ -84,6 +89,9 @@ func (c *Center) writeManifest(w http.ResponseWriter, r *http.Request) error {
 	}
 	setArtifactHeaders(w.Header(), a)
 	w.Header().Set("Content-Type", artifact.ManifestType)
+	if c.artifacts.Direct {
+		w.Header().Set(artifact.HeaderLayout, "true")
+	}
 	_, err = (&countingWriter{w, c}).Write(b)
 	if err != nil {
 		panic(http.ErrAbortHandler) // a partial response must not look complete

@@ -373,6 +373,7 @@ func (c *Center) uploadLocked(ctx context.Context, form *multipart.Reader, a tem
 	if err := c.artifacts.PutFile(ctx, objectKey(a.ID), file); err != nil {
 		return s, err
 	}
+	c.downloads.Delete(a.ID)
 	if err := c.recordStore(ctx, a.ID, c.artifacts); err != nil { // as in copyLegacy
 		return s, err
 	}
