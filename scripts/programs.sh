@@ -24,7 +24,7 @@ provide_programs() {
 	local tools=(/etc/ssl/certs/ca-certificates.crt=ca-certificates ip=iproute2 nft=nftables mke2fs=e2fsprogs mmdebstrap=mmdebstrap git=git)
 	! has apt-get || tools+=("$DEBIAN_KEYRING=debian-archive-keyring") # mmdebstrap needs it, and Ubuntu lacks it
 	[ "$1" = run ] || tools+=(depmod=kmod xz=xz-utils)
-	[ "$1" != test ] || tools+=(qemu-system-x86_64=qemu-system-x86 gcc=gcc /usr/include/stdio.h=libc6-dev runc=runc iptables-legacy=iptables umoci=umoci zstd=zstd curl=curl jq=jq openssl=openssl ps=procps ssh=openssh-client rsync=rsync)
+	[ "$1" != test ] || tools+=(qemu-system-x86_64=qemu-system-x86 gcc=gcc /usr/include/stdio.h=libc6-dev runc=runc iptables-legacy=iptables umoci=umoci zstd=zstd curl=curl jq=jq openssl=openssl ps=procps ssh=openssh-client rsync=rsync mkfs.xfs=xfsprogs mkfs.btrfs=btrfs-progs)
 	install_missing "${tools[@]}"
 
 	if ! has docker-registry; then

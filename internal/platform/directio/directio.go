@@ -8,6 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// LargeImage is the size from which hosts mount an image with direct I/O, so that its pages are cached only once.
+// The pages of a smaller image's file are worth their memory: unlike those of its mount, they stay after the
+// last sandbox has ended.
+const LargeImage = 256 << 20
+
 // Writer writes to a file with O_DIRECT where the file system and the alignment allow that, and
 // otherwise normally. It is safe for concurrent use. Nothing may read the file meanwhile, and the
 // file must still be synced.

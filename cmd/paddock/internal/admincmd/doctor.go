@@ -26,6 +26,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/images"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/firewallcheck"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/probe"
@@ -315,8 +316,25 @@ func checkResources(c config.Config) []finding {
 	}
 	disk, err := rootfs.FreeBytes(datadir.ExistingAncestor(c.DataDir))
 	list = append(list, checkAmount("disk", "free for "+c.DataDir, disk, err, minDisk, recommendedDisk, "free up disk space, or choose another --data-dir"))
+	list = append(list, checkSharedBlocks(datadir.ExistingAncestor(filepath.Join(c.DataDir, "cubelet", "images"))))
 	memory, err := sysstat.Meminfo("MemAvailable")
 	return append(list, checkAmount("memory", "available", memory, err, minMemory, recommendedMemory, "stop other programs, or use a machine with more memory"))
+}
+
+// checkSharedBlocks says what a file system with reflinks would save for the images in dir.
+func checkSharedBlocks(dir string) finding {
+	const check = "shared blocks"
+	if images.SharesBlocks(dir) {
+		return newFinding(check, true, "images store their common data once", "")
+	}
+	f := finding{
+		Check: check, Detail: "the file system has no reflinks, so each image is stored in full",
+		Remedy: "for many images on a common base, put the data directory on XFS or Btrfs; each then takes only what it adds, and starts sooner",
+	}
+	if all, distinct := images.Duplication(dir); distinct < all {
+		f.Detail += fmt.Sprintf("; this host's images take %d MiB, and would take about %d MiB", all>>20, distinct>>20)
+	}
+	return f
 }
 
 // checkAmount fails below minimum, and adds a note below good.

@@ -2,9 +2,7 @@ package images
 
 import (
 	"context"
-	"maps"
 	"os"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -12,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/diskspace"
+	"github.com/paddock-dev/paddock/internal/platform/sketch"
 )
 
 const (
@@ -19,8 +18,6 @@ const (
 	holdTime = 10 * time.Second
 	// spacePollInterval is how often a download checks for space that a hold or another download has.
 	spacePollInterval = 50 * time.Millisecond
-	// maxCachedSources limits the cached artifacts that a download searches for chunks.
-	maxCachedSources = 32
 )
 
 // Cache bounds the cached artifacts, which are those that the host may evict.
@@ -35,21 +32,77 @@ type Cache struct {
 
 // cacheEntry describes a cached artifact.
 type cacheEntry struct {
-	bytes     int64
+	bytes     int64     // including those that it shares
 	used      time.Time // stored as the modification time of the metadata
 	heldUntil time.Time
 }
 
-// indexLocked updates the cache's entry for an artifact from its files.
+// storedImage describes any artifact.
+type storedImage struct {
+	sketch  sketch.Sketch
+	written time.Time // when its metadata last changed
+	blocks  footprint // only if files can share blocks
+}
+
+// measure returns the part of a storedImage that is too slow to find under the lock.
+func (s *Store) measure(id string) (im storedImage) {
+	if s.shares {
+		im.blocks = measure(s.Path(id))
+	}
+	return im
+}
+
+func (s *Store) lastUseLocked(id string) time.Time {
+	if e := s.cached[id]; e != nil {
+		return e.used
+	}
+	return s.stored[id].written
+}
+
+// indexLocked updates the entries for an artifact from its files.
 func (s *Store) indexLocked(id string) {
 	var image unix.Stat_t
 	p, ok := s.lookup(id)
 	info, err := os.Stat(s.metadataPath(id))
-	if !ok || !p.Cached || err != nil || unix.Stat(s.Path(id), &image) != nil {
-		delete(s.cached, id)
+	if delete(s.cached, id); !ok || err != nil || unix.Stat(s.Path(id), &image) != nil {
+		delete(s.stored, id)
 		return
 	}
-	s.cached[id] = &cacheEntry{bytes: min(image.Blocks*512, p.Size), used: info.ModTime()}
+	if s.stored[id] = (storedImage{p.Sketch, info.ModTime(), s.stored[id].blocks}); p.Cached {
+		s.cached[id] = &cacheEntry{bytes: min(image.Blocks*512, p.Size), used: info.ModTime()}
+	}
+}
+
+// bytesLocked returns the disk space that would be free without the cached artifacts that chosen selects, and
+// with fetching, without the blocks that downloads for the cache have shared.
+func (s *Store) bytesLocked(chosen func(id string) bool, fetching bool) (bytes int64) {
+	var selected, kept, eager []footprint
+	for id, e := range s.cached {
+		switch is := chosen(id); {
+		case is && s.shares:
+			selected = append(selected, s.stored[id].blocks)
+		case is:
+			bytes += e.bytes
+		case s.shares:
+			kept = append(kept, s.stored[id].blocks)
+		}
+	}
+	for _, f := range s.flights {
+		if s.shares && fetching && f.want.Cached {
+			selected = append(selected, f.blocks)
+		} else {
+			kept = append(kept, f.blocks)
+		}
+	}
+	if len(selected) == 0 {
+		return bytes
+	}
+	for id, im := range s.stored {
+		if s.cached[id] == nil {
+			eager = append(eager, im.blocks)
+		}
+	}
+	return s.counter.only(selected, kept, eager)
 }
 
 // Use records a create from an artifact and ends its hold.
@@ -76,11 +129,11 @@ func (s *Store) touchLocked(id string, hold bool) {
 // CacheUsage describes the cached artifacts.
 type CacheUsage struct {
 	Artifacts int
-	Bytes     int64 // including downloads in progress
+	Bytes     int64 // including downloads in progress; shared blocks count once, and not if an eager template has them
 	Limit     int64
 
 	fetching int64 // the part of Bytes that downloads have reserved
-	held     int64 // the part that waits for a create
+	held     int64 // the size of the artifacts that wait for a create
 }
 
 // CacheUsage returns the current size of the cache.
@@ -96,8 +149,9 @@ func (s *Store) usageLocked() CacheUsage {
 		u.Bytes += f.reserved
 	}
 	u.fetching = u.Bytes
+	u.Bytes += s.bytesLocked(func(string) bool { return true }, true)
 	for _, e := range s.cached {
-		if u.Bytes += e.bytes; now.Before(e.heldUntil) {
+		if now.Before(e.heldUntil) {
 			u.held += e.bytes
 		}
 	}
@@ -109,21 +163,19 @@ func (s *Store) evictableLocked(id string, now time.Time) bool {
 	return e != nil && !now.Before(e.heldUntil) && s.flights[id] == nil
 }
 
-// Evictable returns the total size of the artifacts that Evict would remove, except those in keep,
-// and the least recently used of them, or "".
+// Evictable returns the least recently used of the artifacts that Evict would remove, except those in keep, or "".
+// It also returns the disk space that the eviction of all of them would free.
 func (s *Store) Evictable(keep map[string]bool) (oldest string, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
+	evictable := func(id string) bool { return !keep[id] && s.evictableLocked(id, now) }
 	for id, e := range s.cached {
-		if keep[id] || !s.evictableLocked(id, now) {
-			continue
-		}
-		if bytes += e.bytes; oldest == "" || e.used.Before(s.cached[oldest].used) {
+		if evictable(id) && (oldest == "" || e.used.Before(s.cached[oldest].used)) {
 			oldest = id
 		}
 	}
-	return oldest, bytes
+	return oldest, s.bytesLocked(evictable, false)
 }
 
 // Evict removes an artifact if it is cached and no create is waiting for it.
@@ -189,14 +241,3 @@ func (s *Store) tryReserve(id string, need, free int64) (short int64, u CacheUsa
 }
 
 func mib(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
-
-// chunkSources returns the artifacts that a download searches for chunks. It omits all but the most
-// recently used of the cached ones, so that a large cache does not slow down each download.
-func (s *Store) chunkSources() ([]string, error) {
-	ids, err := s.List()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	recent := slices.SortedFunc(maps.Keys(s.cached), func(a, b string) int { return s.cached[b].used.Compare(s.cached[a].used) })
-	ids = slices.DeleteFunc(ids, func(id string) bool { return s.cached[id] != nil })
-	return append(ids, recent[:min(len(recent), maxCachedSources)]...), err
-}

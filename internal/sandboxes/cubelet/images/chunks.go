@@ -9,13 +9,16 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/internal/platform/sketch"
 	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/templates/artifact"
@@ -29,51 +32,58 @@ const (
 // errUnusableManifest means that a chunked download cannot succeed, but a whole-file download may.
 var errUnusableManifest = errors.New("unusable chunk manifest")
 
+// remoteManifest is the origin's description of an artifact.
+type remoteManifest struct {
+	*artifact.Manifest
+	sums    []artifact.Sum
+	inPacks bool // the origin may have links to packs
+}
+
 // readManifest downloads and validates the artifact's manifest. n is the number of bytes transferred.
-func (s *Store) readManifest(ctx context.Context, r *hostpb.EnsureArtifactRequest, want metadata) (man *artifact.Manifest, sums []artifact.Sum, n int64, err error) {
+func (s *Store) readManifest(ctx context.Context, r *hostpb.EnsureArtifactRequest, want metadata) (man remoteManifest, n int64, err error) {
 	o := s.origin(r)
 	o.url = r.GetManifestUrl()
 	var body []byte
 	err = retry(ctx, func() (int64, error) {
-		b, err := s.downloadManifest(ctx, o)
-		body, n = b, n+int64(len(b))
+		b, header, err := s.downloadManifest(ctx, o)
+		body, n, man.inPacks = b, n+int64(len(b)), header.Get(artifact.HeaderLayout) != ""
 		return 0, err
 	})
 	if err != nil {
 		if !fault.Of(err).Class.Retry && !errors.Is(err, fault.TokenExpired) && ctx.Err() == nil {
 			err = fmt.Errorf("%w: %w", errUnusableManifest, err)
 		}
-		return nil, nil, n, err
+		return man, n, err
 	}
 	if known, sum := r.GetManifestSha256(), sha256.Sum256(body); known != "" && hex.EncodeToString(sum[:]) != known {
-		return nil, nil, n, fmt.Errorf("%w: its sha256 does not match the expected %s", errUnusableManifest, known)
+		return man, n, fmt.Errorf("%w: its sha256 does not match the expected %s", errUnusableManifest, known)
 	}
-	man, sums, err = artifact.ReadManifest(body)
+	man.Manifest, man.sums, err = artifact.ReadManifest(body)
 	if err == nil && (man.SHA256 != want.SHA256 || man.SizeBytes != want.Size) {
 		err = fault.New(fault.InvalidInput, "chunk manifest of artifact %s describes a different file: %d bytes with sha256 %.64s", o.id, man.SizeBytes, man.SHA256)
 	}
 	if err != nil {
-		return nil, nil, n, fmt.Errorf("%w: %w", errUnusableManifest, err)
+		return man, n, fmt.Errorf("%w: %w", errUnusableManifest, err)
 	}
-	return man, sums, n, nil
+	return man, n, nil
 }
 
-func (s *Store) downloadManifest(ctx context.Context, o *origin) ([]byte, error) {
+func (s *Store) downloadManifest(ctx context.Context, o *origin) ([]byte, http.Header, error) {
 	ctx, alive, stop := withStallTimeout(ctx, s.stall.origin)
 	defer stop()
 	resp, err := o.get(ctx, "")
 	if err != nil {
-		return nil, transferError(ctx, err, o.id)
+		return nil, nil, transferError(ctx, err, o.id)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Type") != artifact.ManifestType {
-		return nil, responseError(resp, o.id)
+		return nil, nil, responseError(resp, o.id)
 	}
 	b, err := io.ReadAll(&progressReader{r: io.LimitReader(resp.Body, maxManifest), alive: alive})
 	if err != nil {
-		return b, transferError(ctx, err, o.id)
+		return b, nil, transferError(ctx, err, o.id)
 	}
-	return b, nil
+	return b, resp.Header, nil
 }
 
 // assembly is an artifact being assembled from chunks in a sparse file.
@@ -84,6 +94,9 @@ type assembly struct {
 	chunk int64
 	sums  []artifact.Sum
 	file  *os.File
+
+	inPacks  bool      // see remoteManifest
+	verified time.Time // see localManifest
 
 	progress wake.Signal // wakes verify
 	flush    wake.Signal // wakes flushBehind
@@ -98,8 +111,9 @@ type assembly struct {
 
 // assemble builds the artifact from chunks, verifies it and commits it. Verified chunks survive an
 // interrupted transfer or a crash.
-func (s *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, want metadata, man *artifact.Manifest, sums []artifact.Sum) (got Traffic, err error) {
-	id := r.GetArtifactId()
+func (s *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, want metadata, man remoteManifest) (got Traffic, err error) {
+	id, sums := r.GetArtifactId(), man.sums
+	want.Sketch = sketch.Of(slices.Values(sums), sketchBins)
 	part := s.partPath(id, want, partSuffix)
 	f, err := os.OpenFile(part, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -111,9 +125,18 @@ func (s *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, w
 			_ = os.Remove(part) // on failure, a later Sweep removes it
 		}
 	}()
-	a := &assembly{store: s, id: id, want: want, chunk: man.ChunkBytes, sums: sums, file: f, progress: wake.New(), flush: wake.New(), have: make([]bool, len(sums)), crcs: make([]uint32, len(sums)), pending: map[artifact.Sum][]int{}}
+	a := &assembly{
+		store: s, id: id, want: want, chunk: man.ChunkBytes, sums: sums, file: f, inPacks: man.inPacks, verified: time.Now(),
+		progress: wake.New(), flush: wake.New(), have: make([]bool, len(sums)), crcs: make([]uint32, len(sums)), pending: map[artifact.Sum][]int{},
+	}
 	if err := a.resume(); err != nil {
 		return got, fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
+	}
+	shared := false
+	if s.shares {
+		if shared, err = a.shareLocal(ctx); err != nil {
+			return got, err
+		}
 	}
 	if err := s.reserve(ctx, id, want, a.missing()); err != nil {
 		return got, err
@@ -125,8 +148,10 @@ func (s *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, w
 		group.Go(func() error { return a.verify(groupCtx) })
 	}
 	group.Go(func() error {
-		if err := a.copyLocal(groupCtx, r.GetManifestSha256() != ""); err != nil {
-			return err
+		if !shared {
+			if err := a.copyLocal(groupCtx, r.GetManifestSha256() != ""); err != nil {
+				return err
+			}
 		}
 		return a.fetchRemote(groupCtx, r)
 	})
@@ -136,13 +161,21 @@ func (s *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, w
 	if n := a.missing(); n > 0 { // with a manifest, nothing else would notice a hole
 		return a.got, fault.New(fault.DataDirUnusable, "artifact %s: %d bytes were not written", id, n)
 	}
-	if err := f.Sync(); err != nil {
-		return a.got, fault.Wrap(fault.DiskFull, err, "artifact %s", id)
+	return a.got, a.commit(man.Manifest)
+}
+
+// commit installs the complete file.
+func (a *assembly) commit(man *artifact.Manifest) error {
+	if err := finish(a.file, a.id, a.want.Size); err != nil {
+		return err
 	}
-	if err := fail.Point("cubelet.artifact.verified"); err != nil {
-		return a.got, err
+	info, err := a.file.Stat()
+	if err != nil {
+		return a.diskFault(err)
 	}
-	return a.got, s.commit(id, part, want, &localManifest{man, a.crcs})
+	local := &localManifest{Manifest: *man, CRCs: a.crcs, Verified: a.verified.Unix()}
+	local.Stamp = local.stamp(a.sums, info.ModTime())
+	return a.store.commit(a.id, a.file.Name(), a.want, local)
 }
 
 // span returns the byte range of chunk i.

@@ -42,7 +42,11 @@ func child(dir string) error {
 	if err := proto.Unmarshal(b, &r); err != nil {
 		return err
 	}
-	_, err = images.New(images.Options{Dir: dir, Log: slog.New(slog.NewTextHandler(os.Stderr, nil)), Token: hostToken}).Ensure(context.Background(), &r)
+	s := images.New(images.Options{Dir: dir, Log: slog.New(slog.NewTextHandler(os.Stderr, nil)), Token: hostToken})
+	if err := s.Sweep(); err != nil {
+		return err
+	}
+	_, err = s.Ensure(context.Background(), &r)
 	return err
 }
 

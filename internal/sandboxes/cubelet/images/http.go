@@ -59,7 +59,7 @@ func newTransport(config *tls.Config) *http.Transport {
 		TLSHandshakeTimeout:   dialTimeout,
 		ResponseHeaderTimeout: 30 * time.Second,
 		IdleConnTimeout:       time.Minute,
-		MaxIdleConnsPerHost:   maxDownloads * maxConcurrentSpans,
+		MaxIdleConnsPerHost:   maxDownloads * maxConcurrentPackSpans,
 		DisableCompression:    true, // offsets and sizes refer to the raw image
 	}
 }
@@ -87,7 +87,7 @@ func (o *origin) get(ctx context.Context, span string) (*http.Response, error) {
 		u.RawQuery = q.Encode()
 		link = u.String()
 	}
-	resp, err := o.clients.get(ctx, o.clients.cluster, link, o.token, span)
+	resp, err := o.clients.get(ctx, o.clients.cluster, link, o.token, rangeHeader(span))
 	if err != nil || !isRedirect(resp.StatusCode) {
 		return resp, err
 	}
@@ -108,7 +108,7 @@ func (o *origin) follow(ctx context.Context, to *url.URL, span string) (*http.Re
 	if to.Scheme != "http" && to.Scheme != "https" {
 		return nil, errors.New("not an HTTP or HTTPS URL")
 	}
-	resp, err := o.clients.get(ctx, o.clientFor(to), to.String(), "", span)
+	resp, err := o.clients.get(ctx, o.clientFor(to), to.String(), "", rangeHeader(span))
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func (o *origin) clientFor(to *url.URL) *http.Client {
 	return o.clients.stores
 }
 
-func (w *httpClients) get(ctx context.Context, client *http.Client, link, token, span string) (*http.Response, error) {
+func (w *httpClients) get(ctx context.Context, client *http.Client, link, token string, header http.Header) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, link, nil)
 	if err != nil {
 		return nil, fault.New(fault.InvalidInput, "invalid download URL")
@@ -135,17 +135,23 @@ func (w *httpClients) get(ctx context.Context, client *http.Client, link, token,
 	if w.secure && client == w.cluster && req.URL.Scheme != "https" {
 		return nil, fault.New(fault.InvalidInput, "the download URL must begin with https:// when tls.enabled is true")
 	}
-	if token != "" {
+	if req.Header = header; token != "" {
 		req.Header.Set(roleapi.HeaderArtifactToken, token)
-	}
-	if span != "" {
-		req.Header.Set("Range", span)
 	}
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, fault.Wrap(fault.PeerUnavailable, stripURL(err), "download")
 	}
 	return resp, nil
+}
+
+func byteRange(off, size int64) string { return fmt.Sprintf("bytes=%d-%d", off, off+size-1) }
+
+func rangeHeader(span string) http.Header {
+	if span == "" {
+		return http.Header{}
+	}
+	return http.Header{"Range": {span}}
 }
 
 func isRedirect(status int) bool {

@@ -6,6 +6,8 @@
 // manifest against the SHA-256 in the request. If the request has none, the whole file is verified instead.
 // A chunk that the host has verified once is checked by its CRC when it is copied.
 //
+// Where the file system has reflinks, images share the blocks of their common chunks, and the cache counts those once.
+//
 // Artifacts of on-demand templates form a bounded cache. The package knows nothing about how images are
 // used, so the caller decides which of them to evict.
 package images
@@ -26,11 +28,15 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/directio"
+	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
+	"github.com/paddock-dev/paddock/internal/platform/sketch"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/durable"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/templates/artifact"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -72,11 +78,14 @@ type Store struct {
 	readers chan struct{} // semaphore for streams to peers
 	stall   stallTimeouts
 	cache   Cache
+	shares  bool // files can share blocks
 	work    sync.WaitGroup
 
 	mu      sync.Mutex
 	flights map[string]*flight
 	cached  map[string]*cacheEntry
+	stored  map[string]storedImage // cached or not
+	counter blockCounter
 }
 
 // stallTimeouts limit how long a transfer may go without receiving data.
@@ -104,6 +113,10 @@ type flight struct {
 
 	reserved int64 // bytes of the cache
 	hold     bool  // a create is waiting
+
+	// Only if files can share blocks:
+	blocks  footprint             // those that it shares with other images
+	fetches map[artifact.Sum]bool // the other chunks, once it no longer waits for another download
 }
 
 // metadata describes a verified image.
@@ -114,6 +127,8 @@ type metadata struct {
 	PeerKey string `json:"peer_key,omitempty"`
 	// Cached allows eviction.
 	Cached bool `json:"cached,omitempty"`
+	// Sketch is a sample of its chunks. It is empty without a manifest, and up to 0.4.0.
+	Sketch sketch.Sketch `json:"sketch,omitempty"`
 }
 
 func (p metadata) same(o metadata) bool { return p.SHA256 == o.SHA256 && p.Size == o.Size }
@@ -123,7 +138,7 @@ func New(o Options) *Store {
 	return &Store{
 		dir: o.Dir, log: o.Log, token: o.Token, tls: o.TLS, clients: newHTTPClients(o.TLS.ClientTLS(), o.AllowedRedirects), stall: stallTimeouts{origin: 30 * time.Second, peer: 10 * time.Second},
 		slots: make(chan struct{}, maxDownloads), readers: make(chan struct{}, maxReaders), flights: map[string]*flight{},
-		cache: o.Cache, cached: map[string]*cacheEntry{},
+		cache: o.Cache, cached: map[string]*cacheEntry{}, stored: map[string]storedImage{},
 	}
 }
 
@@ -155,6 +170,7 @@ func (s *Store) List() ([]string, error) {
 func (s *Store) Sweep() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.shares = SharesBlocks(s.dir)
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
 		return err
@@ -177,6 +193,7 @@ func (s *Store) Sweep() error {
 		if !keep {
 			errs = append(errs, os.Remove(filepath.Join(s.dir, e.Name())))
 		} else if e.Name() == id+imageSuffix {
+			s.stored[id] = s.measure(id)
 			s.indexLocked(id)
 		}
 	}
@@ -260,7 +277,7 @@ func (s *Store) join(ctx context.Context, r *hostpb.EnsureArtifactRequest, want 
 		want.Cached = false // an eager template shares the artifact
 	}
 	if ok && p.same(want) {
-		if p != want { // registered again with another key, or for an eager template
+		if want.Sketch = p.Sketch; p != want { // registered again with another key, or for an eager template
 			err = s.writeMetadata(id, want)
 			s.indexLocked(id)
 		}
@@ -276,8 +293,10 @@ func (s *Store) join(ctx context.Context, r *hostpb.EnsureArtifactRequest, want 
 		if own.Err() != nil && f.err != nil {
 			f.err = fmt.Errorf("%w: %w", errAbandoned, f.err)
 		}
+		measured := s.measure(id)
 		s.mu.Lock()
 		delete(s.flights, id)
+		s.stored[id] = measured
 		s.indexLocked(id)
 		s.touchLocked(id, f.hold)
 		s.mu.Unlock()
@@ -320,11 +339,11 @@ func (s *Store) fetch(ctx context.Context, r *hostpb.EnsureArtifactRequest, want
 	if r.GetManifestUrl() == "" {
 		return s.fetchWhole(ctx, r, want)
 	}
-	man, sums, n, err := s.readManifest(ctx, r, want)
+	man, n, err := s.readManifest(ctx, r, want)
 	got.Wire = n
 	if err == nil {
 		var more Traffic
-		more, err = s.assemble(ctx, r, want, man, sums)
+		more, err = s.assemble(ctx, r, want, man)
 		got.add(more)
 	}
 	if !errors.Is(err, errUnusableManifest) || ctx.Err() != nil {
@@ -334,6 +353,17 @@ func (s *Store) fetch(ctx context.Context, r *hostpb.EnsureArtifactRequest, want
 	more, err := s.fetchWhole(ctx, r, want)
 	got.add(more)
 	return got, err
+}
+
+// finish syncs a verified file. Sandboxes will not read a large one through its pages, so it drops those.
+func finish(f *os.File, id string, size int64) error {
+	if err := f.Sync(); err != nil {
+		return fault.Wrap(fault.DiskFull, err, "artifact %s", id)
+	}
+	if size >= directio.LargeImage {
+		dropPages(f)
+	}
+	return fail.Point("cubelet.artifact.verified")
 }
 
 // commit installs a verified file as the image of id. Running sandboxes keep using the previous file.

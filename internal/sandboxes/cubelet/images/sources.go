@@ -36,9 +36,9 @@ var (
 // run is a range of consecutive missing chunks.
 type run struct{ next, end int }
 
-// runs returns the missing chunks without duplicates.
-func (a *assembly) runs() (list []run) {
-	longest := max(1, int(spanBytes/a.chunk))
+// runs returns the missing chunks without duplicates, in runs of at most limit bytes.
+func (a *assembly) runs(limit int64) (list []run) {
+	longest := max(1, int(limit/a.chunk))
 	seen := map[artifact.Sum]bool{}
 	for i, sum := range a.sums {
 		if a.have[i] || seen[sum] {
@@ -113,7 +113,7 @@ func (s *storeSource) stallTimeout() time.Duration { return s.stall }
 func (s *storeSource) traffic(n int64) Traffic     { return Traffic{Wire: n} }
 
 func (s *storeSource) open(ctx context.Context, off, size int64) (io.ReadCloser, error) {
-	resp, err := s.get(ctx, fmt.Sprintf("bytes=%d-%d", off, off+size-1))
+	resp, err := s.get(ctx, byteRange(off, size))
 	if err != nil {
 		return nil, err
 	}
@@ -131,6 +131,7 @@ func (s *storeSource) open(ctx context.Context, off, size int64) (io.ReadCloser,
 type fetcher struct {
 	a     *assembly
 	store *storeSource
+	packs *packLinks
 
 	mu       sync.Mutex
 	runs     []run
@@ -141,9 +142,15 @@ type fetcher struct {
 // fetchRemote downloads the missing chunks peer-to-peer (P2P) from other hosts,
 // and from the store once no peer can supply them.
 func (a *assembly) fetchRemote(ctx context.Context, r *hostpb.EnsureArtifactRequest) (err error) {
-	c := &fetcher{a: a, store: &storeSource{a.store.origin(r), a.store.stall.origin}, runs: a.runs()}
+	c := &fetcher{a: a, store: &storeSource{a.store.origin(r), a.store.stall.origin}, packs: &packLinks{store: a.store, request: r}, runs: a.runs(spanBytes)}
 	if len(c.runs) == 0 {
 		return nil
+	}
+	workers := maxConcurrentSpans
+	if a.inPacks {
+		if c.packs.left = maxLayouts; len(r.GetPeers()) == 0 && c.packs.source(ctx) != nil {
+			workers, c.runs = maxConcurrentPackSpans, a.runs(packSpanBytes)
+		}
 	}
 	peers, err := a.store.dial(r)
 	if err != nil {
@@ -156,7 +163,7 @@ func (a *assembly) fetchRemote(ctx context.Context, r *hostpb.EnsureArtifactRequ
 	}()
 	c.peers = slices.Clone(peers)
 	group, ctx := errgroup.WithContext(ctx)
-	for range min(maxConcurrentSpans, len(c.runs)) {
+	for range min(workers, len(c.runs)) {
 		group.Go(func() error { return c.work(ctx) })
 	}
 	return group.Wait()
@@ -214,11 +221,7 @@ func (c *fetcher) work(ctx context.Context) error {
 			return nil
 		}
 		if p == nil {
-			err := retry(ctx, func() (int64, error) { return c.a.fetch(ctx, c.store, &r, buf) })
-			if errors.Is(err, errChecksum) {
-				err = fmt.Errorf("%w: %w", errUnusableManifest, err)
-			}
-			if err != nil {
+			if err := c.fetchFromStore(ctx, r, buf); err != nil {
 				return err
 			}
 			continue
@@ -232,6 +235,22 @@ func (c *fetcher) work(ctx context.Context) error {
 			c.dropPeer(ctx, p, r, err)
 		}
 	}
+}
+
+// fetchFromStore tries the packs once, and then the origin.
+func (c *fetcher) fetchFromStore(ctx context.Context, r run, buf []byte) error {
+	if packs := c.packs.source(ctx); packs != nil {
+		_, err := c.a.fetch(ctx, packs, &r, buf)
+		if err == nil || ctx.Err() != nil || errors.Is(err, errWriteChunk) {
+			return err
+		}
+		c.packs.failed(ctx, packs, err)
+	}
+	err := retry(ctx, func() (int64, error) { return c.a.fetch(ctx, c.store, &r, buf) })
+	if errors.Is(err, errChecksum) {
+		return fmt.Errorf("%w: %w", errUnusableManifest, err)
+	}
+	return err
 }
 
 // fetch downloads the chunks of r, advancing r.next after each.

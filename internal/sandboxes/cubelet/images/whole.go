@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
@@ -75,10 +74,7 @@ func (s *Store) fetchWhole(ctx context.Context, r *hostpb.EnsureArtifactRequest,
 	if sum := hex.EncodeToString(d.sum.Sum(nil)); d.have != want.Size || sum != want.SHA256 {
 		return got, fault.New(fault.ArtifactCorrupt, "artifact %s: got %d bytes with sha256 %s, want %d with %s", id, d.have, sum, want.Size, want.SHA256)
 	}
-	if err := f.Sync(); err != nil {
-		return got, fault.Wrap(fault.DiskFull, err, "artifact %s", id)
-	}
-	if err := fail.Point("cubelet.artifact.verified"); err != nil {
+	if err := finish(f, id, want.Size); err != nil {
 		return got, err
 	}
 	return got, s.commit(id, part, want, nil)

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/directio"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
@@ -133,7 +134,11 @@ func attach(path, target string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, image.Close()) }()
-	device, err := attachLoop(image, path, unix.LO_FLAGS_READ_ONLY)
+	flags := uint32(unix.LO_FLAGS_READ_ONLY)
+	if info, err := image.Stat(); err == nil && info.Size() >= directio.LargeImage {
+		flags |= unix.LO_FLAGS_DIRECT_IO // ignored if the host's file system lacks it
+	}
+	device, err := attachLoop(image, path, flags)
 	if err != nil {
 		return err
 	}
