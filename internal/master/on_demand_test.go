@@ -2,6 +2,7 @@ package master_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -225,4 +226,40 @@ func TestOnDemandIsAutomaticOnlyOnANewInstallation(t *testing.T) {
 	if fresh, upgraded := r.shown("new"), r.shown("upgraded"); fresh.Distribution != "on_demand" || upgraded.Distribution != "" || len(upgraded.Replicas) != 2 {
 		t.Errorf("new: %+v\nupgraded: %+v", fresh, upgraded)
 	}
+}
+
+func TestCreatesPreferAHostWithMostOfTheImage(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(t *testing.T, dsn string) {
+		r := newCacheRig(t, dsn)
+		hosts := []*fakeHost{r.cacheHost(0), r.cacheHost(1), r.cacheHost(2), r.cacheHost(3)}
+		job := r.template(alias("task"), onDemand)
+		r.update(func(ctx context.Context, tx *store.Tx) error {
+			for id, sketch := range map[template.ArtifactID]string{template.ArtifactID(job.ArtifactID): "aaabbbcccddd", "rfs-near": "aaabbbcccxxx", "rfs-far": "aaayyyzzzxxx"} {
+				if err := errors.Join(templatedb.PutStore(ctx, tx, id, "dir"), templatedb.PutSketch(ctx, tx, id, sketch)); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		i := slices.IndexFunc(hosts, func(h *fakeHost) bool { return h.holds(job.ArtifactID) })
+		holder, near, far := hosts[i], hosts[(i+1)%4], hosts[(i+2)%4]
+		near.set(func(h *fakeHost) { h.artifacts["rfs-near"] = true })
+		far.set(func(h *fakeHost) { h.artifacts["rfs-far"] = true })
+		request := client.SandboxCreateRequest{TemplateID: "task"}
+		explains := func(first, second *fakeHost, share, secondShare float64) func() bool {
+			return func() bool {
+				e, err := r.api.ScheduleDryRun(t.Context(), request, client.ScheduleQuery{})
+				must(t, err)
+				at := slices.IndexFunc(e.Parts, func(p client.ScorePart) bool { return p.Plugin == "shared_image" })
+				return e.Decision.HostID == string(first.id) && e.Decision.RunnerUp == string(second.id) && at > 0 && e.Parts[at].Score == share && e.RunnerUpParts[at].Score == secondShare
+			}
+		}
+		eventually(t, "the holder is ahead of the host with most of the image", explains(holder, near, 0, 75))
+		request.Scope = []string{string(near.id), string(far.id), string(hosts[(i+3)%4].id)}
+		eventually(t, "the hosts without the image are ranked by their share", explains(near, far, 75, 25))
+		if created, err := r.api.CreateSandbox(t.Context(), request); err != nil || created.HostID != string(near.id) {
+			t.Errorf("created on %s, want %s: %v", created.HostID, near.id, err)
+		}
+	})
 }

@@ -138,8 +138,9 @@ func (p *plan) term(list []client.LabelRequirement) (scheduler.Term, error) {
 }
 
 // resolveConstraints looks up the parts of a request that depend on the current fleet: the host
-// with a given address, and the peers of spread constraints.
+// with a given address, the peers of spread constraints, and the hosts that have part of the image.
 func (svc *Service) resolveConstraints(ctx context.Context, p *plan, r *scheduler.Request) error {
+	svc.Placer.FindShares(ctx, r)
 	byIP, spreads := p.req.InsIP != "", r.Affinity != nil && len(r.Affinity.Spread) > 0
 	if !byIP && !spreads {
 		return nil

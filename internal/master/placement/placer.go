@@ -38,6 +38,7 @@ type Placer struct {
 	Admission *AdmissionQueue
 
 	ruleFile        *ruleFile
+	sketches        sketchIndex
 	decisionSeconds prometheus.Histogram
 	dropped         *prometheus.CounterVec
 	degraded        prometheus.Counter

@@ -88,7 +88,14 @@ func (c *cycle) parts(n int32) []Part {
 		} else {
 			score(c, 1<<(n%lanes), 1, &c.total)
 		}
-		parts = append(parts, Part{c.prof.names[k], c.total[n%lanes], c.prof.weights[k]})
+		part := Part{c.prof.names[k], c.total[n%lanes], c.prof.weights[k]}
+		if part.Plugin != "template_locality" || c.req.Shares == nil {
+			parts = append(parts, part)
+			continue
+		}
+		shared := Part{"shared_image", sharedImage(c, int(n%lanes)), part.Weight * sharedImageWeight} // explained apart
+		part.Score -= float64(shared.Score * sharedImageWeight)
+		parts = append(parts, part, shared)
 	}
 	return parts
 }

@@ -54,6 +54,8 @@ type Request struct {
 	Replaces sandbox.ID `json:"-"`
 	// Unfit returns why a host cannot restore the saved state that the sandbox starts from, or "". It may be nil.
 	Unfit func(*host.Record) string `json:"-"`
+	// Shares has the part of the artifact, from 0 to 1, that hosts have in other artifacts. It may be nil.
+	Shares map[host.ID]float64 `json:",omitempty"`
 	// External holds optional external scores, 0..100, for the hosts that Best returned.
 	External map[host.ID]float64
 	// Direct targets one host, for debugging. Only essential filters such as health and capacity apply, and

@@ -94,6 +94,20 @@ func (c *cycle) freeShare(dim, i int) float64 {
 
 func templateLocality(c *cycle, m uint64, w float64, total *[lanes]float64) {
 	add(total, m&c.holders.word(c.k), float64(100*w))
+	if c.req.Shares != nil {
+		perHost(sharedImage)(c, m, w*sharedImageWeight, total)
+	}
+}
+
+// sharedImageWeight keeps a host with almost all of an image well behind one that needs no fetch.
+const sharedImageWeight = 0.5
+
+// sharedImage is the percentage of the artifact that a host without it has in other artifacts.
+func sharedImage(c *cycle, i int) float64 {
+	if c.holders.word(c.k)>>i&1 != 0 {
+		return 0
+	}
+	return percent(100 * c.req.Shares[c.p.hosts[i].ID])
 }
 
 // createPressure decreases with a host's in-flight creates, which compete for CPU regardless of free

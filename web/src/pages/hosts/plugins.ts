@@ -27,6 +27,7 @@ const scores: Record<string, string> = {
   least_allocated: 'Most CPU and memory free',
   most_allocated: 'Least CPU and memory free',
   template_locality: 'Has the template',
+  shared_image: 'Has part of the image',
   create_pressure: 'Few creates in progress',
   affinity_score: 'Has the preferred labels',
   topology_spread: 'In the least used domain',
