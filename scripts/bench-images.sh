@@ -5,6 +5,9 @@
 #   toolchain   that, and Python, Node and git, in 6 layers as a Dockerfile with
 #               a RUN for each would make them
 #   smallfiles  that, and Node and two node_modules, in 5 layers
+# With the argument "catalog", it makes those of bench/templates instead:
+#   base        minbase, and git, compilers, Python, Node and Go: about 1.4 GB
+#   python, node, cpp   that, and one layer with the packages of a project
 # Everything comes from Debian's packages and from npm.
 . "$(dirname "$0")/lib.sh"
 suite=bookworm
@@ -14,7 +17,7 @@ declare -A npm_lists=(
 )
 
 key=$(sha256sum <"$0" | cut -c1-12)
-out=$ROOT/.cache/bench-images-$key
+out=$ROOT/.cache/bench-${1:-images}-$key
 [ -s "$out/index.json" ] && { echo "$out"; exit; }
 
 # What is done stays: a later run goes on after it.
@@ -41,8 +44,8 @@ inside() {
 	' - "$bundle/rootfs" "$@" >&2
 	rm "$bundle/rootfs/etc/resolv.conf"
 }
-from_base() { # TAG
-	umoci tag --image "$lay:minbase" "$1" >&2
+from_base() { # TAG [BASE]
+	umoci tag --image "$lay:${2:-minbase}" "$1" >&2
 	umoci unpack --image "$lay:$1" "$bundle" >&2
 }
 layer() { # what changed since, on top of TAG
@@ -89,9 +92,29 @@ smallfiles() {
 	seq 500 | sed 's/.*/export const n& = &;/' | split -l 1 - "$bundle/rootfs/app/src/n"
 	layer smallfiles "COPY src /app/src"
 }
-once minbase
-once toolchain
-once smallfiles
+base() {
+	from_base base
+	packages base ca-certificates curl git build-essential
+	packages base python3 nodejs golang-go
+}
+env_python() {
+	from_base python base
+	packages python python3-numpy python3-sympy python3-pytest python3-hypothesis
+}
+env_node() {
+	from_base node base
+	modules node ci "typescript@5.4.5 webpack@5.92.0 eslint@8.57.0 jest@29.7.0"
+}
+env_cpp() {
+	from_base cpp base
+	packages cpp cmake libgtest-dev libeigen3-dev libssl-dev
+}
+case ${1:-images} in
+images) steps=(minbase toolchain smallfiles) ;;
+catalog) steps=(minbase base env_python env_node env_cpp) ;;
+*) die "usage: bench-images.sh [catalog]" ;;
+esac
+for step in "${steps[@]}"; do once "$step"; done
 
 umoci gc --layout "$lay" >&2
 mv -T "$lay" "$out"

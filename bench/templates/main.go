@@ -21,6 +21,10 @@ type options struct {
 	rounds   int
 	catalog  int
 	perImage int
+	tasks    int
+	unshared int
+	largeMB  int64
+	layout   string // of the evaluation's base images
 	work     string
 	bin      string
 }
@@ -32,6 +36,8 @@ var parts = []struct {
 }{
 	{"catalog", catalog},
 	{"distribution", distribution},
+	{"evaluation", evaluation},
+	{"large", large},
 	{"storage", storage},
 }
 
@@ -47,7 +53,10 @@ func main() {
 	flags.IntVar(&o.rounds, "n", 5, "rounds of what is timed")
 	flags.IntVar(&o.catalog, "catalog", 1000, "templates of the larger catalog")
 	flags.IntVar(&o.perImage, "per-image", 1, "templates of a catalog that share one image; more make a trial run quicker")
-	flags.StringVar(&o.work, "work", "", "scratch directory on a real disk, of 10 GB (default: that of temporary files)")
+	flags.IntVar(&o.tasks, "tasks", 20, "tasks of the evaluation")
+	flags.IntVar(&o.unshared, "unshared", 5, "tasks of the evaluation to repeat without sharing; each needs 2.5 GB")
+	flags.Int64Var(&o.largeMB, "large-mb", 10_000, "size of the large image, which needs five times that space")
+	flags.StringVar(&o.work, "work", "", "scratch directory on a real disk, of 10 GB, or more for the evaluation and the large image (default: that of temporary files)")
 	flags.StringVar(&o.bin, "bin", "bin", "directory of paddock, paddock-guest and runsc")
 	_ = flags.Parse(os.Args[1:]) // it exits on an error
 	bench.Main("bench/templates", func(ctx context.Context) error {
@@ -56,6 +65,9 @@ func main() {
 		}
 		if *only != "" && !slices.Contains(names, *only) {
 			return fmt.Errorf("-only must be one of: %s", strings.Join(names, ", "))
+		}
+		if *only == "" || *only == "evaluation" {
+			o.layout = bench.Script(ctx, "scripts/bench-images.sh", "catalog") // its first run needs the network
 		}
 		if err := bench.Isolate(); err != nil {
 			return fmt.Errorf("enter a network namespace: %w", err)
