@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -56,8 +57,11 @@ func (b backend) startDocker(t *testing.T) launcher {
 	shared := filepath.Join(root, "shared")
 	c.Check(os.MkdirAll(shared+"/tools", 0o755))
 	c.Check(os.Symlink(tools, shared+"/tools.source"))
-	c.Check(os.MkdirAll(filepath.Dir(root+tools), 0o755))
-	c.Check(os.Symlink("/shared/tools", root+tools)) // the virtual environments contain their paths
+	python, err := os.Readlink(tools + "/harnesses/common/bin/python")
+	c.Check(err)
+	installedAt := root + strings.TrimSuffix(python, "/harnesses/python/bin/python") // the virtual environments contain that path
+	c.Check(os.MkdirAll(filepath.Dir(installedAt), 0o755))
+	c.Check(os.Symlink("/shared/tools", installedAt))
 	c.Check(os.Mkdir(shared+"/work", 0o755))
 	c.Check(os.Symlink(filepath.Dir(root), shared+"/work.source"))
 	engine := dockerengine.Start(t, root, syscall.CLONE_NEWNET)
@@ -72,9 +76,9 @@ func (b backend) startDocker(t *testing.T) launcher {
 	}
 	return func(t *testing.T, dir, venv, program string, args ...string) *exec.Cmd {
 		inside := "/shared/work/" + filepath.Base(dir) // both are temporary directories of one test
-		line := engine.Enter("env", "-C", inside, "HOME="+inside, filepath.Join(tools, "harnesses", venv, "bin", "python"))
+		line := engine.Enter("env", "-C", inside, "HOME="+inside, filepath.Join("/shared/tools/harnesses", venv, "bin", "python"))
 		if program != "python" {
-			line = append(line, filepath.Join(tools, "harnesses", venv, "bin", program))
+			line = append(line, filepath.Join("/shared/tools/harnesses", venv, "bin", program))
 		}
 		cmd := exec.CommandContext(t.Context(), line[0], append(line[1:], args...)...)
 		cmd.Env = isolated(t, dir, venv, program).Env

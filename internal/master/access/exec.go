@@ -102,7 +102,7 @@ func timeoutError(timeout time.Duration) error {
 	return &fault.Error{
 		Code: fault.DeadlineExceeded, Message: "the command timed out after " + timeout.String(),
 		Cause:  errors.New("it ran longer than the exec's timeout and was killed"),
-		Remedy: "raise the timeout with --timeout (timeout_ms in the API), or run the command with --detach",
+		Remedy: "raise the timeout with --timeout (timeout_ms in the API), or start the command with `paddock sandbox exec --detach`",
 	}
 }
 

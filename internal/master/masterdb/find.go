@@ -2,6 +2,7 @@ package masterdb
 
 import (
 	"context"
+	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
@@ -27,6 +28,9 @@ func FindSandbox(ctx context.Context, tx *store.Tx, ref string) (sandbox.Sandbox
 		return s, err
 	}
 	remedy := listRemedy
+	if strings.Trim(ref, "0123456789abcdef") == "" {
+		remedy += "; the end of an ID needs eight digits"
+	}
 	if caller.IsOperator() {
 		remedy += "; a name of another tenant needs --as-tenant"
 	}

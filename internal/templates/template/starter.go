@@ -13,5 +13,5 @@ func StarterRemedy(name string) string {
 	if name != StarterBase && name != StarterInterpreter && name != StarterDesktop && name != StarterDocker {
 		return ""
 	}
-	return "build it with `paddock tpl starter " + name + "`"
+	return "build it with `paddock tpl starter " + name + "`, or ask the operator to share it"
 }

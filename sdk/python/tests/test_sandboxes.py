@@ -22,7 +22,12 @@ def test_settings_and_names(client: Client) -> None:
         assert (info.timeout, info.on_timeout, info.cube_network_config) == (900, "pause", policy)
         assert info.envd_access_token and info.envd_access_token not in repr(info)
         assert box.run("until [ -s /tmp/start ]; do sleep 0.05; done; echo $A $PWD $(id -u)", timeout=60).stdout == "1 /bin 1000\n"
-        assert client.get(name).id == client.create(image=IMAGE, name=name, reuse=True).id == box.id
+        with client.create(image=IMAGE, name=name, reuse=True) as reused:
+            assert reused.name == name
+        assert client.get(name).id == reused.id == box.id
+        for wrong in {"cpu": "500m"}, {"memory": 512}:
+            with pytest.raises(InvalidError, match=f"{next(iter(wrong))} is "):
+                client.create(image=IMAGE, **wrong)
         with pytest.raises(ConflictError, match="already_exists"):
             client.create(image=IMAGE, name=name)
         assert [found.id for found in client.sandboxes(labels={"case": name})] == [box.id]

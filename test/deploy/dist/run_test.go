@@ -71,12 +71,14 @@ func (s system) mainJob(client, image string) {
 
 func (s system) expectSmall(command string, pid int) {
 	s.t.Helper()
-	kib, err := strconv.Atoi(s.run(fmt.Sprintf(`awk '$1 == "VmRSS:" {print $2}' /proc/%d/status`, pid)))
-	megabytes := kib << 10 / 1e6
-	s.t.Logf("idle memory (resident) of paddock %s: %d MB", command, megabytes)
-	if err != nil || megabytes >= 100 {
-		s.t.Errorf("paddock %s must need less than 100 MB (%v)", command, err)
-	}
+	var megabytes int
+	defer func() { s.t.Logf("idle memory (resident) of paddock %s: %d MB", command, megabytes) }()
+	// A build's buffers are freed only after it has ended.
+	runtimetest.Eventually(s.t, "paddock "+command+" to need less than 100 MB", func() bool {
+		kib, err := strconv.Atoi(s.run(fmt.Sprintf(`awk '$1 == "VmRSS:" {print $2}' /proc/%d/status`, pid)))
+		megabytes = kib << 10 / 1e6
+		return err == nil && megabytes < 100
+	})
 }
 
 // busybox returns an image, or skips the test before it starts a registry.

@@ -6,7 +6,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -92,7 +91,7 @@ func pipedTable(list []client.Sandbox) func(io.Writer) {
 func terminalTable(list []client.Sandbox, aliases map[string]string, now time.Time) func(io.Writer) {
 	return tenantTable("SANDBOX_ID\tNAME\tSTATUS\tTEMPLATE\tHOST\tIP\tAGE\tDURABLE\tREASON", list, tenantOfSandbox, func(w io.Writer, s client.Sandbox) {
 		cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s", s.SandboxID, cli.OrDash(s.Name), s.Status, cmp.Or(aliases[s.TemplateID], s.TemplateID),
-			cli.OrDash(s.HostID), cli.OrDash(s.SandboxIP), ageCell(s.CreatedAt, now), durableCell(s.Durable), reasonCell(s))
+			cli.OrDash(s.HostID), cli.OrDash(s.SandboxIP), cli.Age(s.CreatedAt, now), durableCell(s.Durable), reasonCell(s))
 	})
 }
 
@@ -106,24 +105,6 @@ func reasonCell(s client.Sandbox) string {
 		s.Reason = strings.TrimSuffix("unreachable; "+s.Reason, "; ")
 	}
 	return cli.OneLine(s.Reason)
-}
-
-// ageCell returns the time since a timestamp in the largest unit of which two have passed.
-func ageCell(timestamp string, now time.Time) string {
-	at, err := time.Parse(time.RFC3339Nano, timestamp)
-	if err != nil {
-		return "-"
-	}
-	age, unit, symbol := max(0, now.Sub(at)), time.Second, "s" // this machine's clock may be behind
-	switch {
-	case age >= 48*time.Hour:
-		unit, symbol = 24*time.Hour, "d"
-	case age >= 2*time.Hour:
-		unit, symbol = time.Hour, "h"
-	case age >= 2*time.Minute:
-		unit, symbol = time.Minute, "m"
-	}
-	return strconv.FormatInt(int64(age/unit), 10) + symbol
 }
 
 // templateAliases returns the aliases of the templates of some sandboxes, by ID. It asks for each template, since an

@@ -46,12 +46,3 @@ func TestOnlyATerminalGetsNamesAliasesAndAges(t *testing.T) {
 	shown, _ := io.ReadAll(screen) // a closed terminal ends with an error
 	check("on a terminal", string(shown), "SANDBOX_ID NAME STATUS TEMPLATE HOST IP AGE DURABLE REASON i1 dev RUNNING base h 127.0.0.2 5h no i2 - ALLOCATING tpl-2 - - 5h no")
 }
-
-func TestAges(t *testing.T) {
-	now := time.Now()
-	for age, want := range map[time.Duration]string{-time.Minute: "0s", 119 * time.Second: "119s", 2 * time.Minute: "2m", 47 * time.Hour: "47h", 71 * time.Hour: "2d"} {
-		if got := ageCell(now.Add(-age).Format(time.RFC3339Nano), now); got != want {
-			t.Errorf("%s: got %s, want %s", age, got, want)
-		}
-	}
-}

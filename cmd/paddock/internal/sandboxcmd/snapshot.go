@@ -106,9 +106,10 @@ func SnapshotCommand(a *cli.App) *cobra.Command {
 				}
 			}
 			list, err := api.ListSnapshots(c.Context(), of)
-			const header = "SNAPSHOT_ID\tSTATUS\tNAME\tSANDBOX_ID\tTEMPLATE_ID\tHOST\tHAS_MEMORY\tSIZE_MIB\tCREATED_AT\tDURABLE\tERROR"
+			created, when := a.CreatedColumn()
+			header := "SNAPSHOT_ID\tSTATUS\tNAME\tSANDBOX_ID\tTEMPLATE_ID\tHOST\tHAS_MEMORY\tSIZE_MIB\t" + created + "\tDURABLE\tERROR"
 			return a.ShowResult(list, err, tenantTable(header, list, func(s client.Snapshot) string { return s.Tenant }, func(w io.Writer, s client.Snapshot) {
-				cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%t\t%d\t%s\t%s\t%s", s.SnapshotID, s.Status, s.Name, s.SandboxID, s.TemplateID, s.HostID, s.Memory, s.SizeBytes>>20, s.CreatedAt, durableCell(s.Durable), cli.OneLine(s.Error))
+				cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%t\t%d\t%s\t%s\t%s", s.SnapshotID, s.Status, s.Name, s.SandboxID, s.TemplateID, s.HostID, s.Memory, s.SizeBytes>>20, when(s.CreatedAt), durableCell(s.Durable), cli.OneLine(s.Error))
 			}))
 		}),
 	}

@@ -48,9 +48,10 @@ func volumeListCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock volume list",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
 			list, err := api.ListVolumes(c.Context())
-			const header = "NAME\tSTATUS\tMIB\tHOST\tSANDBOX_ID\tCREATED_AT\tDURABLE"
+			created, when := a.CreatedColumn()
+			header := "NAME\tSTATUS\tMIB\tHOST\tSANDBOX_ID\t" + created + "\tDURABLE"
 			return a.ShowResult(list, err, tenantTable(header, list, func(v client.NamedVolume) string { return v.Tenant }, func(w io.Writer, v client.NamedVolume) {
-				cli.Printf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s", v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.SandboxID), v.CreatedAt, durableCell(v.Durable))
+				cli.Printf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s", v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.SandboxID), when(v.CreatedAt), durableCell(v.Durable))
 			}))
 		}),
 	}

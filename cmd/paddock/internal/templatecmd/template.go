@@ -95,9 +95,10 @@ func listCommand(a *cli.App) *cobra.Command {
 
 func printTemplates(a *cli.App, w io.Writer, all []client.Template) {
 	if !a.Wide {
-		fmt.Fprintln(w, "TEMPLATE_ID\tALIAS\tSTATUS\tCREATED_AT\tIMAGE_INFO")
+		created, when := a.CreatedColumn()
+		fmt.Fprintln(w, "TEMPLATE_ID\tALIAS\tSTATUS\t"+created+"\tIMAGE_INFO")
 		for _, t := range all {
-			cli.Printf(w, "%s\t%s\t%s\t%s\t%s\n", t.TemplateID, t.Alias, t.Status, t.CreatedAt, t.ImageInfo)
+			cli.Printf(w, "%s\t%s\t%s\t%s\t%s\n", t.TemplateID, t.Alias, t.Status, when(t.CreatedAt), t.ImageInfo)
 		}
 		return
 	}

@@ -107,7 +107,7 @@ class AsyncClient:
 
         async def accept(answer: Json) -> AsyncSandbox:
             _create.check_honored(answer)
-            return AsyncSandbox(self._http, answer.get("sandbox"))
+            return AsyncSandbox(self._http, answer.get("sandbox"), bool(answer.get("reused")))
 
         return await _create.create(self._http, "/cube/sandbox", body, accept, wait)
 

@@ -86,7 +86,7 @@ def from_detail(detail: Mapping[str, Any], status: int = 0) -> PaddockError:
     if code == "no_capacity":  # its status is that of an outage
         status = 429
     kind = _BY_STATUS.get(status or STREAM_STATUS.get(code, 503 if retryable else 500), PaddockError)
-    return kind(code, detail.get("message", ""), detail.get("remedy", ""), detail.get("cause", ""), retryable)
+    return kind(code, detail.get("message", "").removesuffix(f": {code}"), detail.get("remedy", ""), detail.get("cause", ""), retryable)
 
 
 def invalid(message: str, remedy: str) -> InvalidError:

@@ -30,10 +30,10 @@ def snapshot_id(snapshot: models.Snapshot | str) -> str:
 
 
 class AsyncSandbox:
-    """A sandbox, from `Client.create` or `Client.get`. Leaving a `with` block deletes it."""
+    """A sandbox, from `Client.create` or `Client.get`. Leaving a `with` block deletes it, unless `reuse` has found it."""
 
-    def __init__(self, http: Transport, info: object) -> None:
-        self._http, self._info = http, decode(models.SandboxInfo, info)
+    def __init__(self, http: Transport, info: object, reused: bool = False) -> None:
+        self._http, self._info, self._reused = http, decode(models.SandboxInfo, info), reused
 
     def __repr__(self) -> str:
         return f"<sandbox {self.id}>"
@@ -42,6 +42,8 @@ class AsyncSandbox:
         return self
 
     async def __aexit__(self, *exception: object) -> None:
+        if self._reused:
+            return
         if exception and exception[0]:
             await self._discard()
         else:
@@ -51,6 +53,11 @@ class AsyncSandbox:
     def id(self) -> str:
         """The sandbox's ID."""
         return self._info.sandbox_id
+
+    @property
+    def name(self) -> str:
+        """The sandbox's name, or "" if it has none."""
+        return self._info.name
 
     @property
     def info(self) -> models.SandboxInfo:

@@ -303,7 +303,7 @@ class Client:
 
 
 class Sandbox:
-    """A sandbox, from `Client.create` or `Client.get`. Leaving a `with` block deletes it."""
+    """A sandbox, from `Client.create` or `Client.get`. Leaving a `with` block deletes it, unless `reuse` has found it."""
 
     _inner: AsyncSandbox
 
@@ -320,6 +320,11 @@ class Sandbox:
     def id(self) -> str:
         """The sandbox's ID."""
         return self._inner.id
+
+    @property
+    def name(self) -> str:
+        """The sandbox's name, or "" if it has none."""
+        return self._inner.name
 
     @property
     def info(self) -> models.SandboxInfo:

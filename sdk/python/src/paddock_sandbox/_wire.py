@@ -59,8 +59,8 @@ def whole(name: str, amount: float | None, per_unit: int = 1) -> int | None:
     """Rounds up, because zero has a meaning of its own in the API."""
     if amount is None:
         return None
-    if not 0 < amount < math.inf:
-        raise invalid(f"{name} is {amount}", "pass a positive number")
+    if isinstance(amount, str) or not 0 < amount < math.inf:
+        raise invalid(f"{name} is {amount!r}", "pass a positive number")
     return max(1, math.ceil(round(amount * per_unit, 6)))
 
 
@@ -100,6 +100,9 @@ def container(
     capabilities: Iterable[str] | None,
 ) -> dict[str, Any]:
     """The settings that a sandbox and a template share."""
+    for name, size in ("memory", memory), ("shm", shm):
+        if not isinstance(size, str | None):
+            raise invalid(f"{name} is {size!r}", 'pass a string with a unit, such as "512Mi"')
     security: dict[str, Any] = {"capabilities": {"add": strings(capabilities)}} if capabilities else {}
     if ids := re.fullmatch(r"(\d+)(?::(\d+))?", user or ""):
         security |= {"run_as_user": {"value": int(ids[1])}, "run_as_group": {"value": int(ids[2])} if ids[2] else None}
