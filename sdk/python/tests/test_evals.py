@@ -65,6 +65,30 @@ async def test_waiters_share_an_attempt_until_the_last_one_leaves() -> None:
 
 
 @pytest.mark.anyio
+@pytest.mark.parametrize("fits_alone", [True, False])
+async def test_builds_without_room_take_turns(fits_alone: bool) -> None:
+    running, all_began = set[int](), asyncio.Event()
+
+    async def provide(task: int) -> str:
+        async def make(client: AsyncClient) -> str:
+            running.add(task)
+            try:
+                if len(running) == 3:
+                    all_began.set()
+                elif all_began.is_set() and len(running) == 1 and fits_alone:
+                    return "template"
+                await all_began.wait()
+                raise BuildError("disk_full", "there is no room")
+            finally:
+                running.discard(task)
+
+        return await once(f"eval-test-{fits_alone}-{task}".lower(), make)
+
+    results = await asyncio.gather(*map(provide, range(3)), return_exceptions=True)
+    assert [type(result) for result in results] == [str if fits_alone else BuildError] * 3
+
+
+@pytest.mark.anyio
 async def test_a_single_container_behaves_as_under_docker(tmp_path: Path) -> None:
     (tmp_path / "Dockerfile").write_text(f'FROM {IMAGE}\nENTRYPOINT ["sh", "-c", "mkfifo /tmp/f; echo $WHO $0 >/tmp/f"]\nCMD ["replaced"]\n')
     async with AsyncClient() as client:

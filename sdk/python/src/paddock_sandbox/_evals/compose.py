@@ -130,11 +130,10 @@ async def _provide(client: AsyncClient, project: Project, size: Size, labels: Ma
         return await templates.complete(await client.build(text=f"FROM template://{docker}", alias=base_alias, max_cpu=1024, max_memory="1024Gi"))
 
     async def commit(client: AsyncClient) -> str:
-        base = await once(base_alias, resizable)
         while True:
             try:  # the name keeps other processes from doing the same work
                 memory, disk, online = max(size.memory, 2 * GIB) + GIB, max(size.disk, 10 * GIB), policy(internet=True)
-                builder = await Lease.create(client, base, name=alias, cpu=2, memory=memory, disk=disk, network=online, labels=labels)
+                builder = await Lease.create(client, base, builds=alias, cpu=2, memory=memory, disk=disk, network=online, labels=labels)
                 break
             except ConflictError as error:
                 if error.code != "already_exists":
@@ -151,4 +150,7 @@ async def _provide(client: AsyncClient, project: Project, size: Size, labels: Ma
             await builder.end()
 
     base_alias, alias = alias_for("docker", docker), alias_for("compose", docker, await asyncio.to_thread(project.images))
+    if not rebuild and (found := await find(client, alias)):
+        return found
+    base = await once(base_alias, resizable)
     return await once(alias, commit, rebuild, source=project)  # another project with these images may be at fault

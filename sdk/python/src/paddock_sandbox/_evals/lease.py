@@ -46,12 +46,13 @@ class Size:
 
 
 class Lease:
-    """A sandbox whose timeout is renewed until `end`. It has no idle pause, which would stop its servers."""
+    """A sandbox whose timeout is renewed until `end`. A trial's has no idle pause, which would stop its servers."""
 
-    count = 0  # of this process
+    running = ended = 0  # the trials of this process
 
-    def __init__(self, box: AsyncSandbox) -> None:
-        Lease.count += 1
+    def __init__(self, box: AsyncSandbox, is_trial: bool) -> None:
+        Lease.running += is_trial
+        self._is_trial = is_trial
         self.box, self._renewal = box, background(self._renew())
 
     @classmethod
@@ -65,29 +66,30 @@ class Lease:
         disk: int,
         network: models.NetworkConfig,
         labels: Mapping[str, str],
-        name: str | None = None,
+        builds: str | None = None,
         env: Mapping[str, str] | None = None,
         args: Sequence[str] | None = None,
         cwd: str | None = None,
         shm: str | None = None,
     ) -> "Lease":
+        """A sandbox that `builds` a template has that name, and frees its room while its commit is converted."""
         box = await client.create(
             template,
-            name=name,
+            name=builds,
             wait=_LONGEST_WAIT,
             cpu=cpu,
             memory=f"{memory}Mi",
             disk=f"{disk}Mi",
             shm=shm,
             timeout=_TIMEOUT,
-            idle_pause=math.inf,
+            idle_pause=10 if builds else math.inf,
             env=env,
             labels=labels,
             network=replace(network, allow_public_traffic=False),
             args=args,
             cwd=cwd,
         )
-        return cls(box)
+        return cls(box, not builds)
 
     async def _renew(self) -> None:
         while True:
@@ -101,6 +103,8 @@ class Lease:
 
     async def end(self, *, keep: bool = False) -> None:
         """Deletes the sandbox, or leaves it without a timeout."""
-        Lease.count -= 1
         self._renewal.cancel()
-        await (self.box.set_timeout(math.inf) if keep else self.box._discard())
+        try:
+            await (self.box.set_timeout(math.inf) if keep else self.box._discard())
+        finally:
+            Lease.running, Lease.ended = Lease.running - self._is_trial, Lease.ended + self._is_trial

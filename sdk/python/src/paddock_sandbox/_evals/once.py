@@ -3,6 +3,7 @@
 import asyncio
 import hashlib
 import json
+import random
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from weakref import WeakKeyDictionary
@@ -25,6 +26,7 @@ class _Work:
 _work: WeakKeyDictionary[asyncio.AbstractEventLoop, dict[str, _Work]] = WeakKeyDictionary()
 _building: set[str] = set()
 _built: set[str] = set()
+_NO_ROOM = ("quota_exceeded", "no_capacity", "disk_full")
 
 
 def alias_for(kind: str, *content: object) -> str:
@@ -63,22 +65,34 @@ async def once(alias: str, make: Make, rebuild: bool = False, source: object = N
 
 
 async def _provide(alias: str, make: Make, rebuild: bool) -> str:
+    """A build does not wait long for room. One that competed with this process's other work is repeated when some of that has ended."""
     restarts = 0
     async with connect() as client:
-        while (rebuild and alias not in _built) or not (found := await find(client, alias)):
+        if (not rebuild or alias in _built) and (found := await find(client, alias)):
+            return found
+        while True:
+            before, alone = _finished(), not _busy()
             _building.add(alias)
             try:
-                found = await make(client)
+                made = await make(client)
                 _built.add(alias)
-                break
+                return made
             except PaddockError as error:
-                restarts += error.code == "credentials_needed"  # a restart of the server has lost them
-                # A build does not wait for quota, but the other work of this process will free some.
-                busy = error.code == "quota_exceeded" and (Lease.count or len(_building) > 1)
-                if not (busy or (error.code == "credentials_needed" and restarts < 4)):
-                    raise
-                log.info("will build %s again: %s", alias, error)
+                failure = error
             finally:
                 _building.discard(alias)
-            await asyncio.sleep(5)
-    return found
+            restarts += failure.code == "credentials_needed"  # a restart of the server has lost them
+            if failure.code in _NO_ROOM and (not alone or _busy() or _finished() != before):
+                log.info("will build %s again: %s", alias, failure)
+                while _busy() and _finished() == before:  # noqa: ASYNC110
+                    await asyncio.sleep(random.uniform(0.5, 2))
+            elif failure.code != "credentials_needed" or restarts > 3:
+                raise failure
+
+
+def _busy() -> bool:
+    return bool(Lease.running or _building)
+
+
+def _finished() -> int:
+    return Lease.ended + len(_built)
