@@ -15,6 +15,7 @@ import (
 
 // otherFlags has the flags of other programs that a page names without their program.
 var otherFlags = map[string]string{
+	"docs/guides/evaluations.md":  "--environment-build-timeout-multiplier --force-build --no-delete --no-sandbox-cleanup",
 	"docs/faults.md":              "--network",
 	"docs/guides/agents.md":       "--token",
 	"docs/guides/builds.md":       "--checksum --chmod --chown --device --exclude --from --keep-git-dir --link --network --parents --platform --security --unpack",
