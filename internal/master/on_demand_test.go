@@ -3,6 +3,7 @@ package master_test
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"testing"
@@ -234,6 +235,7 @@ func TestCreatesPreferAHostWithMostOfTheImage(t *testing.T) {
 		r := newCacheRig(t, dsn)
 		hosts := []*fakeHost{r.cacheHost(0), r.cacheHost(1), r.cacheHost(2), r.cacheHost(3)}
 		job := r.template(alias("task"), onDemand)
+		must(t, errOf(r.api.ShareTemplate(t.Context(), job.TemplateID, true)))
 		r.update(func(ctx context.Context, tx *store.Tx) error {
 			for id, sketch := range map[template.ArtifactID]string{template.ArtifactID(job.ArtifactID): "aaabbbcccddd", "rfs-near": "aaabbbcccxxx", "rfs-far": "aaayyyzzzxxx"} {
 				if err := errors.Join(templatedb.PutStore(ctx, tx, id, "dir"), templatedb.PutSketch(ctx, tx, id, sketch)); err != nil {
@@ -260,6 +262,24 @@ func TestCreatesPreferAHostWithMostOfTheImage(t *testing.T) {
 		eventually(t, "the hosts without the image are ranked by their share", explains(near, far, 75, 25))
 		if created, err := r.api.CreateSandbox(t.Context(), request); err != nil || created.HostID != string(near.id) {
 			t.Errorf("created on %s, want %s: %v", created.HostID, near.id, err)
+		}
+
+		// The share tells what other tenants' images contain.
+		user := r.tenantUser("acme", client.TenantQuota{})
+		id := user.sandbox(client.SandboxCreateRequest{TemplateID: job.TemplateID})
+		for c, want := range map[*client.Client]bool{r.api: true, user.Client: false} {
+			list, err := c.ListDecisions(t.Context(), id)
+			must(t, err)
+			d, shown := list[0], false
+			for _, p := range d.Parts {
+				d.Score -= p.Score * p.Weight
+			}
+			for _, p := range slices.Concat(d.Parts, d.RunnerUpParts) {
+				shown = shown || p.Plugin == "shared_image"
+			}
+			if shown != want || math.Abs(d.Score) > 1e-6 {
+				t.Errorf("the share is shown: %v, want %v; %v points have no part", shown, want, d.Score)
+			}
 		}
 	})
 }

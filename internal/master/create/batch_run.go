@@ -131,6 +131,7 @@ func (svc *Service) resolveBatchConstraints(ctx context.Context, b *batch) error
 	var last *member
 	for _, p := range b.members {
 		if last != nil && last.req.InsIP == p.req.InsIP && last.req.Affinity == p.req.Affinity && p.req.Affinity != nil {
+			svc.Placer.FindShares(ctx, &p.attempts.request)
 			p.attempts.request.Affinity, p.attempts.request.Direct = last.attempts.request.Affinity, last.attempts.request.Direct
 		} else if err := svc.resolveConstraints(ctx, p.plan, &p.attempts.request); err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -152,6 +153,18 @@ func affinityView(a *scheduler.Affinity) *client.AffinityTerms {
 	return &out
 }
 
+// hideSharedImage removes the part of a score that tells what other tenants' images contain.
+func hideSharedImage(score *float64, parts *[]client.ScorePart) {
+	before := len(*parts)
+	if *parts = slices.DeleteFunc(*parts, func(p client.ScorePart) bool { return p.Plugin == scheduler.PartSharedImage }); len(*parts) == before {
+		return
+	}
+	*score = 0
+	for _, p := range *parts {
+		*score += p.Score * p.Weight
+	}
+}
+
 func (pl *Placer) serveDecisions(r *http.Request) (resp client.DecisionsResponse, err error) {
 	ctx, id := r.Context(), r.URL.Query().Get("sandbox_id")
 	if err := spec.CheckSandboxID(id); err != nil {
@@ -166,6 +179,10 @@ func (pl *Placer) serveDecisions(r *http.Request) (resp client.DecisionsResponse
 	list := make([]client.Decision, len(stored))
 	for i, k := range stored {
 		err = errors.Join(err, json.Unmarshal(k.Body, &list[i]))
+		if d := &list[i]; httpapi.TenantFilter(ctx) != nil {
+			hideSharedImage(&d.Score, &d.Parts)
+			hideSharedImage(&d.RunnerUpScore, &d.RunnerUpParts)
+		}
 	}
 	return client.DecisionsResponse{Envelope: httpapi.OK(r, ""), Data: list}, err
 }

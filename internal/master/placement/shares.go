@@ -37,7 +37,7 @@ type hostSketch struct {
 	marks     sketch.Union
 }
 
-// FindShares sets q.Shares, if the choice of a host decides how much is fetched. A failure only costs that preference.
+// FindShares sets q.Shares for the hosts that would fetch only a part of the image. A failure only costs that preference.
 func (pl *Placer) FindShares(ctx context.Context, q *scheduler.Request) {
 	if !q.OnDemand || q.Direct != "" {
 		return
@@ -65,7 +65,7 @@ func (pl *Placer) findShares(ctx context.Context, view *scheduler.View, artifact
 		return nil, err
 	}
 	for id, h := range x.hosts {
-		if share := h.marks.Share(x.artifacts[artifact]); share >= minShare {
+		if share := h.marks.Share(x.artifacts[artifact]); share >= minShare && (share < 1 || !slices.Contains(h.artifacts, artifact)) {
 			if shares == nil {
 				shares = map[host.ID]float64{}
 			}

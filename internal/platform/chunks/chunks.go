@@ -29,6 +29,7 @@ import (
 	"errors"
 	"io"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -82,6 +83,7 @@ type Store struct {
 	guesses guesses[[2]uint32] // by size and CRC
 	recent  guesses[[32]byte]  // by fingerprint
 	scans   scans
+	damaged sync.Map // the names of the packs that this process has found damaged; no write reuses them
 }
 
 // New returns the chunk store in blobs.

@@ -126,12 +126,22 @@ func (l *Layout) Copy(w io.Writer, offset, size int64, get func(pack string, off
 				return err
 			})
 		}
-		if err != nil {
+		if errors.Is(err, ErrMismatch) {
+			return packError{err, l.spots[first+i].pack}
+		} else if err != nil {
 			return err
 		}
 	}
 	return nil
 }
+
+// packError says which of a layout's packs is damaged.
+type packError struct {
+	error
+	pack uint32
+}
+
+func (e packError) Unwrap() error { return e.error }
 
 func writeZeros(w io.Writer, n int64) error {
 	buf := buffers.Get().(*buffer)

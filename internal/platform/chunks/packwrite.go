@@ -178,7 +178,8 @@ func (w *packWriter) reusable(ctx context.Context, fam *family, bases []refs, x 
 			return nil, err
 		}
 		for _, t := range offered {
-			if _, whole := t.choose(fam.packs[t.pack], t.used()); !whole || w.keys.find(t.keyID) == nil {
+			_, damaged := w.damaged.Load(t.pack)
+			if _, whole := t.choose(fam.packs[t.pack], t.used()); !whole || damaged || w.keys.find(t.keyID) == nil {
 				continue
 			}
 			merged := cmp.Or(tables[t.pack], t)
@@ -214,6 +215,7 @@ func (w *packWriter) intact(ctx context.Context, fam *family, tables []*table) (
 	err := eachOf(ctx, len(tables), lanes, func(i int) error {
 		err := r.newPack(fam, tables[i]).verify()
 		if w.isLoss(err) {
+			w.damaged.Store(tables[i].pack, true)
 			tables[i], err = nil, nil
 		}
 		return err

@@ -7,12 +7,14 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
+	"path"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/blob"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/secrets"
 	"github.com/paddock-dev/paddock/internal/platform/sketch"
@@ -37,6 +39,9 @@ var plainKeys = sync.OnceValues(func() (Keys, error) {
 	key, err := secrets.Derive("public", "plain files")
 	return Keys{key}, err
 })
+
+// packedPrefix begins the names of a plain file's packed files.
+func packedPrefix(name string) string { return "file-" + digits(name, 16) + "-" }
 
 func encodePointer(files []string) []byte {
 	b := []byte(pointerMagic + strings.Join(files, " "))
@@ -106,7 +111,7 @@ func (s *Store) PutInPacks(ctx context.Context, name string, r io.ReaderAt, p Pl
 		return err
 	}
 	x := p.chunks.index()
-	f := Packed{Sealed: Sealed{Name: id.New("file-"), Index: x}, Family: familyOf(p.chunks.distinct()), sketch: sketchOf(x)}
+	f := Packed{Sealed: Sealed{Name: id.New(packedPrefix(name)), Index: x}, Family: familyOf(p.chunks.distinct()), sketch: sketchOf(x)}
 	if err := s.setDurably(ctx, name+ManifestSuffix, encodePointer(append([]string{f.Name}, replaced...))); err != nil {
 		return err
 	}
@@ -162,6 +167,17 @@ func (s *Store) RemovePlain(ctx context.Context, name string, loose bool) error 
 		return err
 	}
 	files := decodePointer(old)
+	if !loose || len(files) > 0 { // a listing also finds the files of a pointer that was lost
+		err := s.blobs.List(ctx, "", func(key string, _ blob.Info) error {
+			if file, ok := strings.CutSuffix(key, ManifestSuffix); ok && strings.HasPrefix(file, packedPrefix(name)) && !slices.Contains(files, file) {
+				files = append(files, file)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
 	if err := s.removePacked(ctx, files...); err != nil {
 		return err
 	}
@@ -274,6 +290,10 @@ func (p *packedFile) read(ctx context.Context, b []byte, offset int64) (err erro
 		case !lost:
 			return fault.New(s.faults.Unavailable, "read %s: %v", s.blobs.Location(p.file.Name), err) // callers must not see io.EOF
 		case lookups == maxLookups:
+			if bad, ok := errors.AsType[packError](err); ok {
+				pack, _, _ := strings.Cut(path.Base(l.Packs[bad.pack]), ".")
+				s.damaged.Store(pack, true)
+			}
 			return fault.New(s.faults.Corrupt, "a pack of %s is damaged near byte %d: %v", s.blobs.Location(p.file.Name), offset, err)
 		}
 	}

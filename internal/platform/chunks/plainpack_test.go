@@ -127,6 +127,46 @@ func TestADamagedPlainFileInPacksIsRepairedByItsNextWrite(t *testing.T) {
 	r.expectNothing()
 }
 
+func TestANewPlainFileAvoidsAPackThatWasFoundDamaged(t *testing.T) {
+	r, data := newPackRig(t), random(1, 1<<20)
+	check(t, r.putPlain("a", data))
+	f, err := r.Open(t.Context(), "a")
+	check(t, err)
+	layout, err := f.Layout()
+	check(t, err)
+	pack := r.blobs.Location(layout.Packs[0])
+	b, err := os.ReadFile(pack)
+	check(t, err)
+	b[len(b)/2]++
+	check(t, os.WriteFile(pack, b, 0o600))
+	if _, err := r.plain().read("a"); !errors.Is(err, faults.Corrupt) {
+		t.Fatalf("got %v", err)
+	}
+	check(t, r.putPlain("new", data))
+	r.plain().expect("new", data)
+}
+
+func TestAPlainFileWithoutItsPointerLeavesNoPacks(t *testing.T) {
+	for name, lose := range map[string]func(string) error{
+		"removed": os.Remove,
+		"damaged": func(path string) error { return os.WriteFile(path, []byte("rust"), 0o600) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, data := newPackRig(t), random(1, 1<<16)
+			check(t, r.putPlain("other", data))
+			for _, file := range []string{"lost", "rewritten"} {
+				check(t, r.putPlain(file, data))
+				check(t, lose(r.blobs.Location(file+chunks.ManifestSuffix)))
+			}
+			check(t, r.putPlain("rewritten", data))
+			r.removePlain("lost", "rewritten")
+			r.plain().expect("other", data)
+			r.removePlain("other")
+			r.expectNothing()
+		})
+	}
+}
+
 // The store becomes unreachable at each request of a write in turn, which also stands for a crash.
 func TestAnInterruptedWriteOfAPlainFileLosesAndLeavesNothing(t *testing.T) {
 	old, data := random(1, 1<<16), random(2, 1<<16)

@@ -78,6 +78,9 @@ func (c *cycle) explainScores(d *Decision) {
 	slices.SortStableFunc(d.Scores, func(a, b Scored) int { return cmp.Compare(b.Score, a.Score) })
 }
 
+// PartSharedImage names the part of template_locality that a host gets for its other images.
+const PartSharedImage = "shared_image"
+
 // parts breaks down the score of the host in lane n by plugin.
 func (c *cycle) parts(n int32) []Part {
 	c.setPage(int(n / lanes))
@@ -93,7 +96,7 @@ func (c *cycle) parts(n int32) []Part {
 			parts = append(parts, part)
 			continue
 		}
-		shared := Part{"shared_image", sharedImage(c, int(n%lanes)), part.Weight * sharedImageWeight} // explained apart
+		shared := Part{PartSharedImage, sharedImage(c, int(n%lanes)), part.Weight * sharedImageWeight} // explained apart
 		part.Score -= float64(shared.Score * sharedImageWeight)
 		parts = append(parts, part, shared)
 	}

@@ -11,21 +11,31 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/paddock-dev/paddock/internal/platform/diskspace"
 	"github.com/paddock-dev/paddock/internal/templates/artifact"
 )
 
 // SharesBlocks reports whether files in dir can share their blocks (reflinks), as on XFS and Btrfs.
 func SharesBlocks(dir string) bool {
+	err := cloneEmptyFile(dir)
+	if diskspace.IsFull(err) { // if the guess is wrong, downloads copy their chunks
+		var fs unix.Statfs_t
+		return unix.Statfs(dir, &fs) == nil && (fs.Type == unix.XFS_SUPER_MAGIC || fs.Type == unix.BTRFS_SUPER_MAGIC)
+	}
+	return err == nil
+}
+
+func cloneEmptyFile(dir string) error {
 	var files [2]int
 	for i := range files {
 		fd, err := unix.Open(dir, unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
 		if err != nil {
-			return false
+			return err
 		}
 		defer unix.Close(fd)
 		files[i] = fd
 	}
-	return unix.IoctlFileClone(files[0], files[1]) == nil
+	return unix.IoctlFileClone(files[0], files[1])
 }
 
 // Duplication returns the size of the chunks of the images in dir, and that of the distinct ones. It leaves out

@@ -11,7 +11,6 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -95,8 +94,7 @@ type assembly struct {
 	sums  []artifact.Sum
 	file  *os.File
 
-	inPacks  bool      // see remoteManifest
-	verified time.Time // see localManifest
+	inPacks bool // see remoteManifest
 
 	progress wake.Signal // wakes verify
 	flush    wake.Signal // wakes flushBehind
@@ -126,7 +124,7 @@ func (s *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, w
 		}
 	}()
 	a := &assembly{
-		store: s, id: id, want: want, chunk: man.ChunkBytes, sums: sums, file: f, inPacks: man.inPacks, verified: time.Now(),
+		store: s, id: id, want: want, chunk: man.ChunkBytes, sums: sums, file: f, inPacks: man.inPacks,
 		progress: wake.New(), flush: wake.New(), have: make([]bool, len(sums)), crcs: make([]uint32, len(sums)), pending: map[artifact.Sum][]int{},
 	}
 	if err := a.resume(); err != nil {
@@ -169,13 +167,7 @@ func (a *assembly) commit(man *artifact.Manifest) error {
 	if err := finish(a.file, a.id, a.want.Size); err != nil {
 		return err
 	}
-	info, err := a.file.Stat()
-	if err != nil {
-		return a.diskFault(err)
-	}
-	local := &localManifest{Manifest: *man, CRCs: a.crcs, Verified: a.verified.Unix()}
-	local.Stamp = local.stamp(a.sums, info.ModTime())
-	return a.store.commit(a.id, a.file.Name(), a.want, local)
+	return a.store.commit(a.id, a.file.Name(), a.want, &localManifest{Manifest: *man, CRCs: a.crcs})
 }
 
 // span returns the byte range of chunk i.

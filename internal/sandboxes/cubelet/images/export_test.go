@@ -2,8 +2,6 @@ package images
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"io"
 	"os"
 	"time"
@@ -13,26 +11,6 @@ import (
 
 // SetStallTimeouts sets how long transfers wait for data.
 func (s *Store) SetStallTimeouts(origin, peer time.Duration) { s.stall = stallTimeouts{origin, peer} }
-
-// AgeVerification moves the time at which a stored image was verified into the past.
-func (s *Store) AgeVerification(id string, by time.Duration) error {
-	var m localManifest
-	b, err := os.ReadFile(s.manifestPath(id))
-	if err == nil {
-		err = json.Unmarshal(b, &m)
-	}
-	sums, invalid := m.Sums()
-	info, missing := os.Stat(s.Path(id))
-	if err = errors.Join(err, invalid, missing); err != nil {
-		return err
-	}
-	m.Verified -= int64(by.Seconds())
-	m.Stamp = m.stamp(sums, info.ModTime())
-	if b, err = json.Marshal(m); err != nil {
-		return err
-	}
-	return os.WriteFile(s.manifestPath(id), b, 0o600)
-}
 
 // CopyChunks writes the chunks of a stored artifact to w, as for another artifact with the same contents.
 func (s *Store) CopyChunks(ctx context.Context, id string, w io.WriterAt) error {

@@ -61,12 +61,11 @@ func (s *Store) chunkSources(wanted sketch.Sketch, limit int) ([]string, error) 
 
 // localImage is a stored image as a source of chunks.
 type localImage struct {
-	id       string
-	file     *os.File
-	size     int64
-	sums     []artifact.Sum
-	crcs     []uint32  // nil if none were noted
-	verified time.Time // zero unless its chunks can be trusted without reading them
+	id   string
+	file *os.File
+	size int64
+	sums []artifact.Sum
+	crcs []uint32 // nil if none were noted
 }
 
 // openLocal returns nil unless an image has a matching manifest, with chunks of the assembly's size. The caller
@@ -85,13 +84,8 @@ func (a *assembly) openLocal(id string) *localImage {
 	if im.file, err = os.Open(a.store.Path(id)); err != nil {
 		return nil
 	}
-	if len(m.CRCs) != len(im.sums) {
-		return im
-	}
-	im.crcs = m.CRCs
-	verified := time.Unix(m.Verified, 0)
-	if info, err := im.file.Stat(); err == nil && m.Stamp == m.stamp(im.sums, info.ModTime()) && time.Since(verified).Abs() < trustedFor {
-		im.verified = verified
+	if len(m.CRCs) == len(im.sums) {
+		im.crcs = m.CRCs
 	}
 	return im
 }

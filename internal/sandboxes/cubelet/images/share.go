@@ -4,17 +4,12 @@ import (
 	"context"
 	"os"
 	"slices"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/templates/artifact"
 )
-
-// trustedFor is how long after its last verification a chunk is shared without being read. That limits the spread
-// of damage that does not change the file's time.
-const trustedFor = 24 * time.Hour
 
 // shareLocal takes the blocks of missing chunks from the host's other images, which needs no disk space. It
 // reports whether the file system has shared all that those have.
@@ -63,42 +58,31 @@ func (a *assembly) announce(blocks footprint) (sibling *flight) {
 	return nil
 }
 
-// shareStored leaves the images that must be read for last.
 func (a *assembly) shareStored(ctx context.Context) (complete bool, _ error) {
 	ids, err := a.store.chunkSources(a.want.Sketch, maxSharedSources)
 	if err != nil {
 		return false, fault.Wrap(fault.DataDirUnusable, err, "artifacts")
 	}
 	complete = true
-	for _, read := range []bool{false, true} {
-		ids = slices.DeleteFunc(ids, func(id string) bool {
-			if len(a.pending) == 0 || ctx.Err() != nil {
-				return true
-			}
-			from := a.openLocal(id)
-			if from == nil {
-				return true
-			}
-			defer from.file.Close()
-			if !read && from.verified.IsZero() {
-				return false
-			}
+	for _, id := range ids {
+		if len(a.pending) == 0 || ctx.Err() != nil {
+			break
+		}
+		if from := a.openLocal(id); from != nil {
 			complete = a.shareFrom(ctx, from) && complete
-			return true
-		})
+			dropPages(from.file)
+			_ = from.file.Close() // it was only read
+		}
 	}
 	return complete, ctx.Err()
 }
 
-// shareFrom shares each run of missing chunks that an image has, with one call. It reports whether the file system
-// did that.
+// shareFrom verifies each run of missing chunks that an image has, and shares it with one call. It reports whether
+// the file system did that.
 func (a *assembly) shareFrom(ctx context.Context, from *localImage) bool {
 	where := make(map[artifact.Sum]int, len(from.sums))
 	for i, sum := range slices.Backward(from.sums) {
 		where[sum] = i
-	}
-	if from.verified.IsZero() {
-		defer dropPages(from.file)
 	}
 	buf := make([]byte, a.chunk)
 	for i := 0; i < len(a.sums); i++ {
@@ -109,14 +93,11 @@ func (a *assembly) shareFrom(ctx context.Context, from *localImage) bool {
 		var crcs []uint32
 		var damage error
 		for n := 0; i+n < len(a.sums) && at+n < len(from.sums) && !a.have[i+n] && a.sums[i+n] == from.sums[at+n] && ctx.Err() == nil; n++ {
-			if !from.verified.IsZero() {
-				crcs = append(crcs, from.crcs[at+n])
-			} else if _, crc, err := from.read(at+n, buf); err == nil {
-				crcs = append(crcs, crc)
-			} else {
-				damage = err
+			var crc uint32
+			if _, crc, damage = from.read(at+n, buf); damage != nil {
 				break
 			}
+			crcs = append(crcs, crc)
 		}
 		if len(crcs) > 0 && !a.shareRun(from, at, i, crcs) {
 			return false
@@ -144,9 +125,7 @@ func (a *assembly) shareRun(from *localImage, at, to int, crcs []uint32) bool {
 			delete(a.pending, sum)
 		}
 	}
-	if a.got.Local += size; !from.verified.IsZero() && from.verified.Before(a.verified) {
-		a.verified = from.verified
-	}
+	a.got.Local += size
 	return true
 }
 

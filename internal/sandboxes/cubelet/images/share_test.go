@@ -98,7 +98,7 @@ func sharedBlocksSurviveEvictions(t *testing.T, dir string) {
 
 func damagedBlocksAreNotShared(t *testing.T, dir string) {
 	base, h := testImage(1, 12), newTestHost(t, dir)
-	for name, keepsTime := range map[string]bool{"a write": false, "decay, a day later": true} {
+	for name, keepsTime := range map[string]bool{"a write": false, "decay": true} {
 		_, err := h.ensure(newOrigin(t, base).request(id))
 		check(t, err)
 		before, err := os.Stat(h.Path(id))
@@ -108,7 +108,6 @@ func damagedBlocksAreNotShared(t *testing.T, dir string) {
 		_, err = f.WriteAt([]byte("rust"), 7*chunk)
 		if check(t, errors.Join(err, f.Close())); keepsTime {
 			check(t, os.Chtimes(h.Path(id), time.Time{}, before.ModTime()))
-			check(t, h.AgeVerification(id, 25*time.Hour))
 		}
 		o := newOrigin(t, sibling(base, 1))
 		got, err := h.ensure(o.request(otherID))

@@ -2,6 +2,7 @@ package blobcache
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -20,7 +21,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/diskspace"
 )
 
-const derivedBuffer = 256 << 10
+const (
+	derivedBuffer = 256 << 10
+	derivedStep   = 4 << 20 // a draft checks for room once in this many bytes
+)
 
 // Derived is a file that its caller has made from a layer, such as the uncompressed archive. It has a name
 // in place of a digest, and is evicted like a layer once it is closed.
@@ -35,6 +39,8 @@ type Derived struct {
 	hex   string
 	crc   hash.Hash32
 	out   *bufio.Writer // nil unless it is a draft
+	room  int64         // the size up to which a draft may grow without a check
+	full  error         // why it has stopped growing
 }
 
 func hexOf(name string) string {
@@ -106,14 +112,21 @@ func (c *Cache) CreateDerived(name string) (*Derived, error) {
 
 // Write appends to a draft. It leaves errors to Commit, so that the data's source can be read to its end.
 func (d *Derived) Write(b []byte) (int, error) {
-	_, _ = d.out.Write(b) // the writer keeps its error
-	d.Size += int64(len(b))
+	if d.Size += int64(len(b)); d.full == nil && d.Size > d.room {
+		d.room = min(d.Size+derivedStep, d.cache.quota)
+		if d.full = diskspace.Check(d.cache.dir, int64(len(b))+derivedStep+derivedBuffer); d.Size > d.cache.quota {
+			d.full = unix.EDQUOT
+		}
+	}
+	if d.full == nil {
+		_, _ = d.out.Write(b) // the writer keeps its error
+	}
 	return len(b), nil
 }
 
 // Commit gives a draft its name, and evicts other files if the cache now exceeds its quota.
 func (d *Derived) Commit() error {
-	err := d.out.Flush()
+	err := cmp.Or(d.full, d.out.Flush())
 	if err == nil {
 		_, err = d.File.Write(d.crc.Sum(nil))
 	}
