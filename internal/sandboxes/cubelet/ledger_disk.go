@@ -99,8 +99,12 @@ func (l *ledger) diskFor(kind lifetime) diskbudget.Account {
 // checkSpare returns fault.DiskFull if need more bytes for a copy of s would take reserved space.
 func (l *ledger) checkSpare(s *Runner, kind lifetime, need int64) error {
 	if a := l.diskFor(kind); a.Spare() < need {
-		return fault.New(fault.DiskFull, "a copy of sandbox %s needs %d MiB more in %s, where %d MiB are reserved for sandboxes and their pauses and resumes",
-			s.id, (need-a.Spare())>>20+1, l.dir, (a.Free-a.Spare())>>20)
+		return &fault.Error{
+			Code: fault.DiskFull,
+			Message: fmt.Sprintf("a copy of sandbox %s needs %d MiB more in %s, where %d MiB are reserved for sandboxes and their pauses and resumes",
+				s.id, (need-a.Spare())>>20+1, l.dir, (a.Free-a.Spare())>>20),
+			Remedy: "pause or delete sandboxes of this host, delete snapshots, or add disk space",
+		}
 	}
 	return nil
 }
