@@ -32,7 +32,7 @@ export PGDATA=/tmp/data
 initdb --no-sync
 echo 'host all all all trust' >>$PGDATA/pg_hba.conf
 postgres --single postgres </init/seed.sql
-exec postgres -h '*'`,
+exec postgres -h '*' -k /tmp`,
 			"db/seed.sql": "create table people as select n as id, 'p' || n % 10 as name from generate_series(1, 100) n",
 		},
 		solution: "psql -c 'delete from people where id not in (select min(id) from people group by name)'",

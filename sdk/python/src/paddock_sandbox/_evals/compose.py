@@ -89,8 +89,8 @@ class Compose:
             ended = {container["Service"] for container in listed if container["State"] == "exited" and not container["ExitCode"]}
             rest = sorted(set(self.config["services"]) - ended)
             if not (allow_exits and ended and rest) or awaited[1:] == rest:
-                logs = await self._run("logs", "--tail=20")
-                raise ConflictError("sandbox_not_ready", f"{_failure('up', result)}\n{logs.stdout[-6000:]}", "correct the service")
+                logs = (await self._run("logs", "--tail=20")).stdout.replace("\x1b[2K", "")  # despite --ansi
+                raise ConflictError("sandbox_not_ready", f"{_failure('up', result)}\n{logs[-6000:]}", "correct the service")
             awaited = ["--no-deps", *rest]
 
 
