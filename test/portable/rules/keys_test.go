@@ -76,11 +76,14 @@ func TestEncryptionKeyChanges(t *testing.T) {
 	resumeElsewhere(c.Hosts[0])
 }
 
+// bytesInStore leaves out runsc, which the master stores in the background.
 func (c *cluster) bytesInStore() (total int64) {
 	c.Eventually("the size of the store", func() error {
 		total = 0
-		return filepath.Walk(c.stateDir(), func(_ string, info fs.FileInfo, err error) error {
-			if err == nil {
+		return filepath.Walk(c.stateDir(), func(path string, info fs.FileInfo, err error) error {
+			if filepath.Base(path) == "runtimes" {
+				return filepath.SkipDir
+			} else if err == nil {
 				total += info.Size()
 			}
 			return err
