@@ -77,7 +77,7 @@ quiet "generated code" generated
 quiet "wire compatibility" buf breaking --against proto/ora/baseline.binpb
 quiet "released surface" go test -vet=off -toolexec "'$ROOT/scripts/link-cache.sh'" -count=1 ./test/compat
 quiet "modules" tidy
-quiet "gVisor's saved structs" scripts/runsc.sh check
+quiet "gVisor's saved structs" scripts/runsc-checks.sh structs
 "$ROOT/scripts/console.sh" check
 quiet "JavaScript kernel" interpreter_kernel
 quiet "examples" examples

@@ -3,8 +3,6 @@
 #   runsc.sh /PATH       builds runsc into that file; SPEEDUPS=off leaves out the speed patches
 #   runsc.sh open DIR    creates a Git repository with upstream's tree and one commit for each patch
 #   runsc.sh export DIR  replaces the patches by that repository's commits
-#   runsc.sh check       fails if a patch changes a saved struct
-#   runsc.sh try [REV]   applies the patches to upstream's newest revision, or to REV, and builds that
 . "$(dirname "$0")/lib.sh"
 module=gvisor.dev/gvisor
 pin=$ROOT/tools/runsc
@@ -103,40 +101,9 @@ build() {
 	gvisor_go compile "$1" "-X $module/runsc/cli.bundledVersion=$bundled -X $module/runsc/cli.packageVersion=${PACKAGE_VERSION:-}"
 }
 
-check_saved_structs() {
-	local changed
-	gvisor_go copy_upstream "$work/patched"
-	for patch in "$patches"/*.patch; do git -C "$work/patched" apply "$patch"; done
-	mapfile -t changed < <(git apply --numstat "$patches"/*.patch | cut -f3)
-	go -C "$ROOT" run -trimpath ./test/savedstructs "$(gvisor_go pinned Dir)" "$work/patched" "${changed[@]}"
-}
-
-# try_revision REV: continues after a patch that does not apply, to show all the work that a new pin takes.
-try_revision() {
-	local failed=0
-	export GOTOOLCHAIN=auto GOFLAGS=-mod=mod
-	cp -r "$pin" "$work/pin"
-	pin=$work/pin
-	go -C "$pin" get "$module@$1"
-	say "gVisor $(pinned Version)"
-	copy_upstream "$work/tried"
-	for patch in "$patches"/*.patch; do
-		git -C "$work/tried" apply --reject "$patch" 2>"$work/log" && continue
-		failed=$((failed + 1))
-		echo "${patch##*/}:" && grep '^error: \(patch failed\|.*: No such file\|.*: already exists\)' "$work/log"
-	done
-	[ $failed = 0 ] || die "$failed patches do not apply to $(pinned Version): see docs/gvisor.md"
-	patched_module "$work/current"
-	: >gvisor/runsc/bundled.gz
-	compile "$work/runsc"
-	say "all patches apply, and runsc builds"
-}
-
 case $#:${1:-} in
-1:check) check_saved_structs ;;
-[12]:try) try_revision "${2:-go}" ;; # the branch with the generated code
 2:open) gvisor_go open_tree "$2" ;;
 2:export) export_tree "$2" ;;
 1:/*) build "$1" ;;
-*) die "usage: runsc.sh /PATH | open DIR | export DIR | check | try [REV]" ;;
+*) die "usage: runsc.sh /PATH | open DIR | export DIR" ;;
 esac

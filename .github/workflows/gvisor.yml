@@ -22,4 +22,4 @@ jobs:
           go-version: "1.26"
           check-latest: true
           cache: false
-      - run: scripts/runsc.sh try
+      - run: scripts/runsc-checks.sh upstream

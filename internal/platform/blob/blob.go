@@ -46,8 +46,8 @@ type Reader interface {
 	Stat(ctx context.Context, key string) (Info, error)
 	// Verify reports whether o exists with its size and digest. After an error, that is unknown.
 	Verify(ctx context.Context, o Object) (bool, error)
-	// List calls each for every key below dir, or for every key without a slash if dir is empty. It
-	// follows no order, and stops at the first error.
+	// List calls each for every key below dir, or for every key without a slash if dir is empty. A dir
+	// of "PREFIX*" selects those of the latter that begin with PREFIX. List follows no order, and stops at the first error.
 	List(ctx context.Context, dir string, each func(key string, i Info) error) error
 }
 
@@ -95,6 +95,14 @@ func (n Namespace) check(key string) error {
 		return fault.New(fault.InvalidInput, "%s key %q", n.Noun, key)
 	}
 	return nil
+}
+
+// listed returns the directory that an argument of List names, or else the prefix of keys without a slash.
+func (n Namespace) listed(arg string) (dir, prefix string, err error) {
+	if prefix, top := strings.CutSuffix(arg, "*"); arg == "" || top && !strings.Contains(prefix, "/") {
+		return "", prefix, nil
+	}
+	return arg, "", n.check(arg)
 }
 
 // wrap adds a fault code to the error of a backend.

@@ -291,6 +291,13 @@ func listNamesEachKey(t *testing.T, s blob.Store) {
 	if err != nil || !slices.Equal(keys, []string{"rfs-1.ext4", "rfs-2.ext4"}) {
 		t.Errorf("keys %v, %v", keys, err)
 	}
+	for pattern, want := range map[string][]string{"rfs-2*": {"rfs-2.ext4"}, "nest*": nil} {
+		keys = nil
+		err := s.List(t.Context(), pattern, func(key string, _ blob.Info) error { keys = append(keys, key); return nil })
+		if err != nil || !slices.Equal(keys, want) {
+			t.Errorf("%s: keys %v, %v", pattern, keys, err)
+		}
+	}
 	stop := errors.New("enough")
 	if err := s.List(t.Context(), "", func(string, blob.Info) error { return stop }); !errors.Is(err, stop) {
 		t.Errorf("error %v", err)

@@ -131,11 +131,12 @@ func (d *Dir) Free(context.Context) (int64, error) {
 
 // List calls each for the keys below dir, or for those without a slash if dir is empty.
 func (d *Dir) List(ctx context.Context, dir string, each func(key string, i Info) error) error {
-	if err := d.ns.check(dir); dir != "" && err != nil {
+	dir, prefix, err := d.ns.listed(dir)
+	if err != nil {
 		return err
 	}
 	var unreadable error
-	err := fs.WalkDir(os.DirFS(d.path), cmp.Or(dir, "."), func(key string, entry fs.DirEntry, err error) error {
+	err = fs.WalkDir(os.DirFS(d.path), cmp.Or(dir, "."), func(key string, entry fs.DirEntry, err error) error {
 		var info fs.FileInfo
 		if err == nil {
 			if info, err = entry.Info(); err != nil && !entry.IsDir() {
@@ -152,7 +153,7 @@ func (d *Dir) List(ctx context.Context, dir string, each func(key string, i Info
 			return d.wrapError(err, key)
 		case dir == "" && key != "." && info.IsDir():
 			return fs.SkipDir
-		case ctx.Err() != nil || !info.Mode().IsRegular() || d.ns.check(key) != nil:
+		case ctx.Err() != nil || !info.Mode().IsRegular() || !strings.HasPrefix(key, prefix) || d.ns.check(key) != nil:
 			return ctx.Err()
 		}
 		return each(key, Info{Size: info.Size(), Modified: info.ModTime()})

@@ -134,10 +134,11 @@ func (s *S3) Free(context.Context) (int64, error) { return math.MaxInt64, nil }
 
 // List calls each for the keys below dir, or for those without a slash if dir is empty.
 func (s *S3) List(ctx context.Context, dir string, each func(key string, i Info) error) error {
-	if err := s.ns.check(dir); dir != "" && err != nil {
+	dir, prefix, err := s.ns.listed(dir)
+	if err != nil {
 		return err
 	}
-	options := minio.ListObjectsOptions{Prefix: s.listPrefix()}
+	options := minio.ListObjectsOptions{Prefix: s.listPrefix() + prefix}
 	if dir != "" {
 		options.Prefix, options.Recursive = s.Location(dir)+"/", true
 	}

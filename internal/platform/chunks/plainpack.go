@@ -168,8 +168,8 @@ func (s *Store) RemovePlain(ctx context.Context, name string, loose bool) error 
 	}
 	files := decodePointer(old)
 	if !loose || len(files) > 0 { // a listing also finds the files of a pointer that was lost
-		err := s.blobs.List(ctx, "", func(key string, _ blob.Info) error {
-			if file, ok := strings.CutSuffix(key, ManifestSuffix); ok && strings.HasPrefix(file, packedPrefix(name)) && !slices.Contains(files, file) {
+		err := s.blobs.List(ctx, packedPrefix(name)+"*", func(key string, _ blob.Info) error {
+			if file, ok := strings.CutSuffix(key, ManifestSuffix); ok && !slices.Contains(files, file) {
 				files = append(files, file)
 			}
 			return nil

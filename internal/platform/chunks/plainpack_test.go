@@ -159,7 +159,13 @@ func TestAPlainFileWithoutItsPointerLeavesNoPacks(t *testing.T) {
 				check(t, lose(r.blobs.Location(file+chunks.ManifestSuffix)))
 			}
 			check(t, r.putPlain("rewritten", data))
-			r.removePlain("lost", "rewritten")
+			r.with(func(op, key string) error {
+				if op == "list" && key == "" {
+					t.Error("a removal lists the whole store")
+				}
+				return nil
+			}).removePlain("rewritten")
+			r.removePlain("lost")
 			r.plain().expect("other", data)
 			r.removePlain("other")
 			r.expectNothing()

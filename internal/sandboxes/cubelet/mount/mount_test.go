@@ -1,6 +1,8 @@
 package mount_test
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/platform/directio"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/mount/mounttest"
 	"github.com/paddock-dev/paddock/test/tier"
@@ -48,6 +53,23 @@ func mounts(t *testing.T, dir, image string) (mounted, loops int) {
 	devices, err := mounttest.LoopDevices(image)
 	check(t, err)
 	return strings.Count(string(b), " "+dir+"/"), len(devices)
+}
+
+// With direct I/O, the image's file has no second copy of what its mount has cached.
+func TestOnlyALargeImageIsReadDirectly(t *testing.T) {
+	for size, want := range map[int64]string{directio.LargeImage - 4096: "0\n", directio.LargeImage: "1\n"} {
+		path, table := image(t, "^"), mount.New(t.TempDir())
+		check(t, os.Truncate(path, size))
+		at, err := table.Acquire("a", path)
+		check(t, err)
+		var root unix.Stat_t
+		statErr := unix.Stat(at, &root)
+		direct, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/loop/dio", unix.Major(root.Dev), unix.Minor(root.Dev)))
+		check(t, errors.Join(statErr, err, table.Release("a")))
+		if string(direct) != want {
+			t.Errorf("an image of %d bytes has direct I/O: %s", size, direct)
+		}
+	}
 }
 
 func TestOneMountForAllUsers(t *testing.T) {
