@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -110,8 +111,9 @@ func (r trial) expect(t *testing.T, name string, want float64) {
 	}
 }
 
+// countTemplates leaves out the cached steps of builds.
 func (s server) countTemplates(t *testing.T) int {
 	all, err := s.Master.ListTemplates(t.Context(), client.TemplateQuery{})
 	s.For(t).Check(err)
-	return len(all)
+	return len(slices.DeleteFunc(all, func(t client.Template) bool { return strings.HasPrefix(t.ImageInfo, "build://sandbox") }))
 }

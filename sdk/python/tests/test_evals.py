@@ -170,10 +170,13 @@ def test_only_named_variables_leave_and_only_some_rebuild(monkeypatch: pytest.Mo
 
 
 def test_included_files_decide_the_images(tmp_path: Path) -> None:
-    project = Project(Tree(tmp_path), ["include: [more.yaml]\nservices: {a: {image: app}}"], {})
-    before = project.images()
+    def images(tree: Tree) -> object:
+        return Project(tree, ["include: [more.yaml]\nservices: {a: {image: app}}"], {}).images()
+
+    before = images(of_one_run := Tree(tmp_path))
     (tmp_path / "more.yaml").write_text("services: {b: {image: other}}")
-    assert project.images() != before
+    assert images(Tree(tmp_path)) != before
+    assert images(of_one_run) == before
 
 
 def test_logins_are_those_of_the_images(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -39,6 +39,7 @@ from ._tasks import finish
 
 __all__ = ["PaddockSandboxEnvironment"]
 
+_DIGESTS: dict[tuple[Path, str], str] = {}  # of one run, so that a file which grows beside a task causes no new builds
 _LABELS = {"harness": "inspect"}
 _DEFAULT = {"command": "tail -f /dev/null", "network_mode": "none"}  # as under Inspect's Docker backend
 _DEFAULT_IMAGE = "python:3.12-bookworm"
@@ -100,7 +101,7 @@ def _project(config: SandboxEnvironmentConfigType | None, metadata: Mapping[str,
     if not isinstance(config, str):
         raise invalid(f"{type(config).__name__} is not a configuration of this backend", "name a Dockerfile or a Compose file")
     file = Path(config).absolute()
-    text, tree = read_text(file), Tree(file.parent, _own_files(Path.cwd()))
+    text, tree = read_text(file), Tree(file.parent, _own_files(Path.cwd()), _DIGESTS)
     if is_dockerfile(config):
         return Project(tree, [only({"build": {"dockerfile": file.name.replace("$", "$$")}})], {})
     variables = {f"SAMPLE_METADATA_{key.replace(' ', '_').upper()}": value for key, value in metadata.items()}
@@ -171,6 +172,7 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
 
     @classmethod
     async def task_cleanup(cls, task_name: str, config: SandboxEnvironmentConfigType | None, cleanup: bool) -> None:
+        _DIGESTS.clear()
         for sample in list(_Sample.live):  # Inspect calls this when all tasks of a run have ended
             await sample.end(keep=not cleanup)
 

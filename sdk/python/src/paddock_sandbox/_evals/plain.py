@@ -88,7 +88,9 @@ def _dockerfile(tree: Tree, build: Any, variables: Mapping[str, str]) -> Dockerf
     _only(build, {"context", "dockerfile", "target", "args"})
     if not (context := tree.root / build.get("context", ".")).is_dir():
         raise ValueError
-    return Dockerfile(Tree(context, tree.omits), build.get("dockerfile", "Dockerfile"), build.get("target"), _pairs(build.get("args"), variables))
+    return Dockerfile(
+        Tree(context, tree.omits, tree.digests), build.get("dockerfile", "Dockerfile"), build.get("target"), _pairs(build.get("args"), variables)
+    )
 
 
 def _pairs(settings: Any, variables: Mapping[str, str]) -> dict[str, str]:

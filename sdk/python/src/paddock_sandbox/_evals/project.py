@@ -83,7 +83,7 @@ class Project:
         indirect = any("include" in document for document in self._documents) or any("extends" in service for _, service in services)
         builds = indirect or any("build" in service for _, service in services)
         names = [name for name in self.tree.names() if builds or name == ".env"] if self.tree else []
-        files = self.tree.digest(names) if self.tree and names else None
+        files = self.tree.digest(names, "all files" if builds else ".env") if self.tree and names else None
         if indirect:
             return files, self.files, self.environment
         parts: list[object] = []

@@ -66,5 +66,5 @@ async def of_dockerfile(source: Dockerfile, *, memory: str, disk: str, rebuild: 
         return await complete(started)
 
     names = await asyncio.to_thread(lambda: tree.among(_context.select(tree.root, _context.read_rules(tree.root, tree.root / source.file))))
-    alias = alias_for("build", text, await asyncio.to_thread(tree.digest, names), target, args)
+    alias = alias_for("build", text, await asyncio.to_thread(tree.digest, names, source.file), target, args)
     return await once(alias, build, rebuild)

@@ -4,7 +4,7 @@ import hashlib
 import os
 import shutil
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from .. import _archive, _transfer
@@ -15,6 +15,7 @@ from .._sandbox import AsyncSandbox
 class Tree:
     root: Path
     omits: Callable[[Path], bool] | None = None
+    digests: dict[tuple[Path, str], str] = field(default_factory=dict, compare=False)
 
     def names(self, prefix: str = "") -> Iterator[str]:
         for name in sorted(os.listdir(self.root / prefix)):
@@ -29,12 +30,14 @@ class Tree:
         omits = self.omits or (lambda _: False)
         return [name for name in names if not any(omits(self.root / part) for part in [Path(name), *Path(name).parents[:-1]])]
 
-    def digest(self, names: Iterable[str]) -> str:
-        """Covers names, modes, links and contents."""
+    def digest(self, names: Iterable[str], purpose: str) -> str:
+        """Covers names, modes, links and contents. Trees that share `digests` keep the first result for each purpose."""
+        if known := self.digests.get((self.root, purpose)):
+            return known
         total = hashlib.sha256()
         for data in _archive.pack(self.root, names, times=False):
             total.update(data)
-        return total.hexdigest()
+        return self.digests.setdefault((self.root, purpose), total.hexdigest())
 
     def copy(self, names: Iterable[str], target: Path) -> None:
         for name in names:
