@@ -86,10 +86,10 @@ func newWorld(t *testing.T, newHosts func(*world) hosts, env ...string) *world {
 	t.Cleanup(w.report)
 	w.coverage = newCoverage(t)
 	w.operator = w.newClient(w.APIKey)
+	w.hosts = newHosts(w)
 	for _, role := range []string{"master", "templatecenter", "proxy"} {
 		w.WaitStarted(w.Spawn(role, role))
 	}
-	w.hosts = newHosts(w)
 	for _, id := range hostIDs {
 		w.startHost(id)
 	}

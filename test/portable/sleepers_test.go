@@ -13,17 +13,18 @@ import (
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
-// The disks of the sandboxes add up to a hundred times that of their host.
+// The disks of the sandboxes add up to eighty times that of their host. It has room for twice as many as run at once,
+// because the master counts a paused one until the next report, and evicts for a create that seems not to fit.
 func TestManySleepersOnOneHost(t *testing.T) {
 	tier.Long(t)
 	const count, evictions = 500, 50
-	c := rig.New(t, rig.Options{Hosts: 1, Disk: "50G"})
+	c := rig.New(t, rig.Options{Hosts: 1, Disk: "64G"})
 	ids := make([]string, count)
 	isIdle := func(i int) bool { return i%5 == 0 }
 	each := func(what string, do func(ctx context.Context, i int) error) {
 		began := time.Now()
 		all, ctx := errgroup.WithContext(t.Context())
-		all.SetLimit(3)
+		all.SetLimit(2)
 		for i := range count {
 			all.Go(func() error {
 				if err := ctx.Err(); err != nil {
