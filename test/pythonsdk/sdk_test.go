@@ -39,7 +39,7 @@ func TestInstalledSDK(t *testing.T) {
 	tier.Long(t)
 	dir := t.TempDir()
 	shell(t, dir, `"$SDK/../../scripts/python-wheel.sh" dist 1.2.3-0.20270102030405.modified`)
-	install(t, dir, "dist/paddock_sandbox-1.2.3.dev20270102030405+modified-py3-none-any.whl pytest")
+	install(t, dir, "dist/paddock_sandbox-1.2.3.dev20270102030405+modified-py3-none-any.whl pytest pyyaml") // the backends need the latter
 	pytest(t, filepath.Join(dir, "venv/bin/python"), environment(t, start(t, false)), "not tls")
 }
 
