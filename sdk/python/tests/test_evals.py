@@ -173,6 +173,7 @@ def test_included_files_decide_the_images(tmp_path: Path) -> None:
     def images(tree: Tree) -> object:
         return Project(tree, ["include: [more.yaml]\nservices: {a: {image: app}}"], {}).images()
 
+    (tmp_path / "more.yaml").write_text("services: {}")
     before = images(of_one_run := Tree(tmp_path))
     (tmp_path / "more.yaml").write_text("services: {b: {image: other}}")
     assert images(Tree(tmp_path)) != before
