@@ -65,8 +65,8 @@ async def test_waiters_share_an_attempt_until_the_last_one_leaves() -> None:
 
 
 @pytest.mark.anyio
-@pytest.mark.parametrize("fits_alone", [True, False])
-async def test_builds_without_room_take_turns(fits_alone: bool) -> None:
+@pytest.mark.parametrize(("fits_alone", "code"), [(True, "disk_full"), (True, "template_cache_full"), (False, "disk_full")])
+async def test_builds_without_room_take_turns(fits_alone: bool, code: str) -> None:
     running, all_began = set[int](), asyncio.Event()
 
     async def provide(task: int) -> str:
@@ -78,11 +78,11 @@ async def test_builds_without_room_take_turns(fits_alone: bool) -> None:
                 elif all_began.is_set() and len(running) == 1 and fits_alone:
                     return "template"
                 await all_began.wait()
-                raise BuildError("disk_full", "there is no room")
+                raise BuildError(code, "there is no room")
             finally:
                 running.discard(task)
 
-        return await once(f"eval-test-{fits_alone}-{task}".lower(), make)
+        return await once(f"eval-test-{fits_alone}-{len(code)}-{task}".lower(), make)
 
     results = await asyncio.gather(*map(provide, range(3)), return_exceptions=True)
     assert [type(result) for result in results] == [str if fits_alone else BuildError] * 3

@@ -26,7 +26,7 @@ class _Work:
 _work: WeakKeyDictionary[asyncio.AbstractEventLoop, dict[str, _Work]] = WeakKeyDictionary()
 _building: set[str] = set()
 _built: set[str] = set()
-_NO_ROOM = ("quota_exceeded", "no_capacity", "disk_full")
+_NO_ROOM = ("quota_exceeded", "no_capacity", "insufficient_capacity", "disk_full", "template_cache_full")
 
 
 def alias_for(kind: str, *content: object) -> str:
