@@ -23,7 +23,7 @@ if ! [ -d "$out" ]; then
 	tar -xf flask-*.tar.gz -C out/python --strip-components=1
 	cp "$pins/python.txt" out/python/requirements.txt
 	# For the Python of the starter template.
-	"$PYTHON" -m pip download --no-deps --only-binary :all: --python-version 3.13 --dest out/mirror/wheels -r "$pins/python.txt"
+	"$PYTHON" -m pip download --no-deps --only-binary :all: --python-version 3.13 --dest out/mirror/wheels -r "$pins/python.txt" -r "$pins/typing.txt"
 
 	"$PYTHON" -m pip download --no-deps --no-binary pgspecial pgspecial==2.2.1
 	tar -xf pgspecial-*.tar.gz -C out/postgres --strip-components=1

@@ -21,8 +21,8 @@ type container struct {
 	bundle, id string
 }
 
-// container starts a program on root. The current bench.Try removes the container.
-func (r *rig) container(ctx context.Context, root string, runtime []string, program ...string) container {
+// container starts a program on root, with limits unless they are nil. The current bench.Try removes the container.
+func (r *rig) container(ctx context.Context, root string, runtime []string, limits *specs.LinuxResources, program ...string) container {
 	name, id := filepath.Base(runtime[0]), fmt.Sprintf("paddock-bench-%d", os.Getpid())
 	dir := filepath.Join(r.Dir, "work-"+name)
 	c := container{append(slices.Clone(runtime), "--root", filepath.Join(dir, "state")), dir, id}
@@ -35,7 +35,7 @@ func (r *rig) container(ctx context.Context, root string, runtime []string, prog
 			Capabilities: &specs.LinuxCapabilities{Bounding: may, Effective: may, Permitted: may},
 		},
 		Mounts: []specs.Mount{{Destination: "/proc", Type: "proc", Source: "proc"}, {Destination: "/dev", Type: "tmpfs", Source: "tmpfs"}},
-		Linux: &specs.Linux{CgroupsPath: "/" + id + "-" + name, Namespaces: []specs.LinuxNamespace{
+		Linux: &specs.Linux{CgroupsPath: "/" + id + "-" + name, Resources: limits, Namespaces: []specs.LinuxNamespace{
 			{Type: specs.PIDNamespace}, {Type: specs.MountNamespace}, {Type: specs.NetworkNamespace},
 		}},
 	}))

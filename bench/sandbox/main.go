@@ -76,6 +76,8 @@ var families = []family{
 	{"first", gVisor, onUp(measureFirstCommand, pool(1)...)},
 	{"containerd", gVisor, measureContainerd},
 	{"work", gVisor, onUp(measureWork)},
+	{"projects", gVisor, onUp(measureProjects)},
+	{"twocpus", gVisor, measureTwoCPUs},
 	{"drivers", onRequest, measureDrivers},
 	{"fork", gVisor, measureFork},
 	{"share", withMemory, onUp(measureShare)},
@@ -97,6 +99,8 @@ var families = []family{
 	{"proxy", anyDriver, onUp(measureProxy)},
 	{"released", anyDriver, measureReleased},
 	{"paired", gVisor, measurePaired},
+	{"wakeup", gVisor, measureWakeVsRelease},
+	{"burstcpu", gVisor, measureBurstCPU},
 	{"leaks", anyDriver, measureLeaks},
 }
 
@@ -108,10 +112,10 @@ func run(ctx context.Context) error {
 	only := flag.String("only", "", "families, with commas: "+familyNames()+" (default: those that suit the driver, except drivers)")
 	levels := flag.String("concurrent", "1,10,50", "warm: creates at once")
 	flag.StringVar(&o.bin, "bin", cmp.Or(os.Getenv("PADDOCK_BIN"), "bin"), "directory of the paddock, paddock-guest and runsc to measure; also PADDOCK_BIN")
-	flag.StringVar(&o.peers, "peers", ".tools/peers", "first, containerd, work, project, saves, scattered: directory of stock runsc and containerd, which `scripts/setup.sh bench` fills")
-	flag.StringVar(&o.work, "work", "", "work, drivers, clonework: kinds of work, with commas (default all)")
+	flag.StringVar(&o.peers, "peers", ".tools/peers", "first, containerd, work, project, projects, saves, scattered: directory of stock runsc and containerd, which `scripts/setup.sh bench` fills")
+	flag.StringVar(&o.work, "work", "", "work, twocpus, drivers, clonework: kinds of work, with commas (default all)")
 	flag.IntVar(&o.growthFrom, "growth-from", 10, "growth: the smaller count of sandboxes; the larger is ten times that")
-	flag.StringVar(&o.released, "released", ".tools/released-42bf08af", "released, smallfiles: directory of the last release's programs, which scripts/released.sh builds")
+	flag.StringVar(&o.released, "released", ".tools/released-42bf08af", "released, paired, twocpus, wakeup, burstcpu, smallfiles: directory of the last release's programs, which scripts/released.sh builds")
 	flag.StringVar(&o.driver, "driver", "runsc", "runtime driver; many families need runsc")
 	flag.StringVar(&o.accel, "accel", "tcg", "accelerator of microVMs: kvm, or tcg for emulation")
 	flag.StringVar(&o.drivers, "drivers", strings.Join(allDrivers, ","), "drivers: those to compare with native work, with commas")

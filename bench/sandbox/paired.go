@@ -27,7 +27,7 @@ func measurePaired(ctx context.Context, o options) {
 		o.ratio("sandbox.paired.create_cold", took[0], took[1], bound)
 		took = inTurns(execsPerRound*o.rounds, func(i int, s *samples) { s.take(func() { bench.Check(rigs[i].answers(ctx, ids[i])) }) })
 		o.ratio("sandbox.paired.exec", took[0], took[1], bound)
-		took = pairedWakes(ctx, rigs)
+		took = pairedWakes(ctx, rigs, plain)
 		o.ratio("sandbox.paired.wake", took[0], took[1], "a wake-up and a command; "+bound)
 		pairedRollbacks(ctx, rigs, ids, "sandbox.paired.rollback", 0)
 		pairedRollbacks(ctx, rigs, ids, "sandbox.paired.rollback_files", pairedFilesMiB)
@@ -51,8 +51,7 @@ func pairedCreate(ctx context.Context, rigs [2]*rig, i int, warm bool, into *sam
 	bench.Check(rigs[i].Master.DeleteSandbox(ctx, box.SandboxID))
 }
 
-func pairedWakes(ctx context.Context, rigs [2]*rig) [2]samples {
-	q := plain
+func pairedWakes(ctx context.Context, rigs [2]*rig, q client.SandboxCreateRequest) [2]samples {
 	q.IdlePauseMS = pairedIdleMS
 	ids := [2]string{rigs[0].add(ctx, q), rigs[1].add(ctx, q)}
 	bench.Check(errors.Join(rigs[0].awaitAsleep(ctx, ids[0]), rigs[1].awaitAsleep(ctx, ids[1])))

@@ -32,10 +32,9 @@ require("net").createServer(c => c.end(lint("node_modules/cookie/dist/index.js")
 // measureProject forks the Node project of test/real, with its dependencies and a running server, in turn
 // with Paddock and with stock runsc.
 func measureProject(ctx context.Context, r *rig) {
-	files, root, image := ociimage.File(bench.Script(ctx, "scripts/tools-image.sh")), filepath.Join(r.Dir, "root"), r.image+"-node"
+	files, root := ociimage.File(bench.Script(ctx, "scripts/tools-image.sh")), filepath.Join(r.Dir, "root")
 	unpack(ctx, files, root)
-	push(ctx, image, files)
-	r.buildTemplate(ctx, client.FromImageRequest{SourceImageRef: image, Alias: "node", WritableLayerSize: "1Gi"})
+	r.makeTemplateOf(ctx, "node", files)
 	packages := packProject(ctx, filepath.Join(r.Dir, "project"), filepath.Join(root, "project.tar"))
 	archive := bench.Must(os.Open(filepath.Join(root, "project.tar")))
 	defer archive.Close()
@@ -48,7 +47,7 @@ func measureProject(ctx context.Context, r *rig) {
 	var ours, theirs samples
 	bench.Check(bench.Try("compare", func() { // the containers must end before the rig
 		// A restore ends the processes that `runsc exec` started, so the server descends from the first one.
-		stock := r.container(ctx, root, []string{r.stockRunsc(), "--network=none", "--ignore-cgroups"}, "/bin/bash", "-c", serveProject)
+		stock := r.container(ctx, root, []string{r.stockRunsc(), "--network=none", "--ignore-cgroups"}, nil, "/bin/bash", "-c", serveProject)
 		bench.Check(stock.place().shell(ctx, awaitProject))
 		for range min(r.rounds, 3) {
 			var clones []string

@@ -42,13 +42,15 @@ func measureReleased(ctx context.Context, o options) {
 
 // withBoth runs do on rigs of this build and of the release, in that order.
 func withBoth(ctx context.Context, o options, warm bool, do func([2]*rig)) {
-	env := func(subnet string) []string {
-		list := []string{"PADDOCK_SANDBOX_SUBNET=" + subnet}
-		if warm {
-			list = append(list, "PADDOCK_WARM_MAX_PER_TEMPLATE=1", "PADDOCK_WARM_TEMPLATES="+template+"=1")
-		}
-		return list
+	var settings []string
+	if warm {
+		settings = []string{"PADDOCK_WARM_MAX_PER_TEMPLATE=1", "PADDOCK_WARM_TEMPLATES=" + template + "=1"}
 	}
+	withBothOf(ctx, o, settings, do)
+}
+
+func withBothOf(ctx context.Context, o options, settings []string, do func([2]*rig)) {
+	env := func(subnet string) []string { return append([]string{"PADDOCK_SANDBOX_SUBNET=" + subnet}, settings...) }
 	released := o
 	released.bin = o.released
 	withRig(ctx, o, []string{"up"}, env("10.236.0.0/22"), func(ours *rig) {

@@ -170,7 +170,7 @@ func measureSaves(piece int, suffix string) func(context.Context, options) {
 		withSeries(ctx, o, evenly(o.saveMiB, piece), func(s *series) {
 			var theirs samples
 			bench.Check(bench.Try("compare", func() { // the container must end before the rig
-				stock := s.container(ctx, s.root, []string{o.stockRunsc(), "--network=none", "--ignore-cgroups"}, s.contents.command()...)
+				stock := s.container(ctx, s.root, []string{o.stockRunsc(), "--network=none", "--ignore-cgroups"}, nil, s.contents.command()...)
 				s.awaitChurn(ctx, stock.place())
 				for n := range o.saves {
 					if len(theirs)*o.saves <= n*o.fewRounds() {

@@ -93,9 +93,8 @@ func (o options) chosenJobs(all []job) []job {
 
 // makeWorkTemplate builds the template "work", and returns its files.
 func (r *rig) makeWorkTemplate(ctx context.Context) tarball.Opener {
-	files, image := ociimage.File(bench.Script(ctx, "scripts/image.sh", workPackages)), r.image+"-work"
-	push(ctx, image, files)
-	r.buildTemplate(ctx, client.FromImageRequest{SourceImageRef: image, Alias: "work", WritableLayerSize: "1Gi"})
+	files := ociimage.File(bench.Script(ctx, "scripts/image.sh", workPackages))
+	r.makeTemplateOf(ctx, "work", files)
 	return files
 }
 
@@ -107,8 +106,8 @@ func measureWork(ctx context.Context, r *rig) {
 	ours := r.inSandbox(r.add(ctx, client.SandboxCreateRequest{TemplateID: "work"}))
 	// The containers must end before the rig, which holds their files.
 	bench.Check(bench.Try("compare", func() {
-		runc := r.container(ctx, root, []string{"runc"}, "/bin/sleep", "infinity").place()
-		runsc := r.container(ctx, root, []string{r.stockRunsc(), "--network=none", "--ignore-cgroups"}, "/bin/sleep", "infinity").place()
+		runc := r.container(ctx, root, []string{"runc"}, nil, "/bin/sleep", "infinity").place()
+		runsc := r.container(ctx, root, []string{r.stockRunsc(), "--network=none", "--ignore-cgroups"}, nil, "/bin/sleep", "infinity").place()
 		r.compare(ctx, chosen, []place{onHost("chroot", "chroot", root), ours, runc, runsc})
 	}))
 }
