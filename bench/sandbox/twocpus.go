@@ -106,7 +106,7 @@ func settledCPU(ctx context.Context) time.Duration {
 
 func machineCPU() time.Duration {
 	const tick = 10 * time.Millisecond
-	var user, nice, system, idle, iowait, irq, softirq time.Duration
+	var user, nice, system, idle, iowait, irq, softirq int64
 	bench.Must(fmt.Sscanf(string(bench.Must(os.ReadFile("/proc/stat"))), "cpu %d %d %d %d %d %d %d", &user, &nice, &system, &idle, &iowait, &irq, &softirq))
-	return (user + nice + system + irq + softirq) * tick
+	return time.Duration(user+nice+system+irq+softirq) * tick
 }
