@@ -53,6 +53,7 @@ class PaddockEnvironment(BaseEnvironment):
 
     _client: AsyncClient | None = None
     _lease: Lease | None = None
+    _stopped_by = ""
     _failure: PaddockError | None = None
 
     @staticmethod
@@ -114,8 +115,9 @@ class PaddockEnvironment(BaseEnvironment):
                 self._lease, self._containers[MAIN_SERVICE_NAME] = await single.start(
                     self._client, source, size, args=_IDLE, env=env, network=network, labels=labels, rebuild=force_build
                 )
-        except BuildError as error:
-            if error.code != "build_step_failed":
+        except PaddockError as error:
+            self._stopped_by = f": {error}"  # Harbor prints the error of its next call last
+            if not isinstance(error, BuildError) or error.code != "build_step_failed":
                 raise
             raise SandboxBuildFailedError(str(error)) from error  # Harbor does not retry this one
         await self._upload_environment_dir_after_start()
@@ -151,7 +153,7 @@ class PaddockEnvironment(BaseEnvironment):
 
     def _container(self, service: str | None = None) -> Container:
         if not self._containers:
-            raise RuntimeError("the environment is not running")
+            raise RuntimeError(f"the environment is not running{self._stopped_by}")
         if (name := service or MAIN_SERVICE_NAME) not in self._containers:
             raise ServiceOperationsUnsupportedError(f"the task has no service {name!r}")
         return self._containers[name]
