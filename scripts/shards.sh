@@ -12,7 +12,9 @@ table=test/shards.txt state=.cache/shards
 # These would narrow or change a shard, which would still count as passed.
 unset MAKEFLAGS MAKELEVEL PKG SPEC ONLY ROLES IMAGE ARCH RACE UPDATE TEST_TIER TEST_MYSQL MODEL_SEED MODEL_HISTORIES BIN PADDOCK_DIST TEST_DESKTOP_IMAGE
 
-rows() { grep -vE '^(#|$)' $table; }
+# rows prints "NAME SUITE SETUP SELECTION".
+rows() { awk '!/^(#|$)/ { $2 = ""; print }' $table; }
+minutes() { awk -v name="$1" '$1 == name { print $2; exit }' $table; }
 names() { rows | awk '{ print $1 }'; }
 
 # tests prints "SHARD SUITE DIRECTORY:TEST", with the shard "-" if none matches.
@@ -49,7 +51,10 @@ check() {
 	problems=$(
 		awk '$1 == "-" { print $3, "is in no shard of the suite", $2 }' <<<"$assigned"
 		names | sort | uniq -d | sed 's/.*/shard & is listed twice/'
-		for name in $(names); do start "$name" --dry-run 2>&1 >/dev/null || echo "shard $name cannot start"; done
+		for name in $(names); do
+			[[ $(minutes "$name") =~ ^([0-9]+|\?)$ ]] || echo "shard $name lacks its minutes"
+			start "$name" --dry-run 2>&1 >/dev/null || echo "shard $name cannot start"
+		done
 	)
 	[ -z "$problems" ] || die "fix $table:"$'\n'"$problems"
 }
@@ -103,7 +108,7 @@ run() {
 		at=$(revision)
 		assigned=$(tests)
 		began=$SECONDS result=passed
-		say "shard $name ($((++count)) of ${#chosen[@]}) on $at with TEST_SEED=$TEST_SEED"
+		say "shard $name ($((++count)) of ${#chosen[@]}, about $(minutes "$name") min) on $at with TEST_SEED=$TEST_SEED"
 		# tee outlives Ctrl-C, so that a shard can print while it cleans up.
 		start "$name" </dev/null 2>&1 | tee -i "$state/$name.log" || { result=failed && failed+=("$name"); }
 		echo "$name $result $at $TEST_SEED $(((SECONDS - began + 59) / 60)) $(date -u +%F)" >>$state/results

@@ -18,7 +18,7 @@ func newCheckout(t *testing.T, table string) checkout {
 	t.Parallel()
 	c := checkout{&system{t, t.TempDir()}}
 	must(t, os.CopyFS(c.path("scripts"), os.DirFS("../../scripts")))
-	write(t, c.path("test/shards.txt"), table+"\nrace race test .\n")
+	write(t, c.path("test/shards.txt"), table+"\nrace 9 race test .\n")
 	write(t, c.path("p/p_test.go"), "package p\n")
 	write(t, c.path(".gitignore"), "/.*\n")
 	write(t, c.path("Makefile"), `build:
@@ -72,12 +72,12 @@ func (c checkout) addTests(dir string, functions ...string) {
 
 const (
 	runShards   = "scripts/shards.sh run"
-	threeShards = "a make - a\nb make - b\nc make - c"
+	threeShards = "a 3 make - a\nb 1 make - b\nc ? make - c"
 )
 
 func TestShardsContinueAfterAFailure(t *testing.T) {
 	c := newCheckout(t, threeShards).withoutSetup()
-	c.runs("abc", false, "touch .fail-b; PKG=./narrow TEST_SEED=7 "+runShards, "ran a with 7", "SHARD='b' TEST_SEED=7")
+	c.runs("abc", false, "touch .fail-b; PKG=./narrow TEST_SEED=7 "+runShards, `shard a \(1 of 4, about 3 min\)`, "ran a with 7", "SHARD='b' TEST_SEED=7")
 	c.expect(true, "scripts/shards.sh status", `^a +passed +[0-9a-f]{8}\+\w+ +7 `, `^b +failed +- `)
 	c.runs("b", true, "rm .fail-b; "+runShards)
 	c.runs("", true, runShards, "every shard has passed")
@@ -109,7 +109,7 @@ func TestShardSelectionAndSeeds(t *testing.T) {
 }
 
 func TestShardsRunTheirOwnTests(t *testing.T) {
-	c := newCheckout(t, "one long test,builds p:\nrest long test .\nfuzz fuzz test .").withoutSetup()
+	c := newCheckout(t, "one 1 long test,builds p:\nrest 1 long test .\nfuzz 1 fuzz test .").withoutSetup()
 	c.addTests("p", "func TestLong(t *testing#T) { tier#Long(t) }", "func TestQuick(t *testing#T) {}")
 	c.addTests("q", "func TestA(t *testing#T) {}", "func TestB(t *testing#T) {}", "func helper(t *testing#T) { tier#Long(t) }",
 		"func FuzzBroken(f *testing#F) {}", "func FuzzGood(f *testing#F) {}")
@@ -124,9 +124,9 @@ func TestShardCheckNamesEachProblem(t *testing.T) {
 	c := newCheckout(t, threeShards)
 	c.runs("", true, "scripts/shards.sh check")
 	c.addTests("p", "func TestLong(t *testing#T) { tier#Long(t) }", "func FuzzNew(f *testing#F) {}")
-	write(t, c.path("test/shards.txt"), "a make - a\na make - b\ntarget make - typo\nlevel race typo .\nempty long test moved\n")
+	write(t, c.path("test/shards.txt"), "a 1 make - a\na 1 make - b\ntarget 1 make - typo\nlevel 1 race typo .\nempty 1 long test moved\nuntimed make - a\n")
 	c.runs("", false, "scripts/shards.sh check", "p:TestLong is in no shard", "p:FuzzNew is in no shard", "shard a is listed twice",
-		"shard target cannot start", "shard level cannot start", "shard empty selects no test")
+		"shard target cannot start", "shard level cannot start", "shard empty selects no test", "shard untimed lacks its minutes")
 }
 
 func TestOnlyTheDemoLeavesOutTheOlderRuntime(t *testing.T) {
