@@ -7049,6 +7049,9 @@ components:
         finalized:
           description: Lets the host write formats that version 0.3.0 cannot read.
           type: boolean
+        without_0_4_0:
+          description: Does the same for version 0.4.0, which can no longer return.
+          type: boolean
       required:
         - requestID
         - ret
@@ -7208,6 +7211,9 @@ components:
           format: int64
         finalized:
           description: Lets the host write formats that version 0.3.0 cannot read.
+          type: boolean
+        without_0_4_0:
+          description: Does the same for version 0.4.0, which can no longer return.
           type: boolean
       required:
         - requestID

@@ -45,7 +45,8 @@ func (svc *Service) compareMark(ctx context.Context, tx *store.Tx, id host.ID, f
 	if suspension == nil {
 		svc.suspended.Delete(id)
 		answer.Mark = host.Mark(next)
-		answer.Finalized, err = installdb.Finalized(ctx, tx, installdb.Format4)
+		own, err := installdb.Get(ctx, tx)
+		answer.Finalized, answer.Without040 = own.Format >= installdb.Format4, own.FinalizedStep >= installdb.StepCounters
 		return answer, err
 	}
 	if logged, _ := svc.suspended.Swap(id, problem); logged != problem {

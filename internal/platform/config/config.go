@@ -213,7 +213,7 @@ type MicroVM struct {
 type Warm struct {
 	MaxPerTemplate int `yaml:"max_per_template" env:"PADDOCK_WARM_MAX_PER_TEMPLATE" doc:"maximum number of warm sandboxes per template; a pool starts with the template's first create and grows with the create rate; 0: disable warm pools and standby runtimes"`
 	MinPerTemplate int `yaml:"min_per_template" env:"PADDOCK_WARM_MIN_PER_TEMPLATE" doc:"minimum number of warm sandboxes for a template that had a create in the last hour"`
-	MaxTotal       int `yaml:"max_total" env:"PADDOCK_WARM_MAX_TOTAL" doc:"maximum number of warm sandboxes across all templates; standby runtimes for forks use the places that remain"`
+	MaxTotal       int `yaml:"max_total" env:"PADDOCK_WARM_MAX_TOTAL" doc:"maximum number of warm sandboxes across all templates; standby runtimes for forks and wake-ups use the places that remain"`
 	MemoryMiB      int `yaml:"memory_mib" env:"PADDOCK_WARM_MEMORY_MIB" doc:"memory limit for all warm sandboxes together, in MiB; they are evicted when a create needs the memory"`
 
 	Templates           []string `yaml:"templates" env:"PADDOCK_WARM_TEMPLATES" doc:"minimum pool sizes by template alias or id, such as python=8; these apply regardless of demand and may exceed max_per_template"`

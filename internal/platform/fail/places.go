@@ -54,6 +54,7 @@ var names = []string{
 	"cubelet.pause.released",
 	"cubelet.pause.releasing",
 	"cubelet.release.killing",
+	"cubelet.resume.standby",
 	"cubelet.rollback.given",
 	"cubelet.rollback.journal",
 	"cubelet.rollback.kept",

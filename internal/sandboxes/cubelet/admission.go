@@ -99,7 +99,7 @@ func sameRequest(a, b journal.Entry) bool {
 
 // admitNextLocked admits the next generation of s, which has saved state, and returns its new
 // runner with a full reservation. The status of s does not change.
-func (c *Cubelet) admitNextLocked(s *Runner, phase journal.Phase, generation int64, hostGuest bool) (*Runner, error) {
+func (c *Cubelet) admitNextLocked(s *Runner, phase journal.Phase, generation int64, filesOnly, hostGuest bool) (*Runner, error) {
 	if err := s.checkReleasedLocked(); err != nil {
 		return nil, err
 	}
@@ -118,13 +118,20 @@ func (c *Cubelet) admitNextLocked(s *Runner, phase journal.Phase, generation int
 			return nil, err
 		}
 	}
-	nw, err := c.reserveNetworkLocked(e.ID)
-	if err != nil {
+	var w *Runner
+	if phase == journal.Resuming && !filesOnly {
+		w = c.warm.takeForResumeLocked(e)
+	}
+	var err error
+	if e.Runtime = ""; w != nil {
+		e.Runtime, e.Network, e.Guest = w.id, w.status.Network, w.status.Guest
+	} else if e.Network, err = c.reserveNetworkLocked(e.ID); err != nil {
 		return nil, err
 	}
-	e.Network, e.Released, e.Kernel, e.Steps, e.Phase, e.Generation, e.Failed = nw, false, runtime.Process{}, nil, phase, generation, nil
+	e.Released, e.Kernel, e.Steps, e.Phase, e.Generation, e.Failed = false, runtime.Process{}, nil, phase, generation, nil
 	e.HostGuest, e.Reason = hostGuest, ""
 	n := c.newRunner(e, s.state)
+	n.warm, n.filesOnly = w, filesOnly
 	if phase == journal.Resuming {
 		n.stepLocked(onResume)
 	}

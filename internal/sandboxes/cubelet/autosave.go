@@ -21,7 +21,7 @@ func (c *Cubelet) autosave(ctx context.Context, s *Runner) error {
 
 // writeAutosave also calls whileFrozen, after the files are read. The caller holds s.opMu.
 func (c *Cubelet) writeAutosave(ctx context.Context, s *Runner, whileFrozen func() error) error {
-	if growth := s.measure() - c.saved.AutosaveBytes(s.box.ID); growth > 0 {
+	if growth := s.measure() - c.saved.AutosaveBytes(s.boxID); growth > 0 {
 		if err := c.cache.makeSpare(ctx, s, whileAwake, growth); err != nil {
 			return err
 		}
@@ -42,5 +42,5 @@ func (c *Cubelet) writeAutosave(ctx context.Context, s *Runner, whileFrozen func
 		c.pauseIfDamaged(s, err)
 		return err
 	}
-	return c.saved.ReplaceAutosave(s.box.ID, save, func() error { return s.thaw(ctx) })
+	return c.saved.ReplaceAutosave(s.boxID, save, func() error { return s.thaw(ctx) })
 }

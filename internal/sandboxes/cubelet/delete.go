@@ -65,7 +65,7 @@ func (s *Runner) remove() {
 		if err := s.release(ctx); err != nil {
 			return err
 		}
-		return s.env.journal.Remove(s.box.ID)
+		return s.env.journal.Remove(s.boxID)
 	})
 	if !ok {
 		return
@@ -104,6 +104,20 @@ func (s *Runner) retry(msg string, do func(context.Context) error) bool {
 func (s *Runner) release(ctx context.Context) error {
 	s.opMu.Lock()
 	defer s.opMu.Unlock()
+	if err := s.releaseRuntime(ctx); err != nil {
+		return err
+	}
+	s.ledger.Lock()
+	defer s.ledger.Unlock()
+	if s.reserved {
+		s.reserved = false
+		s.ledger.bumpRevisionLocked()
+	}
+	return nil
+}
+
+// releaseRuntime is release without the reservation. The caller holds s.opMu.
+func (s *Runner) releaseRuntime(ctx context.Context) error {
 	s.guest.Close()
 	s.env.cores.Forget(s.box.ID)
 	if s.can.Machine && len(s.spec.Volumes) > 0 { // a small limit would slow down their flush
@@ -128,26 +142,20 @@ func (s *Runner) release(ctx context.Context) error {
 	var parts errgroup.Group
 	parts.Go(func() error { return s.releaseNetwork(ctx) })
 	parts.Go(func() error {
-		return errors.Join(os.RemoveAll(filepath.Join(s.boxDir(), "runtime")), os.RemoveAll(s.guestDir()), os.RemoveAll(s.env.saved.Origin(s.box.ID)))
+		return errors.Join(os.RemoveAll(filepath.Join(s.boxDir(), "runtime")), os.RemoveAll(s.guestDir()), os.RemoveAll(s.env.saved.Origin(s.boxID)))
 	})
-	parts.Go(func() error { return os.RemoveAll(s.env.saved.LastPause(s.box.ID)) })
-	parts.Go(func() error { return s.env.saved.RemoveAutosave(s.box.ID) })
+	parts.Go(func() error { return os.RemoveAll(s.env.saved.LastPause(s.boxID)) })
+	parts.Go(func() error { return s.env.saved.RemoveAutosave(s.boxID) })
+	if s.box.ID != s.boxID { // a resume may have failed before it emptied its standby's directory
+		parts.Go(func() error { return s.env.journal.Remove(s.box.ID) })
+	}
 	var err error
 	if s.mounted {
 		if err = s.env.mounts.Release(s.spec.ArtifactID); err == nil {
 			s.mounted = false
 		}
 	}
-	if err := errors.Join(err, s.releaseVersions(), parts.Wait()); err != nil {
-		return err
-	}
-	s.ledger.Lock()
-	defer s.ledger.Unlock()
-	if s.reserved {
-		s.reserved = false
-		s.ledger.bumpRevisionLocked()
-	}
-	return nil
+	return errors.Join(err, s.releaseVersions(), parts.Wait())
 }
 
 // releaseNetwork destroys the network of s at most once, because another sandbox may take the

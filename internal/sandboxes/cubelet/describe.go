@@ -43,7 +43,7 @@ func (s *Runner) Describe() *hostpb.Sandbox {
 		m.VolumeIds = append(m.VolumeIds, v.ID)
 	}
 	if s.env.saved.Autosaves && s.state == running {
-		if at := s.env.saved.AutosavedAt(s.box.ID); !at.IsZero() {
+		if at := s.env.saved.AutosavedAt(s.boxID); !at.IsZero() {
 			m.AutosavedAt = timestamppb.New(at)
 		}
 	}
@@ -133,7 +133,7 @@ func (s *Runner) stat(ctx context.Context) *hostpb.SandboxStats {
 	s.ledger.Lock()
 	e, reserved := s.entry(), s.reserved
 	// A start in progress changes these fields, so work on a copy.
-	s = &Runner{immutable: s.immutable, guarded: guarded{status: s.status}, startup: startup{box: runtime.Sandbox{ID: s.box.ID, Dir: s.box.Dir}, group: s.group}}
+	s = &Runner{immutable: s.immutable, guarded: guarded{status: s.status}, startup: startup{boxID: s.boxID, box: runtime.Sandbox{ID: s.box.ID, Dir: s.box.Dir}, group: s.group}}
 	s.ledger.Unlock()
 	m := &hostpb.SandboxStats{
 		SandboxId: e.ID, At: timestamppb.New(time.Now()), MemLimitBytes: e.Resources.MemBytes, MilliCpuLimit: e.Resources.MilliCPU, DiskLimitBytes: e.Writable,

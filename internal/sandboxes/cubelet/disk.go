@@ -69,8 +69,8 @@ func (c *Cubelet) unstall(ctx context.Context) {
 		}
 		if e, current, _ := s.observe(); current == running {
 			ctx, cancel := context.WithTimeout(ctx, supervisorTimeout)
-			before := d.Stalled(e.BoxID())
-			if d.Unstall(ctx, e.BoxID()); before == nil && d.Stalled(e.BoxID()) != nil {
+			before := d.Stalled(e.RuntimeID())
+			if d.Unstall(ctx, e.RuntimeID()); before == nil && d.Stalled(e.RuntimeID()) != nil {
 				c.log.ErrorContext(ctx, "a sandbox is stopped until the disk has room for its writes", slog.String("sandbox_id", s.id))
 			}
 			cancel()

@@ -132,7 +132,10 @@ func (c *Cubelet) HoldOperations(id string) (release func()) {
 }
 
 // SetFinalized stands in for the response of a master.
-func (c *Cubelet) SetFinalized(is bool) { c.finalized.Store(is) }
+func (c *Cubelet) SetFinalized(is bool) {
+	c.finalized.Store(is)
+	c.namesRuntimes.Store(is)
+}
 
 // HoldVerification delays the background verification of resumed sandboxes.
 func (c *Cubelet) HoldVerification() (release func()) {

@@ -95,7 +95,7 @@ func (c *Cubelet) exportLayer(ctx context.Context, sandboxID, snapshotID, path s
 	case replaced:
 		return "", fault.New(fault.SandboxGone, "sandbox %s has moved to a newer generation or is being deleted", s.id)
 	case current == paused:
-		err = savedstate.Link(c.saved.Source(s.box.ID, e.Saved).LayerPath(), path)
+		err = savedstate.Link(c.saved.Source(s.boxID, e.Saved).LayerPath(), path)
 	case current != running:
 		return "", fault.New(fault.SandboxNotReady, "sandbox %s is %s %s", s.id, current, s.reason)
 	case !s.can.SavesFiles:

@@ -140,12 +140,12 @@ func (l *ledger) reportIdleLocked() map[string]int64 {
 // keepLastPause keeps the state that s wakes from for backups, unless its origin does, or that would take
 // reserved disk space. The caller holds s.opMu.
 func (s *Runner) keepLastPause() {
-	_ = os.RemoveAll(s.env.saved.LastPause(s.box.ID)) // backups ignore what remains
-	if s.spec.IdlePause <= 0 || len(s.spec.Volumes) > 0 || s.filesOnly || s.env.saved.HasOwnOrigin(s.box.ID) {
+	_ = os.RemoveAll(s.env.saved.LastPause(s.boxID)) // backups ignore what remains
+	if s.spec.IdlePause <= 0 || len(s.spec.Volumes) > 0 || s.filesOnly || s.env.saved.HasOwnOrigin(s.boxID) {
 		return
 	}
 	if s.ledger.checkSpare(s, whileAwake, s.status.Saved.Bytes) == nil {
-		_ = s.env.saved.LinkLastPause(s.box.ID, s.status.Saved, s.status.Kernel) // a backup reports that it is missing
+		_ = s.env.saved.LinkLastPause(s.boxID, s.status.Saved, s.status.Kernel) // a backup reports that it is missing
 	}
 }
 

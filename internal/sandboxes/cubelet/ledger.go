@@ -125,11 +125,11 @@ func (l *ledger) creatingLocked() (n int64) {
 	return n
 }
 
-// bootingLocked reports whether a create is booting. One that only waits for its readiness probe
-// does not count.
+// bootingLocked reports whether a create, or a resume in a standby, is booting. One that only waits for
+// its readiness probe does not count.
 func (l *ledger) bootingLocked() bool {
 	for _, s := range l.sandboxes {
-		if s.state == starting && !s.guestReady {
+		if inStandby := s.status.Phase == journal.Resuming && s.status.Runtime != ""; (s.state == starting || inStandby) && !s.guestReady {
 			return true
 		}
 	}
@@ -192,7 +192,7 @@ func (l *ledger) inUse() (ids map[string]bool, nets []network.Network) {
 	ids = map[string]bool{}
 	for _, s := range l.sandboxes {
 		if s.reserved {
-			ids[s.box.ID] = true
+			ids[s.boxID], ids[s.box.ID] = true, true
 			nets = append(nets, s.status.Network)
 		}
 	}

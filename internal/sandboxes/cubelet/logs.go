@@ -24,6 +24,11 @@ func (c *Cubelet) ReadLogs(ctx context.Context, id string, tail int, follow bool
 	if tail < 0 {
 		return fault.New(fault.InvalidInput, "logs of sandbox %s: the number of lines must not be negative, got %d", id, tail)
 	}
+	if e, current, _ := s.observe(); follow && current == resuming && e.Runtime != "" { // the standby's file replaces the log
+		if err := waitFor(ctx, s.started); err != nil {
+			return fault.Wrap(fault.Cancelled, err, "logs of sandbox %s", id)
+		}
+	}
 	exit := s.startExit(ctx) // query first, so that the guest's exit line is in the file
 	c.ledger.Lock()
 	path := s.box.Log

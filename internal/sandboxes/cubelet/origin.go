@@ -91,6 +91,7 @@ func (c *Cubelet) applyMark(ctx context.Context, answer roleapi.HostMarkAnswer) 
 			_ = os.WriteFile(path, nil, 0o600) // without it, the first saves after a restart are only larger
 		}
 	}
+	c.namesRuntimes.Store(answer.Without040)
 	o := &c.origin
 	if answer.Suspended != "" && answer.Suspended != o.suspended {
 		c.log.WarnContext(ctx, "the master's database does not match this host", slog.String("error", answer.Suspended))

@@ -78,7 +78,7 @@ func (s *Runner) saveAndPause(ctx context.Context, generation int64, withMemory 
 		writer.Packing.Damaged = damaged
 	}
 	writer.MemoryLost = func() bool { return s.endedOnDamage() || s.crashed() }
-	saved, err := writer.Save(ctx, s.env.dir, s.env.saved.Path(s.box.ID, generation), withMemory)
+	saved, err := writer.Save(ctx, s.env.dir, s.env.saved.Path(s.boxID, generation), withMemory)
 	if err == nil {
 		err = s.checkSavedMemory(saved)
 	}
@@ -117,7 +117,7 @@ func (s *Runner) revertToRunning(ctx context.Context, generation int64, cause er
 			s.status.Phase, s.status.Saved, s.status.Failed = "", nil, journal.NewFailure(generation, cause)
 		})
 	}
-	errs = append(errs, err, s.thaw(ctx), s.env.saved.Prune(s.box.ID, ""))
+	errs = append(errs, err, s.thaw(ctx), s.env.saved.Prune(s.boxID, ""))
 	s.ledger.Lock()
 	if !s.removingLocked() {
 		s.stepLocked(onReverted)
@@ -177,7 +177,7 @@ func (s *Runner) checkReleasedLocked() error {
 
 // pruneSaved removes the saved states of s other than keep. A failure only costs disk space.
 func (s *Runner) pruneSaved(ctx context.Context, keep string) {
-	if err := s.env.saved.Prune(s.box.ID, keep); err != nil {
+	if err := s.env.saved.Prune(s.boxID, keep); err != nil {
 		s.env.log.WarnContext(ctx, "failed to remove old saved state; the next transition will retry", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
 }

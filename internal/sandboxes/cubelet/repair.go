@@ -22,7 +22,7 @@ func (in *install) admitRepairLocked() (work bool, _ error) {
 	} else if s, err := in.pausedLocked(); err != nil {
 		return false, err
 	} else {
-		in.damaged = c.saved.Source(s.box.ID, s.status.Saved)
+		in.damaged = c.saved.Source(s.boxID, s.status.Saved)
 	}
 	for f, index := range in.state.EachFile() {
 		if in.paths[f] != "" {

@@ -23,10 +23,8 @@ func (c *Cubelet) Resume(ctx context.Context, id string, generation int64, files
 		s, t, owner, err := c.ledger.requestTransitionLocked(id, journal.Resuming, generation, paused)
 		var n *Runner
 		if err == nil && owner && s.state == paused {
-			if n, err = c.admitNextLocked(s, journal.Resuming, generation, hostGuest); err != nil {
+			if n, err = c.admitNextLocked(s, journal.Resuming, generation, filesOnly, hostGuest); err != nil {
 				c.ledger.cancelTransitionLocked(s, t)
-			} else {
-				n.filesOnly = filesOnly
 			}
 		}
 		c.ledger.Unlock()
@@ -78,9 +76,13 @@ func (s *Runner) resume(ctx context.Context, n *Runner, code *fault.Code) error 
 
 // restore boots s from its saved state. The caller holds s.opMu.
 func (s *Runner) restore(ctx context.Context) error {
-	s.source = s.env.saved.Source(s.box.ID, s.status.Saved)
+	s.source = s.env.saved.Source(s.boxID, s.status.Saved)
 	s.source.Memory = s.source.Memory && !s.filesOnly
-	if err := s.boot(ctx); err != nil {
+	boot := s.boot
+	if s.warm != nil {
+		boot = s.resumeInStandby
+	}
+	if err := boot(ctx); err != nil {
 		return err
 	}
 	if err := s.initGuest(ctx); err != nil {
@@ -100,7 +102,7 @@ func (s *Runner) revertToPaused(ctx context.Context, n *Runner, cause error) err
 	s.ledger.Lock()
 	e := s.entry() // n may have cleared its saved state
 	e.Generation, e.Failed, e.Phase = n.status.Generation, journal.NewFailure(n.status.Generation, cause), journal.Paused
-	e.Network, e.Released, e.Kernel = n.status.Network, n.status.Released, n.status.Kernel
+	e.Runtime, e.Network, e.Released, e.Kernel = n.status.Runtime, n.status.Network, n.status.Released, n.status.Kernel
 	n.status = e.Status
 	s.ledger.Unlock()
 	n.retry("failed to release the resources of a failed resume", func(ctx context.Context) error {

@@ -87,7 +87,7 @@ func (c *Cubelet) rollBack(ctx context.Context, s *Runner, snap *statestore.Snap
 	var n *Runner
 	s.reserved = false
 	if err == nil {
-		n, err = c.admitNextLocked(s, journal.RollingBack, s.status.Generation, hostGuest)
+		n, err = c.admitNextLocked(s, journal.RollingBack, s.status.Generation, false, hostGuest)
 	}
 	if err != nil {
 		err = fault.Wrap(fault.RollbackFailed, err, "sandbox %s is paused with the state of snapshot %s", s.id, snap.ID)
@@ -116,7 +116,7 @@ func (s *Runner) installSnapshot(ctx context.Context, snap *statestore.Snapshot)
 	if err := point(ctx, "cubelet.rollback.journal"); err != nil {
 		return err
 	}
-	saved, err := s.env.saved.Install(s.box.ID, s.status.Generation, snap)
+	saved, err := s.env.saved.Install(s.boxID, s.status.Generation, snap)
 	if err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "saved state of sandbox %s", s.id)
 	}

@@ -91,10 +91,11 @@ type guarded struct {
 // shared. A start that replaces box, group or guest also holds the ledger's lock. The fields do not change
 // while the sandbox runs.
 type startup struct {
+	boxID     string // names the directory; box.ID names the runtime
 	box       runtime.Sandbox
 	group     *cgroup.Group
 	guest     *guestclient.Client
-	warm      *Runner            // the warm sandbox to claim, until claimWarm takes it
+	warm      *Runner            // the warm sandbox or standby to claim, until the start takes it
 	source    *statestore.Source // nil: start from the template
 	filesOnly bool               // resume without the memory image
 	mounted   bool               // holds a reference to the template's mount, until release
@@ -121,7 +122,7 @@ func (env *environment) newRunner(e journal.Entry, from state) *Runner {
 			started: make(chan struct{}), removed: make(chan struct{}),
 		},
 		guarded: guarded{status: e.Status, state: from, steps: map[string]time.Duration{}, reserved: true, abort: func(error) {}},
-		startup: startup{group: env.cgroups.Group(e.BoxID()), guest: guestclient.New(e.Network.IP, e.AccessToken)},
+		startup: startup{boxID: e.BoxID(), group: env.cgroups.Group(e.RuntimeID()), guest: guestclient.New(e.Network.IP, e.AccessToken)},
 	}
 	s.box = env.runtimeSandbox(e, s.group)
 	s.alive, s.cancelAlive = context.WithCancel(context.Background())
@@ -129,7 +130,7 @@ func (env *environment) newRunner(e journal.Entry, from state) *Runner {
 }
 
 // boxDir returns the directory with the journal entry, log and saved state of s.
-func (s *Runner) boxDir() string { return s.env.journal.Path(s.box.ID) }
+func (s *Runner) boxDir() string { return s.env.journal.Path(s.boxID) }
 
 // runtimeSandbox returns the runtime's configuration for e.
 func (env *environment) runtimeSandbox(e journal.Entry, group *cgroup.Group) runtime.Sandbox {
@@ -141,7 +142,7 @@ func (env *environment) runtimeSandbox(e journal.Entry, group *cgroup.Group) run
 	}
 	return runtime.Sandbox{
 		Privileges: privileges,
-		ID:         e.BoxID(), Dir: filepath.Join(dir, "runtime"), NetNS: e.Network.Path(), WritableBytes: e.Writable, Hostname: e.Hostname,
+		ID:         e.RuntimeID(), Dir: filepath.Join(dir, "runtime"), NetNS: e.Network.Path(), WritableBytes: e.Writable, Hostname: e.Hostname,
 		Args: []string{guestPath}, Env: vars, IdlePort: guestclient.GuestPort,
 		Log: filepath.Join(dir, "log"), Files: env.rootFiles(e), Join: group.Command, OpenFiles: e.OpenFiles,
 		Image: env.images.Path(e.ArtifactID), MemBytes: e.Resources.MemBytes, MilliCPU: e.Resources.MilliCPU, PIDs: maxPIDs, ShmBytes: e.Shm,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 )
 
@@ -100,13 +101,19 @@ func (s *Runner) discardWarm(ctx context.Context, w *Runner) error {
 	if err != nil {
 		return fault.Wrap(fault.InsufficientCapacity, err, "network of sandbox %s", s.id)
 	}
+	s.prepareColdStart("", nw)
+	return errColdStart
+}
+
+// prepareColdStart gives s another box and network, and no runtime.
+func (s *Runner) prepareColdStart(box string, nw network.Network) {
 	s.ledger.Lock()
 	defer s.ledger.Unlock()
-	s.status.Box, s.status.Network, s.status.Kernel = "", nw, runtime.Process{}
-	s.group = s.env.cgroups.Group(s.id)
+	s.status.Box, s.status.Runtime, s.status.Network, s.status.Released, s.status.Kernel = box, "", nw, false, runtime.Process{}
+	s.boxID = s.entry().BoxID()
+	s.group = s.env.cgroups.Group(s.boxID)
 	s.guest = guestclient.New(nw.IP, s.status.AccessToken)
 	s.box = s.env.runtimeSandbox(s.entry(), s.group)
-	return errColdStart
 }
 
 // errColdStart means that a claim failed and the sandbox needs a new runtime.

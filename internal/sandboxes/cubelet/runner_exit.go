@@ -71,7 +71,7 @@ func (s *Runner) pauseWithAutosave(reason string) (done bool) {
 		s.opMu.Lock()
 		defer s.opMu.Unlock()
 		s.ledger.Lock()
-		if s.state != running || s.env.saved.AutosavedAt(s.box.ID).IsZero() && !s.env.saved.HasOwnOrigin(s.box.ID) {
+		if s.state != running || s.env.saved.AutosavedAt(s.boxID).IsZero() && !s.env.saved.HasOwnOrigin(s.boxID) {
 			s.ledger.Unlock()
 			return nil
 		}

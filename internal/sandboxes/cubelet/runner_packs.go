@@ -25,7 +25,7 @@ const verifyDelay = time.Second
 func (s *Runner) incrementalWriter(ctx context.Context) statestore.Writer {
 	w := s.stateWriter()
 	if s.env.finalized.Load() && s.driver.CanExport(ctx, s.box.ID) {
-		w.Packing = s.env.saved.Packing(s.box.ID, s.ledger.snapshots.Latest(s.id)...)
+		w.Packing = s.env.saved.Packing(s.boxID, s.ledger.snapshots.Latest(s.id)...)
 	}
 	return w
 }
@@ -36,10 +36,10 @@ func (s *Runner) imageToRestore() (dir string, share bool) {
 	if share = s.mayShare(packed); !share || !packed {
 		return s.source.MemoryPath(), share
 	}
-	if s.env.saved.LinkOrigin(s.box.ID, s.source.Path, s.status.Saved) != nil { // a file may have too many links
+	if s.env.saved.LinkOrigin(s.boxID, s.source.Path, s.status.Saved) != nil { // a file may have too many links
 		return s.source.MemoryPath(), false
 	}
-	return filepath.Join(s.env.saved.Origin(s.box.ID), savedstate.MemoryDir), true
+	return filepath.Join(s.env.saved.Origin(s.boxID), savedstate.MemoryDir), true
 }
 
 // startFromPacks starts box with a layer that is derived from the area in box.Layer. Only a resume

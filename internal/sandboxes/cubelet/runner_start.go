@@ -290,13 +290,13 @@ func (s *Runner) activate(ctx context.Context) error {
 		}
 	}
 	s.update(func() { s.status.Steps = maps.Clone(s.steps) })
-	if err := s.env.saved.SeedAutosave(s.box.ID, s.source); err != nil {
+	if err := s.env.saved.SeedAutosave(s.boxID, s.source); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "autosave of sandbox %s", s.id)
 	}
 	if err := s.timed(ctx, "confirm", func() error { return s.record() }); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
 	}
-	s.env.syncSoon(s.box.ID)
+	s.env.syncSoon(s.boxID)
 	return point(ctx, "cubelet.create.confirm")
 }
 

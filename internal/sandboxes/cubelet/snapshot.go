@@ -92,7 +92,7 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Runner, snap *statestore
 	case replaced:
 		return saved, fault.New(fault.SandboxGone, "sandbox %s has moved to a newer generation or is being deleted", s.id)
 	case current == paused:
-		return snap.Link(c.saved.Source(s.box.ID, e.Saved).Path, *e.Saved)
+		return snap.Link(c.saved.Source(s.boxID, e.Saved).Path, *e.Saved)
 	case current != running:
 		return saved, fault.New(fault.SandboxNotReady, "sandbox %s is %s", s.id, current)
 	}

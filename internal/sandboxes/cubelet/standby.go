@@ -9,9 +9,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 )
 
-// A standby is a member of the warm pool for creates that restore a memory image. It has a cgroup, a
+// A standby is a member of the warm pool for starts that restore a memory image. It has a cgroup, a
 // network without egress and a runtime, but has never run a program, so it holds nothing of any tenant.
-// It serves one create, whose name, limits and policy it gets before the image is loaded.
+// It serves one start, whose name, limits and policy it gets before the image is loaded.
 
 // standbysFor returns the pool of standbys for memory of e that needs a guest, and their runtime's version.
 // That is "" if there can be none. A standby has either the template's guest or the current one.
@@ -59,14 +59,18 @@ func (p *warmPool) expectClonesLocked(parent journal.Entry, n int) {
 
 // restoreIntoStandby restores the memory image of s into the standby w, which s has taken over.
 func (s *Runner) restoreIntoStandby(ctx context.Context, w *Runner) error {
+	if err := s.assignStandby(ctx, w); err != nil {
+		return err
+	}
+	return s.runRuntime(ctx)
+}
+
+func (s *Runner) assignStandby(ctx context.Context, w *Runner) error {
 	if w.status.Guest != s.source.Guest {
 		return errors.New("the standby has another guest")
 	}
 	s.box.RootFS, s.box.ExecDir, s.box.TmpDir = w.box.RootFS, w.box.ExecDir, w.box.TmpDir
-	if err := s.takeOver(ctx, w.status.Kernel, func(ctx context.Context) error { return s.driver.Assign(ctx, s.box) }); err != nil {
-		return err
-	}
-	return s.runRuntime(ctx)
+	return s.takeOver(ctx, w.status.Kernel, func(ctx context.Context) error { return s.driver.Assign(ctx, s.box) })
 }
 
 // createStandby creates the runtime of the standby s.

@@ -81,7 +81,8 @@ type CheckpointTerms struct {
 
 // Status is the part of an Entry that changes.
 type Status struct {
-	Box     string          `json:"box,omitempty"` // see Entry.BoxID
+	Box     string          `json:"box,omitempty"`     // see Entry.BoxID
+	Runtime string          `json:"runtime,omitempty"` // see Entry.RuntimeID
 	Network network.Network `json:"network"`
 	// Released is set once Network is destroyed. Another sandbox may then have its address.
 	Released bool `json:"released,omitempty"`
@@ -119,9 +120,13 @@ type Status struct {
 // Injects reports whether the sandbox has injection rules.
 func (s *Status) Injects() bool { return s.Egress != nil && len(s.Egress.Inject) > 0 }
 
-// BoxID returns the name of the sandbox's runtime container, cgroup and directory. A claimed warm
+// BoxID returns the name of the sandbox's directory. A claimed warm
 // sandbox keeps the name that it was started with, so only the entry maps it to the sandbox ID.
 func (e Entry) BoxID() string { return cmp.Or(e.Box, e.ID) }
+
+// RuntimeID returns the name of the sandbox's runtime container, cgroup and mounts. It is that of the
+// box, unless this generation has resumed in a standby. Version 0.4.0 knows only the box.
+func (e Entry) RuntimeID() string { return cmp.Or(e.Runtime, e.BoxID()) }
 
 // GenerationID identifies one generation of one sandbox to its guest.
 func (e Entry) GenerationID() string { return fmt.Sprintf("%s.%d", e.ID, e.Generation) }
@@ -129,7 +134,7 @@ func (e Entry) GenerationID() string { return fmt.Sprintf("%s.%d", e.ID, e.Gener
 // Portable returns e as a paused sandbox that holds nothing of a particular host.
 func (e Entry) Portable() Entry {
 	e.Box, e.Network, e.Released, e.Kernel, e.Steps = "", network.Network{}, true, runtime.Process{}, nil
-	e.Phase, e.Failed, e.Installed, e.HostGuest, e.Guest = Paused, nil, "", false, ""
+	e.Phase, e.Failed, e.Installed, e.HostGuest, e.Guest, e.Runtime = Paused, nil, "", false, "", ""
 	return e
 }
 

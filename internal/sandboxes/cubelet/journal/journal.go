@@ -81,6 +81,12 @@ func (j Journal) List() (entries []Entry, torn []string, err error) {
 	return entries, torn, nil
 }
 
+// Disown deletes only the entry of a box. After a crash, recovery then removes the directory, and those
+// of the box's resources that no other entry names.
+func (j Journal) Disown(box string) error {
+	return ignore.NotExist(os.Remove(filepath.Join(j.Path(box), EntryFile)))
+}
+
 // Remove deletes the directory of a box. It deletes the entry last, so recovery still finds an
 // interrupted removal.
 func (j Journal) Remove(box string) error {

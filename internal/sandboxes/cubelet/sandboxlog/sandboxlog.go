@@ -4,6 +4,7 @@ package sandboxlog
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/sparse"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
@@ -43,6 +45,28 @@ func Trim(path string) error {
 		}
 	}
 	return errors.Join(err, f.Close())
+}
+
+// Continue moves the log at next, which a runtime has open, to path. It first gets the content of the log
+// that it replaces, at the same offsets. Nothing may write to either meanwhile.
+func Continue(ctx context.Context, path, next string) error {
+	old, err := os.OpenFile(path, os.O_RDONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	defer old.Close()
+	size, err := old.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(next, os.O_WRONLY|os.O_TRUNC, 0)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(sparse.Copy(ctx, f, old, size), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(next, path)
 }
 
 // View returns the offset to read from in the first size bytes of a log. If the start command has

@@ -49,6 +49,8 @@ func run(what, first, second string) error {
 		return change()
 	case "count":
 		return count(first)
+	case "await":
+		awaitFile(first)
 	case "witness":
 		return witness(first)
 	case "same":
@@ -157,6 +159,14 @@ func serveHTTP(address string, after time.Duration) error {
 		}
 	})
 	return (&http.Server{Addr: address, ReadHeaderTimeout: time.Minute}).ListenAndServe()
+}
+
+func awaitFile(path string) {
+	fmt.Println("waiting")
+	for _, err := os.Stat(path); err != nil; _, err = os.Stat(path) {
+		wait(10 * time.Millisecond)
+	}
+	fmt.Println("found")
 }
 
 func number(s string) int {
