@@ -22,6 +22,7 @@ import (
 // storeImage builds im, calls built, and then stores the image at key. Only a store of whole images needs the
 // temporary file.
 func (c *Center) storeImage(ctx context.Context, im *rootfs.Image, key, file string, built func(rootfs.Result) error) error {
+	defer limitGarbage(im.FileBytes())()
 	if !c.artifacts.Chunked {
 		defer func() { _ = os.Remove(file) }() // already gone if PutFile succeeded
 		res, err := im.WriteTo(ctx, file)
