@@ -15,7 +15,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 )
@@ -152,16 +151,21 @@ func restrict(m hostpolicy.HostMount, at string) (runtime.Mount, error) {
 // so that a mount that is still attached cannot lose files.
 func (r Mounts) Unmount(box string) error {
 	dir := r.path(box)
-	if err := mount.DetachBelow(dir); err != nil {
-		return err
-	}
 	list, err := os.ReadDir(dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	errs := []error{err}
 	for _, e := range list {
-		errs = append(errs, os.Remove(filepath.Join(dir, e.Name())))
+		at := filepath.Join(dir, e.Name())
+		err := unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
+		for err == nil { // a repeated start may have stacked mounts
+			err = unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
+		}
+		if !errors.Is(err, unix.EINVAL) {
+			errs = append(errs, fmt.Errorf("unmount %s: %w", at, err))
+		}
+		errs = append(errs, os.Remove(at))
 	}
 	return errors.Join(append(errs, os.Remove(dir))...)
 }

@@ -94,10 +94,20 @@ func (d *Driver) List(ctx context.Context) ([]runtime.Status, error) {
 // Delete ends a sandbox and removes its state: see runtime.Driver. It does so directly,
 // which is faster than starting `runsc delete`.
 func (d *Driver) Delete(ctx context.Context, id string) error {
-	if err := d.kill(ctx, func(sandbox string) bool { return sandbox == id }); err != nil {
-		return err
+	if !d.hasExited(id) { // kill reads the arguments of every process on the host
+		if err := d.kill(ctx, func(sandbox string) bool { return sandbox == id }); err != nil {
+			return err
+		}
 	}
 	return d.remove(stateOf(id), stateOf(id)+".tmp", spareOf(id, paused), spareOf(id, running), lockOf(id), socketOf(id))
+}
+
+// hasExited reports whether a sandbox had started, and both its kernel and its file server are gone.
+func (d *Driver) hasExited(id string) bool {
+	s, ok, _ := d.read(id) // not ok after an error
+	_, kernel := runtime.Find(s.Sandbox.PID)
+	_, gofer := runtime.Find(s.GoferPID)
+	return ok && s.Status != "creating" && s.Sandbox.PID > 0 && s.GoferPID > 0 && !kernel && !gofer
 }
 
 // remove removes those of the named files that are in the root.
