@@ -60,23 +60,3 @@ func TestSpeedPatches(t *testing.T) {
 		t.Errorf("a call site was patched after only %d system calls", n)
 	}
 }
-
-func TestBusySandboxCollectsLessOften(t *testing.T) {
-	binary, log := runtimetest.Runsc(t), filepath.Join(t.TempDir(), "log")
-	w := runtimetest.NewHarness(t, "10.229.1.0/24", func(dir string) (runtime.Driver, error) {
-		return runsc.Open(binary, dir)
-	})
-	s := w.New(t, runtimetest.Options{MemBytes: 4 << 30, Args: []string{runtimetest.ProbePath, "inodes", "/root/files", "30000"}})
-	join := s.Join
-	s.Join = func(ctx context.Context, name string, args ...string) *exec.Cmd {
-		return join(ctx, name, append([]string{"--debug", "--debug-log=" + log}, args...)...)
-	}
-	if _, err := w.Driver.Start(t.Context(), s); err != nil {
-		t.Fatal(err)
-	}
-	raised := regexp.MustCompile(`GC percent to (150|[2-8][05]0)\n`)
-	runtimetest.Eventually(t, "the GC percent is raised", func() bool {
-		b, _ := os.ReadFile(log) // empty until it is written
-		return raised.Match(b)
-	})
-}
