@@ -39,18 +39,18 @@ func measureTwoCPUs(ctx context.Context, o options) {
 }
 
 // withStarters is withBoth with the default warm pools, and the starter as the template "starter".
-func withStarters(ctx context.Context, o options, do func([2]*rig)) {
+func withStarters(ctx context.Context, o options, disk string, do func([2]*rig)) {
 	withBothOf(ctx, o, []string{"PADDOCK_WARM_MAX_PER_TEMPLATE=4"}, func(rigs [2]*rig) {
 		files := rigs[0].starterFiles(ctx)
 		for _, r := range rigs {
-			r.makeTemplateOf(ctx, "starter", files)
+			r.makeTemplateWithDisk(ctx, "starter", files, disk)
 		}
 		do(rigs)
 	})
 }
 
 func measureWakeVsRelease(ctx context.Context, o options) {
-	withStarters(ctx, o, func(rigs [2]*rig) {
+	withStarters(ctx, o, "1Gi", func(rigs [2]*rig) {
 		took := pairedWakes(ctx, rigs, withTwoCPUs("starter"))
 		o.ratio("sandbox.wake_vs_release", took[0], took[1], "a wake-up and a command in the starter, with two CPUs")
 	})
@@ -63,7 +63,7 @@ const largeBurst = 100
 func measureBurstCPU(ctx context.Context, o options) {
 	q := sized("300m", "256Mi")
 	q.TemplateID = "starter"
-	withStarters(ctx, o, func(rigs [2]*rig) {
+	withStarters(ctx, o, "64Mi", func(rigs [2]*rig) {
 		var wall [2]samples
 		cpu := inTurns(min(o.rounds, 3), func(i int, into *samples) {
 			before := settledCPU(ctx)
