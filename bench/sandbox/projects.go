@@ -94,7 +94,10 @@ func addMirror(ctx context.Context, root string) {
 	bench.Check(command(ctx, "cp", "-r", downloads+"/mirror/npm", downloads+"/mirror/wheels", "test/real/pins/typing.txt", mirror))
 	for _, p := range projects {
 		bench.Check(command(ctx, "cp", "-r", filepath.Join(downloads, p.name), mirror))
-		bench.Check(command(ctx, "chroot", root, "sh", "-ec", `cd "$0"; git init -q; git add .; git -c user.name=a -c user.email=a@example.com commit -qm all; git gc -q`, "/mirror/"+p.name))
+		if p.name == "node" { // with a URL for each package, npm needs no registry, and finds the tarballs by their digests
+			bench.Check(command(ctx, "sed", "-i", `s|"integrity"|"resolved":"http://127.0.0.1/package.tgz",&|`, filepath.Join(mirror, "node", "package-lock.json")))
+		}
+		bench.Check(command(ctx, "sh", "-ec", `export GIT_CONFIG_GLOBAL=/dev/null; cd "$0"; git init -q; git add .; git -c user.name=a -c user.email=a@example.com commit -qm all; git gc -q`, filepath.Join(mirror, p.name)))
 	}
 	bench.Check(os.WriteFile(filepath.Join(root, "etc", "hosts"), []byte("127.0.0.1 localhost\n"), 0o644))
 }
