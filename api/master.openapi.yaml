@@ -7050,7 +7050,7 @@ components:
           description: Lets the host write formats that version 0.3.0 cannot read.
           type: boolean
         without_0_4_0:
-          description: Does the same for version 0.4.0, which can no longer return.
+          description: Lets the host write formats that version 0.4.0 cannot read.
           type: boolean
       required:
         - requestID
@@ -7213,7 +7213,7 @@ components:
           description: Lets the host write formats that version 0.3.0 cannot read.
           type: boolean
         without_0_4_0:
-          description: Does the same for version 0.4.0, which can no longer return.
+          description: Lets the host write formats that version 0.4.0 cannot read.
           type: boolean
       required:
         - requestID

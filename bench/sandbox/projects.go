@@ -71,6 +71,11 @@ func (o options) projectRounds() int { return min(o.rounds, 3) }
 func (r *rig) timeProject(ctx context.Context, p project, places []place) (total []samples) {
 	steps := p.steps()
 	total, took := make([]samples, len(places)), make([][3]samples, len(steps))
+	for _, where := range places { // fills the caches, without the long steps
+		for _, step := range steps[:2] {
+			bench.Must(where.time(ctx, step))
+		}
+	}
 	for range r.projectRounds() {
 		for i, where := range places {
 			var sum time.Duration

@@ -62,7 +62,7 @@ type HostMarkAnswer struct {
 	ComparedUS int64     `json:"compared_us,omitempty"`   // while suspended: the database's time of this comparison, in Unix microseconds
 	// Finalized lets the host write formats that version 0.3.0 cannot read.
 	Finalized bool `json:"finalized,omitempty"`
-	// Without040 does the same for version 0.4.0, which can no longer return.
+	// Without040 lets the host write formats that version 0.4.0 cannot read.
 	Without040 bool `json:"without_0_4_0,omitempty"`
 }
 
