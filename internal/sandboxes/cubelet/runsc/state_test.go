@@ -1,9 +1,11 @@
 package runsc_test
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -48,6 +50,54 @@ func TestDeleteWaitsForAProcessThatIsSlowToExit(t *testing.T) {
 	check(d.Delete(t.Context(), id))
 	if p.Alive() {
 		t.Error("Delete returned while the process was still exiting")
+	}
+}
+
+func TestDeleteEndsEveryProcessOfAPartlyExitedSandbox(t *testing.T) {
+	const id, gone = "i0123456789abcdef01234567", 1 << 30 // above the largest PID
+	for name, state := range map[string]func(pid int) (status string, kernel, gofer int){
+		"kernel":           func(pid int) (string, int, int) { return "running", pid, gone },
+		"file server":      func(pid int) (string, int, int) { return "running", gone, pid },
+		"unfinished start": func(int) (string, int, int) { return "creating", gone, gone },
+		"unknown PID":      func(int) (string, int, int) { return "running", gone, 0 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			check := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			root, err := os.MkdirTemp("", "runsc") // the path must be short
+			check(err)
+			d, err := runsc.Open(runtimetest.Runsc(t), root)
+			check(err)
+			defer func() { check(d.Close()) }()
+
+			// cat has the arguments of a sandbox's process, and its echo shows that they can be read.
+			cat := exec.CommandContext(t.Context(), "cat", "-", root, id)
+			cat.Args[0] = "runsc-gofer"
+			in, err := cat.StdinPipe()
+			check(err)
+			out, err := cat.StdoutPipe()
+			check(err)
+			check(cat.Start())
+			defer func() { _ = cat.Wait() }() // it is killed
+			defer in.Close()
+			_, err = io.WriteString(in, "x")
+			check(err)
+			_, err = io.CopyN(io.Discard, out, 1)
+			check(err)
+			p, _ := runtime.Find(cat.Process.Pid)
+			status, kernel, gofer := state(p.PID)
+			text := fmt.Appendf(nil, `{"status":%q,"sandbox":{"pid":%d},"goferPid":%d}`, status, kernel, gofer)
+			check(os.WriteFile(filepath.Join(root, id+"_sandbox:"+id+".state"), text, 0o600))
+
+			check(d.Delete(t.Context(), id))
+			if p.Alive() {
+				t.Error("the process survived")
+			}
+		})
 	}
 }
 
