@@ -93,6 +93,11 @@ func TestBatchesAndExpiry(t *testing.T) {
 	for _, bad := range []string{" ", "oci:layout", "./app.tar", r.Registry + "/UPPER", client.UploadRefPrefix + "app", "ann:" + password + "@" + image} {
 		r.refused(r.Master, request(bad), fault.ImageRefInvalid)
 	}
+	for _, local := range []string{"./app.tar", "oci:/images/app", "oci:../app:1", "docker-archive:/images/app.tar"} {
+		if _, err := r.Master.CreateSandbox(t.Context(), request(local)); err == nil || !strings.Contains(err.Error(), "not at a path") {
+			t.Errorf("create from %q: got %v, want an error about the path", local, err)
+		}
+	}
 	for _, bad := range []client.SandboxCreateRequest{
 		{Image: image, TemplateID: "app"},
 		{Image: image, RegistryPassword: password},

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -81,7 +82,7 @@ func imageRequest(image spec.Image) (client.FromImageRequest, error) {
 	if strings.HasPrefix(req.SourceImageRef, client.UploadRefPrefix) {
 		return req, fault.New(fault.ImageRefInvalid, "image must be in a registry: build a template from an uploaded one")
 	}
-	if strings.HasPrefix(req.SourceImageRef, ".") || strings.HasPrefix(req.SourceImageRef, "/") {
+	if isLocalImage(req.SourceImageRef) {
 		return req, &fault.Error{Code: fault.ImageRefInvalid, Message: "image must be in a registry, not at a path", Remedy: "upload it with `paddock tpl create-from-image`, or push it to a registry"}
 	}
 	err := cmp.Or(checkImage(&req), normalizeSpec(&req))
@@ -89,6 +90,11 @@ func imageRequest(image spec.Image) (client.FromImageRequest, error) {
 		e.Message = strings.Replace(e.Message, "source_image_ref", "image", 1) // the field's name in a create
 	}
 	return req, err
+}
+
+// isLocalImage reports whether a reference names files. An image called oci needs its registry's name.
+func isLocalImage(ref string) bool {
+	return slices.ContainsFunc([]string{".", "/", "oci:", "docker-archive:"}, func(prefix string) bool { return strings.HasPrefix(ref, prefix) })
 }
 
 // lostCredentials reports whether a job may have failed because its credentials expired, or were lost in a
