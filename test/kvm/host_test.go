@@ -35,7 +35,7 @@ const (
 func enableKVM(t *testing.T) {
 	t.Helper()
 	sh(t, `modprobe kvm_amd; chgrp 36 /dev/kvm; chmod 660 /dev/kvm
-		modprobe nf_tables; mount -t debugfs debug /sys/kernel/debug`)
+		mount -t debugfs debug /sys/kernel/debug`)
 }
 
 // kvmExits returns how often the virtual CPUs of a sandbox have left guest mode, by the kernel's count.

@@ -103,7 +103,8 @@ func rootDisk(t *testing.T, dir, kernel string, o Options) string {
 			must(t, err)
 		}
 	}
-	must(t, os.Symlink("/bin/busybox", filepath.Join(root, "sbin/modprobe")))
+	// BusyBox's modprobe reports success while another process is still loading the module.
+	install(t, root, "/sbin/modprobe", find(t, "modprobe"))
 
 	for _, name := range o.Programs {
 		install(t, root, filepath.Join(BinDir, filepath.Base(name)), find(t, name))

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -161,7 +160,6 @@ func TestLimitsOnFourCPUsAndCgroupV2(t *testing.T) {
 	b, err := os.ReadFile(image)
 	check(t, err)
 	template.once.Do(func() { template.bytes, template.sum = b, sumOf(b) })
-	check(t, exec.Command("modprobe", "nf_tables").Run()) // loading it on demand is unreliable in this machine
 	runtimetest.StepTimeout = 5 * time.Minute
 	f := newFixture(t).withWarmPool(1)
 	f.open().withImage().mustSeeSizeOnOCI()
