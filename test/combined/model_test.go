@@ -260,7 +260,7 @@ func (w *world) finish() {
 		})
 	}
 	for _, id := range hostIDs {
-		w.await("an empty "+id, func() error { return w.checkEmpty(id) })
+		w.await("an empty "+id, func() error { return errors.Join(w.clearQuarantine(id), w.checkEmpty(id)) })
 	}
 	w.t.Logf("%d steps, %d sandboxes", w.steps, len(w.events.sandboxes))
 }

@@ -2,6 +2,7 @@ package combined
 
 import (
 	"cmp"
+	"errors"
 	"path/filepath"
 	"slices"
 
@@ -55,5 +56,27 @@ func (w *world) rewind() {
 	w.logf("operator: recover")
 	w.Must("recover")
 	w.rewound = false
+	for _, id := range hostIDs {
+		w.await("the quarantine of "+id, func() error {
+			items, err := w.operator.ListQuarantined(w.ctx, id)
+			for _, item := range items {
+				w.quarantined = append(w.quarantined, [2]string{id, item.ID})
+			}
+			return err
+		})
+	}
 	awaitEarlier()
+}
+
+// clearQuarantine deletes what recoveries have left in a host's quarantine. A recovery cancels the removal
+// of what a move left behind, if that may be later than the copy. Anything else in the quarantine is a leak.
+func (w *world) clearQuarantine(id string) error {
+	items, err := w.operator.ListQuarantined(w.ctx, id)
+	for _, item := range items {
+		if slices.Contains(w.quarantined, [2]string{id, item.ID}) {
+			w.logf("operator: delete %s from the quarantine of %s", item.ID, id)
+			err = errors.Join(err, errOf(w.operator.DeleteQuarantined(w.ctx, id, item.ID)))
+		}
+	}
+	return err
 }
