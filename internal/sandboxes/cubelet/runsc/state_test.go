@@ -88,7 +88,10 @@ func TestDeleteEndsEveryProcessOfAPartlyExitedSandbox(t *testing.T) {
 			check(err)
 			_, err = io.CopyN(io.Discard, out, 1)
 			check(err)
-			p, _ := runtime.Find(cat.Process.Pid)
+			p, found := runtime.Find(cat.Process.Pid)
+			if !found {
+				t.Fatal("the process exited early")
+			}
 			status, kernel, gofer := state(p.PID)
 			text := fmt.Appendf(nil, `{"status":%q,"sandbox":{"pid":%d},"goferPid":%d}`, status, kernel, gofer)
 			check(os.WriteFile(filepath.Join(root, id+"_sandbox:"+id+".state"), text, 0o600))
