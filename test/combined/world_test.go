@@ -61,10 +61,10 @@ type world struct {
 	helping   bool // helpMoves is running
 	crashNext bool // the master is killed during the next call that is safe to repeat
 	rewound   bool // until the recovery
+	crashed   bool // in this step
+	uploads   bool // the master makes copies unasked
 
 	quarantined [][2]string // the host and ID of each item that a recovery has quarantined
-	crashed     bool        // in this step
-	uploads     bool        // the master makes copies unasked
 }
 
 type entry struct {
