@@ -18,6 +18,10 @@ func options() machine.Options {
 	return machine.Options{
 		MemoryMiB: 3072, Timeout: 40 * time.Minute,
 		Programs: []string{"nft", "ip", "mke2fs"}, Build: []string{"cmd/paddock", "cmd/paddock-guest"},
+		// QEMU 10.0 can miss an interrupt that arrives as a nested guest exits: do_vmexit changes the word
+		// of pending interrupts without a lock. If that was a one-shot timer, the machine sleeps forever.
+		// With a periodic timer, the next tick wakes it.
+		KernelArgs: "nohz=off highres=off",
 	}
 }
 

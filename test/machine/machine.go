@@ -46,6 +46,8 @@ type Options struct {
 	Prepare func(root string)
 	// Env is added to the test's environment, as NAME=VALUE.
 	Env []string
+	// KernelArgs are added to the kernel's command line.
+	KernelArgs string
 	// Tap names a tap device of the caller's network namespace, which becomes eth0.
 	Tap string
 	// Timeout bounds the test in the machine. The default is 20 minutes.
@@ -89,7 +91,7 @@ func boot(t *testing.T, o Options) (console string, passed bool) {
 		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-nic", "none", "-serial", "stdio",
 		"-machine", "q35,sata=off,smbus=off,smm=off,vmport=off,i8042=off", "-accel", "tcg", "-cpu", "max,la57=off",
 		"-smp", strconv.Itoa(cmp.Or(o.CPUs, 1)), "-m", strconv.Itoa(cmp.Or(o.MemoryMiB, 1024)),
-		"-kernel", filepath.Join(kernel, "vmlinuz"), "-initrd", initrd, "-append", kernelArgs,
+		"-kernel", filepath.Join(kernel, "vmlinuz"), "-initrd", initrd, "-append", kernelArgs+" "+o.KernelArgs,
 		"-drive", "if=virtio,format=raw,cache=unsafe,file="+strings.ReplaceAll(disk, ",", ",,"))
 	if o.Tap != "" {
 		qemu.Args = append(qemu.Args, "-netdev", "tap,id=net,script=no,downscript=no,ifname="+o.Tap, "-device", "virtio-net-pci,netdev=net,romfile=")
