@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
@@ -36,6 +37,7 @@ func (c *Cubelet) recoverSandboxes(ctx context.Context) error {
 			return fault.Wrap(fault.DataDirUnusable, err, "autosave of sandbox %s", entries[i].ID)
 		}
 	}
+	markReusedNetworks(entries)
 	policies := map[network.Network]network.Policy{}
 	for _, e := range entries {
 		if !e.Released {
@@ -71,6 +73,22 @@ func (c *Cubelet) recoverSandboxes(ctx context.Context) error {
 		}
 	}
 	return c.sweepOrphans(ctx)
+}
+
+// markReusedNetworks marks the network of a dead sandbox as released if a running one has its address.
+// An address is free before the journal says so, and a second release would cut off its new owner.
+func markReusedNetworks(entries []journal.Entry) {
+	owners := map[int]int{} // from slot to index
+	for i, e := range entries {
+		if !e.Released && e.Kernel.Alive() {
+			owners[e.Network.Slot] = i
+		}
+	}
+	for i, e := range entries {
+		if owner, ok := owners[e.Network.Slot]; ok && owner != i {
+			entries[i].Released = true
+		}
+	}
 }
 
 // recoverFromJournal adopts or removes one sandbox of an earlier process.

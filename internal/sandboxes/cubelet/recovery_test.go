@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -46,6 +47,33 @@ func TestCrashAtAnyStepConverges(t *testing.T) {
 			f.delete(f.create(r).GetSandboxId())
 		})
 	}
+}
+
+// The cubelet crashed after a delete had freed an address, but before it had removed the journal entry.
+// Another sandbox had taken the address by then.
+func TestRecoveryLeavesReusedAddressAlone(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.cfg.Cubelet.Subnet = strings.Replace(f.cfg.Cubelet.Subnet, "/22", "/30", 1) // one address
+	f.cfg.Cubelet.OnStop = "keep"
+	deleted := f.open().withImage().create(request()).GetSandboxId()
+	j := journal.Journal{Dir: f.path("sandboxes")}
+	entries, _, err := j.List()
+	check(t, err)
+	f.delete(deleted)
+	id := f.create(request()).GetSandboxId()
+	f.stop()
+	check(t, os.MkdirAll(j.Path(deleted), 0o700))
+	check(t, j.Put(entries[0]))
+
+	f.cfg.Cubelet.OnStop = "kill"
+	f.open().delete(deleted)
+	check(t, f.write(id, "/root/note", []byte("reachable")))
+	if _, err := f.host.CreateSandbox(f.ctx(), request()); err == nil {
+		t.Error("a new sandbox got the address of a running one")
+	}
+	f.delete(id)
+	f.mustBeEmpty()
 }
 
 // The cubelet is killed at random times, including in the middle of runtime calls.
