@@ -30,6 +30,7 @@ func TestGitStatesAreSavedAndRestored(t *testing.T) {
 		{"detached", "git switch -qd; commit a; commit b; git switch -q main", "README dir/file", "detached", "git log --all | grep 'Change b'"},
 		{"orphan", "git switch -q --orphan pages; commit a; git switch -q main", "README dir/file", "heads/pages", "git show pages:a"},
 		{"work trees", "git worktree add -d in; edit in/a; git worktree add $SHARED/trees/out; edit $SHARED/trees/out/b", "README dir/file", "heads/out worktrees/in/work worktrees/out/work", "git -C in add a; git -C $SHARED/trees/out add b"},
+		{"clean work tree", "git worktree add $SHARED/trees/out; cd $SHARED/trees/out; edit a; git stash -u", "README dir/file", "heads/out stash/0 worktrees/out/work", "git -C $SHARED/trees/out stash pop"},
 		{"nested", "git init -qb m app; (cd app; commit a; edit b); git add app; git commit -qm x", "README app/a app/b dir/file", "repositories/app/heads/m repositories/app/work", "git -C app show m:a"},
 		{"nested in tracked paths", "rm README; git init -q README; edit README/a; cd dir; git init -qb m; commit file", "README/a dir/file", "repositories/README/work repositories/dir/heads/m repositories/dir/work", "git -C dir show m:file"},
 		{"merge", "diverge x; edit dir/file; ! git merge --autostash x", "README dir/file later", "autostash " + conflict + "heads/x index operation", "git commit -am x; git show HEAD^2; grep edit dir/file"},

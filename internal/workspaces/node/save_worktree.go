@@ -111,15 +111,16 @@ func (w *workTree) commitFiles(ctx context.Context) (string, error) {
 	return w.saver.commit(ctx, w.git, tree, w.Head, note)
 }
 
-// publish adds the work tree to its repository's manifest, if it holds any work.
+// publish adds the work tree to its repository's manifest, if it holds any work or has a saved branch.
 func (w *workTree) publish() {
 	r := w.repo
+	hasSavedBranch := w.Kind == savedwork.Linked && w.Branch != "" && r.Refs[savedwork.SavedName(w.Branch)] != ""
 	switch isMain := w.Kind == savedwork.Main; {
 	case isMain && r.Source == ".": // this is the Revision's branch
 		delete(r.Refs, savedwork.SavedName(w.Branch))
 	case isMain && r.Source == "" && w.Head != "" && w.Head == r.start.Head && len(w.refs) == 0:
 		return // setup cloned it, and the enclosing work tree has the edited files
-	case len(w.refs) == 0 && (w.Files == r.start.Head && (!isMain || w.Branch == r.start.Branch) || !isMain && slices.Contains(r.start.Upstream, w.Files)):
+	case len(w.refs) == 0 && !hasSavedBranch && (w.Files == r.start.Head && (!isMain || w.Branch == r.start.Branch) || !isMain && slices.Contains(r.start.Upstream, w.Files)):
 		return
 	default:
 		if w.refs[savedwork.Work] = w.Files; w.Branch != "" && w.Head != "" {

@@ -37,6 +37,9 @@ describe() {
 	trees | while read -r dir; do
 		cd "$dir" || exit
 		[ "$dir" != "$top/lib" ] || [ -e "$top/.gitmodules" ] || continue # a removed submodule
+		if [ "${dir#"$SHARED"}" != "$dir" ] && [ -z "$(git branch --show-current; git status -s)" ] && git merge-base --is-ancestor HEAD origin/main; then
+			continue # a linked work tree without a branch or work of its own
+		fi
 		echo "== $dir on $(git branch --show-current)"
 		git stash list --format='%H %s'
 		git for-each-ref --format='%(refname) %(if)%(worktreepath)%(then)%(else)%(objectname)%(end)' refs/heads refs/tags refs/notes refs/bisect
