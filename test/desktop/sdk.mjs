@@ -75,7 +75,10 @@ test('the stream needs its password, and says when it is closed', async (t) => {
   await showsForm(page)
   await screenshot(page, 'desktop-stream')
 
+  // With the X server stopped, the signal reaches x11vnc while it waits for a reply.
+  await run('pkill -STOP Xvfb; sleep 1; { sleep 2; pkill -CONT Xvfb; } &>/dev/null &')
   await desktop.stream.stop()
+  assert.equal(await run('pgrep -l x11vnc || true'), '')
   await becomes(async () => (await page.reload()).headers()['x-paddock-code'], 'port_not_open')
   await page.getByText('stream.start()').waitFor()
 })
