@@ -84,11 +84,25 @@ func nativeStart(e *engine, image string) time.Duration {
 	return time.Duration(millis) * time.Millisecond
 }
 
+// checkIdleMemory limits the container's memory without its page cache. `docker stats` adds the part of
+// that cache which the kernel holds as active, and that changes by hundreds of MB between equal runs.
 func (e *engine) checkIdleMemory() {
-	used, _, _ := strings.Cut(e.sh(`docker stats --no-stream --format '{{.MemUsage}}' paddock`), " ")
-	e.t.Logf("idle memory of the container, by docker stats: %s", used)
-	if mib, err := strconv.ParseFloat(strings.TrimSuffix(used, "MiB"), 64); err != nil || mib*(1<<20) >= 300e6 {
-		e.t.Error("the idle container must use less than 300 MB")
+	shown, _, _ := strings.Cut(e.sh(`docker stats --no-stream --format '{{.MemUsage}}' paddock`), " ")
+	lines := e.sh(`docker exec paddock sh -ec 'cd /sys/fs/cgroup
+		if [ -f memory.current ]; then usage=memory.current; else cd memory; usage=memory.usage_in_bytes; fi
+		echo usage $(cat $usage); cat memory.stat'`)
+	stat := map[string]float64{}
+	for line := range strings.SplitSeq(lines, "\n") {
+		name, value, _ := strings.Cut(line, " ")
+		bytes, err := strconv.ParseFloat(value, 64)
+		must(e.t, err)
+		stat[strings.TrimPrefix(name, "total_")] = bytes / 1e6 // cgroup v1 lists the totals last
+	}
+	cache := stat["active_file"] + stat["inactive_file"]
+	used := stat["usage"] - cache
+	e.t.Logf("idle memory of the container: %.0f MB and %.0f MB of page cache; by docker stats: %s", used, cache, shown)
+	if used <= 0 || used >= 200 {
+		e.t.Errorf("the idle container must use less than 200 MB without its page cache:\n%s", lines)
 	}
 }
 
