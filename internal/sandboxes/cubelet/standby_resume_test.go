@@ -1,10 +1,13 @@
 package cubelet_test
 
 import (
+	"context"
+	"errors"
 	"os"
 	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
@@ -110,6 +113,57 @@ func TestResumeReplacesUnusableStandby(t *testing.T) {
 	}
 	f.delete(id)
 	f.drainWarmPool()
+}
+
+// holdResume returns while a resume of the sandbox, which has a standby, hangs at the failpoint.
+// finish lets it continue, and returns its result.
+func (f *fixture) holdResume(id, failpoint string) (finish func() error) {
+	f.t.Helper()
+	f.awaitStandbyFor(id)
+	check(f.t, f.pause(id, 4, true))
+	release, result := fail.Arm(failpoint, "hang"), make(chan error, 1)
+	f.t.Cleanup(release)
+	go func() { result <- f.resumeWithHostGuest(id, 5, false) }()
+	runtimetest.Eventually(f.t, "the resume has a standby", func() bool { return fail.Visits(failpoint) > 0 })
+	return func() error {
+		release()
+		return <-result
+	}
+}
+
+func TestFollowerOfLogsWaitsForTheFileOfTheStandby(t *testing.T) {
+	f := newFixture(t).withOneStandby().open().withImage()
+	id := f.create(counterRequest()).GetSandboxId()
+	finish := f.holdResume(id, "cubelet.claim.journal")
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	err := f.cube.ReadLogs(ctx, id, 0, true, func([]byte) error { return nil })
+	if !errors.Is(err, fault.Cancelled) {
+		t.Errorf("the follower did not wait, and read a file that the resume replaces: %v", err)
+	}
+	check(t, finish())
+	f.delete(id)
+	f.drainWarmPool()
+}
+
+func TestDeleteDuringResumeInStandbyLeavesNothing(t *testing.T) {
+	for _, failpoint := range []string{"cubelet.claim.journal", "cubelet.resume.standby", "cubelet.claim.init"} {
+		t.Run(failpoint, func(t *testing.T) {
+			f := newFixture(t).withOneStandby().open().withImage()
+			id := f.create(counterRequest()).GetSandboxId()
+			finish, deleted := f.holdResume(id, failpoint), make(chan error, 1)
+			go func() {
+				_, err := f.host.DeleteSandbox(f.ctx(), &hostpb.DeleteSandboxRequest{SandboxId: id, Reason: "request"})
+				deleted <- err
+			}()
+			runtimetest.Eventually(t, "the delete has begun", func() bool { return f.state(id) == hostpb.SandboxState_SANDBOX_STATE_STOPPING })
+			if err := finish(); !errors.Is(err, fault.SandboxGone) {
+				t.Errorf("the resume returned %v", err)
+			}
+			check(t, <-deleted)
+			f.drainWarmPool()
+		})
+	}
 }
 
 // The cubelet is killed before and after it has moved the standby's files, and after the commit.
