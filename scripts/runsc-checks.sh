@@ -26,7 +26,8 @@ try_revision() {
 	for patch in "$patches"/*.patch; do
 		git -C "$work/tried" apply --reject "$patch" 2>"$work/log" && continue
 		failed=$((failed + 1))
-		echo "${patch##*/}:" && grep '^error: \(patch failed\|.*: No such file\|.*: already exists\)' "$work/log"
+		echo "${patch##*/}:"
+		grep '^error: \(patch failed\|.*: No such file\|.*: already exists\)' "$work/log" || cat "$work/log"
 	done
 	[ $failed = 0 ] || die "$failed patches do not apply to $(pinned Version): see docs/gvisor.md"
 	patched_module "$work/current"

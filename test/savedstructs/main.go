@@ -3,6 +3,8 @@
 package main
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -34,6 +36,9 @@ func main() {
 
 // changes describes the differences between the saved types in the packages of files.
 func changes(upstream, patched string, files []string) (found []string, _ error) {
+	if !slices.ContainsFunc(files, func(file string) bool { return differs(upstream, patched, file) }) {
+		return nil, errors.New("the two trees have the same files: the patches were not applied")
+	}
 	dirs := map[string]bool{}
 	for _, file := range files {
 		if dirs[filepath.Dir(file)] = true; strings.HasSuffix(file, "_state_autogen.go") {
@@ -58,6 +63,13 @@ func changes(upstream, patched string, files []string) (found []string, _ error)
 		}
 	}
 	return found, nil
+}
+
+// differs reports whether a file's content differs between two trees. A missing file counts as empty.
+func differs(upstream, patched, file string) bool {
+	before, _ := os.ReadFile(filepath.Join(upstream, file))
+	after, _ := os.ReadFile(filepath.Join(patched, file))
+	return !bytes.Equal(before, after)
 }
 
 func without(all, some []string) []string {

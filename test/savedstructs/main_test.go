@@ -48,7 +48,10 @@ func TestOnlyChangesToSavedTypesAreReported(t *testing.T) {
 			t.Errorf("%s: got %q, want %q: %v", c.changed, got, c.want, err)
 		}
 	}
-	if found, err := changes(tree(t, original), tree(t, original), []string{"kernel_state_autogen.go"}); err != nil || len(found) != 1 {
+	if found, err := changes(tree(t, original), tree(t, original+"\n"), []string{"task.go", "kernel_state_autogen.go"}); err != nil || len(found) != 1 {
 		t.Errorf("changed generated code: got %q, %v", found, err)
+	}
+	if _, err := changes(tree(t, original), tree(t, original), []string{"task.go"}); err == nil {
+		t.Error("a tree without the patches was accepted")
 	}
 }
