@@ -88,7 +88,8 @@ helm install paddock dist/paddock-*.tgz -n paddock --create-namespace --wait --t
 	powerOff()
 	c.addNode()
 	contains(t, c.sh(connect+`until paddock host list | grep '^second_.* healthy'; do sleep 1; done
-paddock host info second | grep '^health: *unknown'; paddock sandbox list`), w.id)
+until paddock host info second | grep '^health: *unknown'; do sleep 1; done # the new machine can join within the heartbeat timeout
+paddock sandbox list`), w.id)
 	c.step("a new machine with that node's name has joined, and the old host is still known")
 }
 
