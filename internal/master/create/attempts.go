@@ -303,5 +303,5 @@ func unassignTx(ctx context.Context, tx *store.Tx, row sandbox.Sandbox) (sandbox
 	if err != nil {
 		return row, err
 	}
-	return row, lifecycle.EnqueueRemoval(ctx, tx, lifecycle.Removal{SandboxID: row.ID, HostID: from, Cause: sandbox.CauseFailed, Reason: "bounced"}, 0)
+	return row, lifecycle.EnqueueRemoval(ctx, tx, lifecycle.Removal{SandboxID: row.ID, HostID: from, Cause: sandbox.CauseFailed, Reason: sandbox.ReasonRescheduled}, 0)
 }

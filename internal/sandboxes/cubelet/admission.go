@@ -22,7 +22,7 @@ func (c *Cubelet) admit(e journal.Entry) (s *Runner, owner bool, err error) {
 	c.ledger.Lock()
 	defer c.ledger.Unlock()
 	c.images.Use(e.ArtifactID)
-	if c.ledger.tombstones.has(e.ID) {
+	if c.ledger.tombstones.has(e.ID) || c.ledger.rescheduled.has(e.ID) {
 		return nil, false, fault.Wrap(fault.SandboxNotReady, errDeleted, "sandbox %s", e.ID)
 	}
 	if s, ok := c.ledger.sandboxes[e.ID]; ok {

@@ -41,6 +41,7 @@ type ledger struct {
 	versions       volume.Cache     // of read-only volumes
 	warmArtifacts  map[string]bool  // of the templates that cubelet.warm names
 	tombstones     tombstones
+	rescheduled    tombstones // sandboxes whose create went to another host
 
 	reservesSaved bool // a paused sandbox reserves only its saved state
 	shortage      shortage

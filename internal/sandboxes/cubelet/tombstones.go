@@ -2,6 +2,8 @@ package cubelet
 
 import (
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // tombstoneRetention exceeds the time that a create can spend between a master and this host.
@@ -24,9 +26,14 @@ func (t *tombstones) add(id string) {
 
 func (t *tombstones) has(id string) bool { return t.current[id] || t.previous[id] }
 
-// Fence makes the host reject further creates of a sandbox.
-func (c *Cubelet) Fence(id string) {
+// Fence makes the host reject further creates of a sandbox that is removed for a reason. It also rejects
+// installs, unless the sandbox lives on another host, from which it may move here.
+func (c *Cubelet) Fence(id, reason string) {
 	c.ledger.Lock()
 	defer c.ledger.Unlock()
-	c.ledger.tombstones.add(id)
+	if sandbox.LivesOn(reason) {
+		c.ledger.rescheduled.add(id)
+	} else {
+		c.ledger.tombstones.add(id)
+	}
 }

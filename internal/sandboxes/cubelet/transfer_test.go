@@ -236,6 +236,32 @@ func TestAutosaveIncludesVolumesAndSurvivesFailedInstalls(t *testing.T) {
 	b.mustHaveNoVolumes()
 }
 
+func TestSandboxMovesToAHostThatRejectedItsCreate(t *testing.T) {
+	t.Parallel()
+	a, b, store, r := newFixture(t).open().withImage(), newFixture(t).open().withImage(), newStateStore(t), request()
+	box := a.create(r).GetSandboxId()
+	remove := func(reason string) {
+		_, err := b.host.DeleteSandbox(b.ctx(), &hostpb.DeleteSandboxRequest{SandboxId: box, Reason: reason, Fence: true})
+		check(t, err)
+	}
+	remove(sandbox.ReasonRescheduled)
+	_, err := b.host.CreateSandbox(b.ctx(), r)
+	wantFault(t, "the late create", fromGRPC(err), fault.SandboxNotReady)
+
+	check(t, a.write(box, "/root/note", []byte("on a")))
+	check(t, a.pause(box, 2, false))
+	saved := store.upload(a, transfer.Sandbox, box, 2)
+	a.delete(box)
+	check(t, store.install(b, saved, 2))
+	check(t, b.resume(box, 3))
+	if got, err := b.read(box, "/root/note"); string(got) != "on a" {
+		t.Errorf("the file has %q: %v", got, err)
+	}
+
+	remove(sandbox.ReasonRequest)
+	wantFault(t, "an install after the user's delete", store.install(b, saved, 4), fault.StateConflict)
+}
+
 func TestSnapshotIsInstalledAndUnsuitableStateIsRefused(t *testing.T) {
 	t.Parallel()
 	f, store := newFixture(t).open().withImage(), newStateStore(t)

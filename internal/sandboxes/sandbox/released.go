@@ -22,6 +22,12 @@ const (
 	ReasonRestored     = "lost: the database was restored from before its create finished"
 )
 
+// ReasonRescheduled is the reason of a removal from a host on which a create failed, and was then tried elsewhere.
+const ReasonRescheduled = "bounced"
+
+// LivesOn reports whether a sandbox that a host removes for this reason continues on another host.
+func LivesOn(reason string) bool { return reason == ReasonRescheduled }
+
 // reasonCrashed is the reason of a sandbox that its host has paused after a crash.
 const reasonCrashed = ExitCrashed + "; its files are those of its last autosave"
 

@@ -59,7 +59,8 @@ type Host struct {
 	snapshots map[string]*snapshot
 	volumes   map[string]*volume
 	versions  map[string]files // of read-only volumes
-	deleted   map[string]bool
+	deleted   map[string]bool  // refuses installs, and mounts of volumes
+	fenced    map[string]bool  // refuses creates
 }
 
 // New returns an empty host that is stopped.
@@ -76,7 +77,7 @@ func (h *Host) Wipe() {
 	for id := range h.sandboxes {
 		h.remove(id)
 	}
-	h.mark, h.artifacts, h.deleted = host.Mark{}, map[string]string{}, map[string]bool{}
+	h.mark, h.artifacts, h.deleted, h.fenced = host.Mark{}, map[string]string{}, map[string]bool{}, map[string]bool{}
 	h.sandboxes, h.snapshots, h.volumes, h.versions = map[string]*sandbox{}, map[string]*snapshot{}, map[string]*volume{}, map[string]files{}
 }
 

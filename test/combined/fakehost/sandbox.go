@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	model "github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // files has contents by path.
@@ -64,7 +65,7 @@ func (h *Host) CreateSandbox(_ context.Context, r *hostpb.CreateSandboxRequest) 
 	switch s := h.sandboxes[id]; {
 	case s != nil:
 		return &hostpb.CreateSandboxResponse{Sandbox: s.Info, Truth: h.usage()}, nil
-	case h.deleted[id]:
+	case h.fenced[id]:
 		return nil, fault.New(fault.SandboxNotReady, "sandbox %s was deleted", id)
 	case h.artifacts[r.GetArtifactId()] == "":
 		return nil, fault.New(fault.ArtifactNotFound, "artifact %s", r.GetArtifactId())
@@ -99,7 +100,8 @@ func (h *Host) DeleteSandbox(_ context.Context, r *hostpb.DeleteSandboxRequest) 
 	id := r.GetSandboxId()
 	existed := h.sandboxes[id] != nil
 	h.remove(id)
-	h.deleted[id] = h.deleted[id] || r.GetFence()
+	h.fenced[id] = h.fenced[id] || r.GetFence()
+	h.deleted[id] = h.deleted[id] || r.GetFence() && !model.LivesOn(r.GetReason())
 	return &hostpb.DeleteSandboxResponse{Existed: existed, Truth: h.usage()}, nil
 }
 

@@ -106,7 +106,7 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 // DeleteSandbox removes a sandbox. It succeeds if the sandbox does not exist.
 func (s *Server) DeleteSandbox(ctx context.Context, r *hostpb.DeleteSandboxRequest) (*hostpb.DeleteSandboxResponse, error) {
 	if r.GetFence() && sandbox.CheckID(r.GetSandboxId()) == nil {
-		s.c.Fence(r.GetSandboxId())
+		s.c.Fence(r.GetSandboxId(), r.GetReason())
 	}
 	existed, err := s.c.Delete(ctx, r.GetSandboxId(), r.GetReason())
 	return &hostpb.DeleteSandboxResponse{Existed: existed, Truth: s.c.Usage()}, serve.GRPCError(err)
