@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math"
 	"slices"
 	"time"
 
@@ -76,7 +77,7 @@ func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []
 				}
 				known, o.disposable = row.HostID == f.ID && row.State != sandbox.Terminated, isDisposable(o.sandbox, f.ID, row)
 				o.superseded = row.Detached()
-				known = known || o.superseded && o.disposable // a delete would bar its copy from this host
+				known = known || o.superseded && o.disposable // left alone until its row has a host
 			case client.HostItemSnapshot:
 				row, err := sandboxdb.GetSnapshot(ctx, tx, sandbox.SnapshotID(o.ID))
 				if ignore.Error(err, fault.SnapshotNotFound) != nil {
@@ -170,12 +171,36 @@ func (rc *Reconciler) mayDelete(ctx context.Context, f host.Record) (bool, error
 	return verdict.Allowed(), err
 }
 
-func (rc *Reconciler) remove(ctx context.Context, f host.Record, o orphan) (err error) {
-	rc.Log.WarnContext(ctx, "removing an orphan", slog.String("kind", o.Kind), slog.String("id", o.ID), slog.String("host_id", string(f.ID)))
+// livesOn reports whether an orphan is a sandbox or volume whose row has not ended.
+func livesOn(ctx context.Context, tx *store.Tx, o orphan) (bool, error) {
 	switch o.Kind {
 	case client.HostItemSandbox:
+		row, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(o.ID))
+		return err == nil && !row.Ended(), ignore.Error(err, fault.SandboxNotFound)
+	case client.HostItemVolume:
+		rows, err := sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{ID: sandbox.VolumeID(o.ID)})
+		return len(rows) > 0 && rows[0].State != sandbox.VolumeDeleting, err
+	default:
+		return false, nil
+	}
+}
+
+func (rc *Reconciler) remove(ctx context.Context, f host.Record, o orphan) error {
+	mayReturn, err := store.Read(ctx, rc.DB, func(tx *store.Tx) (bool, error) { return livesOn(ctx, tx, o) })
+	if err != nil {
+		return err
+	}
+	rc.Log.WarnContext(ctx, "removing an orphan", slog.String("kind", o.Kind), slog.String("id", o.ID), slog.String("host_id", string(f.ID)))
+	switch {
+	case mayReturn && f.Restore != nil: // after a delete, the host would refuse to install it
+		generation := o.version
+		if o.Kind == client.HostItemVolume {
+			generation = math.MaxInt64 // a host does not list those of volumes
+		}
+		_, err = hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.DropState, &hostpb.DropStateRequest{Id: o.ID, Generation: generation})
+	case o.Kind == client.HostItemSandbox:
 		err = rc.Lifecycle.RemoveFromHost(ctx, sandbox.ID(o.ID), f.ID, "orphaned")
-	case client.HostItemSnapshot:
+	case o.Kind == client.HostItemSnapshot:
 		_, err = hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.DeleteSnapshot, &hostpb.DeleteSnapshotRequest{SnapshotId: o.ID})
 	default:
 		_, err = hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.DeleteVolume, &hostpb.DeleteVolumeRequest{VolumeId: o.ID})

@@ -34,7 +34,7 @@ func TestPlacementAndLimits(t *testing.T) {
 
 func TestFailures(t *testing.T) {
 	tier.Long(t)
-	play(t, masterCrashes, wipedHost, returningHost, damagedCopies, restoredHost, restoredDatabase)
+	play(t, masterCrashes, wipedHost, returningHost, damagedCopies, restoredHost, returnAfterQuarantine, restoredDatabase)
 }
 
 func unavailableStore(c *cluster) {
@@ -301,6 +301,33 @@ func restoredHost(c *cluster) {
 	c.await(id, "PAUSED nowhere DURABLE")
 	c.soon("sandbox", "resume", id)
 	c.shell(id, "cat /root/file", "later")
+}
+
+// A host's disk returns to a time before a move. The sandbox and its volume move back once the old data is deleted.
+func returnAfterQuarantine(c *cluster) {
+	c.Must("volume", "create", "data", "--size", "16Mi")
+	id := c.createOnFirst(rig.Template, "--volume", "data:/data")
+	c.Must("sandbox", "pause", id)
+	c.whileOff(`cp -a $0 $0.backup`)
+	c.soon("sandbox", "resume", id)
+	c.Must("host", "drain", "host0", "--move", "--wait")
+	c.Eventually("an empty host0", c.Hosts[0].CheckEmpty)
+	c.shell(id, "echo later >/root/file; echo later >/data/file", "")
+	c.whileOff(`rm -r $0; mv $0.backup $0`)
+	c.Eventually("the sandbox and the volume in the quarantine", func() error {
+		items, err := c.API.ListQuarantined(c.t.Context(), "host0")
+		if err == nil && len(items) != 2 {
+			err = fmt.Errorf("it has %+v", items)
+		}
+		return err
+	})
+	c.Must("host", "quarantine", "delete", "host0", "--all")
+	c.Check(c.Hosts[0].CheckEmpty())
+	c.Must("host", "uncordon", "host0")
+	c.Must("host", "drain", "host1", "--move")
+	c.await(id, "RUNNING host0 OUTDATED")
+	c.shell(id, "cat /root/file /data/file", "later\nlater")
+	c.Must("host", "uncordon", "host1")
 }
 
 // recoverPaused waits until a host's quarantine has paused a sandbox, and then recovers and resumes it.
