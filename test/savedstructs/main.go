@@ -17,6 +17,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
 func main() {
@@ -36,8 +38,8 @@ func main() {
 
 // changes describes the differences between the saved types in the packages of files.
 func changes(upstream, patched string, files []string) (found []string, _ error) {
-	if !slices.ContainsFunc(files, func(file string) bool { return differs(upstream, patched, file) }) {
-		return nil, errors.New("the two trees have the same files: the patches were not applied")
+	if err := checkPatched(upstream, patched, files); err != nil {
+		return nil, err
 	}
 	dirs := map[string]bool{}
 	for _, file := range files {
@@ -65,11 +67,17 @@ func changes(upstream, patched string, files []string) (found []string, _ error)
 	return found, nil
 }
 
-// differs reports whether a file's content differs between two trees. A missing file counts as empty.
-func differs(upstream, patched, file string) bool {
-	before, _ := os.ReadFile(filepath.Join(upstream, file))
-	after, _ := os.ReadFile(filepath.Join(patched, file))
-	return !bytes.Equal(before, after)
+// checkPatched fails unless one of files differs between two trees. A missing file counts as empty, because a
+// patch can add or remove one.
+func checkPatched(upstream, patched string, files []string) error {
+	for _, file := range files {
+		before, err1 := os.ReadFile(filepath.Join(upstream, file))
+		after, err2 := os.ReadFile(filepath.Join(patched, file))
+		if err := errors.Join(ignore.NotExist(err1), ignore.NotExist(err2)); err != nil || !bytes.Equal(before, after) {
+			return err
+		}
+	}
+	return errors.New("the two trees have the same files: the patches were not applied")
 }
 
 func without(all, some []string) []string {

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -53,5 +55,8 @@ func TestOnlyChangesToSavedTypesAreReported(t *testing.T) {
 	}
 	if _, err := changes(tree(t, original), tree(t, original), []string{"task.go"}); err == nil {
 		t.Error("a tree without the patches was accepted")
+	}
+	if _, err := changes(tree(t, original), tree(t, original), []string{"."}); !errors.Is(err, syscall.EISDIR) {
+		t.Errorf("an unreadable file: %v", err)
 	}
 }
