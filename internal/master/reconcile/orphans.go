@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"math"
 	"slices"
 	"time"
 
@@ -27,6 +26,7 @@ type orphan struct {
 	sandbox  *hostpb.Sandbox  // nil for other kinds
 	snapshot *hostpb.Snapshot // likewise
 	version  int64            // see durable.Held
+	asOf     time.Time        // the database's time at which no move was bringing it to the host
 	// disposable is set if it holds no data, or its row shows that it was meant to go. Every other
 	// orphan is quarantined: only an operator deletes it.
 	disposable bool
@@ -89,6 +89,7 @@ func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []
 				known = slices.ContainsFunc(volumes, func(v sandbox.Volume) bool { return string(v.ID) == o.ID })
 			}
 			if !known && !spares[o.ID] {
+				o.asOf = tx.Now
 				orphans = append(orphans, o)
 			}
 		}
@@ -195,7 +196,7 @@ func (rc *Reconciler) remove(ctx context.Context, f host.Record, o orphan) error
 	case mayReturn && f.Restore != nil: // after a delete, the host would refuse to install it
 		generation := o.version
 		if o.Kind == client.HostItemVolume {
-			generation = math.MaxInt64 // a host does not list those of volumes
+			generation = o.asOf.UnixMicro() // that of a volume is the time of its move
 		}
 		_, err = hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.DropState, &hostpb.DropStateRequest{Id: o.ID, Generation: generation})
 	case o.Kind == client.HostItemSandbox:

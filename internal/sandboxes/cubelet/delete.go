@@ -12,6 +12,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // cleanupTimeout bounds one attempt to release a sandbox's resources.
@@ -19,16 +20,18 @@ const cleanupTimeout = 20 * time.Second
 
 // Delete terminates a sandbox, waits until all its resources are removed, and reports whether it
 // existed. It aborts a create or transition in progress. The removal continues if ctx ends.
+// The removal of a rescheduled create keeps a later generation, which has moved here since.
 func (c *Cubelet) Delete(ctx context.Context, id, reason string) (existed bool, err error) {
 	c.ledger.abortInstall(id)
 	c.ledger.Lock()
 	s, ok := c.ledger.sandboxes[id]
-	if ok {
+	removes := ok && (!sandbox.LivesOn(reason) || s.status.Generation <= 1)
+	if removes {
 		s.terminateLocked(reason, errDeleted)
 	}
 	c.ledger.Unlock()
-	if !ok {
-		return false, nil
+	if !removes {
+		return ok, nil
 	}
 	return true, waitFor(ctx, s.removed)
 }

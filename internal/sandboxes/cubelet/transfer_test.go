@@ -253,6 +253,7 @@ func TestSandboxMovesToAHostThatRejectedItsCreate(t *testing.T) {
 	saved := store.upload(a, transfer.Sandbox, box, 2)
 	a.delete(box)
 	check(t, store.install(b, saved, 2))
+	remove(sandbox.ReasonRescheduled) // a delayed repeat
 	check(t, b.resume(box, 3))
 	if got, err := b.read(box, "/root/note"); string(got) != "on a" {
 		t.Errorf("the file has %q: %v", got, err)

@@ -98,8 +98,11 @@ func (h *Host) CreateSandbox(_ context.Context, r *hostpb.CreateSandboxRequest) 
 // DeleteSandbox removes a sandbox in any state.
 func (h *Host) DeleteSandbox(_ context.Context, r *hostpb.DeleteSandboxRequest) (*hostpb.DeleteSandboxResponse, error) {
 	id := r.GetSandboxId()
-	existed := h.sandboxes[id] != nil
-	h.remove(id)
+	s := h.sandboxes[id]
+	existed := s != nil
+	if !existed || !model.LivesOn(r.GetReason()) || s.Info.GetGeneration() <= 1 {
+		h.remove(id)
+	}
 	h.fenced[id] = h.fenced[id] || r.GetFence()
 	h.deleted[id] = h.deleted[id] || r.GetFence() && !model.LivesOn(r.GetReason())
 	return &hostpb.DeleteSandboxResponse{Existed: existed, Truth: h.usage()}, nil

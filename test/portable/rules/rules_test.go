@@ -307,11 +307,18 @@ func restoredHost(c *cluster) {
 func returnAfterQuarantine(c *cluster) {
 	c.Must("volume", "create", "data", "--size", "16Mi")
 	id := c.createOnFirst(rig.Template, "--volume", "data:/data")
+	move := func(from, to int) {
+		c.Must("host", "drain", c.Hosts[from].ID, "--move")
+		c.await(id, "RUNNING "+c.Hosts[to].ID+" OUTDATED")
+		c.Eventually("an empty "+c.Hosts[from].ID, c.Hosts[from].CheckEmpty)
+		c.Must("host", "uncordon", c.Hosts[from].ID)
+	}
+	move(0, 1)
+	move(1, 0) // gives the volume a generation there
 	c.Must("sandbox", "pause", id)
 	c.whileOff(`cp -a $0 $0.backup`)
 	c.soon("sandbox", "resume", id)
-	c.Must("host", "drain", "host0", "--move", "--wait")
-	c.Eventually("an empty host0", c.Hosts[0].CheckEmpty)
+	move(0, 1)
 	c.shell(id, "echo later >/root/file; echo later >/data/file", "")
 	c.whileOff(`rm -r $0; mv $0.backup $0`)
 	c.Eventually("the sandbox and the volume in the quarantine", func() error {
@@ -323,11 +330,8 @@ func returnAfterQuarantine(c *cluster) {
 	})
 	c.Must("host", "quarantine", "delete", "host0", "--all")
 	c.Check(c.Hosts[0].CheckEmpty())
-	c.Must("host", "uncordon", "host0")
-	c.Must("host", "drain", "host1", "--move")
-	c.await(id, "RUNNING host0 OUTDATED")
+	move(1, 0)
 	c.shell(id, "cat /root/file /data/file", "later\nlater")
-	c.Must("host", "uncordon", "host1")
 }
 
 // recoverPaused waits until a host's quarantine has paused a sandbox, and then recovers and resumes it.
