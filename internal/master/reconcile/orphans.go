@@ -3,6 +3,7 @@ package reconcile
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"time"
@@ -192,24 +193,41 @@ func (rc *Reconciler) remove(ctx context.Context, f host.Record, o orphan) error
 		return err
 	}
 	rc.Log.WarnContext(ctx, "removing an orphan", slog.String("kind", o.Kind), slog.String("id", o.ID), slog.String("host_id", string(f.ID)))
-	switch {
-	case mayReturn && f.Restore != nil: // after a delete, the host would refuse to install it
-		generation := o.version
-		if o.Kind == client.HostItemVolume {
-			generation = o.asOf.UnixMicro() // that of a volume is the time of its move
-		}
-		_, err = hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.DropState, &hostpb.DropStateRequest{Id: o.ID, Generation: generation})
-	case o.Kind == client.HostItemSandbox:
-		err = rc.Lifecycle.RemoveFromHost(ctx, sandbox.ID(o.ID), f.ID, "orphaned")
-	case o.Kind == client.HostItemSnapshot:
-		_, err = hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.DeleteSnapshot, &hostpb.DeleteSnapshotRequest{SnapshotId: o.ID})
-	default:
-		_, err = hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.DeleteVolume, &hostpb.DeleteVolumeRequest{VolumeId: o.ID})
+	if mayReturn && f.Restore != nil {
+		err = rc.drop(ctx, f, o)
+	} else {
+		err = rc.delete(ctx, f, o)
 	}
 	if err != nil {
 		return err
 	}
 	return rc.audit(ctx, audit.ActionOrphanRemove, f, o)
+}
+
+// drop removes an orphan and allows its return, unless the host cannot read its generation.
+func (rc *Reconciler) drop(ctx context.Context, f host.Record, o orphan) error {
+	generation := o.version
+	if o.Kind == client.HostItemVolume {
+		generation = o.asOf.UnixMicro() // that of a volume is the time of its move
+	}
+	_, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.DropState, &hostpb.DropStateRequest{Id: o.ID, Generation: generation})
+	if o.Kind == client.HostItemVolume && errors.Is(err, fault.DataDirUnusable) {
+		return rc.delete(ctx, f, o)
+	}
+	return err
+}
+
+// delete removes an orphan. The host then refuses to install that sandbox or volume for a while.
+func (rc *Reconciler) delete(ctx context.Context, f host.Record, o orphan) (err error) {
+	switch o.Kind {
+	case client.HostItemSandbox:
+		err = rc.Lifecycle.RemoveFromHost(ctx, sandbox.ID(o.ID), f.ID, "orphaned")
+	case client.HostItemSnapshot:
+		_, err = hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.DeleteSnapshot, &hostpb.DeleteSnapshotRequest{SnapshotId: o.ID})
+	default:
+		_, err = hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.DeleteVolume, &hostpb.DeleteVolumeRequest{VolumeId: o.ID})
+	}
+	return err
 }
 
 func (rc *Reconciler) audit(ctx context.Context, action string, f host.Record, o orphan) error {

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/test/portable/rig"
 	"github.com/paddock-dev/paddock/test/tier"
@@ -34,7 +35,7 @@ func TestPlacementAndLimits(t *testing.T) {
 
 func TestFailures(t *testing.T) {
 	tier.Long(t)
-	play(t, masterCrashes, wipedHost, returningHost, damagedCopies, restoredHost, returnAfterQuarantine, restoredDatabase)
+	play(t, masterCrashes, wipedHost, returningHost, damagedCopies, restoredHost, returnAfterQuarantine, damagedQuarantinedVolume, restoredDatabase)
 }
 
 func unavailableStore(c *cluster) {
@@ -332,6 +333,21 @@ func returnAfterQuarantine(c *cluster) {
 	c.Check(c.Hosts[0].CheckEmpty())
 	move(1, 0)
 	c.shell(id, "cat /root/file /data/file", "later\nlater")
+}
+
+// An operator can delete the old data of a volume that has moved, even if its generation is unreadable.
+func damagedQuarantinedVolume(c *cluster) {
+	c.Must("volume", "create", "data", "--size", "16Mi")
+	c.Must("sandbox", "delete", c.createOnFirst(rig.Template, "--volume", "data:/data"))
+	c.whileOff(`cp -a $0/cubelet/volumes $0.moved`)
+	c.Hosts[0].Await("healthy")
+	c.Must("host", "drain", "host0", "--move")
+	c.Eventually("an empty host0", c.Hosts[0].CheckEmpty)
+	c.Must("host", "uncordon", "host0")
+	c.whileOff(`mv $0.moved/* $0/cubelet/volumes; rmdir $0.moved; for f in $0/cubelet/volumes/*; do echo damaged >${f%.*}` + volume.GenerationSuffix + `; done`)
+	c.Hosts[0].Await("healthy")
+	c.Must("host", "quarantine", "delete", "host0", "--all")
+	c.Check(c.Hosts[0].CheckEmpty())
 }
 
 // recoverPaused waits until a host's quarantine has paused a sandbox, and then recovers and resumes it.
