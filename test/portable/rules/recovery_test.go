@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -26,9 +27,24 @@ func TestRecoverBesideHosts(t *testing.T) {
 
 func (c *cluster) databaseFile() string { return filepath.Join(c.Dir, "control", "paddock.db") }
 
+// backUp returns once every host has sent a later heartbeat, whose answer lets it detect a restore.
 func (c *cluster) backUp() string {
 	backup := filepath.Join(c.Dir, "backup.db")
 	c.Check(store.CopySQLite(c.t.Context(), c.databaseFile(), backup))
+	copied := time.Now()
+	for _, h := range c.Hosts {
+		c.Eventually("a heartbeat of "+h.ID, func() error {
+			shown, err := c.API.GetHost(c.t.Context(), h.ID)
+			if err != nil {
+				return err
+			}
+			at, err := time.Parse(time.RFC3339, shown.HeartbeatAt)
+			if err == nil && !at.After(copied) {
+				err = errors.New("its last was at " + shown.HeartbeatAt)
+			}
+			return err
+		})
+	}
 	return backup
 }
 
