@@ -76,14 +76,14 @@ func TestEncryptionKeyChanges(t *testing.T) {
 	resumeElsewhere(c.Hosts[0])
 }
 
-// bytesInStore leaves out runsc, which the master stores in the background.
+// bytesInStore leaves out runsc, which the master stores in the background, and the temporary files of unfinished writes.
 func (c *cluster) bytesInStore() (total int64) {
 	c.Eventually("the size of the store", func() error {
 		total = 0
 		return filepath.Walk(c.stateDir(), func(path string, info fs.FileInfo, err error) error {
 			if filepath.Base(path) == "runtimes" {
 				return filepath.SkipDir
-			} else if err == nil {
+			} else if err == nil && !strings.HasPrefix(info.Name(), ".put-") {
 				total += info.Size()
 			}
 			return err
