@@ -26,7 +26,7 @@ func main() {
 	only := flag.String("only", "mariadb,sqlite,cycle,deletes", "the parts to measure: growth on mariadb or sqlite, idle cycles, or deletes and pruning")
 	shrink := flag.Int("shrink", 1, "divide both sizes by this, up to 3")
 	flag.StringVar(&o.paddock, "paddock", "bin/paddock", "the program to measure")
-	flag.StringVar(&o.released, "released", ".tools/released-42bf08af/paddock", "that of the last release, which scripts/released.sh builds")
+	flag.StringVar(&o.released, "released", ".tools/released-a419365f/paddock", "that of the last release, which scripts/released.sh builds")
 	flag.Parse()
 	log.SetFlags(log.Ltime)
 	bench.Main("bench/scale", func(ctx context.Context) error {

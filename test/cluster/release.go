@@ -10,10 +10,16 @@ import (
 )
 
 // NewestRelease is the version that scripts/released.sh builds by default.
-const NewestRelease = "0.4.0"
+const NewestRelease = "0.5.0"
 
 // releases has the directory of each release in .tools.
-var releases = map[string]string{"0.1.0": "released", "0.2.0": "released-0c01bd3c", "0.3.0": "released-a708f9d6", "0.4.0": "released-42bf08af"}
+var releases = map[string]string{
+	"0.1.0": "released",
+	"0.2.0": "released-0c01bd3c",
+	"0.3.0": "released-a708f9d6",
+	"0.4.0": "released-42bf08af",
+	"0.5.0": "released-a419365f",
+}
 
 // choosePrograms sets Bin. A release is copied, so that an upgrade can replace it.
 func (c *Cluster) choosePrograms(o Options) {

@@ -114,7 +114,18 @@ func startWithDurable(in *installation, store string) durable {
 
 func TestUpFinalizesByItself(t *testing.T) {
 	t.Parallel()
-	in := newInstallation(t, cluster.Options{Release: cluster.NewestRelease})
+	upFinalizes(t, cluster.NewestRelease)
+}
+
+func TestUpFinalizesAnOlderRelease(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	upFinalizes(t, fourth)
+}
+
+// upFinalizes upgrades `paddock up` with its stores in a directory, and restores durable state on an empty host.
+func upFinalizes(t *testing.T, version string) {
+	in := newInstallation(t, cluster.Options{Release: version})
 	old := startWithDurable(in, in.path("data", "artifacts"))
 	in.upgrade()
 	in.checkAdopted()

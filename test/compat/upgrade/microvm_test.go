@@ -15,7 +15,9 @@ func TestUpgradeMicroVMs(t *testing.T) {
 // The microVMs of 0.3.0 have no record of their CPU model.
 func TestUpgradeOlderMicroVMs(t *testing.T) {
 	tier.Long(t)
-	upgradeMicroVMs(t, third)
+	for _, version := range []string{fourth, third} {
+		t.Run(version, func(t *testing.T) { upgradeMicroVMs(t, version) })
+	}
 }
 
 func upgradeMicroVMs(t *testing.T, version string) {

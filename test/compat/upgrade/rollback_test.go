@@ -10,19 +10,24 @@ import (
 
 func TestRollback(t *testing.T) {
 	t.Parallel()
-	testRollback(t, cluster.SQLite)
+	testRollback(t, cluster.NewestRelease, cluster.SQLite)
+}
+
+func TestRollbackToOlderRelease(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	testRollback(t, fourth, cluster.SQLite)
 }
 
 func TestRollbackOnMariaDB(t *testing.T) {
 	tier.Long(t)
-	t.Parallel()
-	testRollback(t, cluster.MariaDB)
+	fromRollingReleases(t, func(t *testing.T, version string) { testRollback(t, version, cluster.MariaDB) })
 }
 
 // testRollback upgrades, returns to the release, and upgrades for good. Each version uses what the
 // other one stored. The roles are separate, because `paddock up` would finalize at its start.
-func testRollback(t *testing.T, database cluster.Database) {
-	in := newInstallation(t, cluster.Options{Release: cluster.NewestRelease, Database: database})
+func testRollback(t *testing.T, version string, database cluster.Database) {
+	in := newInstallation(t, cluster.Options{Release: version, Database: database})
 	in.roles = []string{"master", "templatecenter", "cloud", "proxy", "cubelet"}
 	hooks, image := newReceiver(in), busybox(t)
 	in.start()
@@ -30,7 +35,7 @@ func testRollback(t *testing.T, database cluster.Database) {
 	checkReleased := addFormat4(in, hooks, "released")
 
 	in.upgrade()
-	in.checkFinalized(false)
+	in.checkFinalized(!hasOlderSchema(version))
 	checkReleased()
 	in.run("tpl", "create-from-image", "--image", image, "--alias", "sized", "--writable-layer-size", "33Mi", "--memory", "128Mi", "--max-memory", "256Mi")
 	copies, checkUnfinalized := addDurable(in, "copies"), addFormat4(in, hooks, "unfinalized")
@@ -39,7 +44,7 @@ func testRollback(t *testing.T, database cluster.Database) {
 	}
 
 	in.stop()
-	in.InstallRelease(cluster.NewestRelease)
+	in.InstallRelease(version)
 	in.start()
 	in.checkAdopted()
 	checkUnfinalized()
@@ -57,8 +62,13 @@ func testRollback(t *testing.T, database cluster.Database) {
 	checkRolledBack()
 
 	in.stop()
-	in.InstallRelease(cluster.NewestRelease)
-	if r := in.Try("master"); !strings.Contains(r.Stderr, "schema_unknown") {
+	in.InstallRelease(version)
+	if !hasOlderSchema(version) {
+		in.start()
+		in.checkAdopted()
+		in.run("verify")
+		in.stop()
+	} else if r := in.Try("master"); !strings.Contains(r.Stderr, "schema_unknown") {
 		t.Errorf("the release on a finalized database: %+v", r)
 	}
 	in.InstallCurrent()

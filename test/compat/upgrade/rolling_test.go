@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -21,7 +22,7 @@ func TestRollingUpgrade(t *testing.T) {
 // fromRollingReleases runs a test for each release that supports a rolling upgrade.
 func fromRollingReleases(t *testing.T, test func(t *testing.T, version string)) {
 	t.Parallel()
-	for _, version := range []string{cluster.NewestRelease, third} {
+	for _, version := range slices.Sorted(maps.Keys(rollingReleases)) {
 		t.Run(version, func(t *testing.T) { test(t, version) })
 	}
 }
@@ -92,13 +93,9 @@ func upgradeInOrder(t *testing.T, version string) {
 	}
 	replace("master0")
 	newMaster.Setenv("PADDOCK_ADDRESS=http://" + c.GetenvOf("master0", "PADDOCK_MASTER_LISTEN"))
-	if version == third {
-		refusedFor("master or cloud")
-	} else {
-		machine, err := os.Hostname()
-		check(t, err)
-		refusedFor("master " + machine)
-	}
+	machine, err := os.Hostname()
+	check(t, err)
+	refusedFor("master " + machine)
 	replace("master1")
 	c.AddTemplate("old-center", image, "--writable-layer-size", "32Mi", "--memory", "129Mi", "--cpu", "100m")
 	replace("templatecenter")

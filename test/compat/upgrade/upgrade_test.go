@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
@@ -48,8 +49,19 @@ var (
 	second = release{"0.2.0", true, (*stored).addTenantAndRuns, (*stored).checkNewGuestsAreClosed}
 )
 
-// third is the last release without packs, events and reports of versions.
-const third = "0.3.0"
+const (
+	// third is the last release without packs, events and reports of versions. It upgrades only with a stop.
+	third = "0.3.0"
+	// fourth is the last release without names, eviction, direct transfers and images in packs.
+	fourth = "0.4.0"
+)
+
+// rollingReleases are the two releases whose processes may run beside today's, each with its last schema step.
+var rollingReleases = map[string]int{cluster.NewestRelease: 45, fourth: 37}
+
+// hasOlderSchema reports whether today's version adds migrations to the database of a rolling release.
+// If it adds none, the upgrade has nothing to finalize, and the release can always return.
+func hasOlderSchema(version string) bool { return rollingReleases[version] < store.LatestStep() }
 
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
@@ -80,8 +92,10 @@ func upgradeRecent(t *testing.T, version string, database cluster.Database) {
 
 func TestUpgradeFromOlderReleases(t *testing.T) {
 	tier.Long(t)
-	for _, database := range []cluster.Database{cluster.SQLite, cluster.MariaDB} {
-		t.Run(third+"/"+string(database), func(t *testing.T) { upgradeRecent(t, third, database) })
+	for _, version := range []string{fourth, third} {
+		for _, database := range []cluster.Database{cluster.SQLite, cluster.MariaDB} {
+			t.Run(version+"/"+string(database), func(t *testing.T) { upgradeRecent(t, version, database) })
+		}
 	}
 	onBothDatabases(t, second)
 	onBothDatabases(t, first)
