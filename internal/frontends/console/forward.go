@@ -128,7 +128,7 @@ func (c *Console) cloudProxy() (http.Handler, error) {
 
 // proxyTo returns a handler that calls the cloud role at target.
 func proxyTo(target *url.URL, transport http.RoundTripper, log *slog.Logger) http.Handler {
-	return &httputil.ReverseProxy{
+	return serve.Relay(&httputil.ReverseProxy{
 		Rewrite:       func(r *httputil.ProxyRequest) { r.SetURL(target) },
 		Transport:     transport,
 		FlushInterval: -1,
@@ -140,5 +140,5 @@ func proxyTo(target *url.URL, transport http.RoundTripper, log *slog.Logger) htt
 			}
 			serve.WriteError(w, r, &fault.Error{Code: fault.PeerUnavailable, Message: "the Workspace API", Cause: err, Remedy: "check that the cloud role runs, and console.cloud_url"})
 		},
-	}
+	})
 }

@@ -25,7 +25,7 @@ import (
 // key, which the master has checked, by that token. Without one, the template center authenticates
 // the caller.
 func (svc *Service) centerProxy(center *url.URL, token string) http.Handler {
-	return &httputil.ReverseProxy{
+	return serve.Relay(&httputil.ReverseProxy{
 		Transport: apicall.NewHTTPClient(svc.CenterTLS).Transport,
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(center)
@@ -40,7 +40,7 @@ func (svc *Service) centerProxy(center *url.URL, token string) http.Handler {
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 			serve.WriteError(w, r, fault.Wrap(fault.PeerUnavailable, err, "template center at %s", center))
 		},
-	}
+	})
 }
 
 // bufferPool holds large copy buffers, because whole images pass through the proxy.

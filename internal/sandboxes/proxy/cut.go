@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"strings"
 	"sync/atomic"
+
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
 // relay forwards a request. If only the end of the connection ends the response, as in HTTP/1.0 and after an
@@ -26,7 +28,7 @@ func (p *Proxy) relay(w http.ResponseWriter, r *http.Request) {
 			_ = reset(conn) // the caller may have left
 		}
 	}()
-	p.forward.ServeHTTP(w, r) // panics if the body is cut
+	serve.Relay(p.forward).ServeHTTP(w, r) // panics if the body is cut
 	mustReset = false
 }
 

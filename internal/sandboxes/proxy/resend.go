@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"io"
 	"net/http"
 	"net/http/httptrace"
 
@@ -34,27 +33,13 @@ func (p *Proxy) resendAfterPause(w http.ResponseWriter, r *http.Request, t targe
 	}
 }
 
-// watch returns a copy of r that sets h.connected, and whose body stays open until then.
+// watch returns a copy of r that sets h.connected.
 func (h *hop) watch(r *http.Request) *http.Request {
-	r = r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
+	return r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
 		GotConn: func(httptrace.GotConnInfo) {
 			if !h.failed.Load() {
 				h.connected.Store(true)
 			}
 		},
 	}))
-	r.Body = unsentBody{r.Body, h}
-	return r
-}
-
-type unsentBody struct {
-	io.ReadCloser
-	hop *hop
-}
-
-func (b unsentBody) Close() error {
-	if !b.hop.connected.Load() {
-		return nil // the server closes it after the handler
-	}
-	return b.ReadCloser.Close()
 }
