@@ -23,6 +23,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -83,16 +84,7 @@ func bootUnder(t *testing.T, parent []string, args ...string) *sandbox {
 
 func (s *sandbox) eventually(what string, holds func() bool) {
 	s.t.Helper()
-	late := time.After(time.Minute)
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for !holds() {
-		select {
-		case <-late:
-			s.t.Fatalf("it never happened that %s", what)
-		case <-tick.C:
-		}
-	}
+	testkit.Eventually(s.t, what, holds)
 }
 
 // run runs a script to its end.

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // live is `paddock` as a process of its own.
@@ -87,7 +87,7 @@ func (u *up) testExec(t *testing.T) {
 	// gone waits until no process of the sandbox has word in its command line.
 	gone := func(t *testing.T, word string) {
 		t.Helper()
-		runtimetest.Eventually(t, "the end of "+word+" in the sandbox", func() bool {
+		testkit.Eventually(t, "the end of "+word+" in the sandbox", func() bool {
 			code, out, _ := u.run("", "sandbox", "exec", id, "--", "sh", "-c", "for f in /proc/[0-9]*/cmdline; do cat $f 2>/dev/null; echo; done")
 			return code == 0 && !strings.Contains(strings.ReplaceAll(out, "\x00", " "), "sh -c : "+word)
 		})

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 const forever = "echo on; while :; do sleep 0.1; done"
@@ -83,7 +83,7 @@ func (u *up) testSandboxRun(t *testing.T) {
 		p := u.startRun(t, "box", "--", "sh", "-c", forever)
 		p.hear("on")
 		first := u.sandboxOf(t)
-		runtimetest.Eventually(t, "the command postpones the timeout", func() bool { return u.sandboxOf(t).EndAt > first.EndAt })
+		testkit.Eventually(t, "the command postpones the timeout", func() bool { return u.sandboxOf(t).EndAt > first.EndAt })
 		check(t, p.cmd.Process.Kill())
 		<-p.ended
 		if s := u.sandboxOf(t); s.Timeout != 180 || s.OnTimeout != client.OnTimeoutKill {
@@ -92,7 +92,7 @@ func (u *up) testSandboxRun(t *testing.T) {
 		// It expires only if the master has stopped counting the command as activity, which it does every five seconds.
 		_, err := u.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: first.SandboxID, Timeout: 7})
 		check(t, err)
-		runtimetest.Eventually(t, "the sandbox expires", func() bool { return u.sandboxOf(t).Status == client.SandboxTerminated })
+		testkit.Eventually(t, "the sandbox expires", func() bool { return u.sandboxOf(t).Status == client.SandboxTerminated })
 	})
 	t.Run("a snapshot of a sandbox with a deadline that pauses it", func(t *testing.T) {
 		t.Parallel()
@@ -106,7 +106,7 @@ func (u *up) testSandboxRun(t *testing.T) {
 		if first.Timeout != 180 || first.OnTimeout != client.OnTimeoutKill {
 			t.Errorf("%+v", first)
 		}
-		runtimetest.Eventually(t, "the client postpones the deadline", func() bool { return u.sandboxOf(t).EndAt > first.EndAt })
+		testkit.Eventually(t, "the client postpones the deadline", func() bool { return u.sandboxOf(t).EndAt > first.EndAt })
 		check(t, p.in.Close())
 		p.exit(0)
 		u.wantDeleted(t)

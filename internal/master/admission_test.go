@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func newGate(t *testing.T, change func(*scheduler.QueueConfig)) master.Gate {
@@ -61,7 +62,7 @@ func (c *crowd) send(tenant, kind string, n int) {
 			leave()
 		})
 	}
-	eventually(c.t, "they are in", func() bool { w2, u2 := c.g.Counts(); return w2+u2 == w+u+n })
+	testkit.Eventually(c.t, "they are in", func() bool { w2, u2 := c.g.Counts(); return w2+u2 == w+u+n })
 }
 
 // One tenant sends fifty times what can be done, another one now and then: until

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // audited returns what the audit log has, oldest first, as action and subject.
@@ -76,7 +77,7 @@ func TestWhatUsersChangeIsNoted(t *testing.T) {
 		must(t, err)
 		r.silence(hosts[0])
 		hosts[0].away()
-		eventually(t, "the host may be removed", func() bool { return r.api.RemoveHost(t.Context(), string(hosts[0].id), true) == nil })
+		testkit.Eventually(t, "the host may be removed", func() bool { return r.api.RemoveHost(t.Context(), string(hosts[0].id), true) == nil })
 		if got := actions(r.audited(string(hosts[0].id))); got != "host.cordon host.uncordon host.remove" {
 			t.Errorf("of the host: %s", got)
 		}
@@ -109,7 +110,7 @@ func TestTheAuditLogIsForgotten(t *testing.T) {
 		_, err := tx.Exec(t.Context(), `UPDATE audit SET at_us = 1 WHERE subject = ?`, []byte(j.TemplateID))
 		return err
 	}))
-	eventually(t, "the old entry goes", func() bool { return len(r.audited("")) == 1 })
+	testkit.Eventually(t, "the old entry goes", func() bool { return len(r.audited("")) == 1 })
 }
 
 // A registry's password is in no row, no file of the database and no log.

@@ -7,6 +7,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestBacklogWaitsForDiskThatABusyHostWithholds(t *testing.T) {
@@ -65,7 +66,7 @@ func TestBacklogKeepsCreatesWhileAHostRestarts(t *testing.T) {
 	h.hush()
 	must(t, r.db.Update(ctx, func(tx *store.Tx) error { return errOf(tx.Exec(ctx, `UPDATE placement SET created_us = 1`)) }))
 	must(t, h.register(ctx))
-	eventually(t, "the create waits for the host", func() bool {
+	testkit.Eventually(t, "the create waits for the host", func() bool {
 		g := awaitWaiting(t, r.api, 1)[0]
 		return g.Code == fault.NoHost.Name && g.Since == since
 	})

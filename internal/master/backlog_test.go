@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // smallRig has one host with that many CPUs, and the shared template "app".
@@ -55,7 +56,7 @@ func (r *rig) mustCreate(q client.SandboxCreateRequest) string {
 
 func awaitWaiting(t *testing.T, c *client.Client, want int) (groups []client.WaitingCreates) {
 	t.Helper()
-	eventually(t, "the expected creates wait", func() bool {
+	testkit.Eventually(t, "the expected creates wait", func() bool {
 		var err error
 		groups, err = c.ListWaitingCreates(t.Context())
 		n := 0
@@ -86,7 +87,7 @@ func TestBacklogFinishesOnTwoMasters(t *testing.T) {
 		}
 		all.Wait()
 		awaitWaiting(t, r.api, 0)
-		eventually(t, "nothing is left", func() bool { return len(h.live()) == 0 && r.m.Open() == 0 })
+		testkit.Eventually(t, "nothing is left", func() bool { return len(h.live()) == 0 && r.m.Open() == 0 })
 	})
 }
 
@@ -131,10 +132,10 @@ func TestBacklogHoldsAHostOnlyForACreateThatWasOvertaken(t *testing.T) {
 		awaitWaiting(t, r.api, 1)
 		later := r.mustCreate(waitingCreate("500m")) // the earlier sandbox may never end
 		must(t, r.api.DeleteSandbox(ctx, earlier))
-		eventually(t, "the host is held", func() bool { return awaitWaiting(t, other, 1)[0].HeldHosts == 1 })
+		testkit.Eventually(t, "the host is held", func() bool { return awaitWaiting(t, other, 1)[0].HeldHosts == 1 })
 
 		here, there := createAsync(ctx, r.api, waitingCreate("500m")), createAsync(ctx, other, waitingCreate("500m"))
-		eventually(t, "both small creates are held back", func() bool {
+		testkit.Eventually(t, "both small creates are held back", func() bool {
 			groups := awaitWaiting(t, r.api, 3)
 			return strings.Contains(groups[1].Reason, "held for a larger") && strings.Contains(groups[2].Reason, "held for a larger")
 		})
@@ -259,7 +260,7 @@ func TestBacklogOutlastsARestart(t *testing.T) {
 	result := createAsync(t.Context(), client.New("http://"+server.Addr(), apiKey, client.WithHTTPClient(&http.Client{Transport: transport})), waitingCreate("1000m"))
 	awaitWaiting(t, r.api, 1)
 	stop()
-	eventually(t, "the client has reconnected", func() bool { return dials.Load() > 7 })
+	testkit.Eventually(t, "the client has reconnected", func() bool { return dials.Load() > 7 })
 	must(t, r.api.DeleteSandbox(t.Context(), first))
 	must(t, errOf(result()))
 }

@@ -19,12 +19,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // settled waits until rows and hosts agree on n sandboxes.
 func (r *rig) settled(hosts []*fakeHost, n int) {
 	r.t.Helper()
-	eventually(r.t, "rows and hosts agree", func() bool {
+	testkit.Eventually(r.t, "rows and hosts agree", func() bool {
 		running := 0
 		for _, s := range r.sandboxes() {
 			if s.State == sandbox.Running {
@@ -171,7 +172,7 @@ func TestABatchSurvivesACrash(t *testing.T) {
 			if _, err := r.api.CreateSandboxes(t.Context(), q); err == nil {
 				t.Fatal("the batch did not end")
 			}
-			wait(t, step, reached)
+			testkit.Receive(t, step, reached)
 			r.crash()
 			r.ageCreates()
 			r.start()
@@ -243,24 +244,24 @@ func TestRoutesFollowTheRows(t *testing.T) {
 	}
 	a, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base", Annotations: map[string]string{client.AnnotationPorts: "9000"}})
 	must(t, err)
-	eventually(t, "its route is there", func() bool {
+	testkit.Eventually(t, "its route is there", func() bool {
 		m := route(a.SandboxID)
 		return m["HostIP"] == "127.0.0.1" && m["SandboxIP"] == "10.0.0.2" && len(m["CreatedAt"]) == 19 && m["8080"] == "8080" && m["9000"] == "9000" && len(m) == 5
 	})
 	// What Redis lost, or has for nobody, is put right by a sweep.
 	must(t, conn.Del(t.Context(), key(a.SandboxID)).Err())
 	must(t, conn.HSet(t.Context(), key("i0123456789abcdef01234567"), "HostIP", "10.1.1.1").Err())
-	eventually(t, "the sweep has been there", func() bool {
+	testkit.Eventually(t, "the sweep has been there", func() bool {
 		return len(route(a.SandboxID)) == 5 && len(route("i0123456789abcdef01234567")) == 0
 	})
 	_, err = r.api.UpdateSandbox(t.Context(), client.SandboxUpdateRequest{SandboxID: a.SandboxID, Ports: &[]int32{7000}})
 	must(t, err)
-	eventually(t, "its route has the new ports", func() bool {
+	testkit.Eventually(t, "its route has the new ports", func() bool {
 		m := route(a.SandboxID)
 		return m["7000"] == "7000" && m["8080"] == "" && m["9000"] == ""
 	})
 	must(t, r.api.DeleteSandbox(t.Context(), a.SandboxID))
-	eventually(t, "its route is gone", func() bool { return len(route(a.SandboxID)) == 0 })
+	testkit.Eventually(t, "its route is gone", func() bool { return len(route(a.SandboxID)) == 0 })
 	if total(hosts) != 0 {
 		t.Error("the host still has it")
 	}
@@ -302,11 +303,11 @@ func TestASweepBringsNoRouteBack(t *testing.T) {
 		must(t, err)
 		return n > 0
 	}
-	eventually(t, "its route is there", routed)
+	testkit.Eventually(t, "its route is there", routed)
 	must(t, client.HSet(t.Context(), key, "SandboxIP", "10.9.9.9").Err())
 	must(t, r.m.SweepRoutes(context.WithValue(t.Context(), beforeWrite{}, sync.OnceFunc(func() {
 		must(t, r.api.DeleteSandbox(t.Context(), a.SandboxID))
-		eventually(t, "its route is gone", func() bool { return !routed() })
+		testkit.Eventually(t, "its route is gone", func() bool { return !routed() })
 	}))))
 	if routed() {
 		t.Error("the route is back, or the sweep wrote nothing")

@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -53,7 +54,7 @@ func TestAJobEndsWhoeverIsDead(t *testing.T) {
 		"distributing": func(t *testing.T, r *rig) string {
 			j, q := r.submitIdle()
 			must(t, r.center.report.Job(t.Context(), j.JobID, r.center.built(q)))
-			eventually(t, "it is distributed", func() bool {
+			testkit.Eventually(t, "it is distributed", func() bool {
 				now, err := r.api.GetJob(t.Context(), j.JobID)
 				return err == nil && (now.Phase == "DISTRIBUTING" || now.Status == "READY")
 			})
@@ -115,7 +116,7 @@ func TestAJobWaitsWhileACentreIsUp(t *testing.T) {
 		must(t, err)
 		// Its message is given up, and the sweep passes it by, for as long as that.
 		left := true
-		eventually(t, "the centre is gone", func() bool {
+		testkit.Eventually(t, "the centre is gone", func() bool {
 			now, err := r.api.GetJob(t.Context(), j.JobID)
 			must(t, err)
 			r.view(func(ctx context.Context, tx *store.Tx) error {

@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestUpdatesStoreLittle(t *testing.T) {
@@ -38,7 +39,7 @@ func TestEventsBeyondTheBudgetKeepEveryState(t *testing.T) {
 			must(t, errOf(u.SetSandboxTimeout(ctx, client.TimeoutRequest{SandboxID: id, Timeout: 3600})))
 			must(t, errOf(u.PauseSandbox(ctx, client.PauseRequest{SandboxID: id})))
 			must(t, u.DeleteSandbox(ctx, id))
-			eventually(t, "the last event", func() bool { return len(r.eventsOf(id, "sandbox.terminated")) > 0 })
+			testkit.Eventually(t, "the last event", func() bool { return len(r.eventsOf(id, "sandbox.terminated")) > 0 })
 			return id
 		}
 		whole := len(r.eventsOf(live(acme)))

@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // buildRig is a master with one host and one tenant. The test acts as the template center.
@@ -201,7 +202,7 @@ func TestTheImagesOfBuildSandboxesExpire(t *testing.T) {
 	young, used, old := aged("young", 23*time.Hour), aged("in use", 25*time.Hour), aged("old", 26*time.Hour)
 	r.begin("new") // a new image starts a sweep
 	left := map[string]bool{}
-	eventually(t, "the removal of the expired image", func() bool {
+	testkit.Eventually(t, "the removal of the expired image", func() bool {
 		clear(left)
 		for _, d := range images() {
 			left[d.TemplateID] = true

@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // waiting returns a rig with a host and a job that the centre only took.
@@ -20,7 +21,7 @@ func waiting(t *testing.T) (*rig, roleapi.TCBuildRequest) {
 	r.center.set(func(c *fakeCenter) { c.idle = true })
 	_, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
-	eventually(t, "the centre has the job", func() bool { return len(r.center.builds()) > 0 })
+	testkit.Eventually(t, "the centre has the job", func() bool { return len(r.center.builds()) > 0 })
 	return r, r.center.builds()[0]
 }
 
@@ -203,7 +204,7 @@ func TestAnEndedJobKeepsItsOutcome(t *testing.T) {
 	_, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
 	var second roleapi.TCBuildRequest
-	eventually(t, "the second job is taken", func() bool {
+	testkit.Eventually(t, "the second job is taken", func() bool {
 		for _, b := range r.center.builds() {
 			if b.JobID != q.JobID {
 				second = b

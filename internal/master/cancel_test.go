@@ -19,12 +19,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // taken waits until the centre has the build of a job and returns it.
 func (r *rig) taken(jobID string) (q roleapi.TCBuildRequest) {
 	r.t.Helper()
-	eventually(r.t, "the centre has the job", func() bool {
+	testkit.Eventually(r.t, "the centre has the job", func() bool {
 		for _, b := range r.center.builds() {
 			if b.JobID == jobID {
 				q = b
@@ -82,8 +83,8 @@ func building(rep roleapi.JobReport) roleapi.JobReport {
 // artifactGone waits until the bytes of an artifact were let go, and its row.
 func (r *rig) artifactGone(id string) {
 	r.t.Helper()
-	eventually(r.t, "the bytes that nobody needs go", func() bool { return slices.Contains(r.center.removed(), id) })
-	eventually(r.t, "their placements too", func() bool {
+	testkit.Eventually(r.t, "the bytes that nobody needs go", func() bool { return slices.Contains(r.center.removed(), id) })
+	testkit.Eventually(r.t, "their placements too", func() bool {
 		var list []template.Placement
 		r.view(func(ctx context.Context, tx *store.Tx) (err error) {
 			list = nil
@@ -132,7 +133,7 @@ func TestAJobIsCancelledInEachState(t *testing.T) {
 				}
 				j := stand(t, r)
 				if name == "distributing" {
-					wait(t, "a host is called", began)
+					testkit.Receive(t, "a host is called", began)
 				}
 				got, err := r.api.CancelJob(t.Context(), j.JobID)
 				must(t, err)
@@ -198,14 +199,14 @@ func TestBytesThatCameTooLateAreTakenAway(t *testing.T) {
 	h.set(func(h *fakeHost) { h.ensure = func(context.Context) error { close(began); <-goOn; return nil } })
 	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
-	wait(t, "the host is called", began)
+	testkit.Receive(t, "the host is called", began)
 	_, err = r.api.CancelJob(t.Context(), j.JobID)
 	must(t, err)
 	close(goOn)
 	now, err := r.api.GetJob(t.Context(), j.JobID)
 	must(t, err)
 	r.artifactGone(now.ArtifactID)
-	eventually(t, "the host is clean", func() bool { return !h.holds(now.ArtifactID) })
+	testkit.Eventually(t, "the host is clean", func() bool { return !h.holds(now.ArtifactID) })
 	nothingLeft(t, r, j, "none")
 }
 
@@ -389,7 +390,7 @@ func TestTheEndOfAJobIsNotStarved(t *testing.T) {
 					}
 				})
 			}
-			eventually(t, "the job is written", func() bool { return writes.Load() > 2 })
+			testkit.Eventually(t, "the job is written", func() bool { return writes.Load() > 2 })
 			must(t, end(r, j))
 		})
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // A template is made of what a sandbox has on disk, and is as its template in
@@ -40,7 +41,7 @@ func TestATemplateIsMadeOfASandbox(t *testing.T) {
 		}
 
 		r.center.set(func(c *fakeCenter) { c.idle = false })
-		eventually(t, "the builder has it", func() bool { return len(r.center.builds()) > 1 })
+		testkit.Eventually(t, "the builder has it", func() bool { return len(r.center.builds()) > 1 })
 		for _, b := range r.center.builds() {
 			if b.JobID == j.JobID {
 				r.center.work(b)
@@ -49,7 +50,7 @@ func TestATemplateIsMadeOfASandbox(t *testing.T) {
 		if done := r.ended(j.JobID); done.Status != "READY" {
 			t.Fatalf("it ended as %+v", done)
 		}
-		eventually(t, "the snapshot goes", func() bool { return len(h.snapshots()) == 0 })
+		testkit.Eventually(t, "the snapshot goes", func() bool { return len(h.snapshots()) == 0 })
 		a, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "made"})
 		must(t, err)
 		if a.Sandbox.TemplateID != j.TemplateID {

@@ -7,6 +7,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // zoned puts hosts a and c into zone one, b and d into two.
@@ -76,7 +77,7 @@ func TestWhatIsScarceCanBeAskedFor(t *testing.T) {
 	_, err = r.api.LabelHost(t.Context(), "host-a", client.HostLabelsRequest{Set: map[string]string{"gpu": "a100"}})
 	must(t, err)
 	gpu := client.Affinity{Required: [][]client.LabelRequirement{{{Key: "gpu", Operator: "Exists"}}}}
-	eventually(t, "the label counts", func() bool { a, err = ask(gpu); return err == nil && a.Fits })
+	testkit.Eventually(t, "the label counts", func() bool { a, err = ask(gpu); return err == nil && a.Fits })
 	if a, err = ask(client.Affinity{}); err != nil || a.Fits || len(a.Rejected) != 1 || !strings.Contains(a.Rejected[0].Reason, "label gpu") {
 		t.Errorf("nothing asked for: %+v, %v", a, err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -108,7 +109,7 @@ func TestATemplateBecomesASandbox(t *testing.T) {
 		if total(hosts) != 0 {
 			t.Error("the host still has it")
 		}
-		eventually(t, "the charge ends", func() bool { return r.m.Charged("host-a") == (host.Resources{}) })
+		testkit.Eventually(t, "the charge ends", func() bool { return r.m.Charged("host-a") == (host.Resources{}) })
 	})
 }
 
@@ -141,7 +142,7 @@ func TestCreateRefuses(t *testing.T) {
 			refused(t, err, c.code)
 		})
 	}
-	eventually(t, "every row has ended", func() bool {
+	testkit.Eventually(t, "every row has ended", func() bool {
 		for _, s := range r.sandboxes() {
 			if s.State != sandbox.Terminated {
 				return false
@@ -173,7 +174,7 @@ func TestAFullHostSendsToAnother(t *testing.T) {
 	if n := hosts[0].called("create") + hosts[1].called("create"); n != 2 || hosts[0].called("create") != 1 {
 		t.Errorf("%d creates, want one on each host", n)
 	}
-	eventually(t, "the first host is told to remove it", func() bool { return hosts[0].called("delete")+hosts[1].called("delete") == 1 })
+	testkit.Eventually(t, "the first host is told to remove it", func() bool { return hosts[0].called("delete")+hosts[1].called("delete") == 1 })
 	if total(hosts) != 1 {
 		t.Errorf("%d sandboxes", total(hosts))
 	}
@@ -201,7 +202,7 @@ func TestAFullFleetIsToldWithCounts(t *testing.T) {
 			h.create = func(context.Context) error { return fault.New(fault.InsufficientCapacity, "admission") }
 		})
 	}
-	eventually(t, "the hosts look empty", func() bool {
+	testkit.Eventually(t, "the hosts look empty", func() bool {
 		_, err = r.create("base")
 		return strings.Contains(err.Error(), "reported insufficient capacity")
 	})
@@ -227,7 +228,7 @@ func TestAHostThatIsAwaySendsToAnother(t *testing.T) {
 		}
 		hosts[0].back()
 		hosts[1].back()
-		eventually(t, "nothing but the four is left", func() bool {
+		testkit.Eventually(t, "nothing but the four is left", func() bool {
 			live := 0
 			for _, s := range r.sandboxes() {
 				if s.State != sandbox.Terminated {
@@ -262,7 +263,7 @@ func TestALostReplyLeavesOneSandboxOrNone(t *testing.T) {
 			if (err == nil) != (n == 2) {
 				t.Errorf("%d hosts: %v", n, err)
 			}
-			eventually(t, "hosts and rows agree", func() bool {
+			testkit.Eventually(t, "hosts and rows agree", func() bool {
 				live := 0
 				for _, s := range r.sandboxes() {
 					if s.State == sandbox.Running {
@@ -287,7 +288,7 @@ func TestABrokenConnectionLeavesNothing(t *testing.T) {
 	h.set(func(h *fakeHost) { h.made = sync.OnceValue(func() error { close(made); <-broken; return nil }) })
 	ended := make(chan error, 1)
 	go func() { ended <- errOf(r.create("base")) }()
-	wait(t, "the host has made it", made)
+	testkit.Receive(t, "the host has made it", made)
 	h.away()
 	close(broken)
 	if err := <-ended; !errors.Is(err, fault.NoHost) {
@@ -295,7 +296,7 @@ func TestABrokenConnectionLeavesNothing(t *testing.T) {
 	}
 	h.set(func(h *fakeHost) { h.made = nil })
 	h.back()
-	eventually(t, "nothing is left", func() bool { return total(hosts) == 0 && r.sandboxes()[0].State == sandbox.Terminated })
+	testkit.Eventually(t, "nothing is left", func() bool { return total(hosts) == 0 && r.sandboxes()[0].State == sandbox.Terminated })
 }
 
 func TestACallerThatGoesAwayLeavesNothing(t *testing.T) {
@@ -315,12 +316,12 @@ func TestACallerThatGoesAwayLeavesNothing(t *testing.T) {
 			_, err := r.api.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: "base"})
 			ended <- err
 		}()
-		wait(t, "the host is asked", asked)
+		testkit.Receive(t, "the host is asked", asked)
 		goAway()
 		if err := <-ended; !errors.Is(err, context.Canceled) {
 			t.Errorf("the caller got %v", err)
 		}
-		eventually(t, "nothing is left", func() bool {
+		testkit.Eventually(t, "nothing is left", func() bool {
 			rows := r.sandboxes()
 			return len(rows) == 1 && rows[0].State == sandbox.Terminated && total(hosts) == 0
 		})
@@ -412,7 +413,7 @@ func TestConcurrentCreatesNeverOversell(t *testing.T) {
 				t.Errorf("host %s has %d", h.id, n)
 			}
 		}
-		eventually(t, "the rows agree", func() bool {
+		testkit.Eventually(t, "the rows agree", func() bool {
 			running := 0
 			for _, s := range r.sandboxes() {
 				if s.State == sandbox.Running {
@@ -499,12 +500,12 @@ func TestADeleteWinsOverACreate(t *testing.T) {
 			_, err := r.create("base")
 			ended <- err
 		}()
-		wait(t, "the host is asked", asked)
+		testkit.Receive(t, "the host is asked", asked)
 		// The host has nothing yet, says so, and makes it afterwards.
 		must(t, r.api.DeleteSandbox(t.Context(), string(r.sandboxes()[0].ID)))
 		close(goOn)
 		refused(t, <-ended, fault.SandboxNotReady)
-		eventually(t, "nothing is left", func() bool { return total(hosts) == 0 && r.sandboxes()[0].State == sandbox.Terminated })
+		testkit.Eventually(t, "nothing is left", func() bool { return total(hosts) == 0 && r.sandboxes()[0].State == sandbox.Terminated })
 	})
 }
 
@@ -524,7 +525,7 @@ func TestASlowCreateIsLeftAlone(t *testing.T) {
 			_, err := r.create("base")
 			ended <- err
 		}()
-		eventually(t, "it takes longer than a lost one is waited for", func() (long bool) {
+		testkit.Eventually(t, "it takes longer than a lost one is waited for", func() (long bool) {
 			r.view(func(ctx context.Context, tx *store.Tx) error {
 				list, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{})
 				long = len(list) == 1 && tx.Now.Sub(list[0].CreatedAt) > r.m.CreateQuiet()+time.Second
@@ -555,14 +556,14 @@ func TestACreateSurvivesACrashAtEachStep(t *testing.T) {
 				if err == nil {
 					t.Fatal("the create did not end")
 				}
-				wait(t, step, reached)
+				testkit.Receive(t, step, reached)
 				r.crash()
 				if rows := r.sandboxes(); len(rows) != 1 || rows[0].State == sandbox.Terminated {
 					t.Fatalf("rows: %+v", rows)
 				}
 				r.ageCreates()
 				r.start()
-				eventually(t, "nothing is left", func() bool { return total(hosts) == 0 && r.sandboxes()[0].State == sandbox.Terminated })
+				testkit.Eventually(t, "nothing is left", func() bool { return total(hosts) == 0 && r.sandboxes()[0].State == sandbox.Terminated })
 			})
 		})
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // wantShown checks a sandbox in both its own view and the list.
@@ -82,8 +83,8 @@ func TestADeadHostHoldsVolumesButNoQuota(t *testing.T) {
 
 		dead.back()
 		dead.speak()
-		eventually(t, "the host confirms", func() bool { return r.state(holder) == sandbox.Terminated && len(dead.live()) == 0 })
+		testkit.Eventually(t, "the host confirms", func() bool { return r.state(holder) == sandbox.Terminated && len(dead.live()) == 0 })
 		u.wantShown(holder, client.SandboxTerminated, false)
-		eventually(t, "the volume can be mounted", func() bool { return errOf(u.CreateSandbox(ctx, mount)) == nil })
+		testkit.Eventually(t, "the volume can be mounted", func() bool { return errOf(u.CreateSandbox(ctx, mount)) == nil })
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // watch lets a test see how many hosts fetch at once and how many had it then.
@@ -116,7 +117,7 @@ func TestAHangingHostDoesNotHoldUpTheRest(t *testing.T) {
 	}
 	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
-	eventually(t, "the others have it", func() bool {
+	testkit.Eventually(t, "the others have it", func() bool {
 		n := 0
 		for _, h := range hosts {
 			h.mu.Lock()
@@ -148,7 +149,7 @@ func TestDownloadsComeFromTheConfiguredAddress(t *testing.T) {
 	answer, err := http.DefaultClient.Do(q)
 	must(t, err)
 	must(t, answer.Body.Close())
-	eventually(t, "the host holds it", func() bool { return h.called("ensure") > 0 })
+	testkit.Eventually(t, "the host holds it", func() bool { return h.called("ensure") > 0 })
 	for _, link := range []string{h.asked(t).GetUrl(), h.asked(t).GetManifestUrl()} {
 		if !strings.HasPrefix(link, r.cfg.Master.DownloadBaseURL+"/cube/template/artifact/") {
 			t.Errorf("the host is sent to %s", link)

@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // agent is a program of this machine, as far as its head goes.
@@ -86,7 +87,7 @@ func TestATemplateWithAnAgentOfItsOwn(t *testing.T) {
 		if made.Status != "READY" {
 			t.Fatalf("%+v", made)
 		}
-		eventually(t, "the agent is forgotten", func() bool { return !r.m.Lends(j.JobID) })
+		testkit.Eventually(t, "the agent is forgotten", func() bool { return !r.m.Lends(j.JobID) })
 		// Its bytes can be brought anew, and not be made anew.
 		r.reported(made.ArtifactID, h)
 		if again := r.redo(client.RedoRequest{TemplateID: "app"}); again.Status != "READY" {

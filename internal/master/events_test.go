@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/eventdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/tenant"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func eventsRig(t *testing.T, dsn string) (*rig, tenantUser) {
@@ -122,7 +123,7 @@ func TestCurrentFollowersDoNotReadTheDatabase(t *testing.T) {
 	execute := func(statement string) {
 		must(t, r.db.Update(ctx, func(tx *store.Tx) error { return errOf(tx.Exec(ctx, statement)) }))
 	}
-	eventually(t, "a follower is served without the log", func() bool {
+	testkit.Eventually(t, "a follower is served without the log", func() bool {
 		execute(`ALTER TABLE event_log RENAME TO hidden`)
 		defer execute(`ALTER TABLE hidden RENAME TO event_log`)
 		_, _, err := r.api.ListEvents(ctx, q)
@@ -155,7 +156,7 @@ func TestPagesOfLargeEventsAreBounded(t *testing.T) {
 		r, ctx := newRig(t, dsn), t.Context()
 		r.start()
 		r.addEvents(total, 147_000)
-		eventually(t, "the events are published", func() bool {
+		testkit.Eventually(t, "the events are published", func() bool {
 			list, _, err := r.api.ListEvents(ctx, client.EventQuery{Limit: 1})
 			return err == nil && len(list) == 1 && list[0].Sequence == total
 		})

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // withoutUpgrades acts as a reverse proxy that drops the Upgrade header, so the client uses the POST routes.
@@ -62,13 +63,13 @@ func testExec(t *testing.T, r *rig, h *fakeHost, id string) {
 	_, _, _, err = run(client.ExecRequest{Command: []string{"break"}})
 	refused(t, err, fault.GuestUnreachable)
 	sleep := client.ExecRequest{Command: []string{"sleep"}, TimeoutMS: 100}
-	eventually(t, "a command starts before its timeout", func() bool {
+	testkit.Eventually(t, "a command starts before its timeout", func() bool {
 		sleep.TimeoutMS *= 2
 		_, _, _, err := run(sleep)
 		refused(t, err, fault.DeadlineExceeded)
 		return h.called("exec_sleep") > 0
 	})
-	eventually(t, "the process is ended", func() bool { return h.called("exec_ended") == h.called("exec_sleep") })
+	testkit.Eventually(t, "the process is ended", func() bool { return h.called("exec_ended") == h.called("exec_sleep") })
 
 	ctx, goAway := context.WithCancel(t.Context())
 	started := make(chan struct{})
@@ -78,7 +79,7 @@ func testExec(t *testing.T, r *rig, h *fakeHost, id string) {
 		_, err := r.api.Exec(ctx, client.ExecRequest{SandboxID: id, Command: []string{"sleep"}}, io.Discard, io.Discard)
 		ended <- err
 	}()
-	wait(t, "the command is sent", started)
+	testkit.Receive(t, "the command is sent", started)
 	goAway()
 	if err := <-ended; err == nil {
 		t.Error("a caller that went away got an exit")
@@ -88,7 +89,7 @@ func testExec(t *testing.T, r *rig, h *fakeHost, id string) {
 	_, _, _, err = run(client.ExecRequest{Command: []string{"echo"}})
 	refused(t, err, fault.HostUnreachable)
 	h.back()
-	eventually(t, "the host is back", func() bool {
+	testkit.Eventually(t, "the host is back", func() bool {
 		_, _, _, err := run(client.ExecRequest{Command: []string{"echo"}})
 		return err == nil
 	})
@@ -161,7 +162,7 @@ func testInputThatStaysOpen(t *testing.T, r *rig, h *fakeHost, id string) {
 	if err == nil {
 		t.Error("input that broke off came to an exit")
 	}
-	eventually(t, "the call of the host ended", func() bool { return h.called("exec_ended") == before+1 })
+	testkit.Eventually(t, "the call of the host ended", func() bool { return h.called("exec_ended") == before+1 })
 }
 
 func TestABodyWithoutALineIsRefused(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestAnyMasterContinuesTheRouteFeed(t *testing.T) {
@@ -36,7 +37,7 @@ func TestAnyMasterContinuesTheRouteFeed(t *testing.T) {
 		}
 		settle := func() {
 			t.Helper()
-			eventually(t, "the feed is quiet at both masters", func() bool { return len(poll())+len(poll()) == 0 })
+			testkit.Eventually(t, "the feed is quiet at both masters", func() bool { return len(poll())+len(poll()) == 0 })
 		}
 		settle()
 		id := r.live()
@@ -97,13 +98,13 @@ func TestACreateWaitsForAHostThatIsAboutToReport(t *testing.T) {
 				if batch { // one that finds no host stores no row
 					<-time.After(loopInterval)
 				} else {
-					eventually(t, "the first attempt fails", func() bool {
+					testkit.Eventually(t, "the first attempt fails", func() bool {
 						return slices.ContainsFunc(r.sandboxes(), func(s sandbox.Sandbox) bool { return strings.Contains(s.Reason, fault.NoHost.Name) })
 					})
 				}
 				end()
 				must(t, <-done)
-				eventually(t, "one sandbox is left", func() bool { return len(h.live()) == 1 })
+				testkit.Eventually(t, "one sandbox is left", func() bool { return len(h.live()) == 1 })
 			})
 		}
 	}
@@ -118,7 +119,7 @@ func TestARepeatedCreateTakesOverFromAStoppedMaster(t *testing.T) {
 		r.start(crash)
 		q := client.SandboxCreateRequest{TemplateID: "base", RequestID: "again"}
 		_, _ = r.api.CreateSandbox(t.Context(), q)
-		wait(t, "the crash", reached)
+		testkit.Receive(t, "the crash", reached)
 		r.crash()
 		r.execSQL(`UPDATE sandbox SET changed_us = changed_us - 5000000`)
 		r.start(func(p *running) { p.LoseCreatesAfter(time.Hour) }) // so the sweep does not help
@@ -126,7 +127,7 @@ func TestARepeatedCreateTakesOverFromAStoppedMaster(t *testing.T) {
 		defer cancel()
 		created, err := r.api.CreateSandbox(ctx, q)
 		must(t, err)
-		eventually(t, "only the new sandbox is left", func() bool { return total(hosts) == 1 && hosts[0].stateOf(created.SandboxID) != 0 })
+		testkit.Eventually(t, "only the new sandbox is left", func() bool { return total(hosts) == 1 && hosts[0].stateOf(created.SandboxID) != 0 })
 	})
 }
 
@@ -144,7 +145,7 @@ func TestARepeatedCreateTakesOverTheVolumes(t *testing.T) {
 	q := mounting("data")
 	q.RequestID = "again"
 	_ = r.createError(q)
-	wait(t, "the crash", reached)
+	testkit.Receive(t, "the crash", reached)
 	r.crash()
 	r.execSQL(`UPDATE sandbox SET changed_us = changed_us - 5000000`)
 	r.start(func(p *running) { p.LoseCreatesAfter(time.Hour) })

@@ -26,6 +26,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // fakeHost is a cubelet without a runtime: it admits against its own room,
@@ -106,7 +107,7 @@ func (r *rig) hostWith(i int, turn func(*fakeHost)) *fakeHost {
 	ended := make(chan struct{})
 	go func() { defer close(ended); h.beat(ctx) }()
 	r.t.Cleanup(func() { cancel(); <-ended })
-	eventually(r.t, "host "+string(h.id)+" is healthy", func() bool {
+	testkit.Eventually(r.t, "host "+string(h.id)+" is healthy", func() bool {
 		shown, err := r.api.GetHost(r.t.Context(), string(h.id))
 		return err == nil && shown.Health == string(host.Healthy)
 	})

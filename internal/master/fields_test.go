@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // post sends JSON as it is and reads the answer into out.
@@ -358,7 +359,7 @@ func TestATemplateOfAnArtifactOutlivesItsMaster(t *testing.T) {
 	if answer, err := http.DefaultClient.Do(q); err == nil {
 		must(t, answer.Body.Close())
 	}
-	wait(t, "the crash", reached)
+	testkit.Receive(t, "the crash", reached)
 	r.crash()
 	r.start()
 	var j template.Job

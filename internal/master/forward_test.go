@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestConnectionsAreForwarded(t *testing.T) { overBothTransports(t, testConnectionsAreForwarded) }
@@ -46,7 +47,7 @@ func testConnectionsAreForwarded(t *testing.T, r *rig, h *fakeHost, id string) {
 	must(t, err)
 	before := h.called("forward_ended")
 	cancel()
-	eventually(t, "the host's call ends with its caller", func() bool { return h.called("forward_ended") > before })
+	testkit.Eventually(t, "the host's call ends with its caller", func() bool { return h.called("forward_ended") > before })
 
 	for _, c := range []struct {
 		id   string
@@ -93,7 +94,7 @@ func TestUsesMoveTheEndOn(t *testing.T) {
 		go func() { defer close(ended); use(ctx, id) }()
 		last := r.info(id).EndAt
 		for range 3 {
-			eventually(t, name+" moves the end on", func() bool {
+			testkit.Eventually(t, name+" moves the end on", func() bool {
 				now := r.info(id)
 				if now.Status != "RUNNING" {
 					t.Fatalf("%s: it is %s while it is used", name, now.Status)

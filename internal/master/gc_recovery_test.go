@@ -12,12 +12,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // awaitCollectorAudit waits for the collector's entry about a subject.
 func (r *rig) awaitCollectorAudit(action, subject string) {
 	r.t.Helper()
-	eventually(r.t, action+" of "+subject, func() (found bool) {
+	testkit.Eventually(r.t, action+" of "+subject, func() (found bool) {
 		r.view(func(ctx context.Context, tx *store.Tx) error {
 			list, err := templatedb.ListAudit(ctx, tx, templatedb.AuditFilter{Actor: "collector", Action: action, Subject: subject}, templatedb.Cursor{}, 1)
 			found = len(list) > 0
@@ -35,7 +36,7 @@ func TestHostsDropOnlyDeletedOrDiscardedArtifacts(t *testing.T) {
 	r.update(func(ctx context.Context, tx *store.Tx) error { return templatedb.PutTombstone(ctx, tx, deleted) })
 	for range 2 { // so that one pass is complete
 		h.set(func(h *fakeHost) { h.artifacts[string(deleted)] = true })
-		eventually(t, "the removal of the deleted artifact", func() bool { return !h.holds(string(deleted)) })
+		testkit.Eventually(t, "the removal of the deleted artifact", func() bool { return !h.holds(string(deleted)) })
 	}
 	if !h.holds(string(unknown)) {
 		t.Fatal("the unknown artifact was removed")
@@ -90,13 +91,13 @@ func TestRewoundDatabaseCollectsNoArtifacts(t *testing.T) {
 			return installdb.Accept(ctx, tx, installdb.Location{Name: location, Problem: installdb.Rewound})
 		})
 		r.start()
-		eventually(t, "the end of the delete", func() bool { return len(r.jobs(base.TemplateID)) == 0 })
+		testkit.Eventually(t, "the end of the delete", func() bool { return len(r.jobs(base.TemplateID)) == 0 })
 		wantKept("after the recovery", string(unused.ID), base.ArtifactID)
 
 		r.execSQL(fmt.Sprintf(`INSERT INTO durable_manifest (name, status, lock_name, changed_us, artifact_id) VALUES ('copy-1', 'replaced', '', %d, '%s')`, time.Now().Add(time.Hour).UnixMicro(), retained.ID))
 		r.update(installdb.Discard)
 		r.awaitCollectorAudit("artifact.gc", string(unused.ID))
-		eventually(t, "the erasure", func() bool { return !hosts[0].holds(base.ArtifactID) })
+		testkit.Eventually(t, "the erasure", func() bool { return !hosts[0].holds(base.ArtifactID) })
 		wantKept("with a retained copy", string(retained.ID))
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // leave makes an artifact that nothing refers to, as a job does that ended
@@ -81,7 +82,7 @@ func TestWhatNobodyNeedsIsCollected(t *testing.T) {
 		swept := r.leave("swept", hosts[0], longAgo) // and this is the sweep's
 		r.start()
 		for _, a := range []template.Artifact{swept, third} {
-			eventually(t, "artifact "+string(a.ID)+" goes from host and store", func() bool {
+			testkit.Eventually(t, "artifact "+string(a.ID)+" goes from host and store", func() bool {
 				_, err := r.api.GetArtifact(t.Context(), string(a.ID))
 				return fault.Of(err) == fault.ArtifactNotFound && !hosts[0].holds(string(a.ID))
 			})
@@ -157,7 +158,7 @@ func TestCollectingDoesNotRaceWithABuild(t *testing.T) {
 		})
 		j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 		must(t, err)
-		eventually(t, "the centre has the job", func() bool { return len(r.center.builds()) > 0 })
+		testkit.Eventually(t, "the centre has the job", func() bool { return len(r.center.builds()) > 0 })
 		job = r.center.builds()[0]
 		done, err := r.api.GC(t.Context(), client.GCRequest{})
 		must(t, err)
@@ -201,7 +202,7 @@ func TestOrphanRowsGo(t *testing.T) {
 			}
 			return templatedb.PutPlacement(ctx, tx, stray, host.ID("host-of-no-book"))
 		}))
-		eventually(t, "no orphan is left", func() (none bool) {
+		testkit.Eventually(t, "no orphan is left", func() (none bool) {
 			r.view(func(ctx context.Context, tx *store.Tx) error {
 				list, err := templatedb.ListReplicas(ctx, tx, "tpl-gone")
 				if err != nil {

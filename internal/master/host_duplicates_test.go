@@ -8,6 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // withMachine starts a master with a template and one host. An empty machine is that of a 0.3.0 cubelet.
@@ -47,7 +48,7 @@ func TestADuplicateHostIDIsRefused(t *testing.T) {
 			t.Parallel()
 			r, h := withMachine(t, sqlite(t), c.real)
 			id, ctx := r.live(), t.Context()
-			eventually(t, "the duplicate is confirmed", func() (confirmed bool) {
+			testkit.Eventually(t, "the duplicate is confirmed", func() (confirmed bool) {
 				refused(t, h.claimID(c.duplicate, c.ip), fault.HostIDTaken)
 				r.view(func(ctx context.Context, tx *store.Tx) error {
 					f, err := hostRow(ctx, tx, h.id)

@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -33,7 +34,7 @@ func TestAHostThatDoesNotReturnIsRemoved(t *testing.T) {
 		r.silence(h)
 		h.away()
 		refused(t, r.api.DeleteSandbox(t.Context(), ending), fault.HostUnreachable)
-		eventually(t, "the host may be removed", func() bool {
+		testkit.Eventually(t, "the host may be removed", func() bool {
 			err := r.api.RemoveHost(t.Context(), string(h.id), true)
 			if err != nil && fault.Of(err) != fault.StateConflict {
 				t.Fatal(err)
@@ -52,7 +53,7 @@ func TestAHostThatDoesNotReturnIsRemoved(t *testing.T) {
 			t.Errorf("the ledger holds %+v", got)
 		}
 		must(t, r.api.DeleteTemplate(t.Context(), "base"))
-		eventually(t, "no message waits", func() (done bool) {
+		testkit.Eventually(t, "no message waits", func() (done bool) {
 			r.view(func(ctx context.Context, tx *store.Tx) error {
 				waiting, dead, err := tx.OutboxLen(ctx)
 				done = waiting+dead == 0
@@ -62,12 +63,12 @@ func TestAHostThatDoesNotReturnIsRemoved(t *testing.T) {
 		})
 		h.back()
 		h.speak()
-		eventually(t, "the deleted sandbox is removed, and the lost one quarantined", func() bool {
+		testkit.Eventually(t, "the deleted sandbox is removed, and the lost one quarantined", func() bool {
 			return len(h.live()) == 1 && h.stateOf(running.SandboxID) == hostpb.SandboxState_SANDBOX_STATE_PAUSED
 		})
 		_, err = r.api.DeleteQuarantined(t.Context(), string(h.id), running.SandboxID)
 		must(t, err)
-		eventually(t, "the host is empty", func() bool { return len(h.live()) == 0 && !h.holds(d.ArtifactID) })
+		testkit.Eventually(t, "the host is empty", func() bool { return len(h.live()) == 0 && !h.holds(d.ArtifactID) })
 	})
 }
 
@@ -115,7 +116,7 @@ func TestASandboxWhoseDeleteWasGivenUpIsRemoved(t *testing.T) {
 			return err
 		}))
 		h.back()
-		eventually(t, "it is gone", func() bool { return r.state(id) == sandbox.Terminated && len(h.live()) == 0 })
+		testkit.Eventually(t, "it is gone", func() bool { return r.state(id) == sandbox.Terminated && len(h.live()) == 0 })
 	})
 }
 
@@ -130,7 +131,7 @@ func TestASweepCanBeAskedFor(t *testing.T) {
 	if j = r.ended(j.JobID); j.Status != client.StatusFailed {
 		t.Fatalf("job: %+v", j)
 	}
-	eventually(t, "the bytes go", func() bool { return len(r.center.removed()) > 0 })
+	testkit.Eventually(t, "the bytes go", func() bool { return len(r.center.removed()) > 0 })
 }
 
 // A host that holds up one part of a sweep holds up no other.
@@ -142,13 +143,13 @@ func TestASweepIsNotHeldUp(t *testing.T) {
 		h.holdOn = func(ctx context.Context) { asked.Add(1); <-ctx.Done() }
 		delete(h.boxes, id)
 	})
-	eventually(t, "the first is ended", func() bool { return r.state(id) == sandbox.Terminated })
+	testkit.Eventually(t, "the first is ended", func() bool { return r.state(id) == sandbox.Terminated })
 	other, err := r.create("base")
 	must(t, err)
 	second := r.template(alias("second"), func(q *client.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" })
 	deleted := make(chan error, 1)
 	go func() { deleted <- r.api.DeleteTemplate(t.Context(), second.TemplateID) }() // it waits for the host
-	eventually(t, "the host holds it up", func() bool {
+	testkit.Eventually(t, "the host holds it up", func() bool {
 		select {
 		case err := <-deleted:
 			must(t, err)
@@ -157,7 +158,7 @@ func TestASweepIsNotHeldUp(t *testing.T) {
 		return asked.Load() > 1
 	})
 	h.set(func(h *fakeHost) { delete(h.boxes, other.SandboxID) })
-	eventually(t, "the other is ended", func() bool { return r.state(other.SandboxID) == sandbox.Terminated })
+	testkit.Eventually(t, "the other is ended", func() bool { return r.state(other.SandboxID) == sandbox.Terminated })
 }
 
 // A delete that waits for a host asks it once a sweep.
@@ -168,7 +169,7 @@ func TestASweepCleansOnce(t *testing.T) {
 	h.set(func(h *fakeHost) { h.removal = func() error { return fault.New(fault.DataDirUnusable, "disk") } })
 	must(t, r.api.DeleteTemplate(t.Context(), "base")) // the host is named as one that is left
 	removes, lists := h.called("remove_artifact"), h.called("list")
-	eventually(t, "ten sweeps", func() bool { return h.called("list") >= lists+10 })
+	testkit.Eventually(t, "ten sweeps", func() bool { return h.called("list") >= lists+10 })
 	if removes, lists = h.called("remove_artifact")-removes, h.called("list")-lists; removes > lists+1 {
 		t.Errorf("%d sweeps asked %d times", lists, removes)
 	}
@@ -199,13 +200,13 @@ func TestReplicasOfAnEarlierTryAreEnded(t *testing.T) {
 	})
 	j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("base")))
 	must(t, err)
-	wait(t, "both hosts are asked", held)
-	wait(t, "the crash", reached)
+	testkit.Receive(t, "both hosts are asked", held)
+	testkit.Receive(t, "the crash", reached)
 	r.silence(b)
 	b.away()
 	r.crash()
 	r.start()
-	eventually(t, "only the first host is healthy", func() bool {
+	testkit.Eventually(t, "only the first host is healthy", func() bool {
 		shown, err := r.api.GetHost(t.Context(), string(b.id))
 		return err == nil && shown.Health == string(host.Unknown)
 	})
@@ -233,13 +234,13 @@ func TestAHostThatFallsSilentIsFoundOut(t *testing.T) {
 	must(t, h.say(t.Context()))
 	// A sweep that still has the old address closes the connection to the new one.
 	lists := h.called("list")
-	eventually(t, "a sweep knows the new address", func() bool { return h.called("list") >= lists+2 })
+	testkit.Eventually(t, "a sweep knows the new address", func() bool { return h.called("list") >= lists+2 })
 	ended := make(chan error, 1)
 	go func() {
 		_, err := r.api.Exec(t.Context(), client.ExecRequest{SandboxID: id, Command: []string{"sleep"}, TimeoutMS: 120_000}, discard{}, discard{})
 		ended <- err
 	}()
-	eventually(t, "the command runs", func() bool { return h.called("exec_sleep") > 0 })
+	testkit.Eventually(t, "the command runs", func() bool { return h.called("exec_sleep") > 0 })
 	through.cut()
 	select {
 	case err := <-ended:

@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // endSuspension accepts every location, as an operator's recovery does.
@@ -33,7 +34,7 @@ func (r *rig) endSuspension() {
 // awaitSweeps returns after several sweeps have reached h.
 func (h *fakeHost) awaitSweeps() {
 	want := h.called("list") + 4
-	eventually(h.t, "more sweeps", func() bool { return h.called("list") >= want })
+	testkit.Eventually(h.t, "more sweeps", func() bool { return h.called("list") >= want })
 }
 
 func TestAHostsMarkIsCompared(t *testing.T) {
@@ -126,7 +127,7 @@ func TestARewoundDatabaseDeletesNothingOnAHost(t *testing.T) {
 		refused(t, err, fault.DeletionSuspended)
 
 		r.endSuspension()
-		eventually(t, "the recorded deletions", func() bool { return len(h.snapshots()) == 0 && !slices.Contains(h.live(), ended) })
+		testkit.Eventually(t, "the recorded deletions", func() bool { return len(h.snapshots()) == 0 && !slices.Contains(h.live(), ended) })
 		holds("after the recovery", 4, 0)
 		_, err = r.api.RecoverQuarantined(ctx, string(h.id), starting)
 		must(t, err)
@@ -145,7 +146,7 @@ func TestALostSnapshotThatTurnsUpOutlivesItsRow(t *testing.T) {
 	r, h := lively(t, sqlite(t))
 	id := r.snapshot(r.live()).SnapshotID
 	r.execSQL(`UPDATE snapshot SET state = 'failed', changed_us = 1, error = CAST('` + sandbox.ReasonLost + `' AS BLOB)`)
-	eventually(t, "the row expires", func() bool {
+	testkit.Eventually(t, "the row expires", func() bool {
 		_, err := r.api.GetSnapshot(t.Context(), id)
 		return errors.Is(err, fault.SnapshotNotFound)
 	})

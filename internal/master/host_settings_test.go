@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func number(n int64) *int64 { return &n }
@@ -174,13 +175,13 @@ func TestAHostIsDrainedByForce(t *testing.T) {
 		r.m.stop()
 		r.start()
 		swept := h.called("list")
-		eventually(t, "some sweeps", func() bool { return h.called("list") > swept+2 })
+		testkit.Eventually(t, "some sweeps", func() bool { return h.called("list") > swept+2 })
 		if r.state(id) != sandbox.Running {
 			t.Errorf("before the deadline the sandbox is %s", r.state(id))
 		}
 		_, err = r.api.DrainHost(t.Context(), string(h.id), client.HostDrainRequest{Force: true})
 		must(t, err)
-		eventually(t, "it is empty", func() bool {
+		testkit.Eventually(t, "it is empty", func() bool {
 			d, err := r.api.GetHostDrain(t.Context(), string(h.id))
 			return err == nil && d.State == string(host.Drained) && d.Remaining == 0 && len(h.live()) == 0
 		})
@@ -191,7 +192,7 @@ func TestAHostIsDrainedByForce(t *testing.T) {
 		if must(t, err); shown.Cordoned || shown.Drain != nil {
 			t.Errorf("uncordoned: %+v", shown)
 		}
-		eventually(t, "it is healthy", func() bool { return r.hostNow(h).Health == string(host.Healthy) })
+		testkit.Eventually(t, "it is healthy", func() bool { return r.hostNow(h).Health == string(host.Healthy) })
 		_, err = r.create("base")
 		must(t, err)
 		if got := actions(r.audited(string(h.id))); got != "host.drain host.drain host.uncordon" {
@@ -206,12 +207,12 @@ func TestADrainWithoutForceWaits(t *testing.T) {
 	r, h, id := one(t, sqlite(t))
 	_, err := r.api.DrainHost(t.Context(), string(h.id), client.HostDrainRequest{DeadlineSeconds: 1})
 	must(t, err)
-	eventually(t, "the deadline is over", func() bool {
+	testkit.Eventually(t, "the deadline is over", func() bool {
 		d, err := r.api.GetHostDrain(t.Context(), string(h.id))
 		return err == nil && d.State == string(host.Overdue)
 	})
 	swept := h.called("list")
-	eventually(t, "some sweeps", func() bool { return h.called("list") > swept+2 })
+	testkit.Eventually(t, "some sweeps", func() bool { return h.called("list") > swept+2 })
 	if r.state(id) != sandbox.Running {
 		t.Errorf("the sandbox is %s", r.state(id))
 	}
@@ -246,7 +247,7 @@ func TestAnEmptyHostIsRemoved(t *testing.T) {
 		must(t, err)
 		refused(t, r.api.RemoveHost(t.Context(), name, false), fault.StateConflict)
 		must(t, r.api.DeleteSandbox(t.Context(), id))
-		eventually(t, "the host says so", func() bool { return r.hostNow(h).Sandboxes == 0 })
+		testkit.Eventually(t, "the host says so", func() bool { return r.hostNow(h).Sandboxes == 0 })
 		_, err = r.api.UncordonHost(t.Context(), name)
 		must(t, err)
 		err = r.api.RemoveHost(t.Context(), name, false)
@@ -266,7 +267,7 @@ func TestAnEmptyHostIsRemoved(t *testing.T) {
 		refused(t, err, fault.HostUnknown)
 		refused(t, r.api.RemoveHost(t.Context(), name, false), fault.HostUnknown)
 		h.speak()
-		eventually(t, "it comes back as a new one", func() bool {
+		testkit.Eventually(t, "it comes back as a new one", func() bool {
 			shown, err := r.api.GetHost(t.Context(), name)
 			return err == nil && shown.Health == string(host.Healthy) && !shown.Cordoned
 		})
@@ -286,7 +287,7 @@ func TestEveryMasterSeesAHostAlike(t *testing.T) {
 		sees := func(what string, ok func(f host.Record) bool) {
 			t.Helper()
 			for _, m := range []*running{r.m, other} {
-				eventually(t, what, func() bool {
+				testkit.Eventually(t, what, func() bool {
 					f, known, err := m.Seen(t.Context(), h.id)
 					return err == nil && known && ok(f)
 				})
@@ -316,7 +317,7 @@ func TestEveryMasterSeesAHostAlike(t *testing.T) {
 		sees("no report that is older", func(f host.Record) bool { return f.Cordoned && f.Ready && f.Usage.Revision == n })
 		must(t, r.api.RemoveHost(t.Context(), string(h.id), false))
 		for _, m := range []*running{r.m, other} {
-			eventually(t, "it is gone", func() bool { _, known, err := m.Seen(t.Context(), h.id); return err == nil && !known })
+			testkit.Eventually(t, "it is gone", func() bool { _, known, err := m.Seen(t.Context(), h.id); return err == nil && !known })
 		}
 	})
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func full(context.Context) error { return fault.New(fault.InsufficientCapacity, "no room") }
@@ -46,9 +47,9 @@ func TestAFullHostHoldsUpNoOther(t *testing.T) {
 		})
 		return yes
 	}
-	eventually(t, "the host with room is ready", func() bool { return ready(b) })
+	testkit.Eventually(t, "the host with room is ready", func() bool { return ready(b) })
 	n := a.called("create")
-	eventually(t, "the full one is asked again", func() bool { return a.called("create") > n })
+	testkit.Eventually(t, "the full one is asked again", func() bool { return a.called("create") > n })
 	if now, err := r.api.GetJob(t.Context(), j.JobID); err != nil || now.Status != "RUNNING" || ready(a) {
 		t.Errorf("%+v %v", now, err)
 	}
@@ -67,7 +68,7 @@ func TestRepairDoesNotWaitForRoom(t *testing.T) {
 	made := r.template(alias("app"), probed)
 	r.reported(made.ArtifactID, a)
 	b := r.hostWith(1, func(h *fakeHost) { h.create = full })
-	eventually(t, "the full host has failed", func() bool {
+	testkit.Eventually(t, "the full host has failed", func() bool {
 		for _, p := range r.shown("app").Replicas {
 			if p.Status == "FAILED" && strings.Contains(p.ErrorMessage, "no capacity for a trial") {
 				return true
@@ -142,7 +143,7 @@ func TestBytesOfACancelledTrialAreNoted(t *testing.T) {
 	if now := r.ended(j.Job.JobID); now.Status != "FAILED" {
 		t.Errorf("%+v", now)
 	}
-	eventually(t, "the bytes are noted", func() (noted bool) {
+	testkit.Eventually(t, "the bytes are noted", func() (noted bool) {
 		r.view(func(ctx context.Context, tx *store.Tx) error {
 			list, err := templatedb.ListPlacements(ctx, tx, template.ArtifactID(made.ArtifactID))
 			noted = slices.ContainsFunc(list, func(p template.Placement) bool { return p.HostID == b.id })
@@ -208,7 +209,7 @@ func TestUploadsOfAgentsAreBounded(t *testing.T) {
 	for range template.MaxBufferedGuests {
 		r.slow()
 	}
-	eventually(t, "one more is refused", func() bool {
+	testkit.Eventually(t, "one more is refused", func() bool {
 		status, text := r.form([2]string{"request", "{"}, [2]string{"envd", agent("")})
 		return status == http.StatusTooManyRequests && strings.Contains(text, fault.TooManyWaiting.Name)
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func broken(context.Context) error { return fault.New(fault.DiskFull, "artifact") }
@@ -48,7 +49,7 @@ func TestTheMatrixOfOutcomes(t *testing.T) {
 		}
 		nothingLeft(t, r, j, "none")
 		artifact := j.ArtifactID
-		eventually(t, "the bytes that nobody needs go", func() bool {
+		testkit.Eventually(t, "the bytes that nobody needs go", func() bool {
 			for _, id := range r.center.removed() {
 				if id == artifact {
 					return true
@@ -109,7 +110,7 @@ func TestAResumeSurvivesACrashAtEachStep(t *testing.T) {
 				a := r.host(0, plenty)
 				j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("base")))
 				must(t, err)
-				wait(t, step, reached)
+				testkit.Receive(t, step, reached)
 				r.crash()
 				r.start()
 				if j = r.ended(j.JobID); j.Status != "READY" || j.ReadyNodeCount != 1 {
@@ -121,7 +122,7 @@ func TestAResumeSurvivesACrashAtEachStep(t *testing.T) {
 					t.Errorf("template: %+v", d)
 				}
 				must(t, r.api.DeleteTemplate(t.Context(), "base"))
-				eventually(t, "nothing is left", func() bool { return !a.holds(j.ArtifactID) && len(r.center.removed()) > 0 })
+				testkit.Eventually(t, "nothing is left", func() bool { return !a.holds(j.ArtifactID) && len(r.center.removed()) > 0 })
 			})
 		})
 	}
@@ -137,7 +138,7 @@ func TestAStartWaitsForItsHosts(t *testing.T) {
 	h := r.host(0, plenty)
 	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
-	wait(t, "built", reached)
+	testkit.Receive(t, "built", reached)
 	r.crash()
 	r.silence(h)
 	r.start(func(p *running) { p.HostGrace(time.Hour) })
@@ -146,7 +147,7 @@ func TestAStartWaitsForItsHosts(t *testing.T) {
 		defer close(tried)
 		<-time.After(5 * r.cfg.Master.SweepInterval) // only that nothing happens is waited for
 	}()
-	wait(t, "some sweeps", tried)
+	testkit.Receive(t, "some sweeps", tried)
 	if now, err := r.api.GetJob(t.Context(), j.JobID); err != nil || now.Status != "BUILT" {
 		t.Fatalf("job: %+v %v", now, err)
 	}
@@ -199,7 +200,7 @@ func TestAStopBreaksOffADistribution(t *testing.T) {
 	})
 	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
-	wait(t, "the host is asked", asked)
+	testkit.Receive(t, "the host is asked", asked)
 	began := time.Now()
 	m.stop()
 	if took := time.Since(began); took > 10*time.Second {

@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // log returns all that is said of a job, as text.
@@ -261,7 +262,7 @@ func TestOldLinesAreForgotten(t *testing.T) {
 	r.crash() // a master looks at each period once a day
 	r.start()
 	var lines []client.JobLogLine
-	eventually(t, "the old line goes", func() bool {
+	testkit.Eventually(t, "the old line goes", func() bool {
 		a, err := r.api.JobLogs(t.Context(), j.JobID, 0, 0)
 		must(t, err)
 		lines = a.Lines

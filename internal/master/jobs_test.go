@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestAnImageBecomesATemplate(t *testing.T) {
@@ -67,7 +68,7 @@ func TestAnImageBecomesATemplate(t *testing.T) {
 func grows(t *testing.T, r *rig, id string) {
 	t.Helper()
 	last := 0
-	eventually(t, "the job ends", func() bool {
+	testkit.Eventually(t, "the job ends", func() bool {
 		j, err := r.api.GetJob(t.Context(), id)
 		must(t, err)
 		if j.Progress < last {
@@ -284,7 +285,7 @@ func TestAJobEndsWhenTheCentreStaysAway(t *testing.T) {
 			if j = r.ended(j.JobID); j.Status != "FAILED" || j.ErrorCode != "peer_unavailable" {
 				t.Errorf("job: %+v", j)
 			}
-			eventually(t, "the credentials are forgotten", func() bool { return !r.m.Lends(j.JobID) })
+			testkit.Eventually(t, "the credentials are forgotten", func() bool { return !r.m.Lends(j.JobID) })
 		})
 	}
 }
@@ -345,7 +346,7 @@ func TestAJobSurvivesACrashAfterItsCommit(t *testing.T) {
 				q := image(func(q *client.FromImageRequest) { q.RequestID = step })
 				// Its answer is lost or not: the row decides.
 				_, _ = r.api.CreateTemplateFromImage(t.Context(), q)
-				wait(t, step, reached)
+				testkit.Receive(t, step, reached)
 				r.crash()
 				r.start()
 				j, err := r.api.CreateTemplateFromImage(t.Context(), q)
@@ -367,7 +368,7 @@ func TestAForgottenJobIsHandedOverAgain(t *testing.T) {
 	r.center.set(func(c *fakeCenter) { c.idle = true })
 	j, err := r.api.CreateTemplateFromImage(t.Context(), image(func(q *client.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }))
 	must(t, err)
-	eventually(t, "the centre has it", func() bool { return len(r.center.builds()) > 0 })
+	testkit.Eventually(t, "the centre has it", func() bool { return len(r.center.builds()) > 0 })
 	r.center.set(func(c *fakeCenter) { c.idle, c.taken = false, nil })
 	if j = r.ended(j.JobID); j.Status != "READY" {
 		t.Errorf("job: %s %s", j.ErrorCode, j.ErrorMessage)

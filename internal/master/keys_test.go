@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // issueKey creates a key and returns it with a client that uses it.
@@ -109,7 +110,7 @@ func TestRevocationEndsAForward(t *testing.T) {
 
 	_, err = r.api.RevokeKey(t.Context(), k.ID)
 	must(t, err)
-	eventually(t, "the forward ends on the host", func() bool { return h.called("forward_ended") > 0 })
+	testkit.Eventually(t, "the forward ends on the host", func() bool { return h.called("forward_ended") > 0 })
 	if rest, err := io.ReadAll(conn); err == nil {
 		t.Errorf("the connection looks closed in order: %q", rest)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/artifact"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func (r *rig) migrate(q client.MigrateRequest) *client.Job {
@@ -322,7 +323,7 @@ func TestAMoveSurvivesACrashAtEachStep(t *testing.T) {
 				})
 				q := client.MigrateRequest{RequestID: "once", TemplateID: "app"}
 				_, _ = r.api.MigrateTemplate(t.Context(), q) // the answer may be lost
-				wait(t, step, reached)
+				testkit.Receive(t, step, reached)
 				r.crash()
 				r.start()
 				if j := r.migrate(q); j.Status != "READY" || j.AttemptNo != 2 {

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // world is what callers of several masters know.
@@ -127,7 +128,7 @@ func TestSeveralMastersAgainstTheModel(t *testing.T) {
 	}
 	group.Wait()
 	neverMore(t, hosts)
-	eventually(t, "rows and hosts agree", func() bool {
+	testkit.Eventually(t, "rows and hosts agree", func() bool {
 		running := 0
 		for _, s := range r.sandboxes() {
 			if s.State == sandbox.Running {
@@ -168,6 +169,6 @@ func TestSeveralMastersAgainstTheModel(t *testing.T) {
 		}
 	}
 	for i, p := range procs {
-		eventually(t, fmt.Sprintf("the charges of master %d end", i), func() bool { return p.Open() == 0 })
+		testkit.Eventually(t, fmt.Sprintf("the charges of master %d end", i), func() bool { return p.Open() == 0 })
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func namedCreate(name string) client.SandboxCreateRequest {
@@ -168,7 +169,7 @@ func TestTheEndOfAnIDMustBeUnique(t *testing.T) {
 		r.crash()
 		r.execSQL(fmt.Sprint(`UPDATE installation SET finalized_step = `, store.LatestStep()))
 		r.start()
-		eventually(t, "the index is trusted", func() bool {
+		testkit.Eventually(t, "the index is trusted", func() bool {
 			counted, err := store.Read(t.Context(), r.db, func(tx *store.Tx) (bool, error) { return installdb.Counted(t.Context(), tx) })
 			return err == nil && counted
 		})
@@ -280,12 +281,12 @@ func TestReuseTakesOverFromAStoppedMaster(t *testing.T) {
 	crash, reached := crashAt("master.create.after_host")
 	r.start(crash)
 	_ = r.createError(namedCreate("dev"))
-	wait(t, "the crash", reached)
+	testkit.Receive(t, "the crash", reached)
 	r.crash()
 	r.execSQL(`UPDATE sandbox SET changed_us = changed_us - 5000000`)
 	r.start(func(p *running) { p.LoseCreatesAfter(time.Hour) })
 	id := r.mustCreate(getOrCreate("dev", 0))
-	eventually(t, "only the new sandbox is left", func() bool { return slices.Equal(h.live(), []string{id}) })
+	testkit.Eventually(t, "only the new sandbox is left", func() bool { return slices.Equal(h.live(), []string{id}) })
 }
 
 func TestReuseResumes(t *testing.T) {
@@ -354,7 +355,7 @@ func TestANameIsFreeOnceADeleteIsAccepted(t *testing.T) {
 	}
 	id := r.mustCreate(getOrCreate("dev", 0))
 	h.set(func(h *fakeHost) { h.removal = nil })
-	eventually(t, "the old one is gone", func() bool { return r.state(old) == sandbox.Terminated })
+	testkit.Eventually(t, "the old one is gone", func() bool { return r.state(old) == sandbox.Terminated })
 	if wantFound(t, r.api, "dev", id); id == old {
 		t.Error("a terminating sandbox was reused")
 	}
@@ -380,10 +381,10 @@ func TestAQuarantinedSandboxIsRecoveredWithItsName(t *testing.T) {
 	kept, replaced := r.mustCreate(namedCreate("kept")), r.mustCreate(namedCreate("replaced"))
 	r.execSQL(`DELETE FROM sandbox`)
 	r.execSQL(`DELETE FROM sandbox_name`)
-	eventually(t, "the orphans are quarantined", func() bool { return r.hostNow(h).Quarantined == 2 })
+	testkit.Eventually(t, "the orphans are quarantined", func() bool { return r.hostNow(h).Quarantined == 2 })
 	later := r.mustCreate(getOrCreate("replaced", 0))
 	for id, name := range map[string]string{kept: "kept", replaced: ""} {
-		eventually(t, "it is paused", func() bool { return h.stateOf(id) == hostpb.SandboxState_SANDBOX_STATE_PAUSED })
+		testkit.Eventually(t, "it is paused", func() bool { return h.stateOf(id) == hostpb.SandboxState_SANDBOX_STATE_PAUSED })
 		items, err := r.api.RecoverQuarantined(t.Context(), string(h.id), id)
 		if err != nil || items[0].Name != name || r.info(id).Name != name {
 			t.Errorf("%+v, %v; want the name %q", items, err, name)

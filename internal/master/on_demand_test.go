@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func distributed(how string) func(*client.FromImageRequest) {
@@ -80,7 +81,7 @@ func TestOnDemandTemplateIsFetchedAtFirstUse(t *testing.T) {
 
 		holder.set(evictAll)
 		other.set(evictAll)
-		eventually(t, "the placements of the evicted artifact are dropped", func() (dropped bool) {
+		testkit.Eventually(t, "the placements of the evicted artifact are dropped", func() (dropped bool) {
 			r.update(func(ctx context.Context, tx *store.Tx) error {
 				list, err := templatedb.ListPlacements(ctx, tx, template.ArtifactID(job.ArtifactID))
 				if dropped = len(list) == 0; err == nil {
@@ -122,9 +123,9 @@ func TestOnDemandFetchIsSharedAndOutlivesItsCreate(t *testing.T) {
 	defer disconnect()
 	var clients sync.WaitGroup
 	clients.Go(func() { _, _ = r.api.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: "task"}) })
-	eventually(t, "the fetch starts", func() bool { return h.called("ensure") == 2 })
+	testkit.Eventually(t, "the fetch starts", func() bool { return h.called("ensure") == 2 })
 	disconnect()
-	eventually(t, "the create is abandoned", func() bool { return r.sandboxes()[0].State == sandbox.Terminated })
+	testkit.Eventually(t, "the create is abandoned", func() bool { return r.sandboxes()[0].State == sandbox.Terminated })
 
 	request := client.SandboxCreateRequest{TemplateID: "task", Timeout: new(int64(3600))}
 	var single, batch error
@@ -132,7 +133,7 @@ func TestOnDemandFetchIsSharedAndOutlivesItsCreate(t *testing.T) {
 	clients.Go(func() {
 		_, batch = r.api.CreateSandboxes(t.Context(), client.SandboxBatchRequest{SandboxCreateRequest: request, Count: 3})
 	})
-	eventually(t, "all creates wait outside the admission queue", func() (tried bool) {
+	testkit.Eventually(t, "all creates wait outside the admission queue", func() (tried bool) {
 		h.locked(func(h *fakeHost) { tried = len(h.created) == 5 })
 		return tried && r.m.CreatesInFlight() == 0
 	})
@@ -165,7 +166,7 @@ func TestOnDemandFailures(t *testing.T) {
 		_, err := r.create("task")
 		refused(t, err, want)
 	}
-	eventually(t, "the failed creates leave nothing", func() bool {
+	testkit.Eventually(t, "the failed creates leave nothing", func() bool {
 		return r.m.Open() == 0 && !slices.ContainsFunc(r.sandboxes(), func(s sandbox.Sandbox) bool { return s.State != sandbox.Terminated })
 	})
 
@@ -173,7 +174,7 @@ func TestOnDemandFailures(t *testing.T) {
 	before := h.called("ensure")
 	waiting, err := r.api.CreateTemplateFromImage(t.Context(), image(spec(2), onDemand))
 	must(t, err)
-	eventually(t, "a job waits for room in the cache", func() bool { return h.called("ensure") > before+1 })
+	testkit.Eventually(t, "a job waits for room in the cache", func() bool { return h.called("ensure") > before+1 })
 	h.set(func(h *fakeHost) { h.ensure = nil })
 	if job := r.ended(waiting.JobID); job.Status != client.StatusReady || !h.holds(job.ArtifactID) {
 		t.Errorf("after the wait: %+v", job)
@@ -218,7 +219,7 @@ func TestOnDemandIsAutomaticOnlyOnANewInstallation(t *testing.T) {
 	pooled := r.hostWith(1, func(h *fakeHost) {
 		h.templateCache, h.report = true, func(q *roleapi.HostStatusRequest) { q.KeepWarm = []string{"new"} }
 	})
-	eventually(t, "a host fetches the template of its warm pool", func() bool { return pooled.holds(job.ArtifactID) })
+	testkit.Eventually(t, "a host fetches the template of its warm pool", func() bool { return pooled.holds(job.ArtifactID) })
 	r.update(func(ctx context.Context, tx *store.Tx) error {
 		_, err := tx.Exec(ctx, `INSERT INTO upgraded_from (format) VALUES (?)`, store.Format2)
 		return err
@@ -257,9 +258,9 @@ func TestCreatesPreferAHostWithMostOfTheImage(t *testing.T) {
 				return e.Decision.HostID == string(first.id) && e.Decision.RunnerUp == string(second.id) && at > 0 && e.Parts[at].Score == share && e.RunnerUpParts[at].Score == secondShare
 			}
 		}
-		eventually(t, "the holder is ahead of the host with most of the image", explains(holder, near, 0, 75))
+		testkit.Eventually(t, "the holder is ahead of the host with most of the image", explains(holder, near, 0, 75))
 		request.Scope = []string{string(near.id), string(far.id), string(hosts[(i+3)%4].id)}
-		eventually(t, "the hosts without the image are ranked by their share", explains(near, far, 75, 25))
+		testkit.Eventually(t, "the hosts without the image are ranked by their share", explains(near, far, 75, 25))
 		if created, err := r.api.CreateSandbox(t.Context(), request); err != nil || created.HostID != string(near.id) {
 			t.Errorf("created on %s, want %s: %v", created.HostID, near.id, err)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func (h *fakeHost) GetRecord(_ context.Context, q *hostpb.GetRecordRequest) (*hostpb.GetRecordResponse, error) {
@@ -55,7 +56,7 @@ func TestAnOutageIsNotIdleTime(t *testing.T) {
 			h.speak()
 			r.stands(deadline, "TERMINATED")
 			r.stands(pausedByStop, "PAUSED")
-			eventually(t, "the idle sandbox has its whole timeout again", func() bool {
+			testkit.Eventually(t, "the idle sandbox has its whole timeout again", func() bool {
 				return slices.ContainsFunc(r.sandboxes(), func(s sandbox.Sandbox) bool {
 					return string(s.ID) == idle && s.State == sandbox.Running && !s.ExpiresAt.Before(s.CreatedAt.Add(time.Hour))
 				})
@@ -75,7 +76,7 @@ func TestWhatTheDatabaseLacksIsQuarantined(t *testing.T) {
 		snapshot := r.snapshot(id).SnapshotID
 		r.execSQL(`DELETE FROM sandbox`)
 		r.execSQL(`DELETE FROM snapshot`)
-		eventually(t, "the orphans are quarantined", func() bool {
+		testkit.Eventually(t, "the orphans are quarantined", func() bool {
 			return h.stateOf(id) == hostpb.SandboxState_SANDBOX_STATE_PAUSED && r.hostNow(h).Quarantined == 2
 		})
 		if d, err := r.api.DrainHost(ctx, string(h.id), client.HostDrainRequest{}); err != nil || d.State != "draining" {
@@ -92,7 +93,7 @@ func TestWhatTheDatabaseLacksIsQuarantined(t *testing.T) {
 			t.Errorf("recovered %+v", s)
 		}
 		// A sweep that began before the recovery may store its older count, until the next sweep.
-		eventually(t, "the host counts both as recovered", func() bool {
+		testkit.Eventually(t, "the host counts both as recovered", func() bool {
 			return r.hostNow(h).Reason == "draining, 1 sandboxes, 1 snapshots left"
 		})
 	})
@@ -109,7 +110,7 @@ func TestARestoredRowCatchesUpWithItsHost(t *testing.T) {
 	h.set(func(h *fakeHost) {
 		h.created[len(h.created)-1].AccessToken, h.boxes[id].NetworkRevision = "rotated", before.Revision+3
 	})
-	eventually(t, "the host accepts updates again", func() (newer bool) {
+	testkit.Eventually(t, "the host accepts updates again", func() (newer bool) {
 		h.set(func(h *fakeHost) { newer = h.boxes[id].GetNetworkRevision() > before.Revision+3 })
 		return newer
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // overviewRig has two tenants. Acme has a running, a paused and a failed sandbox, and the other a running one.
@@ -34,7 +35,7 @@ func TestOverviewAndSearch(t *testing.T) {
 		if err == nil {
 			t.Fatal("a sandbox larger than every host was created")
 		}
-		eventually(t, "the failed sandbox ends", func() bool {
+		testkit.Eventually(t, "the failed sandbox ends", func() bool {
 			list, err := o.acme.ListSandboxes(t.Context(), client.SandboxQuery{})
 			return err == nil && len(list) == 2
 		})

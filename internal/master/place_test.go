@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -174,7 +175,7 @@ func TestTheGateBeforeTheCall(t *testing.T) {
 				t.Errorf("host %s was called", h.id)
 			}
 		}
-		eventually(t, "nothing is left", func() bool {
+		testkit.Eventually(t, "nothing is left", func() bool {
 			return r.sandboxes()[0].State == sandbox.Terminated && r.m.Charged("host-a") == host.Resources{}
 		})
 	})
@@ -212,7 +213,7 @@ func TestADeleteIsNoSuccessBeforeTheHostSaysSo(t *testing.T) {
 		t.Errorf("it is %s", s)
 	}
 	h.back()
-	eventually(t, "it is gone", func() bool { return r.state(id) == sandbox.Terminated && len(h.live()) == 0 })
+	testkit.Eventually(t, "it is gone", func() bool { return r.state(id) == sandbox.Terminated && len(h.live()) == 0 })
 }
 
 func TestADirectHost(t *testing.T) {

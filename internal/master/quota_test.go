@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/tenant"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func wantOverQuota(t *testing.T, err error, words ...string) {
@@ -123,7 +124,7 @@ func TestQuotasHoldUnderTwoMasters(t *testing.T) {
 			u := r.tenantUser("rate", client.TenantQuota{CreatesPerSecond: 2})
 			wantOverQuota(t, errOf(u.CreateSandboxes(ctx, client.SandboxBatchRequest{SandboxCreateRequest: app, Count: 3})), `"creates_per_second"`)
 			race(t, u, 12, "creates_per_second", create)
-			eventually(t, "the rate admits a create again", func() bool { return create(u.Client, 0) == nil })
+			testkit.Eventually(t, "the rate admits a create again", func() bool { return create(u.Client, 0) == nil })
 			var times []time.Time
 			for _, s := range slices.Backward(r.sandboxes()) {
 				if s.Tenant == string(tenant.IDOf("rate")) {
@@ -172,7 +173,7 @@ func TestQuotaCoversEveryPath(t *testing.T) {
 	if len(h.live()) != 5 || len(h.snapshots()) != 0 {
 		t.Errorf("the host has sandboxes %v and snapshots %v", h.live(), h.snapshots())
 	}
-	eventually(t, "no reservation is left", func() bool { return r.m.Open() == 0 })
+	testkit.Eventually(t, "no reservation is left", func() bool { return r.m.Open() == 0 })
 
 	// A rollback takes nothing more.
 	n, err := u.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: first, Memory: new(false)})
@@ -221,7 +222,7 @@ func TestUsageSurvivesPruning(t *testing.T) {
 	}
 	must(t, a.DeleteSandbox(ctx, id))
 	total := a.usage(all)
-	eventually(t, "the sandbox's row is pruned", func() bool { return len(r.sandboxes()) == 0 })
+	testkit.Eventually(t, "the sandbox's row is pruned", func() bool { return len(r.sandboxes()) == 0 })
 	if got := a.usage(all); got != total || a.usage(client.TenantUsageQuery{To: pausedAt}).SandboxSeconds != first.SandboxSeconds {
 		t.Errorf("after pruning: %+v, want %+v", got, total)
 	}

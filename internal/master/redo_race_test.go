@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // One job works on a template at a time, whichever master was asked: the same
@@ -100,7 +101,7 @@ func TestARedoSurvivesACrashAtEachStep(t *testing.T) {
 				}
 				q := client.RedoRequest{RequestID: "once", TemplateID: "app"}
 				_, _ = r.api.RedoTemplate(t.Context(), q) // the answer may be lost
-				wait(t, step, reached)
+				testkit.Receive(t, step, reached)
 				r.crash()
 				r.start()
 				if j := r.redo(q); j.Status != "READY" || j.AttemptNo != 2 || j.TemplateStatus != "READY" {
@@ -191,7 +192,7 @@ func TestTheMatrixOfRedos(t *testing.T) {
 					}
 				})
 				if !c.had[i] {
-					eventually(t, "the host reports its loss", func() bool { return r.reports(h, made.ArtifactID) == 0 })
+					testkit.Eventually(t, "the host reports its loss", func() bool { return r.reports(h, made.ArtifactID) == 0 })
 				}
 			}
 			j := r.redo(client.RedoRequest{TemplateID: "app"})

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func scope(hosts ...*fakeHost) (names []string) {
@@ -149,7 +150,7 @@ func TestARedoReusesReadyBytes(t *testing.T) {
 		}
 		r.reported(made.ArtifactID, b)
 		b.set(func(h *fakeHost) { delete(h.artifacts, made.ArtifactID); h.ensure = broken })
-		eventually(t, "the host reports its loss", func() bool { return r.reports(b, made.ArtifactID) == 0 })
+		testkit.Eventually(t, "the host reports its loss", func() bool { return r.reports(b, made.ArtifactID) == 0 })
 		r.redo(client.RedoRequest{TemplateID: "app"})
 		b.set(func(h *fakeHost) { h.ensure = nil })
 		if d := r.shown("app"); d.Status != "PARTIALLY_READY" {
@@ -167,7 +168,7 @@ func TestARedoReusesReadyBytes(t *testing.T) {
 func (r *rig) reported(artifact string, hosts ...*fakeHost) {
 	r.t.Helper()
 	for _, h := range hosts {
-		eventually(r.t, "host "+string(h.id)+" reports what it holds", func() bool { return r.reports(h, artifact) == 1 })
+		testkit.Eventually(r.t, "host "+string(h.id)+" reports what it holds", func() bool { return r.reports(h, artifact) == 1 })
 	}
 	// A repair round that began before the report may still be copying the artifact again.
 	_, err := r.db.WithLock(r.t.Context(), "paddock_master_repair", time.Minute, func(context.Context) error { return nil })
@@ -261,7 +262,7 @@ func TestBytesThatHostsFindCorruptAreBuiltAgain(t *testing.T) {
 	r.reported(made.ArtifactID, h)
 	r.center.set(func(c *fakeCenter) { c.bytes[made.ArtifactID][0] ^= 1 })
 	h.set(func(h *fakeHost) { delete(h.artifacts, made.ArtifactID) })
-	eventually(t, "the host reports its loss", func() bool { return r.reports(h, made.ArtifactID) == 0 })
+	testkit.Eventually(t, "the host reports its loss", func() bool { return r.reports(h, made.ArtifactID) == 0 })
 	if j := r.redo(client.RedoRequest{TemplateID: made.TemplateID}); j.Status != "FAILED" || j.ErrorCode != "artifact_corrupt" {
 		t.Errorf("job: %+v", j)
 	}
@@ -393,13 +394,13 @@ func TestARedoThatFailsEverywhereKeepsWhatWasGood(t *testing.T) {
 		}
 		// A host that has lost the bytes is not good any more.
 		b.set(func(h *fakeHost) { delete(h.artifacts, made.ArtifactID) })
-		eventually(t, "the host reports its loss", func() bool { return r.reports(b, made.ArtifactID) == 0 })
+		testkit.Eventually(t, "the host reports its loss", func() bool { return r.reports(b, made.ArtifactID) == 0 })
 		if j = r.redo(client.RedoRequest{TemplateID: "app"}); j.Status != "FAILED" || j.TemplateStatus != "PARTIALLY_READY" {
 			t.Errorf("job: %+v", j)
 		}
 		// With none left the template has failed, and is still there.
 		a.set(func(h *fakeHost) { clear(h.boxes); delete(h.artifacts, made.ArtifactID) })
-		eventually(t, "the host reports its loss", func() bool { return r.reports(a, made.ArtifactID) == 0 })
+		testkit.Eventually(t, "the host reports its loss", func() bool { return r.reports(a, made.ArtifactID) == 0 })
 		if j = r.redo(client.RedoRequest{TemplateID: "app"}); j.Status != "FAILED" || j.TemplateStatus != "FAILED" {
 			t.Errorf("job: %+v", j)
 		}
@@ -426,7 +427,7 @@ func TestARedoEndsACreateThatFailed(t *testing.T) {
 		if made = r.ended(made.JobID); made.Status != "FAILED" {
 			t.Fatalf("job: %+v", made)
 		}
-		eventually(t, "the bytes that nobody needs go", func() bool { return slices.Contains(r.center.removed(), made.ArtifactID) })
+		testkit.Eventually(t, "the bytes that nobody needs go", func() bool { return slices.Contains(r.center.removed(), made.ArtifactID) })
 		h.set(func(h *fakeHost) { h.ensure = nil })
 		if j := r.redo(client.RedoRequest{TemplateID: made.TemplateID, FailedOnly: true}); j.Status != "READY" || j.AttemptNo != 2 || j.TemplateStatus != "READY" {
 			t.Errorf("job: %+v", j)
@@ -509,7 +510,7 @@ func TestARedoBuildsLostBytesAgain(t *testing.T) {
 		if d.ArtifactID != j.ArtifactID || d.Replicas[0].Status != "READY" || d.Replicas[1].Status != "FAILED" || !strings.Contains(d.Replicas[1].ErrorMessage, made.ArtifactID) {
 			t.Errorf("template: %+v", d)
 		}
-		eventually(t, "the old bytes go from the hosts", func() bool { return !a.holds(made.ArtifactID) && !b.holds(made.ArtifactID) })
+		testkit.Eventually(t, "the old bytes go from the hosts", func() bool { return !a.holds(made.ArtifactID) && !b.holds(made.ArtifactID) })
 		if j = r.redo(client.RedoRequest{TemplateID: "app", FailedOnly: true}); j.Status != "READY" || j.TemplateStatus != "READY" || !b.holds(j.ArtifactID) {
 			t.Errorf("job: %+v", j)
 		}

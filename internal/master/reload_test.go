@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // ruled is a master with a file of rules, and without anything else.
@@ -222,7 +223,7 @@ func TestAMasterLooksByItself(t *testing.T) {
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Master.SchedulerConfig = path })
 	r.start()
 	must(t, os.WriteFile(path, []byte(pickWeighted), 0o600))
-	eventually(t, "the new rules hold", func() bool {
+	testkit.Eventually(t, "the new rules hold", func() bool {
 		c, err := r.api.GetSchedulerConfig(t.Context())
 		return err == nil && strings.Contains(c.Rules, "least_select_name: weighted")
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 const often = 20 * time.Millisecond
@@ -24,7 +25,7 @@ func repairing(p *running) { p.Repair(often) }
 func (r *rig) becomes(id, status string) client.Template {
 	r.t.Helper()
 	var d client.Template
-	eventually(r.t, "template "+id+" is "+status, func() bool {
+	testkit.Eventually(r.t, "template "+id+" is "+status, func() bool {
 		var err error
 		d, err = r.api.GetTemplate(r.t.Context(), id)
 		return err == nil && d.Status == status
@@ -72,7 +73,7 @@ func TestAFailedTemplateIsRepaired(t *testing.T) {
 	made := r.template(alias("app"))
 	r.reported(made.ArtifactID, h)
 	h.set(func(h *fakeHost) { h.ensure = broken; clear(h.artifacts) })
-	eventually(t, "the host reports its loss", func() bool { return r.reports(h, made.ArtifactID) == 0 })
+	testkit.Eventually(t, "the host reports its loss", func() bool { return r.reports(h, made.ArtifactID) == 0 })
 	r.redo(client.RedoRequest{TemplateID: "app"})
 	r.becomes("app", "FAILED")
 	r.crash()
@@ -94,19 +95,19 @@ func TestAHostThatJoinsLaterIsServed(t *testing.T) {
 			q.SourceImageRef, q.DistributionScope = "registry.local/scoped:1", scope(a)
 		})
 		b := r.host(1, plenty)
-		eventually(t, "the host that came later has it", func() bool {
+		testkit.Eventually(t, "the host that came later has it", func() bool {
 			d := r.shown("all")
 			return b.holds(all.ArtifactID) && d.Status == "READY" && len(d.Replicas) == 2 && d.Replicas[1].Status == "READY"
 		})
 		must(t, r.cordon(b, true))
 		other := r.template(alias("other"), func(q *client.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" })
 		c := r.host(2, plenty)
-		eventually(t, "another host has it", func() bool { return c.holds(other.ArtifactID) })
+		testkit.Eventually(t, "another host has it", func() bool { return c.holds(other.ArtifactID) })
 		if b.holds(other.ArtifactID) {
 			t.Error("a cordoned host was served")
 		}
 		must(t, r.cordon(b, false))
-		eventually(t, "the host has it", func() bool { return b.holds(other.ArtifactID) && len(r.becomes("other", "READY").Replicas) == 3 })
+		testkit.Eventually(t, "the host has it", func() bool { return b.holds(other.ArtifactID) && len(r.becomes("other", "READY").Replicas) == 3 })
 		if b.holds(scoped.ArtifactID) || c.holds(scoped.ArtifactID) {
 			t.Error("a host outside of the scope was served")
 		}
@@ -121,7 +122,7 @@ func TestAHostThatLostItsBytesIsServedAgain(t *testing.T) {
 	h := r.host(0, plenty)
 	made := r.template()
 	h.set(func(h *fakeHost) { clear(h.artifacts) })
-	eventually(t, "the host has it again", func() bool { return h.holds(made.ArtifactID) })
+	testkit.Eventually(t, "the host has it again", func() bool { return h.holds(made.ArtifactID) })
 	r.becomes(made.TemplateID, "READY")
 }
 
@@ -140,7 +141,7 @@ func TestABadHostIsBackedOff(t *testing.T) {
 		}
 	})
 	r.template(alias("app"))
-	eventually(t, "it is asked a few times", func() bool { return b.called("ensure") >= 5 })
+	testkit.Eventually(t, "it is asked a few times", func() bool { return b.called("ensure") >= 5 })
 	b.set(func(*fakeHost) {
 		// Each pause is at least twice the one before; the first call is the job's.
 		for i := 3; i < len(asked); i++ {
@@ -165,7 +166,7 @@ func TestATemplateIsWhatItsReplicasMakeOfIt(t *testing.T) {
 	r.template(alias("app"))
 	r.becomes("app", "PARTIALLY_READY")
 	r.silence(b)
-	eventually(t, "the host is removed", func() bool { return r.api.RemoveHost(t.Context(), string(b.id), true) == nil })
+	testkit.Eventually(t, "the host is removed", func() bool { return r.api.RemoveHost(t.Context(), string(b.id), true) == nil })
 	if d := r.becomes("app", "READY"); len(d.Replicas) != 1 {
 		t.Errorf("template: %+v", d)
 	}
@@ -195,14 +196,14 @@ func TestARemovedHostHasNoReplica(t *testing.T) {
 						}
 					}
 				})
-				wait(t, "the repair is at the host", asked)
+				testkit.Receive(t, "the repair is at the host", asked)
 				r.silence(b)
-				eventually(t, "the host is removed", func() bool { return r.api.RemoveHost(t.Context(), string(b.id), true) == nil })
+				testkit.Eventually(t, "the host is removed", func() bool { return r.api.RemoveHost(t.Context(), string(b.id), true) == nil })
 				close(gate)
-				wait(t, "the host has answered", told)
+				testkit.Receive(t, "the host has answered", told)
 				_, err := r.db.WithLock(t.Context(), "paddock_master_repair", time.Minute, func(context.Context) error { return nil }) // its round is over
 				must(t, err)
-				eventually(t, "the template is ready without it", func() bool {
+				testkit.Eventually(t, "the template is ready without it", func() bool {
 					d, err := r.api.GetTemplate(t.Context(), "app")
 					return err == nil && d.Status == "READY" && len(d.Replicas) == 1
 				})
@@ -235,17 +236,17 @@ func TestADeleteWinsOverARepair(t *testing.T) {
 				return ctx.Err()
 			}
 		})
-		wait(t, "the repair is at the host", asked)
+		testkit.Receive(t, "the repair is at the host", asked)
 		gone := make(chan error, 1)
 		go func() { gone <- r.api.DeleteTemplate(t.Context(), "app") }()
-		eventually(t, "the template is being deleted", func() bool {
+		testkit.Eventually(t, "the template is being deleted", func() bool {
 			d, err := r.api.GetTemplate(t.Context(), made.TemplateID)
 			return err != nil || d.Status == "DELETING"
 		})
 		on.Store(false)
 		close(gate)
 		must(t, <-gone)
-		eventually(t, "nothing is left", func() bool {
+		testkit.Eventually(t, "nothing is left", func() bool {
 			_, err := r.api.GetTemplate(t.Context(), made.TemplateID)
 			return fault.Of(err) == fault.TemplateNotFound && !c.holds(made.ArtifactID)
 		})
@@ -274,10 +275,10 @@ func TestARepairLeavesNoRowOfADeletedTemplate(t *testing.T) {
 				return ctx.Err()
 			}
 		})
-		wait(t, "the repair is at the host", asked)
+		testkit.Receive(t, "the repair is at the host", asked)
 		must(t, r.api.DeleteTemplate(t.Context(), "app"))
 		close(gate)
-		eventually(t, "that the host has it is noted", func() (noted bool) {
+		testkit.Eventually(t, "that the host has it is noted", func() (noted bool) {
 			r.view(func(ctx context.Context, tx *store.Tx) error {
 				held, err := templatedb.ListPlacements(ctx, tx, template.ArtifactID(other.ArtifactID))
 				noted = len(held) == 2
@@ -306,12 +307,12 @@ func TestAReadyArtifactWithoutBytesHeals(t *testing.T) {
 		h := r.host(0, plenty)
 		made := r.template(alias("app"))
 		r.center.set(func(c *fakeCenter) { delete(c.bytes, made.ArtifactID) })
-		eventually(t, "the bytes are there again", func() bool {
+		testkit.Eventually(t, "the bytes are there again", func() bool {
 			r.center.mu.Lock()
 			defer r.center.mu.Unlock()
 			return r.center.bytes[made.ArtifactID] != nil
 		})
-		eventually(t, "the job ends", func() bool {
+		testkit.Eventually(t, "the job ends", func() bool {
 			list := r.jobs(made.TemplateID)
 			return len(list) == 2 && !list[0].State.Active() && !list[1].State.Active()
 		})
@@ -346,7 +347,7 @@ func TestLostBytesThatCannotBeBuiltAreTold(t *testing.T) {
 			r.host(0, plenty)
 			made := r.template(alias("app"), c.image)
 			r.center.set(func(c *fakeCenter) { delete(c.bytes, made.ArtifactID) })
-			eventually(t, "the template says so", func() bool { return strings.Contains(r.shown("app").LastError, c.words) })
+			testkit.Eventually(t, "the template says so", func() bool { return strings.Contains(r.shown("app").LastError, c.words) })
 			if d := r.shown("app"); d.Status != "READY" || r.artifact(made.ArtifactID).State != template.ArtifactFailed || len(r.jobs(made.TemplateID)) != 1 {
 				t.Errorf("template: %+v", d)
 			}
@@ -372,7 +373,7 @@ func TestWhatCannotBeToldHidesNothing(t *testing.T) {
 		c.stating, c.statingOf = fault.New(fault.StoreUnavailable, "no access"), first.ArtifactID
 		delete(c.bytes, next.ArtifactID)
 	})
-	eventually(t, "the lost bytes are built again", func() (there bool) {
+	testkit.Eventually(t, "the lost bytes are built again", func() (there bool) {
 		r.center.set(func(c *fakeCenter) { there = c.bytes[next.ArtifactID] != nil })
 		return there
 	})
@@ -393,7 +394,7 @@ func TestWhatCannotBeToldChangesNothing(t *testing.T) {
 			defer close(asked)
 			<-time.After(10 * often) // only that nothing happens is waited for
 		}()
-		wait(t, "some rounds", asked)
+		testkit.Receive(t, "some rounds", asked)
 	}
 	for _, code := range []*fault.Code{fault.StoreUnavailable, fault.BytesElsewhere} {
 		r.center.set(func(c *fakeCenter) { c.stating = fault.New(code, "bucket") })
@@ -419,11 +420,11 @@ func TestABuiltJobWithBytesInS3IsResumed(t *testing.T) {
 		r.center.set(func(c *fakeCenter) { c.idle = true })
 		j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 		must(t, err)
-		eventually(t, "the centre has it", func() bool { return len(r.center.builds()) > 0 })
+		testkit.Eventually(t, "the centre has it", func() bool { return len(r.center.builds()) > 0 })
 		rep := r.center.built(r.center.builds()[0])
 		rep.StorageBackend, rep.ObjectKey, rep.Ext4Path = "s3", "art/"+rep.ObjectKey, ""
 		_ = r.center.report.Job(t.Context(), j.JobID, rep) // the answer is lost
-		wait(t, "built", reached)
+		testkit.Receive(t, "built", reached)
 		r.crash()
 		r.start()
 		if j = r.ended(j.JobID); j.Status != "READY" {

@@ -24,6 +24,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/progress"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // traced sends a request within a trace that has much to carry.
@@ -59,7 +60,7 @@ func TestMessagesKeepTheirTrace(t *testing.T) {
 		r, h, id := one(t, dsn)
 		before := len(r.center.builds())
 		traced(t, http.MethodPost, r.front.URL+roleapi.PathFromImage, image())
-		eventually(t, "the build is handed over", func() bool { return len(r.center.builds()) > before })
+		testkit.Eventually(t, "the build is handed over", func() bool { return len(r.center.builds()) > before })
 		if got := r.center.builds()[before].Trace["traceparent"]; !strings.Contains(got, traceID) {
 			t.Errorf("the build is in trace %q", got)
 		}
@@ -118,7 +119,7 @@ func TestASandboxHasItsTime(t *testing.T) {
 		if short.Sandbox.EndAt == "" || forever.Sandbox.EndAt != "" {
 			t.Errorf("ends: %q and %q", short.Sandbox.EndAt, forever.Sandbox.EndAt)
 		}
-		eventually(t, "its time is up", func() bool { return r.state(short.SandboxID) == sandbox.Terminated })
+		testkit.Eventually(t, "its time is up", func() bool { return r.state(short.SandboxID) == sandbox.Terminated })
 		if s, err := r.api.GetSandbox(t.Context(), short.SandboxID); err != nil || s.Reason != "timeout" {
 			t.Errorf("sandbox: %+v %v", s, err)
 		}
@@ -243,10 +244,10 @@ func TestWhatFailedIsForgotten(t *testing.T) {
 		must(t, err)
 		return string(b)
 	}
-	eventually(t, "the message is counted", func() bool { return strings.Contains(count(), `paddock_outbox_messages{state="dead"} 1`) })
+	testkit.Eventually(t, "the message is counted", func() bool { return strings.Contains(count(), `paddock_outbox_messages{state="dead"} 1`) })
 	r.crash()
 	r.start(func(p *running) { p.KeepFailed(time.Millisecond) })
-	eventually(t, "both are gone", func() bool {
+	testkit.Eventually(t, "both are gone", func() bool {
 		_, err := r.api.GetJob(t.Context(), j.JobID)
 		return fault.Of(err) == fault.JobNotFound && strings.Contains(count(), `paddock_outbox_messages{state="dead"} 0`)
 	})
@@ -274,7 +275,7 @@ func TestFailedTriesAreForgotten(t *testing.T) {
 		}
 		return nil
 	})
-	eventually(t, "the older ones are forgotten", func() bool {
+	testkit.Eventually(t, "the older ones are forgotten", func() bool {
 		list := r.jobs(made.TemplateID)
 		return len(list) == 2 && slices.ContainsFunc(list, func(j template.Job) bool { return j.AttemptNo == 4 })
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func patientCreates(c *config.Config) { c.Master.CreateTimeout = time.Minute }
@@ -86,7 +87,7 @@ func TestRevoke(t *testing.T) {
 		arrived, proceed, result := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 		h.set(func(h *fakeHost) { h.create = func(context.Context) error { close(arrived); <-proceed; return nil } })
 		go func() { _, err := r.createAs("in flight"); result <- err }()
-		wait(t, "the create reaches the host", arrived)
+		testkit.Receive(t, "the create reaches the host", arrived)
 		err = apis[1].DeleteSandboxByRequestID(ctx, "in flight")
 		close(proceed)
 		must(t, err)
@@ -170,10 +171,10 @@ func TestRevokeSurvivesACrash(t *testing.T) {
 	if r.api.DeleteSandboxByRequestID(t.Context(), "doomed") == nil {
 		t.Fatal("the master did not crash")
 	}
-	wait(t, "the crash", reached)
+	testkit.Receive(t, "the crash", reached)
 	r.crash()
 	r.start()
 	_, err = r.createAs("doomed")
 	refused(t, err, fault.RequestRevoked)
-	eventually(t, "the sandbox is removed", func() bool { return len(h.live()) == 0 })
+	testkit.Eventually(t, "the sandbox is removed", func() bool { return len(h.live()) == 0 })
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/installdb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func (r *rig) suspension() (s installdb.Suspension) {
@@ -33,7 +34,7 @@ func TestSandboxesFromAfterARewindExpire(t *testing.T) {
 		old := []string{r.live(), r.live(e2b)}
 		pausing := r.live(func(q *client.SandboxCreateRequest) { q.OnTimeout = client.OnTimeoutPause })
 		r.rewindHost(h.id)
-		eventually(t, "the detection", func() bool { return r.suspension().Rewound })
+		testkit.Eventually(t, "the detection", func() bool { return r.suspension().Rewound })
 		expires := func(ids ...string) {
 			t.Helper()
 			for _, id := range ids {
@@ -62,7 +63,7 @@ func TestSandboxesFromAfterARewindExpire(t *testing.T) {
 		between := r.live()
 		r.execSQL(`UPDATE installation SET rewound_us = 0`)
 		waits(between)
-		eventually(t, "a new time", func() bool { return !r.suspension().ExemptAfter.IsZero() })
+		testkit.Eventually(t, "a new time", func() bool { return !r.suspension().ExemptAfter.IsZero() })
 
 		// The recovery restarts only the timeouts that the rewind may have changed.
 		late := r.live(e2b)
@@ -121,14 +122,14 @@ func TestARepeatedCreateTakesOverAfterARewind(t *testing.T) {
 	crash, reached := crashAt("master.create.after_host")
 	r, h := withMachine(t, sqlite(t), "a/1", crash)
 	r.rewindHost(h.id)
-	eventually(t, "the detection", func() bool { return r.suspension().Rewound })
+	testkit.Eventually(t, "the detection", func() bool { return r.suspension().Rewound })
 	q := client.SandboxCreateRequest{TemplateID: "box", RequestID: "again"}
 	_, _ = r.api.CreateSandbox(t.Context(), q)
-	wait(t, "the crash", reached)
+	testkit.Receive(t, "the crash", reached)
 	r.crash()
 	r.execSQL(`UPDATE sandbox SET changed_us = changed_us - 5000000`)
 	r.start()
 	created, err := r.api.CreateSandbox(t.Context(), q)
 	must(t, err)
-	eventually(t, "only the new sandbox is left", func() bool { return slices.Equal(h.live(), []string{created.SandboxID}) })
+	testkit.Eventually(t, "only the new sandbox is left", func() bool { return slices.Equal(h.live(), []string{created.SandboxID}) })
 }

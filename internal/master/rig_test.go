@@ -3,11 +3,13 @@ package master_test
 import (
 	"cmp"
 	"context"
+	"flag"
 	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -20,7 +22,6 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master"
-	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -30,6 +31,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/storetest"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -53,6 +55,15 @@ var loopInterval = cmp.Or(lag, 500*time.Millisecond)
 // Closing an httptest.Server closes the default transport's idle connections, and that can break
 // a request of a parallel test.
 func init() { http.DefaultClient.Transport = &http.Transport{} }
+
+// These tests spend most of their time waiting for the master's loops and timeouts, so more of them
+// run at once than a small machine has CPUs. The flag -parallel overrides this.
+func TestMain(m *testing.M) {
+	if err := flag.Set("test.parallel", strconv.Itoa(max(6, runtime.GOMAXPROCS(0)))); err != nil {
+		panic(err)
+	}
+	m.Run()
+}
 
 // face is an address that outlives the process behind it.
 type face struct {
@@ -244,47 +255,20 @@ func crashAt(step string) (change func(*running), reached chan struct{}) {
 type testLog struct{ t *testing.T }
 
 func (l testLog) Write(b []byte) (int, error) {
-	if testing.Verbose() {
+	if testkit.Verbose() {
 		defer func() { _ = recover() }() // the test may have ended
 		l.t.Logf("%s", b)
 	}
 	return len(b), nil
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // refused demands that err carries code.
 func refused(t *testing.T, err error, code *fault.Code) {
 	t.Helper()
 	if err == nil || fault.Of(err) != code {
 		t.Fatalf("got %v, want %s", err, code.Name)
-	}
-}
-
-// eventually waits for a condition.
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	late := time.After(time.Minute)
-	for poll := backoff.New(15*time.Millisecond, 120*time.Millisecond); !holds(); {
-		select {
-		case <-late:
-			t.Fatalf("it never came to be: %s", what)
-		case <-time.After(poll.Next()):
-		}
-	}
-}
-
-func wait(t *testing.T, what string, c <-chan struct{}) {
-	t.Helper()
-	select {
-	case <-c:
-	case <-time.After(time.Minute):
-		t.Fatalf("it never came to be: %s", what)
 	}
 }
 
@@ -312,7 +296,7 @@ func spec(n int) func(*client.FromImageRequest) {
 func (r *rig) ended(id string) *client.Job {
 	r.t.Helper()
 	var j *client.Job
-	eventually(r.t, "job "+id+" ends", func() bool {
+	testkit.Eventually(r.t, "job "+id+" ends", func() bool {
 		got, err := r.api.GetJob(r.t.Context(), id)
 		if err == nil {
 			j = got

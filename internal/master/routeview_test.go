@@ -7,6 +7,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // A proxy is told where a sandbox is in each state, hears of each change, also
@@ -27,7 +28,7 @@ func TestProxiesHearOfRoutes(t *testing.T) {
 		next := begin.Next
 		hears := func(feed, id string) {
 			t.Helper()
-			eventually(t, "the change is heard of", func() bool {
+			testkit.Eventually(t, "the change is heard of", func() bool {
 				a, err := h.tell.RouteEvents(t.Context(), feed, next, time.Second)
 				must(t, err)
 				next = a.Next

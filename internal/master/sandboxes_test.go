@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // nobody is the id of no sandbox.
@@ -79,7 +80,7 @@ func TestSandboxesAreListed(t *testing.T) {
 		t.Errorf("live %+v, all %+v", live, all)
 	}
 	r.silence(h)
-	eventually(t, "the list says whose word is old", func() bool {
+	testkit.Eventually(t, "the list says whose word is old", func() bool {
 		q, err := http.NewRequestWithContext(t.Context(), http.MethodGet, r.front.URL+roleapi.PathSandboxList, nil)
 		must(t, err)
 		q.Header.Set(roleapi.HeaderAPIKey, apiKey)
@@ -131,7 +132,7 @@ func TestADeleteOfAHostThatIsAwayGoesOnBehind(t *testing.T) {
 			t.Fatal("the host lost it by itself")
 		}
 		h.back()
-		eventually(t, "it is gone", func() bool { return r.state(id) == sandbox.Terminated && len(h.live()) == 0 })
+		testkit.Eventually(t, "it is gone", func() bool { return r.state(id) == sandbox.Terminated && len(h.live()) == 0 })
 	})
 }
 
@@ -145,10 +146,10 @@ func TestADeleteSurvivesACrash(t *testing.T) {
 		if err := r.api.DeleteSandbox(t.Context(), id); err == nil {
 			t.Fatal("the delete did not end")
 		}
-		wait(t, "the crash", reached)
+		testkit.Receive(t, "the crash", reached)
 		r.crash()
 		r.start()
-		eventually(t, "it is gone", func() bool { return r.state(id) == sandbox.Terminated && len(h.live()) == 0 })
+		testkit.Eventually(t, "it is gone", func() bool { return r.state(id) == sandbox.Terminated && len(h.live()) == 0 })
 	})
 }
 
@@ -164,7 +165,7 @@ func TestRowsFollowTheHosts(t *testing.T) {
 			delete(h.boxes, lost)
 			h.boxes[a.SandboxID].State, h.boxes[a.SandboxID].Reason = hostpb.SandboxState_SANDBOX_STATE_EXITED, "oom: it needed more"
 		})
-		eventually(t, "both are ended", func() bool {
+		testkit.Eventually(t, "both are ended", func() bool {
 			return r.state(lost) == sandbox.Terminated && r.state(a.SandboxID) == sandbox.Terminated
 		})
 		for id, want := range map[string]string{lost: "lost: no longer on its host; the host was stopped with cubelet.on_stop=kill, or lost its data directory", a.SandboxID: "oom: it needed more"} {
@@ -182,11 +183,11 @@ func TestSandboxesInNoBookAreRemoved(t *testing.T) {
 	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	h.set(func(h *fakeHost) { h.boxes["istranger"] = &hostpb.Sandbox{SandboxId: "istranger"} })
-	eventually(t, "the stranger goes", func() bool { return len(h.live()) == 1 })
+	testkit.Eventually(t, "the stranger goes", func() bool { return len(h.live()) == 1 })
 	if h.live()[0] != id || r.state(id) != sandbox.Running {
 		t.Errorf("the host has %v, the row is %s", h.live(), r.state(id))
 	}
-	eventually(t, "the removal is audited", func() bool { return len(r.audited("istranger")) > 0 })
+	testkit.Eventually(t, "the removal is audited", func() bool { return len(r.audited("istranger")) > 0 })
 	if e := r.audited("istranger")[0]; e.Action != "orphan.remove" || e.Actor != "reconciler" || e.Detail["host"] != string(h.id) {
 		t.Errorf("the audit log has %+v", e)
 	}
@@ -198,7 +199,7 @@ func TestRowsOfTheEndedAreForgotten(t *testing.T) {
 	must(t, r.api.DeleteSandbox(t.Context(), id))
 	r.crash()
 	r.start(func(p *running) { p.KeepTerminated(time.Millisecond) })
-	eventually(t, "the row is gone", func() bool { return len(r.sandboxes()) == 0 })
+	testkit.Eventually(t, "the row is gone", func() bool { return len(r.sandboxes()) == 0 })
 }
 
 func TestFiles(t *testing.T) {
@@ -225,7 +226,7 @@ func TestFiles(t *testing.T) {
 	if err == nil {
 		t.Error("a broken upload succeeded")
 	}
-	eventually(t, "the host sees that it broke off", func() bool { return h.called("write_broken") > 0 })
+	testkit.Eventually(t, "the host sees that it broke off", func() bool { return h.called("write_broken") > 0 })
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if _, ok := h.files["/tmp/cut"]; ok {
@@ -288,12 +289,12 @@ func TestHostsAreSeen(t *testing.T) {
 	wrong := roleapi.NewHostClient(r.front.URL, "wrong")
 	refused(t, wrong.Register(t.Context(), good), fault.TokenRejected)
 	r.silence(h)
-	eventually(t, "a silent host is unknown", func() bool {
+	testkit.Eventually(t, "a silent host is unknown", func() bool {
 		shown, err := r.api.GetHost(t.Context(), "host-a")
 		return err == nil && shown.Health == string(host.Unknown) && strings.Contains(shown.Reason, "no heartbeat for")
 	})
 	h.speak()
-	eventually(t, "and healthy again", func() bool {
+	testkit.Eventually(t, "and healthy again", func() bool {
 		shown, err := r.api.GetHost(t.Context(), "host-a")
 		return err == nil && shown.Health == string(host.Healthy)
 	})
@@ -315,7 +316,7 @@ func TestAHostThatRegistersAgainIsNotReadyYet(t *testing.T) {
 	_, err = r.create("base")
 	refused(t, err, fault.NoHost)
 	h.speak()
-	eventually(t, "it is healthy after its first report", func() bool {
+	testkit.Eventually(t, "it is healthy after its first report", func() bool {
 		shown, err := r.api.GetHost(t.Context(), string(h.id))
 		return err == nil && shown.Health == string(host.Healthy)
 	})

@@ -7,6 +7,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestScalingCountsOnlyWhatQuotasAdmit(t *testing.T) {
@@ -19,7 +20,7 @@ func TestScalingCountsOnlyWhatQuotasAdmit(t *testing.T) {
 		createAsync(t.Context(), u.Client, waitingCreate(cpu))
 	}
 	awaitWaiting(t, r.api, 6)
-	eventually(t, "the other master's create and two of the tenant's count", func() bool {
+	testkit.Eventually(t, "the other master's create and two of the tenant's count", func() bool {
 		s, err := r.m.KubeNodes().Backlog.Shortage(t.Context(), 0)
 		return err == nil && s.Resources.Slots == 3
 	})

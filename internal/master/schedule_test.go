@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler/sim"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 var base = client.SandboxCreateRequest{TemplateID: "base"}
@@ -24,7 +25,7 @@ var base = client.SandboxCreateRequest{TemplateID: "base"}
 // quiet waits until nothing is charged, and the hosts' reports show nothing.
 func (r *rig) quiet() {
 	r.t.Helper()
-	eventually(r.t, "the fleet is quiet", func() bool {
+	testkit.Eventually(r.t, "the fleet is quiet", func() bool {
 		list, err := r.api.ListHosts(r.t.Context())
 		if err != nil {
 			return false
@@ -139,7 +140,7 @@ func TestADryRunSaysWhyNoHostFits(t *testing.T) {
 	r, _ := ready(t, sqlite(t), 2, roomFor(2))
 	big := base
 	big.Containers = []client.Container{{Resources: &client.ResourceSpec{CPU: "1", Mem: "1536Mi"}}}
-	eventually(t, "reports show the template", func() bool {
+	testkit.Eventually(t, "reports show the template", func() bool {
 		dry, err := r.api.ScheduleDryRun(t.Context(), base, client.ScheduleQuery{})
 		return err == nil && dry.Fits && len(dry.Hosts) == 2
 	})
@@ -219,7 +220,7 @@ func TestOlderToolsAskForAFakeCreate(t *testing.T) {
 		must(t, json.Unmarshal([]byte(text), &v))
 		return status, v
 	}
-	eventually(t, "a host is named", func() bool {
+	testkit.Eventually(t, "a host is named", func() bool {
 		status, a := ask(`{"template_id": "base"}`)
 		return status == http.StatusOK && a["host_id"] == "host-a" && a["host_ip"] == "127.0.0.1" && a["select_cost"] != nil && a["all_cost"] != nil
 	})

@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // secretsRig has the shared template "app", a host with the egress proxy, and a tenant.
@@ -260,10 +261,10 @@ func TestHeartbeatsRepairSecrets(t *testing.T) {
 			t.Errorf("warnings: %q", warnings)
 		}
 		failUpdates(nil)
-		eventually(t, "the host gets the change", func() bool { return h.headerValues(id) == step.want })
+		testkit.Eventually(t, "the host gets the change", func() bool { return h.headerValues(id) == step.want })
 	}
 	h.secrets.Clear()
-	eventually(t, "a restarted host gets its secrets", func() bool { return h.headerValues(id) == "3" })
+	testkit.Eventually(t, "a restarted host gets its secrets", func() bool { return h.headerValues(id) == "3" })
 	other.mu.Lock()
 	defer other.mu.Unlock()
 	if n := other.calls["update"]; n > 0 {
@@ -296,7 +297,7 @@ func TestRecoveredOrphanGetsNoSecrets(t *testing.T) {
 	id, ctx := u.sandbox(injecting("a.example", "${secrets.key}")), t.Context()
 	r.execSQL(`DELETE FROM sandbox`)
 	must(t, r.api.DeleteTenant(ctx, u.name))
-	eventually(t, "the orphan is quarantined", func() bool { return h.stateOf(id) == boxPaused && r.hostNow(h).Quarantined == 1 })
+	testkit.Eventually(t, "the orphan is quarantined", func() bool { return h.stateOf(id) == boxPaused && r.hostNow(h).Quarantined == 1 })
 	h.secrets.Clear()
 	must(t, errOf(r.api.RecoverQuarantined(ctx, string(h.id), id)))
 	must(t, errOf(r.api.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: id})))

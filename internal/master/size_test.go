@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func (h *fakeHost) ResizeSandbox(_ context.Context, q *hostpb.ResizeSandboxRequest) (*hostpb.ResizeSandboxResponse, error) {
@@ -184,7 +185,7 @@ func TestResizeOutlivesItsMaster(t *testing.T) {
 		crash, reached := crashAt("master.update.after_commit")
 		r.start(crash)
 		_ = resizeTo(t, r.api, id, cpu, "") // its response is lost
-		wait(t, "the master ends", reached)
+		testkit.Receive(t, "the master ends", reached)
 		r.crash()
 		r.start()
 	}
@@ -193,9 +194,9 @@ func TestResizeOutlivesItsMaster(t *testing.T) {
 		return same && r.sizeOf(id) == "2000m 512Mi"
 	}
 	interrupt("2")
-	eventually(t, "the host follows", agree)
+	testkit.Eventually(t, "the host follows", agree)
 	interrupt("65")
-	eventually(t, "the row returns to the host's size", agree)
+	testkit.Eventually(t, "the row returns to the host's size", agree)
 	r.execSQL(`UPDATE sandbox SET milli_cpu = 1000`)
-	eventually(t, "a restored row follows the host", agree)
+	testkit.Eventually(t, "a restored row follows the host", agree)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func (r *rig) snapshot(id string) *client.Snapshot {
@@ -112,7 +113,7 @@ func TestASnapshotIsMadeOnce(t *testing.T) {
 		r.start(crash)
 		q := client.SnapshotRequest{RequestID: step, SandboxID: id}
 		_, _ = r.api.CreateSnapshot(t.Context(), q) // its answer is lost
-		wait(t, "the master ends at "+step, reached)
+		testkit.Receive(t, "the master ends at "+step, reached)
 		r.crash()
 		r.start()
 		k, err := r.api.CreateSnapshot(t.Context(), q)
@@ -150,7 +151,7 @@ func TestSnapshotsAreHeldAgainstTheirHost(t *testing.T) {
 		delete(h.life.snaps, lost.SnapshotID)
 		h.life.snaps["snap-0123456789abcdef01234567"] = &hostpb.Snapshot{SnapshotId: "snap-0123456789abcdef01234567"}
 	})
-	eventually(t, "the loss is noted, and the orphan quarantined", func() bool {
+	testkit.Eventually(t, "the loss is noted, and the orphan quarantined", func() bool {
 		k, err := r.api.GetSnapshot(t.Context(), lost.SnapshotID)
 		return err == nil && k.Status == "FAILED" && len(r.audited("snap-0123456789abcdef01234567")) > 0
 	})
@@ -166,7 +167,7 @@ func TestSnapshotsAreHeldAgainstTheirHost(t *testing.T) {
 	h.away()
 	must(t, r.api.DeleteSnapshot(t.Context(), kept.SnapshotID)) // it goes on behind
 	h.back()
-	eventually(t, "it is gone", func() bool { return len(h.snapshots()) == 0 })
+	testkit.Eventually(t, "it is gone", func() bool { return len(h.snapshots()) == 0 })
 }
 
 // Clones begin as their sandbox is, all or none, and leave no snapshot.
@@ -211,7 +212,7 @@ func TestClonesBeginAsTheirSandboxIs(t *testing.T) {
 	if _, err := r.api.CloneSandbox(t.Context(), client.CloneRequest{SandboxID: id, Count: 3}); err == nil {
 		t.Error("clones that their host refuses are made")
 	}
-	eventually(t, "nothing of them is left", func() bool { return len(h.live()) == 8 })
+	testkit.Eventually(t, "nothing of them is left", func() bool { return len(h.live()) == 8 })
 	for _, bad := range []client.CloneRequest{{SandboxID: "what"}, {SandboxID: id, Count: -1}, {SandboxID: id, Count: client.MaxBatch + 1}} {
 		_, err := r.api.CloneSandbox(t.Context(), bad)
 		refused(t, err, fault.InvalidInput)
@@ -234,7 +235,7 @@ func TestSnapshotsEnd(t *testing.T) {
 	if err != nil && !errors.Is(err, fault.SnapshotNotFound) && !errors.Is(err, fault.SnapshotNotReady) {
 		t.Fatal(err)
 	}
-	eventually(t, "its time is up", func() bool { return len(h.snapshots()) == 0 })
+	testkit.Eventually(t, "its time is up", func() bool { return len(h.snapshots()) == 0 })
 	h.set(func(h *fakeHost) { h.life.before = nil })
 
 	k := r.snapshot(id)
@@ -243,7 +244,7 @@ func TestSnapshotsEnd(t *testing.T) {
 	}
 	_, err = r.api.CordonHost(t.Context(), string(h.id))
 	must(t, err)
-	eventually(t, "its snapshot alone keeps the host in the books", func() bool {
+	testkit.Eventually(t, "its snapshot alone keeps the host in the books", func() bool {
 		err := r.api.RemoveHost(t.Context(), string(h.id), false)
 		refused(t, err, fault.StateConflict)
 		return strings.Contains(err.Error(), "1 snapshots")

@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // A template spec has at most one active job, whichever master gets the request, and also when
@@ -79,7 +80,7 @@ func TestOneActiveJobPerSpec(t *testing.T) {
 			}
 		})
 		must(t, r.center.report.Job(t.Context(), jobs[0].JobID, r.center.built(r.taken(jobs[0].JobID))))
-		wait(t, "the host is asked", asked)
+		testkit.Receive(t, "the host is asked", asked)
 		conflicts("built")
 		close(gate)
 		if j := r.ended(jobs[0].JobID); j.Status != client.StatusReady {

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // Jobs that cannot go on yet, since hosts may still come, hide none behind them:
@@ -94,5 +95,5 @@ func TestPublicJobsThatWaitHideNoPrivateOne(t *testing.T) {
 	must(t, err)
 	r.taken(j.JobID)
 	before := len(r.center.builds()) // a template centre that is begun anew knows nothing of it
-	eventually(t, "it is handed over again", func() bool { return len(r.center.builds()) > before })
+	testkit.Eventually(t, "it is handed over again", func() bool { return len(r.center.builds()) > before })
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestSupersededTemplatesExpire(t *testing.T) {
@@ -19,7 +20,7 @@ func TestSupersededTemplatesExpire(t *testing.T) {
 			must(t, r.api.TagTemplate(t.Context(), client.TagRequest{TemplateID: id, Name: "app", Tags: []string{tag}}))
 		}
 		awaitDelete := func(id string) {
-			eventually(t, "the delete of "+id, func() bool { return len(r.jobs(id)) == 0 })
+			testkit.Eventually(t, "the delete of "+id, func() bool { return len(r.jobs(id)) == 0 })
 		}
 		inUse := build()
 		box, err := r.create("app")

@@ -21,12 +21,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // gone waits until nothing tells of a template, nor of its bytes anywhere.
 func (r *rig) gone(id, artifact string) {
 	r.t.Helper()
-	eventually(r.t, "nothing is left of "+id, func() bool {
+	testkit.Eventually(r.t, "nothing is left of "+id, func() bool {
 		_, err := r.api.GetTemplate(r.t.Context(), id)
 		_, bytes := r.api.GetArtifact(r.t.Context(), artifact)
 		return fault.Of(err) == fault.TemplateNotFound && (artifact == "" || fault.Of(bytes) == fault.ArtifactNotFound)
@@ -48,7 +49,7 @@ func TestADeadHostBlocksNoDelete(t *testing.T) {
 	for name, end := range map[string]func(r *rig, h *fakeHost){
 		"it returns": func(_ *rig, h *fakeHost) { h.back(); h.speak() },
 		"it is removed": func(r *rig, h *fakeHost) {
-			eventually(r.t, "the host may be removed", func() bool { return r.api.RemoveHost(r.t.Context(), string(h.id), true) == nil })
+			testkit.Eventually(r.t, "the host may be removed", func() bool { return r.api.RemoveHost(r.t.Context(), string(h.id), true) == nil })
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -59,7 +60,7 @@ func TestADeadHostBlocksNoDelete(t *testing.T) {
 				dead := hosts[1]
 				r.silence(dead)
 				dead.away()
-				eventually(t, "the host is missed", func() bool {
+				testkit.Eventually(t, "the host is missed", func() bool {
 					h, err := r.api.GetHost(t.Context(), string(dead.id))
 					return err == nil && h.Health == string(host.Unknown)
 				})
@@ -146,7 +147,7 @@ func TestForceEndsADistribution(t *testing.T) {
 		})
 		j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("base")))
 		must(t, err)
-		wait(t, "the host is asked", began)
+		testkit.Receive(t, "the host is asked", began)
 		answer, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: j.TemplateID, Force: true})
 		close(goOn)
 		must(t, err)
@@ -155,8 +156,8 @@ func TestForceEndsADistribution(t *testing.T) {
 		}
 		_, err = r.api.GetTemplate(t.Context(), j.TemplateID)
 		refused(t, err, fault.TemplateNotFound)
-		eventually(t, "the bytes go, and the host has none", func() bool { return len(r.center.removed()) > 0 && !h.holds(r.center.removed()[0]) })
-		eventually(t, "no row of a host is left", func() (none bool) {
+		testkit.Eventually(t, "the bytes go, and the host has none", func() bool { return len(r.center.removed()) > 0 && !h.holds(r.center.removed()[0]) })
+		testkit.Eventually(t, "no row of a host is left", func() (none bool) {
 			r.view(func(ctx context.Context, tx *store.Tx) error {
 				list, err := templatedb.ListReplicas(ctx, tx, tplID(j))
 				none = len(list) == 0
@@ -272,7 +273,7 @@ func TestDeletesThatWaitHoldUpNone(t *testing.T) {
 		t.Errorf("%d still wait for their host, want %d: %v", len(list), many, err)
 	}
 	must(t, r.api.RemoveHost(t.Context(), string(dead), true))
-	eventually(t, "all go once the host is removed", func() bool {
+	testkit.Eventually(t, "all go once the host is removed", func() bool {
 		list, err := r.api.ListTemplates(t.Context(), client.TemplateQuery{})
 		return err == nil && len(list) == 0
 	})
@@ -358,7 +359,7 @@ func TestForceTakesWhatARedoHasBuilt(t *testing.T) {
 		a, err := r.api.RedoTemplate(t.Context(), client.RedoRequest{TemplateID: "app"})
 		must(t, err)
 		var built string
-		eventually(t, "it is built", func() bool {
+		testkit.Eventually(t, "it is built", func() bool {
 			j, err := r.api.GetJob(t.Context(), a.Job.JobID)
 			if err == nil && j.Status == client.StatusBuilt {
 				built = j.ArtifactID
@@ -369,6 +370,6 @@ func TestForceTakesWhatARedoHasBuilt(t *testing.T) {
 		if err != nil || built == made.ArtifactID {
 			t.Fatalf("%+v %v", answer, err)
 		}
-		eventually(t, "what it built goes", func() bool { return slices.Contains(r.center.removed(), built) })
+		testkit.Eventually(t, "what it built goes", func() bool { return slices.Contains(r.center.removed(), built) })
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // noRows demands that nothing tells of a template any more.
@@ -43,7 +44,7 @@ func TestADeletedTemplateLeavesNothing(t *testing.T) {
 				t.Errorf("host %s still holds it", h.id)
 			}
 		}
-		eventually(t, "the bytes go", func() bool { return len(r.center.removed()) == 1 })
+		testkit.Eventually(t, "the bytes go", func() bool { return len(r.center.removed()) == 1 })
 		_, err = r.api.GetArtifact(t.Context(), d.ArtifactID)
 		refused(t, err, fault.ArtifactNotFound)
 		refused(t, r.api.DeleteTemplate(t.Context(), "base"), fault.TemplateNotFound)
@@ -99,7 +100,7 @@ func TestSharedBytesStayForTheLast(t *testing.T) {
 	must(t, err)
 	must(t, r.api.DeleteSandbox(t.Context(), string(r.sandboxes()[0].ID)))
 	must(t, r.api.DeleteTemplate(t.Context(), "second"))
-	eventually(t, "the bytes go", func() bool { return !hosts[0].holds(second.ArtifactID) && len(r.center.removed()) == 1 })
+	testkit.Eventually(t, "the bytes go", func() bool { return !hosts[0].holds(second.ArtifactID) && len(r.center.removed()) == 1 })
 }
 
 // A host that is away leaves the template DELETING: out of use at once, gone
@@ -127,7 +128,7 @@ func TestADeleteWaitsForItsHosts(t *testing.T) {
 			t.Error("the bytes went before the hosts were clean")
 		}
 		hosts[1].back()
-		eventually(t, "nothing is left", func() bool {
+		testkit.Eventually(t, "nothing is left", func() bool {
 			_, err := r.api.GetTemplate(t.Context(), d.TemplateID)
 			return fault.Of(err) == fault.TemplateNotFound && !hosts[1].holds(d.ArtifactID) && len(r.center.removed()) > 0
 		})
@@ -140,9 +141,9 @@ func TestBytesThatStayAreAskedForAgain(t *testing.T) {
 	r, _ := ready(t, sqlite(t), 1, plenty)
 	r.center.set(func(c *fakeCenter) { c.keep = fault.New(fault.StoreUnavailable, "artifact store") })
 	must(t, r.api.DeleteTemplate(t.Context(), "base"))
-	eventually(t, "the centre refused", func() bool { return r.center.refusals() > 0 })
+	testkit.Eventually(t, "the centre refused", func() bool { return r.center.refusals() > 0 })
 	r.center.set(func(c *fakeCenter) { c.keep = nil })
-	eventually(t, "the bytes go", func() bool { return len(r.center.removed()) > 0 })
+	testkit.Eventually(t, "the bytes go", func() bool { return len(r.center.removed()) > 0 })
 }
 
 // The message that lets bytes go was given up: the sweep begins again.
@@ -154,9 +155,9 @@ func TestAnArtifactThatStaysDeletingIsTakenUp(t *testing.T) {
 	// A template centre that says that it is wanted again ends the message.
 	r.center.set(func(c *fakeCenter) { c.keep = fault.New(fault.StateConflict, "artifact") })
 	must(t, r.api.DeleteTemplate(t.Context(), "base"))
-	eventually(t, "the centre refused", func() bool { return r.center.refusals() > 0 })
+	testkit.Eventually(t, "the centre refused", func() bool { return r.center.refusals() > 0 })
 	r.center.set(func(c *fakeCenter) { c.keep = nil })
-	eventually(t, "the bytes go", func() bool {
+	testkit.Eventually(t, "the bytes go", func() bool {
 		_, err := r.api.GetArtifact(t.Context(), d.ArtifactID)
 		return fault.Of(err) == fault.ArtifactNotFound
 	})
@@ -176,10 +177,10 @@ func TestADeleteSurvivesACrashAtEachStep(t *testing.T) {
 				if err := r.api.DeleteTemplate(t.Context(), "base"); err == nil {
 					t.Fatal("the delete did not end")
 				}
-				wait(t, step, reached)
+				testkit.Receive(t, step, reached)
 				r.crash()
 				r.start()
-				eventually(t, "nothing is left", func() bool {
+				testkit.Eventually(t, "nothing is left", func() bool {
 					_, err := r.api.GetTemplate(t.Context(), d.TemplateID)
 					return fault.Of(err) == fault.TemplateNotFound && !hosts[0].holds(d.ArtifactID) && len(r.center.removed()) > 0
 				})

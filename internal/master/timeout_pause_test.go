@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestAPauseOnTimeoutIsNotRetriedForEver(t *testing.T) {
@@ -48,7 +49,7 @@ func TestAPauseOnTimeoutIsNotRetriedForEver(t *testing.T) {
 		_, err := r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: id, Timeout: 0})
 		must(t, err)
 		var got client.Sandbox
-		eventually(t, c.name, func() bool { got = r.info(id); return got.Status == "PAUSED" || got.Status == "TERMINATED" })
+		testkit.Eventually(t, c.name, func() bool { got = r.info(id); return got.Status == "PAUSED" || got.Status == "TERMINATED" })
 		if got.Status != c.status || got.Memory {
 			t.Errorf("%s: it is %s, memory %t", c.name, got.Status, got.Memory)
 		}

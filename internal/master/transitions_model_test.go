@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -128,7 +129,7 @@ func livesModel(t *testing.T, dsn string, seed uint64) {
 	}
 	for _, id := range ids { // a delete that was lost on its way to a master is asked again
 		if deleted[id] {
-			eventually(t, id+" is deleted", func() bool {
+			testkit.Eventually(t, id+" is deleted", func() bool {
 				_ = r.api.DeleteSandbox(t.Context(), id)
 				return r.info(id).Status == "TERMINATED"
 			})
@@ -156,7 +157,7 @@ func livesModel(t *testing.T, dsn string, seed uint64) {
 			t.Logf("seed %d: %s", seed, last)
 		}
 	}()
-	eventually(t, "rows and hosts agree", func() bool { last = agree(); return last == "" })
+	testkit.Eventually(t, "rows and hosts agree", func() bool { last = agree(); return last == "" })
 	for id, h := range at {
 		if got := h.remembers(id); !deleted[id] && got != "of "+id {
 			t.Errorf("%s remembers %q", id, got)
@@ -171,6 +172,6 @@ func livesModel(t *testing.T, dsn string, seed uint64) {
 		}
 	}
 	for i, p := range []*running{r.m, second} {
-		eventually(t, fmt.Sprintf("the charges of master %d end", i), func() bool { return p.Open() == 0 })
+		testkit.Eventually(t, fmt.Sprintf("the charges of master %d end", i), func() bool { return p.Open() == 0 })
 	}
 }

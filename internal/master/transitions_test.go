@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // lively is a rig with one host and a template.
@@ -59,7 +60,7 @@ func (r *rig) info(id string) client.Sandbox {
 func (r *rig) stands(id, status string) client.Sandbox {
 	r.t.Helper()
 	var s client.Sandbox
-	eventually(r.t, id+" is "+status, func() bool {
+	testkit.Eventually(r.t, id+" is "+status, func() bool {
 		s = r.info(id)
 		return s.Status == status
 	})
@@ -86,7 +87,7 @@ func TestAResumeRightAfterAPauseResumes(t *testing.T) {
 	})
 	var group sync.WaitGroup
 	group.Go(func() { must(t, r.pause(id)) })
-	wait(t, "the pause begins", begun)
+	testkit.Receive(t, "the pause begins", begun)
 	h.set(func(h *fakeHost) { h.life.before = nil })
 	group.Go(func() { must(t, r.resume(id)) })
 	close(goOn)
@@ -168,7 +169,7 @@ func TestADeleteWinsInEveryState(t *testing.T) {
 				t.Errorf("%s of one that is deleted meanwhile: %v", call, err)
 			}
 		})
-		wait(t, call+" begins", begun)
+		testkit.Receive(t, call+" begins", begun)
 		must(t, r.api.DeleteSandbox(t.Context(), id))
 		close(goOn)
 		group.Wait()
@@ -203,7 +204,7 @@ func TestALifeGoesOnAfterTheMaster(t *testing.T) {
 					r.start(change)
 					var group sync.WaitGroup
 					group.Go(func() { _ = act.do(id) }) // its answer is lost
-					wait(t, "the master ends at "+step, reached)
+					testkit.Receive(t, "the master ends at "+step, reached)
 					r.crash()
 					group.Wait()
 					r.start()
@@ -433,19 +434,19 @@ func TestANetworkChangeReachesTheHost(t *testing.T) {
 	h.set(func(h *fakeHost) { h.life.before = on("update", lost) })
 	_, err = r.api.UpdateSandbox(t.Context(), change)
 	must(t, err)
-	eventually(t, "the host follows", func() bool { return revision() == 3 })
+	testkit.Eventually(t, "the host follows", func() bool { return revision() == 3 })
 
 	r.m.stop()
 	crash, reached := crashAt("master.update.after_commit")
 	r.start(crash)
 	_, _ = r.api.UpdateSandbox(t.Context(), change) // its answer is lost
-	wait(t, "the master ends", reached)
+	testkit.Receive(t, "the master ends", reached)
 	r.crash()
 	r.start()
-	eventually(t, "the host follows", func() bool { return revision() == 4 })
+	testkit.Eventually(t, "the host follows", func() bool { return revision() == 4 })
 	// A host that has forgotten it is told again.
 	h.set(func(h *fakeHost) { h.boxes[id].NetworkRevision = 1 })
-	eventually(t, "the host follows", func() bool { return revision() == 4 })
+	testkit.Eventually(t, "the host follows", func() bool { return revision() == 4 })
 	// Every update is rejected: a pending outbox message may reach the host before the call does.
 	h.set(func(h *fakeHost) {
 		h.life.before = on("update", func() error { return fault.New(fault.InvalidInput, "no such network") })

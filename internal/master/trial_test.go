@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // probed asks for a template whose program is asked over HTTP.
@@ -63,8 +64,8 @@ func TestATemplateWithAProbeIsTriedOnEachHost(t *testing.T) {
 		})
 		j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("app"), probed))
 		must(t, err)
-		wait(t, "the trial on the first host", met)
-		eventually(t, "the second host is ready, the first is tried", func() bool {
+		testkit.Receive(t, "the trial on the first host", met)
+		testkit.Eventually(t, "the second host is ready, the first is tried", func() bool {
 			ready := 0
 			r.view(func(ctx context.Context, tx *store.Tx) error {
 				list, err := templatedb.ListReplicas(ctx, tx, tplID(j))
@@ -147,7 +148,7 @@ func TestTheMatrixOfTrials(t *testing.T) {
 			t.Errorf("no host: %+v", j)
 		}
 		nothingLeft(t, r, j, "none")
-		eventually(t, "the bytes that nobody needs go", func() bool {
+		testkit.Eventually(t, "the bytes that nobody needs go", func() bool {
 			return slices.Contains(r.center.removed(), j.ArtifactID) && !a.holds(j.ArtifactID) && !b.holds(j.ArtifactID)
 		})
 		// A user's create is refused with the probe's words, and tried on one host.
@@ -175,7 +176,7 @@ func TestATrialWaitsForRoom(t *testing.T) {
 	must(t, err)
 	j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("app"), probed, func(q *client.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" }))
 	must(t, err)
-	eventually(t, "the trial is refused, again and again", func() bool { return h.called("create") >= 4 })
+	testkit.Eventually(t, "the trial is refused, again and again", func() bool { return h.called("create") >= 4 })
 	if now, err := r.api.GetJob(t.Context(), j.JobID); err != nil || now.Status != "RUNNING" {
 		t.Errorf("%+v %v", now, err)
 	}
@@ -215,7 +216,7 @@ func TestCrashInATrial(t *testing.T) {
 				name := strings.ReplaceAll(strings.TrimPrefix(step, "master.trial."), ".", "-")
 				j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias(name), probed))
 				must(t, err)
-				wait(t, "the crash", reached)
+				testkit.Receive(t, "the crash", reached)
 				r.crash()
 				if step == "master.trial.made" && len(h.live()) != 1 {
 					t.Fatalf("the crash left %v", h.live())
@@ -246,13 +247,13 @@ func TestALeftTrialIsSwept(t *testing.T) {
 	}
 	trial := left(sandbox.ValidationPrefix)
 	other := left("i1")
-	eventually(t, "the other orphan is paused", func() bool { return h.stateOf(other) == hostpb.SandboxState_SANDBOX_STATE_PAUSED })
+	testkit.Eventually(t, "the other orphan is paused", func() bool { return h.stateOf(other) == hostpb.SandboxState_SANDBOX_STATE_PAUSED })
 	if !slices.Contains(h.live(), trial) {
 		t.Error("the trial went as soon")
 	}
 	r.crash()
 	r.start(func(p *running) { p.KeepTrials(100 * time.Millisecond) })
-	eventually(t, "the trial goes", func() bool { return !slices.Contains(h.live(), trial) })
+	testkit.Eventually(t, "the trial goes", func() bool { return !slices.Contains(h.live(), trial) })
 }
 
 func TestACancelledTrialLeavesNothing(t *testing.T) {
@@ -271,13 +272,13 @@ func TestACancelledTrialLeavesNothing(t *testing.T) {
 	})
 	j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("app"), probed))
 	must(t, err)
-	wait(t, "the trial", met)
+	testkit.Receive(t, "the trial", met)
 	_, err = r.api.CancelJob(t.Context(), j.JobID)
 	must(t, err)
 	if now := r.ended(j.JobID); now.Status != "FAILED" {
 		t.Errorf("%+v", now)
 	}
-	eventually(t, "nothing is left on the host", func() bool {
+	testkit.Eventually(t, "nothing is left on the host", func() bool {
 		return len(h.live()) == 0 && !h.holds(j.ArtifactID)
 	})
 	nothingLeft(t, r, j, "app")

@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestFinalizeRefusesWhileAnEarlierReleaseRuns(t *testing.T) {
@@ -31,7 +32,7 @@ func TestFinalizeRefusesWhileAnEarlierReleaseRuns(t *testing.T) {
 		refusedFor := func(words string, sign func()) {
 			t.Helper()
 			defer periodic.Start(ctx, loopInterval, func(context.Context) { sign() })()
-			eventually(t, "it is listed as outdated", func() bool {
+			testkit.Eventually(t, "it is listed as outdated", func() bool {
 				own, err := r.api.Installation(ctx)
 				return err == nil && slices.ContainsFunc(own.Processes, func(p client.RoleProcess) bool { return p.Outdated && strings.HasPrefix(words, p.Role) })
 			})

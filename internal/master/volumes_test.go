@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func (r *rig) addVolume(name string) {
@@ -201,12 +202,12 @@ func TestVolumeFollowsARescheduledCreate(t *testing.T) {
 		h.set(func(h *fakeHost) { h.made = func() error { return <-failures } })
 	}
 	refused(t, r.createError(mounting("data")), fault.ProbeFailed)
-	eventually(t, "the placement is undone", func() bool {
+	testkit.Eventually(t, "the placement is undone", func() bool {
 		v, err := r.api.GetVolume(t.Context(), "data")
 		return err == nil && v.Status == client.VolumeAvailable && r.volumeRows() == 1
 	})
 	must(t, r.createError(mounting("data")))
-	eventually(t, "the first host's copy is removed", func() bool { return r.volumeRows() == 1 })
+	testkit.Eventually(t, "the first host's copy is removed", func() bool { return r.volumeRows() == 1 })
 	if got, v := slices.Concat(hosts[0].storedVolumes(), hosts[1].storedVolumes()), r.volumeIs("data", client.VolumeInUse); !slices.Equal(got, []string{v.VolumeID}) {
 		t.Errorf("the hosts have %v; the volume is %+v", got, v)
 	}
@@ -228,7 +229,7 @@ func TestVolumeOfARemovedHost(t *testing.T) {
 	must(t, err)
 	r.stands(holder, client.SandboxTerminated)
 	refused(t, r.createError(mounting("data")), fault.NoHost)
-	eventually(t, "the removal is refused because of the volumes", func() bool {
+	testkit.Eventually(t, "the removal is refused because of the volumes", func() bool {
 		err := r.api.RemoveHost(ctx, string(h.id), false)
 		refused(t, err, fault.StateConflict)
 		return strings.Contains(err.Error(), "has 2 volumes")
@@ -243,7 +244,7 @@ func TestVolumeOfARemovedHost(t *testing.T) {
 	// The host returns. Reconciliation leaves its volumes alone, even one without a row.
 	h.speak()
 	lists := h.called("list")
-	eventually(t, "the host is reconciled", func() bool { return h.called("list") > lists+5 })
+	testkit.Eventually(t, "the host is reconciled", func() bool { return h.called("list") > lists+5 })
 	if got := h.storedVolumes(); !slices.Equal(got, stored) {
 		t.Errorf("the host has %v, want %v", got, stored)
 	}
@@ -277,7 +278,7 @@ func TestVolumeSurvivesCrashesOfTheMaster(t *testing.T) {
 					t.Fatal("the master did not crash")
 				}
 			}
-			wait(t, "the crash", reached)
+			testkit.Receive(t, "the crash", reached)
 			r.crash()
 			r.ageCreates()
 			r.update(func(ctx context.Context, tx *store.Tx) error { // as if the outbox had given up
@@ -285,7 +286,7 @@ func TestVolumeSurvivesCrashesOfTheMaster(t *testing.T) {
 				return err
 			})
 			r.start()
-			eventually(t, "nothing is left", func() bool { return len(h.storedVolumes()) == 0 && r.volumeRows() == rows })
+			testkit.Eventually(t, "nothing is left", func() bool { return len(h.storedVolumes()) == 0 && r.volumeRows() == rows })
 			r.addVolume("data")
 			must(t, r.createError(mounting("data")))
 		})

@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -74,7 +75,7 @@ func (f *flood) fill(u tenantUser, path, body, function string) int {
 	for n := range 150 {
 		before := waiting()
 		status := f.send(u, path, body)
-		eventually(f.t, "the request waits or ends", func() bool { return len(status) > 0 || waiting() > before })
+		testkit.Eventually(f.t, "the request waits or ends", func() bool { return len(status) > 0 || waiting() > before })
 		if len(status) > 0 {
 			if got := <-status; got != http.StatusTooManyRequests {
 				f.t.Fatalf("request %d to %s got status %d", n, path, got)

@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // wakeRig has one host with idle pauses, and one tenant.
@@ -88,7 +89,7 @@ func TestSmallWakeUpsDoNotStarveALargeOne(t *testing.T) {
 		awaitWaiting(t, r.api, 1)
 		must(t, r.use(small)) // the large one would not fit without it either
 		must(t, r.u.DeleteSandbox(t.Context(), first))
-		eventually(t, "the queue has seen the delete", func() bool { return strings.Contains(awaitWaiting(t, r.api, 1)[0].Reason, "uses 500m") })
+		testkit.Eventually(t, "the queue has seen the delete", func() bool { return strings.Contains(awaitWaiting(t, r.api, 1)[0].Reason, "uses 500m") })
 		yielded := r.useAsync(later)
 		awaitWaiting(t, r.api, 2)
 		must(t, r.u.DeleteSandbox(t.Context(), later))
@@ -127,7 +128,7 @@ func TestWakeUpNeedsNoDisk(t *testing.T) {
 	r.h.set(func(h *fakeHost) {
 		h.report = func(q *roleapi.HostStatusRequest) { q.Allocated.DiskBytes = 2 * plenty.DiskBytes }
 	})
-	eventually(t, "the host's disk is overcommitted", func() bool {
+	testkit.Eventually(t, "the host's disk is overcommitted", func() bool {
 		seen, _, err := r.m.Seen(t.Context(), r.h.id)
 		return err == nil && seen.Allocated.DiskBytes > plenty.DiskBytes
 	})
@@ -194,7 +195,7 @@ func TestUseResumesOnlyFromAPauseOnTimeout(t *testing.T) {
 	id := r.sleeper("1000m", func(q *client.SandboxCreateRequest) { q.Timeout, q.OnTimeout = new(int64(3600)), client.OnTimeoutPause })
 	expire := func(autoResume bool) {
 		must(t, errOf(r.u.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: id, AutoResume: &autoResume})))
-		eventually(t, "its timeout pauses it", func() bool { s := r.info(id); return s.Status == client.SandboxPaused && !s.Idle })
+		testkit.Eventually(t, "its timeout pauses it", func() bool { s := r.info(id); return s.Status == client.SandboxPaused && !s.Idle })
 	}
 	expire(false)
 	refused(t, r.use(id), fault.SandboxNotReady)
@@ -208,7 +209,7 @@ func TestUseResumesOnlyFromAPauseOnTimeout(t *testing.T) {
 		refused(t, r.use(id), fault.SandboxNotReady)
 		must(t, r.resume(id))
 	}
-	eventually(t, "events tell the resumes apart", func() bool {
+	testkit.Eventually(t, "events tell the resumes apart", func() bool {
 		reasons := map[string]int{}
 		for _, e := range r.eventsOf(id, "sandbox.resuming") {
 			reasons[e.Reason]++
@@ -232,7 +233,7 @@ func TestDamagedIdleSandboxDoesNotExpire(t *testing.T) {
 	if useSandbox(t.Context(), r.api, id) == nil {
 		t.Error("the call outlived its master")
 	}
-	wait(t, "the crash", reached)
+	testkit.Receive(t, "the crash", reached)
 	r.crash()
 	r.start() // its outbox finishes the wake-up
 	if s := r.stands(id, client.SandboxPaused); s.Idle || s.EndAt != "" {

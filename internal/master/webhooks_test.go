@@ -24,6 +24,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/frontends/e2b"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/eventdb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // receiver records the requests that it accepts.
@@ -56,7 +57,7 @@ func newReceiver(t *testing.T) *receiver {
 func (rc *receiver) await(t *testing.T, subject string) (p posted) {
 	t.Helper()
 	for !bytes.Contains(p.body, []byte(subject)) {
-		eventually(t, "a delivery", func() bool { return len(rc.accepted) > 0 })
+		testkit.Eventually(t, "a delivery", func() bool { return len(rc.accepted) > 0 })
 		p = <-rc.accepted
 	}
 	return p
@@ -79,7 +80,7 @@ func (u tenantUser) webhook(address string) client.Webhook {
 
 func (u tenantUser) awaitAttempts(id, result string, n int) (list []client.WebhookDelivery) {
 	u.t.Helper()
-	eventually(u.t, "attempts with the result "+result, func() bool {
+	testkit.Eventually(u.t, "attempts with the result "+result, func() bool {
 		var err error
 		list, _, err = u.ListWebhookDeliveries(u.t.Context(), id, client.DeliveryQuery{Result: result})
 		must(u.t, err)
@@ -183,7 +184,7 @@ func TestWebhookSettingsAreChecked(t *testing.T) {
 	if d, err := acme.TestWebhook(ctx, h.WebhookID); err != nil || d.ErrorClass != "request_error" || len(rc.accepted) > 0 {
 		t.Errorf("a test: %+v, %v", d, err)
 	}
-	eventually(t, "the last attempt", func() bool {
+	testkit.Eventually(t, "the last attempt", func() bool {
 		must(t, r.db.Update(ctx, func(tx *store.Tx) error { return errOf(tx.Exec(ctx, `UPDATE webhook_retry SET tries = 9, due_us = 1`)) }))
 		h, err := acme.GetWebhook(ctx, h.WebhookID)
 		return err == nil && h.Failing && h.Dropped == 1 && h.Secret == ""
@@ -261,7 +262,7 @@ func (r *rig) operatorWebhook(address string) string {
 // awaitWebhook waits until the row of the only webhook meets a condition, and returns its failures.
 func (r *rig) awaitWebhook(condition string, args ...any) (failures int) {
 	r.t.Helper()
-	eventually(r.t, condition, func() (found bool) {
+	testkit.Eventually(r.t, condition, func() (found bool) {
 		r.view(func(ctx context.Context, tx *store.Tx) (err error) {
 			found, err = tx.Row(ctx, `SELECT failures FROM webhook WHERE `+condition, args, &failures)
 			return err
@@ -302,7 +303,7 @@ func TestWebhooksWaitForTheGrant(t *testing.T) {
 	acme.webhook(rc.url)
 	grant(false)
 	must(t, r.api.DeleteSandbox(t.Context(), id))
-	eventually(t, "the event", func() bool { return len(r.eventsOf(id, "sandbox.terminated")) > 0 })
+	testkit.Eventually(t, "the event", func() bool { return len(r.eventsOf(id, "sandbox.terminated")) > 0 })
 	r.execSQL(`UPDATE webhook SET due_us = 1`)
 	if r.awaitWebhook(`due_us > 1 OR `+attemptedEvents, 1); len(rc.accepted) > 0 {
 		t.Fatal("an event was sent without the grant")

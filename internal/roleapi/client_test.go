@@ -36,7 +36,7 @@ func TestFaultCodesRoundTrip(t *testing.T) {
 			continue // its message is hidden; tested below
 		}
 		url, _ := recordingServer(t, func(w http.ResponseWriter, r *http.Request) { serve.WriteError(w, r, fault.New(code, "the thing")) })
-		_, err := client.New(url, "k").GetJob(t.Context(), "job-x")
+		_, err := client.New(url, "k", client.WithRetryTime(time.Millisecond)).GetJob(t.Context(), "job-x")
 		if !errors.Is(err, code) || !strings.Contains(err.Error(), "the thing") {
 			t.Errorf("%s was decoded as %v", code.Name, err)
 		}
@@ -162,7 +162,7 @@ func TestTruncatedFileFails(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	})
 	var got bytes.Buffer
-	if err := client.New(url, "k").ReadFile(t.Context(), "i1", "/a", &got); fault.Of(err) != fault.PeerUnavailable {
+	if err := client.New(url, "k", client.WithRetryTime(200*time.Millisecond)).ReadFile(t.Context(), "i1", "/a", &got); fault.Of(err) != fault.PeerUnavailable {
 		t.Errorf("got %q, %v", got.String(), err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // Locks use a bounded number of connections. Further callers wait for one.
@@ -32,7 +33,7 @@ func TestLockConnectionsAreBounded(t *testing.T) {
 		<-inside
 	}
 	var n int64
-	eventually(t, "a stable connection count", func() bool {
+	testkit.Eventually(t, "a stable connection count", func() bool {
 		before := n
 		if err := s.View(t.Context(), func(tx *store.Tx) error {
 			_, err := tx.Row(t.Context(), `SELECT COUNT(*) FROM information_schema.processlist`, nil, &n)

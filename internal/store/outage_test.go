@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // TestOutage restarts the database during writes. Acknowledged writes survive, and the writers recover on
@@ -55,15 +56,15 @@ func TestOutage(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "writes before the outage", func() bool { return wrote() > 20 })
+	testkit.Eventually(t, "writes before the outage", func() bool { return wrote() > 20 })
 	server.Stop(t)
-	eventually(t, "failures during the outage", func() bool { return failed() > 3 })
+	testkit.Eventually(t, "failures during the outage", func() bool { return failed() > 3 })
 	if err := s.Ping(ctx); !errors.Is(err, fault.StoreUnavailable) {
 		t.Errorf("ping in the outage: %v", err)
 	}
 	server.Start(t)
 	before := wrote()
-	eventually(t, "writes after the outage", func() bool { return wrote() > before+20 })
+	testkit.Eventually(t, "writes after the outage", func() bool { return wrote() > before+20 })
 	close(stop)
 	writers.Wait()
 

@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -198,7 +199,7 @@ func TestClaimEndsAfterItsProcess(t *testing.T) {
 			}
 			kill(t, spawn(t, "claim", dsn))
 			killed := time.Now()
-			eventually(t, "the message is delivered again", func() bool {
+			testkit.Eventually(t, "the message is delivered again", func() bool {
 				n, err := s.Deliver(t.Context(), "topic", 1, func(context.Context, store.Message) error { return nil })
 				if err != nil {
 					t.Fatal(err)
@@ -207,15 +208,5 @@ func TestClaimEndsAfterItsProcess(t *testing.T) {
 			})
 			t.Logf("delivered again %s after the kill", time.Since(killed).Round(time.Millisecond))
 		})
-	}
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out: %s", what)
-		}
-		<-time.After(50 * time.Millisecond)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // The server finishes the ALTER of a dead process. The next process must wait for it instead of repeating
@@ -57,11 +58,11 @@ func TestUpgradeAfterInterruptedMigration(t *testing.T) {
 		defer die()
 		go upgrade(dying)
 		var orphan int64
-		eventually(t, "the ALTER begins", func() bool { orphan = number(waiter, 0, nil); return orphan != 0 })
+		testkit.Eventually(t, "the ALTER begins", func() bool { orphan = number(waiter, 0, nil); return orphan != 0 })
 		die()
 		<-ended
 		go upgrade(ctx)
-		eventually(t, "the successor waits", func() bool { return number(waiter, orphan, "User lock") != 0 })
+		testkit.Eventually(t, "the successor waits", func() bool { return number(waiter, orphan, "User lock") != 0 })
 		return err
 	}))
 	must(<-ended)
@@ -98,7 +99,7 @@ func TestMigrationGivesWayToWriters(t *testing.T) {
 				ended <- err
 			}()
 		}
-		eventually(t, "the ALTER waits", func() bool {
+		testkit.Eventually(t, "the ALTER waits", func() bool {
 			waits, _ := tx.Row(ctx, `SELECT 1 FROM information_schema.processlist WHERE db = DATABASE() AND state = 'Waiting for table metadata lock'`, nil, new(int))
 			return waits
 		})

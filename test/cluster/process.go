@@ -16,12 +16,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/leftovers"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // Patience bounds every wait. It is long enough for an overloaded machine.
-const Patience = 3 * time.Minute
+const Patience = testkit.Patience
 
 // Process is one run of a role.
 type Process struct {
@@ -167,7 +167,7 @@ func (c *Cluster) Stop(name string) {
 	p := c.Process(name)
 	if !p.pastStart() {
 		p.Signal(syscall.SIGCONT)
-		c.poll(p.pastStart)
+		testkit.Poll(p.pastStart)
 	}
 	p.Signal(syscall.SIGTERM)
 	p.Signal(syscall.SIGCONT)
@@ -228,19 +228,7 @@ func (p *Process) IsHealthy(health, registeredAt string) bool {
 // Eventually polls until ok returns true, and ends the test after [Patience].
 func (c *Cluster) Eventually(what string, ok func() bool) {
 	c.tb.Helper()
-	if !c.poll(ok) {
-		c.tb.Fatalf("timed out waiting for %s", what)
-	}
-}
-
-func (c *Cluster) poll(ok func() bool) bool {
-	delays := backoff.New(10*time.Millisecond, 250*time.Millisecond)
-	for deadline := time.Now().Add(Patience); !ok(); time.Sleep(delays.Next()) {
-		if time.Now().After(deadline) {
-			return false
-		}
-	}
-	return true
+	testkit.Eventually(c.tb, what, ok)
 }
 
 var (

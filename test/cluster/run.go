@@ -7,6 +7,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/client/workspaces"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // RunArgs returns the arguments of a `paddock run` of the scripted agent on [Repo]. Flags override
@@ -27,7 +28,7 @@ func (c *Cluster) WaitRun(id, what string, ok func(workspaces.Run) bool) workspa
 	var run workspaces.Run
 	var err error
 	met := false
-	c.poll(func() bool {
+	testkit.Poll(func() bool {
 		run, err = c.API.GetRun(c.tb.Context(), id)
 		met = err == nil && ok(run)
 		return met || run.Phase == "done"
@@ -92,7 +93,7 @@ func (c *Cluster) CheckReleased() {
 	}
 	var sandboxes []client.Sandbox
 	var err error
-	if !c.poll(func() bool {
+	if !testkit.Poll(func() bool {
 		sandboxes, err = c.Master.ListSandboxes(c.tb.Context(), client.SandboxQuery{})
 		return err == nil && len(sandboxes) == 0
 	}) {

@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -128,7 +129,7 @@ func (w *world) logf(format string, args ...any) {
 	if n := len(w.history); n > 0 && w.history[n-1] == e {
 		return
 	}
-	if w.history = append(w.history, e); testing.Verbose() {
+	if w.history = append(w.history, e); testkit.Verbose() {
 		fmt.Fprintln(w.t.Output(), time.Now().Format("15:04:05.000"), e.step, e.text)
 	}
 }

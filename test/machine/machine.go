@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 const (
@@ -68,7 +70,7 @@ func Emulated(t *testing.T, o Options) bool {
 	console, passed := boot(t, o)
 	if !passed {
 		t.Errorf("the test failed in the emulated machine:\n%s", console)
-	} else if testing.Verbose() {
+	} else if testkit.Verbose() {
 		t.Logf("console:\n%s", console)
 	}
 	return false
@@ -130,9 +132,4 @@ func run(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must

@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/workspaces/cloud"
 	ws "github.com/paddock-dev/paddock/internal/workspaces/workspace"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // memory is what the test knows beside the database.
@@ -63,12 +64,7 @@ func newHistory(t *testing.T, seed int, dsn string, from memory, reached *covera
 
 func blank() memory { return memory{states: []*State{{}}, turns: map[ID]ws.TurnID{}} }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 func (h *history) close() {
 	if h.db != nil {

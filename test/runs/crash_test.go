@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/leftovers"
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -77,12 +78,7 @@ func TestRunsSurviveKills(t *testing.T) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // users generates the load.
 type users struct {

@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/storetest"
 	"github.com/paddock-dev/paddock/test/scale"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 var medium = scale.Size{Hosts: 4, Running: 200, Sleeping: 2500, Templates: 20, Cached: 12, History: 1200}
@@ -36,19 +37,19 @@ func TestChangesAreNoticedBetweenFullPasses(t *testing.T) {
 	r.run()
 	h := r.Fleet.Hosts[r.History%r.Hosts]
 	_, lists := h.Asked()
-	eventually(t, "the host has had its turn", func() bool { _, now := h.Asked(); return now > lists })
+	testkit.Eventually(t, "the host has had its turn", func() bool { _, now := h.Asked(); return now > lists })
 	r.awaitSweeps(2)
 	_, lists = h.Asked()
 
 	lost, unknown := scale.ID("i", r.History), scale.ID("i", r.History+r.Hosts)
 	h.Lose(lost)
 	r.exec(`DELETE FROM sandbox WHERE id = ?`, unknown) // leaves no trace of a change
-	eventually(t, "the lost sandbox has ended", func() bool { return r.count(`SELECT state <> 'running' FROM sandbox WHERE id = ?`, lost) == 1 })
+	testkit.Eventually(t, "the lost sandbox has ended", func() bool { return r.count(`SELECT state <> 'running' FROM sandbox WHERE id = ?`, lost) == 1 })
 	if _, now := h.Asked(); now != lists {
 		t.Error("only a full pass noticed the loss")
 	}
 	operator := client.New(r.url, scale.OperatorKey)
-	eventually(t, "a full pass finds the other", func() bool {
+	testkit.Eventually(t, "a full pass finds the other", func() bool {
 		f, err := operator.GetHost(t.Context(), string(h.ID))
 		return err == nil && f.Quarantined == 1
 	})
@@ -103,7 +104,7 @@ func TestCountersAreTrustedOnlyAfterFinalizing(t *testing.T) {
 		}
 		r.exec(`UPDATE installation SET finalized_step = ?`, store.LatestStep())
 		recounted := func() bool { return r.count(`SELECT counted_us FROM installation`) > 1 }
-		eventually(t, "the first recount", recounted)
+		testkit.Eventually(t, "the first recount", recounted)
 		check("after finalizing")
 
 		r.exec(`UPDATE counter SET objects = objects + 7`)
@@ -111,7 +112,7 @@ func TestCountersAreTrustedOnlyAfterFinalizing(t *testing.T) {
 			t.Error("nothing reads the counters")
 		}
 		r.exec(`UPDATE installation SET counted_us = 1`)
-		eventually(t, "the next recount", recounted)
+		testkit.Eventually(t, "the next recount", recounted)
 		check("after a recount")
 	})
 }
@@ -135,7 +136,7 @@ func TestAnOutageExpiresNothing(t *testing.T) {
 			t.Error("the heartbeats wrote the sandboxes")
 		}
 		r.run()
-		eventually(t, "the timeouts have restarted", func() bool { return overdue() == 0 })
+		testkit.Eventually(t, "the timeouts have restarted", func() bool { return overdue() == 0 })
 		if n := r.count(`SELECT COUNT(*) FROM sandbox WHERE state IN ('running', 'paused') AND expires_us > ?`, time.Now().Add(23*time.Hour).UnixMicro()); n != int64(r.Running+r.Sleeping) {
 			t.Errorf("only %d sandboxes have their whole timeout again", n)
 		}
@@ -178,10 +179,10 @@ func TestOneRoundPrunesAnyBacklog(t *testing.T) {
 		r.config.Master.SweepInterval = time.Hour
 		r.start()
 		for table := range tables { // each job keeps its last line
-			eventually(t, table+" is pruned", func() bool { return r.count(`SELECT COUNT(*) FROM `+table) <= int64(r.Templates) })
+			testkit.Eventually(t, table+" is pruned", func() bool { return r.count(`SELECT COUNT(*) FROM `+table) <= int64(r.Templates) })
 		}
 		for _, table := range []string{"sandbox", "decision", "sandbox_request"} {
-			eventually(t, table+" is pruned", func() bool { return r.count(`SELECT COUNT(*) FROM `+table) == int64(r.Running+r.Sleeping) })
+			testkit.Eventually(t, table+" is pruned", func() bool { return r.count(`SELECT COUNT(*) FROM `+table) == int64(r.Running+r.Sleeping) })
 		}
 	})
 }
@@ -191,7 +192,7 @@ func TestAHostBeyondTheLimitsStaysInService(t *testing.T) {
 	h, operator := r.Fleet.Hosts[0], client.New(r.url, scale.OperatorKey)
 	h.Lose(scale.ID("i", r.History))
 	stop := r.run()
-	eventually(t, "a full pass finds the lost sandbox", func() bool {
+	testkit.Eventually(t, "a full pass finds the lost sandbox", func() bool {
 		return r.count(`SELECT COUNT(*) FROM sandbox WHERE state = 'running'`) == int64(r.Running-1)
 	})
 	stop()
@@ -229,11 +230,11 @@ func TestManyChangesDoNotResetTheRouteFeed(t *testing.T) {
 		slices.Reverse(masters)
 		must(t, poll())
 		before := at.Feed
-		eventually(t, "the master has read the rows again", func() bool { must(t, poll()); return at.Feed != before })
+		testkit.Eventually(t, "the master has read the rows again", func() bool { must(t, poll()); return at.Feed != before })
 	}
 	r.exec(`UPDATE sandbox SET version = version + 1, changed_us = ? WHERE state = 'paused'`, time.Now().UnixMicro())
 	seen := map[string]bool{}
-	eventually(t, "the feed has named every sandbox", func() bool {
+	testkit.Eventually(t, "the feed has named every sandbox", func() bool {
 		if must(t, poll()); at.Reset {
 			t.Fatal("the feed was reset")
 		}

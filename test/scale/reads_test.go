@@ -22,6 +22,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/storetest"
 	"github.com/paddock-dev/paddock/test/scale"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -103,7 +104,7 @@ func measure(r *rig, meter storetest.Meter) map[string]reading {
 		}
 	}
 	stop := r.run()
-	eventually(r.t, "the master has compared the object store", func() bool { return r.count(`SELECT COUNT(*) FROM installation_location`) > int64(r.Hosts) })
+	testkit.Eventually(r.t, "the master has compared the object store", func() bool { return r.count(`SELECT COUNT(*) FROM installation_location`) > int64(r.Hosts) })
 	r.awaitSweeps(8)
 	// The longer tiers also cover the tasks that run every 15 seconds.
 	note(background, tier.Size(2, 1, 1), func() { r.awaitSweeps(tier.Size(8, 64, 64)) })

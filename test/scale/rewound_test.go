@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/storetest"
 	"github.com/paddock-dev/paddock/test/scale"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // More timeouts wait than one search returns, so they would also hide that of a new sandbox.
@@ -46,7 +47,7 @@ func TestTimeoutsThatWaitForARecoveryAreNotReadAgain(t *testing.T) {
 	q.OnTimeout, q.AutoResume, q.Timeout = client.OnTimeoutKill, false, new(int64(1))
 	created, err := r.tenant.CreateSandbox(ctx, q)
 	must(t, err)
-	eventually(t, "the new sandbox has expired", func() bool {
+	testkit.Eventually(t, "the new sandbox has expired", func() bool {
 		return r.count(`SELECT COUNT(*) FROM sandbox WHERE id = ? AND state = 'terminated'`, created.SandboxID) == 1
 	})
 	if left := r.count(`SELECT COUNT(*) FROM sandbox WHERE state = 'running'`); left != waiting {

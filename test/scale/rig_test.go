@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/test/scale"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // rig is a filled installation with a master in this process.
@@ -30,21 +31,7 @@ type rig struct {
 	handler atomic.Pointer[http.Handler]
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(25 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}
+var must = testkit.Must
 
 // newRig returns an installation whose master serves requests, but runs no tasks yet. Hosts report only on demand, and after a pause or a resume.
 func newRig(t *testing.T, dsn string, size scale.Size) *rig {
@@ -98,7 +85,7 @@ func (r *rig) start() (stop func()) {
 // run is start, and returns when the master has made its first passes.
 func (r *rig) run() (stop func()) {
 	stop, ctx := r.start(), r.t.Context()
-	eventually(r.t, "the counters are trusted and the usage is summed", func() bool {
+	testkit.Eventually(r.t, "the counters are trusted and the usage is summed", func() bool {
 		inst, err := store.Read(ctx, r.DB, func(tx *store.Tx) (installdb.Installation, error) { return installdb.Get(ctx, tx) })
 		return err == nil && inst.CountedUS > 0 &&
 			r.count(`SELECT COUNT(*) FROM usage_interval WHERE ended_us > ? AND ended_us < ?`, inst.SummedUS, time.Now().Add(-2*time.Hour).UnixMicro()) == 0
@@ -109,7 +96,7 @@ func (r *rig) run() (stop func()) {
 
 func (r *rig) awaitSweeps(n int) {
 	first, _ := r.Fleet.Hosts[0].Asked()
-	eventually(r.t, "the master has swept", func() bool {
+	testkit.Eventually(r.t, "the master has swept", func() bool {
 		sweeps, _ := r.Fleet.Hosts[0].Asked()
 		return sweeps >= first+n
 	})

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -60,12 +61,7 @@ func Tool(elem ...string) string {
 	return ""
 }
 
-func must(tb testing.TB, err error) {
-	tb.Helper()
-	if err != nil {
-		tb.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // cleanUp calls do when the test ends, and fails the test if do fails.
 func cleanUp(tb testing.TB, do func() error) {

@@ -22,6 +22,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // child is set in the process that TestKilled starts.
@@ -152,7 +153,7 @@ func TestKilled(t *testing.T) {
 	if err := cmd.Wait(); err == nil {
 		t.Fatal("it was not killed")
 	}
-	eventually(t, "the servers and their files are gone", func() bool {
+	testkit.Eventually(t, "the servers and their files are gone", func() bool {
 		left, err := filepath.Glob(filepath.Join(tmp, "paddock-*"))
 		for _, addr := range addrs {
 			if c, err := net.Dial("tcp", addr); err == nil {
@@ -214,16 +215,6 @@ func digest(t *testing.T, img v1.Image) string {
 		t.Fatal(err)
 	}
 	return d.String()
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); !ok(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within 30 s: %s", what)
-		}
-		<-time.After(50 * time.Millisecond)
-	}
 }
 
 // Of 500 unreserved draws from the range, two would almost surely be the same.

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/internal/frontends/console"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestTheWorkspaceAPIIsForwardedOnlyWithACredential(t *testing.T) {
@@ -56,5 +57,5 @@ func TestTheWorkspaceAPIIsForwardedOnlyWithACredential(t *testing.T) {
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
 	must(t, f.Run(stopped))
-	await(t, "the end of the stream", ended)
+	testkit.Receive(t, "the end of the stream", ended)
 }

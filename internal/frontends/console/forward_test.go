@@ -6,6 +6,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestResponsesAreInertAndRequestsCarryOnlyTheKey(t *testing.T) {
@@ -66,7 +68,7 @@ func TestStreamsFlowUntilLogoutOrShutdown(t *testing.T) {
 			} else {
 				stop()
 			}
-			await(t, "the end of a stream at "+end, ended)
+			testkit.Receive(t, "the end of a stream at "+end, ended)
 		}
 	}
 }

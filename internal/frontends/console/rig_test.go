@@ -19,27 +19,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/storetest"
 	"github.com/paddock-dev/paddock/test/console/consoletest"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
 var operatorKey = "e2b_" + strings.Repeat("ab", 20)
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func await[T any](t *testing.T, what string, c <-chan T) (v T) {
-	t.Helper()
-	select {
-	case v = <-c:
-	case <-time.After(consoletest.Patience):
-		t.Fatalf("timed out waiting for %s", what)
-	}
-	return v
-}
+var must = testkit.Must
 
 // rig is a real master without hosts. Routes added to mux replace the master's.
 type rig struct {
@@ -95,7 +81,7 @@ func (r *rig) start(change ...func(*console.Timings)) (b consoletest.Browser, st
 			r.t.Error(err)
 		}
 	}()
-	stop = func() { cancel(); await(r.t, "the console to stop", stopped) }
+	stop = func() { cancel(); testkit.Receive(r.t, "the console to stop", stopped) }
 	r.t.Cleanup(func() { stop(); server.Close() })
 	return consoletest.New(r.t, server.URL), stop
 }

@@ -1,6 +1,10 @@
 package console_test
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/paddock-dev/paddock/test/testkit"
+)
 
 // test/desktop has a real screen.
 func TestScreenEnds(t *testing.T) {
@@ -34,7 +38,7 @@ func TestScreenEnds(t *testing.T) {
 				t.Errorf("a shutdown sent %s, after which the page would not reconnect", data)
 			}
 		}
-		await(t, "the command's end after the "+cause, ended)
+		testkit.Receive(t, "the command's end after the "+cause, ended)
 	}
 }
 

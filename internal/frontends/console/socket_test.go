@@ -11,6 +11,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/frontends/console"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 const window = 256 << 10
@@ -74,7 +75,7 @@ func TestTerminalReconnects(t *testing.T) {
 	if last := third.NextFrame(); last.Type != "exit" || last.Code != 3 || third.Output[window:] != "xxxxend" {
 		t.Errorf("%+v after %d bytes", last, len(third.Output))
 	}
-	await(t, "the shell's end", ended)
+	testkit.Receive(t, "the shell's end", ended)
 }
 
 func TestTerminalIsHungUp(t *testing.T) {
@@ -105,7 +106,7 @@ func TestTerminalIsHungUp(t *testing.T) {
 				t.Errorf("a shutdown sent %s, after which the page would not reconnect", data)
 			}
 		}
-		await(t, "a hangup after a "+cause, ended)
+		testkit.Receive(t, "a hangup after a "+cause, ended)
 	}
 }
 

@@ -32,16 +32,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/storetest"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 	"github.com/paddock-dev/paddock/internal/tenant"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 type claims = map[string]any
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // scriptedProvider signs the claims that it is given as a code, and returns a device code as its
 // error. The claim "info" becomes the user info, and its "status" that of the response. The browser tests use a real provider.

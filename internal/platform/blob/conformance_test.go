@@ -18,6 +18,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/blob"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // conformance tests the stores that open returns, each fresh and empty.
@@ -310,12 +311,7 @@ func freeIsPositive(t *testing.T, s blob.Store) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 func wantFault(t *testing.T, err error, code *fault.Code) {
 	t.Helper()

@@ -12,23 +12,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/redisconn"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func connect(t *testing.T, c config.Redis) *redis.Client {
 	client := redisconn.New(c, 30*time.Second, 2)
 	t.Cleanup(func() { _ = client.Close() })
 	return client
-}
-
-func eventually(t *testing.T, what string, try func() error) {
-	t.Helper()
-	deadline := time.Now().Add(2 * time.Minute)
-	for err := try(); err != nil; err = try() {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: %v", what, err)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
 }
 
 func TestTLSAndUser(t *testing.T) {
@@ -70,7 +60,7 @@ func TestSentinelFailover(t *testing.T) {
 	if err := direct("data", first).Set(ctx, "ready", 1, 0).Err(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "replication", func() error { return replica.Get(ctx, "ready").Err() })
+	testkit.EventuallySucceeds(t, "replication", func() error { return replica.Get(ctx, "ready").Err() })
 	sentinel := service.SecureRedis(t, cert, "requirepass watch", "sentinel monitor main "+spaced(first)+" 1", "sentinel auth-pass main data")
 
 	client := connect(t, config.Redis{
@@ -84,8 +74,8 @@ func TestSentinelFailover(t *testing.T) {
 		}
 		return errors.Join(err, client.Set(ctx, "key", addr, 0).Err())
 	}
-	eventually(t, "write to the first master", func() error { return onServer(first) })
+	testkit.EventuallySucceeds(t, "write to the first master", func() error { return onServer(first) })
 	admin := direct("watch", sentinel)
-	eventually(t, "start a failover", func() error { return admin.Do(ctx, "SENTINEL", "FAILOVER", "main").Err() })
-	eventually(t, "write to the new master", func() error { return onServer(second) })
+	testkit.EventuallySucceeds(t, "start a failover", func() error { return admin.Do(ctx, "SENTINEL", "FAILOVER", "main").Err() })
+	testkit.EventuallySucceeds(t, "write to the new master", func() error { return onServer(second) })
 }

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/networktest"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // A sandbox with internet access scans addresses that all have a listener, and reaches only the public one.
@@ -95,12 +95,12 @@ func floodTheLog(f *fixture, r *hostpb.CreateSandboxRequest) {
 	const mib = 64
 	r.Command = []string{"/bin/probe", "shout", strconv.Itoa(mib), "/root/done"}
 	id := f.create(r).GetSandboxId()
-	runtimetest.Eventually(f.t, "the flood is over", func() bool {
+	testkit.Eventually(f.t, "the flood is over", func() bool {
 		_, err := f.read(id, "/root/done")
 		return err == nil
 	})
 	var st unix.Stat_t
-	runtimetest.Eventually(f.t, "the log takes at most 1 MiB", func() bool {
+	testkit.Eventually(f.t, "the log takes at most 1 MiB", func() bool {
 		check(f.t, unix.Stat(f.path("sandboxes", id, "log"), &st))
 		return st.Blocks*512 <= 1<<20
 	})

@@ -18,8 +18,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/roleapi"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // ensureFrom makes the host download the image from handle.
@@ -154,7 +154,7 @@ func TestAbandonedDownloadResumes(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
 		defer cancel()
-		runtimetest.Eventually(t, "the first part is on disk", func() bool {
+		testkit.Eventually(t, "the first part is on disk", func() bool {
 			parts, err := filepath.Glob(f.path("images", "*.download"))
 			if err != nil || len(parts) != 1 {
 				return false

@@ -14,8 +14,8 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/leftovers"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestCreateIsIdempotent(t *testing.T) {
@@ -95,7 +95,7 @@ func TestCancelledCreateLeavesNothing(t *testing.T) {
 		if err == nil || errors.Is(fromGRPC(err), fault.InvalidInput) {
 			t.Fatalf("with a deadline of %s: %v", after, err)
 		}
-		runtimetest.Eventually(t, "the sandbox is removed", func() bool {
+		testkit.Eventually(t, "the sandbox is removed", func() bool {
 			_, err := f.get(r.GetSandboxId())
 			return errors.Is(err, fault.SandboxNotFound)
 		})
@@ -115,7 +115,7 @@ func TestSharedCreateSurvivesOneCancellation(t *testing.T) {
 		_, err := f.host.CreateSandbox(ctx, r)
 		left <- err
 	}()
-	runtimetest.Eventually(t, "the create began", func() bool { _, err := f.get(r.GetSandboxId()); return err == nil })
+	testkit.Eventually(t, "the create began", func() bool { _, err := f.get(r.GetSandboxId()); return err == nil })
 	time.AfterFunc(50*time.Millisecond, cancel) // usually after the second caller has joined; it is served either way
 	f.create(r)
 	if got := f.exec(r.GetSandboxId(), "probe", "echo", "here"); got.out != "here\n" {
@@ -134,7 +134,7 @@ func TestDeleteWinsOverACreate(t *testing.T) {
 			_, err := f.host.CreateSandbox(f.ctx(), r)
 			created <- err
 		}()
-		runtimetest.Eventually(t, "the create wrote "+step, func() bool {
+		testkit.Eventually(t, "the create wrote "+step, func() bool {
 			_, err := os.Stat(f.path("sandboxes", r.GetSandboxId(), step))
 			return err == nil
 		})

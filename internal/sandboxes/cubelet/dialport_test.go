@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // The server echoes until the client half-closes, so the tunnel must pass that on.
@@ -18,7 +18,7 @@ func TestLoopbackServersAreReachedOnlyWhenExposed(t *testing.T) {
 		r.AccessToken, r.Command = "token", []string{"/bin/probe", "mirror", address}
 		f.create(r)
 		id := r.GetSandboxId()
-		runtimetest.Eventually(t, "the server on "+address+" is reported as private", func() bool {
+		testkit.Eventually(t, "the server on "+address+" is reported as private", func() bool {
 			_, err := f.forward(f.ctx(), id, 8080, 0)
 			if err == nil {
 				t.Fatal("a private server was reached")

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // process is a command started by Exec, with its stream.
@@ -118,7 +118,7 @@ func TestInteractiveExec(t *testing.T) {
 		}
 		p.cancel()
 		const cont = 18 // SIGCONT has no effect on a running process
-		runtimetest.Eventually(t, "the process exits after stdin closes", func() bool { return errors.Is(f.signal(id, p.pid, cont), fault.NotFound) })
+		testkit.Eventually(t, "the process exits after stdin closes", func() bool { return errors.Is(f.signal(id, p.pid, cont), fault.NotFound) })
 	})
 	t.Run("terminal resize and hangup", func(t *testing.T) {
 		p := f.startExec(t, &hostpb.ExecStart{SandboxId: id, Command: []string{"probe", "terminal"}, Stdin: true, Terminal: &hostpb.TerminalSize{Columns: 91, Rows: 31}})
@@ -140,7 +140,7 @@ func TestInteractiveExec(t *testing.T) {
 			}
 		}
 		p.cancel()
-		runtimetest.Eventually(t, "the process exits after the hangup", func() bool { return errors.Is(f.signal(id, p.pid, 18), fault.NotFound) })
+		testkit.Eventually(t, "the process exits after the hangup", func() bool { return errors.Is(f.signal(id, p.pid, 18), fault.NotFound) })
 	})
 	t.Run("a detached process keeps running", func(t *testing.T) {
 		p := f.startExec(t, &hostpb.ExecStart{SandboxId: id, Command: []string{"probe", "sleep", "600"}, Detach: true})

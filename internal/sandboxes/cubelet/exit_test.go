@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/leftovers"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // kernelPID returns the PID of a sandbox's kernel, from the journal.
@@ -35,7 +35,7 @@ func (f *fixture) kernelPID(id string) int {
 func (f *fixture) awaitExit(id, reason string) {
 	f.t.Helper()
 	var last *hostpb.Sandbox
-	runtimetest.Eventually(f.t, "the exit is detected", func() bool {
+	testkit.Eventually(f.t, "the exit is detected", func() bool {
 		s, err := f.get(id)
 		check(f.t, err)
 		last = s
@@ -92,7 +92,7 @@ func TestDeleteLeavesReusedAddressIntact(t *testing.T) {
 // mustHaveReleased checks that only the record of a dead sandbox remains.
 func (f *fixture) mustHaveReleased(id string) {
 	f.t.Helper()
-	runtimetest.Eventually(f.t, "only the record is left", func() bool {
+	testkit.Eventually(f.t, "only the record is left", func() bool {
 		list, _, err := leftovers.Find(f.cfg.DataDir)
 		check(f.t, err)
 		return len(list) == 1 && strings.HasSuffix(list[0], "/sandboxes/"+id)
@@ -107,7 +107,7 @@ func TestLogIsBounded(t *testing.T) {
 	if got := f.exec(s.GetSandboxId(), "probe", "flood", "/proc/1/fd/2", "8"); got.code != 0 {
 		t.Fatalf("%+v", got)
 	}
-	runtimetest.Eventually(t, "the log is short", func() bool {
+	testkit.Eventually(t, "the log is short", func() bool {
 		var st unix.Stat_t // count blocks, because trimming punches a hole
 		check(t, unix.Stat(f.path("sandboxes", s.GetSandboxId(), "log"), &st))
 		return st.Blocks*512 <= 1<<20

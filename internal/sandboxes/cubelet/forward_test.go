@@ -10,8 +10,8 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // forwardedConn is a connection proxied by the host.
@@ -59,7 +59,7 @@ func TestPortsAreForwarded(t *testing.T) {
 	f.create(r)
 	sandboxID := r.GetSandboxId()
 	var c forwardedConn
-	runtimetest.Eventually(t, "its program listens", func() bool {
+	testkit.Eventually(t, "its program listens", func() bool {
 		var err error
 		c, err = f.forward(f.ctx(), sandboxID, 8080, 1)
 		return err == nil

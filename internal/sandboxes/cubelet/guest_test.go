@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // fakeGuest returns a client for a guest that the given handler implements.
@@ -104,7 +105,7 @@ func TestStartCommandOutlivesCreateDeadline(t *testing.T) {
 				}
 				check(t, err)
 				<-time.After(timeout + timeout/2 + time.Second)
-				runtimetest.Eventually(t, "the program still listens", func() bool {
+				testkit.Eventually(t, "the program still listens", func() bool {
 					c, err := net.DialTimeout("tcp", resp.GetSandbox().GetIp()+":8080", 10*time.Second)
 					return err == nil && c.Close() == nil
 				})

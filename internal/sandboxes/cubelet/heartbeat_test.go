@@ -11,8 +11,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/roleapi"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // fakeMaster implements the master's registration and heartbeat routes.
@@ -81,7 +81,7 @@ func TestHostReports(t *testing.T) {
 	f := newFixture(t).reportingTo(master).open()
 	reported := func(what string, ok func() bool) {
 		t.Helper()
-		runtimetest.Eventually(t, what, func() (done bool) { master.locked(func() { done = ok() }); return done })
+		testkit.Eventually(t, what, func() (done bool) { master.locked(func() { done = ok() }); return done })
 	}
 	reported("a first report", func() bool { return master.reports > 0 && master.last.Ready && len(master.last.Artifacts) == 0 })
 	f.download()

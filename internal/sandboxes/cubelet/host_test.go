@@ -19,8 +19,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/packs"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -107,7 +107,7 @@ func TestAutosaveSurvivesAPowerLoss(t *testing.T) {
 	f.cfg.Cubelet.OnStop, f.cfg.Cubelet.AutosaveInterval = "keep", 200*time.Millisecond
 	id := f.open().withImage().create(counterRequest()).GetSandboxId()
 	check(t, errors.Join(f.write(id, "/root/file", []byte("saved")), f.write(id, "/root/marker", nil)))
-	runtimetest.Eventually(t, "the autosave has the files", func() bool { return f.autosaveHas(id, "root/marker") })
+	testkit.Eventually(t, "the autosave has the files", func() bool { return f.autosaveHas(id, "root/marker") })
 
 	// The second power loss comes before the next autosave is due.
 	f.cfg.Cubelet.AutosaveInterval = time.Hour

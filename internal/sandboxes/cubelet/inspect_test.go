@@ -15,9 +15,9 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/sandboxlog"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func (f *fixture) logs(ctx context.Context, id string, tail int32, follow bool) (string, error) {
@@ -95,7 +95,7 @@ func TestLogsAndStats(t *testing.T) {
 		followed <- text
 	}()
 	wantLog := "root:x:0:0:root"
-	runtimetest.Eventually(t, "the command's output is logged", func() bool {
+	testkit.Eventually(t, "the command's output is logged", func() bool {
 		text, err := f.logs(f.ctx(), i, 0, false)
 		return err == nil && strings.Contains(text, wantLog)
 	})

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestSandboxLifecycle(t *testing.T) {
@@ -139,7 +139,7 @@ func TestStartCommand(t *testing.T) {
 	r := request()
 	r.Command, r.User, r.WorkingDir = []string{"probe", "serve", "127.0.0.1:7000"}, "user", "/tmp"
 	s := f.create(r)
-	runtimetest.Eventually(t, "the command serves", func() bool { return f.exec(s.GetSandboxId(), "probe", "dial", "127.0.0.1:7000").out == "connected\n" })
+	testkit.Eventually(t, "the command serves", func() bool { return f.exec(s.GetSandboxId(), "probe", "dial", "127.0.0.1:7000").out == "connected\n" })
 	if got := f.exec(s.GetSandboxId(), "probe", "where"); got.out != "/tmp 1000\n" {
 		t.Errorf("user and directory of the sandbox: %+v", got)
 	}

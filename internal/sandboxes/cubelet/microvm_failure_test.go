@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -39,7 +39,7 @@ func (f *fixture) createWithNote() string {
 
 func (f *fixture) mustResumeFromFiles(id string, generation int64) {
 	f.t.Helper()
-	runtimetest.Eventually(f.t, "it is paused", func() bool { s, _ := f.get(id); return s.GetKeptBytes() > 0 && s.GetIp() == "" })
+	testkit.Eventually(f.t, "it is paused", func() bool { s, _ := f.get(id); return s.GetKeptBytes() > 0 && s.GetIp() == "" })
 	check(f.t, f.cube.Resume(f.ctx(), id, generation, true, false))
 	f.mustHaveNote(id, "precious")
 }
@@ -100,14 +100,14 @@ func vmFullDisk(t *testing.T, f *fixture) {
 	id := f.createWithNote()
 	check(t, errors.Join(f.pause(id, 2, true), f.resume(id, 3))) // on tmpfs, even reading a shared image's holes takes space
 	leaveFree(t, f.path(), 100<<20)
-	runtimetest.Eventually(t, "the booted template is evicted", func() bool { return len(f.glob("prepared", "*")) == 0 })
+	testkit.Eventually(t, "the booted template is evicted", func() bool { return len(f.glob("prepared", "*")) == 0 })
 	leaveFree(t, f.path(), 3<<30)
 	f.cube.AfterDiff(id, func() { leaveFree(t, f.path(), 8<<20) })
 	wantFault(t, "a pause", f.pause(id, 4, true), fault.DiskFull)
 	f.mustHaveNote(id, "precious")
 
 	writer := f.start(t, id, "probe", "sync", "/root/large", "16")
-	runtimetest.Eventually(t, "calls report the full disk", func() bool {
+	testkit.Eventually(t, "calls report the full disk", func() bool {
 		_, err := f.cube.FindRunning(id)
 		return fault.Of(err) == fault.DiskFull
 	})
@@ -116,7 +116,7 @@ func vmFullDisk(t *testing.T, f *fixture) {
 	if result := writer.output(); !strings.Contains(result, "<nil>") {
 		t.Errorf("fsync: %s", result)
 	}
-	runtimetest.Eventually(t, "calls work again", func() bool { return f.execError(id) == nil })
+	testkit.Eventually(t, "calls work again", func() bool { return f.execError(id) == nil })
 }
 
 func TestMicroVMBootsWithoutUsableBootedTemplate(t *testing.T) {

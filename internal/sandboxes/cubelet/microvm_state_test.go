@@ -17,9 +17,9 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -68,7 +68,7 @@ func vmIdentity(t *testing.T, f *fixture) {
 	r.Command, r.AccessToken = []string{"/bin/probe", "witness", "/root/seen"}, "parent"
 	parent := f.create(r).GetSandboxId()
 	defer f.delete(parent)
-	runtimetest.Eventually(t, "the witness runs", func() bool { _, err := f.read(parent, "/root/seen"); return err == nil })
+	testkit.Eventually(t, "the witness runs", func() bool { _, err := f.read(parent, "/root/seen"); return err == nil })
 	snapshot := f.snapshot(parent, true).GetSnapshotId()
 	defer f.dropSnapshot(snapshot)
 	var rounds, random [2]string
@@ -78,7 +78,7 @@ func vmIdentity(t *testing.T, f *fixture) {
 		s := f.create(r)
 		defer f.delete(s.GetSandboxId())
 		var seen []byte
-		runtimetest.Eventually(t, "the witness reports", func() bool { seen, _ = f.read(s.GetSandboxId(), "/root/seen"); return len(seen) > 0 })
+		testkit.Eventually(t, "the witness reports", func() bool { seen, _ = f.read(s.GetSandboxId(), "/root/seen"); return len(seen) > 0 })
 		var now int64
 		var name, file, mac, addresses string
 		_, err := fmt.Sscan(string(seen), &rounds[i], &now, &random[i], &name, &file, &mac, &addresses)
@@ -243,7 +243,7 @@ func TestMicroVMClosesOutsideConnections(t *testing.T) {
 	connected := func() bool {
 		return regexp.MustCompile(`:1F90 \S+ 01 `).MatchString(f.exec(id, "probe", "cat", "/proc/net/tcp6").out)
 	}
-	runtimetest.Eventually(t, "a connection is open", func() bool { _, err := f.forward(f.ctx(), id, 8080, 0); return err == nil && connected() })
+	testkit.Eventually(t, "a connection is open", func() bool { _, err := f.forward(f.ctx(), id, 8080, 0); return err == nil && connected() })
 	if check(t, errors.Join(f.pause(id, 2, true), f.resume(id, 3))); connected() {
 		t.Error("a connection without a peer is still established")
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -90,7 +91,7 @@ func TestMicroVMOnSystemQEMU(t *testing.T) {
 		t.Errorf("512 MiB of 256: %+v", got)
 	}
 	var c forwardedConn
-	runtimetest.Eventually(t, "its program listens", func() bool {
+	testkit.Eventually(t, "its program listens", func() bool {
 		c, err = f.forward(f.ctx(), id, 8080, 0)
 		return err == nil
 	})
@@ -125,7 +126,7 @@ func TestMicroVMWarmPool(t *testing.T) {
 	f.delete(id)
 	f.delete(larger.GetSandboxId())
 	f.drainWarmPool()
-	runtimetest.Eventually(t, "the booted templates go with their artifact", func() bool { return len(f.glob("prepared", "booted-*")) == 0 })
+	testkit.Eventually(t, "the booted templates go with their artifact", func() bool { return len(f.glob("prepared", "booted-*")) == 0 })
 }
 
 func (f *fixture) glob(parts ...string) []string {

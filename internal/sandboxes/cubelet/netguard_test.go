@@ -8,8 +8,8 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/networktest"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestHostRecoversFromAFlushedRuleset(t *testing.T) {
@@ -24,7 +24,7 @@ func TestHostRecoversFromAFlushedRuleset(t *testing.T) {
 	f := newFixture(t).reportingTo(master).open().withImage()
 	reportsReady := func(ready bool, reason string) {
 		t.Helper()
-		runtimetest.Eventually(t, "the report", func() (done bool) {
+		testkit.Eventually(t, "the report", func() (done bool) {
 			master.locked(func() { done = master.last.Ready == ready && strings.Contains(master.last.Reason, reason) })
 			return done
 		})

@@ -9,8 +9,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestAHostKeepsItsMarkAndMachine(t *testing.T) {
@@ -18,7 +18,7 @@ func TestAHostKeepsItsMarkAndMachine(t *testing.T) {
 	mark := host.Mark{Installation: "one", Name: "host under test", Counter: 7}
 	master := &fakeMaster{tokens: map[string]bool{}, mark: mark}
 	f := newFixture(t).reportingTo(master).open().withImage()
-	runtimetest.Eventually(t, "a heartbeat with the mark", func() (ok bool) {
+	testkit.Eventually(t, "a heartbeat with the mark", func() (ok bool) {
 		master.locked(func() { ok = master.last.Mark == mark && master.last.HasData })
 		return ok
 	})

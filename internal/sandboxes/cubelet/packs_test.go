@@ -14,9 +14,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/transfer"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/id"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // filesWith returns the contents of the files that match a pattern and contain a word.
@@ -177,7 +177,7 @@ func TestLateDamageLeavesTheSandboxPaused(t *testing.T) {
 				t.Errorf("the damaged heap was read: %+v", got)
 			}
 		}
-		runtimetest.Eventually(t, "the sandbox is paused", func() bool {
+		testkit.Eventually(t, "the sandbox is paused", func() bool {
 			s, err := f.get(box)
 			return err == nil && s.GetState() == isPaused && s.GetIp() == "" && strings.HasPrefix(s.GetReason(), "memory_image_damaged: ")
 		})
@@ -206,7 +206,7 @@ func TestAStartWaitsForTheCleanupOfAPause(t *testing.T) {
 	defer disarm()
 	f.rotMiddle(box)
 	_, _ = f.run(&hostpb.ExecStart{SandboxId: box, Command: []string{"probe", "change-heap", "0"}}, nil) // ends with the sandbox
-	runtimetest.Eventually(t, "the cleanup is retried", func() bool { return fail.Visits(failpoint) > 1 })
+	testkit.Eventually(t, "the cleanup is retried", func() bool { return fail.Visits(failpoint) > 1 })
 
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -230,7 +230,7 @@ func TestAShutdownKeepsAPausedSandboxWhoseCleanupFails(t *testing.T) {
 	defer disarm()
 	f.rotMiddle(box)
 	verify() // finds the damage, and pauses the sandbox
-	runtimetest.Eventually(t, "the cleanup is retried", func() bool { return fail.Visits(failpoint) > 1 })
+	testkit.Eventually(t, "the cleanup is retried", func() bool { return fail.Visits(failpoint) > 1 })
 
 	f.stopWithError(fault.RuntimeFailed)
 	disarm()

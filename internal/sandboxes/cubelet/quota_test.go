@@ -10,8 +10,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // startStuckCreate starts a create that does not finish until stop cancels it.
@@ -25,7 +25,7 @@ func (f *fixture) startStuckCreate() (stop func()) {
 		defer close(done)
 		_, _ = f.host.CreateSandbox(ctx, r) // canceled by stop
 	}()
-	runtimetest.Eventually(f.t, "the create is under way", func() bool { _, err := f.get(r.GetSandboxId()); return err == nil })
+	testkit.Eventually(f.t, "the create is under way", func() bool { _, err := f.get(r.GetSandboxId()); return err == nil })
 	return func() {
 		cancel()
 		<-done
@@ -82,7 +82,7 @@ func TestHostEnforcesQuota(t *testing.T) {
 	applyQuota := func(what string, q *host.Quota, ok func(roleapi.HostStatusRequest) bool) {
 		t.Helper()
 		master.locked(func() { master.quota = q })
-		runtimetest.Eventually(t, what, func() (done bool) { master.locked(func() { done = ok(master.last) }); return done })
+		testkit.Eventually(t, what, func() (done bool) { master.locked(func() { done = ok(master.last) }); return done })
 	}
 	applyQuota("a quota below what is allocated", &host.Quota{Revision: 4, MilliCPU: ptr(1), CreateLimit: ptr(7)}, func(s roleapi.HostStatusRequest) bool {
 		return s.QuotaRevision == 4 && s.Allocatable.MilliCPU == 1 && s.Allocatable.Slots == int64(f.cfg.Cubelet.MaxSandboxes) && s.CreateLimit == 7 && s.Sandboxes == 1
@@ -99,7 +99,7 @@ func TestHostEnforcesQuota(t *testing.T) {
 	f.stop()
 	master.locked(func() { master.quota, master.registered = nil, nil })
 	f.open()
-	runtimetest.Eventually(t, "it registers", func() (done bool) { master.locked(func() { done = len(master.registered) > 0 }); return done })
+	testkit.Eventually(t, "it registers", func() (done bool) { master.locked(func() { done = len(master.registered) > 0 }); return done })
 	master.locked(func() {
 		if got := master.registered[0]; got.Allocatable.MilliCPU != 1 || got.Revision == 0 {
 			t.Errorf("second registration: %+v", got)
@@ -129,14 +129,14 @@ func TestQuotaPersistenceFailure(t *testing.T) {
 	master.locked(func() { master.quota = &host.Quota{Revision: 1, Slots: &none} })
 	reports := 0
 	master.locked(func() { reports = master.reports })
-	runtimetest.Eventually(t, "some reports", func() (done bool) { master.locked(func() { done = master.reports > reports+3 }); return done })
+	testkit.Eventually(t, "some reports", func() (done bool) { master.locked(func() { done = master.reports > reports+3 }); return done })
 	master.locked(func() {
 		if master.last.QuotaRevision != 0 || master.last.Allocatable.Slots == 0 {
 			t.Errorf("the unsaved quota was applied: %+v", master.last)
 		}
 	})
 	check(t, os.Remove(f.path("quota.json")))
-	runtimetest.Eventually(t, "the quota is applied", func() (done bool) { master.locked(func() { done = master.last.QuotaRevision == 1 }); return done })
+	testkit.Eventually(t, "the quota is applied", func() (done bool) { master.locked(func() { done = master.last.QuotaRevision == 1 }); return done })
 	f.stop()
 	check(t, os.WriteFile(f.path("quota.json"), []byte("{"), 0o600))
 	if _, err := cubelet.Open(t.Context(), deps(f.cfg)); fault.Of(err) != fault.DataDirUnusable {
@@ -153,7 +153,7 @@ func TestHostReportsUtilization(t *testing.T) {
 	f.cfg.Cubelet.Labels, f.cfg.Cubelet.Zone, f.cfg.Cubelet.ClusterLabel = []string{"gpu=a100", "rack=7"}, "z1", "c1"
 	f.open().withImage()
 	stop := f.startStuckCreate()
-	runtimetest.Eventually(t, "a create under way", func() (done bool) { master.locked(func() { done = master.last.Creating == 1 }); return done })
+	testkit.Eventually(t, "a create under way", func() (done bool) { master.locked(func() { done = master.last.Creating == 1 }); return done })
 	master.locked(func() {
 		percent := func(v float64) bool { return v > 0 && v <= 100 }
 		s := master.last

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // newProbe returns a probe with a short period and the given timeout.
@@ -157,7 +157,7 @@ func TestCreateAbortedDuringProbe(t *testing.T) {
 				_, err := f.host.CreateSandbox(ctx, r)
 				done <- err
 			}()
-			runtimetest.Eventually(t, "the probe is running", func() bool {
+			testkit.Eventually(t, "the probe is running", func() bool {
 				s, err := f.get(r.GetSandboxId())
 				return err == nil && s.GetStepUs()["init"] > 0
 			})
@@ -165,7 +165,7 @@ func TestCreateAbortedDuringProbe(t *testing.T) {
 			if err := fromGRPC(<-done); err == nil || errors.Is(err, fault.ProbeFailed) {
 				t.Errorf("got %v", err)
 			}
-			runtimetest.Eventually(t, "the sandbox is removed", func() bool {
+			testkit.Eventually(t, "the sandbox is removed", func() bool {
 				_, err := f.get(r.GetSandboxId())
 				return errors.Is(err, fault.SandboxNotFound)
 			})
@@ -207,7 +207,7 @@ func TestCrashDuringProbe(t *testing.T) {
 		_, err := f.host.CreateSandbox(f.ctx(), r)
 		created <- err
 	}()
-	runtimetest.Eventually(t, "the probe is running", func() bool {
+	testkit.Eventually(t, "the probe is running", func() bool {
 		s, err := f.get(r.GetSandboxId())
 		return err == nil && s.GetStepUs()["init"] > 0
 	})

@@ -12,9 +12,9 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -252,7 +252,7 @@ func TestTwoCubeletsOnOneMachine(t *testing.T) {
 	if got := a.exec(first.GetSandboxId(), "probe", "echo", "on"); got.out != "on\n" {
 		t.Errorf("%+v", got)
 	}
-	runtimetest.Eventually(t, "the other one is gone", func() bool {
+	testkit.Eventually(t, "the other one is gone", func() bool {
 		_, err := b.get(second.GetSandboxId())
 		return errors.Is(err, fault.SandboxNotFound)
 	})

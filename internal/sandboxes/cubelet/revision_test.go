@@ -10,8 +10,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // usageAfterCreate creates a sandbox and returns the usage report in the response.
@@ -165,7 +165,7 @@ func TestRevisionsRunOut(t *testing.T) {
 		t.Errorf("the delete has revision %d after %d", after, before)
 	}
 	check(t, os.Remove(path))
-	runtimetest.Eventually(t, "revisions are available again", func() bool {
+	testkit.Eventually(t, "revisions are available again", func() bool {
 		_, err := f.host.CreateSandbox(f.ctx(), r)
 		return err == nil
 	})

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 const heapWord = "a word to repeat"
@@ -31,7 +31,7 @@ func (f *fixture) startHeap(r *hostpb.CreateSandboxRequest, mib int) (id, sum st
 	f.t.Helper()
 	r.Command = []string{"/bin/probe", "heap", heapWord, strconv.Itoa(mib)}
 	id = f.create(r).GetSandboxId()
-	runtimetest.Eventually(f.t, "the heap is filled", func() bool {
+	testkit.Eventually(f.t, "the heap is filled", func() bool {
 		sum = f.changeHeap(id, 0)
 		return sum != ""
 	})
@@ -95,7 +95,7 @@ func TestClonesShareMemoryUntilTheyWrite(t *testing.T) {
 	if own := f.cube.WrittenBytes(reader) >> 20; own >= file {
 		t.Errorf("a clone that only read has written %d MiB", own)
 	}
-	runtimetest.Eventually(t, "the statistics include what is shared, but not the deleted image", func() bool {
+	testkit.Eventually(t, "the statistics include what is shared, but not the deleted image", func() bool {
 		s := f.stats(reader)
 		return s.GetMemBytes()>>20 >= heap && s.GetDiskBytes()>>20 >= file && s.GetDiskBytes()>>20 < 2*file
 	})

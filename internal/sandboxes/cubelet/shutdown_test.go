@@ -7,7 +7,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // With on_stop set to kill, a sandbox is deleted only if it runs after its transition has been aborted.
@@ -36,9 +36,9 @@ func TestShutdownDuringATransition(t *testing.T) {
 					result <- f.cube.Pause(t.Context(), box, 3, true, "")
 				}
 			}()
-			runtimetest.Eventually(t, "the transition is in progress", func() bool { return fail.Visits(failpoint) > 0 })
+			testkit.Eventually(t, "the transition is in progress", func() bool { return fail.Visits(failpoint) > 0 })
 			go f.stop()
-			runtimetest.Eventually(t, "the running sandbox is deleted", func() bool {
+			testkit.Eventually(t, "the running sandbox is deleted", func() bool {
 				_, err := f.cube.Find(other)
 				return errors.Is(err, fault.SandboxNotFound)
 			})
@@ -79,7 +79,7 @@ func TestShutdownCannotStopATransition(t *testing.T) {
 			defer allowKill()
 			result := make(chan error, 1)
 			go func() { result <- transition() }()
-			runtimetest.Eventually(t, "the cleanup fails", func() bool { return fail.Visits(killing) > 0 })
+			testkit.Eventually(t, "the cleanup fails", func() bool { return fail.Visits(killing) > 0 })
 			f.stopWithError(fault.RuntimeFailed)
 			if <-result == nil {
 				t.Error("the transition succeeded")

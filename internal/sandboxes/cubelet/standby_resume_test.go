@@ -10,8 +10,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/networktest"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // resumedInStandby pauses the sandbox with its memory, and resumes it in the next generation.
@@ -44,7 +44,7 @@ func TestResumeInStandbyKeepsEverything(t *testing.T) {
 	id := f.createWithHostGuest(r).GetSandboxId()
 	logIs := func(prefix string) {
 		t.Helper()
-		runtimetest.Eventually(t, "the log begins with "+prefix, func() bool {
+		testkit.Eventually(t, "the log begins with "+prefix, func() bool {
 			log, err := f.logs(f.ctx(), id, 0, false)
 			return err == nil && strings.HasPrefix(log, prefix)
 		})
@@ -124,7 +124,7 @@ func (f *fixture) holdResume(id, failpoint string) (finish func() error) {
 	release, result := fail.Arm(failpoint, "hang"), make(chan error, 1)
 	f.t.Cleanup(release)
 	go func() { result <- f.resumeWithHostGuest(id, 5, false) }()
-	runtimetest.Eventually(f.t, "the resume has a standby", func() bool { return fail.Visits(failpoint) > 0 })
+	testkit.Eventually(f.t, "the resume has a standby", func() bool { return fail.Visits(failpoint) > 0 })
 	return func() error {
 		release()
 		return <-result
@@ -156,7 +156,7 @@ func TestDeleteDuringResumeInStandbyLeavesNothing(t *testing.T) {
 				_, err := f.host.DeleteSandbox(f.ctx(), &hostpb.DeleteSandboxRequest{SandboxId: id, Reason: "request"})
 				deleted <- err
 			}()
-			runtimetest.Eventually(t, "the delete has begun", func() bool { return f.state(id) == hostpb.SandboxState_SANDBOX_STATE_STOPPING })
+			testkit.Eventually(t, "the delete has begun", func() bool { return f.state(id) == hostpb.SandboxState_SANDBOX_STATE_STOPPING })
 			if err := finish(); !errors.Is(err, fault.SandboxGone) {
 				t.Errorf("the resume returned %v", err)
 			}
@@ -176,7 +176,7 @@ func TestCrashDuringResumeInStandbyConverges(t *testing.T) {
 			_, died := f.openChild(failpoint, childWarmEnv+"=yes")
 			id := f.withImage().create(counterRequest()).GetSandboxId()
 			f.resumedInStandby(id, 2)
-			runtimetest.Eventually(t, "a standby is ready", func() bool { _, err := os.Stat(f.path("stands-by")); return err == nil })
+			testkit.Eventually(t, "a standby is ready", func() bool { _, err := os.Stat(f.path("stands-by")); return err == nil })
 			f.awaitCounterAbove(id, 20)
 			before := f.readCounter(id)
 			check(t, f.pause(id, 4, true))

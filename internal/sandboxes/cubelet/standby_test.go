@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // withOneStandby leaves room in the pool for one warm sandbox and one standby.
@@ -23,7 +24,7 @@ func (f *fixture) withOneStandby() *fixture {
 
 func (f *fixture) awaitStandby() {
 	f.t.Helper()
-	runtimetest.Eventually(f.t, "a standby is ready", func() bool {
+	testkit.Eventually(f.t, "a standby is ready", func() bool {
 		f.cube.SkipWarmBackoff()
 		return f.cube.Standbys() == 1
 	})
@@ -86,7 +87,7 @@ func TestRestoreIntoStandbyMatchesNewRuntime(t *testing.T) {
 	if after := f.egressSet(); strings.Count(before, subnet) != 1 || strings.Count(after, subnet) != 2 {
 		t.Errorf("egress before the claim: %s\nand after it: %s", before, after)
 	}
-	runtimetest.Eventually(t, "both cgroups have the same limit", func() bool {
+	testkit.Eventually(t, "both cgroups have the same limit", func() bool {
 		return f.cube.Group(first.GetSandboxId()).MemoryLimit() == f.cube.Group(second.GetSandboxId()).MemoryLimit()
 	})
 
@@ -181,7 +182,7 @@ func TestCrashWithStandbyConverges(t *testing.T) {
 			kill, died := f.openChild(failpoint, childWarmEnv+"=yes")
 			parent := f.withImage().create(request()).GetSandboxId()
 			r := cloneRequest(f.snapshotForClones(parent))
-			runtimetest.Eventually(t, "a standby is ready", func() bool { _, err := os.Stat(f.path("stands-by")); return err == nil })
+			testkit.Eventually(t, "a standby is ready", func() bool { _, err := os.Stat(f.path("stands-by")); return err == nil })
 			if failpoint == "" {
 				kill()
 			} else if _, err := f.host.CreateSandbox(f.ctx(), r); err == nil {

@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestStartCommandExitIsReported(t *testing.T) {
@@ -19,7 +19,7 @@ func TestStartCommandExitIsReported(t *testing.T) {
 	reported := func(when, id string) {
 		t.Helper()
 		var exit *hostpb.StartExit
-		runtimetest.Eventually(t, when+": the exit is reported", func() bool {
+		testkit.Eventually(t, when+": the exit is reported", func() bool {
 			s, err := f.get(id)
 			check(t, err)
 			exit = s.GetStartExit()

@@ -8,8 +8,8 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/id"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -20,7 +20,7 @@ func (f *fixture) afterCapture(save func() error, do func()) {
 	release, done := fail.Arm(captured, "hang"), make(chan error, 1)
 	defer release()
 	go func() { done <- save() }()
-	runtimetest.Eventually(f.t, "the state has been read", func() bool { return fail.Visits(captured) > 0 || len(done) > 0 })
+	testkit.Eventually(f.t, "the state has been read", func() bool { return fail.Visits(captured) > 0 || len(done) > 0 })
 	if do(); len(done) > 0 {
 		f.t.Fatalf("the save returned before its state was safe: %v", <-done)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/leftovers"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // counterRequest returns a request for a sandbox that increments a counter in memory and writes it to a
@@ -40,7 +40,7 @@ func (f *fixture) readCounter(id string) int {
 
 func (f *fixture) awaitCounterAbove(id string, n int) {
 	f.t.Helper()
-	runtimetest.Eventually(f.t, fmt.Sprintf("%s counts beyond %d", id, n), func() bool { return f.readCounter(id) > n })
+	testkit.Eventually(f.t, fmt.Sprintf("%s counts beyond %d", id, n), func() bool { return f.readCounter(id) > n })
 }
 
 func (f *fixture) pause(id string, generation int64, withMemory bool) error {
@@ -164,7 +164,7 @@ func TestPauseAndResume(t *testing.T) {
 // mustHoldFilesOnly checks that a sandbox holds no host resources other than its files.
 func (f *fixture) mustHoldFilesOnly(id string) {
 	f.t.Helper()
-	runtimetest.Eventually(f.t, id+" has only files", func() bool {
+	testkit.Eventually(f.t, id+" has only files", func() bool {
 		list, _, err := leftovers.Find(f.cfg.DataDir)
 		check(f.t, err)
 		return len(list) == 1 && strings.HasSuffix(list[0], filepath.Join("sandboxes", id))
@@ -439,7 +439,7 @@ func TestDeleteDuringTransition(t *testing.T) {
 		}
 		var group sync.WaitGroup
 		group.Go(func() { act(sandboxID) })
-		runtimetest.Eventually(t, "the transition has started", func() bool {
+		testkit.Eventually(t, "the transition has started", func() bool {
 			s, err := f.get(sandboxID)
 			return err != nil || s.GetGeneration() > int64(1+n%2) || n == 3
 		})

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // A program in a startup checkpoint has read its roots already, so a sandbox with rules takes a warm
@@ -27,7 +27,7 @@ func TestSandboxWithRulesGetsTheCABeforeItsStartCommand(t *testing.T) {
 	}
 	f := newFixture(t).withWarmPool(1).open().withImage()
 	f.delete(f.create(server()).GetSandboxId())
-	runtimetest.Eventually(t, "a checkpoint", func() bool { return f.cube.StartCheckpoints() == 1 })
+	testkit.Eventually(t, "a checkpoint", func() bool { return f.cube.StartCheckpoints() == 1 })
 	f.awaitWarm(1)
 
 	r := server()

@@ -15,8 +15,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // withWarmPool sets the size of the warm pool to n.
@@ -29,7 +29,7 @@ func (f *fixture) withWarmPool(n int) *fixture {
 // which is long on a busy or emulated machine.
 func (f *fixture) awaitWarm(n int) {
 	f.t.Helper()
-	runtimetest.Eventually(f.t, "the warm pool has the expected size", func() bool {
+	testkit.Eventually(f.t, "the warm pool has the expected size", func() bool {
 		f.cube.SkipWarmBackoff()
 		return f.cube.Warm() == n
 	})
@@ -188,7 +188,7 @@ func TestCrashDuringClaimConverges(t *testing.T) {
 			r := request()
 			if step != "warm.started" { // that crash may come before the response
 				check(t, err)
-				runtimetest.Eventually(t, "a warm sandbox is ready", func() bool { _, err := os.Stat(f.path("waits")); return err == nil })
+				testkit.Eventually(t, "a warm sandbox is ready", func() bool { _, err := os.Stat(f.path("waits")); return err == nil })
 				if _, err := f.host.CreateSandbox(f.ctx(), r); err == nil {
 					t.Fatal("the create did not crash")
 				}
@@ -237,7 +237,7 @@ func TestUnusableWarmSandboxIsReplaced(t *testing.T) {
 	}
 	before := f.cube.WarmKernels()
 	check(t, syscall.Kill(before[0], syscall.SIGKILL))
-	runtimetest.Eventually(t, "the warm sandbox is replaced", func() bool {
+	testkit.Eventually(t, "the warm sandbox is replaced", func() bool {
 		f.cube.SkipWarmBackoff()
 		now := f.cube.WarmKernels()
 		return f.cube.Warm() == 1 && len(now) == 1 && now[0] != before[0]
@@ -270,7 +270,7 @@ func TestWarmSandboxIsEvictedForCreate(t *testing.T) {
 		if err = serve.FromGRPC(err); !errors.Is(err, fault.InsufficientCapacity) || serve.HostUsageOf(err).GetSandboxes() != 2 {
 			t.Errorf("a third sandbox: %v", err)
 		}
-		runtimetest.Eventually(t, "the warm pool is empty", func() bool { return f.cube.Warm() == 0 && len(f.cube.WarmKernels()) == 0 })
+		testkit.Eventually(t, "the warm pool is empty", func() bool { return f.cube.Warm() == 0 && len(f.cube.WarmKernels()) == 0 })
 		f.delete(first.GetSandboxId())
 		f.delete(second.GetSandboxId())
 		f.drainWarmPool()

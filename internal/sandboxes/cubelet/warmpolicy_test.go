@@ -10,8 +10,8 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // masterWithTemplate returns a master that resolves "box" to the template used by request.
@@ -78,26 +78,26 @@ func TestSlowStartIsRestoredFromCheckpoint(t *testing.T) {
 			t.Fatalf("%s was restored before it had a checkpoint", variable)
 		}
 	}
-	runtimetest.Eventually(t, "the name is resolved", func() (ok bool) {
+	testkit.Eventually(t, "the name is resolved", func() (ok bool) {
 		master.locked(func() { ok = master.reports > 1 })
 		return ok
 	})
 	checkpoint("one")
-	runtimetest.Eventually(t, "a checkpoint", func() bool { return f.cube.StartCheckpoints() == 1 })
+	testkit.Eventually(t, "a checkpoint", func() bool { return f.cube.StartCheckpoints() == 1 })
 	if !restored("one") {
 		t.Error("an equal create started the program again")
 	}
 	memory, err := filepath.Glob(f.path("prepared", "*", "memory"))
 	check(t, err)
 	checkpoint("two")
-	runtimetest.Eventually(t, "a second checkpoint", func() bool { return f.cube.StartCheckpoints() == 2 })
+	testkit.Eventually(t, "a second checkpoint", func() bool { return f.cube.StartCheckpoints() == 2 })
 
 	check(t, os.RemoveAll(memory[0]))
 	if restored("one") || f.cube.StartCheckpoints() != 1 {
 		t.Error("a damaged checkpoint is still in use")
 	}
 	f.drainWarmPool()
-	runtimetest.Eventually(t, "checkpoints are removed with their artifact", func() bool {
+	testkit.Eventually(t, "checkpoints are removed with their artifact", func() bool {
 		left, err := os.ReadDir(f.path("prepared"))
 		return err == nil && len(left) == 0
 	})
@@ -123,7 +123,7 @@ func TestDeclaredCheckpointStaysWithinItsTenant(t *testing.T) {
 		if restored(tenant, "first") {
 			t.Errorf("the first sandbox of tenant %s was restored", tenant)
 		}
-		runtimetest.Eventually(t, "a checkpoint", func() bool { return f.cube.StartCheckpoints() == i+1 })
+		testkit.Eventually(t, "a checkpoint", func() bool { return f.cube.StartCheckpoints() == i+1 })
 		if !restored(tenant, "second") {
 			t.Errorf("the second sandbox of tenant %s was not restored", tenant)
 		}

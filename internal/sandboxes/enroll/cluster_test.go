@@ -20,7 +20,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
-	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -29,6 +28,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 const (
@@ -184,27 +184,11 @@ func (m machine) serveOn(t *testing.T, l net.Listener) func(id string) error {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 func want(t *testing.T, what string, err error, code *fault.Code) {
 	t.Helper()
 	if !errors.Is(err, code) {
 		t.Errorf("%s: got %v, want %s", what, err, code.Name)
-	}
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	for retry := backoff.New(time.Millisecond, 200*time.Millisecond); !ok(); {
-		if retry.Wait(ctx) != nil {
-			t.Fatalf("timed out waiting for %s", what)
-		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/storetest"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -249,10 +250,10 @@ func TestRenewer(t *testing.T) {
 		}
 	}
 	const day = 24 * time.Hour
-	eventually(t, "the first certificate", validFor(29*day))
+	testkit.Eventually(t, "the first certificate", validFor(29*day))
 	for _, ahead := range []time.Duration{16 * day, 100 * day} { // past half its lifetime, then long expired
 		c.ahead.Store(int64(ahead))
-		eventually(t, "a renewal", validFor(29*day))
+		testkit.Eventually(t, "a renewal", validFor(29*day))
 		must(t, roleapi.NewHostClient(c.masters[1], "").WithTLS(k.ClientTLS()).Register(t.Context(), registration("h")))
 	}
 

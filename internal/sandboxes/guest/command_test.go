@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/commandlink"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // link is a cubelet's connection to a command.
@@ -71,7 +72,7 @@ func (b *testbed) awaitCommand(id, what string, cond func(*command) bool) {
 	b.t.Helper()
 	c, err := b.g.commands.find(id)
 	check(b.t, err)
-	eventually(b.t, what, func() (ok bool) { c.update(func() { ok = cond(c) }); return ok })
+	testkit.Eventually(b.t, what, func() (ok bool) { c.update(func() { ok = cond(c) }); return ok })
 }
 
 func TestOutputWaitsForItsClient(t *testing.T) {
@@ -113,7 +114,7 @@ func TestInputEndsAfterTheGracePeriod(t *testing.T) {
 	l.run("cat; touch ended", true)
 	l.next()
 	check(t, l.Close())
-	eventually(t, "the input ends", func() bool { _, err := os.Stat(filepath.Join(b.home, "ended")); return err == nil })
+	testkit.Eventually(t, "the input ends", func() bool { _, err := os.Stat(filepath.Join(b.home, "ended")); return err == nil })
 	if late := b.attach(l.ID, l.Ticket, 0); late.failure.Code != "command_lost" {
 		t.Errorf("a late client: %+v", late)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/commandlink"
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // runNative runs m as a cubelet does.
@@ -104,7 +105,7 @@ func TestKillEndsTheFamily(t *testing.T) {
 		if r := drain(t, s); r.end.GetStatus() != "signal: killed" {
 			t.Errorf("%s: %v", name, r.end)
 		}
-		eventually(t, "the "+name+" ended", func() bool { return !running(inner) })
+		testkit.Eventually(t, "the "+name+" ended", func() bool { return !running(inner) })
 		b.signal(other, envdpb.Signal_SIGNAL_SIGKILL) // fails if it has ended
 	}
 }
@@ -119,7 +120,7 @@ func TestSignalReachesBothGroupsAfterSetsid(t *testing.T) {
 	check(t, err)
 	b.signal(pid, envdpb.Signal_SIGNAL_SIGTERM)
 	drain(t, s)
-	eventually(t, "both children ended", func() bool { return !running(before) && !running(after) })
+	testkit.Eventually(t, "both children ended", func() bool { return !running(before) && !running(after) })
 }
 
 func TestKillZeroReachesNoOtherCommand(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func (b *testbed) stat(path string) (*envdpb.EntryInfo, error) {
@@ -232,7 +233,7 @@ func TestWatchers(t *testing.T) {
 		return a.Msg.GetEvents(), nil
 	}
 	var events []*envdpb.FilesystemEvent
-	eventually(t, "the events arrived", func() bool {
+	testkit.Eventually(t, "the events arrived", func() bool {
 		more, err := get()
 		check(t, err)
 		events = append(events, more...)

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func fileURL(path string) string { return "/files?path=" + url.QueryEscape(path) }
@@ -259,7 +261,7 @@ func TestUploadCutOff(t *testing.T) {
 		_ = resp.Body.Close()
 		t.Errorf("status %d", resp.StatusCode)
 	}
-	eventually(t, "nothing was left", func() bool { _, err := os.Stat(filepath.Join(b.home, "cut")); return errors.Is(err, os.ErrNotExist) })
+	testkit.Eventually(t, "nothing was left", func() bool { _, err := os.Stat(filepath.Join(b.home, "cut")); return errors.Is(err, os.ErrNotExist) })
 }
 
 func TestMetadata(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func (b *testbed) init(token, body string) int {
@@ -72,7 +73,7 @@ func TestNewGenerationAbortsOldCalls(t *testing.T) {
 		check(t, err)
 		return len(parts) > 0
 	}
-	eventually(t, "the upload has begun", uploading)
+	testkit.Eventually(t, "the upload has begun", uploading)
 
 	for body, want := range map[string]int{`{"newLife":"2","accessToken":"new"}`: 401, `{"defaultUser":"unknown"}`: 401, `{"newLife":"` + strings.Repeat("x", 300) + `"}`: 400} {
 		if got := b.init("", body); got != want {
@@ -96,7 +97,7 @@ func TestNewGenerationAbortsOldCalls(t *testing.T) {
 		t.Errorf("the old download: %v", err)
 	}
 	_, _ = io.Copy(io.Discard, sender) // must return rather than hang
-	eventually(t, "the partial upload is gone", func() bool {
+	testkit.Eventually(t, "the partial upload is gone", func() bool {
 		_, err := os.Stat(half)
 		return !uploading() && errors.Is(err, os.ErrNotExist)
 	})

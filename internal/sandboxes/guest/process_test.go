@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -215,7 +216,7 @@ func TestSignalReachesTheGroup(t *testing.T) {
 		if r := drain(t, s); r.end.GetExited() || r.end.GetExitCode() != -1 || !strings.HasPrefix(r.end.GetError(), "signal: ") {
 			t.Errorf("%v: end %v", sig, r.end)
 		}
-		eventually(t, "the child of the shell ended", func() bool { return !running(inner) })
+		testkit.Eventually(t, "the child of the shell ended", func() bool { return !running(inner) })
 		_, err = b.proc.SendSignal(t.Context(), connect.NewRequest(&envdpb.SendSignalRequest{Process: byPid(pid), Signal: sig}))
 		wantCode(t, err, connect.CodeNotFound, "not_found")
 	}
@@ -255,16 +256,16 @@ func TestTimeoutKillsButDisconnectDoesNot(t *testing.T) {
 	if e := connectError(t, s.Err()); e.Code() != connect.CodeDeadlineExceeded {
 		t.Errorf("got %v", e)
 	}
-	eventually(t, "the process ended at its timeout", func() bool { return !alive(pid) })
+	testkit.Eventually(t, "the process ended at its timeout", func() bool { return !alive(pid) })
 
 	ctx, stop := context.WithCancel(t.Context())
 	file := filepath.Join(b.home, "done")
 	_, pid = b.start(ctx, shell("read x; echo much output; echo > "+file))
 	stop()
-	eventually(t, "the guest noticed", func() bool { return b.subscribers(pid) == 0 })
+	testkit.Eventually(t, "the guest noticed", func() bool { return b.subscribers(pid) == 0 })
 	_, err := b.proc.CloseStdin(t.Context(), connect.NewRequest(&envdpb.CloseStdinRequest{Process: byPid(pid)}))
 	check(t, err)
-	eventually(t, "the process finished", func() bool { _, err := os.Stat(file); return err == nil })
+	testkit.Eventually(t, "the process finished", func() bool { _, err := os.Stat(file); return err == nil })
 }
 
 func (b *testbed) subscribers(pid uint32) int {
@@ -279,7 +280,7 @@ func TestTimeoutHoldsAfterDisconnect(t *testing.T) {
 	b := newTestbed(t)
 	_, pid, disconnect := b.startWithTimeout("sleep 1000")
 	disconnect() // the guest keeps the deadline
-	eventually(t, "the process ended at its timeout", func() bool { return !alive(pid) })
+	testkit.Eventually(t, "the process ended at its timeout", func() bool { return !alive(pid) })
 }
 
 func TestBackgroundChildDoesNotBlockExit(t *testing.T) {
@@ -293,7 +294,7 @@ func TestBackgroundChildDoesNotBlockExit(t *testing.T) {
 	}
 	check(t, os.WriteFile(gate, nil, 0o644))
 	// The child's output is discarded, so it gets no SIGPIPE.
-	eventually(t, "the background child finished", func() bool { _, err := os.Stat(file); return err == nil })
+	testkit.Eventually(t, "the background child finished", func() bool { _, err := os.Stat(file); return err == nil })
 }
 
 // Even a slow subscriber receives the output that an exited process left in its pipe.
@@ -373,7 +374,7 @@ func TestKillReachesTerminalJobs(t *testing.T) {
 	_, err := b.proc.SendSignal(t.Context(), connect.NewRequest(&envdpb.SendSignalRequest{Process: byPid(pid), Signal: envdpb.Signal_SIGNAL_SIGKILL}))
 	check(t, err)
 	drain(t, s)
-	eventually(t, "the job in its own group ended", func() bool { return !running(job) })
+	testkit.Eventually(t, "the job in its own group ended", func() bool { return !running(job) })
 }
 
 // Backpressure keeps memory use bounded.
@@ -416,7 +417,7 @@ func TestSlowReaderAppliesBackpressure(t *testing.T) {
 	_, pid := b.start(t.Context(), shell("i=0; while :; do head -c 100000 /dev/zero; i=$((i+1)); echo $i > "+count+"; done"))
 	read := func() string { text, _ := os.ReadFile(count); return string(text) } // the file may not exist yet
 	var before string
-	eventually(t, "the process blocked", func() bool {
+	testkit.Eventually(t, "the process blocked", func() bool {
 		before = read()
 		<-time.After(300 * time.Millisecond)
 		return before != "" && before == read()

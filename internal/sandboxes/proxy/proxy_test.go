@@ -24,6 +24,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/proxy"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -113,19 +114,6 @@ func check(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-func eventually(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	timeout, tick := time.After(time.Minute), time.NewTicker(5*time.Millisecond)
-	defer tick.Stop()
-	for !cond() {
-		select {
-		case <-timeout:
-			t.Fatalf("timed out waiting for: %s", what)
-		case <-tick.C:
-		}
 	}
 }
 
@@ -244,7 +232,7 @@ func TestRejectionCodes(t *testing.T) {
 	}
 	expect := func(what string, status int, code string) {
 		t.Helper()
-		eventually(t, what, func() bool {
+		testkit.Eventually(t, what, func() bool {
 			resp, text := w.do(w.request(t.Context(), "GET", "/", nil))
 			var p struct {
 				Code   int    `json:"code"`
@@ -267,7 +255,7 @@ func TestRejectionCodes(t *testing.T) {
 	state(func(r *roleapi.Route) { r.HostIP = "198.51.100.7" })
 	expect("remote host", http.StatusServiceUnavailable, "host_unreachable")
 	state(func(*roleapi.Route) {})
-	eventually(t, "the sandbox is local again", func() bool {
+	testkit.Eventually(t, "the sandbox is local again", func() bool {
 		resp, _ := w.do(w.request(t.Context(), "GET", "/", nil))
 		return resp.StatusCode == http.StatusNotFound && resp.Header.Get("X-Paddock-Code") == ""
 	})
@@ -296,7 +284,7 @@ func TestRejectionCodes(t *testing.T) {
 // A route is looked up once while the change feed works, and stays usable if the master fails.
 func TestRoutesAreCached(t *testing.T) {
 	w := newFixture(t, http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(rw, "ok") }))
-	eventually(t, "the route is cached", func() bool {
+	testkit.Eventually(t, "the route is cached", func() bool {
 		w.do(w.request(t.Context(), "GET", "/", nil))
 		w.master.mu.Lock()
 		before := w.master.lookups
@@ -322,7 +310,7 @@ func TestAutoResume(t *testing.T) {
 	r := w.route()
 	r.Status, r.SandboxIP = "PAUSED", ""
 	w.master.set(r)
-	eventually(t, "the proxy sees the pause", func() bool {
+	testkit.Eventually(t, "the proxy sees the pause", func() bool {
 		resp, _ := w.do(w.request(t.Context(), "GET", "/", nil))
 		return resp.StatusCode == http.StatusServiceUnavailable
 	})
@@ -331,7 +319,7 @@ func TestAutoResume(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
-			eventually(t, "the sandbox resumes", func() bool {
+			testkit.Eventually(t, "the sandbox resumes", func() bool {
 				resp, text := w.do(w.request(t.Context(), "GET", "/", nil))
 				return resp.StatusCode == http.StatusOK && text == "awake"
 			})
@@ -407,7 +395,13 @@ func TestStreamsCloseWithGeneration(t *testing.T) {
 	next := w.route()
 	next.Generation = 2
 	w.master.set(next)
-	if _, err := out.ReadString('\n'); err == nil {
+	// The request's body is still open, so the proxy must not wait for its end.
+	ended := make(chan error, 1)
+	go func() {
+		_, err := out.ReadString('\n')
+		ended <- err
+	}()
+	if testkit.Receive(t, "the end of the stream to the old generation", ended) == nil {
 		t.Error("a stream to the old generation is still open")
 	}
 	check(t, c.SetReadDeadline(time.Now().Add(time.Minute)))
@@ -457,14 +451,14 @@ func TestRequestsAreBounded(t *testing.T) {
 	}
 	close(release)
 	wg.Wait()
-	eventually(t, "the proxy releases both requests", func() bool {
+	testkit.Eventually(t, "the proxy releases both requests", func() bool {
 		resp, _ := w.do(w.request(t.Context(), "GET", "/", nil))
 		return resp.StatusCode == http.StatusOK
 	})
 	if resp, _ := w.do(w.request(t.Context(), "GET", "/", nil)); resp.StatusCode != http.StatusOK {
 		t.Errorf("afterwards: %d", resp.StatusCode)
 	}
-	eventually(t, "activity is reported", func() bool {
+	testkit.Eventually(t, "activity is reported", func() bool {
 		w.master.mu.Lock()
 		defer w.master.mu.Unlock()
 		return w.master.used[sandboxID] > 0

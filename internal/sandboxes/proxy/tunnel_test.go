@@ -22,6 +22,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/proxy"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 const hostToken = config.Secret("the token of hosts, long enough")
@@ -133,7 +134,7 @@ func (w *fixture) nextGeneration(f *fakeHost) { w.master.set(f.route(w, f.genera
 // waitForStatus polls until the proxy responds with status and code. Route changes reach it asynchronously.
 func (w *fixture) waitForStatus(status int, code string) {
 	w.t.Helper()
-	eventually(w.t, fmt.Sprintf("HTTP %d %s", status, code), func() bool {
+	testkit.Eventually(w.t, fmt.Sprintf("HTTP %d %s", status, code), func() bool {
 		resp, _ := w.do(w.request(w.t.Context(), "GET", "/", nil))
 		return resp.StatusCode == status && resp.Header.Get("X-Paddock-Code") == code
 	})
@@ -191,7 +192,7 @@ func TestTunnel(t *testing.T) {
 	if _, err := b.ReadString('\n'); err == nil {
 		t.Error("the stream to a terminated sandbox is still open")
 	}
-	eventually(t, "all tunnels close", func() bool { return f.open.Load() == 0 })
+	testkit.Eventually(t, "all tunnels close", func() bool { return f.open.Load() == 0 })
 }
 
 // Errors of the host are distinguished from errors of the port.

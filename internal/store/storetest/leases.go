@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/lease"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 const ttl = time.Hour // no test waits for a lease to expire
@@ -129,7 +130,7 @@ func handoverWaitsForGuardedWrite(t *testing.T, fresh Fresh) {
 			return err
 		})
 	}()
-	await(t, "the guard", guarded)
+	testkit.Receive(t, "the guard", guarded)
 	seen := false
 	go func() {
 		handed <- tryUpdate(t, other, func(ctx context.Context, tx *store.Tx) error {
@@ -147,7 +148,7 @@ func handoverWaitsForGuardedWrite(t *testing.T, fresh Fresh) {
 	}()
 	stillWaiting(t, "the handover, although a guarded write is open", handed)
 	close(finish)
-	if err := errors.Join(await(t, "the write", written), await(t, "the handover", handed)); err != nil {
+	if err := errors.Join(testkit.Receive(t, "the write", written), testkit.Receive(t, "the handover", handed)); err != nil {
 		t.Fatal(err)
 	}
 	if !seen {
@@ -187,7 +188,7 @@ func readsAfterGuardAreCurrent(t *testing.T, fresh Fresh) {
 			return err
 		})
 	}()
-	await(t, "the renewal", moved)
+	testkit.Receive(t, "the renewal", moved)
 	var state sandbox.State
 	go func() {
 		second <- tryUpdate(t, other, func(ctx context.Context, tx *store.Tx) error {
@@ -205,7 +206,7 @@ func readsAfterGuardAreCurrent(t *testing.T, fresh Fresh) {
 	}()
 	stillWaiting(t, "the guard, although the lease row is being changed", second)
 	close(finish)
-	if err := errors.Join(await(t, "the first", first), await(t, "the second", second)); err != nil {
+	if err := errors.Join(testkit.Receive(t, "the first", first), testkit.Receive(t, "the second", second)); err != nil {
 		t.Fatal(err)
 	}
 	if state != sandbox.Starting {

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func duplicatesAreRejected(t *testing.T, fresh Fresh) {
@@ -502,7 +503,7 @@ func pinsHoldATemplate(t *testing.T, fresh Fresh) {
 		_, err := sandboxes.add(ctx, tx, 1)
 		return err
 	})
-	if err := await(t, "the deletion", done); err != nil {
+	if err := testkit.Receive(t, "the deletion", done); err != nil {
 		t.Fatal(err)
 	}
 	if seen != 1 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // holdLock holds a lock until unlock is called. unlock returns the error of WithLock.
@@ -32,7 +33,7 @@ func holdLock(t *testing.T, s *store.Store, name string) (unlock func() error) {
 	}
 	return func() error {
 		close(free)
-		return await(t, "the end of the lock", done)
+		return testkit.Receive(t, "the end of the lock", done)
 	}
 }
 
@@ -69,7 +70,7 @@ func locksAreExclusive(t *testing.T, fresh Fresh) {
 	if err := unlock(); err != nil {
 		t.Fatal(err)
 	}
-	if !await(t, "the lock", got) {
+	if !testkit.Receive(t, "the lock", got) {
 		t.Error("the waiter did not get the released lock")
 	}
 	if !tryLock(t, s, "l", 0) {
@@ -112,7 +113,7 @@ func locksEndWithTheirCall(t *testing.T, fresh Fresh) {
 		}()
 		stillWaiting(t, "the lock", done)
 		cancel()
-		if err := await(t, "the cancelled wait", done); !errors.Is(err, context.Canceled) {
+		if err := testkit.Receive(t, "the cancelled wait", done); !errors.Is(err, context.Canceled) {
 			t.Errorf("got %v", err)
 		}
 		if err := unlock(); err != nil {

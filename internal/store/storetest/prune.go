@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -34,8 +35,8 @@ func claimsEndOnTime(t *testing.T, fresh Fresh) {
 				return err
 			})
 		}()
-		await(t, "the row lock", held)
-		await(t, "the end of the claim", ctx.Done())
+		testkit.Receive(t, "the row lock", held)
+		testkit.Receive(t, "the end of the claim", ctx.Done())
 		handled <- time.Since(began)
 		close(free)
 		return errInjected
@@ -43,10 +44,10 @@ func claimsEndOnTime(t *testing.T, fresh Fresh) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if took := await(t, "the delivery", handled); took >= 15*time.Second {
+	if took := testkit.Receive(t, "the delivery", handled); took >= 15*time.Second {
 		t.Errorf("a delivery without a claim continued for %s", took)
 	}
-	if err := await(t, "the end of the stall", freed); err != nil {
+	if err := testkit.Receive(t, "the end of the stall", freed); err != nil {
 		t.Error(err)
 	}
 }

@@ -13,14 +13,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 	"github.com/paddock-dev/paddock/internal/tenant"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // withTenant runs test in a transaction that has added a tenant and its administrator.
 func withTenant(t *testing.T, test func(context.Context, *store.Tx, tenant.Member)) {

@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func sum(b []byte) string {
@@ -254,6 +255,7 @@ func TestOpenFailsOnUnusableDir(t *testing.T) {
 }
 
 func TestHealth(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, open(t, sqlite(t)), nil)
 	health := func(h http.Handler) (int, roleapi.TCAnswer) {
 		w := httptest.NewRecorder()
@@ -268,7 +270,7 @@ func TestHealth(t *testing.T) {
 		}
 		return w.Code, a
 	}
-	eventually(t, "readiness", func() bool { status, a := health(r.center.Handler()); return status == 200 && a.Status == "ok" })
+	testkit.Eventually(t, "readiness", func() bool { status, a := health(r.center.Handler()); return status == 200 && a.Status == "ok" })
 
 	d := r.deps
 	d.Metrics = telemetry.NewRegistry()
@@ -285,14 +287,14 @@ func TestHealth(t *testing.T) {
 	if err := os.Rename(dir, dir+".away"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the store is reported unavailable", func() bool {
+	testkit.Eventually(t, "the store is reported unavailable", func() bool {
 		status, a := health(r.center.Handler())
 		return status == 503 && a.Checks["artifacts"] == fault.StoreUnavailable.Name && a.Checks["store"] == "ok"
 	})
 	if err := os.Rename(dir+".away", dir); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the store is back", func() bool { status, _ := health(r.center.Handler()); return status == 200 })
+	testkit.Eventually(t, "the store is back", func() bool { status, _ := health(r.center.Handler()); return status == 200 })
 	if err := r.db.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -33,6 +33,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestBuild(t *testing.T) {
@@ -55,7 +56,7 @@ func TestBuild(t *testing.T) {
 		if work, stored := r.listFiles(); len(work) > 0 || !slices.Equal(stored, []string{out.ObjectKey + ".manifest", out.ArtifactID + ".receipt.json"}) {
 			t.Errorf("left in work %v, in the store %v", work, stored)
 		}
-		eventually(t, "an empty progress cache", func() bool {
+		testkit.Eventually(t, "an empty progress cache", func() bool {
 			_, found, err := cache.Get(t.Context(), template.JobID(b.JobID))
 			return !found && err == nil
 		})
@@ -101,7 +102,7 @@ func TestBuildsAreDeduplicated(t *testing.T) {
 		one, two := r.job(ref), r.job(ref)
 		r.submit(one)
 		r.submit(two)
-		eventually(t, "both builds reach the registry", func() bool { return r.gate.waiting() == 2 })
+		testkit.Eventually(t, "both builds reach the registry", func() bool { return r.gate.waiting() == 2 })
 		r.gate.open()
 		a, b := r.master.outcome(one.JobID), r.master.outcome(two.JobID)
 		if a.Status != client.StatusBuilt || b.Status != client.StatusBuilt || a.Ext4SHA256 != b.Ext4SHA256 || a.Reused == b.Reused {
@@ -154,7 +155,7 @@ func TestJobsWaitInOrder(t *testing.T) {
 		jobs = append(jobs, b)
 		r.submit(b)
 	}
-	eventually(t, "the first build reaches the registry", func() bool { return r.gate.waiting() == 1 })
+	testkit.Eventually(t, "the first build reaches the registry", func() bool { return r.gate.waiting() == 1 })
 	expectMetric(t, r, "paddock_builds_waiting 5")
 	expectMetric(t, r, "paddock_builds_running 1")
 	var order atomic.Pointer[[]string]
@@ -181,7 +182,7 @@ func TestJobsWaitInOrder(t *testing.T) {
 
 func expectMetric(t *testing.T, r *rig, line string) {
 	t.Helper()
-	eventually(t, line, func() bool {
+	testkit.Eventually(t, line, func() bool {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, r.url+roleapi.PathMetrics, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -324,7 +325,7 @@ func TestShutdownRequeuesRunningJobs(t *testing.T) {
 		running, waiting := r.job(r.image("one", "1")), r.job(r.image("two", "2"))
 		r.simulateCrashes(running, template.JobBuilding, template.MaxBuilders-1) // one more lost builder would fail the job
 		r.start()
-		eventually(t, "the first build reaches the registry", func() bool { return r.gate.waiting() == 1 })
+		testkit.Eventually(t, "the first build reaches the registry", func() bool { return r.gate.waiting() == 1 })
 		r.stop()
 		for _, rep := range r.master.reportsOf(running.JobID) {
 			if rep.Status != client.StatusRunning {
@@ -369,7 +370,7 @@ func TestShutdownFailsPrivateBuild(t *testing.T) {
 	r.gate.block()
 	b := r.job(r.image("one", "1"), withCredentials)
 	r.submit(b)
-	eventually(t, "the build reaches the registry", func() bool { return r.gate.waiting() == 1 })
+	testkit.Eventually(t, "the build reaches the registry", func() bool { return r.gate.waiting() == 1 })
 	r.stop()
 	out := r.master.outcome(b.JobID)
 	if out.Status != client.StatusFailed || out.ErrorCode != fault.BuildCancelled.Name || !strings.Contains(out.ErrorMessage, "credentials") {
@@ -385,7 +386,7 @@ func TestAnotherCenterTakesOverAfterShutdown(t *testing.T) {
 	r.gate.block()
 	b := r.job(r.image("one", "1"))
 	r.submit(b)
-	eventually(t, "the build reaches the registry", func() bool { return r.gate.waiting() == 1 })
+	testkit.Eventually(t, "the build reaches the registry", func() bool { return r.gate.waiting() == 1 })
 	other := r.second()
 	r.gate.open()
 	r.stop()
@@ -442,7 +443,7 @@ func TestBuildStopsWhenJobEnds(t *testing.T) {
 			r.submit(b)
 			// The row is still active in this test, so the build may restart a few times.
 			expectMetric(t, r, `paddock_build_seconds_count{outcome="`+code.Name+`"} `)
-			eventually(t, "nothing is left", func() bool {
+			testkit.Eventually(t, "nothing is left", func() bool {
 				work, stored := r.listFiles()
 				return len(work)+len(stored) == 0
 			})
@@ -563,7 +564,7 @@ func TestSpansJoinTheTrace(t *testing.T) {
 	r.master.outcome(b.JobID)
 	want := []string{"template.image.build", "template.image.building_ext4", "template.image.pulling", "template.image.storing", "template.image.unpacking"}
 	var names []string
-	eventually(t, "spans", func() bool {
+	testkit.Eventually(t, "spans", func() bool {
 		names = nil
 		for _, s := range spans.GetSpans() {
 			if s.SpanContext.TraceID().String() == traceID && strings.HasPrefix(s.Name, "template.image.") {

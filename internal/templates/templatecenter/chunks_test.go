@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // wholeImages selects the layout of releases 0.1.0 and 0.2.0.
@@ -82,13 +83,13 @@ func TestImagesShareChunks(t *testing.T) {
 			_, both = storedChunks(t, dir)
 			r.release(base.ArtifactID)
 			must(t, r.client.DeleteArtifact(t.Context(), base.ArtifactID))
-			eventually(t, "the base's own chunks are removed", func() bool { _, size := storedChunks(t, dir); return size < both })
+			testkit.Eventually(t, "the base's own chunks are removed", func() bool { _, size := storedChunks(t, dir); return size < both })
 			if image := r.fetch(out.ArtifactID); sum(image) != out.Ext4SHA256 || !bytes.HasPrefix(image, start) {
 				t.Error("wrong data")
 			}
 			r.release(out.ArtifactID)
 			must(t, r.client.DeleteArtifact(t.Context(), out.ArtifactID))
-			eventually(t, "all chunks are removed", func() bool { _, size := storedChunks(t, dir); return size == 0 })
+			testkit.Eventually(t, "all chunks are removed", func() bool { _, size := storedChunks(t, dir); return size == 0 })
 		})
 	}
 }

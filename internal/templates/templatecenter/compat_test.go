@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // compat fetches the compatibility report.
@@ -69,7 +70,7 @@ func TestCompat(t *testing.T) {
 				t.Errorf("%+v", c)
 			}
 		}
-		eventually(t, "the guest version is recorded", func() bool { return r.compat().Templates[0].Nodes[0].CompatStatus == client.CompatOK })
+		testkit.Eventually(t, "the guest version is recorded", func() bool { return r.compat().Templates[0].Nodes[0].CompatStatus == client.CompatOK })
 		want(client.CompatOK, client.CompatSummary{MissingReplicas: 1})
 		if o := r.compat().Templates[0]; o.Overall != client.CompatMissing || o.Nodes[0].BoundGuestVersion != o.Nodes[0].CurrentGuestVersion {
 			t.Errorf("%+v", o)
@@ -130,7 +131,7 @@ func TestDeleteRemovesGuestVersion(t *testing.T) {
 		})
 		return known
 	}
-	eventually(t, "the guest version is recorded", recorded)
+	testkit.Eventually(t, "the guest version is recorded", recorded)
 	r.release(out.ArtifactID)
 	if status, body := r.post(roleapi.PathTCArtifactDelete, token, `{"artifact_id":"`+out.ArtifactID+`"}`); status != http.StatusOK {
 		t.Fatalf("%d %s", status, body)

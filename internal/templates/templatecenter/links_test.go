@@ -190,15 +190,21 @@ func hexOf(s artifact.Sum) string {
 
 // Missing data and an unavailable store have different errors. Neither yields a 200 or a redirect.
 func TestDownloadDistinguishesLossFromOutage(t *testing.T) {
+	t.Parallel()
 	check := func(t *testing.T, r *rig, id, what string, status int, code *fault.Code) {
 		t.Helper()
 		link := r.url + roleapi.PathArtifactDownload + "?artifact_id=" + id
+		// During an outage of S3, each request retries for twenty seconds, so both are sent at once.
+		var requests sync.WaitGroup
 		for _, more := range []string{"", "&" + roleapi.QueryRedirect + "=false"} {
-			got, b, h := r.roundTrip(http.MethodGet, link+more, map[string]string{roleapi.HeaderArtifactToken: r.ticket(id)})
-			if got != status || !strings.Contains(string(b), `"`+code.Name+`"`) || h.Get("Location") != "" || h.Get("ETag") != "" {
-				t.Errorf("%s%s: %d %s", what, more, got, b)
-			}
+			requests.Go(func() {
+				got, b, h := r.roundTrip(http.MethodGet, link+more, map[string]string{roleapi.HeaderArtifactToken: r.ticket(id)})
+				if got != status || !strings.Contains(string(b), `"`+code.Name+`"`) || h.Get("Location") != "" || h.Get("ETag") != "" {
+					t.Errorf("%s%s: %d %s", what, more, got, b)
+				}
+			})
 		}
+		requests.Wait()
 	}
 	t.Run("dir", func(t *testing.T) {
 		r := newRig(t, open(t, sqlite(t)), nil)

@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func (r *rig) sql(statements ...string) {
@@ -63,7 +64,7 @@ func (r *rig) replace(db *store.Store) *rig {
 // wantAfterSweep checks the number of objects. An artifact has two. The center's own sweep may hold a lock.
 func (r *rig) wantAfterSweep(want int) {
 	r.t.Helper()
-	eventually(r.t, fmt.Sprint(want, " objects"), func() bool {
+	testkit.Eventually(r.t, fmt.Sprint(want, " objects"), func() bool {
 		must(r.t, r.center.SweepStore(r.t.Context()))
 		_, stored := r.listFiles()
 		if len(stored) < want {

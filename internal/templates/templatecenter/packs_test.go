@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // layout asks for the links to an artifact's packs, with a ticket for that purpose.
@@ -130,7 +131,7 @@ func TestImagesInPacksOnS3(t *testing.T) {
 		r.release(id)
 		must(t, r.client.DeleteArtifact(t.Context(), id))
 	}
-	eventually(t, "all packs and chunks are removed", func() bool {
+	testkit.Eventually(t, "all packs and chunks are removed", func() bool {
 		_, packed := packs()
 		_, size := storedChunks(t, filepath.Join(s3.Dir, s3.Bucket, "art"))
 		return packed+size == 0

@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // second starts another template center on the same database and store, with a
@@ -102,8 +103,8 @@ func TestQueueOrder(t *testing.T) {
 		r.gate.block()
 		first := r.job(r.image("first", "1"))
 		r.submit(first)
-		eventually(t, "the first build reaches the registry", func() bool { return r.gate.waiting() == 1 })
-		eventually(t, "its job has left the queue", func() bool { return r.jobRow(first.JobID).State == template.JobBuilding })
+		testkit.Eventually(t, "the first build reaches the registry", func() bool { return r.gate.waiting() == 1 })
+		testkit.Eventually(t, "its job has left the queue", func() bool { return r.jobRow(first.JobID).State == template.JobBuilding })
 		var want [6]string
 		var jobs []roleapi.TCBuildRequest
 		for i, c := range []struct{ priority, place int }{{0, 3}, {-5, 5}, {100, 0}, {0, 4}, {7, 1}, {7, 2}} {
@@ -172,7 +173,7 @@ func TestTwoCentersBuildEachJobOnce(t *testing.T) {
 				other.submit(b)
 			}
 		}
-		eventually(t, "all builders have work", func() bool { return r.gate.waiting() == 2*limit })
+		testkit.Eventually(t, "all builders have work", func() bool { return r.gate.waiting() == 2*limit })
 		r.gate.open()
 		for _, b := range list {
 			if out := r.master.outcome(b.JobID); out.Status != client.StatusBuilt {
@@ -210,7 +211,7 @@ func TestABuilderThatLostItsLeaseStops(t *testing.T) {
 				defer release()
 				b := r.job(r.image("app", place))
 				r.submit(b)
-				eventually(t, "the build blocks", at)
+				testkit.Eventually(t, "the build blocks", at)
 				l, _ := r.leaseOf(b)
 				r.update(func(ctx context.Context, tx *store.Tx) error {
 					if err := tx.Release(ctx, l.Fence()); err != nil {
@@ -221,7 +222,7 @@ func TestABuilderThatLostItsLeaseStops(t *testing.T) {
 				})
 				reported := len(r.master.reportsOf(b.JobID))
 				if place != "pulling" {
-					eventually(t, "the builder notices", func() bool { return r.log.has("build stopped") })
+					testkit.Eventually(t, "the builder notices", func() bool { return r.log.has("build stopped") })
 					release() // only now can it stop
 				}
 				expectMetric(t, r, `paddock_build_seconds_count{outcome="stale_controller"} 1`)
@@ -251,12 +252,12 @@ func TestABuilderThatCannotRenewStopsInTime(t *testing.T) {
 	r.gate.block()
 	b := r.job(r.image("app", "1"))
 	r.submit(b)
-	eventually(t, "the build reaches the registry", func() bool { return r.gate.waiting() == 1 })
+	testkit.Eventually(t, "the build reaches the registry", func() bool { return r.gate.waiting() == 1 })
 	if err := cut.Close(); err != nil {
 		t.Fatal(err)
 	}
 	var expired bool
-	eventually(t, "the end of the build", func() bool {
+	testkit.Eventually(t, "the end of the build", func() bool {
 		_, hold := r.leaseOf(b)
 		expired = expired || hold != template.Claimed
 		_, body := r.do(request(t, r.url+roleapi.PathMetrics))
@@ -310,7 +311,7 @@ func TestJobsOfDeadBuilders(t *testing.T) {
 				r.start()
 				defer r.stop()
 				if c.epoch == 0 {
-					eventually(t, "the end of the job", func() bool { return r.jobRow(b.JobID).State == template.JobFailed })
+					testkit.Eventually(t, "the end of the job", func() bool { return r.jobRow(b.JobID).State == template.JobFailed })
 					if j := r.jobRow(b.JobID); j.ErrorCode != fault.BuildStalled.Name || len(r.master.reportsOf(b.JobID)) > 0 {
 						t.Errorf("job %+v", j)
 					}
@@ -327,6 +328,7 @@ func TestJobsOfDeadBuilders(t *testing.T) {
 // The stall timeouts cover what leases do not: unresponsive builders without a lease, and jobs that no
 // center can build.
 func TestStalledJobsEnd(t *testing.T) {
+	t.Parallel()
 	forEachDatabase(t, func(t *testing.T, db *store.Store) {
 		r := newRig(t, db, func(d *templatecenter.Deps) {
 			c := &d.Config.TemplateCenter
@@ -335,7 +337,7 @@ func TestStalledJobsEnd(t *testing.T) {
 		r.gate.block()
 		running := r.job(r.image("one", "1"))
 		r.submit(running)
-		eventually(t, "the first build reaches the registry", func() bool { return r.gate.waiting() == 1 })
+		testkit.Eventually(t, "the first build reaches the registry", func() bool { return r.gate.waiting() == 1 })
 		waiting, lost := r.job(r.image("two", "2")), r.job(r.image("three", "3"))
 		r.simulateCrashes(lost, template.JobBuilding, 1) // it waits for another builder
 		pulling, storing, private := r.job("x/lost:1"), r.job("x/lost:2"), r.job("x/lost:3", withCredentials)
@@ -353,14 +355,14 @@ func TestStalledJobsEnd(t *testing.T) {
 			return nil
 		})
 		for _, b := range []roleapi.TCBuildRequest{pulling, storing, private} {
-			eventually(t, "the end of "+b.JobID, func() bool { return r.jobRow(b.JobID).State == template.JobFailed })
+			testkit.Eventually(t, "the end of "+b.JobID, func() bool { return r.jobRow(b.JobID).State == template.JobFailed })
 			if j := r.jobRow(b.JobID); j.ErrorCode != fault.BuildStalled.Name || j.Error == "" {
 				t.Errorf("job %+v", j)
 			}
 		}
 		expectMetric(t, r, "paddock_jobs_stalled_total 3")
 		// Jobs that are only waiting for their turn survive the timeout.
-		eventually(t, "the stall timeout passes", func() bool {
+		testkit.Eventually(t, "the stall timeout passes", func() bool {
 			var old bool
 			r.update(func(ctx context.Context, tx *store.Tx) error {
 				j, err := templatedb.GetJob(ctx, tx, template.JobID(waiting.JobID))
@@ -392,7 +394,7 @@ func TestCredentialsAreKeptWhileTheirJobWaits(t *testing.T) {
 	r.gate.block()
 	private, cancelled, after := r.job(r.image("one", "1"), withCredentials), r.job(r.image("two", "2"), withCredentials), r.job(r.image("three", "3"), withCredentials)
 	r.submit(private)
-	eventually(t, "the build reaches the registry", func() bool { return r.gate.waiting() == 1 })
+	testkit.Eventually(t, "the build reaches the registry", func() bool { return r.gate.waiting() == 1 })
 	r.submit(cancelled)
 	r.submit(after)
 	if n, m := r.center.CredentialCount(), other.center.CredentialCount(); n != 2 || m != 0 {
@@ -405,7 +407,7 @@ func TestCredentialsAreKeptWhileTheirJobWaits(t *testing.T) {
 		}
 		return err
 	})
-	eventually(t, "the cancelled job's credentials are dropped", func() bool { return r.center.CredentialCount() == 1 })
+	testkit.Eventually(t, "the cancelled job's credentials are dropped", func() bool { return r.center.CredentialCount() == 1 })
 	r.gate.open()
 	one, two := r.master.outcome(private.JobID), r.master.outcome(after.JobID)
 	if center := func(h string) string { c, _, _ := strings.Cut(h, "."); return c }; one.Status != client.StatusBuilt || two.Status != client.StatusBuilt || center(one.Holder) != center(two.Holder) {
@@ -434,7 +436,7 @@ func TestACancelledBuildLeavesNothing(t *testing.T) {
 				defer release()
 				b := r.job(r.image("app", place))
 				r.submit(b)
-				eventually(t, "the build blocks", at)
+				testkit.Eventually(t, "the build blocks", at)
 				r.update(func(ctx context.Context, tx *store.Tx) error {
 					j, err := templatedb.GetJob(ctx, tx, template.JobID(b.JobID))
 					if err == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/storetest"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestBuildSurvivesADatabaseOutage(t *testing.T) {
@@ -33,12 +34,12 @@ func TestBuildSurvivesADatabaseOutage(t *testing.T) {
 				}
 			})
 			r.submit(b)
-			eventually(t, "the build reaches the registry", func() bool { return r.gate.waiting() == 1 && len(r.master.reportsOf(b.JobID)) > 0 })
+			testkit.Eventually(t, "the build reaches the registry", func() bool { return r.gate.waiting() == 1 && len(r.master.reportsOf(b.JobID)) > 0 })
 			relay.Cut()
 			if !c.expires {
 				r.gate.open()
 			}
-			eventually(t, "the end of the attempt", func() bool {
+			testkit.Eventually(t, "the end of the attempt", func() bool {
 				_, metrics := r.do(request(t, r.url+roleapi.PathMetrics))
 				return r.log.has("build failed") || strings.Contains(metrics, "paddock_build_seconds_count{outcome=\"st")
 			})

@@ -21,7 +21,6 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/lease"
@@ -34,25 +33,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 const (
 	token   = "the-shared-token"
 	timeout = 60 * time.Second
 )
-
-// eventually polls until ok returns true, and fails the test on timeout.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(timeout)
-	for poll := backoff.New(5*time.Millisecond, 50*time.Millisecond); !ok(); {
-		select {
-		case <-deadline:
-			t.Fatalf("waited %s for: %s", timeout, what)
-		case <-time.After(poll.Next()):
-		}
-	}
-}
 
 // forEachDatabase runs test on SQLite and on MariaDB.
 func forEachDatabase(t *testing.T, test func(t *testing.T, db *store.Store)) {
@@ -221,7 +208,7 @@ func (m *fakeMaster) reportsOf(jobID string) []roleapi.JobReport {
 func (m *fakeMaster) outcome(jobID string) roleapi.JobReport {
 	m.t.Helper()
 	var last roleapi.JobReport
-	eventually(m.t, "outcome of "+jobID, func() bool {
+	testkit.Eventually(m.t, "outcome of "+jobID, func() bool {
 		for _, r := range m.reportsOf(jobID) {
 			if r.Status == client.StatusBuilt || r.Status == client.StatusFailed {
 				last = r
@@ -419,7 +406,7 @@ func (r *rig) jobOf(tenant, ref string, change ...func(*client.FromImageRequest)
 func (r *rig) update(fn func(ctx context.Context, tx *store.Tx) error) {
 	r.t.Helper()
 	ctx := context.WithoutCancel(r.t.Context())
-	eventually(r.t, "an update without a version conflict", func() bool {
+	testkit.Eventually(r.t, "an update without a version conflict", func() bool {
 		err := r.db.Update(ctx, func(tx *store.Tx) error { return fn(ctx, tx) })
 		if err != nil && !errors.Is(err, fault.VersionConflict) {
 			r.t.Fatal(err)

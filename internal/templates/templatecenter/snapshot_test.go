@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // A snapshot is built as a single-layer image with the configuration of the sandbox's original image. An
@@ -94,7 +95,7 @@ func TestASnapshotBecomesAnArtifact(t *testing.T) {
 			t.Errorf("unknown snapshot: %+v", out)
 		}
 		if work, _ := r.listFiles(); len(work) > 0 {
-			eventually(t, "nothing is left", func() bool { work, _ = r.listFiles(); return len(work) == 0 })
+			testkit.Eventually(t, "nothing is left", func() bool { work, _ = r.listFiles(); return len(work) == 0 })
 		}
 	})
 }

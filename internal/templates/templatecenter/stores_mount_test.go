@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // Absence from an empty mount point proves nothing, even if the volume is back a moment later.
@@ -21,7 +22,7 @@ func TestMountAfterALookupConfirmsNoLoss(t *testing.T) {
 	defer proceed()
 	result := make(chan error, 1)
 	go func() { result <- r.stat(built.ArtifactID) }()
-	eventually(t, "the lookup finds nothing", func() bool { return fail.Visits(failpoint) > 0 })
+	testkit.Eventually(t, "the lookup finds nothing", func() bool { return fail.Visits(failpoint) > 0 })
 	must(t, errors.Join(os.Rename(dir, filepath.Join(aside, "empty")), os.Rename(filepath.Join(aside, "volume"), dir)))
 	proceed()
 	wantFault(t, <-result, fault.StoreUnavailable)

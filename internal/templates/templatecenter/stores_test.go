@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // peer starts another center on the same database, with its store configuration adjusted by change.
@@ -52,7 +53,7 @@ func TestSeparateStoreCannotConfirmLoss(t *testing.T) {
 	r.stop()
 	again := r.job(image)
 	other.submit(again)
-	eventually(t, "the build is refused", func() bool { return r.jobRow(again.JobID).State == template.JobFailed })
+	testkit.Eventually(t, "the build is refused", func() bool { return r.jobRow(again.JobID).State == template.JobFailed })
 	if j := r.jobRow(again.JobID); j.ErrorCode != fault.BytesElsewhere.Name {
 		t.Errorf("%s: %s", j.ErrorCode, j.Error)
 	}
@@ -147,7 +148,7 @@ func TestSweepBackfillsStoreRecords(t *testing.T) {
 	wantFault(t, r.stat(lost.ArtifactID), fault.BytesElsewhere)
 	r.stop()
 	r.start()
-	eventually(t, "the sweep records the store", func() (recorded bool) {
+	testkit.Eventually(t, "the sweep records the store", func() (recorded bool) {
 		r.update(func(ctx context.Context, tx *store.Tx) error {
 			name, err := templatedb.StoreOf(ctx, tx, template.ArtifactID(seen.ArtifactID))
 			recorded = name != ""
@@ -160,9 +161,4 @@ func TestSweepBackfillsStoreRecords(t *testing.T) {
 	wantFault(t, r.stat(lost.ArtifactID), fault.BytesElsewhere)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // A builder that crashes during an upload leaves parts in S3. The sweep aborts such uploads after a day,
@@ -51,7 +52,7 @@ func TestSweepAbortsIncompleteUploads(t *testing.T) {
 		}
 		return ids
 	}
-	eventually(t, "the old upload is aborted", func() bool { return !slices.Contains(left(), old) })
+	testkit.Eventually(t, "the old upload is aborted", func() bool { return !slices.Contains(left(), old) })
 	if ids := left(); len(ids) != 2 || !slices.Contains(ids, young) || !slices.Contains(ids, another) {
 		t.Errorf("left %v, want %s and %s", ids, young, another)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // A store record without an artifact is removed once no build can still be using it.
@@ -27,7 +28,7 @@ func TestSweepPrunesStoreRecords(t *testing.T) {
 			return err
 		})
 		r.start()
-		eventually(t, "the old record is removed", func() bool { return r.recordedStore(old) == "" })
+		testkit.Eventually(t, "the old record is removed", func() bool { return r.recordedStore(old) == "" })
 		if r.recordedStore(fresh) == "" || r.recordedStore(built.ArtifactID) == "" {
 			t.Errorf("recorded stores: %q for a running build, %q for an existing artifact", r.recordedStore(fresh), r.recordedStore(built.ArtifactID))
 		}

@@ -27,6 +27,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 const mebibyte = 1 << 20
@@ -64,7 +65,7 @@ func TestTenantUploads(t *testing.T) {
 				test(r, t)
 				r.exec(t, `UPDATE template_upload SET used_us = 0, ref = NULL`)
 				succeed(t, r.center.SweepStore(t.Context()))
-				eventually(t, "an empty store", func() bool { return r.traces(t) == 0 })
+				testkit.Eventually(t, "an empty store", func() bool { return r.traces(t) == 0 })
 			})
 		}
 	})
@@ -151,7 +152,7 @@ func (r uploadRig) sharedByCenters(t *testing.T) {
 		}
 	}
 	succeed(t, r.center.SweepStore(ctx))
-	eventually(t, "three rows and three objects", func() bool { return r.traces(t) == 6 })
+	testkit.Eventually(t, "three rows and three objects", func() bool { return r.traces(t) == 6 })
 }
 
 // unread fails the test if it is read.
@@ -196,7 +197,7 @@ func (r uploadRig) interrupted(t *testing.T) {
 	if _, err := r.client.PutUpload(t.Context(), r.tenant, "name", body, 2*mebibyte); err == nil {
 		t.Fatal("half an upload was accepted")
 	}
-	eventually(t, "only the old row and object", func() bool { return r.traces(t) == 2 })
+	testkit.Eventually(t, "only the old row and object", func() bool { return r.traces(t) == 2 })
 	if got, err := r.center.ReadUpload(t.Context(), r.tenant, "name"); err != nil || got != "old" {
 		t.Errorf("the name has %q, %v", got, err)
 	}
@@ -209,7 +210,7 @@ func (r uploadRig) interrupted(t *testing.T) {
 	}
 	r.age(t, 5*time.Minute)
 	succeed(t, r.second.center.SweepStore(t.Context()))
-	eventually(t, "no trace", func() bool { return r.traces(t) == 0 })
+	testkit.Eventually(t, "no trace", func() bool { return r.traces(t) == 0 })
 }
 
 func (r uploadRig) eviction(t *testing.T) {
@@ -311,7 +312,7 @@ func (r uploadRig) uploadedImage(t *testing.T) {
 			succeed(t, r.put(t, source.DigestOf([]byte(data)), data))
 		}
 		id := r.jobOf(r.tenant, client.UploadRefPrefix+"app@"+source.DigestOf([]byte(manifest))).JobID
-		eventually(t, "the end of the build", func() bool {
+		testkit.Eventually(t, "the end of the build", func() bool {
 			succeed(t, r.db.View(t.Context(), func(tx *store.Tx) (err error) {
 				if j, err = templatedb.GetJob(t.Context(), tx, template.JobID(id)); err == nil && j.State == template.JobBuilt {
 					a, err = templatedb.GetArtifact(t.Context(), tx, j.ArtifactID)

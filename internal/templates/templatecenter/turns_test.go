@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestTenantsTakeTurns(t *testing.T) {
@@ -35,7 +36,7 @@ func TestTenantsTakeTurns(t *testing.T) {
 		}
 		r.start()
 		for _, id := range want {
-			eventually(t, "the end of "+id, func() bool { return r.jobRow(id).State == template.JobFailed })
+			testkit.Eventually(t, "the end of "+id, func() bool { return r.jobRow(id).State == template.JobFailed })
 		}
 		got := slices.SortedFunc(slices.Values(want), func(a, b string) int { return r.jobRow(a).ChangedAt.Compare(r.jobRow(b).ChangedAt) })
 		if !slices.Equal(got, want) {
@@ -50,7 +51,7 @@ func TestRestartsDoNotUseUpAttempts(t *testing.T) {
 		r.gate.block()
 		b := r.job(r.image("app", "1"))
 		for restart := range template.MaxBuilders + 1 {
-			eventually(t, "a builder pulls", func() bool {
+			testkit.Eventually(t, "a builder pulls", func() bool {
 				l, _ := r.leaseOf(b)
 				return int(l.Epoch) > restart && r.gate.waiting() > 0
 			})

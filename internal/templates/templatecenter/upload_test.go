@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 	"github.com/paddock-dev/paddock/internal/templates/templatecenter"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // toS3 switches a center's backend to s3, and keeps its directory setting.
@@ -347,7 +348,7 @@ func TestInterruptedUploadLeavesNothing(t *testing.T) {
 	if _, err := r.client.UploadArtifact(t.Context(), built.ArtifactID, io.MultiReader(bytes.NewReader(data[:len(data)/2]), failingReader{}), nil); err == nil {
 		t.Error("half an upload was accepted")
 	}
-	eventually(t, "nothing is left", func() bool { return len(names(t, r.deps.Config.TemplateCenter.WorkDir)) == 0 })
+	testkit.Eventually(t, "nothing is left", func() bool { return len(names(t, r.deps.Config.TemplateCenter.WorkDir)) == 0 })
 	if left := names(t, r.deps.Config.ArtifactStore.Dir); slices.Contains(left, built.ArtifactID+".ext4") {
 		t.Errorf("left: %v", left)
 	}

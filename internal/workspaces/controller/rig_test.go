@@ -17,7 +17,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/certs"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/id"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/storetest"
 	"github.com/paddock-dev/paddock/internal/tenant"
@@ -26,6 +25,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspaces/controlgrpc"
 	ws "github.com/paddock-dev/paddock/internal/workspaces/workspace"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // rig is the real cloud role with a scripted master and scripted Nodes, for what real ones do not
@@ -121,7 +121,7 @@ func (r *rig) startController(name, lease string) (c *Controller, stop func()) {
 
 func (r *rig) eventually(what string, ok func() bool) {
 	r.Helper()
-	runtimetest.Eventually(r, what, ok)
+	testkit.Eventually(r, what, ok)
 }
 
 func (r *rig) awaitState(c *Controller, want string) {

@@ -25,6 +25,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspaces/node/lfsfilter"
 	"github.com/paddock-dev/paddock/internal/workspaces/node/sudo"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -223,13 +224,7 @@ func (r *rig) crash() {
 
 func (r *rig) eventually(what string, holds func() bool) {
 	r.Helper()
-	for !holds() {
-		select {
-		case <-r.ctx.Done():
-			r.Fatalf("timed out waiting until %s", what)
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
+	testkit.Eventually(r, what, holds)
 }
 
 func (r *rig) read(path string) string {

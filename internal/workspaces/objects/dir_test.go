@@ -24,17 +24,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/workspaces/objects"
 	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const maxGranted = 2 << 20
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 func wantFault(t *testing.T, err error, code *fault.Code) {
 	t.Helper()

@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/deploy/render"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // kubernetes is a control plane on loopback. It has no controllers for workloads, so the chart starts no pod.
@@ -25,12 +26,7 @@ type kubernetes struct {
 	env       []string
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 func startKubernetes(t *testing.T) *kubernetes {
 	k, cert := &kubernetes{t: t, dir: t.TempDir()}, service.NewCertificate(t)

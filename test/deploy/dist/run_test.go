@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // system runs the tarball's programs with default settings and an empty data directory.
@@ -54,7 +54,7 @@ func (s system) start(command string, env ...string) int {
 // await repeats a script until it succeeds.
 func (s system) await(script string) {
 	s.t.Helper()
-	runtimetest.Eventually(s.t, script, func() bool { return s.run("{ "+script+"; } >/dev/null || echo no") == "" })
+	testkit.Eventually(s.t, script, func() bool { return s.run("{ "+script+"; } >/dev/null || echo no") == "" })
 }
 
 const hostIsHealthy = `[[ $(bin/paddock host list) = *healthy* ]]`
@@ -74,7 +74,7 @@ func (s system) expectSmall(command string, pid int) {
 	var megabytes int
 	defer func() { s.t.Logf("idle memory (resident) of paddock %s: %d MB", command, megabytes) }()
 	// A build's buffers are freed only after it has ended.
-	runtimetest.Eventually(s.t, "paddock "+command+" to need less than 100 MB", func() bool {
+	testkit.Eventually(s.t, "paddock "+command+" to need less than 100 MB", func() bool {
 		kib, err := strconv.Atoi(s.run(fmt.Sprintf(`awk '$1 == "VmRSS:" {print $2}' /proc/%d/status`, pid)))
 		megabytes = kib << 10 / 1e6
 		return err == nil && megabytes < 100

@@ -14,6 +14,7 @@ import (
 
 	"github.com/paddock-dev/paddock/test/dockerengine"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 const (
@@ -28,12 +29,7 @@ type engine struct {
 	*dockerengine.Engine
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // outside runs a script on the test's machine, and returns its standard output.
 func outside(t *testing.T, script string, env ...string) string {

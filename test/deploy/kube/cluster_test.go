@@ -19,6 +19,7 @@ import (
 
 	"github.com/paddock-dev/paddock/test/deploy/render"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 const (
@@ -228,12 +229,7 @@ func (c *cluster) describe() {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 func contains(t *testing.T, text string, parts ...string) {
 	t.Helper()

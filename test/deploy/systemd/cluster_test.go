@@ -13,8 +13,8 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/test/deploy/render"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // neighbor is the other machine of a cluster: the tarball's programs, run beside the emulated one.
@@ -93,7 +93,7 @@ func (m *vm) secondMachine(t *testing.T) {
 		n.start(t, "up", "PADDOCK_TLS_CA_FILE="+ca+"/ca.crt", "PADDOCK_TLS_CA_KEY_FILE="+ca+"/ca.key",
 			"PADDOCK_MASTER_LISTEN=0.0.0.0:8089", "CUBE_MASTER_ADDR=https://"+outerIP+":8089", "PADDOCK_JOIN_TOKEN="+secrets["join_token"],
 			"PADDOCK_INSECURE_REGISTRIES="+outerIP+":5000")
-		runtimetest.Eventually(t, "the neighbor is healthy", func() bool { return strings.Contains(n.run(t, "host list || true"), "healthy") })
+		testkit.Eventually(t, "the neighbor is healthy", func() bool { return strings.Contains(n.run(t, "host list || true"), "healthy") })
 		works := func(host string) {
 			t.Helper()
 			n.run(t, "tpl create-from-image --alias "+host+" --node "+host+" --image "+strings.Replace(m.image, "127.0.0.1", outerIP, 1))

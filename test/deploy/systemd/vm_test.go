@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // The machine has one link, to the test's own network namespace.
@@ -235,9 +236,4 @@ func outside(t *testing.T, script string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must

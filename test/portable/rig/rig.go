@@ -22,6 +22,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 const (
@@ -143,16 +144,7 @@ func (c *Cluster) Check(err error) {
 // Eventually polls until try succeeds, and ends the test after Patience.
 func (c *Cluster) Eventually(what string, try func() error) {
 	c.tb.Helper()
-	delays := backoff.New(20*time.Millisecond, 250*time.Millisecond)
-	for deadline := time.Now().Add(Patience); ; time.Sleep(delays.Next()) {
-		err := try()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			c.tb.Fatalf("timed out waiting for %s: %v", what, err)
-		}
-	}
+	testkit.EventuallySucceeds(c.tb, what, try)
 }
 
 // Try runs `paddock` with the arguments.

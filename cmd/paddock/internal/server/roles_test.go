@@ -20,8 +20,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // stallingProxy proxies a registry, and withholds the second half of each blob over
@@ -93,7 +93,7 @@ func TestRolesOfOneProcessShareProgress(t *testing.T) {
 	api := client.New("http://"+cfg.Master.Listen, "key")
 	job, err := api.CreateTemplateFromImage(t.Context(), client.FromImageRequest{SourceImageRef: image})
 	clitest.Must(t, err)
-	runtimetest.Eventually(t, "half of the pull is shown", func() bool {
+	testkit.Eventually(t, "half of the pull is shown", func() bool {
 		j, err := api.GetJob(t.Context(), job.JobID)
 		clitest.Must(t, err)
 		return j.PullDoneBytes > 0 && j.PullDoneBytes < j.PullTotalBytes

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func group(t *testing.T, id string, l cgroup.Limits) *cgroup.Group {
@@ -41,21 +41,12 @@ func background(t *testing.T, g *cgroup.Group, script string) *exec.Cmd {
 	return c
 }
 
-func await(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for ctx := testContext(t); !ok(); <-time.After(20 * time.Millisecond) {
-		if ctx.Err() != nil {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}
-
 func TestCPUIsThrottledAndCounted(t *testing.T) {
 	g := group(t, "busy", cgroup.Limits{})
 	check(t, g.SetCPUWeight(50))
 	background(t, g, "echo; while :; do :; done")
 	check(t, g.LimitCPU(20))
-	await(t, "the group is throttled, and its time counted", func() bool {
+	testkit.Eventually(t, "the group is throttled, and its time counted", func() bool {
 		_, periods, ok := strings.Cut(value(t, "busy", "cpu/cpu.stat", "cpu.stat"), "nr_throttled ")
 		return ok && periods[0] != '0' && g.Usage().CPUMicros > 0
 	})

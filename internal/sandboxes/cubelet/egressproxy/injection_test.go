@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/platform/certs"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestOnlyDomainsWithARuleAreDecrypted(t *testing.T) {
@@ -139,7 +140,7 @@ func TestAnAbandonedHandshakeIsNotCalledARejection(t *testing.T) {
 	if tls.Client(c, config).Handshake() == nil {
 		t.Fatal("the handshake succeeded")
 	}
-	eventually(t, "the hint", func() bool { return w.logged("api.test", errUnused.reason).Connections == 1 })
+	testkit.Eventually(t, "the hint", func() bool { return w.logged("api.test", errUnused.reason).Connections == 1 })
 }
 
 func TestAProgramWithItsOwnRootsIsExplainedInTheLog(t *testing.T) {
@@ -148,12 +149,12 @@ func TestAProgramWithItsOwnRootsIsExplainedInTheLog(t *testing.T) {
 	if tls.Client(c, &tls.Config{ServerName: "api.test", RootCAs: w.public.pool}).Handshake() == nil {
 		t.Fatal("the handshake succeeded")
 	}
-	eventually(t, "the entry", func() bool { return w.logged("api.test", errDistrust.reason).Connections == 1 })
+	testkit.Eventually(t, "the entry", func() bool { return w.logged("api.test", errDistrust.reason).Connections == 1 })
 	check(t, func() error { // as programs do that check the certificate afterwards
 		b := w.sandbox(usualPolicy())
 		c := tls.Client(b.connect("api.test:443"), b.tls("api.test"))
 		defer c.Close()
 		return c.Handshake()
 	}())
-	eventually(t, "the hint", func() bool { return w.logged("api.test", errUnused.reason).Connections == 1 })
+	testkit.Eventually(t, "the hint", func() bool { return w.logged("api.test", errUnused.reason).Connections == 1 })
 }

@@ -14,6 +14,7 @@ import (
 	"testing/iotest"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestStalledConnectionsOfOneSandboxLeaveOthersAlone(t *testing.T) {
@@ -33,7 +34,7 @@ func TestStalledConnectionsOfOneSandboxLeaveOthersAlone(t *testing.T) {
 	for _, c := range stalled {
 		check(t, c.Close())
 	}
-	eventually(t, "a free connection", func() bool { return strings.HasSuffix(fetch(slow.http1, "GET https://api.test/"), token) })
+	testkit.Eventually(t, "a free connection", func() bool { return strings.HasSuffix(fetch(slow.http1, "GET https://api.test/"), token) })
 }
 
 func TestStalledRequestsOfOneSandboxLeaveOthersAlone(t *testing.T) {
@@ -57,7 +58,7 @@ func TestStalledRequestsOfOneSandboxLeaveOthersAlone(t *testing.T) {
 	}
 	other.want("GET https://api.test/", token)
 	check(t, last.Close())
-	eventually(t, "a free request", func() bool { return strings.HasSuffix(fetch(slow.http1, "GET https://api.test/"), token) })
+	testkit.Eventually(t, "a free request", func() bool { return strings.HasSuffix(fetch(slow.http1, "GET https://api.test/"), token) })
 }
 
 func TestMalformedAndOversizeTrafficReachesNoServer(t *testing.T) {

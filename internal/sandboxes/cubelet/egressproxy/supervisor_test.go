@@ -6,6 +6,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestBadOptionsAreRejectedWithoutQuotingThem(t *testing.T) {
@@ -57,7 +59,7 @@ func TestTrafficStopsWithTheProcessAndResumesWithItsSecrets(t *testing.T) {
 	b.set("rotated")
 	pid := w.PID()
 	check(t, syscall.Kill(pid, syscall.SIGKILL))
-	eventually(t, "the restart", func() bool { now := w.PID(); return now != pid && now != 0 })
+	testkit.Eventually(t, "the restart", func() bool { now := w.PID(); return now != pid && now != 0 })
 	if got := ping(); got != "closed" {
 		t.Errorf("the connection survived: %q", got)
 	}
@@ -94,7 +96,7 @@ func TestRotationAndDeletionReachOpenConnections(t *testing.T) {
 	}
 	b.set("")
 	b.want("GET https://api.test/", "403 Paddock's egress proxy: api.test: "+errSecret.reason)
-	eventually(t, "the end of the stream that the secret opened", func() bool { return injected() == "closed" })
+	testkit.Eventually(t, "the end of the stream that the secret opened", func() bool { return injected() == "closed" })
 	if passed() == "closed" {
 		t.Error("the deletion closed an unrelated connection")
 	}
@@ -127,5 +129,5 @@ func TestAStreamEndsWhenAnotherRuleTakesOverItsHeader(t *testing.T) {
 	b.Policy = usualPolicy()
 	b.Policy.Inject[0].Value = "${secrets.weaker}"
 	b.set("weaker")
-	eventually(t, "the end of the stream", func() bool { return ping() == "closed" })
+	testkit.Eventually(t, "the end of the stream", func() bool { return ping() == "closed" })
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -210,7 +211,7 @@ func TestInsideOneMachine(t *testing.T) {
 			t.Errorf("allocating 512 MiB with a limit of 384: %q", out)
 		}
 		// The kernel kills first and prints afterwards, on another port than the exit status.
-		runtimetest.Eventually(t, "the log names the cause", func() bool {
+		testkit.Eventually(t, "the log names the cause", func() bool {
 			log, err := os.ReadFile(s.Log)
 			check(t, err)
 			return regexp.MustCompile(`out of memory: Killed process \d+ \(probe\)`).Match(log)

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // The peer of the uplink stays at 1500, so larger frames are lost without ICMP.
@@ -20,7 +21,7 @@ func TestSmallUplinkMTU(t *testing.T) {
 	check(t, p.Open(t.Context()))
 	keepSpares(t, l, p, 1)
 	earlier := createNetwork(t, p, "earlier", network.Policy{Internet: true})
-	eventually(t, "a spare", func() bool { return p.Spares() == 1 })
+	testkit.Eventually(t, "a spare", func() bool { return p.Spares() == 1 })
 	up, err := netlink.LinkByName("up")
 	check(t, err)
 	check(t, netlink.LinkSetMTU(up, 1400))

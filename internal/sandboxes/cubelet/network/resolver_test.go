@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 const stub = "127.0.0.53" // the host's name server
@@ -255,7 +256,7 @@ func TestAddressesExpireAndConnectionsStay(t *testing.T) {
 		defer ns.Close()
 		r.Set("a.test", "@ 1 A "+public)
 		var near net.Conn
-		eventually(t, "a connection within the TTL", func() bool {
+		testkit.Eventually(t, "a connection within the TTL", func() bool {
 			r.resolves(n, "a.test", public)
 			return inside(ns, func() (err error) { near, err = net.Dial("tcp4", public+":7002"); return err }) == nil
 		})
@@ -264,7 +265,7 @@ func TestAddressesExpireAndConnectionsStay(t *testing.T) {
 		check(t, err)
 		defer far.Close()
 		r.p.Stop() // the kernel expires addresses without a cubelet
-		eventually(t, "the expiry", func() bool { return sourceSeenBy(t, n, public+":7000") == "" })
+		testkit.Eventually(t, "the expiry", func() bool { return sourceSeenBy(t, n, public+":7000") == "" })
 		r.reaches(n, other)
 		_, err = io.WriteString(near, "x")
 		check(t, err)
@@ -291,7 +292,7 @@ func TestDeniedNamesAreRefreshed(t *testing.T) {
 			t.Error("a query for a denied name left the host")
 		}
 		r.Set("b.test", "@ 0 A "+public)
-		eventually(t, "the address change", func() bool { return sourceSeenBy(t, n, other+":7000") != "" })
+		testkit.Eventually(t, "the address change", func() bool { return sourceSeenBy(t, n, other+":7000") != "" })
 		r.reaches(n, other)
 
 		// Neither a restart nor a failing name server unblocks it.
@@ -415,14 +416,14 @@ func TestQueryFloodDoesNotAffectOtherSandboxes(t *testing.T) {
 		for range 20 {
 			r.dial(n, "tcp", network.ResolverIP+":53")
 		}
-		eventually(t, "pending queries", func() bool { return len(slow.Queries()) >= 32 })
+		testkit.Eventually(t, "pending queries", func() bool { return len(slow.Queries()) >= 32 })
 		r.resolves(neighbor, "a.test", public)
 		// Both bounds grow with the time taken, so a slow machine cannot break them.
 		if received := len(slow.Queries()); received > 32*(1+int(time.Since(start)/(3*time.Second))) {
 			t.Errorf("%d queries are pending", received)
 		}
 		release()
-		eventually(t, "more than a burst", func() bool {
+		testkit.Eventually(t, "more than a burst", func() bool {
 			for range 50 {
 				check(t, c.WriteMsg(question("a.test")))
 			}
@@ -448,6 +449,6 @@ func TestTheLongestDenyListFitsTheKernel(t *testing.T) {
 			policy.DenyNames = append(policy.DenyNames, netpolicy.Domain(name))
 		}
 		r.sandbox("it", policy)
-		eventually(t, "4096 blocked addresses", func() bool { return strings.Count(rules(t), "203.1.") == 4096 })
+		testkit.Eventually(t, "4096 blocked addresses", func() bool { return strings.Count(rules(t), "203.1.") == 4096 })
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/google/nftables"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 func TestGuardRestoresRules(t *testing.T) {
@@ -35,7 +36,7 @@ func TestGuardRestoresRules(t *testing.T) {
 			t.Error("a loss was counted")
 		}
 		nft(t, "flush ruleset")
-		eventually(t, "the restore", counts(1, 1))
+		testkit.Eventually(t, "the restore", counts(1, 1))
 		r.reaches(stays, public)
 
 		// Without nft the rules stay lost.
@@ -44,13 +45,13 @@ func TestGuardRestoresRules(t *testing.T) {
 		var c nftables.Conn
 		c.FlushRuleset()
 		check(t, c.Flush())
-		eventually(t, "the failure", func() bool { return errors.Is(r.p.RulesError(), network.ErrRulesLost) })
+		testkit.Eventually(t, "the failure", func() bool { return errors.Is(r.p.RulesError(), network.ErrRulesLost) })
 		if err := r.p.Permit(t.Context(), nil); !errors.Is(err, network.ErrRulesLost) {
 			t.Errorf("Permit: %v", err)
 		}
 		check(t, r.p.Destroy(goes))
 		t.Setenv("PATH", path)
-		eventually(t, "the retry", counts(2, 2))
+		testkit.Eventually(t, "the retry", counts(2, 2))
 		check(t, r.p.RulesError())
 		r.reaches(stays, public)
 		if all := rules(t); strings.Contains(all, fmt.Sprintf("s%d", goes.Slot)) {
@@ -74,7 +75,7 @@ func TestFlushDuringAnotherChange(t *testing.T) {
 		nft(t, "flush ruleset")
 		result := make(chan error)
 		go func() { result <- r.p.Change(t.Context(), other, policy) }()
-		eventually(t, "the change to fail or wait", func() bool {
+		testkit.Eventually(t, "the change to fail or wait", func() bool {
 			select {
 			case err := <-result:
 				t.Fatalf("the change ended before the flush was known: %v", err)

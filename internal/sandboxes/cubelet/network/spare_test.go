@@ -8,22 +8,13 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); <-time.After(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
 
 // keepSpares runs KeepSpares in the host namespace until stop is called.
 func keepSpares(t *testing.T, l topology, p *network.Pool, size int) (stop func()) {
@@ -49,7 +40,7 @@ func TestSparesAreUsedRefilledAndRemoved(t *testing.T) {
 	p := pool(t, "f0c1", "10.228.11.0/24")
 	check(t, p.Open(t.Context()))
 	stop := keepSpares(t, l, p, 3)
-	eventually(t, "three spares", func() bool { return p.Spares() == 3 })
+	testkit.Eventually(t, "three spares", func() bool { return p.Spares() == 3 })
 	n, err := p.Reserve("it")
 	check(t, err)
 	before, err := netns.GetFromPath(n.Path()) // a spare exists before Create
@@ -66,7 +57,7 @@ func TestSparesAreUsedRefilledAndRemoved(t *testing.T) {
 	if got := sourceSeenBy(t, n, public+":7000"); got != uplink {
 		t.Errorf("seen as %q", got)
 	}
-	eventually(t, "the refill", func() bool { return p.Spares() == 3 })
+	testkit.Eventually(t, "the refill", func() bool { return p.Spares() == 3 })
 	if unused, err := network.Unused("f0c1"); err != nil || len(unused) != 2*3 || unused[n.Path()] {
 		t.Errorf("unused: %v, %v", unused, err)
 	}
@@ -91,7 +82,7 @@ func TestSparesCostNoAddressAndAreNeverReused(t *testing.T) {
 	seen := map[string]bool{}
 	for i := range 10 {
 		stop := keepSpares(t, l, p, 4)
-		eventually(t, "a spare's namespace", func() bool { return len(namespacesOf(t, "f0c2")) == 1 })
+		testkit.Eventually(t, "a spare's namespace", func() bool { return len(namespacesOf(t, "f0c2")) == 1 })
 		n := createNetwork(t, p, strconv.Itoa(i), network.Policy{})
 		ns, err := netns.GetFromPath(n.Path())
 		check(t, err)
@@ -110,7 +101,7 @@ func TestDamagedSpareIsRecreated(t *testing.T) {
 	p := pool(t, "f0c3", "10.228.13.0/24")
 	check(t, p.Open(t.Context()))
 	keepSpares(t, l, p, 1)
-	eventually(t, "a spare", func() bool { return p.Spares() == 1 })
+	testkit.Eventually(t, "a spare", func() bool { return p.Spares() == 1 })
 	n, err := p.Reserve("it")
 	check(t, err)
 	link, err := netlink.LinkByName(fmt.Sprint("pdf0c3-", n.Slot))
@@ -127,9 +118,9 @@ func TestSparesOfAnEarlierProcessAreSwept(t *testing.T) {
 	l := newTopology(t)
 	first := pool(t, "f0c4", "10.228.14.0/24")
 	keepSpares(t, l, first, 2)
-	eventually(t, "spares", func() bool { return first.Spares() == 2 })
+	testkit.Eventually(t, "spares", func() bool { return first.Spares() == 2 })
 	n := createNetwork(t, first, "it", network.Policy{})
-	eventually(t, "the refill", func() bool { return first.Spares() == 2 })
+	testkit.Eventually(t, "the refill", func() bool { return first.Spares() == 2 })
 	check(t, pool(t, "f0c4", "10.228.14.0/24").Sweep([]network.Network{n}))
 	if _, err := os.Stat(n.Path()); err != nil || len(namespacesOf(t, "f0c4")) != 1 {
 		t.Errorf("%v, %v, want the used one alone", namespacesOf(t, "f0c4"), err)

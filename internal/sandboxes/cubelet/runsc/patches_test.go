@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // The changes that scripts/runsc.sh makes for speed show in the runtime's debug log.
@@ -36,14 +37,14 @@ func TestSpeedPatches(t *testing.T) {
 	}
 
 	for _, command := range []string{"boot", "gofer"} {
-		runtimetest.Eventually(t, command+" has a filter", func() bool { return strings.Contains(read(command), "precompiled") })
+		testkit.Eventually(t, command+" has a filter", func() bool { return strings.Contains(read(command), "precompiled") })
 		if !strings.Contains(read(command), "Loaded precompiled seccomp") {
 			t.Errorf("%s compiled its seccomp filter", command)
 		}
 	}
 
 	monitor := regexp.MustCompile(`X nanosleep\(\w+ \{sec=0 nsec=20000\}, null\) = 0 \(0x0\) \((\S+)\)`)
-	runtimetest.Eventually(t, "the monitor thread sleeps", func() bool { return len(monitor.FindAllString(read("boot"), 5)) == 5 })
+	testkit.Eventually(t, "the monitor thread sleeps", func() bool { return len(monitor.FindAllString(read("boot"), 5)) == 5 })
 	for _, m := range monitor.FindAllStringSubmatch(read("boot"), -1) {
 		if d, err := time.ParseDuration(m[1]); err != nil || d < time.Millisecond/2 {
 			t.Fatalf("the first process polls: %s", m[0])
@@ -54,7 +55,7 @@ func TestSpeedPatches(t *testing.T) {
 		return // only there are system calls patched
 	}
 	const patch = "Apply the binary patch"
-	runtimetest.Eventually(t, "a call site is patched", func() bool { return strings.Contains(read("boot"), patch) })
+	testkit.Eventually(t, "a call site is patched", func() bool { return strings.Contains(read("boot"), patch) })
 	before, _, _ := strings.Cut(read("boot"), patch)
 	if n := strings.Count(before, " E "); n < 200 {
 		t.Errorf("a call site was patched after only %d system calls", n)

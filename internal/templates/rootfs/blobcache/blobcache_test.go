@@ -12,11 +12,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs/blobcache"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // layer is test data with its digest.
@@ -221,25 +221,11 @@ func TestConcurrentCallersShareFetch(t *testing.T) {
 		})
 	}
 	<-started
-	eventually(t, func() bool { return c.Waiting(l.digest, l.size()) == callers })
+	testkit.Eventually(t, "the callers to wait for the download", func() bool { return c.Waiting(l.digest, l.size()) == callers })
 	close(proceed)
 	done.Wait()
 	if n.Load() != 1 || good.Load() != callers {
 		t.Errorf("%d fetches, %d successful reads", n.Load(), good.Load())
-	}
-}
-
-// eventually polls until the condition holds.
-func eventually(t *testing.T, cond func() bool) {
-	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for end := time.After(time.Minute); !cond(); {
-		select {
-		case <-end:
-			t.Fatal("timed out waiting for the condition")
-		case <-tick.C:
-		}
 	}
 }
 
@@ -276,7 +262,7 @@ func TestCallerCancels(t *testing.T) {
 
 	// The fetch continues if its first caller cancels while another waits.
 	two := getAsync(t.Context())
-	eventually(t, func() bool { return c.Waiting(l.digest, l.size()) == 2 })
+	testkit.Eventually(t, "the callers to wait for the download", func() bool { return c.Waiting(l.digest, l.size()) == 2 })
 	cancel(cause)
 	if a := <-one; !errors.Is(a.err, cause) {
 		t.Errorf("the canceled caller got %v", a.err)
@@ -369,7 +355,7 @@ func TestWaiterRetriesFailedFetch(t *testing.T) {
 		}
 		second <- err
 	}()
-	eventually(t, func() bool { return c.Waiting(l.digest, l.size()) == 2 })
+	testkit.Eventually(t, "the callers to wait for the download", func() bool { return c.Waiting(l.digest, l.size()) == 2 })
 	close(proceed)
 	if err := <-first; !errors.Is(err, fault.ImageDenied) {
 		t.Errorf("the unauthorized caller got %v", err)

@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs/blobcache"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -223,7 +224,7 @@ func TestPartialRenamedBeforeLock(t *testing.T) {
 		}
 		second <- err
 	}()
-	eventually(t, func() bool { return fail.Visits("blobcache.opened") == 1 })
+	testkit.Eventually(t, "the blob to be opened", func() bool { return fail.Visits("blobcache.opened") == 1 })
 	close(proceed)
 	if err := (<-first).Close(); err != nil {
 		t.Error(err)

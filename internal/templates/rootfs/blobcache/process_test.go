@@ -18,6 +18,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs/blobcache"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // If BLOBCACHE_TASK is set, the test binary acts as a helper process.
@@ -193,7 +194,7 @@ func TestAnotherProcessFetches(t *testing.T) {
 				}
 				got <- err
 			}()
-			eventually(t, func() bool { return cache.Waiting(a.digest, a.size()) == 1 })
+			testkit.Eventually(t, "the callers to wait for the download", func() bool { return cache.Waiting(a.digest, a.size()) == 1 })
 			if c.kill {
 				_ = o.kill() // the error only reports the signal
 			} else {
@@ -223,7 +224,7 @@ func TestCancelWhileAnotherProcessFetches(t *testing.T) {
 		_, err := c.Get(ctx, a.digest, a.size(), mustNotFetch(t))
 		got <- err
 	}()
-	eventually(t, func() bool { return c.Waiting(a.digest, a.size()) == 1 })
+	testkit.Eventually(t, "the callers to wait for the download", func() bool { return c.Waiting(a.digest, a.size()) == 1 })
 	cancel()
 	if err := <-got; !errors.Is(err, context.Canceled) {
 		t.Errorf("the canceled caller got %v", err)

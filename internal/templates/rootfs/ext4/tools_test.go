@@ -16,6 +16,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs/ext4"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -150,12 +151,7 @@ func addAll(t testing.TB, w *ext4.Writer, items []item, datas []ext4.Data) {
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // run runs a program and returns what it printed.
 func run(t testing.TB, name string, args ...string) (string, error) {

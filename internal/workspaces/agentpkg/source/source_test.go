@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -17,14 +16,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/textfile/textfiletest"
 	"github.com/paddock-dev/paddock/internal/workspaces/agentpkg"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
-func must(t *testing.T, errs ...error) {
-	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 func wantError(t *testing.T, err error, code *fault.Code, text string) {
 	t.Helper()

@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // executionID is the only pending execution of a rig.
@@ -180,9 +181,4 @@ func unreached(t *testing.T) http.HandlerFunc {
 	return func(_ http.ResponseWriter, r *http.Request) { t.Errorf("unexpected request %s %s", r.Method, r.URL) }
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must

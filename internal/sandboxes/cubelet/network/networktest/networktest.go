@@ -14,6 +14,7 @@ import (
 	"github.com/miekg/dns"
 	"github.com/vishvananda/netlink"
 
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -43,12 +44,7 @@ func Isolated(t *testing.T) bool {
 	return false
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // NameServer is a DNS server for UDP and TCP that serves configured records and records its queries.
 type NameServer struct {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // attack runs the probe in a new sandbox, which may die of it, and checks that a neighboring sandbox stays
@@ -111,7 +112,7 @@ func outputFlood(t *testing.T, h Harness) {
 	neighbor, _ := h.start(t, Options{})
 	s, _ := h.start(t, Options{})
 	h.attackIn(t, s, neighbor, "flood", "/proc/1/fd/1", "64")
-	Eventually(t, "all 64 MiB reach the log", func() bool {
+	testkit.Eventually(t, "all 64 MiB reach the log", func() bool {
 		log, err := os.Stat(s.Log)
 		must(t, err)
 		return log.Size() >= 64<<20

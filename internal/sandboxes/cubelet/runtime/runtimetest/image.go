@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/test/testkit"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -99,27 +100,10 @@ func run(tb testing.TB, env []string, name string, args ...string) {
 	}
 }
 
-func must(tb testing.TB, err error) {
-	tb.Helper()
-	if err != nil {
-		tb.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // StepTimeout bounds one step of a test. A test that runs alone in an emulated machine raises it.
 var StepTimeout = 2 * time.Minute
-
-// Eventually polls until ok returns true, and fails the test after StepTimeout.
-func Eventually(tb testing.TB, what string, ok func() bool) {
-	tb.Helper()
-	for start := time.Now(); !ok(); {
-		waited := time.Since(start)
-		if waited > StepTimeout {
-			tb.Fatalf("timed out after %v waiting for: %s", StepTimeout, what)
-		}
-		<-time.After(min(10*time.Millisecond+waited/10, 250*time.Millisecond)) // polling competes with what it waits for
-	}
-}
 
 // Runsc returns the gVisor runtime to test with: PADDOCK_RUNSC, else bin/runsc
 // of this module.

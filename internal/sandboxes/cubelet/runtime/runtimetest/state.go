@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // counting runs a first program that increments an in-memory counter.
@@ -31,7 +32,7 @@ func (h Harness) readCount(t *testing.T, id string) int {
 
 func (h Harness) waitCountAbove(t *testing.T, id string, n int) {
 	t.Helper()
-	Eventually(t, "the count exceeds "+strconv.Itoa(n), func() bool { return h.readCount(t, id) > n })
+	testkit.Eventually(t, "the count exceeds "+strconv.Itoa(n), func() bool { return h.readCount(t, id) > n })
 }
 
 func freeze(t *testing.T, h Harness, d runtime.Driver) {

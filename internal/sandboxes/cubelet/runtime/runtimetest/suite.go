@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
+	"github.com/paddock-dev/paddock/test/testkit"
 )
 
 // Harness is the environment in which the suite runs a driver.
@@ -214,7 +215,7 @@ func memoryIsBounded(t *testing.T, h Harness) {
 	}
 	// A runtime may kill the process or the whole sandbox, but Status must reflect which. A killed
 	// sandbox's kernel takes a moment to exit.
-	Eventually(t, "the runtime and the process table agree", func() bool {
+	testkit.Eventually(t, "the runtime and the process table agree", func() bool {
 		st, ok, err := h.Driver.Status(testContext(t), s.ID)
 		return err == nil && ok && st.Running == p.Alive()
 	})
@@ -337,7 +338,7 @@ func canceledStart(t *testing.T, h Harness) {
 		if st, ok, err := h.Driver.Status(testContext(t), s.ID); ok || err != nil {
 			t.Errorf("after %s: %+v, %v", after, st, err)
 		}
-		Eventually(t, "no process is left", func() bool { return h.Processes(t, s.ID) == 0 })
+		testkit.Eventually(t, "no process is left", func() bool { return h.Processes(t, s.ID) == 0 })
 	}
 }
 
