@@ -1,11 +1,7 @@
 # Each target installs the tools it needs, except test-short and test-status, which install nothing.
 SHELL := /bin/bash
-STAMP := -s -w -X main.version=$(shell VERSION="$(VERSION)" scripts/version.sh)
-GO_BUILD := . scripts/lib.sh && CGO_ENABLED=0 with_progress "go build" go build -trimpath
-# Only `make demo` on its own may leave out the runtime of earlier releases.
-BUILD_SETUP := $(if $(filter-out demo,$(MAKECMDGOALS)),run,demo)
 
-.PHONY: help setup build package install demo up test-short test test-all test-status test-ui test-real test-slice test-long test-package test-deploy test-debian13 check docs generate bench clean
+.PHONY: help setup build package install demo up test-short test test-integration test-all test-status test-ui test-real test-slice test-long test-package test-deploy test-debian13 check docs generate bench clean
 
 help: ## List the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  make \1\t\2/p' Makefile | expand -t 22
@@ -15,13 +11,7 @@ setup: ## Install packages, tools and the sandbox runtime
 	@scripts/setup.sh check
 
 build: ## Build paddock with its web console, the guest agent and the runtime into bin/ [CONSOLE=off]
-	@scripts/setup.sh $(BUILD_SETUP)
-	@scripts/console.sh build
-	@$(GO_BUILD) -ldflags "$(STAMP)" -o bin/paddock ./cmd/paddock
-	@$(GO_BUILD) -ldflags "$(STAMP)" -o bin/paddock-guest ./cmd/paddock-guest
-	@$(GO_BUILD) -ldflags "$(STAMP)" -o bin/paddock-vminit ./cmd/paddock-vminit
-	@$(GO_BUILD) -o bin/pushimage ./test/pushimage
-	@$(GO_BUILD) -ldflags "-s -w" -o bin/mockmodel ./test/mockmodel/cmd/mockmodel
+	@IMAGE="$(IMAGE)" VERSION="$(VERSION)" scripts/build.sh $(filter demo,$(MAKECMDGOALS))
 
 package: ## Build the .deb, .rpm, tarball, image and chart into dist/ [ARCH=arm64] [VERSION=X.Y.Z]
 	@scripts/setup.sh package
@@ -37,11 +27,15 @@ up: build ## Run all roles in one process until Ctrl-C
 	@bin/paddock up
 
 test-short: ## Run the tests that need no root and no services [PKG=./dir/...]
-	@CGO_ENABLED=0 go test -short -trimpath -vet=off -count=1 -toolexec "'$(CURDIR)/scripts/link-cache.sh'" $(or $(PKG),./...)
+	@. scripts/lib.sh && CGO_ENABLED=0 go test -short -vet=off -count=1 -toolexec "'$(CURDIR)/scripts/link-cache.sh'" $(or $(PKG),./...)
 
-test: build ## Run the unit and integration tests [PKG=./dir/...] [RACE=1]
+test: build ## Run the unit tests and a short end-to-end test, or every kind of test in PKG [PKG=./dir/...] [RACE=1]
+	@[ -z '$(PKG)$(RACE)' ] || scripts/setup.sh test
+	@scripts/test.sh $(or $(PKG),quick)
+
+test-integration: build ## Run the tests that need databases, load balancers, SDKs or real agents [PKG=./dir/...] [RACE=1]
 	@scripts/setup.sh test
-	@scripts/test.sh $(PKG)
+	@scripts/test.sh $(or $(PKG),integration)
 
 test-all: ## Run every shard of tests that has not passed on this source tree [SHARD='name glob-*'] [TEST_SEED=n]
 	@set -f; scripts/shards.sh run $(SHARD)
@@ -51,7 +45,7 @@ test-status: ## List the shards, with the commit and seed of each one's last pas
 
 test-ui: build ## Test the web console in Chromium [SPEC=area]
 	@scripts/setup.sh ui
-	@$(GO_BUILD) -ldflags "-s -w" -o bin/mockforge ./test/mockforge/cmd/mockforge
+	@. scripts/lib.sh && CGO_ENABLED=0 go build -ldflags "-s -w" -o bin/mockforge ./test/mockforge/cmd/mockforge
 	@scripts/test-ui.sh $(SPEC)
 
 test-real: build ## Let the known agents fix published projects, and test Python harnesses, everyday tools, Gitea and llama.cpp [ONLY=node-codex] [ONLY=harnesses] [ONLY=everyday] [ONLY=forge] [ONLY=llama] [ONLY=recovery] [ONLY=cache]

@@ -1,6 +1,8 @@
 module github.com/paddock-dev/paddock
 
-go 1.26.3
+go 1.26.6
+
+toolchain go1.27.3
 
 require (
 	connectrpc.com/connect v1.21.1

@@ -4,9 +4,8 @@
 . "$ROOT/scripts/programs.sh"
 cd "$ROOT"
 PATH=$TOOLS/node_modules/.bin:$PATH
-# The flags of `make build`, so that the linters find its packages in the build cache.
-GOFLAGS="$(go env GOFLAGS) -trimpath"
-export CGO_ENABLED=0 GOFLAGS
+# As in `make build`, so that the linters find its packages in the build cache.
+export CGO_ENABLED=0
 
 formatted() {
 	local out
@@ -67,6 +66,7 @@ generated_client() (
 )
 
 quiet "format" formatted
+quiet "test targets" scripts/test-packages.sh check
 quiet "shards" scripts/shards.sh check
 quiet "Python" interpreter
 quiet "Python tests" python_tests

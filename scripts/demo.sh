@@ -11,8 +11,6 @@ model_key=${DEMO_MODEL_KEY:-}
 unset DEMO_MODEL_KEY
 [ -z "$model_key" ] || [[ ${DEMO_MODEL_URL:-} && ${DEMO_MODEL:-} ]] || die "DEMO_MODEL_KEY also needs DEMO_MODEL_URL and DEMO_MODEL"
 
-[ -e "$ROOT/bin/runsc" ] || export PADDOCK_RUNSC=${PADDOCK_RUNSC:-$TOOLS/demo/runsc}
-
 work=$(mktemp -d /tmp/paddock-demo-XXXXXX)
 data=$work/data
 label=demo=${work##*-}

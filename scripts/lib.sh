@@ -4,6 +4,22 @@ ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 TOOLS=$ROOT/.tools
 export PATH=$TOOLS/bin:$ROOT/bin:/usr/sbin:/sbin:$PATH
 
+# Paddock is built with the Go that go.mod names as its toolchain, so a flaw in the machine's Go does not
+# reach its programs. The go command downloads that version from the module proxy, and verifies it.
+GOTOOLCHAIN=$(sed -n 's/^toolchain //p' "$ROOT/go.mod")
+export GOTOOLCHAIN
+
+# machine_go COMMAND...: runs a command with the Go that is installed on this machine.
+machine_go() { GOTOOLCHAIN=local "$@"; }
+
+# Every go command that a script or a test starts gets the same flags, so that each package is compiled only once.
+# All programs are linked without debug information, so the compiler need not produce any.
+COMPILE_FLAGS='-trimpath -gcflags=all=-dwarf=false'
+if [[ ${GOFLAGS:-} != *"$COMPILE_FLAGS"* ]]; then
+	GOFLAGS="$(machine_go go -C / env GOFLAGS 2>/dev/null || true) $COMPILE_FLAGS" # setup reports a missing Go
+	export GOFLAGS
+fi
+
 say() { printf '==> %s\n' "$*"; }
 die() { printf 'error: %s\n' "$*" >&2; exit 1; }
 
@@ -35,6 +51,26 @@ quiet() {
 	fi
 	rm -f "$log"
 	say "$name ($((SECONDS - began)) s)"
+}
+
+# in_background COMMAND...: starts a step that runs beside the following ones, and sets $! to its process.
+# Call finish_background before the script ends. If the script fails first, it still waits for the step.
+background_steps=()
+in_background() {
+	{
+		trap - INT # background jobs ignore Ctrl-C by default
+		"$@"
+	} </dev/null &
+	background_steps+=($!)
+	trap wait EXIT
+}
+
+# finish_background waits for all of those steps, and fails if one of them has failed.
+finish_background() {
+	local step status=0
+	for step in "${background_steps[@]}"; do wait "$step" || status=$?; done
+	background_steps=()
+	return $status
 }
 
 # free_port: prints an unused loopback port.
@@ -69,17 +105,20 @@ runsc_stamp() {
 }
 
 # go_test ARGS...: runs tests without reusing results. `make check` runs vet.
-go_test() {
-	with_progress tests go test -trimpath -vet=off -count=1 -toolexec "'$ROOT/scripts/link-cache.sh'" -exec "'$ROOT/scripts/own-mounts.sh'" "$@"
+go_test() { with_progress tests bare_go_test "$@"; }
+
+# bare_go_test is go_test for callers that report the progress themselves.
+bare_go_test() {
+	go test -vet=off -count=1 -toolexec "'$ROOT/scripts/link-cache.sh'" -exec "'$ROOT/scripts/own-mounts.sh'" "$@"
 }
 
 # isolate_tests ARGS...: restarts the calling script in a network namespace that has
-# only loopback. `setup.sh test` has already downloaded everything the tests need.
+# only loopback. Setup has already downloaded everything the tests need.
 isolate_tests() {
 	if [ "${PADDOCK_TEST_SCRIPT_PID:-}" != $$ ]; then
 		PADDOCK_TEST_SCRIPT_PID=$$ exec unshare --net "$BASH" "$0" "$@"
 	fi
 	ip link set lo up
 	cd "$ROOT"
-	export PADDOCK_BIN=$ROOT/bin GOPROXY=off GOTOOLCHAIN=local
+	export PADDOCK_BIN=$ROOT/bin GOPROXY=off
 }

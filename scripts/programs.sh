@@ -11,6 +11,18 @@ has() {
 	done
 }
 
+# check_machine stops the script unless it runs as root, with a Go that go.mod accepts.
+# The machine's Go downloads and verifies the pinned toolchain, and older versions have flaws in how they verify downloads.
+check_machine() {
+	local needed have
+	needed=go$(sed -n 's/^go //p' "$ROOT/go.mod")
+	[ "$(id -u)" = 0 ] || die "run as root: this script installs packages, and sandboxes need mounts and namespaces"
+	has go || die "Go is missing: install $needed or newer from https://go.dev/dl"
+	have=$(machine_go go -C / env GOVERSION)
+	printf '%s\n' "$needed" "$have" | sort -CV ||
+		die "$have is too old, and has known security flaws: install $needed or newer from https://go.dev/dl"
+}
+
 # install_missing PROGRAM=PACKAGE...
 install_missing() {
 	local pair missing=()
@@ -55,6 +67,42 @@ provide_programs() {
 	fi
 	provide_balancers
 	provide_busybox
+}
+
+# provide_runtime [bundled]: builds gVisor into bin/runsc, once for each version of its sources.
+# With "bundled", the program also contains the old runtime. It then keeps that in later builds,
+# because a data directory may depend on it.
+provide_runtime() {
+	local runsc=$ROOT/bin/runsc pin variant=(unbundled)
+	pin=$(runsc_stamp "$ROOT")
+	if [[ -x $runsc && $(cat "$runsc.stamp" 2>/dev/null) = "$pin" ]]; then
+		[ "${1:-}" = bundled ] && ! has_old_runtime || return 0
+	fi
+	if [ "${1:-}" = bundled ] || has_old_runtime; then variant=(); fi
+	mkdir -p "$ROOT/bin"
+	quiet "gVisor" "$ROOT/scripts/runsc.sh" "${variant[@]}" "$runsc.new"
+	rm -f "$runsc.stamp" # it may be a link to another checkout's
+	mv -f "$runsc.new" "$runsc"
+	echo "$pin" >"$runsc.stamp"
+}
+
+has_old_runtime() { "$ROOT/bin/runsc" --version 2>/dev/null | grep '^bundled: .' >/dev/null; }
+
+# provide_runtime_of_data adds the old runtime to bin/runsc if the data directory has sandboxes or saved memory
+# that need it. It asks bin/paddock, which lists no runtimes on a machine where Paddock has never run.
+provide_runtime_of_data() {
+	local version listed
+	version=paddock-$(awk '$1 == "gvisor.dev/gvisor" { print $2 }' "$ROOT/tools/runsc/previous/go.mod")
+	listed=$("$ROOT/bin/paddock" runtime list 2>/dev/null) || return 0
+	[[ $listed =~ $version\ +missing ]] && ! has_old_runtime || return 0
+	say "the data directory has sandboxes or snapshots from 0.1.0 or 0.2.0, so their gVisor is built too"
+	provide_runtime bundled
+}
+
+# provide_console_modules only warns if Node or npm's registry is out of reach, because Paddock works without its web console.
+provide_console_modules() {
+	[ "${CONSOLE:-}" != off ] || return 0
+	(provide_node && "$ROOT/scripts/console.sh" modules) || say "the web console cannot be built; CONSOLE=off skips this step"
 }
 
 # Installing buildah would bring iptables and a DHCP service. Debian 13's buildah

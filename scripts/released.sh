@@ -7,6 +7,11 @@
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
+# is_current_gvisor TREE: succeeds if bin/runsc was built from the same revision and patches as that release's.
+is_current_gvisor() {
+	diff -r "$1/tools/runsc" "$ROOT/tools/runsc" >/dev/null 2>&1 && [ "$(runsc_stamp "$ROOT")" = "$(cat "$ROOT/bin/runsc.stamp" 2>/dev/null)" ]
+}
+
 # release VERSION COMMIT DIR PROGRAM...: builds the programs that DIR lacks.
 release() {
 	local name=$1 commit=$2 out=$3 tree=$work/$1 program
@@ -19,21 +24,22 @@ release() {
 			git -C "$ROOT" archive "$commit" | tar -x -C "$tree"
 		fi
 		if [ "$program" != runsc ]; then
-			# With the flags of make build, packages that have not changed come from the build cache.
-			quiet "$program of release $name" env -C "$tree" CGO_ENABLED=0 GOFLAGS=-mod=readonly \
-				go build -trimpath -ldflags "-s -w -X main.version=$name" -o bin/ "./cmd/$program"
-		elif [ "$(runsc_stamp "$tree")" = "$(cat "$ROOT/bin/runsc.stamp" 2>/dev/null)" ]; then
+			quiet "$program of release $name" env -C "$tree" CGO_ENABLED=0 GOFLAGS="$COMPILE_FLAGS -mod=readonly" \
+				go build -ldflags "-s -w -X main.version=$name" -o bin/ "./cmd/$program"
+		elif is_current_gvisor "$tree"; then
 			cp "$ROOT/bin/runsc" "$tree/bin/"
 		else
-			quiet "runsc of release $name" "$tree/scripts/runsc.sh" "$tree/bin/runsc"
+			machine_go quiet "runsc of release $name" "$tree/scripts/runsc.sh" "$tree/bin/runsc"
 		fi
 		mv -f "$tree/bin/$program" "$out/$program.new" # a move between file systems is not atomic
 		mv -f "$out/$program.new" "$out/$program"
 	done
 }
 
+# With the Go and the flags of `make build`, the packages that have not changed come from the build cache.
 release 0.5.0 a419365f6ee6df9718dcc946e76f41f402dd60bd "$TOOLS/released-a419365f" paddock paddock-guest paddock-vminit runsc
 if [ "${1:-}" = all ]; then
+	export GOTOOLCHAIN=local # as these releases were built, which also tests data that an older standard library wrote
 	release 0.4.0 42bf08af671978a0ab354f11ec604ebda11c56d9 "$TOOLS/released-42bf08af" paddock paddock-guest paddock-vminit runsc
 	release 0.3.0 a708f9d6c754b15d7f0044ecd3642ccceaaae218 "$TOOLS/released-a708f9d6" paddock paddock-guest paddock-vminit runsc
 	release 0.2.0 0c01bd3c51ab4b4b25bfd84f64df3f37a89298f0 "$TOOLS/released-0c01bd3c" paddock paddock-guest runsc

@@ -2,9 +2,7 @@
 # Checks the patches of gVisor: see docs/gvisor.md.
 #   runsc-checks.sh structs         fails if a patch changes a saved struct
 #   runsc-checks.sh upstream [REV]  applies the patches to upstream's newest revision, or to REV, and builds that
-
-# Like demo-runsc.sh, this takes the functions of runsc.sh, and leaves its stamp alone.
-eval "$(sed '/^case /,$d' "$(dirname "$0")/runsc.sh")"
+. "$(dirname "$0")/runsc.sh"
 
 check_saved_structs() {
 	local changed

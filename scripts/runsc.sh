@@ -1,16 +1,18 @@
 #!/usr/bin/env bash
 # Builds and edits the pinned gVisor with the patches of tools/runsc/patches: see docs/gvisor.md.
-#   runsc.sh /PATH       builds runsc into that file; SPEEDUPS=off leaves out the speed patches
-#   runsc.sh open DIR    creates a Git repository with upstream's tree and one commit for each patch
-#   runsc.sh export DIR  replaces the patches by that repository's commits
-. "$(dirname "$0")/lib.sh"
+#   runsc.sh /PATH            builds runsc into that file; SPEEDUPS=off leaves out the speed patches
+#   runsc.sh unbundled /PATH  does the same without the old runtime, which only the memory of 0.1.0 and 0.2.0 needs
+#   runsc.sh open DIR         creates a Git repository with upstream's tree and one commit for each patch
+#   runsc.sh export DIR       replaces the patches by that repository's commits
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 module=gvisor.dev/gvisor
 pin=$ROOT/tools/runsc
 patches=$pin/patches
-export CGO_ENABLED=0 GOFLAGS=-mod=readonly
+export CGO_ENABLED=0 GOFLAGS="$COMPILE_FLAGS -mod=readonly"
 # The user's settings must not change a patch.
 export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1
 unset GIT_DIR GIT_WORK_TREE GIT_INDEX_FILE
+bundled= # the version of the old runtime, once it is built
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -94,16 +96,23 @@ build_previous() {
 	bundled=paddock-$(pinned Version)
 }
 
-build() {
-	build_previous
+# build_current FILE: embeds the old runtime if build_previous has run.
+build_current() {
 	gvisor_go patched_module "$work/current"
+	touch "$work/bundled.gz"
 	mv "$work/bundled.gz" gvisor/runsc/
 	gvisor_go compile "$1" "-X $module/runsc/cli.bundledVersion=$bundled -X $module/runsc/cli.packageVersion=${PACKAGE_VERSION:-}"
 }
 
-case $#:${1:-} in
-2:open) gvisor_go open_tree "$2" ;;
-2:export) export_tree "$2" ;;
-1:/*) build "$1" ;;
-*) die "usage: runsc.sh /PATH | open DIR | export DIR" ;;
+[ "${BASH_SOURCE[0]}" = "$0" ] || return 0 # runsc-checks.sh sources this file for its functions
+
+case $#:${1:-}:${2:-} in
+2:open:*) gvisor_go open_tree "$2" ;;
+2:export:*) export_tree "$2" ;;
+2:unbundled:/*) build_current "$2" ;;
+1:/*)
+	machine_go build_previous
+	build_current "$1"
+	;;
+*) die "usage: runsc.sh [unbundled] /PATH | open DIR | export DIR" ;;
 esac

@@ -4,9 +4,10 @@
 # Everything that the tests need is downloaded here, because they have no network.
 # It can be run again at any time; when all is there it takes a moment.
 # usage: setup.sh LEVEL [--dry-run]; the flag only checks the level's name
-#   run, test, bench, check, docs: for `make build` and the targets with those names
-#   demo: run, but with a gVisor for the demo alone unless bin/runsc exists
-#   release: the newest release; releases: all of them; mysql: MySQL 8; builds: the image with build tools
+#   run: what `make build` provides, which is enough for `make demo`, `make up` and `make test`
+#   test: for `make test-integration`; bench, check, docs: for the targets with those names
+#   old-runtime: adds the gVisor of 0.1.0 and 0.2.0 to bin/runsc
+#   release: the newest release; releases: all of them, and old-runtime; mysql: MySQL 8; builds: the image with build tools
 #   kernels: the packages of the code interpreter with R and Java
 #   compilers: the packages of `base --with build`, and sources for it to compile
 #   python: Python 3.10, with wheels of what sdk/python needs
@@ -24,17 +25,13 @@
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
-levels='run|demo|microvm|ui|real|team|harnesses|everyday|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|python|bench|check|docs|chart|kubernetes|package|docker|arm64|deploy'
+levels='run|old-runtime|microvm|ui|real|team|harnesses|everyday|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|python|bench|check|docs|chart|kubernetes|package|docker|arm64|deploy'
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
-runsc=$ROOT/bin/runsc build_runsc=runsc.sh
 case $level in
-demo)
-	programs=run level=run
-	[ -e "$runsc" ] || runsc=$TOOLS/demo/runsc build_runsc=demo-runsc.sh
-	;;
+old-runtime) provide_runtime bundled; exit ;;
 release) exec "$ROOT/scripts/released.sh" ;;
-releases) exec "$ROOT/scripts/released.sh" all ;;
+releases) provide_runtime bundled; exec "$ROOT/scripts/released.sh" all ;;
 mysql) from_conda mysql mysql-server=8.4.2 mysql-client=8.4.2; exit ;;
 builds) quiet "image with build tools" "$ROOT/scripts/tools-image.sh"; exit ;;
 kernels) provide_pip; quiet "kernels for R and Java" "$ROOT/scripts/debian-mirror.sh" kernels; exit ;;
@@ -128,30 +125,19 @@ deploy)
 	exit
 	;;
 esac
-GO_NEEDED=go$(sed -n 's/^go //p' "$(dirname "$0")/../tools/nfpm/go.mod") # gVisor has its own: see gvisor_go
 
-[ "$(id -u)" = 0 ] || die "run as root: this script installs packages, and sandboxes need mounts and namespaces"
-command -v go >/dev/null || die "Go is missing: install $GO_NEEDED or newer from https://go.dev/dl"
-have=$(GOTOOLCHAIN=local go env GOVERSION)
-[ "$(printf '%s\n' "$GO_NEEDED" "$have" | sort -V | head -n 1)" = "$GO_NEEDED" ] || die "$have is too old: install $GO_NEEDED or newer from https://go.dev/dl"
-
+check_machine
 provide_programs $programs
 [ "$level" = run ] || [ "$level" = package ] || provide_new_e2fsck
 
 # An image takes one core for up to a minute, so the images are built while the steps below run.
 images() {
-	trap - INT # background jobs ignore Ctrl-C by default
 	quiet "E2B image" "$ROOT/scripts/e2b-image.sh"
 	[ "$level" != bench ] || quiet "image with redis-server" "$ROOT/scripts/image.sh" redis-server
 	[ "$level" != bench ] || quiet "image with build tools" "$ROOT/scripts/tools-image.sh"
 	[ "$level" != test ] || quiet "base image" "$ROOT/scripts/image.sh"
 }
-images_job=
-if [ "$level" = test ] || [ "$level" = bench ]; then
-	images &
-	images_job=$!
-	trap wait EXIT
-fi
+[[ $level != test && $level != bench ]] || in_background images
 
 [ $programs = run ] || provide_microvm
 
@@ -161,7 +147,7 @@ tool() {
 	stamp=$(cat "$ROOT/$dir/go.mod" "$ROOT/$dir/go.sum" | sha256sum | cut -c1-16)-$(go env GOVERSION)
 	[ -x "$out" ] && [ "$(cat "$out.stamp" 2>/dev/null)" = "$stamp" ] && return
 	mkdir -p "$(dirname "$out")"
-	quiet "tool $(basename "$out")" env -C "$ROOT/$dir" CGO_ENABLED=0 GOFLAGS=-mod=readonly go build -trimpath -ldflags '-s -w' -o "$out" "$pkg"
+	quiet "tool $(basename "$out")" env -C "$ROOT/$dir" CGO_ENABLED=0 GOFLAGS="$COMPILE_FLAGS -mod=readonly" go build -ldflags '-s -w' -o "$out" "$pkg"
 	echo "$stamp" >"$out.stamp"
 }
 
@@ -177,11 +163,10 @@ stock_gvisor() {
 }
 
 [ $programs != test ] || provide_node
-# Paddock works without its web console, so only the checks stop if Node or npm's registry is out of reach.
-if [ "$level" = check ]; then
+if [ "$level" = check ]; then # the checks cannot do without the console
 	"$ROOT/scripts/console.sh" modules
-elif [ "${CONSOLE:-}" != off ]; then
-	(provide_node && "$ROOT/scripts/console.sh" modules) || say "the web console cannot be built; CONSOLE=off skips this step"
+else
+	provide_console_modules
 fi
 
 [[ $level != package && $level != check ]] || provide_release_tools
@@ -193,13 +178,7 @@ if [ "$level" = package ]; then # package.sh builds its own gVisor, with the ver
 	exit
 fi
 
-pin=$(runsc_stamp "$ROOT")
-if ! [ -x "$runsc" ] || [ "$(cat "$runsc.stamp" 2>/dev/null)" != "$pin" ]; then
-	rm -f "$runsc" "$runsc.stamp" # they may be links to another checkout's
-	say "building gVisor; with empty Go caches, gVisor and Paddock each take several minutes"
-	quiet "tool runsc" "$ROOT/scripts/$build_runsc" "$runsc"
-	echo "$pin" >"$runsc.stamp"
-fi
+provide_runtime
 [ "$level" = run ] || tool tools github.com/versity/versitygw/cmd/versitygw "$TOOLS/bin/versitygw"
 
 if [ "$level" = bench ]; then # the peers of bench/sandbox
@@ -241,4 +220,4 @@ if [ "$level" = check ]; then
 		quiet "tool buf" npm ci --prefix "$(realpath "$TOOLS")" --no-audit --no-fund
 	fi
 fi
-[ -z "$images_job" ] || wait "$images_job"
+finish_background

@@ -25,9 +25,9 @@ git -C "$root/paddock" reset -q --hard FETCH_HEAD
 cp /etc/{hosts,resolv.conf} "$root/etc/"
 [ ! -d /usr/local/share/ca-certificates ] || cp -r /usr/local/share/ca-certificates "$root/usr/local/share/"
 
-mapfile -t go_dirs < <(go env GOROOT GOCACHE GOMODCACHE)
+mapfile -t go_dirs < <(machine_go go env GOROOT GOCACHE GOMODCACHE)
 export PATH=${go_dirs[0]}/bin:/usr/sbin:/usr/bin:/sbin:/bin GOCACHE=${go_dirs[1]} GOMODCACHE=${go_dirs[2]} HOME=/root LANG=C.UTF-8
-unset MAKEFLAGS MAKELEVEL TMPDIR
+unset MAKEFLAGS MAKELEVEL TMPDIR GOTOOLCHAIN GOFLAGS
 mount --bind "$root" "$root"
 for dir in /proc /sys /dev "${go_dirs[@]}"; do
 	mkdir -p "$dir" "$root$dir"

@@ -1,7 +1,10 @@
 #!/usr/bin/env bash
-# Runs the unit and integration tests, which start their own servers. RACE=1 adds the race detector.
-# usage: test.sh [PACKAGE... [GO-TEST-FLAG...]]
+# Runs tests, which start their own servers. RACE=1 adds the race detector.
+#   test.sh quick                         runs the end-to-end test of test/smoke and the unit tests, for `make test`
+#   test.sh integration                   runs the packages that have integration tests, for `make test-integration`
+#   test.sh PACKAGE... [GO-TEST-FLAG...]  runs the unit and integration tests of these packages
 . "$(dirname "$0")/lib.sh"
+[ $# -gt 0 ] || die "usage: test.sh quick | integration | PACKAGE... [GO-TEST-FLAG...]"
 isolate_tests "$@"
 
 # The suite is CPU-bound, and much of its time would go to wake-ups and page faults, which
@@ -17,12 +20,20 @@ export NODE_COMPILE_CACHE=$ROOT/.cache/node
 
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
-status=0 reruns=
+status=0 reruns= runner=go_test
+
+# reporting GO-TEST-ARG...: prints each package when it finishes, whereas go test keeps to the order of its arguments.
+# It appends the time of each package and test to the file $times.
+reporting() {
+	local count
+	count=$(printf '%s\n' "$@" | grep -c '^\./')
+	bare_go_test -json "$@" | CGO_ENABLED=0 go run ./test/report -packages "$count" -times "$times"
+}
 
 # noting_failures VARIABLES GO-TEST-ARG...: a failure does not stop the script, and is reported by finish.
 noting_failures() {
 	local prefix="  $1${TEST_TIER:+TEST_TIER=$TEST_TIER }${TEST_MYSQL:+TEST_MYSQL=$TEST_MYSQL }TEST_SEED=${TEST_SEED:-1} scripts/test.sh"
-	go_test "${@:2}" | tee -i "$log" && return
+	$runner "${@:2}" | tee -i "$log" && return
 	status=1
 	reruns+=$'\n'$(awk -v prefix="$prefix" -f scripts/failed-tests.awk "$log")
 }
@@ -45,27 +56,44 @@ race_test() { CGO_ENABLED=1 noting_failures "RACE=1 " -timeout 1h -race "${unins
 # package runs than there are CPUs. More, or a higher priority for some, makes others miss deadlines.
 plain_test() { CGO_ENABLED=0 noting_failures "" -timeout 30m -p $(($(nproc) + 1)) "$@"; }
 
+# select_packages TIER [FIRST...]: puts a tier's packages into the array $packages, beginning with the given ones.
+select_packages() {
+	local listed
+	listed=$(scripts/test-packages.sh "$1")
+	mapfile -t packages < <(printf '%s\n' "${@:2}" "$listed" | grep -Fxf <(echo "$listed") | awk '!seen[$0]++')
+}
+
 run=plain_test
 [ "${RACE:-}" != 1 ] || run=race_test
-if [ $# -gt 0 ]; then
+if [[ $* != quick && $* != integration ]]; then
 	$run "$@"
 	finish
 fi
 
-# The upgrade tests need a build of an earlier release, so they are a shard of `make test-all`.
-listed=$(CGO_ENABLED=0 go list -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v '/test/compat/upgrade$')
-mapfile -t packages <<<"$listed"
+runner=reporting times=.cache/test-times/$1.txt
+mkdir -p "${times%/*}"
+: >"$times"
+if [ "$1" = quick ]; then
+	say "testing a template, a sandbox and an agent run from end to end"
+	$run ./test/smoke
+	select_packages unit
+	say "running the unit tests of ${#packages[@]} packages with TEST_SEED=${TEST_SEED:-1}"
+	$run -short "${packages[@]}"
+	[ $status != 0 ] || say "all tests passed in $SECONDS s; make test-integration runs the slower ones"
+	finish
+fi
+
 # The slowest packages start first, so that none of them runs alone at the end, and those that
-# mostly wait alternate with those that compute. go test ignores repeats.
-first=(./internal/{templates/templatecenter,master,store,workspaces/cloud,sandboxes/cubelet/runsc} ./test/e2e
-	./internal/sandboxes/{cubelet/oci,guest,cubelet,cubelet/images}
-	./test/{e2b,runs} ./cmd/paddock ./test/{builds,control,rootfs,portable/...,egress,tenants} ./internal/{workspaces/workspacehttp,templates/rootfs})
+# mostly wait alternate with those that compute.
+select_packages integration ./internal/{templates/templatecenter,master,store,workspaces/cloud,sandboxes/cubelet/runsc} ./test/e2e \
+	./internal/sandboxes/{cubelet/oci,guest,cubelet,cubelet/images} \
+	./test/{e2b,runs} ./cmd/paddock ./test/{builds,control,rootfs,portable,portable/rules,egress,tenants} ./internal/{workspaces/workspacehttp,templates/rootfs}
 say "testing ${#packages[@]} packages with TEST_SEED=${TEST_SEED:-1}, the slowest first"
-$run "${first[@]}" "${packages[@]}"
+$run "${packages[@]}"
 
 if [ $run = plain_test ]; then
 	# These are concurrent, and import little that must be compiled again.
 	say "testing a few packages with the race detector; make test-all SHARD='race-*' tests all"
-	race_test ./client ./internal/platform/{wake,lease,periodic,fail} ./internal/sandboxes/cubelet/diskbudget ./internal/workspaces/node/{journal,session}
+	times=/dev/null race_test ./client ./internal/platform/{wake,lease,periodic,fail} ./internal/sandboxes/cubelet/diskbudget ./internal/workspaces/node/{journal,session}
 fi
 finish

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs govulncheck on every shipped program, with its modules and the standard library.
 # usage: vulncheck.sh [--warn-toolchain]
-# With the flag, findings that only a newer Go on this machine can fix are printed but do not fail.
+# With the flag, findings that only a newer Go can fix are printed but do not fail.
 . "$(dirname "$0")/lib.sh"
 warn=${1:-}
 [[ -z $warn || $warn = --warn-toolchain ]] || die "usage: vulncheck.sh [--warn-toolchain]"
@@ -21,7 +21,7 @@ scan() {
 		[ $? = 3 ] || break # 3 means findings
 		if [ "$warn" ] && ! grep -qP '^ +Module: (?!stdlib)' <<<"$out"; then
 			say "warning: $2 imports vulnerable packages of $(go env GOVERSION):" "$(grep -oP '^Vulnerability #\d+: \K.*' <<<"$out" | xargs)"
-			say "build releases with $(grep -oP 'Fixed in: .*@\Kgo.*' <<<"$out" | sort -V | tail -n 1) or newer; tools/runsc/go.mod sets the Go of gVisor"
+			say "build releases with $(grep -oP 'Fixed in: .*@\Kgo.*' <<<"$out" | sort -V | tail -n 1) or newer; go.mod and tools/runsc/go.mod pin their Go, and the old runtime uses the machine's"
 			return
 		fi
 	done
@@ -32,5 +32,5 @@ scan() {
 status=0
 scan "$ROOT" ./cmd/... || status=1
 gvisor_go scan "$ROOT/tools/runsc" tool || status=1
-scan "$ROOT/tools/runsc/previous" gvisor.dev/gvisor/runsc || status=1
+machine_go scan "$ROOT/tools/runsc/previous" gvisor.dev/gvisor/runsc || status=1
 exit $status

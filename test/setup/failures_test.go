@@ -7,7 +7,6 @@ import (
 
 func TestFailedRunEndsWithCommandsThatRerunIt(t *testing.T) {
 	c := newCheckout(t, "")
-	write(t, c.path("go.mod"), "module github.com/paddock-dev/paddock\n")
 	const start = "import \"testing\"\nfunc TestGood(t *testing#T) {}\n"
 	c.addTests("p", "package p", start, `func TestA(t *testing#T) { t#Run("part", (*testing#T)#Fail) }`, "func TestB(t *testing#T) { t#Fail() }")
 	c.addTests("crash", "package crash", start, "func TestC(t *testing#T) { panic(1) }")

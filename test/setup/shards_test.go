@@ -3,6 +3,7 @@ package setup
 import (
 	"os"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -18,6 +19,7 @@ func newCheckout(t *testing.T, table string) checkout {
 	t.Parallel()
 	c := checkout{&system{t, t.TempDir()}}
 	must(t, os.CopyFS(c.path("scripts"), os.DirFS("../../scripts")))
+	write(t, c.path("go.mod"), "module github.com/paddock-dev/paddock\n\ngo 1.26.6\n\ntoolchain "+runtime.Version()+"\n")
 	write(t, c.path("test/shards.txt"), table+"\nrace 9 race test .\n")
 	write(t, c.path("p/p_test.go"), "package p\n")
 	write(t, c.path(".gitignore"), "/.*\n")
@@ -127,15 +129,4 @@ func TestShardCheckNamesEachProblem(t *testing.T) {
 	write(t, c.path("test/shards.txt"), "a 1 make - a\na 1 make - b\ntarget 1 make - typo\nlevel 1 race typo .\nempty 1 long test moved\nuntimed make - a\n")
 	c.runs("", false, "scripts/shards.sh check", "p:TestLong is in no shard", "p:FuzzNew is in no shard", "shard a is listed twice",
 		"shard target cannot start", "shard level cannot start", "shard empty selects no test", "shard untimed lacks its minutes")
-}
-
-func TestOnlyTheDemoLeavesOutTheOlderRuntime(t *testing.T) {
-	tier.Integration(t)
-	t.Parallel()
-	s := &system{t, t.TempDir()}
-	for goals, level := range map[string]string{"demo": "demo", "build": "run", "up": "run", "demo up": "run", "test": "run"} {
-		if out := s.must(`make -C "$ROOT" --dry-run ` + goals); !strings.Contains(out, "scripts/setup.sh "+level+"\n") {
-			t.Errorf("make %s does not set up the level %s:\n%s", goals, level, out)
-		}
-	}
 }

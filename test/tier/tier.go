@@ -1,10 +1,11 @@
 // Package tier lets a test declare which make target runs it.
 //
-//	make test-short  every test that declares nothing (go test -short)
-//	make test        also tests that call Integration (go test)
-//	make test-slice  tests that call Slice, Size or Sample (TEST_TIER=slice)
-//	make test-long   those, and tests that call Long (TEST_TIER=long)
+//	make test              every test that declares nothing (go test -short), and those of test/smoke
+//	make test-integration  tests that call Integration (go test)
+//	make test-slice        tests that call Slice, Size or Sample (TEST_TIER=slice)
+//	make test-long         those, and tests that call Long (TEST_TIER=long)
 //
+// scripts/test-packages.sh selects the packages of the first two targets.
 // scripts/find-tests.awk finds the last two groups in the source, and test/shards.txt divides
 // them into the shards of make test-all. Call Slice, Long, Size and Sample in the body of the Test
 // function: a call in a helper puts all tests of its package into the group.
@@ -37,7 +38,7 @@ var current = func() int {
 func Integration(tb testing.TB) {
 	tb.Helper()
 	if testing.Short() {
-		tb.Skip("integration test: run make test")
+		tb.Skip("integration test: run make test-integration")
 	}
 }
 
@@ -71,8 +72,8 @@ func Size(inTest, inSlice, inLong int) int {
 	return []int{normal: inTest, slice: inSlice, long: inLong}[current]
 }
 
-// Sample returns every fourth case in make test, starting at one that depends on the
-// seed, and all cases in make test-slice and make test-long.
+// Sample returns every fourth case in make test-integration, starting at one that depends
+// on the seed, and all cases in make test-slice and make test-long.
 func Sample[T any](tb testing.TB, cases []T) []T {
 	tb.Helper()
 	const step = 4

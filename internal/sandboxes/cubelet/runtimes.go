@@ -94,7 +94,38 @@ func Runtimes(cfg config.Config) ([]*Runtime, error) {
 			r.Snapshots = append(r.Snapshots, d.Name())
 		}
 	}
+	evicted, _, err := statestore.Evictions(dir)
+	if err != nil {
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "the record of evictions")
+	}
+	retired := runtimeStore(dir).Retired()
+	for _, saved := range evicted {
+		// The host does not know which evicted sandboxes still exist, so it lists only the version.
+		version := runsc.Needs(saved)
+		if !strings.HasPrefix(saved, host.MicroVMRuntimePrefix) && !slices.Contains(retired, version) {
+			of(version)
+		}
+	}
 	return slices.SortedFunc(maps.Values(all), func(a, b *Runtime) int { return cmp.Compare(a.Version, b.Version) }), nil
+}
+
+// requireOldRuntime refuses to start with a runsc that was built without the runtime of 0.1.0 and 0.2.0, if this
+// host has sandboxes or saved memory that need it. Only a build in a clone leaves that runtime out.
+func requireOldRuntime(cfg config.Config, d *runsc.Driver) error {
+	if !d.LacksFirstVersion() {
+		return nil
+	}
+	// If the host's state cannot be read, the start reports that later, or works around it.
+	all, _ := Runtimes(cfg)
+	if !slices.ContainsFunc(all, func(r *Runtime) bool { return r.Version == runsc.FirstVersion }) {
+		return nil
+	}
+	return &fault.Error{
+		Code: fault.ToolMissing,
+		Message: fmt.Sprintf("sandboxes or snapshots in %s need the gVisor of releases 0.1.0 and 0.2.0, and %s was built without it",
+			cfg.DataDir, cfg.Cubelet.Runsc),
+		Remedy: "in the clone, run `scripts/setup.sh old-runtime`, and then start Paddock again",
+	}
 }
 
 // InstallRuntime stores a version of runsc that a master sends.

@@ -150,17 +150,6 @@ func count(t *testing.T, s *store.Store, query string, args ...any) (n int64) {
 	return n
 }
 
-// await receives from ch, or fails t after the timeout.
-func await[T any](t *testing.T, what string, ch <-chan T) (v T) {
-	t.Helper()
-	select {
-	case v = <-ch:
-	case <-time.After(timeout):
-		t.Fatalf("timed out after %s: %s", timeout, what)
-	}
-	return v
-}
-
 // stillWaiting fails t if ch becomes ready within a short time. A slow machine can cause a false pass, but
 // never a false failure.
 func stillWaiting[T any](t *testing.T, what string, ch <-chan T) {

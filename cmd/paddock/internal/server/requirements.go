@@ -15,7 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
-// checkRunsc explains a missing gVisor, which `make demo` and `go build` do not put beside the program.
+// checkRunsc explains a missing gVisor, which `go build` does not put beside the program.
 func checkRunsc(c config.Cubelet) error {
 	if _, err := os.Stat(c.Runsc); errors.Is(err, os.ErrNotExist) && slices.Contains(c.Drivers, host.DriverRunsc) {
 		return &fault.Error{

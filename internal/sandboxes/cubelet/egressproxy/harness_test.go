@@ -347,12 +347,3 @@ func wantClosed(t *testing.T, r io.Reader) {
 		t.Fatal("the connection stayed open")
 	}
 }
-
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !done(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("timed out waiting for", what)
-		}
-	}
-}

@@ -21,6 +21,15 @@ func (d *Driver) Versions() []string {
 	return slices.Compact(versions)
 }
 
+// LacksFirstVersion reports whether the driver runs a build of Paddock's that cannot restore [FirstVersion],
+// although the operator has not retired that version.
+func (d *Driver) LacksFirstVersion() bool {
+	if !ownVersion.MatchString(d.build.Version) {
+		return false
+	}
+	return !slices.Contains(d.Versions(), FirstVersion) && !slices.Contains(d.store.Retired(), FirstVersion)
+}
+
 // CPUFeatures lists the features that gVisor records in a memory image and requires for its restore.
 // It is empty if runsc does not report them.
 func (d *Driver) CPUFeatures() []string {

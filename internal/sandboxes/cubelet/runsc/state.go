@@ -32,7 +32,7 @@ type state struct {
 	Status  string `json:"status"`
 	Sandbox struct {
 		PID      int    `json:"pid"`
-		Identity uint64 `json:"pidIdentity"` // firstVersion does not write it
+		Identity uint64 `json:"pidIdentity"` // FirstVersion does not write it
 	} `json:"sandbox"`
 	GoferPID int `json:"goferPid"`
 	Spec     struct {

@@ -33,8 +33,8 @@ import (
 const (
 	// versionAnnotation records the version that runs a sandbox.
 	versionAnnotation = "dev.paddock.runtime"
-	// firstVersion is that of images and sandboxes from releases that recorded none.
-	firstVersion = "paddock-v0.0.0-20260905035102-160fafc42237"
+	// FirstVersion is that of images and sandboxes from releases that recorded none.
+	FirstVersion = "paddock-v0.0.0-20260905035102-160fafc42237"
 )
 
 var ownVersion = lazyregexp.New(`^paddock-[\w.+-]{1,90}$`)
@@ -70,7 +70,7 @@ func Describe(binary string) Build {
 // Needs returns the version that restores a memory image with the recorded one.
 func Needs(recorded string) string {
 	if recorded == "" || recorded == "VERSION_MISSING" {
-		return firstVersion
+		return FirstVersion
 	}
 	return recorded
 }

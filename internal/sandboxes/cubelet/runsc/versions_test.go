@@ -8,9 +8,9 @@ import (
 
 func TestTheProgramOfASandboxWithoutAVersion(t *testing.T) {
 	dir := t.TempDir()
-	d := &Driver{root: dir, store: Store(dir), build: Build{Version: "paddock-new", bundled: firstVersion}, loaded: map[string]*os.File{firstVersion: os.Stdin}}
+	d := &Driver{root: dir, store: Store(dir), build: Build{Version: "paddock-new", bundled: FirstVersion}, loaded: map[string]*os.File{FirstVersion: os.Stdin}}
 	for state, want := range map[string]string{
-		`{"sandbox": {"pid": 7}}`:                   firstVersion,
+		`{"sandbox": {"pid": 7}}`:                   FirstVersion,
 		`{"sandbox": {"pid": 7, "pidIdentity": 9}}`: "paddock-new",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, stateOf("i1")), []byte(state), 0o600); err != nil {

@@ -1,0 +1,72 @@
+package setup
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+// withPrograms sources the functions of set-up in a checkout.
+const withPrograms = `. scripts/lib.sh; . scripts/programs.sh; `
+
+// fakeGVisorBuild stands in for scripts/runsc.sh, which takes minutes. It records each build in the file builds.
+const fakeGVisorBuild = `#!/bin/sh
+if [ "$1" = unbundled ]; then kind=unbundled old=; shift; else kind=bundled old=paddock-v0.0.0-20260905035102-160fafc42237; fi
+echo $kind >>builds
+printf '#!/bin/sh\necho runsc version paddock-new\necho "bundled: %s"\n' "$old" >"$1"
+chmod +x "$1"
+`
+
+func TestOldRuntimeIsBuiltOnlyForDataThatNeedsIt(t *testing.T) {
+	c := newCheckout(t, "")
+	must(t, os.CopyFS(c.path("tools/runsc/previous"), os.DirFS("../../tools/runsc/previous")))
+	write(t, c.path("scripts/runsc.sh"), fakeGVisorBuild)
+	write(t, c.path("bin/paddock"), "#!/bin/sh\nexec "+filepath.Clean(service.Tool("..", "bin", "paddock"))+` "$@"`+"\n")
+	build := func(want ...string) {
+		t.Helper()
+		c.expect(true, withPrograms+`export PADDOCK_DATA_DIR=$PWD/data PADDOCK_RUNSC=$PWD/bin/runsc; provide_runtime; provide_runtime_of_data`)
+		builds, err := os.ReadFile(c.path("builds"))
+		must(t, err)
+		if got := strings.Join(strings.Fields(string(builds)), " "); got != strings.Join(want, " ") {
+			t.Fatalf("gVisor was built as %q, want %q", got, want)
+		}
+	}
+
+	build("unbundled")
+	write(t, c.path("data/cubelet/snapshots/.keep"), "")
+	write(t, c.path("data/cubelet/sandboxes/.keep"), "")
+	write(t, c.path("data/cubelet/evictions"), "paddock-new\n")
+	build("unbundled")
+
+	write(t, c.path("data/cubelet/evictions"), "VERSION_MISSING\n") // the memory of 0.1.0
+	build("unbundled", "bundled")
+	build("unbundled", "bundled")
+
+	// The next version keeps the old runtime, although the build may not be told about that data directory.
+	must(t, os.RemoveAll(c.path("data")))
+	write(t, c.path("tools/runsc/new.patch"), "a change")
+	build("unbundled", "bundled", "bundled")
+}
+
+func TestGoWithKnownFlawsIsRefused(t *testing.T) {
+	c := newCheckout(t, "")
+	real, err := os.ReadFile("../../go.mod")
+	must(t, err)
+	write(t, c.path("go.mod"), string(real))
+	for version, accepted := range map[string]bool{"go1.25.13": false, "go1.26.5": false, "go1.26.6": true, "go1.26.10": true, "go1.27.3": true} {
+		write(t, c.path(".tools/bin/go"), "#!/bin/sh\necho "+version+"\n")
+		if out := c.expect(accepted, withPrograms+"check_machine"); !accepted && !strings.Contains(out, "install go1.26.6 or newer") {
+			t.Errorf("the refusal of %s does not name the version to install:\n%s", version, out)
+		}
+	}
+}
+
+func TestBackgroundStepsOverlapAndReportFailures(t *testing.T) {
+	c := newCheckout(t, "")
+	// Each step can end only while the other one runs.
+	c.expect(true, withPrograms+`mkfifo pipe; in_background cat pipe; echo overlapped >pipe; finish_background`, "^overlapped$")
+	c.expect(false, withPrograms+`in_background quiet download false; in_background true; finish_background`, "download failed")
+}
