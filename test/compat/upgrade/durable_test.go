@@ -91,15 +91,28 @@ func (in *installation) checkAdopted() {
 	}
 }
 
-// countFiles returns the number of files below dir that have part in their path.
-func countFiles(t *testing.T, dir, part string) (n int) {
+// listFiles returns the files below dir that have part in their path.
+func listFiles(t *testing.T, dir, part string) (files []fs.DirEntry) {
 	check(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() && strings.Contains(strings.TrimPrefix(path, dir), part) {
-			n++
+			files = append(files, d)
 		}
 		return ignore.NotExist(err)
 	}))
-	return n
+	return files
+}
+
+func countFiles(t *testing.T, dir, part string) int { return len(listFiles(t, dir, part)) }
+
+func sizeOfFiles(t *testing.T, dir, part string) (bytes int64) {
+	for _, file := range listFiles(t, dir, part) {
+		info, err := file.Info()
+		check(t, ignore.NotExist(err))
+		if err == nil {
+			bytes += info.Size()
+		}
+	}
+	return bytes
 }
 
 // startWithDurable starts the release, with a template in chunks below store and with durable state.

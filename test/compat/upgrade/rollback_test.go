@@ -39,6 +39,9 @@ func testRollback(t *testing.T, version string, database cluster.Database) {
 	checkReleased()
 	in.run("tpl", "create-from-image", "--image", image, "--alias", "sized", "--writable-layer-size", "33Mi", "--memory", "128Mi", "--max-memory", "256Mi")
 	copies, checkUnfinalized := addDurable(in, "copies"), addFormat4(in, hooks, "unfinalized")
+	if version != fourth { // After an upgrade from 0.4.0, names are refused until it is finalized.
+		checkUnfinalized = inOrder(checkUnfinalized, addNames(in))
+	}
 	if n := countFiles(t, in.path("data", "saved-state"), "/chunks/"); n > 0 {
 		t.Errorf("%d chunks are not in packs", n)
 	}
