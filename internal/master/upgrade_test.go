@@ -59,9 +59,12 @@ func TestFinalizeRefusesWhileAnEarlierReleaseRuns(t *testing.T) {
 		refusedFor("master or cloud runs 0.3.0", func() { sql(`DELETE FROM submission WHERE created_us < 1`) })
 
 		old := roleapi.NewHostClient(r.front.URL, hostToken)
-		refusedFor("cubelet old runs 0.3.0", func() {
-			_ = old.Register(ctx, roleapi.HostRegisterRequest{NodeID: "old", HostIP: "127.0.0.1", GRPCPort: 1, InstanceType: "cubebox", Version: "0.3.0"})
-		})
+		registration := roleapi.HostRegisterRequest{NodeID: "old", HostIP: "127.0.0.1", GRPCPort: 1, InstanceType: "cubebox", Version: "0.3.0"}
+		refused(t, old.Register(ctx, registration), fault.OlderVersionRunning)
+		refusedFor("cubelet old runs 0.3.0", func() { _ = old.Register(ctx, registration) })
+		registration.Version = "0.5.0"
+		must(t, old.Register(ctx, registration))
+		refusedFor("cubelet old runs 0.5.0", func() { _ = old.Register(ctx, registration) })
 		if own, err := r.api.Installation(ctx); err != nil || own.Finalized || own.Format != 3 {
 			t.Fatalf("after the refusals: %+v, %v", own, err)
 		}

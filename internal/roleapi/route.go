@@ -19,7 +19,8 @@ const (
 	PathRouteKnown  = "/cube/route/known"
 )
 
-// HeaderIdlePause marks the route lookups of a proxy that honors Route.IdlePause.
+// HeaderIdlePause marks the route lookups of a proxy that honors Route.IdlePause. A proxy of 0.3.0 or earlier
+// does not send it, and the master refuses its lookups.
 const HeaderIdlePause = "X-Paddock-Idle-Pause"
 
 // Route holds a sandbox's location and access rules.

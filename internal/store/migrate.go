@@ -70,13 +70,13 @@ func migrationsOf(dialect string) []migration {
 // migrate brings the schema up to date. Migrations are idempotent, because MySQL commits each statement
 // immediately. The schema_step table records their checksums, which goose does not. A lock serializes
 // processes that start together.
-func (s *Store) migrate(ctx context.Context, apply bool) error {
-	if !apply {
+func (s *Store) migrate(ctx context.Context, o Options) error {
+	if !o.AutoMigrate {
 		_, err := s.checkMigrations(ctx, true)
 		return err
 	}
 	for {
-		locked, err := s.WithLock(ctx, "paddock_migration", migrateWait, s.applyMigrations)
+		locked, err := s.WithLock(ctx, "paddock_migration", migrateWait, func(ctx context.Context) error { return s.applyMigrations(ctx, o) })
 		switch {
 		case err == nil && !locked, errors.Is(err, errMigrating):
 			s.log.InfoContext(ctx, "waiting for the schema migrations of another process")
@@ -111,13 +111,18 @@ func (l sessionLock) SessionUnlock(_ context.Context, c *sql.Conn) error {
 	return nil
 }
 
-func (s *Store) applyMigrations(ctx context.Context) error {
+func (s *Store) applyMigrations(ctx context.Context, o Options) error {
 	if _, err := s.db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS schema_step (name VARCHAR(190) NOT NULL PRIMARY KEY, sum VARCHAR(64) NOT NULL)`); err != nil {
 		return fault.Wrap(fault.StoreUnavailable, err, "schema table")
 	}
 	applied, err := s.checkMigrations(ctx, false)
 	if err != nil {
 		return err
+	}
+	if o.BeforeMigrations != nil {
+		if err := o.BeforeMigrations(ctx, s, applied); err != nil {
+			return err
+		}
 	}
 	dir, err := fs.Sub(migrations, "migrations/"+s.d.name)
 	if err != nil {

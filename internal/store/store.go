@@ -32,6 +32,9 @@ type Options struct {
 	DSN         string
 	AutoMigrate bool
 	Log         *slog.Logger // nil disables logging
+	// BeforeMigrations, if not nil, may refuse the database before Open migrates it. It runs while no other
+	// process can migrate, also if no migration is due. appliedSteps is the number of migrations that the database has.
+	BeforeMigrations func(ctx context.Context, s *Store, appliedSteps int) error
 	// FreeSpace, if not nil, frees disk space after SQLite has run out of it.
 	FreeSpace func()
 
@@ -66,7 +69,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.migrate(ctx, o.AutoMigrate); err != nil {
+	if err := s.migrate(ctx, o); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil

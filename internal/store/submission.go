@@ -126,12 +126,18 @@ const pruneMarker = "prune marker"
 
 // PlacePruneMarker stores a submission that only versions up to 0.3.0 prune, and reports whether it was missing.
 func (tx *Tx) PlacePruneMarker(ctx context.Context) (placed bool, _ error) {
-	key := []byte(pruneMarker)
-	if found, err := tx.Row(ctx, `SELECT 1 FROM submission WHERE holder = ? AND id = ?`, []any{key, key}, new(int)); found || err != nil {
+	if found, err := tx.HasPruneMarker(ctx); found || err != nil {
 		return false, err
 	}
+	key := []byte(pruneMarker)
 	err := tx.Insert(ctx, ErrLostRace, insertResponse, key, key, []byte{}, []byte{}, -1)
 	return err == nil, err
+}
+
+// HasPruneMarker reports whether the submission of PlacePruneMarker is stored.
+func (tx *Tx) HasPruneMarker(ctx context.Context) (bool, error) {
+	key := []byte(pruneMarker)
+	return tx.Row(ctx, `SELECT 1 FROM submission WHERE holder = ? AND id = ?`, []any{key, key}, new(int))
 }
 
 // PruneSubmissions deletes up to limit responses that are older than SubmissionRetention.

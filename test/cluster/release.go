@@ -45,11 +45,17 @@ func (c *Cluster) choosePrograms(o Options) {
 // InstallRelease is the reverse of [Cluster.InstallCurrent].
 func (c *Cluster) InstallRelease(version string) {
 	c.tb.Helper()
+	c.install(c.ReleaseDir(version), "scripts/released.sh all")
+}
+
+// ReleaseDir returns the directory in which scripts/released.sh puts the programs of a release.
+func (c *Cluster) ReleaseDir(version string) string {
+	c.tb.Helper()
 	dir, ok := releases[version]
 	if !ok {
 		c.tb.Fatalf("unknown release %q", version)
 	}
-	c.install(service.Tool(dir), "scripts/released.sh all")
+	return service.Tool(dir)
 }
 
 // InstallCurrent replaces the programs of Options.Release with this build's, in place, as an

@@ -245,16 +245,16 @@ func TestMastersShareABuildAcrossRestarts(t *testing.T) {
 	r.Eventually("the expiry", func() bool { return len(r.templates("READY")) == 0 })
 }
 
-func TestOldRolesRefuseImages(t *testing.T) {
+func TestOldMasterRefusesImages(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	r := start(t, cluster.Options{Release: "0.3.0", Roles: cluster.SandboxRoles})
 	req := request(r.push("app", "one"))
-	r.InstallCurrent()
-	for _, role := range []string{"master", "templatecenter"} {
-		r.refused(r.Master, req, fault.Unsupported)
+	r.refused(r.Master, req, fault.Unsupported)
+	for _, role := range cluster.SandboxRoles {
 		r.Stop(role)
-		r.WaitStarted(r.Launch(role))
 	}
-	r.run(r.Master, req, "one") // on the old host
+	r.InstallCurrent()
+	r.Up()
+	r.run(r.Master, req, "one")
 }

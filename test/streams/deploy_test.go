@@ -84,12 +84,13 @@ func TestReleasedRolesRunCommands(t *testing.T) {
 	tier.Long(t)
 	r := start(t, cluster.Options{Release: "0.3.0", Roles: cluster.SandboxRoles, Env: []string{"PADDOCK_ON_STOP=keep"}})
 	id := r.createServer()
-	r.InstallCurrent()
-	for _, upgraded := range []string{"", "master", "cubelet"} { // the guest stays old
-		if upgraded != "" {
-			r.Stop(upgraded)
-			r.Launch(upgraded)
-			r.WaitReady()
+	for _, upgraded := range []string{"no role", "all roles"} { // The guest stays old.
+		if upgraded == "all roles" {
+			for _, role := range cluster.SandboxRoles {
+				r.Stop(role)
+			}
+			r.InstallCurrent()
+			r.Up()
 		}
 		p, exit := r.exec(t.Context(), script(id, "cat; exit 7"), client.ExecStreams{Attached: func(client.ExecPosition) { t.Error("an old guest can reattach") }})
 		terminal, _ := r.terminal(t.Context(), id, "head -n 1")

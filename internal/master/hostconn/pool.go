@@ -55,8 +55,12 @@ func NewPool(db *masterdb.DB, token config.Secret, keyring *mtls.Keyring) *Pool 
 	return &Pool{db: db, token: token, tls: keyring, conns: map[target]*grpc.ClientConn{}, used: map[target]bool{}, registered: map[target]time.Time{}}
 }
 
-// Client returns the client of a host. It connects on first use.
+// Client returns the client of a host. It connects on first use. If the host's cubelet is too old,
+// every call of the client fails as if the host were unreachable.
 func (d *Pool) Client(f host.Record) (hostpb.HostServiceClient, error) {
+	if f.TooOld() {
+		return hostpb.NewHostServiceClient(refusedConn{f}), nil
+	}
 	to := targetOf(f)
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -35,7 +35,7 @@ type claim struct {
 	probeErr  error
 }
 
-// sameMachine compares the addresses of older cubelets, which do not name their machine.
+// sameMachine compares addresses if neither record names its machine, as in the stored row of a cubelet of 0.3.0.
 func sameMachine(a, b host.Record) bool {
 	return a.Machine == b.Machine && (a.Machine != "" || hostconn.Address(a) == hostconn.Address(b))
 }

@@ -28,7 +28,11 @@ func (svc *Service) serveRegister(r *http.Request, req roleapi.HostRegisterReque
 		return resp, err
 	}
 	ctx := r.Context()
-	c, err := svc.newClaim(r, registrationOf(req))
+	registration := registrationOf(req)
+	if registration.TooOld() {
+		return resp, svc.refuseOldCubelet(ctx, r, registration)
+	}
+	c, err := svc.newClaim(r, registration)
 	if err != nil {
 		return resp, err
 	}
@@ -149,6 +153,9 @@ func (svc *Service) storeHeartbeat(r *http.Request, tx *store.Tx, id host.ID, re
 	}
 	if h.Machine != req.Machine { // its registration decides whether it is a duplicate
 		return h, fault.New(fault.HostUnknown, "this machine has not registered as host %s", id)
+	}
+	if h.TooOld { // It registered with an earlier master. This makes it register again, and learn why it is refused.
+		return h, fault.New(fault.HostUnknown, "host %s has not registered with this version", id)
 	}
 	if h.HeartbeatAt.Before(svc.Uptime.HeardSince(tx.Now)) {
 		if err := tx.Apart(func() error { return sandboxdb.RestartIdleTimers(ctx, tx, id) }); err != nil {

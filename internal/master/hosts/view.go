@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/installdb"
@@ -31,6 +32,9 @@ func (svc *Service) hostView(ctx context.Context, tx *store.Tx, f host.Record, p
 		h.Drain, err = drainView(ctx, tx, f)
 	}
 	h.Warnings = append(suspensionWarnings(f.ID, problems), duplicateWarnings(f, tx.Now)...)
+	if f.TooOld() {
+		h.Warnings = append(h.Warnings, hostconn.TooOldReason(f))
+	}
 	h.Reason = unschedulableReason(f, health, h.Drain, tx.Now)
 	if q := f.Settings.Quota; q.Revision > 0 || f.QuotaRevision > 0 {
 		h.Quota = &client.HostQuotaState{Desired: client.HostQuota(q), AppliedRevision: f.QuotaRevision, Drift: f.QuotaRevision != q.Revision}

@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -40,7 +41,8 @@ type process struct {
 	heardAt time.Time
 }
 
-// SweepSteps returns the step that looks for roles that do not report.
+// SweepSteps returns the step that looks for masters and cloud roles of 0.3.0, which do not report. It notices
+// one that OldRoles has missed, for example because it was cut off from the database during that check.
 func (v Versions) SweepSteps() []sweep.Step { return []sweep.Step{{Run: v.detect}} }
 
 func (v Versions) detect(ctx context.Context) error {
@@ -56,6 +58,13 @@ func (v Versions) running(ctx context.Context, tx *store.Tx) (list []process, _ 
 	if err != nil {
 		return nil, err
 	}
+	hosts, err := sandboxdb.ListHosts(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	// A cubelet that is refused as too old has a row among the roles. That row stands for its host,
+	// unless the host has been heard from since, which means that it was upgraded.
+	refused := map[string]process{}
 	newest := firstReporting
 	for _, p := range roles {
 		staleAfter := ProcessStaleAfter
@@ -65,22 +74,33 @@ func (v Versions) running(ctx context.Context, tx *store.Tx) (list []process, _ 
 		if tx.Now.Sub(p.HeardAt) > staleAfter {
 			continue
 		}
-		list = append(list, process{client.RoleProcess{Role: p.Role, Name: p.Machine, Version: p.Version}, p.HeardAt})
+		role := process{client.RoleProcess{Role: p.Role, Name: p.Machine, Version: p.Version}, p.HeardAt}
+		if p.Role == "cubelet" {
+			refused[p.Machine] = role
+			continue
+		}
+		list = append(list, role)
 		if IsEarlier(newest, p.Version) {
 			newest = p.Version
 		}
 	}
-	hosts, err := sandboxdb.ListHosts(ctx, tx)
 	for _, h := range hosts {
+		if refused[string(h.ID)].heardAt.After(h.HeartbeatAt) {
+			continue
+		}
+		delete(refused, string(h.ID))
 		// A master that has just started cannot tell a host's silence from its own absence.
 		if tx.Now.Sub(h.HeartbeatAt) <= v.Uptime.HostStaleAfter || time.Since(v.Uptime.Started) <= v.Uptime.HostStaleAfter {
 			list = append(list, process{client.RoleProcess{Role: "cubelet", Name: string(h.ID), Version: h.Registration.Version}, h.HeartbeatAt})
 		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(refused)) {
+		list = append(list, refused[name])
+	}
 	for i := range list {
 		list[i].Outdated = IsEarlier(list[i].Version, newest)
 	}
-	return list, err
+	return list, nil
 }
 
 // IsEarlier reports whether version a belongs to an earlier release than b. Builds between releases count

@@ -60,7 +60,7 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 		}
 	}
 	heartbeat := jobs.Heartbeat{
-		Host: host.ID(cfg.NodeID), Master: master, Interval: cfg.HeartbeatInterval, Log: c.log, Wake: c.heartbeatNow, Accepted: c.reported,
+		Host: host.ID(cfg.NodeID), Master: recentMaster{master}, Interval: cfg.HeartbeatInterval, Log: c.log, Wake: c.heartbeatNow, Accepted: c.reported,
 		Registration: c.registration, Registered: c.applyMark, Status: c.heartbeatRequest, Revoked: renew,
 		Apply: func(ctx context.Context, sent roleapi.HostStatusRequest, answer roleapi.HostStatusAnswer) {
 			if answer.Authorities != "" && answer.Authorities != c.tls.Authorities() {
@@ -70,6 +70,17 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 		},
 	}
 	heartbeat.Run(ctx)
+}
+
+// recentMaster does not register with a master that is too old. The start of the process checks that too, but
+// the master may have been down then. The cubelet keeps running, because a stop might end its sandboxes.
+type recentMaster struct{ *roleapi.HostClient }
+
+func (m recentMaster) RegisterWithAnswer(ctx context.Context, r roleapi.HostRegisterRequest) (roleapi.HostRegisterAnswer, error) {
+	if err := m.RequireRelease(ctx); err != nil {
+		return roleapi.HostRegisterAnswer{}, err
+	}
+	return m.HostClient.RegisterWithAnswer(ctx, r)
 }
 
 func (c *Cubelet) jobSandboxes() []jobs.Sandbox {

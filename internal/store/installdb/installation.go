@@ -17,6 +17,9 @@ const (
 	Latest  = store.LatestFormat
 )
 
+// StepProcesses is the migration that added the table of running processes. Version 0.3.0 does not have it.
+const StepProcesses = 33
+
 // StepCounters is the migration that added counters, the index of labels, and the hosts' own rows for their artifacts
 // and times of return. Version 0.4.0 ignores them, so they are relied on only once that step is finalized.
 const StepCounters = 39
@@ -74,6 +77,13 @@ func get(ctx context.Context, tx *store.Tx) (i Installation, _ error) {
 	}
 	i.RecoveredAt, i.RewoundAt, i.DiscardBefore = time.UnixMicro(recovered), time.UnixMicro(rewound), time.UnixMicro(discard)
 	return i, err
+}
+
+// Format returns Installation.Format, or 0 while a restore has removed the row. Unlike Get, it also works on
+// the schema of an earlier release, from StepProcesses on.
+func Format(ctx context.Context, tx *store.Tx) (format int, err error) {
+	_, err = tx.Row(ctx, `SELECT format FROM installation WHERE id = 1`, nil, &format)
+	return format, err
 }
 
 // Finalized reports whether data may be written in a format.

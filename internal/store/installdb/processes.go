@@ -7,7 +7,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// Process is a running control role. Hosts have their own table.
+// Process is a running control role, or a cubelet that is too old to register. Other hosts have their own table.
 type Process struct {
 	ID      string // new for each start
 	Role    string

@@ -15,6 +15,7 @@ import (
 type Reporter struct {
 	ID          host.ID
 	Machine     host.Machine
+	TooOld      bool // see host.Registration.TooOld
 	Quota       host.Quota
 	HeartbeatAt time.Time
 	// ArtifactsDigest is host.ArtifactsDigest of the list in the table host_artifacts. It is empty while the list is
@@ -36,6 +37,7 @@ func scanReporter(r store.Scanner) (h Reporter, err error) {
 		err = json.Unmarshal(settings, &f.Settings)
 	}
 	h.Machine, h.Quota, h.HeartbeatAt = f.Machine, f.Settings.Quota, time.UnixMicro(heard)
+	h.TooOld = f.TooOld()
 	return h, err
 }
 

@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -51,15 +49,6 @@ func (d durable) check(in *installation) {
 	holds(d.sandbox, "/dev/shm", "/root", "/data")
 	holds(in.run("sandbox", "create", d.snapshot), "/dev/shm", "/root")
 	holds(in.run("sandbox", "create", "box", "--volume", d.name+"-free:/data"), "/data")
-}
-
-// awaitNoHost waits until the master has noticed that the host lost the snapshot and the volumes.
-func (d durable) awaitNoHost(in *installation) {
-	in.Eventually("a sweep of the empty host", func() bool {
-		views := in.run("snapshot", "info", d.snapshot, "-o", "json") +
-			in.run("volume", "info", d.name+"-held", "-o", "json") + in.run("volume", "info", d.name+"-free", "-o", "json")
-		return !regexp.MustCompile(`"host_id": ?"[^"]`).MatchString(views)
-	})
 }
 
 // wipeHost restarts the roles with an empty host, so that templates and saved state must come from the stores.
@@ -158,7 +147,9 @@ func (d durable) checkNewFormat(in *installation, store string) {
 	in.run("verify")
 }
 
-func TestSeparateRolesWaitForFinalize(t *testing.T) {
+// TestSeparateRolesUpgradeWithAStop upgrades the separate roles of 0.3.0, which cannot run beside today's.
+// Until the upgrade is finalized, the stores must stay readable for a backup of that release.
+func TestSeparateRolesUpgradeWithAStop(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	s3 := service.S3(t)
@@ -167,13 +158,8 @@ func TestSeparateRolesWaitForFinalize(t *testing.T) {
 	in.Setenv("PADDOCK_ARTIFACT_LAYOUT=chunks")
 	old := startWithDurable(in, s3.Dir)
 
-	// A second master stays at the release. It could not start again on the new schema.
-	behind := *in
-	behind.Cluster = in.For(t)
-	behind.Setenv("PADDOCK_MASTER_LISTEN="+service.FreeAddr(t), "PADDOCK_DATA_DIR="+in.path("behind"))
-	check(t, os.Mkdir(in.path("behind"), 0o700))
-	check(t, exec.CommandContext(t.Context(), "cp", "-a", in.path("data", "secrets"), in.path("behind")).Run())
-	in.WaitStarted(behind.Spawn(masterBehind, "master", "PADDOCK_SWEEP_INTERVAL=1h", "PADDOCK_HOST_STALE_AFTER=1h"))
+	in.InstallCurrent()
+	in.wantRefusal("master", "a master or a cloud role", "PADDOCK_DATA_DIR="+in.path("second"), "PADDOCK_MASTER_LISTEN="+service.FreeAddr(t))
 	in.upgrade()
 	in.checkAdopted()
 	in.checkFinalized(false)
@@ -184,17 +170,10 @@ func TestSeparateRolesWaitForFinalize(t *testing.T) {
 	if n := countFiles(t, s3.Dir, "/packs/"); n > 0 {
 		t.Errorf("%d packs before the upgrade was finalized", n)
 	}
-
-	// With today's master stopped, only the release can read the new copies.
 	in.wipeHost()
 	old.check(in)
-	gated.awaitNoHost(in) // the release needs a sweep to notice the loss
-	in.Stop("master")
-	gated.check(&behind)
-	in.Stop(masterBehind)
+	gated.check(in)
 
-	in.WaitStarted(in.Spawn("master", "master"))
-	in.checkFinalized(false)
 	in.run("upgrade", "finalize")
 	in.checkFinalized(true)
 	in.checkAdopted()

@@ -21,9 +21,6 @@ import (
 	"github.com/paddock-dev/paddock/test/service"
 )
 
-// masterBehind names a master that is not upgraded.
-const masterBehind = "behind"
-
 // installation is one machine with its programs and its data.
 type installation struct {
 	*cluster.Cluster
@@ -99,7 +96,7 @@ func (in *installation) upgrade() {
 
 // log returns what the servers have written since their last start.
 func (in *installation) log() (text string) {
-	for _, name := range append([]string{masterBehind}, in.roles...) {
+	for _, name := range in.roles {
 		if p := in.Process(name); p != nil {
 			text += p.Output()
 		}

@@ -17,6 +17,7 @@ import (
 
 const (
 	upgradeRemedy = "upgrade the masters and the other control roles first, then the hosts"
+	stopRemedy    = "that release cannot run beside this one: stop every process, and then start the new version"
 	maxNamed      = 8 // processes of one version
 )
 
@@ -37,7 +38,7 @@ func checkInstallation(ctx context.Context, a *cli.App) []finding {
 		return err
 	})
 	if errors.Is(err, errOldMaster) {
-		return []finding{{Check: "versions", Detail: err.Error(), Remedy: upgradeRemedy}}
+		return []finding{{Check: "versions", Detail: err.Error(), Remedy: stopRemedy}}
 	}
 	if err != nil {
 		return nil

@@ -262,6 +262,9 @@ func (p *process) open(ctx context.Context, roles []string) error {
 	if err := p.openTLS(roles); err != nil {
 		return err
 	}
+	if err := p.refuseOldMaster(ctx, roles); err != nil {
+		return err
+	}
 	if l := listeners["proxy"]; l != nil {
 		p.proxyAddr = l.Addr().String()
 	}
@@ -318,6 +321,7 @@ func (p *process) store(ctx context.Context) (_ *store.Store, err error) {
 		}
 		o := store.OptionsOf(p.cfg.Database, p.log)
 		o.FreeSpace, o.Replica = p.makeRoom, true
+		o.BeforeMigrations = p.refuseOldRoles
 		p.db, err = store.Open(ctx, o)
 	}
 	return p.db, err
