@@ -60,7 +60,6 @@ type fakeHost struct {
 	templateCache  bool
 	defaultDriver  string
 	volumeDrivers  []string
-	restore        *host.Restore
 	vmCapabilities []string
 	abilities      map[string]host.DriverCapabilities
 	egressForms    bool
@@ -254,7 +253,7 @@ func (h *fakeHost) register(ctx context.Context) error {
 	h.locked(func(h *fakeHost) { origin = h.origin })
 	answer, err := h.tell.RegisterWithAnswer(ctx, roleapi.HostRegisterRequest{
 		Zone: h.zone, NodeID: string(h.id), HostIP: "127.0.0.1", GRPCPort: h.port, InstanceType: "cubebox", Capacity: h.room, Allocatable: h.room, Version: "test", EgressProxy: h.egressProxy, EgressForms: h.egressForms, Revision: h.count64(),
-		Drivers: h.drivers, DefaultDriver: h.defaultDriver, VolumeDrivers: h.volumeDrivers, TemplateCache: h.templateCache, RunscCapabilities: h.capabilities, MicroVMCapabilities: h.vmCapabilities, DriverCapabilities: h.abilities, Restore: h.restore, HostOrigin: origin,
+		Drivers: h.drivers, DefaultDriver: h.defaultDriver, VolumeDrivers: h.volumeDrivers, TemplateCache: h.templateCache, RunscCapabilities: h.capabilities, MicroVMCapabilities: h.vmCapabilities, DriverCapabilities: h.abilities, HostOrigin: origin,
 	})
 	h.keepMark(answer.Mark)
 	return err

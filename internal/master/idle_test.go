@@ -11,7 +11,7 @@ func TestIdlePauseIsHonoredOrRejected(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
-	r.host(0, plenty) // it registers no idle pause, like a host of 0.3.0
+	r.host(0, plenty) // it registers no idle pause
 	id := r.template().TemplateID
 	create := func(ms int64, o *client.E2BOptions) error {
 		return r.createError(client.SandboxCreateRequest{TemplateID: id, IdlePauseMS: ms, E2B: o})

@@ -10,6 +10,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
+// pausingMicroVMs is what a host registers if its microVMs can be saved.
+var pausingMicroVMs = map[string]host.DriverCapabilities{host.DriverMicroVM: {SavesFiles: true, SavesMemory: true}}
+
 func TestPauseOnTimeoutNeedsADriverThatPauses(t *testing.T) {
 	t.Parallel()
 	r, h := lively(t, sqlite(t))
@@ -24,7 +27,7 @@ func TestPauseOnTimeoutNeedsADriverThatPauses(t *testing.T) {
 	_, err = r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: id, Timeout: 60, OnTimeout: "pause"})
 	refused(t, err, fault.Unsupported)
 
-	h.set(func(h *fakeHost) { h.restore = &host.Restore{Runtimes: []string{"paddock-1", "microvm-1"}} })
+	h.set(func(h *fakeHost) { h.abilities = pausingMicroVMs })
 	must(t, h.register(t.Context()))
 	must(t, h.say(t.Context()))
 	_, err = r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: id, Timeout: 60, OnTimeout: "pause"})
@@ -37,9 +40,9 @@ func TestPauseOnTimeoutAvoidsHostsThatCannotPause(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start()
 	var last *fakeHost
-	for i, runtime := range []string{"paddock-1", "microvm-1"} {
+	for i, abilities := range []map[string]host.DriverCapabilities{nil, pausingMicroVMs} {
 		last = r.hostWith(i, func(h *fakeHost) {
-			h.drivers, h.restore = []string{"runsc", "microvm"}, &host.Restore{Runtimes: []string{runtime}}
+			h.drivers, h.abilities = []string{"runsc", "microvm"}, abilities
 		})
 	}
 	r.template(alias("box"))

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"testing"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/paddock-dev/paddock/client"
@@ -107,7 +105,7 @@ func TestSizeFollowsTemplateAndSnapshot(t *testing.T) {
 
 func TestResizeRejectionsKeepTheSize(t *testing.T) {
 	t.Parallel()
-	r, h := lively(t, sqlite(t))
+	r, _ := lively(t, sqlite(t))
 	id := r.live()
 	for _, c := range []struct {
 		cpu, mem string
@@ -123,15 +121,10 @@ func TestResizeRejectionsKeepTheSize(t *testing.T) {
 		refused(t, resizeTo(t, r.api, id, c.cpu, c.mem), c.want)
 		r.wantSize(id, "1000m 512Mi")
 	}
-	h.set(func(h *fakeHost) {
-		h.life.before = on("resize", func() error { return status.Error(codes.Unimplemented, "unknown method") })
-	})
-	refused(t, resizeTo(t, r.api, id, "2", ""), fault.Unsupported)
 	must(t, r.pause(id))
 	refused(t, resizeTo(t, r.api, id, "2", ""), fault.SandboxNotReady)
 	r.wantSize(id, "1000m 512Mi")
 
-	h.set(func(h *fakeHost) { h.life.before = nil })
 	must(t, r.resume(id))
 	must(t, resizeTo(t, r.api, id, "3", ""))
 	must(t, r.pause(id))

@@ -2,11 +2,8 @@ package roleapi
 
 import (
 	"context"
-	"errors"
 	"net/http"
 
-	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/apicall"
 )
 
 // TCImageRequest names an image in a registry, and who wants to read it.
@@ -27,8 +24,5 @@ type TCImageResponse struct {
 // ResolveImage looks an image up in its registry.
 func (c *CenterClient) ResolveImage(ctx context.Context, r TCImageRequest) (resp TCImageResponse, err error) {
 	err = c.Call(ctx, http.MethodPost, PathTCImageResolve, r, &resp)
-	if s, ok := errors.AsType[*apicall.StatusError](err); ok && s.Status == http.StatusNotFound && !errors.Is(err, fault.ImageNotFound) {
-		err = &fault.Error{Code: fault.Unsupported, Message: "the template center is too old for a create from an image", Remedy: "upgrade it, or build a template with `paddock tpl create-from-image`"}
-	}
 	return resp, err
 }

@@ -136,8 +136,7 @@ func (c *CenterClient) StatArtifact(ctx context.Context, id string, verify bool)
 	return c.CheckArtifact(ctx, id, CheckSize)
 }
 
-// CheckDepth is how thoroughly the template center checks an artifact. Version 0.3.0 treats CheckReadable
-// and CheckChunks as CheckSize.
+// CheckDepth is how thoroughly the template center checks an artifact.
 type CheckDepth string
 
 // The depths.

@@ -199,9 +199,6 @@ func (c *call) startBuild() error {
 		r.Build.Network = &client.NetworkConfig{AllowInternetAccess: new(false)}
 	}
 	j, err := c.api.BuildTemplate(c.ctx, r)
-	if err == nil && max(o.MaxCPUCount, o.MaxMemoryMB) > 0 && j.Resources != nil && j.Resources.MaxMilliCPU+j.Resources.MaxMemBytes == 0 {
-		err = fault.New(fault.Unsupported, "the master is too old for maxCpuCount and maxMemoryMB, and builds the template with a fixed size")
-	}
 	if err == nil && len(tags) > 0 {
 		err = c.api.TagTemplate(c.ctx, client.TagRequest{Name: n.alias(), Tags: tags, TemplateID: j.TemplateID})
 	}

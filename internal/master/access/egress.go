@@ -4,11 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -24,9 +20,6 @@ func (svc *Service) serveEgress(r *http.Request) (resp client.EgressLogResponse,
 	ctx, cancel := context.WithTimeout(r.Context(), hostconn.CallTimeout)
 	defer cancel()
 	log, err := host.GetEgressLog(ctx, &hostpb.GetEgressLogRequest{SandboxId: id})
-	if status.Code(err) == codes.Unimplemented {
-		return resp, fault.New(fault.Unsupported, "host %s keeps no egress log: upgrade its cubelet", at)
-	}
 	resp.Envelope, resp.Entries, resp.Dropped = httpapi.OK(r, ""), []client.EgressEntry{}, log.GetDropped()
 	for _, e := range log.GetEntries() {
 		entry := client.EgressEntry{

@@ -79,7 +79,7 @@ func New(c Config) *Service {
 	svc := &Service{
 		Config:           c,
 		Heartbeat:        time.Second,
-		TakeOverAfter:    5 * time.Second, // a master of 0.3.0 sends a heartbeat every 3 s
+		TakeOverAfter:    5 * time.Second,
 		LostAfter:        15 * time.Second,
 		HostWait:         c.CreateTimeout / 3,
 		E2BWait:          40 * time.Second,

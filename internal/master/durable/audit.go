@@ -71,7 +71,7 @@ func (svc *Service) prune(ctx context.Context, s guardedStore, l transfer.Listin
 			err = errors.Join(err, s.RemoveTombstone(ctx, id))
 		}
 	}
-	for name, at := range l.Records { // version 0.3.0 deletes only the manifest
+	for name, at := range l.Records { // A master of 0.3.0 may have deleted only the manifest.
 		if _, listed := l.Copies[name]; !listed && time.Since(at) > svc.Retention {
 			err = errors.Join(err, s.Remove(ctx, name))
 		}

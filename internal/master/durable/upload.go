@@ -174,7 +174,7 @@ func (svc *Service) upload(ctx context.Context, sub subject, u upload) (c sandbo
 	return c, err
 }
 
-// hasOlderHost reports whether a host of 0.4.0 or 0.3.0 is running, which must be able to install new copies too.
+// hasOlderHost reports whether a host of 0.4.0 is running, which must be able to install new copies too.
 func (svc *Service) hasOlderHost(ctx context.Context) (bool, error) {
 	view, now, err := svc.Fleet.View(ctx)
 	return err == nil && slices.ContainsFunc(view.Hosts(), func(f host.Record) bool {

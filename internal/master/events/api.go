@@ -80,13 +80,7 @@ func (f *Feed) serveList(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	var warnings []string
-	if !r.URL.Query().Has("wait") {
-		if ok, err := f.db.Finalized(r.Context()); err == nil && !ok {
-			warnings = append(warnings, "the upgrade is not finalized, and processes of version 0.3.0 write no events")
-		}
-	}
-	empty, err := json.Marshal(client.EventsResponse{Envelope: httpapi.OK(r, "", warnings...), Cursor: formatCursor(p.next), Data: []client.Event{}})
+	empty, err := json.Marshal(client.EventsResponse{Envelope: httpapi.OK(r, ""), Cursor: formatCursor(p.next), Data: []client.Event{}})
 	if err != nil {
 		return err
 	}

@@ -73,8 +73,6 @@ func (svc *Service) resize(ctx context.Context, id sandbox.ID, want spec.Size) (
 		return s, fmt.Errorf("the resize of sandbox %s is not confirmed, and will be retried: %w", id, err)
 	case errors.Is(rejection, fault.InsufficientCapacity):
 		return s, &fault.Error{Code: fault.NoCapacity, Message: "sandbox " + string(id) + " keeps its size", Cause: rejection, Remedy: "request less, or delete or pause other sandboxes on that host"}
-	case errors.Is(rejection, errors.ErrUnsupported):
-		return s, &fault.Error{Code: fault.Unsupported, Message: "host " + string(s.HostID) + " is too old to resize sandboxes", Remedy: "upgrade its cubelet"}
 	}
 	return s, rejection
 }

@@ -62,11 +62,7 @@ func (svc *Service) checkRotation(ctx context.Context, s sandbox.Sandbox) error 
 	case s.Lifecycle.AccessToken == "" && s.Lifecycle.TrafficToken == "":
 		return &fault.Error{Code: fault.StateConflict, Message: "sandbox " + string(s.ID) + " has no tokens", Remedy: "create a sandbox with `secure: true`"}
 	}
-	resp, err := svc.updateHost(ctx, s)
-	if err == nil && !resp.GetRotatesTokens() {
-		return &fault.Error{Code: fault.Unsupported, Message: "host " + string(s.HostID) + " is too old to rotate tokens", Remedy: "upgrade its cubelet"}
-	}
-	return err
+	return svc.SendNetwork(ctx, s)
 }
 
 // replaceTokens stores new tokens, with the outbox message that sends them to the host.

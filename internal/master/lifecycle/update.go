@@ -228,31 +228,26 @@ func (svc *Service) handleNetwork(ctx context.Context, msg store.Message) error 
 	return svc.SendNetwork(ctx, s)
 }
 
-// SendNetwork is updateHost without the response.
+// SendNetwork sends a sandbox's network policy, ports and guest token to its host.
 func (svc *Service) SendNetwork(ctx context.Context, s sandbox.Sandbox) error {
-	_, err := svc.updateHost(ctx, s)
-	return err
-}
-
-// updateHost sends a sandbox's network policy, ports and guest token to its host.
-func (svc *Service) updateHost(ctx context.Context, s sandbox.Sandbox) (*hostpb.UpdateSandboxResponse, error) {
 	if s.HostID == "" { // its next host gets them before it becomes the holder
-		return &hostpb.UpdateSandboxResponse{RotatesTokens: true}, nil
+		return nil
 	}
 	n, err := spec.DecodeNetwork(s)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	e, err := n.DecodeEgress()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	secrets, err := svc.Egress.SecretsFor(ctx, s)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return hostconn.CallByID(ctx, svc.Hosts, s.HostID, hostpb.HostServiceClient.UpdateSandbox,
+	_, err = hostconn.CallByID(ctx, svc.Hosts, s.HostID, hostpb.HostServiceClient.UpdateSandbox,
 		&hostpb.UpdateSandboxRequest{SandboxId: string(s.ID), Revision: s.Lifecycle.Revision, Egress: e, Secrets: secrets, ExposedPorts: n.Ports, AccessToken: s.Lifecycle.AccessToken})
+	return err
 }
 
 // resendNetwork enqueues an update for a host that reports an old network revision.

@@ -3,7 +3,6 @@ package host
 import (
 	"cmp"
 	"slices"
-	"strings"
 )
 
 // DriverCapabilities is what a driver can do on one host, as far as that affects placement.
@@ -22,9 +21,8 @@ func (r *Registration) CapabilitiesOf(driver string) DriverCapabilities {
 	if reported, ok := r.DriverCapabilities[driver]; ok {
 		return reported
 	}
-	// Cubelets up to 0.3.0 report none.
-	memory := driver == DriverRunsc || len(r.releasedRuntimes(driver)) > 0
-	return DriverCapabilities{SavesFiles: memory || driver != DriverMicroVM, SavesMemory: memory, Volumes: slices.Contains(r.VolumeDrivers, driver)}
+	// A registration may omit them, and the stored one of a host that last ran 0.3.0 has none.
+	return DriverCapabilities{SavesFiles: driver != DriverMicroVM, SavesMemory: driver == DriverRunsc, Volumes: slices.Contains(r.VolumeDrivers, driver)}
 }
 
 // MemoryNeeds returns what memory that a driver saves on the host requires of others. r.Restore must be set.
@@ -32,32 +30,5 @@ func (r *Registration) MemoryNeeds(driver string) Needs {
 	if reported, ok := r.Restore.Saves[driver]; ok {
 		return reported
 	}
-	// Cubelets up to 0.3.0 report only the lists for all drivers.
-	n := Needs{Arch: r.Restore.Arch}
-	if runtimes := r.releasedRuntimes(driver); len(runtimes) == 1 {
-		n.Runtime = runtimes[0]
-	}
-	for _, name := range r.Restore.CPUFeatures {
-		if strings.Contains(name, ":") == (driver == DriverMicroVM) { // such as kvm:avx2
-			n.CPUFeatures = append(n.CPUFeatures, name)
-		}
-	}
-	return n
-}
-
-// releasedRuntimes picks a driver's names from Restore.Runtimes.
-func (r *Registration) releasedRuntimes(driver string) (names []string) {
-	if r.Restore == nil {
-		return nil
-	}
-	for _, name := range r.Restore.Runtimes {
-		owner := DriverRunsc
-		if strings.HasPrefix(name, MicroVMRuntimePrefix) {
-			owner = DriverMicroVM
-		}
-		if owner == driver {
-			names = append(names, name)
-		}
-	}
-	return names
+	return Needs{Arch: r.Restore.Arch}
 }

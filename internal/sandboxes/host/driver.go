@@ -40,8 +40,7 @@ func (r *Registration) Offers(driver string) bool {
 	return driver == "" || slices.Contains(r.OfferedDrivers(), driver)
 }
 
-// MicroVMRuntimePrefix begins the microvm driver's names in Restore.Runtimes. A host lists one only if
-// that driver can save state, which an older cubelet or QEMU cannot.
+// MicroVMRuntimePrefix begins the microvm driver's names in Restore.Runtimes.
 const MicroVMRuntimePrefix = DriverMicroVM + "-"
 
 // UpgradeAdvice tells how a host gains the abilities that its driver lacks.

@@ -3,7 +3,10 @@ package host
 import "testing"
 
 func TestMemoryNeedsOnlyItsOwnDriver(t *testing.T) {
-	both := Registration{Restore: &Restore{Runtimes: []string{"v1", "microvm-1-kvm"}, CPUFeatures: []string{"avx", "kvm:avx"}}}
+	both := Registration{Restore: &Restore{Saves: map[string]Needs{
+		DriverRunsc:   {Runtime: "v1", CPUFeatures: []string{"avx"}},
+		DriverMicroVM: {Runtime: "microvm-1-kvm", CPUFeatures: []string{"kvm:avx"}},
+	}}}
 	for offered, other := range map[string]*Restore{
 		DriverRunsc:   {Runtimes: []string{"v1"}, CPUFeatures: []string{"avx"}},
 		DriverMicroVM: {Runtimes: []string{"microvm-1-kvm"}, CPUFeatures: []string{"kvm:avx"}},

@@ -272,7 +272,7 @@ func (r *routeCache) watch(ctx context.Context) {
 		for _, id := range inUse {
 			r.startLookup(ctx, id) // an outage may begin before its next request
 		}
-		// Behind a round-robin load balancer, masters of 0.3.0 reset every poll at once.
+		// A feed that resets every poll at once must not make this loop spin.
 		spinning := events.Reset && time.Since(resetAt) < 2*watchRetryDelay
 		if r.setWatching(!spinning); events.Reset {
 			resetAt = time.Now()

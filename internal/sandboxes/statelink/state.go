@@ -102,7 +102,7 @@ func (l *Link) Offer(s State, from Sender) (*hostpb.StateDone, error) {
 	for part := range slices.Chunk(s.Index, refsPerFrame) {
 		l.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Index{Index: part.Encode(nil)}})
 	}
-	for part := range slices.Chunk(s.Order, refsPerFrame) { // version 0.3.0 takes these for empty frames
+	for part := range slices.Chunk(s.Order, refsPerFrame) {
 		encoded, _ := binary.Append(nil, binary.BigEndian, part) // cannot fail for numbers
 		l.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Order{Order: encoded}})
 	}
