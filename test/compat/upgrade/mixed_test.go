@@ -41,6 +41,26 @@ func TestMixedClusterIsRefused(t *testing.T) {
 	s.use(in)
 }
 
+// TestMixedClusterOfAnUnfinishedUpgrade has a cloud role of 0.3.0 that kept running while 0.5.0 migrated the database.
+func TestMixedClusterOfAnUnfinishedUpgrade(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	in := newInstallation(t, cluster.Options{Release: third})
+	in.WaitStarted(in.Spawn("cloud", "cloud"))
+	in.InstallRelease("0.5.0")
+	in.WaitStarted(in.Spawn("master", "master"))
+	in.Eventually("0.5.0 to notice the old role", func() bool { return strings.Contains(in.doctor(), third+" on master or cloud") })
+	in.Stop("master")
+
+	in.InstallCurrent()
+	in.wantRefusal("master", "a master or a cloud role")
+	in.Stop("cloud")
+	in.WaitStarted(in.Spawn("master", "master"))
+	in.run("upgrade", "finalize")
+	in.checkFinalized(true)
+	in.Stop("master")
+}
+
 // refuseNewRoles tries today's roles beside the old master. The old roles must be able to start again
 // afterwards, which also proves that the database was not migrated.
 func (s *stored) refuseNewRoles(in *installation) {
