@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 
 	"modernc.org/sqlite"
@@ -26,7 +27,18 @@ func MeterMariaDB(t *testing.T, dsn string) Meter {
 	}
 	// Entries that an index condition rejects would not count.
 	exec(`SET GLOBAL log_output = 'TABLE', slow_query_log = 1, long_query_time = 0, min_examined_row_limit = 1, optimizer_switch = 'index_condition_pushdown=off'`)
+	// The server updates its statistics in the background, some seconds after a table has grown. Until then
+	// it may take a table that the test has just filled for an empty one, and scan it in place of an index.
+	analyze := sync.OnceFunc(func() {
+		var tables []string
+		view(t, s, func(ctx context.Context, tx *store.Tx) (err error) {
+			tables, err = store.Collect(ctx, tx, store.ScanValue[string], `SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE()`)
+			return err
+		})
+		exec("ANALYZE TABLE `" + strings.Join(tables, "`, `") + "`")
+	})
 	return func(work func()) (read int64, details string) {
+		analyze()
 		exec(`TRUNCATE mysql.slow_log`)
 		work()
 		err := s.View(t.Context(), func(tx *store.Tx) error {
