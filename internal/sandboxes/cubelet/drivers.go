@@ -103,8 +103,9 @@ func (env *environment) openDrivers() error {
 		if !ok {
 			return fault.New(fault.BadConfig, "%s requires driver %q, which this version does not support", who, name)
 		}
-		if env.drivers[name], err = kind.open(env, filepath.Join(env.runDir, name)); errors.Is(err, fault.BadConfig) {
-			return err
+		env.drivers[name], err = kind.open(env, filepath.Join(env.runDir, name))
+		if errors.Is(err, fault.BadConfig) || errors.Is(err, fault.ToolMissing) {
+			return err // it already names its cause and its remedy
 		} else if err != nil {
 			return fault.Wrap(fault.ToolMissing, err, "%s requires driver %s: check %s", who, name, kind.setting)
 		}

@@ -40,8 +40,11 @@ func TestAHostThatNeedsTheOldRuntimeDoesNotStartWithoutIt(t *testing.T) {
 	// Release 0.1.0 recorded no version with its memory.
 	check(t, statestore.RecordEviction(filepath.Join(f.cfg.DataDir, "cubelet"), savedstate.State{WithMemory: true, Runtime: "VERSION_MISSING"}))
 	_, err := cubelet.Open(t.Context(), deps(f.cfg))
-	if !errors.Is(err, fault.ToolMissing) || !strings.Contains(fault.Describe(err).Remedy, "scripts/setup.sh old-runtime") {
-		t.Fatalf("got %v with the remedy %q, want tool_missing and the command that builds the runtime", err, fault.Describe(err).Remedy)
+	if !errors.Is(err, fault.ToolMissing) {
+		t.Fatalf("got %v, want tool_missing", err)
+	}
+	if remedy := fault.Describe(err).Remedy; !strings.Contains(remedy, "scripts/setup.sh old-runtime") {
+		t.Errorf("the remedy %q lacks the command that builds the runtime", remedy)
 	}
 
 	f.cfg.Cubelet.Runsc = with
