@@ -85,9 +85,9 @@ fi
 
 # The slowest packages start first, so that none of them runs alone at the end, and those that
 # mostly wait alternate with those that compute.
-select_packages integration ./internal/{templates/templatecenter,master,store,workspaces/cloud,sandboxes/cubelet/runsc} ./test/e2e \
-	./internal/sandboxes/{cubelet/oci,guest,cubelet,cubelet/images} \
-	./test/{e2b,runs} ./cmd/paddock ./test/{builds,control,rootfs,portable,portable/rules,egress,tenants} ./internal/{workspaces/workspacehttp,templates/rootfs}
+select_packages integration ./test/runs ./internal/{master,templates/templatecenter} ./test/{combined,portable/rules} ./internal/sandboxes/cubelet \
+	./test/{scale,e2b,streams,e2e,starters} ./cmd/paddock ./internal/store ./test/{pythonsdk,builds,fromimage,replicas,portable,backups,egress,control} \
+	./internal/{platform/blob,workspaces/node,sandboxes/cubelet/runsc,sandboxes/cubelet/oci,sandboxes/cubelet/images,sandboxes/guest} ./test/{tenants,paths,cluster,operations,setup}
 say "testing ${#packages[@]} packages with TEST_SEED=${TEST_SEED:-1}, the slowest first"
 $run "${packages[@]}"
 

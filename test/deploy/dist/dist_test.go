@@ -124,7 +124,7 @@ func TestVersionsSortByCommitTime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shell(t, t.TempDir(), `cp -r "$SCRIPTS" . && echo 1.2.3 >VERSION
+	shell(t, t.TempDir(), `cp -r "$SCRIPTS" "$SCRIPTS/../go.mod" . && echo 1.2.3 >VERSION
 		[ "$(scripts/version.sh)" = 1.2.3 ]
 		git init --quiet && git add .
 		previous=1.2.2-1
