@@ -3,7 +3,6 @@ package roleapi
 import (
 	"context"
 	"net/http"
-
 )
 
 // TCImageRequest names an image in a registry, and who wants to read it.
