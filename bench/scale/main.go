@@ -1,5 +1,5 @@
 // Command scale measures how the control plane's work grows with the size of an installation. It upgrades a filled
-// database of the last release, at a tenth of the full size and then at that size, and compares the two. The masters
+// database of release 0.4.0, at a tenth of the full size and then at that size, and compares the two. The masters
 // are the real program with its default settings. The hosts are simulated, and share this process with the clients.
 package main
 
@@ -26,7 +26,7 @@ func main() {
 	only := flag.String("only", "mariadb,sqlite,cycle,deletes", "the parts to measure: growth on mariadb or sqlite, idle cycles, or deletes and pruning")
 	shrink := flag.Int("shrink", 1, "divide both sizes by this, up to 3")
 	flag.StringVar(&o.paddock, "paddock", "bin/paddock", "the program to measure")
-	flag.StringVar(&o.released, "released", ".tools/released-a419365f/paddock", "that of the last release, which scripts/released.sh builds")
+	flag.StringVar(&o.released, "released", ".tools/released-42bf08af/paddock", "the program of release 0.4.0, which scripts/released.sh builds with the argument all")
 	flag.Parse()
 	log.SetFlags(log.Ltime)
 	bench.Main("bench/scale", func(ctx context.Context) error {

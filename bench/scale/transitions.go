@@ -59,7 +59,7 @@ func median(all []cost, by func(cost) float64) cost {
 	return cost{}
 }
 
-// cycles compares the CPU time of an idle pause and a wake-up with that of the last release.
+// cycles compares the CPU time of an idle pause and a wake-up with that of release 0.4.0.
 func cycles(ctx context.Context, o options) []bench.Figure {
 	var costs [2]cost
 	for i, program := range []string{o.released, o.paddock} {
