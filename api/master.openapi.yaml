@@ -404,7 +404,7 @@ paths:
       operationId: getCubeRoute
       tags:
         - lifecycle
-      summary: Get a sandbox's route. For proxies, which send the header X-Paddock-Idle-Pause from 0.4.0 on.
+      summary: Get a sandbox's route. For proxies.
       parameters:
         - name: sandbox_id
           in: query

@@ -19,8 +19,7 @@ const (
 	PathRouteKnown  = "/cube/route/known"
 )
 
-// HeaderIdlePause marks the route lookups of a proxy that honors Route.IdlePause. A proxy of 0.3.0 or earlier
-// does not send it, and the master refuses its lookups.
+// HeaderIdlePause marks the route lookups of a proxy that honors Route.IdlePause.
 const HeaderIdlePause = "X-Paddock-Idle-Pause"
 
 // Route holds a sandbox's location and access rules.

@@ -82,7 +82,7 @@ func (svc *Service) Routes() []httpapi.Route {
 				httpapi.NoBody(svc.serveUsage), httpapi.Query("sandbox_id", "filter by sandbox; may be repeated")),
 			httpapi.Operator.Route("PUT", roleapi.PathSandboxPreload, "Have a sandbox's host keep a checkpoint with the body unpacked, for similar runs. For controllers.",
 				httpapi.Upload(svc.servePreload), httpapi.Required("sandbox_id"), httpapi.Boolean("only_if_shared", "true: only if the host has a second sandbox of this kind")),
-			httpapi.HostToken.Route("GET", roleapi.PathRoute, "Get a sandbox's route. For proxies, which send the header X-Paddock-Idle-Pause from 0.4.0 on.", httpapi.NoBody(svc.serveRoute),
+			httpapi.HostToken.Route("GET", roleapi.PathRoute, "Get a sandbox's route. For proxies.", httpapi.NoBody(svc.serveRoute),
 				httpapi.Required("sandbox_id")),
 			httpapi.HostToken.Route("POST", roleapi.PathRouteKnown, "Find out which of several sandboxes have a route. For proxies.", httpapi.JSON(httpapi.Lenient, svc.serveKnown)),
 			httpapi.HostToken.Route("GET", roleapi.PathRouteEvents, "Wait for route changes after a position in the feed. For proxies.",

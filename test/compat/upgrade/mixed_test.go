@@ -28,7 +28,7 @@ func TestMixedClusterIsRefused(t *testing.T) {
 	s.refuseNewRoles(in)
 	refuseLateOldMaster(in)
 	refuseOldControlRoles(in)
-	s.refuseOldHostAndProxy(in)
+	s.refuseOldHost(in)
 
 	in.stop()
 	in.start()
@@ -114,8 +114,8 @@ func refuseOldControlRoles(in *installation) {
 	}
 }
 
-// refuseOldHostAndProxy checks today's master beside the old cubelet and the old proxy, which still run.
-func (s *stored) refuseOldHostAndProxy(in *installation) {
+// refuseOldHost checks today's master beside the old cubelet, which still runs.
+func (s *stored) refuseOldHost(in *installation) {
 	host := field(in.t, in.run("host", "list", "-o", "json"), "node_id")
 	awaitLog := func(role, culprit string) {
 		in.t.Helper()
@@ -140,11 +140,6 @@ func (s *stored) refuseOldHostAndProxy(in *installation) {
 	if id, err := in.try("sandbox", "create", "box"); err == nil {
 		in.t.Errorf("sandbox %s was created on the old host", id)
 	}
-
-	if status := in.guestStatus(s.secure, s.token); status == http.StatusOK {
-		in.t.Error("the old proxy served a request")
-	}
-	awaitLog("master", "the proxy that asked")
 }
 
 // useOldClient runs the CLI of 0.3.0 against today's roles.

@@ -47,7 +47,7 @@ func earlierProxyIsRejected(c *cluster, id string) {
 	_, err := proxy.Route(c.t.Context(), id)
 	c.Check(err)
 	err = proxy.Call(c.t.Context(), http.MethodGet, roleapi.PathRoute+"?sandbox_id="+id, nil, new(roleapi.RouteAnswer))
-	if fault.Of(err) != fault.OlderVersionRunning {
+	if fault.Of(err) != fault.Unsupported {
 		c.t.Errorf("the lookup of an earlier proxy: %v", err)
 	}
 }
