@@ -1,4 +1,4 @@
-# Each target installs the tools it needs, except test-short and test-status, which install nothing.
+# Each target installs the tools it needs, except test-short and test-status, which need no root and install no packages.
 SHELL := /bin/bash
 
 .PHONY: help setup build package install demo up test-short test test-integration test-all test-status test-ui test-real test-slice test-long test-package test-deploy test-debian13 check docs generate bench clean

@@ -10,7 +10,10 @@ GOTOOLCHAIN=$(sed -n 's/^toolchain //p' "$ROOT/go.mod")
 export GOTOOLCHAIN
 
 # machine_go COMMAND...: runs a command with the Go that is installed on this machine.
-machine_go() { GOTOOLCHAIN=local "$@"; }
+# A script that a test starts inherits MACHINE_GOROOT, because `go test` puts the pinned Go first in PATH.
+MACHINE_GOROOT=${MACHINE_GOROOT:-$(GOTOOLCHAIN=local go -C / env GOROOT 2>/dev/null || true)}
+export MACHINE_GOROOT
+machine_go() { GOTOOLCHAIN=local GOROOT=$MACHINE_GOROOT PATH=$MACHINE_GOROOT/bin:$PATH "$@"; }
 
 # Every go command that a script or a test starts gets the same flags, so that each package is compiled only once.
 # All programs are linked without debug information, so the compiler need not produce any.

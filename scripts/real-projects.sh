@@ -30,11 +30,12 @@ if ! [ -d "$out" ]; then
 	cp "$pins/postgres.txt" out/postgres/requirements.txt
 	"$PYTHON" -m pip download --no-deps --only-binary :all: --python-version 3.13 --dest out/mirror/wheels -r "$pins/postgres.txt"
 
+	# The pinned Go would download itself into this new cache, and so into the mirror.
 	export GOMODCACHE=$work/modules GOFLAGS=-modcacherw
-	go mod download github.com/spf13/cobra@v1.10.2
+	machine_go go mod download github.com/spf13/cobra@v1.10.2
 	cp -r modules/github.com/spf13/cobra@v1.10.2 out/go
 	chmod -R u+w out/go
-	go -C out/go mod download
+	machine_go go -C out/go mod download
 	mv modules/cache/download out/mirror/go # it has the layout of a module proxy
 
 	cp -al "$("$ROOT/scripts/debian-mirror.sh" golang-go locales postgresql)" out/mirror/debian

@@ -21,6 +21,8 @@ export NODE_COMPILE_CACHE=$ROOT/.cache/node
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 status=0 reruns= runner=go_test
+# After Ctrl-C, go test reports what it has interrupted and exits normally, so the shell would go on to the next tests.
+trap 'exit 130' INT
 
 # reporting GO-TEST-ARG...: prints each package when it finishes, whereas go test keeps to the order of its arguments.
 # It appends the time of each package and test to the file $times.

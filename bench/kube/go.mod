@@ -1,6 +1,6 @@
 module github.com/paddock-dev/paddock/bench/kube
 
-go 1.26.3
+go 1.26.6
 
 require (
 	github.com/paddock-dev/paddock v0.0.0

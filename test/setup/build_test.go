@@ -53,12 +53,12 @@ func TestOldRuntimeIsBuiltOnlyForDataThatNeedsIt(t *testing.T) {
 
 func TestGoWithKnownFlawsIsRefused(t *testing.T) {
 	c := newCheckout(t, "")
-	real, err := os.ReadFile("../../go.mod")
+	goMod, err := os.ReadFile("../../go.mod")
 	must(t, err)
-	write(t, c.path("go.mod"), string(real))
+	write(t, c.path("go.mod"), string(goMod))
 	for version, accepted := range map[string]bool{"go1.25.13": false, "go1.26.5": false, "go1.26.6": true, "go1.26.10": true, "go1.27.3": true} {
 		write(t, c.path(".tools/bin/go"), "#!/bin/sh\necho "+version+"\n")
-		if out := c.expect(accepted, withPrograms+"check_machine"); !accepted && !strings.Contains(out, "install go1.26.6 or newer") {
+		if out := c.expect(accepted, "unset MACHINE_GOROOT; "+withPrograms+"check_machine"); !accepted && !strings.Contains(out, "install go1.26.6 or newer") {
 			t.Errorf("the refusal of %s does not name the version to install:\n%s", version, out)
 		}
 	}

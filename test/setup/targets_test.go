@@ -94,6 +94,16 @@ func TestTheReportShowsEachKindOfFailure(t *testing.T) {
 	}
 }
 
+func TestCtrlCEndsTheWholeRun(t *testing.T) {
+	c := newProject(t)
+	c.addTests("test/smoke", "package smoke", imports(), `import ("syscall"; "time")`,
+		"func TestInterrupt(t *testing#T) { syscall#Kill(0, syscall#SIGINT); time#Sleep(time#Minute) }")
+	out := c.expect(false, "export LINK_CACHE=$PWD/.links; setsid --wait env --default-signal=INT scripts/test.sh quick")
+	if strings.Contains(out, "running the unit tests") {
+		t.Errorf("the unit tests started after the interrupt:\n%s", out)
+	}
+}
+
 func TestCheckFindsTestsThatNoTargetRuns(t *testing.T) {
 	c := newProject(t)
 	c.expect(true, "scripts/test-packages.sh check")

@@ -59,7 +59,7 @@ func TestStarters(t *testing.T) {
 	})
 }
 
-// This test needs no build, so `make test` notices an example that the long test would not find.
+// This test needs no build, so `make test-integration` notices an example that the long test would not find.
 func TestDocumentsStartWithTheStarter(t *testing.T) {
 	firstExample(t, "README.md")
 	firstExample(t, "docs/guides/install.md")

@@ -41,7 +41,7 @@ func TestComposeFromAClone(t *testing.T) {
 		ln -s "$(dirname "$(go env GOMODCACHE)")" "$ROOT/shared/go.source"
 		ln -s "$(go env GOCACHE)" "$ROOT/shared/build.source"
 		ln -s "$DOWNLOADS/npm" "$ROOT/shared/npm.source"
-		tar -cf "$ROOT/root/go.tar" --transform 's,^\.,usr/local/go,S' -C "$(GOTOOLCHAIN=local go env GOROOT)/" .
+		tar -cf "$ROOT/root/go.tar" --transform 's,^\.,usr/local/go,S' -C "${MACHINE_GOROOT:-$(go env GOROOT)}/" .
 
 		cd "$ROOT/root" && cp "$DOWNLOADS/debian.tar" . && mkdir oci && tar -xf dist/*.tar -C oci
 		tar -xf "oci/$(jq -r '.[0].Layers[1]' oci/manifest.json)" -C oci

@@ -12,7 +12,7 @@ type upload struct {
 }
 
 // Close interrupts a Read, as the transport expects when the server ends a stream first.
-// ReverseProxy's own wrapper does not.
+// Some versions of ReverseProxy wrap the body in a reader whose Close does not.
 func (u upload) Close() error {
 	_ = u.source.Close() // it cannot fail
 	return u.ReadCloser.Close()
