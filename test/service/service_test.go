@@ -23,6 +23,7 @@ import (
 
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/testkit"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // child is set in the process that TestKilled starts.
@@ -127,6 +128,7 @@ func TestMissingProgram(t *testing.T) {
 
 // TestKilled kills a test process in the middle: its servers and their files go.
 func TestKilled(t *testing.T) {
+	tier.Integration(t)
 	if os.Getenv(child) != "" {
 		hold(t)
 	}
