@@ -140,8 +140,12 @@ func (s *Store) applyMigrations(ctx context.Context, o Options) error {
 	if err != nil {
 		return fault.Wrap(fault.StoreUnavailable, err, "schema migration")
 	}
+	level := slog.LevelInfo
+	if applied == 0 {
+		level = slog.LevelDebug // the steps of a new database would bury the first start's banner
+	}
 	for _, r := range done {
-		s.log.InfoContext(ctx, "applied a schema migration", slog.String("step", path.Base(r.Source.Path)), slog.Duration("took", r.Duration))
+		s.log.Log(ctx, level, "applied a schema migration", slog.String("step", path.Base(r.Source.Path)), slog.Duration("took", r.Duration))
 	}
 	if applied == 0 { // a new database has no earlier version to return to
 		if _, err := s.db.ExecContext(ctx, `UPDATE installation SET finalized_step = ?`, LatestStep()); err != nil {

@@ -60,7 +60,7 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 		}
 	}
 	heartbeat := jobs.Heartbeat{
-		Host: host.ID(cfg.NodeID), Master: recentMaster{master}, Interval: cfg.HeartbeatInterval, Log: c.log, Wake: c.heartbeatNow, Accepted: c.reported,
+		Host: host.ID(cfg.NodeID), Master: master, Interval: cfg.HeartbeatInterval, Log: c.log, Wake: c.heartbeatNow, Accepted: c.reported,
 		Registration: c.registration, Registered: c.applyMark, Status: c.heartbeatRequest, Revoked: renew,
 		Apply: func(ctx context.Context, sent roleapi.HostStatusRequest, answer roleapi.HostStatusAnswer) {
 			if answer.Authorities != "" && answer.Authorities != c.tls.Authorities() {
@@ -68,6 +68,9 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 			}
 			c.applyHeartbeat(ctx, sent, answer)
 		},
+	}
+	if !c.withMaster {
+		heartbeat.Master = recentMaster{master}
 	}
 	heartbeat.Run(ctx)
 }

@@ -56,6 +56,8 @@ type Deps struct {
 	TLS      *mtls.Keyring // nil: plain text
 	// NotifyRejected, if not nil, is called when the master rejects the host's certificate or has other CAs.
 	NotifyRejected func()
+	// WithMaster says that this process also runs the master, whose release then needs no check.
+	WithMaster bool
 }
 
 // terminateAllTimeout bounds the termination of all sandboxes at shutdown.
@@ -74,13 +76,14 @@ type Cubelet struct {
 	cache       diskCache
 	checkpoints *statestore.Checkpoints
 
-	tls      *mtls.Keyring
-	refused  func() // may be nil
-	version  string
-	port     int
-	origin   origin
-	disk     string         // see diskspace.ID
-	physical host.Resources // before overcommit, as measured at startup
+	tls        *mtls.Keyring
+	refused    func() // may be nil
+	withMaster bool
+	version    string
+	port       int
+	origin     origin
+	disk       string         // see diskspace.ID
+	physical   host.Resources // before overcommit, as measured at startup
 
 	cancelBase    context.CancelFunc
 	reported      chan struct{} // see Reported
@@ -99,7 +102,7 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	}
 	dir := Dir(d.Config.DataDir)
 	c := &Cubelet{
-		tls: d.TLS, refused: d.NotifyRejected, version: d.Version, port: d.GRPCPort, reported: make(chan struct{}),
+		tls: d.TLS, refused: d.NotifyRejected, withMaster: d.WithMaster, version: d.Version, port: d.GRPCPort, reported: make(chan struct{}),
 		environment: environment{
 			cfg: d.Config, log: d.Log, dir: dir, ledger: newLedger(d.Config.Cubelet, dir),
 			mounts:       mount.New(filepath.Join(dir, "mounts")),

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"time"
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
@@ -75,7 +76,8 @@ func printBanner(a *cli.App, dir *datadir.Dir, p *process, name string) error {
 		cli.Printf(a.Stderr, "  API key         %s\n  on stop         %s\n", describeAPIKey(a, dir, p), onStop)
 	}
 	if name == "up" && !p.container {
-		cli.Printf(a.Stderr, "\nNext, in another terminal:\n  paddock tpl starter base --data-dir %s\n", dir.Path)
+		// The program is named as it was started, because after `make up` it is not in PATH.
+		cli.Printf(a.Stderr, "\nNext, in another terminal:\n  %s tpl starter base --data-dir %s\n", os.Args[0], dir.Path)
 	}
 	if p.cfg.Auth.InsecureOpen {
 		p.log.Warn("auth.insecure_open is on: every call is accepted without a token; never use it outside development")

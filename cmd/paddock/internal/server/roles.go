@@ -430,7 +430,10 @@ func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
 	if err != nil {
 		return err
 	}
-	c, err := cubelet.Open(ctx, cubelet.Deps{Config: p.cfg, TLS: p.hostKeys, NotifyRejected: refused, Log: p.log.With("role", "cubelet"), Metrics: p.metrics, Version: p.version, GRPCPort: port})
+	c, err := cubelet.Open(ctx, cubelet.Deps{
+		Config: p.cfg, TLS: p.hostKeys, NotifyRejected: refused, Log: p.log.With("role", "cubelet"), Metrics: p.metrics, Version: p.version, GRPCPort: port,
+		WithMaster: p.db != nil, // only `paddock up` has both a cubelet and a database
+	})
 	if err != nil {
 		return err
 	}
