@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .PHONY: help setup build package install demo up test-short test test-integration test-all test-status test-ui test-real test-slice test-long test-package test-deploy test-debian13 check docs generate bench clean
 
 help: ## List the targets
-	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  make \1\t\2/p' Makefile | expand -t 22
+	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  make \1\t\2/p' Makefile | expand -t 25
 
 setup: ## Install packages, tools and the sandbox runtime
 	@scripts/setup.sh test

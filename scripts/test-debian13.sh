@@ -27,7 +27,7 @@ cp /etc/{hosts,resolv.conf} "$root/etc/"
 
 mapfile -t go_dirs < <(machine_go go env GOROOT GOCACHE GOMODCACHE)
 export PATH=${go_dirs[0]}/bin:/usr/sbin:/usr/bin:/sbin:/bin GOCACHE=${go_dirs[1]} GOMODCACHE=${go_dirs[2]} HOME=/root LANG=C.UTF-8
-unset MAKEFLAGS MAKELEVEL TMPDIR GOTOOLCHAIN GOFLAGS
+unset MAKEFLAGS MAKELEVEL TMPDIR PADDOCK_FRESH_ROOT_PID GOTOOLCHAIN GOFLAGS
 mount --bind "$root" "$root"
 for dir in /proc /sys /dev "${go_dirs[@]}"; do
 	mkdir -p "$dir" "$root$dir"

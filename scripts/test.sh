@@ -4,7 +4,9 @@
 #   test.sh integration                   runs the packages that have integration tests, for `make test-integration`
 #   test.sh PACKAGE... [GO-TEST-FLAG...]  runs the unit and integration tests of these packages
 . "$(dirname "$0")/lib.sh"
-[ $# -gt 0 ] || die "usage: test.sh quick | integration | PACKAGE... [GO-TEST-FLAG...]"
+if [[ $* != quick && $* != integration && " $*" != *" ."* && $* != *github.com/* ]]; then
+	die "name packages such as ./internal/master, or one of the groups:"$'\n'"$(sed -n 's/^#   /  /p' "$0")"
+fi
 isolate_tests "$@"
 
 # The suite is CPU-bound, and much of its time would go to wake-ups and page faults, which
@@ -22,7 +24,7 @@ log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 status=0 reruns= runner=go_test
 # After Ctrl-C, go test reports what it has interrupted and exits normally, so the shell would go on to the next tests.
-trap 'exit 130' INT
+trap 'say "interrupted; a test that was running is shown as failed"; exit 130' INT
 
 # reporting GO-TEST-ARG...: prints each package when it finishes, whereas go test keeps to the order of its arguments.
 # It appends the time of each package and test to the file $times.
