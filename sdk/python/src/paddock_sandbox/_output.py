@@ -1,7 +1,16 @@
 """What commands produce."""
 
+import re
 from dataclasses import dataclass, field
 from typing import Literal
+
+# Control characters other than the tab and the line feed, and the characters that change the direction of text.
+_UNPRINTABLE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
+
+
+def printable(text: str) -> str:
+    """Escapes the characters with which a sandbox could control the terminal that shows its text."""
+    return _UNPRINTABLE.sub(lambda match: ascii(match[0])[1:-1], text)
 
 
 @dataclass(frozen=True)

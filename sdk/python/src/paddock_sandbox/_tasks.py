@@ -1,19 +1,31 @@
-"""Background tasks, cleanup that survives cancellation, and the pauses between retries."""
+"""Background tasks and threads, cleanup that survives cancellation, warnings, and the pauses between retries."""
 
 import asyncio
+import contextvars
 import logging
 import random
+import sys
+import threading
 import time
+import warnings
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from contextlib import suppress
+from types import FrameType
+from typing import Any, ParamSpec, TypeVar
 
 import anyio
 
+from ._output import printable
+
 T = TypeVar("T")
+P = ParamSpec("P")
 
 log = logging.getLogger("paddock_sandbox")
 
 _running: set[asyncio.Task[Any]] = set()  # an event loop holds its tasks only weakly
+
+# During a blocking call, this hands a function to the thread that waits for the call, which then runs it.
+to_caller: contextvars.ContextVar[Callable[[Callable[[], None]], None] | None] = contextvars.ContextVar("to_caller", default=None)
 
 
 def background(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
@@ -38,6 +50,61 @@ async def finish(work: Callable[[], Coroutine[Any, Any, object]]) -> None:
     if cancelled:
         raise cancelled from task.exception()
     task.result()
+
+
+def start_thread(function: Callable[[], object]) -> bool:
+    """Starts a thread that does not delay the program's exit. It returns False if Python can no longer run one."""
+    if sys.is_finalizing():  # Before Python 3.12, the start would wait forever.
+        return False
+    try:
+        threading.Thread(target=function, name="paddock", daemon=True).start()
+    except RuntimeError:
+        return False
+    return True
+
+
+async def in_thread(function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    """Calls a function that may block, without blocking the event loop. If the caller is cancelled, the function continues.
+
+    `asyncio.to_thread` would fail once the main thread has ended, and a function that is stuck there would keep the program alive.
+    """
+    loop, context = asyncio.get_running_loop(), contextvars.copy_context()
+    finished, results, failures = asyncio.Event(), list[T](), list[BaseException]()
+
+    def work() -> None:
+        try:
+            results.append(context.run(function, *args, **kwargs))
+        except BaseException as failure:
+            failures.append(failure)
+        with suppress(RuntimeError):  # The event loop has been closed.
+            loop.call_soon_threadsafe(finished.set)
+
+    if not start_thread(work):
+        work()
+    await finished.wait()
+    if failures:
+        raise failures.pop()
+    return results.pop()
+
+
+class PaddockWarning(UserWarning):
+    """A call has worked, but probably not in the way that its caller expects."""
+
+
+def warn(message: str) -> None:
+    """Issues a `PaddockWarning` that points at the line where the program called this package."""
+
+    def issue() -> None:
+        frame: FrameType | None = sys._getframe()
+        level = 1
+        while frame and frame.f_globals.get("__name__", "").partition(".")[0] in (__package__, "contextlib"):
+            frame, level = frame.f_back, level + 1
+        warnings.warn(printable(message), PaddockWarning, level)
+
+    if post := to_caller.get():
+        post(issue)
+    else:
+        issue()
 
 
 class Backoff:
