@@ -11,6 +11,7 @@ from pathlib import Path
 from . import models
 from ._errors import NotFoundError, PaddockError, from_detail, unavailable
 from ._http import Interrupted, Json, Repeat, Response, Transport, segment
+from ._repository.source import resolve
 from ._tasks import Backoff, finish, log
 from ._transfer import save
 from ._wire import decode, request_id
@@ -28,6 +29,7 @@ async def _post(http: Transport, path: str, body: Json, key: str = "") -> Json:
 
 async def start(http: Transport, body: Json) -> "AsyncRun":
     """Starts a run. If the caller is cancelled meanwhile, it waits for the run's ID and cancels the run."""
+    body = await resolve(http, runs_path().removesuffix("/runs"), body)
     key, runs = request_id(), list[AsyncRun]()
 
     async def submit() -> None:
