@@ -684,6 +684,30 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/sandbox/commands:
+    get:
+      operationId: getCubeSandboxCommands
+      tags:
+        - sandboxes
+      summary: List the running commands, and the detached ones that have ended recently.
+      parameters:
+        - name: sandbox_id
+          in: query
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/CommandsResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/sandbox/commit:
     post:
       operationId: postCubeSandboxCommit
@@ -774,6 +798,40 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/DirectoryResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    put:
+      operationId: putCubeSandboxDirectory
+      tags:
+        - sandboxes
+      summary: Create a directory and its parents, unless it exists.
+      parameters:
+        - name: sandbox_id
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: path
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: user
+          in: query
+          description: the user that reads or writes
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Envelope"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -933,7 +991,82 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/sandbox/exec/watch:
+    get:
+      operationId: getCubeSandboxExecWatch
+      tags:
+        - sandboxes
+      summary: Follow any command over a WebSocket, without affecting it.
+      parameters:
+        - name: sandbox_id
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: pid
+          in: query
+          required: true
+          schema:
+            type: integer
+        - name: offset
+          in: query
+          description: where to begin, in bytes of standard output and standard error together
+          required: false
+          schema:
+            type: integer
+      responses:
+        "101":
+          description: Switching Protocols
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/StreamMessage"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/sandbox/files:
+    delete:
+      operationId: deleteCubeSandboxFiles
+      tags:
+        - sandboxes
+      summary: Remove a file, a symbolic link or a directory.
+      parameters:
+        - name: sandbox_id
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: path
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: user
+          in: query
+          description: the user that reads or writes
+          required: false
+          schema:
+            type: string
+        - name: recursive
+          in: query
+          description: "true: also remove a directory that is not empty, with everything in it"
+          required: false
+          schema:
+            type: boolean
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Envelope"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
     get:
       operationId: getCubeSandboxFiles
       tags:
@@ -1042,6 +1175,41 @@ paths:
                   ret_code: 200
                   ret_msg: success
                 written_bytes: 5
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/sandbox/files/info:
+    get:
+      operationId: getCubeSandboxFilesInfo
+      tags:
+        - sandboxes
+      summary: Describe the file or directory that a path leads to.
+      parameters:
+        - name: sandbox_id
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: path
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: user
+          in: query
+          description: the user that reads or writes
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/FileInfoResponse"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -1363,6 +1531,36 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/UsageAnswer"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/sandbox/paths:
+    get:
+      operationId: getCubeSandboxPaths
+      tags:
+        - sandboxes
+      summary: Get where a user's relative paths start, and where that user's commands start.
+      parameters:
+        - name: sandbox_id
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: user
+          in: query
+          description: "NAME, UID or UID:GID; default: the sandbox's user"
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/PathsResponse"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -5111,6 +5309,55 @@ components:
           format: int64
       required:
         - sandbox_id
+    CommandInfo:
+      description: Describes a command in a sandbox. It never has the command's variables.
+      type: object
+      properties:
+        pid:
+          description: The process ID, with which the command can be watched or signaled.
+          type: integer
+        command:
+          description: Program and arguments; a very long command is cut short, and then ends in "…".
+          type: array
+          items:
+            type: string
+        cwd:
+          description: The directory in which it started.
+          type: string
+        exit:
+          description: How it ended; absent while it runs.
+          $ref: "#/components/schemas/ExecExit"
+      required:
+        - pid
+        - command
+        - cwd
+    CommandsResponse:
+      description: Lists the commands of a sandbox.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        data:
+          description: The commands, oldest first.
+          type: array
+          items:
+            $ref: "#/components/schemas/CommandInfo"
+      required:
+        - requestID
+        - ret
+        - data
     CommitRequest:
       description: Builds a template from the files of a sandbox or a snapshot. Exactly one of `sandbox_id` and `snapshot_id` must be set.
       type: object
@@ -6350,6 +6597,31 @@ components:
         - ret
         - path
         - written_bytes
+    FileInfoResponse:
+      description: Describes one file in a sandbox.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        entry:
+          description: The file that the path leads to.
+          $ref: "#/components/schemas/DirectoryEntry"
+      required:
+        - requestID
+        - ret
+        - entry
     FleetStats:
       description: Sums the hosts. The amounts omit hosts that have stopped reporting.
       type: object
@@ -8432,6 +8704,35 @@ components:
         maskRequestHost:
           description: Replaces the Host header of proxied requests. ${PORT} in it expands to the port. By default the header is unchanged.
           type: string
+    PathsResponse:
+      description: Has the default directories of a user in a sandbox.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        home:
+          description: Where relative paths start, both of files and of a command's cwd.
+          type: string
+        working_dir:
+          description: Where a command without a cwd starts.
+          type: string
+      required:
+        - requestID
+        - ret
+        - home
+        - working_dir
     PauseRequest:
       description: Pauses a sandbox.
       type: object
@@ -10616,7 +10917,7 @@ components:
       type: object
       properties:
         ready:
-          description: The server's first message, unless that is an error or `waking`.
+          description: The server's first message, unless that is an error or `waking`. A watcher gets another wherever output is skipped.
           $ref: "#/components/schemas/StreamReady"
         waking:
           description: Sent each second before a command's `ready`, while an idle sandbox wakes or waits for room.
@@ -10650,7 +10951,7 @@ components:
           description: Accompanies an `error` that ended only this connection.
           type: boolean
     StreamReady:
-      description: Says that a stream is open. Its fields are set for a command that can be reattached.
+      description: Says that a stream is open. Its fields are set for a command that can be reattached. A watcher gets only PID and `offset`.
       type: object
       properties:
         command_id:

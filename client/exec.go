@@ -169,8 +169,8 @@ func (c *Client) execPlain(ctx context.Context, r ExecRequest, s ExecStreams) (E
 	}
 }
 
-// StartProcess starts a command in the background, without input, output or a
-// timeout, and returns its process ID.
+// StartProcess starts a command in the background, without input or a timeout, and
+// returns its process ID. [Client.WatchCommand] gives its recent output and its exit status.
 func (c *Client) StartProcess(ctx context.Context, r ExecRequest) (pid uint32, err error) {
 	r.Detach, r.TimeoutMS = true, 0
 	_, err = c.ExecWithStreams(ctx, r, ExecStreams{Started: func(started uint32) { pid = started }})

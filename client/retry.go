@@ -23,12 +23,17 @@ func WithRetryTime(d time.Duration) Option { return func(c *Client) { c.caller.R
 
 // repeatable lists the writes that have the same effect when they are sent twice, and the
 // calls that wait for a host that restarts. All other reads are repeated on a failover.
-// The delete of a volume is absent, because a new volume may have its name by then.
+// The deletes of a volume and of a file are absent, because a new one may have its name by then.
 var repeatable = map[string]apicall.Repeat{
 	"GET /cube/sandbox/files":     apicall.OnHostOutage,
 	"PUT /cube/sandbox/files":     apicall.OnHostOutage,
 	"GET /cube/sandbox/directory": apicall.OnHostOutage,
 	"DELETE /cube/sandbox":        apicall.OnHostOutage,
+
+	"PUT /cube/sandbox/directory":  apicall.OnHostOutage,
+	"GET /cube/sandbox/files/info": apicall.OnHostOutage,
+	"GET /cube/sandbox/paths":      apicall.OnHostOutage,
+	"GET /cube/sandbox/commands":   apicall.OnHostOutage,
 
 	// These get a request ID from idempotencyKey.
 	"POST /cube/sandbox":          apicall.OnFailover,

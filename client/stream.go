@@ -19,7 +19,8 @@ import (
 // keepalive. Data travels in binary messages, whose first byte is 0 for input, 1 for output and 2 for
 // standard error.
 type StreamMessage struct {
-	// Ready is the server's first message, unless that is an error or Waking.
+	// Ready is the server's first message, unless that is an error or Waking. A watcher gets another
+	// wherever output is skipped.
 	Ready *StreamReady `json:"ready,omitempty"`
 	// Waking is sent each second before a command's Ready, while an idle sandbox wakes or waits for room.
 	Waking bool `json:"waking,omitempty"`
@@ -41,6 +42,7 @@ type StreamMessage struct {
 }
 
 // StreamReady says that a stream is open. Its fields are set for a command that can be reattached.
+// A watcher gets only PID and Offset.
 type StreamReady struct {
 	CommandID   string `json:"command_id,omitempty"`   // identifies the command when reattaching
 	Ticket      string `json:"ticket,omitempty"`       // to present with the next connection

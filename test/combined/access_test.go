@@ -219,8 +219,31 @@ func (w *world) useTerminal() {
 			return s.tenant.ResizeTerminal(w.ctx, s.id, pid, client.TerminalSize{Columns: 100, Rows: 30})
 		})
 	})
-	w.access(s, "start a process", func() error {
-		return errOf(s.tenant.StartProcess(w.ctx, client.ExecRequest{SandboxID: s.id, Command: []string{"true"}, Cwd: "/", Envs: map[string]string{"C": "3"}}))
+	w.access(s, "start and watch a process", func() error {
+		pid, err := s.tenant.StartProcess(w.ctx, client.ExecRequest{SandboxID: s.id, Command: []string{"true"}, Cwd: "/", Envs: map[string]string{"C": "3"}})
+		if err != nil {
+			return err
+		}
+		exit, err := s.tenant.WatchCommand(w.ctx, s.id, pid, client.WatchOptions{})
+		return cmp.Or(err, unless(exit.Code == 0, "it ended with %+v", exit))
+	})
+	w.access(s, "list commands", func() error { return errOf(s.tenant.ListCommands(w.ctx, s.id)) })
+}
+
+// useDirectory creates a directory and removes it again.
+func (w *world) useDirectory() {
+	s := w.usable(w.pick())
+	api, name := s.tenant.FilesAs("root"), "/tmp/"+w.unique("directory")
+	w.access(s, "get the default directories", func() error { return errOf(api.SandboxPaths(w.ctx, s.id)) })
+	w.access(s, "create "+name, func() error { return api.MakeDirectory(w.ctx, s.id, name) })
+	w.access(s, "describe "+name, func() error { return errOf(api.StatFile(w.ctx, s.id, name)) })
+	w.access(s, "remove "+name, func() error { return api.RemoveFile(w.ctx, s.id, name) })
+	w.access(s, "miss "+name, func() error {
+		_, err := api.StatFile(w.ctx, s.id, name)
+		if codeOf(err) == "file_not_found" {
+			return nil
+		}
+		return cmp.Or(err, errors.New("it still exists"))
 	})
 }
 

@@ -34,6 +34,7 @@ var operations = []operation{
 	{"wake", 6, func(w *world) { w.read(w.asleep(w.pick(idlePause))) }},
 	{"use a paused sandbox", 2, (*world).usePaused},
 	{"use a terminal", 1, (*world).useTerminal},
+	{"use a directory", 1, (*world).useDirectory},
 	{"inspect", 2, (*world).inspect},
 
 	{"pause", 6, func(w *world) { w.pauseAnyhow(w.pick()) }},

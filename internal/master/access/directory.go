@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -13,8 +12,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
-const directoryTimeout = 30 * time.Second
-
 func (svc *Service) serveDirectory(r *http.Request) (resp client.DirectoryResponse, err error) {
 	page, err := svc.listDirectory(r)
 	if err != nil {
@@ -22,18 +19,23 @@ func (svc *Service) serveDirectory(r *http.Request) (resp client.DirectoryRespon
 	}
 	resp = client.DirectoryResponse{Envelope: httpapi.OK(r, ""), Data: []client.DirectoryEntry{}}
 	for _, e := range page.GetEntries() {
-		entry := client.DirectoryEntry{
-			Name: e.GetName(), Type: e.GetType(), SizeBytes: e.GetSizeBytes(), Mode: fmt.Sprintf("%03o", e.GetMode()),
-			Owner: e.GetOwner(), LinkTarget: e.GetLinkTarget(),
-		}
-		if e.GetModifiedAt() != nil {
-			entry.ModifiedAt = httpapi.Timestamp(e.GetModifiedAt().AsTime())
-		}
+		entry := directoryEntry(e)
 		if resp.Data = append(resp.Data, entry); page.GetMore() {
 			resp.Next = entry.Name
 		}
 	}
 	return resp, nil
+}
+
+func directoryEntry(e *hostpb.DirectoryEntry) client.DirectoryEntry {
+	entry := client.DirectoryEntry{
+		Name: e.GetName(), Type: e.GetType(), SizeBytes: e.GetSizeBytes(), Mode: fmt.Sprintf("%03o", e.GetMode()),
+		Owner: e.GetOwner(), LinkTarget: e.GetLinkTarget(),
+	}
+	if e.GetModifiedAt() != nil {
+		entry.ModifiedAt = httpapi.Timestamp(e.GetModifiedAt().AsTime())
+	}
+	return entry
 }
 
 func (svc *Service) listDirectory(r *http.Request) (*hostpb.ListDirectoryResponse, error) {
@@ -51,7 +53,7 @@ func (svc *Service) listDirectory(r *http.Request) (*hostpb.ListDirectoryRespons
 	}
 	defer done()
 	svc.Audit.RecordAccess(audit.For(r.Context(), s.Tenant), audit.ActionFileRead, q.Get("sandbox_id"), "path", q.Get("path"), "user", q.Get("user"))
-	ctx, cancel := context.WithTimeout(r.Context(), directoryTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), queryTimeout)
 	defer cancel()
 	page, err := host.ListDirectory(ctx, &hostpb.ListDirectoryRequest{
 		SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), After: q.Get("cursor"),

@@ -351,10 +351,15 @@ func execEvent(m *hostpb.ExecResponse) client.ExecEvent {
 	case *hostpb.ExecResponse_Stderr:
 		return client.ExecEvent{Stderr: m.Stderr}
 	case *hostpb.ExecResponse_Exited:
-		return client.ExecEvent{Exit: &client.ExecExit{
-			Code: int(m.Exited.GetExitCode()), Signal: m.Exited.GetSignal(), SignalNumber: int(m.Exited.GetSignalNumber()),
-			Reason: m.Exited.GetError(),
-		}}
+		return client.ExecEvent{Exit: execExit(m.Exited)}
 	}
 	return client.ExecEvent{}
+}
+
+// execExit returns nil for nil.
+func execExit(e *hostpb.ExecExited) *client.ExecExit {
+	if e == nil {
+		return nil
+	}
+	return &client.ExecExit{Code: int(e.GetExitCode()), Signal: e.GetSignal(), SignalNumber: int(e.GetSignalNumber()), Reason: e.GetError()}
 }

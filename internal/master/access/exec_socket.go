@@ -47,16 +47,10 @@ func (svc *Service) serveExecSocket(w http.ResponseWriter, r *http.Request) erro
 	if err != nil {
 		return err
 	}
-	return svc.serveSocket(w, r, id, func(s *socket) (err error) {
+	return svc.serveSocket(w, r, id, func(s *socket) error {
 		c := &socketCommand{socket: s, svc: svc}
-		var done func()
-		stop := periodic.Start(s.ctx, time.Second, func(ctx context.Context) {
-			if row, err := svc.DB.Sandbox(ctx, sandbox.ID(id)); err == nil && row.WakesOnUse() && s.Send(client.StreamMessage{Waking: true}) != nil {
-				s.cancel(errDisconnected)
-			}
-		})
-		c.host, c.sandbox, done, err = svc.use(s.ctx, id)
-		if stop(); err != nil {
+		done, err := c.useSandbox(id)
+		if err != nil {
 			return c.classify(err)
 		}
 		defer done()
@@ -81,6 +75,34 @@ func (svc *Service) serveExecSocket(w http.ResponseWriter, r *http.Request) erro
 	})
 }
 
+// useSandbox finds the sandbox's host, and tells the client each second while the sandbox wakes. The
+// sandbox is in use until done is called.
+func (c *socketCommand) useSandbox(id string) (done func(), err error) {
+	defer periodic.Start(c.ctx, time.Second, func(ctx context.Context) {
+		if row, err := c.svc.DB.Sandbox(ctx, sandbox.ID(id)); err == nil && row.WakesOnUse() && c.Send(client.StreamMessage{Waking: true}) != nil {
+			c.cancel(errDisconnected)
+		}
+	})()
+	c.host, c.sandbox, done, err = c.svc.use(c.ctx, id)
+	return done, err
+}
+
+// handOffAtStop tells the client to connect to another master as soon as this one begins to stop.
+func (c *socketCommand) handOffAtStop() (cancel func() bool) {
+	return context.AfterFunc(c.stopping, func() {
+		c.cancel(interruption{fault.New(fault.PeerUnavailable, "the master is stopping")})
+		c.abortSoon()
+	})
+}
+
+func parseOffset(q url.Values) (int64, error) {
+	offset, err := strconv.ParseInt(cmp.Or(q.Get("offset"), "0"), 10, 64)
+	if err != nil || offset < 0 {
+		return 0, fault.New(fault.InvalidInput, "offset %.20q: must be a number of bytes", q.Get("offset"))
+	}
+	return offset, nil
+}
+
 // parseAttach returns nil unless the client opts in to reattaching.
 func parseAttach(q url.Values) (*hostpb.ExecAttach, error) {
 	reattach, err := httpapi.ParseBool(q, "reattach")
@@ -88,10 +110,10 @@ func parseAttach(q url.Values) (*hostpb.ExecAttach, error) {
 		return nil, err
 	}
 	a := &hostpb.ExecAttach{SandboxId: q.Get("sandbox_id"), CommandId: q.Get("command_id"), Ticket: q.Get("ticket")}
-	a.Offset, err = strconv.ParseInt(cmp.Or(q.Get("offset"), "0"), 10, 64)
+	a.Offset, err = parseOffset(q)
 	switch {
-	case err != nil || a.Offset < 0:
-		return nil, fault.New(fault.InvalidInput, "offset %.20q: must be a number of bytes", q.Get("offset"))
+	case err != nil:
+		return nil, err
 	case len(a.CommandId) > maxCommandID || len(a.Ticket) > maxCommandID:
 		return nil, fault.New(fault.InvalidInput, "command_id and ticket must be at most %d bytes", maxCommandID)
 	case a.CommandId == "" && (a.Ticket != "" || a.Offset != 0):
@@ -127,10 +149,7 @@ func (c *socketCommand) classify(err error) error {
 func (c *socketCommand) attach(a *hostpb.ExecAttach) error {
 	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()
-	defer context.AfterFunc(c.stopping, func() {
-		c.cancel(interruption{fault.New(fault.PeerUnavailable, "the master is stopping")})
-		c.abortSoon()
-	})()
+	defer c.handOffAtStop()()
 	stream, err := c.host.Attach(ctx)
 	if err != nil {
 		return hostconn.Error(ctx, err, c.sandbox.HostID)

@@ -64,8 +64,10 @@ func (svc *Service) read(w http.ResponseWriter, r *http.Request) error {
 }
 
 // checkFileQuery checks the parameters that go to a host as protobuf strings.
-func checkFileQuery(q url.Values) error {
-	for _, key := range []string{"path", "user", "name", "cursor"} {
+func checkFileQuery(q url.Values) error { return checkText(q, "path", "user", "name", "cursor") }
+
+func checkText(q url.Values, keys ...string) error {
+	for _, key := range keys {
 		switch value := q.Get(key); {
 		case key == "path" && value == "", strings.Contains(value, "\x00"):
 			return fault.New(fault.InvalidInput, "%s %.100q", key, value)

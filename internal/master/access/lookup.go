@@ -2,7 +2,11 @@ package access
 
 import (
 	"context"
+	"errors"
+	"time"
 
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -44,6 +48,33 @@ func (svc *Service) useIf(ctx context.Context, id string, check wakeCheck) (_ ho
 	}
 	stop := svc.Lifecycle.KeepAlive(ctx, s)
 	return client, s, func() { stop(); release() }, nil
+}
+
+// queryTimeout bounds a call that a guest answers at once.
+const queryTimeout = 30 * time.Second
+
+// callHost wakes a sandbox if need be, and then gives call the time limit for a request to its host.
+// call returns that request's error as it is.
+func (svc *Service) callHost(ctx context.Context, id string, limit time.Duration, call func(context.Context, hostpb.HostServiceClient, sandbox.Sandbox) error) error {
+	client, s, done, err := svc.use(ctx, id)
+	if err == nil {
+		defer done()
+		limited, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		err = refuseOldHost(hostconn.Error(limited, call(limited, client, s), s.HostID), s)
+	}
+	return svc.Hosts.HintRetry(ctx, id, err)
+}
+
+// refuseOldHost explains the error of a call that the sandbox's host does not know, and returns others unchanged.
+func refuseOldHost(err error, s sandbox.Sandbox) error {
+	if !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	return &fault.Error{
+		Code: fault.Unsupported, Message: "host " + string(s.HostID) + " of sandbox " + string(s.ID) + " runs a release that does not have this call",
+		Remedy: "upgrade the host",
+	}
 }
 
 // liveHost returns the host client of a sandbox that has not terminated.

@@ -49,6 +49,7 @@ func (svc *Service) Routes() []httpapi.Route {
 	file := []openapi.Param{httpapi.Required("sandbox_id"), httpapi.Required("path"), httpapi.Query("user", "the user that reads or writes"), {Name: "archive", Description: "true: the path is a directory, transferred as a tar archive", Type: "boolean"}}
 	upload := append(file[:len(file):len(file)], httpapi.Query("mode", "permission bits of a new file in octal, 644 when absent"), httpapi.Query("name", "when the path is an existing directory, the name of the file in it"))
 	directory := append(file[:3:3], httpapi.Integer("limit", "1 to 1000; the default is 100"), httpapi.NextParam)
+	remove := append(file[:3:3], httpapi.Boolean("recursive", "true: also remove a directory that is not empty, with everything in it"))
 	return slices.Concat(
 		httpapi.Tagged("sandboxes",
 			httpapi.Write.Route("POST", roleapi.PathSandboxExec, "Run a command and stream its events, one JSON object per line.",
@@ -57,6 +58,11 @@ func (svc *Service) Routes() []httpapi.Route {
 				httpapi.Required("sandbox_id"), httpapi.Boolean("reattach", "true: let the command outlive this connection"),
 				httpapi.Query("command_id", "the command to reattach to"), httpapi.Query("ticket", "from the latest ready message; omit it to take the command over from another client"),
 				httpapi.Integer("offset", "how many bytes of output the client has")),
+			httpapi.Write.Route("GET", roleapi.PathSandboxCommands, "List the running commands, and the detached ones that have ended recently.",
+				httpapi.NoBody(svc.serveCommands), httpapi.Required("sandbox_id")),
+			httpapi.Write.Route("GET", roleapi.PathSandboxWatch, "Follow any command over a WebSocket, without affecting it.", Socket(svc.serveWatch),
+				httpapi.Required("sandbox_id"), openapi.Param{Name: "pid", Required: true, Type: "integer"},
+				httpapi.Integer("offset", "where to begin, in bytes of standard output and standard error together")),
 			httpapi.Write.Route("POST", roleapi.PathSandboxSignal, "Send a signal to a running command.",
 				httpapi.JSON(httpapi.Lenient, svc.serveSignal)),
 			httpapi.Write.Route("POST", roleapi.PathSandboxResize, "Resize a command's terminal.", httpapi.JSON(httpapi.Lenient, svc.serveResize)),
@@ -66,6 +72,11 @@ func (svc *Service) Routes() []httpapi.Route {
 				httpapi.Upload(svc.serveWrite), upload...),
 			httpapi.Write.Route("GET", roleapi.PathSandboxDirectory, "List a directory's entries by name.", httpapi.NoBody(svc.serveDirectory),
 				directory...),
+			httpapi.Write.Route("PUT", roleapi.PathSandboxDirectory, "Create a directory and its parents, unless it exists.", httpapi.NoBody(svc.serveMakeDirectory), file[:3]...),
+			httpapi.Write.Route("GET", roleapi.PathSandboxFileInfo, "Describe the file or directory that a path leads to.", httpapi.NoBody(svc.serveFileInfo), file[:3]...),
+			httpapi.Write.Route("DELETE", roleapi.PathSandboxFiles, "Remove a file, a symbolic link or a directory.", httpapi.NoBody(svc.serveRemove), remove...),
+			httpapi.Write.Route("GET", roleapi.PathSandboxPaths, "Get where a user's relative paths start, and where that user's commands start.",
+				httpapi.NoBody(svc.servePaths), httpapi.Required("sandbox_id"), httpapi.Query("user", "NAME, UID or UID:GID; default: the sandbox's user")),
 			httpapi.Write.Route("POST", roleapi.PathSandboxForward, "Open a TCP connection to a sandbox's port. The request body streams to the port, and the response streams from it.",
 				httpapi.Handler{Serve: httpapi.OrError(svc.serveForward), In: openapi.Bytes(roleapi.ContentForward), Out: openapi.Bytes("application/octet-stream"), Mode: httpapi.FullDuplex},
 				httpapi.Required("sandbox_id"), openapi.Param{Name: "port", Required: true, Type: "integer"}),

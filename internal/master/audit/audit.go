@@ -68,6 +68,7 @@ const (
 	ActionSandboxDelete   = "sandbox.delete"
 	ActionSandboxExec     = "sandbox.exec"
 	ActionSandboxReattach = "sandbox.reattach"
+	ActionSandboxWatch    = "sandbox.watch"
 	ActionFileRead        = "sandbox.file_read"
 	ActionFileWrite       = "sandbox.file_write"
 	ActionSandboxPause    = "sandbox.pause"

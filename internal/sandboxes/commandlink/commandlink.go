@@ -46,6 +46,8 @@ const (
 	KindInputAck Kind = 20 // how many bytes the process has taken
 	KindExit     Kind = 21 // Exit
 	KindError    Kind = 22 // Error; the last
+	KindWatching Kind = 23 // Watching; only for PathWatch
+	KindEnded    Kind = 24 // End; the last for PathWatch
 )
 
 // The limits of a payload.

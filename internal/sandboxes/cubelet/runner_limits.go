@@ -19,6 +19,8 @@ const (
 	supervisorTimeout = 2 * time.Second
 	// oomPollInterval is the interval between OOM checks while the readiness probe runs.
 	oomPollInterval = 250 * time.Millisecond
+	// clockSlack is how far a sandbox's clock may be behind its host's.
+	clockSlack = 5 * time.Millisecond
 	// fileEntryBytes is roughly the least memory that gVisor needs for a file in the writable layer.
 	fileEntryBytes = 1200
 
@@ -118,6 +120,30 @@ func (s *Runner) WatchLimits(ctx context.Context) func() string {
 		}
 		return ""
 	}
+}
+
+// PastLimits is when a sandbox last hit each of its limits.
+type PastLimits struct {
+	events   runtime.LimitEvents
+	memBytes int64
+}
+
+// PastLimits returns nothing under a driver that does not record when a limit was hit.
+func (s *Runner) PastLimits(ctx context.Context) PastLimits {
+	return PastLimits{s.limitEvents(ctx, enforcerTimeout), s.size().MemBytes}
+}
+
+// Between describes the limit that is known to have been hit between two times on the sandbox's clock,
+// in Unix nanoseconds. It returns "" if there is none. A later hit of the same limit hides an earlier one.
+func (l PastLimits) Between(start, end int64) string {
+	during := func(at int64) bool { return at > 0 && at >= start && at <= end+clockSlack.Nanoseconds() }
+	switch {
+	case during(l.events.LastOOM):
+		return oomReason + filesHint(l.events, l.memBytes)
+	case during(l.events.LastForkRefusal):
+		return forkReason
+	}
+	return ""
 }
 
 // usageInside returns what the sandbox's own kernel counts, if it has one that responds in time.

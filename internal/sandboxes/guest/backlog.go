@@ -57,3 +57,6 @@ func (b *backlog) dropBefore(offset int64) {
 		b.begin = b.chunks[0].offset
 	}
 }
+
+// dropAll frees all output. Offsets go on counting.
+func (b *backlog) dropAll() { b.chunks, b.begin = nil, b.end }

@@ -106,6 +106,9 @@ func (c *command) update(change func()) {
 func (c *command) remove() {
 	c.removed, c.output, c.input = true, backlog{}, nil
 	c.setConn(nil)
+	if c.process != nil {
+		c.process.history.clientLeft()
+	}
 	t := &c.g.commands
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -164,7 +167,7 @@ func (c *command) start(s commandlink.Start) error {
 	if err != nil {
 		return err
 	}
-	l := launchSpec{config: &envdpb.ProcessConfig{Cmd: s.Command[0], Args: s.Command[1:], Envs: s.Envs}, user: user, stdin: s.Stdin}
+	l := launchSpec{config: &envdpb.ProcessConfig{Cmd: s.Command[0], Args: s.Command[1:], Envs: s.Envs}, user: user, stdin: s.Stdin, reattachable: true}
 	if s.Cwd != "" {
 		l.config.Cwd = &s.Cwd
 	}
@@ -179,6 +182,7 @@ func (c *command) start(s commandlink.Start) error {
 	c.process = p
 	timeout := time.Duration(s.TimeoutMS) * time.Millisecond
 	killer := time.AfterFunc(timeout, func() {
+		p.overdue.Store(true)
 		c.update(func() {
 			if c.g.reaper.signal(p.child, syscall.SIGKILL) == nil {
 				c.timedOut = timeout
@@ -243,6 +247,9 @@ func (c *command) acknowledge(offset int64) {
 		c.output.dropBefore(c.acked - terminalHistory)
 	} else {
 		c.output.dropBefore(c.acked)
+	}
+	if c.process != nil {
+		c.process.history.delivered(c.output.begin)
 	}
 }
 

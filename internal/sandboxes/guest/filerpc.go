@@ -249,11 +249,12 @@ func (a *fileAPI) Remove(_ context.Context, r *connect.Request[envdpb.RemoveRequ
 	if err := refuseDots(r.Msg.GetPath()); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&envdpb.RemoveResponse{}), fileError(path, remove(path))
+	return connect.NewResponse(&envdpb.RemoveResponse{}), fileError(path, remove(path, r.Header().Get("X-Paddock-Single") == ""))
 }
 
-// remove removes a file, a link or a tree. One that does not exist is no error.
-func remove(path string) error {
+// remove removes a file, a link or an empty directory, and with recursive a tree. One that does not
+// exist is no error.
+func remove(path string, recursive bool) error {
 	info, err := os.Lstat(trimSlash(path))
 	switch {
 	case errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR):
@@ -265,6 +266,9 @@ func remove(path string) error {
 	}
 	if path, err = physical(path); err != nil { // it may lead through a link in the tree
 		return err
+	}
+	if !recursive {
+		return os.Remove(path)
 	}
 	return os.RemoveAll(path)
 }

@@ -223,6 +223,9 @@ func (g *Guest) Handler() http.Handler {
 	mux.HandleFunc("GET /metrics", g.metrics)
 	mux.HandleFunc("GET /loopback", g.loopback)
 	mux.HandleFunc("GET "+commandlink.Path, g.serveCommand)
+	mux.HandleFunc("GET "+commandlink.PathList, g.listCommands)
+	mux.HandleFunc("GET "+commandlink.PathWatch, g.watchCommand)
+	mux.HandleFunc("GET /paths", g.servePaths)
 	if g.node.Command != nil {
 		mux.HandleFunc("GET "+g.node.Path, g.bridgeNode)
 	}

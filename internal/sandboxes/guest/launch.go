@@ -29,6 +29,8 @@ type launchSpec struct {
 	tag          *string
 	stdin        bool
 	retainOutput bool // retain recent output for clients that connect later
+	detached     bool // it will have no client, so its recent output and its status are kept for watchers
+	reattachable bool // its client may leave and return
 	e2b          bool // the caller is a client of E2B's API, and expects what envd does
 }
 
@@ -268,11 +270,34 @@ func (p *program) forkError(u account, err error) error {
 	case errors.Is(err, syscall.ENOEXEC):
 		return badInput("'%s' is not in an executable format for this architecture", p.path)
 	case errors.Is(err, syscall.E2BIG):
-		return badInput("the arguments and the environment are too long")
+		return p.tooLong()
 	case errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EPERM):
 		return apiErrorf(connect.CodePermissionDenied, fault.InvalidInput, "user '%s' may not run '%s' in '%s'", u.name, p.path, p.cwd)
 	case errors.Is(err, syscall.EAGAIN), errors.Is(err, syscall.ENOMEM):
 		return apiErrorf(connect.CodeResourceExhausted, fault.RuntimeFailed, "the sandbox lacks the resources to start another process: %s", err.Error())
 	}
 	return apiErrorf(connect.CodeInternal, fault.RuntimeFailed, "start '%s': %s", p.path, err.Error())
+}
+
+// maxArgumentBytes is Linux's limit on one argument, or on one variable with its name. It includes the final NUL.
+const maxArgumentBytes = 128 << 10
+
+// tooLong explains which limit of the kernel p has exceeded.
+func (p *program) tooLong() error {
+	const limit = "is too long: it has %d bytes, and Linux allows less than 128 KiB (%d bytes) for each; put the text in a file, or send it as standard input"
+	total := 0
+	for i, argument := range p.argv {
+		if len(argument) >= maxArgumentBytes {
+			return badInput("argument %d of the command "+limit, i, len(argument), maxArgumentBytes)
+		}
+		total += len(argument)
+	}
+	for _, variable := range p.env {
+		if len(variable) >= maxArgumentBytes {
+			name, _, _ := strings.Cut(variable, "=")
+			return badInput("the variable '%.80s' "+limit, name, len(variable), maxArgumentBytes)
+		}
+		total += len(variable)
+	}
+	return badInput("the arguments and the environment are too long: together they have %d bytes, and Linux usually allows 2 MiB, of which each also takes 9 bytes", total)
 }

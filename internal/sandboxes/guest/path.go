@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,6 +24,26 @@ func (g *Guest) target(username, path string) (string, account, error) {
 	}
 	full, err := absolute(path, g.settings.current().workdir, u)
 	return full, u, err
+}
+
+// servePaths reports where a user's relative paths start, and where that user's commands start by default.
+func (g *Guest) servePaths(w http.ResponseWriter, r *http.Request) {
+	home, u, err := g.target(r.URL.Query().Get("username"), "~")
+	if err != nil {
+		httpError(w, err)
+		return
+	}
+	workdir := g.settings.current().workdir
+	dir, err := resolve("", workdir, u)
+	if err != nil {
+		httpError(w, err)
+		return
+	}
+	// A command creates a missing working directory, but not a missing home. See Guest.workdir.
+	if info, err := os.Stat(dir); workdir == "" && (err != nil || !info.IsDir()) {
+		dir = "/"
+	}
+	writeJSON(w, http.StatusOK, map[string]string{"home": trimSlash(home), "workingDir": dir})
 }
 
 // absolute makes path absolute and simple. Relative paths and ~ start at the home of u, and an empty path

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -37,6 +38,13 @@ type process struct {
 	ended    chan struct{} // closed after the process has exited and its output is relayed
 	recorder *recorder     // nil if output is not logged
 
+	cwd       string
+	detached  bool
+	startedAt time.Time
+	endedAt   time.Time   // valid once ended is closed
+	overdue   atomic.Bool // its timeout has passed
+	history   history
+
 	mu          sync.Mutex
 	subscribers map[*subscriber]struct{}
 	ring        *ring // nil if output is not retained
@@ -45,8 +53,9 @@ type process struct {
 
 // output is an output stream of a process, with the function that wraps its data in an event.
 type output struct {
-	file *os.File
-	wrap func([]byte) *envdpb.ProcessEvent_DataEvent
+	file   *os.File
+	stderr bool
+	wrap   func([]byte) *envdpb.ProcessEvent_DataEvent
 }
 
 // subscriber receives every event of a process until gone is closed.
@@ -69,6 +78,8 @@ func (g *Guest) start(l launchSpec, first *subscriber) (*process, error) {
 		return nil, err
 	}
 	p := &process{config: l.config, tag: l.tag, ended: make(chan struct{}), subscribers: map[*subscriber]struct{}{}}
+	p.cwd, p.detached, p.startedAt = prog.cwd, l.detached, time.Now()
+	p.history.keep, p.history.awaited = l.detached, l.reattachable
 	if l.retainOutput {
 		p.ring = &ring{}
 	}
@@ -123,7 +134,7 @@ func (p *process) openStreams(l launchSpec) (childFDs []uintptr, err error) {
 			return nil, err
 		}
 		p.in = newInput(ptmx, true)
-		p.outputs = []output{{ptmx, func(b []byte) *envdpb.ProcessEvent_DataEvent {
+		p.outputs = []output{{ptmx, false, func(b []byte) *envdpb.ProcessEvent_DataEvent {
 			return &envdpb.ProcessEvent_DataEvent{Output: &envdpb.ProcessEvent_DataEvent_Pty{Pty: b}}
 		}}}
 		return []uintptr{uintptr(fd), uintptr(fd), uintptr(fd)}, nil
@@ -140,7 +151,7 @@ func (p *process) openStreams(l launchSpec) (childFDs []uintptr, err error) {
 		}
 		p.in = newInput(file, false)
 	}
-	for _, wrap := range []func([]byte) *envdpb.ProcessEvent_DataEvent{
+	for i, wrap := range []func([]byte) *envdpb.ProcessEvent_DataEvent{
 		func(b []byte) *envdpb.ProcessEvent_DataEvent {
 			return &envdpb.ProcessEvent_DataEvent{Output: &envdpb.ProcessEvent_DataEvent_Stdout{Stdout: b}}
 		},
@@ -157,7 +168,7 @@ func (p *process) openStreams(l launchSpec) (childFDs []uintptr, err error) {
 		if err != nil {
 			return childFDs, err
 		}
-		p.outputs = append(p.outputs, output{file, wrap})
+		p.outputs = append(p.outputs, output{file: file, stderr: i == 1, wrap: wrap})
 	}
 	return childFDs, nil
 }
@@ -236,13 +247,13 @@ func (g *Guest) supervise(p *process) {
 		defer close(ready)
 	}
 	<-p.child.done
-	endedAt := time.Now()
+	p.endedAt = time.Now()
 	for _, o := range p.outputs {
 		_ = o.file.SetReadDeadline(time.Now().Add(outputGracePeriod)) // the file may be closed
 	}
 	pumps.Wait()
 	p.finish(p.child.status)
-	g.startCommand.recordExit(p, p.child.status, endedAt)
+	g.startCommand.recordExit(p, p.child.status, p.endedAt)
 	g.table.retire(p)
 	if p.in != nil {
 		p.in.close()
@@ -292,7 +303,7 @@ func (p *process) flushPipe(o output, buffer []byte) (open bool) {
 	return true
 }
 
-// broadcast sends data to the log, the ring buffer and every subscriber.
+// broadcast sends data to the log, the history, the ring buffer and every subscriber.
 func (p *process) broadcast(o output, data []byte) {
 	if len(data) == 0 {
 		return
@@ -303,9 +314,12 @@ func (p *process) broadcast(o output, data []byte) {
 	p.mu.Lock()
 	if len(p.subscribers) == 0 && p.ring == nil {
 		p.mu.Unlock()
+		p.history.add(o.stderr, data, false)
 		return
 	}
-	e := &envdpb.ProcessEvent{Event: &envdpb.ProcessEvent_Data{Data: o.wrap(append([]byte(nil), data...))}}
+	data = append([]byte(nil), data...)
+	p.history.add(o.stderr, data, true)
+	e := &envdpb.ProcessEvent{Event: &envdpb.ProcessEvent_Data{Data: o.wrap(data)}}
 	if p.ring != nil {
 		p.ring.add(e, len(data))
 	}
@@ -378,6 +392,7 @@ func (g *Guest) killAt(p *process, at time.Time) {
 		select {
 		case <-p.child.done:
 		case <-timer.C:
+			p.overdue.Store(true)
 			_ = g.reaper.signal(p.child, syscall.SIGKILL) // it may have exited
 		}
 	})

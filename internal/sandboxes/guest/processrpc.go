@@ -81,6 +81,7 @@ func (a *processAPI) Start(ctx context.Context, r *connect.Request[envdpb.StartR
 	a.g.prepareSSH(m.GetProcess())
 	l := launchSpec{config: m.GetProcess(), user: user, pty: m.GetPty(), tag: m.Tag, stdin: m.Stdin == nil || m.GetStdin()}
 	l.e2b = r.Header().Get(commandlink.HeaderNative) == "" && !l.isStart()
+	l.detached = r.Header().Get(commandlink.HeaderDetached) != ""
 	p, err := a.g.start(l, sub)
 	if err != nil {
 		return err

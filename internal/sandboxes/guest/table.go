@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
@@ -15,6 +16,13 @@ const (
 	exitedRetention = 30 * time.Second // how long clients can connect to an exited process
 	maxExited       = 1024             // exited processes retained; the oldest are dropped first
 	ringSize        = 256 << 10        // bytes of output retained for a start command
+
+	// Detached processes have limits of their own, so that a flood of short commands does not displace them.
+	detachedRetention = time.Hour
+	maxDetachedExited = 256
+	// maxRetainedBytes bounds the memory of the output that all exited processes keep. It separately
+	// bounds the arguments and variables of the detached ones.
+	maxRetainedBytes = 8 << 20
 )
 
 // processTable holds the processes that clients can select.
@@ -26,8 +34,9 @@ type processTable struct {
 }
 
 type retired struct {
-	p  *process
-	at time.Time
+	p           *process
+	at          time.Time
+	configBytes int // 0 unless p is detached
 }
 
 func newProcessTable() *processTable { return &processTable{} }
@@ -47,17 +56,41 @@ func (t *processTable) retire(p *process) {
 	if i := slices.Index(t.running, p); i >= 0 {
 		t.running = slices.Delete(t.running, i, i+1)
 	}
-	t.exited = append(t.exited, retired{p, time.Now()})
+	r := retired{p: p, at: time.Now()}
+	if p.detached {
+		r.configBytes = proto.Size(p.config)
+	}
+	t.exited = append(t.exited, r)
 	t.prune()
 }
 
-// prune drops old exited processes. A start command stays, because its output explains why it exited.
+// prune drops old exited processes, and the output of those for which only the status has room. A start
+// command stays, because its output explains why it exited.
 func (t *processTable) prune() {
-	excess := len(t.exited) - maxExited
-	t.exited = slices.DeleteFunc(t.exited, func(r retired) bool {
-		excess--
-		return r.p.ring == nil && (excess >= 0 || time.Since(r.at) > exitedRetention)
-	})
+	now := time.Now()
+	var ordinary, detached, configBytes int
+	var outputBytes int64
+	for i, r := range slices.Backward(t.exited) {
+		bytes, awaited := r.p.history.usage()
+		var expired bool
+		if r.p.detached {
+			detached++
+			configBytes += r.configBytes
+			expired = detached > maxDetachedExited || configBytes > maxRetainedBytes || now.Sub(r.at) > detachedRetention
+		} else {
+			ordinary++
+			expired = ordinary > maxExited || !awaited && now.Sub(r.at) > exitedRetention
+		}
+		if expired && r.p.ring == nil {
+			t.exited[i].p = nil
+			continue
+		}
+		outputBytes += bytes
+		if bytes > 0 && outputBytes > maxRetainedBytes {
+			r.p.history.discard()
+		}
+	}
+	t.exited = slices.DeleteFunc(t.exited, func(r retired) bool { return r.p == nil })
 }
 
 // close makes later calls to add return false.
@@ -84,6 +117,21 @@ func (t *processTable) list() []*process {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Clone(t.running)
+}
+
+// listWithDetached returns the running processes, and the detached ones that have exited, oldest first.
+func (t *processTable) listWithDetached() []*process {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.prune()
+	list := slices.Clone(t.running)
+	for _, r := range t.exited {
+		if r.p.detached {
+			list = append(list, r.p)
+		}
+	}
+	slices.SortStableFunc(list, func(a, b *process) int { return a.startedAt.Compare(b.startedAt) })
+	return list
 }
 
 // find returns the process that s selects. With includeExited it also searches recently exited ones.

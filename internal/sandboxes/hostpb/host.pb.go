@@ -7210,6 +7210,225 @@ func (x *ExecExited) GetTimedOutMs() int64 {
 	return 0
 }
 
+type ListCommandsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SandboxId     string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListCommandsRequest) Reset() {
+	*x = ListCommandsRequest{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListCommandsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListCommandsRequest) ProtoMessage() {}
+
+func (x *ListCommandsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListCommandsRequest.ProtoReflect.Descriptor instead.
+func (*ListCommandsRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{96}
+}
+
+func (x *ListCommandsRequest) GetSandboxId() string {
+	if x != nil {
+		return x.SandboxId
+	}
+	return ""
+}
+
+type ListCommandsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Commands      []*CommandInfo         `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListCommandsResponse) Reset() {
+	*x = ListCommandsResponse{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListCommandsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListCommandsResponse) ProtoMessage() {}
+
+func (x *ListCommandsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListCommandsResponse.ProtoReflect.Descriptor instead.
+func (*ListCommandsResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{97}
+}
+
+func (x *ListCommandsResponse) GetCommands() []*CommandInfo {
+	if x != nil {
+		return x.Commands
+	}
+	return nil
+}
+
+type CommandInfo struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Pid   uint32                 `protobuf:"varint,1,opt,name=pid,proto3" json:"pid,omitempty"`
+	// The program and its arguments, which may be cut short.
+	Command []string `protobuf:"bytes,2,rep,name=command,proto3" json:"command,omitempty"`
+	Cwd     string   `protobuf:"bytes,3,opt,name=cwd,proto3" json:"cwd,omitempty"`
+	// Absent while the command runs.
+	Exit          *ExecExited `protobuf:"bytes,4,opt,name=exit,proto3" json:"exit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CommandInfo) Reset() {
+	*x = CommandInfo{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CommandInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CommandInfo) ProtoMessage() {}
+
+func (x *CommandInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CommandInfo.ProtoReflect.Descriptor instead.
+func (*CommandInfo) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{98}
+}
+
+func (x *CommandInfo) GetPid() uint32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *CommandInfo) GetCommand() []string {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *CommandInfo) GetCwd() string {
+	if x != nil {
+		return x.Cwd
+	}
+	return ""
+}
+
+func (x *CommandInfo) GetExit() *ExecExited {
+	if x != nil {
+		return x.Exit
+	}
+	return nil
+}
+
+type WatchCommandRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
+	Pid       uint32                 `protobuf:"varint,2,opt,name=pid,proto3" json:"pid,omitempty"`
+	// Counts the bytes of stdout and stderr together, from the command's start.
+	Offset        int64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchCommandRequest) Reset() {
+	*x = WatchCommandRequest{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchCommandRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchCommandRequest) ProtoMessage() {}
+
+func (x *WatchCommandRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchCommandRequest.ProtoReflect.Descriptor instead.
+func (*WatchCommandRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{99}
+}
+
+func (x *WatchCommandRequest) GetSandboxId() string {
+	if x != nil {
+		return x.SandboxId
+	}
+	return ""
+}
+
+func (x *WatchCommandRequest) GetPid() uint32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *WatchCommandRequest) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
 type SignalRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
@@ -7223,7 +7442,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7235,7 +7454,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7248,7 +7467,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{96}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *SignalRequest) GetSandboxId() string {
@@ -7280,7 +7499,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7292,7 +7511,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7305,7 +7524,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{97}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{101}
 }
 
 type ResizeTerminalRequest struct {
@@ -7320,7 +7539,7 @@ type ResizeTerminalRequest struct {
 
 func (x *ResizeTerminalRequest) Reset() {
 	*x = ResizeTerminalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7332,7 +7551,7 @@ func (x *ResizeTerminalRequest) String() string {
 func (*ResizeTerminalRequest) ProtoMessage() {}
 
 func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7345,7 +7564,7 @@ func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalRequest.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{98}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ResizeTerminalRequest) GetSandboxId() string {
@@ -7377,7 +7596,7 @@ type ResizeTerminalResponse struct {
 
 func (x *ResizeTerminalResponse) Reset() {
 	*x = ResizeTerminalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7389,7 +7608,7 @@ func (x *ResizeTerminalResponse) String() string {
 func (*ResizeTerminalResponse) ProtoMessage() {}
 
 func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7402,7 +7621,7 @@ func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalResponse.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{99}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{103}
 }
 
 type ReadFileRequest struct {
@@ -7418,7 +7637,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7430,7 +7649,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7443,7 +7662,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{100}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ReadFileRequest) GetSandboxId() string {
@@ -7487,7 +7706,7 @@ type ReadFileResponse struct {
 
 func (x *ReadFileResponse) Reset() {
 	*x = ReadFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7499,7 +7718,7 @@ func (x *ReadFileResponse) String() string {
 func (*ReadFileResponse) ProtoMessage() {}
 
 func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7512,7 +7731,7 @@ func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileResponse.ProtoReflect.Descriptor instead.
 func (*ReadFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{101}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ReadFileResponse) GetData() []byte {
@@ -7550,7 +7769,7 @@ type ListDirectoryRequest struct {
 
 func (x *ListDirectoryRequest) Reset() {
 	*x = ListDirectoryRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7562,7 +7781,7 @@ func (x *ListDirectoryRequest) String() string {
 func (*ListDirectoryRequest) ProtoMessage() {}
 
 func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7575,7 +7794,7 @@ func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryRequest.ProtoReflect.Descriptor instead.
 func (*ListDirectoryRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{102}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ListDirectoryRequest) GetSandboxId() string {
@@ -7624,7 +7843,7 @@ type ListDirectoryResponse struct {
 
 func (x *ListDirectoryResponse) Reset() {
 	*x = ListDirectoryResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7636,7 +7855,7 @@ func (x *ListDirectoryResponse) String() string {
 func (*ListDirectoryResponse) ProtoMessage() {}
 
 func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7649,7 +7868,7 @@ func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryResponse.ProtoReflect.Descriptor instead.
 func (*ListDirectoryResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{103}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ListDirectoryResponse) GetEntries() []*DirectoryEntry {
@@ -7684,7 +7903,7 @@ type DirectoryEntry struct {
 
 func (x *DirectoryEntry) Reset() {
 	*x = DirectoryEntry{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7696,7 +7915,7 @@ func (x *DirectoryEntry) String() string {
 func (*DirectoryEntry) ProtoMessage() {}
 
 func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7709,7 +7928,7 @@ func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryEntry.ProtoReflect.Descriptor instead.
 func (*DirectoryEntry) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{104}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *DirectoryEntry) GetName() string {
@@ -7761,6 +7980,417 @@ func (x *DirectoryEntry) GetLinkTarget() string {
 	return ""
 }
 
+type StatFileRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SandboxId     string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
+	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatFileRequest) Reset() {
+	*x = StatFileRequest{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatFileRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatFileRequest) ProtoMessage() {}
+
+func (x *StatFileRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatFileRequest.ProtoReflect.Descriptor instead.
+func (*StatFileRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{109}
+}
+
+func (x *StatFileRequest) GetSandboxId() string {
+	if x != nil {
+		return x.SandboxId
+	}
+	return ""
+}
+
+func (x *StatFileRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *StatFileRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+type StatFileResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Entry         *DirectoryEntry        `protobuf:"bytes,1,opt,name=entry,proto3" json:"entry,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatFileResponse) Reset() {
+	*x = StatFileResponse{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatFileResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatFileResponse) ProtoMessage() {}
+
+func (x *StatFileResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatFileResponse.ProtoReflect.Descriptor instead.
+func (*StatFileResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{110}
+}
+
+func (x *StatFileResponse) GetEntry() *DirectoryEntry {
+	if x != nil {
+		return x.Entry
+	}
+	return nil
+}
+
+type RemoveFileRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
+	Path      string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	User      string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	// Also remove a directory that is not empty.
+	Recursive     bool `protobuf:"varint,4,opt,name=recursive,proto3" json:"recursive,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveFileRequest) Reset() {
+	*x = RemoveFileRequest{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[111]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveFileRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveFileRequest) ProtoMessage() {}
+
+func (x *RemoveFileRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[111]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveFileRequest.ProtoReflect.Descriptor instead.
+func (*RemoveFileRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{111}
+}
+
+func (x *RemoveFileRequest) GetSandboxId() string {
+	if x != nil {
+		return x.SandboxId
+	}
+	return ""
+}
+
+func (x *RemoveFileRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *RemoveFileRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *RemoveFileRequest) GetRecursive() bool {
+	if x != nil {
+		return x.Recursive
+	}
+	return false
+}
+
+type RemoveFileResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveFileResponse) Reset() {
+	*x = RemoveFileResponse{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[112]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveFileResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveFileResponse) ProtoMessage() {}
+
+func (x *RemoveFileResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[112]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveFileResponse.ProtoReflect.Descriptor instead.
+func (*RemoveFileResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{112}
+}
+
+type MakeDirectoryRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SandboxId     string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
+	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MakeDirectoryRequest) Reset() {
+	*x = MakeDirectoryRequest{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[113]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MakeDirectoryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MakeDirectoryRequest) ProtoMessage() {}
+
+func (x *MakeDirectoryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[113]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MakeDirectoryRequest.ProtoReflect.Descriptor instead.
+func (*MakeDirectoryRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{113}
+}
+
+func (x *MakeDirectoryRequest) GetSandboxId() string {
+	if x != nil {
+		return x.SandboxId
+	}
+	return ""
+}
+
+func (x *MakeDirectoryRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *MakeDirectoryRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+type MakeDirectoryResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MakeDirectoryResponse) Reset() {
+	*x = MakeDirectoryResponse{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[114]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MakeDirectoryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MakeDirectoryResponse) ProtoMessage() {}
+
+func (x *MakeDirectoryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[114]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MakeDirectoryResponse.ProtoReflect.Descriptor instead.
+func (*MakeDirectoryResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{114}
+}
+
+type GetPathsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SandboxId     string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
+	User          string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetPathsRequest) Reset() {
+	*x = GetPathsRequest{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[115]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetPathsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetPathsRequest) ProtoMessage() {}
+
+func (x *GetPathsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[115]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetPathsRequest.ProtoReflect.Descriptor instead.
+func (*GetPathsRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{115}
+}
+
+func (x *GetPathsRequest) GetSandboxId() string {
+	if x != nil {
+		return x.SandboxId
+	}
+	return ""
+}
+
+func (x *GetPathsRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+type GetPathsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Where relative paths start.
+	Home string `protobuf:"bytes,1,opt,name=home,proto3" json:"home,omitempty"`
+	// Where a command without a cwd starts.
+	WorkingDir    string `protobuf:"bytes,2,opt,name=working_dir,json=workingDir,proto3" json:"working_dir,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetPathsResponse) Reset() {
+	*x = GetPathsResponse{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[116]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetPathsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetPathsResponse) ProtoMessage() {}
+
+func (x *GetPathsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[116]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetPathsResponse.ProtoReflect.Descriptor instead.
+func (*GetPathsResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{116}
+}
+
+func (x *GetPathsResponse) GetHome() string {
+	if x != nil {
+		return x.Home
+	}
+	return ""
+}
+
+func (x *GetPathsResponse) GetWorkingDir() string {
+	if x != nil {
+		return x.WorkingDir
+	}
+	return ""
+}
+
 type WriteFileRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Message:
@@ -7774,7 +8404,7 @@ type WriteFileRequest struct {
 
 func (x *WriteFileRequest) Reset() {
 	*x = WriteFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7786,7 +8416,7 @@ func (x *WriteFileRequest) String() string {
 func (*WriteFileRequest) ProtoMessage() {}
 
 func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7799,7 +8429,7 @@ func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{105}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *WriteFileRequest) GetMessage() isWriteFileRequest_Message {
@@ -7860,7 +8490,7 @@ type WriteFileTarget struct {
 
 func (x *WriteFileTarget) Reset() {
 	*x = WriteFileTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7872,7 +8502,7 @@ func (x *WriteFileTarget) String() string {
 func (*WriteFileTarget) ProtoMessage() {}
 
 func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7885,7 +8515,7 @@ func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileTarget.ProtoReflect.Descriptor instead.
 func (*WriteFileTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{106}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *WriteFileTarget) GetSandboxId() string {
@@ -7943,7 +8573,7 @@ type WriteFileResponse struct {
 
 func (x *WriteFileResponse) Reset() {
 	*x = WriteFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7955,7 +8585,7 @@ func (x *WriteFileResponse) String() string {
 func (*WriteFileResponse) ProtoMessage() {}
 
 func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7968,7 +8598,7 @@ func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{107}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *WriteFileResponse) GetWrittenBytes() int64 {
@@ -8005,7 +8635,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8017,7 +8647,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8030,7 +8660,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{108}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ForwardRequest) GetMessage() isForwardRequest_Message {
@@ -8089,7 +8719,7 @@ type ForwardTarget struct {
 
 func (x *ForwardTarget) Reset() {
 	*x = ForwardTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8101,7 +8731,7 @@ func (x *ForwardTarget) String() string {
 func (*ForwardTarget) ProtoMessage() {}
 
 func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8114,7 +8744,7 @@ func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardTarget.ProtoReflect.Descriptor instead.
 func (*ForwardTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{109}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ForwardTarget) GetSandboxId() string {
@@ -8159,7 +8789,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8171,7 +8801,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8184,7 +8814,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{110}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ForwardResponse) GetMessage() isForwardResponse_Message {
@@ -8252,7 +8882,7 @@ type ForwardOpened struct {
 
 func (x *ForwardOpened) Reset() {
 	*x = ForwardOpened{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[111]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8264,7 +8894,7 @@ func (x *ForwardOpened) String() string {
 func (*ForwardOpened) ProtoMessage() {}
 
 func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[111]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8277,7 +8907,7 @@ func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardOpened.ProtoReflect.Descriptor instead.
 func (*ForwardOpened) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{111}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{123}
 }
 
 var File_paddock_host_v1_host_proto protoreflect.FileDescriptor
@@ -8926,7 +9556,22 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12#\n" +
 	"\rsignal_number\x18\x04 \x01(\x05R\fsignalNumber\x12 \n" +
 	"\ftimed_out_ms\x18\x05 \x01(\x03R\n" +
-	"timedOutMs\"X\n" +
+	"timedOutMs\"4\n" +
+	"\x13ListCommandsRequest\x12\x1d\n" +
+	"\n" +
+	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\"P\n" +
+	"\x14ListCommandsResponse\x128\n" +
+	"\bcommands\x18\x01 \x03(\v2\x1c.paddock.host.v1.CommandInfoR\bcommands\"|\n" +
+	"\vCommandInfo\x12\x10\n" +
+	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x18\n" +
+	"\acommand\x18\x02 \x03(\tR\acommand\x12\x10\n" +
+	"\x03cwd\x18\x03 \x01(\tR\x03cwd\x12/\n" +
+	"\x04exit\x18\x04 \x01(\v2\x1b.paddock.host.v1.ExecExitedR\x04exit\"^\n" +
+	"\x13WatchCommandRequest\x12\x1d\n" +
+	"\n" +
+	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x10\n" +
+	"\x03pid\x18\x02 \x01(\rR\x03pid\x12\x16\n" +
+	"\x06offset\x18\x03 \x01(\x03R\x06offset\"X\n" +
 	"\rSignalRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x10\n" +
@@ -8971,7 +9616,35 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\vmodified_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"modifiedAt\x12\x1f\n" +
 	"\vlink_target\x18\a \x01(\tR\n" +
-	"linkTarget\"o\n" +
+	"linkTarget\"X\n" +
+	"\x0fStatFileRequest\x12\x1d\n" +
+	"\n" +
+	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\"I\n" +
+	"\x10StatFileResponse\x125\n" +
+	"\x05entry\x18\x01 \x01(\v2\x1f.paddock.host.v1.DirectoryEntryR\x05entry\"x\n" +
+	"\x11RemoveFileRequest\x12\x1d\n" +
+	"\n" +
+	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x1c\n" +
+	"\trecursive\x18\x04 \x01(\bR\trecursive\"\x14\n" +
+	"\x12RemoveFileResponse\"]\n" +
+	"\x14MakeDirectoryRequest\x12\x1d\n" +
+	"\n" +
+	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\"\x17\n" +
+	"\x15MakeDirectoryResponse\"D\n" +
+	"\x0fGetPathsRequest\x12\x1d\n" +
+	"\n" +
+	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\"G\n" +
+	"\x10GetPathsResponse\x12\x12\n" +
+	"\x04home\x18\x01 \x01(\tR\x04home\x12\x1f\n" +
+	"\vworking_dir\x18\x02 \x01(\tR\n" +
+	"workingDir\"o\n" +
 	"\x10WriteFileRequest\x12:\n" +
 	"\x06target\x18\x01 \x01(\v2 .paddock.host.v1.WriteFileTargetH\x00R\x06target\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04dataB\t\n" +
@@ -9022,7 +9695,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x12STATE_KIND_SANDBOX\x10\x01\x12\x17\n" +
 	"\x13STATE_KIND_AUTOSAVE\x10\x02\x12\x17\n" +
 	"\x13STATE_KIND_SNAPSHOT\x10\x03\x12\x15\n" +
-	"\x11STATE_KIND_VOLUME\x10\x042\xd1\x19\n" +
+	"\x11STATE_KIND_VOLUME\x10\x042\xde\x1d\n" +
 	"\vHostService\x12a\n" +
 	"\x0eEnsureArtifact\x12&.paddock.host.v1.EnsureArtifactRequest\x1a'.paddock.host.v1.EnsureArtifactResponse\x12]\n" +
 	"\fReadArtifact\x12$.paddock.host.v1.ReadArtifactRequest\x1a%.paddock.host.v1.ReadArtifactResponse0\x01\x12a\n" +
@@ -9053,13 +9726,20 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"ExportRoot\x12\".paddock.host.v1.ExportRootRequest\x1a#.paddock.host.v1.ExportRootResponse0\x01\x12Q\n" +
 	"\bReadLogs\x12 .paddock.host.v1.ReadLogsRequest\x1a!.paddock.host.v1.ReadLogsResponse0\x01\x12G\n" +
 	"\x04Exec\x12\x1c.paddock.host.v1.ExecRequest\x1a\x1d.paddock.host.v1.ExecResponse(\x010\x01\x12I\n" +
-	"\x06Attach\x12\x1c.paddock.host.v1.ExecRequest\x1a\x1d.paddock.host.v1.ExecResponse(\x010\x01\x12I\n" +
+	"\x06Attach\x12\x1c.paddock.host.v1.ExecRequest\x1a\x1d.paddock.host.v1.ExecResponse(\x010\x01\x12[\n" +
+	"\fListCommands\x12$.paddock.host.v1.ListCommandsRequest\x1a%.paddock.host.v1.ListCommandsResponse\x12U\n" +
+	"\fWatchCommand\x12$.paddock.host.v1.WatchCommandRequest\x1a\x1d.paddock.host.v1.ExecResponse0\x01\x12I\n" +
 	"\x06Signal\x12\x1e.paddock.host.v1.SignalRequest\x1a\x1f.paddock.host.v1.SignalResponse\x12a\n" +
 	"\x0eResizeTerminal\x12&.paddock.host.v1.ResizeTerminalRequest\x1a'.paddock.host.v1.ResizeTerminalResponse\x12N\n" +
 	"\aPreload\x12\x1f.paddock.host.v1.PreloadRequest\x1a .paddock.host.v1.PreloadResponse(\x01\x12Q\n" +
 	"\bReadFile\x12 .paddock.host.v1.ReadFileRequest\x1a!.paddock.host.v1.ReadFileResponse0\x01\x12T\n" +
 	"\tWriteFile\x12!.paddock.host.v1.WriteFileRequest\x1a\".paddock.host.v1.WriteFileResponse(\x01\x12^\n" +
-	"\rListDirectory\x12%.paddock.host.v1.ListDirectoryRequest\x1a&.paddock.host.v1.ListDirectoryResponse\x12P\n" +
+	"\rListDirectory\x12%.paddock.host.v1.ListDirectoryRequest\x1a&.paddock.host.v1.ListDirectoryResponse\x12O\n" +
+	"\bStatFile\x12 .paddock.host.v1.StatFileRequest\x1a!.paddock.host.v1.StatFileResponse\x12U\n" +
+	"\n" +
+	"RemoveFile\x12\".paddock.host.v1.RemoveFileRequest\x1a#.paddock.host.v1.RemoveFileResponse\x12^\n" +
+	"\rMakeDirectory\x12%.paddock.host.v1.MakeDirectoryRequest\x1a&.paddock.host.v1.MakeDirectoryResponse\x12O\n" +
+	"\bGetPaths\x12 .paddock.host.v1.GetPathsRequest\x1a!.paddock.host.v1.GetPathsResponse\x12P\n" +
 	"\aForward\x12\x1f.paddock.host.v1.ForwardRequest\x1a .paddock.host.v1.ForwardResponse(\x010\x01\x12Z\n" +
 	"\vHoldSandbox\x12#.paddock.host.v1.HoldSandboxRequest\x1a$.paddock.host.v1.HoldSandboxResponse0\x01BAZ?github.com/paddock-dev/paddock/internal/sandboxes/hostpb;hostpbb\x06proto3"
 
@@ -9076,7 +9756,7 @@ func file_paddock_host_v1_host_proto_rawDescGZIP() []byte {
 }
 
 var file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 122)
+var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 134)
 var file_paddock_host_v1_host_proto_goTypes = []any{
 	(SandboxState)(0),               // 0: paddock.host.v1.SandboxState
 	(StateKind)(0),                  // 1: paddock.host.v1.StateKind
@@ -9176,38 +9856,50 @@ var file_paddock_host_v1_host_proto_goTypes = []any{
 	(*ExecResponse)(nil),            // 95: paddock.host.v1.ExecResponse
 	(*ExecStarted)(nil),             // 96: paddock.host.v1.ExecStarted
 	(*ExecExited)(nil),              // 97: paddock.host.v1.ExecExited
-	(*SignalRequest)(nil),           // 98: paddock.host.v1.SignalRequest
-	(*SignalResponse)(nil),          // 99: paddock.host.v1.SignalResponse
-	(*ResizeTerminalRequest)(nil),   // 100: paddock.host.v1.ResizeTerminalRequest
-	(*ResizeTerminalResponse)(nil),  // 101: paddock.host.v1.ResizeTerminalResponse
-	(*ReadFileRequest)(nil),         // 102: paddock.host.v1.ReadFileRequest
-	(*ReadFileResponse)(nil),        // 103: paddock.host.v1.ReadFileResponse
-	(*ListDirectoryRequest)(nil),    // 104: paddock.host.v1.ListDirectoryRequest
-	(*ListDirectoryResponse)(nil),   // 105: paddock.host.v1.ListDirectoryResponse
-	(*DirectoryEntry)(nil),          // 106: paddock.host.v1.DirectoryEntry
-	(*WriteFileRequest)(nil),        // 107: paddock.host.v1.WriteFileRequest
-	(*WriteFileTarget)(nil),         // 108: paddock.host.v1.WriteFileTarget
-	(*WriteFileResponse)(nil),       // 109: paddock.host.v1.WriteFileResponse
-	(*ForwardRequest)(nil),          // 110: paddock.host.v1.ForwardRequest
-	(*ForwardTarget)(nil),           // 111: paddock.host.v1.ForwardTarget
-	(*ForwardResponse)(nil),         // 112: paddock.host.v1.ForwardResponse
-	(*ForwardOpened)(nil),           // 113: paddock.host.v1.ForwardOpened
-	nil,                             // 114: paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	nil,                             // 115: paddock.host.v1.CreateSandboxRequest.MetadataEntry
-	nil,                             // 116: paddock.host.v1.EgressSecrets.ValuesEntry
-	nil,                             // 117: paddock.host.v1.VolumeList.SizesEntry
-	nil,                             // 118: paddock.host.v1.VolumeList.VersionsEntry
-	nil,                             // 119: paddock.host.v1.GetRecordResponse.MetadataEntry
-	nil,                             // 120: paddock.host.v1.Sandbox.StepUsEntry
-	nil,                             // 121: paddock.host.v1.StateExport.VolumeNamingKeysEntry
-	nil,                             // 122: paddock.host.v1.StateInstall.VolumeGenerationsEntry
-	nil,                             // 123: paddock.host.v1.ExecStart.EnvsEntry
-	(*timestamppb.Timestamp)(nil),   // 124: google.protobuf.Timestamp
+	(*ListCommandsRequest)(nil),     // 98: paddock.host.v1.ListCommandsRequest
+	(*ListCommandsResponse)(nil),    // 99: paddock.host.v1.ListCommandsResponse
+	(*CommandInfo)(nil),             // 100: paddock.host.v1.CommandInfo
+	(*WatchCommandRequest)(nil),     // 101: paddock.host.v1.WatchCommandRequest
+	(*SignalRequest)(nil),           // 102: paddock.host.v1.SignalRequest
+	(*SignalResponse)(nil),          // 103: paddock.host.v1.SignalResponse
+	(*ResizeTerminalRequest)(nil),   // 104: paddock.host.v1.ResizeTerminalRequest
+	(*ResizeTerminalResponse)(nil),  // 105: paddock.host.v1.ResizeTerminalResponse
+	(*ReadFileRequest)(nil),         // 106: paddock.host.v1.ReadFileRequest
+	(*ReadFileResponse)(nil),        // 107: paddock.host.v1.ReadFileResponse
+	(*ListDirectoryRequest)(nil),    // 108: paddock.host.v1.ListDirectoryRequest
+	(*ListDirectoryResponse)(nil),   // 109: paddock.host.v1.ListDirectoryResponse
+	(*DirectoryEntry)(nil),          // 110: paddock.host.v1.DirectoryEntry
+	(*StatFileRequest)(nil),         // 111: paddock.host.v1.StatFileRequest
+	(*StatFileResponse)(nil),        // 112: paddock.host.v1.StatFileResponse
+	(*RemoveFileRequest)(nil),       // 113: paddock.host.v1.RemoveFileRequest
+	(*RemoveFileResponse)(nil),      // 114: paddock.host.v1.RemoveFileResponse
+	(*MakeDirectoryRequest)(nil),    // 115: paddock.host.v1.MakeDirectoryRequest
+	(*MakeDirectoryResponse)(nil),   // 116: paddock.host.v1.MakeDirectoryResponse
+	(*GetPathsRequest)(nil),         // 117: paddock.host.v1.GetPathsRequest
+	(*GetPathsResponse)(nil),        // 118: paddock.host.v1.GetPathsResponse
+	(*WriteFileRequest)(nil),        // 119: paddock.host.v1.WriteFileRequest
+	(*WriteFileTarget)(nil),         // 120: paddock.host.v1.WriteFileTarget
+	(*WriteFileResponse)(nil),       // 121: paddock.host.v1.WriteFileResponse
+	(*ForwardRequest)(nil),          // 122: paddock.host.v1.ForwardRequest
+	(*ForwardTarget)(nil),           // 123: paddock.host.v1.ForwardTarget
+	(*ForwardResponse)(nil),         // 124: paddock.host.v1.ForwardResponse
+	(*ForwardOpened)(nil),           // 125: paddock.host.v1.ForwardOpened
+	nil,                             // 126: paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	nil,                             // 127: paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	nil,                             // 128: paddock.host.v1.EgressSecrets.ValuesEntry
+	nil,                             // 129: paddock.host.v1.VolumeList.SizesEntry
+	nil,                             // 130: paddock.host.v1.VolumeList.VersionsEntry
+	nil,                             // 131: paddock.host.v1.GetRecordResponse.MetadataEntry
+	nil,                             // 132: paddock.host.v1.Sandbox.StepUsEntry
+	nil,                             // 133: paddock.host.v1.StateExport.VolumeNamingKeysEntry
+	nil,                             // 134: paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	nil,                             // 135: paddock.host.v1.ExecStart.EnvsEntry
+	(*timestamppb.Timestamp)(nil),   // 136: google.protobuf.Timestamp
 }
 var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	3,   // 0: paddock.host.v1.CreateSandboxRequest.resources:type_name -> paddock.host.v1.Resources
-	114, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	115, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	126, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	127, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
 	20,  // 3: paddock.host.v1.CreateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
 	26,  // 4: paddock.host.v1.CreateSandboxRequest.resolver:type_name -> paddock.host.v1.Resolver
 	27,  // 5: paddock.host.v1.CreateSandboxRequest.probe:type_name -> paddock.host.v1.Probe
@@ -9219,10 +9911,10 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	13,  // 11: paddock.host.v1.CreateSandboxRequest.checkpoint_terms:type_name -> paddock.host.v1.CheckpointTerms
 	33,  // 12: paddock.host.v1.DeleteVolumeResponse.truth:type_name -> paddock.host.v1.HostTruth
 	21,  // 13: paddock.host.v1.Egress.inject:type_name -> paddock.host.v1.InjectRule
-	116, // 14: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
+	128, // 14: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
 	25,  // 15: paddock.host.v1.GetEgressLogResponse.entries:type_name -> paddock.host.v1.EgressLogEntry
-	124, // 16: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
-	124, // 17: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
+	136, // 16: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
+	136, // 17: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
 	28,  // 18: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
 	30,  // 19: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
 	31,  // 20: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
@@ -9237,18 +9929,18 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	40,  // 29: paddock.host.v1.ListSandboxesRequest.filter:type_name -> paddock.host.v1.SandboxFilter
 	47,  // 30: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
 	44,  // 31: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
-	117, // 32: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
-	118, // 33: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
-	119, // 34: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
+	129, // 32: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
+	130, // 33: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
+	131, // 34: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
 	0,   // 35: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
 	3,   // 36: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
-	124, // 37: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
-	120, // 38: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
+	136, // 37: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
+	132, // 38: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
 	48,  // 39: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
-	124, // 40: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
-	124, // 41: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
+	136, // 40: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
+	136, // 41: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
 	51,  // 42: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
-	124, // 43: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
+	136, // 43: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
 	47,  // 44: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
 	33,  // 45: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
 	22,  // 46: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
@@ -9261,7 +9953,7 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	33,  // 53: paddock.host.v1.ResizeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
 	64,  // 54: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
 	33,  // 55: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	124, // 56: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	136, // 56: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
 	3,   // 57: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
 	33,  // 58: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
 	64,  // 59: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
@@ -9277,106 +9969,121 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	72,  // 69: paddock.host.v1.StateFrame.answer:type_name -> paddock.host.v1.StatePack
 	73,  // 70: paddock.host.v1.StatePack.failure:type_name -> paddock.host.v1.StoreFailure
 	1,   // 71: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
-	121, // 72: paddock.host.v1.StateExport.volume_naming_keys:type_name -> paddock.host.v1.StateExport.VolumeNamingKeysEntry
-	122, // 73: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	133, // 72: paddock.host.v1.StateExport.volume_naming_keys:type_name -> paddock.host.v1.StateExport.VolumeNamingKeysEntry
+	134, // 73: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
 	1,   // 74: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
-	124, // 75: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
+	136, // 75: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
 	77,  // 76: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
-	124, // 77: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
+	136, // 77: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
 	33,  // 78: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
 	73,  // 79: paddock.host.v1.StateDone.failure:type_name -> paddock.host.v1.StoreFailure
 	33,  // 80: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
 	15,  // 81: paddock.host.v1.VerifyStateResponse.damaged_versions:type_name -> paddock.host.v1.ReadOnlyVolume
 	94,  // 82: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
 	91,  // 83: paddock.host.v1.ExecRequest.attach:type_name -> paddock.host.v1.ExecAttach
-	123, // 84: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
+	135, // 84: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
 	93,  // 85: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
 	96,  // 86: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
 	97,  // 87: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
 	92,  // 88: paddock.host.v1.ExecResponse.attached:type_name -> paddock.host.v1.ExecAttached
-	93,  // 89: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
-	106, // 90: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
-	124, // 91: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
-	108, // 92: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
-	111, // 93: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
-	113, // 94: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
-	4,   // 95: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
-	6,   // 96: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
-	8,   // 97: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
-	10,  // 98: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
-	35,  // 99: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
-	37,  // 100: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
-	39,  // 101: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
-	41,  // 102: paddock.host.v1.HostService.ListChanges:input_type -> paddock.host.v1.ListChangesRequest
-	49,  // 103: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
-	52,  // 104: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
-	56,  // 105: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
-	58,  // 106: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
-	60,  // 107: paddock.host.v1.HostService.ResizeSandbox:input_type -> paddock.host.v1.ResizeSandboxRequest
-	23,  // 108: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
-	62,  // 109: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
-	65,  // 110: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
-	67,  // 111: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
-	45,  // 112: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
-	16,  // 113: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
-	69,  // 114: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
-	71,  // 115: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
-	82,  // 116: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
-	80,  // 117: paddock.host.v1.HostService.InstallRuntime:input_type -> paddock.host.v1.InstallRuntimeRequest
-	84,  // 118: paddock.host.v1.HostService.VerifyState:input_type -> paddock.host.v1.VerifyStateRequest
-	86,  // 119: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
-	88,  // 120: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
-	90,  // 121: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
-	90,  // 122: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
-	98,  // 123: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
-	100, // 124: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
-	11,  // 125: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
-	102, // 126: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
-	107, // 127: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
-	104, // 128: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
-	110, // 129: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
-	53,  // 130: paddock.host.v1.HostService.HoldSandbox:input_type -> paddock.host.v1.HoldSandboxRequest
-	5,   // 131: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
-	7,   // 132: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
-	9,   // 133: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
-	32,  // 134: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
-	36,  // 135: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
-	38,  // 136: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
-	43,  // 137: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
-	42,  // 138: paddock.host.v1.HostService.ListChanges:output_type -> paddock.host.v1.ListChangesResponse
-	50,  // 139: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
-	55,  // 140: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
-	57,  // 141: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
-	59,  // 142: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
-	61,  // 143: paddock.host.v1.HostService.ResizeSandbox:output_type -> paddock.host.v1.ResizeSandboxResponse
-	24,  // 144: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
-	63,  // 145: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
-	66,  // 146: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
-	68,  // 147: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
-	46,  // 148: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
-	17,  // 149: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
-	70,  // 150: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
-	71,  // 151: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
-	83,  // 152: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
-	81,  // 153: paddock.host.v1.HostService.InstallRuntime:output_type -> paddock.host.v1.InstallRuntimeResponse
-	85,  // 154: paddock.host.v1.HostService.VerifyState:output_type -> paddock.host.v1.VerifyStateResponse
-	87,  // 155: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
-	89,  // 156: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
-	95,  // 157: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
-	95,  // 158: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
-	99,  // 159: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
-	101, // 160: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
-	12,  // 161: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
-	103, // 162: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
-	109, // 163: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
-	105, // 164: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
-	112, // 165: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
-	54,  // 166: paddock.host.v1.HostService.HoldSandbox:output_type -> paddock.host.v1.HoldSandboxResponse
-	131, // [131:167] is the sub-list for method output_type
-	95,  // [95:131] is the sub-list for method input_type
-	95,  // [95:95] is the sub-list for extension type_name
-	95,  // [95:95] is the sub-list for extension extendee
-	0,   // [0:95] is the sub-list for field type_name
+	100, // 89: paddock.host.v1.ListCommandsResponse.commands:type_name -> paddock.host.v1.CommandInfo
+	97,  // 90: paddock.host.v1.CommandInfo.exit:type_name -> paddock.host.v1.ExecExited
+	93,  // 91: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
+	110, // 92: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
+	136, // 93: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
+	110, // 94: paddock.host.v1.StatFileResponse.entry:type_name -> paddock.host.v1.DirectoryEntry
+	120, // 95: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
+	123, // 96: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
+	125, // 97: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
+	4,   // 98: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
+	6,   // 99: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
+	8,   // 100: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
+	10,  // 101: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
+	35,  // 102: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
+	37,  // 103: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
+	39,  // 104: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
+	41,  // 105: paddock.host.v1.HostService.ListChanges:input_type -> paddock.host.v1.ListChangesRequest
+	49,  // 106: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
+	52,  // 107: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
+	56,  // 108: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
+	58,  // 109: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
+	60,  // 110: paddock.host.v1.HostService.ResizeSandbox:input_type -> paddock.host.v1.ResizeSandboxRequest
+	23,  // 111: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
+	62,  // 112: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
+	65,  // 113: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
+	67,  // 114: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
+	45,  // 115: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
+	16,  // 116: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
+	69,  // 117: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
+	71,  // 118: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
+	82,  // 119: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
+	80,  // 120: paddock.host.v1.HostService.InstallRuntime:input_type -> paddock.host.v1.InstallRuntimeRequest
+	84,  // 121: paddock.host.v1.HostService.VerifyState:input_type -> paddock.host.v1.VerifyStateRequest
+	86,  // 122: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
+	88,  // 123: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
+	90,  // 124: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
+	90,  // 125: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
+	98,  // 126: paddock.host.v1.HostService.ListCommands:input_type -> paddock.host.v1.ListCommandsRequest
+	101, // 127: paddock.host.v1.HostService.WatchCommand:input_type -> paddock.host.v1.WatchCommandRequest
+	102, // 128: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
+	104, // 129: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
+	11,  // 130: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
+	106, // 131: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
+	119, // 132: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
+	108, // 133: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
+	111, // 134: paddock.host.v1.HostService.StatFile:input_type -> paddock.host.v1.StatFileRequest
+	113, // 135: paddock.host.v1.HostService.RemoveFile:input_type -> paddock.host.v1.RemoveFileRequest
+	115, // 136: paddock.host.v1.HostService.MakeDirectory:input_type -> paddock.host.v1.MakeDirectoryRequest
+	117, // 137: paddock.host.v1.HostService.GetPaths:input_type -> paddock.host.v1.GetPathsRequest
+	122, // 138: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
+	53,  // 139: paddock.host.v1.HostService.HoldSandbox:input_type -> paddock.host.v1.HoldSandboxRequest
+	5,   // 140: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
+	7,   // 141: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
+	9,   // 142: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
+	32,  // 143: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
+	36,  // 144: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
+	38,  // 145: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
+	43,  // 146: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
+	42,  // 147: paddock.host.v1.HostService.ListChanges:output_type -> paddock.host.v1.ListChangesResponse
+	50,  // 148: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
+	55,  // 149: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
+	57,  // 150: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
+	59,  // 151: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
+	61,  // 152: paddock.host.v1.HostService.ResizeSandbox:output_type -> paddock.host.v1.ResizeSandboxResponse
+	24,  // 153: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
+	63,  // 154: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
+	66,  // 155: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
+	68,  // 156: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
+	46,  // 157: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
+	17,  // 158: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
+	70,  // 159: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
+	71,  // 160: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
+	83,  // 161: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
+	81,  // 162: paddock.host.v1.HostService.InstallRuntime:output_type -> paddock.host.v1.InstallRuntimeResponse
+	85,  // 163: paddock.host.v1.HostService.VerifyState:output_type -> paddock.host.v1.VerifyStateResponse
+	87,  // 164: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
+	89,  // 165: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
+	95,  // 166: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
+	95,  // 167: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
+	99,  // 168: paddock.host.v1.HostService.ListCommands:output_type -> paddock.host.v1.ListCommandsResponse
+	95,  // 169: paddock.host.v1.HostService.WatchCommand:output_type -> paddock.host.v1.ExecResponse
+	103, // 170: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
+	105, // 171: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
+	12,  // 172: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
+	107, // 173: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
+	121, // 174: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
+	109, // 175: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
+	112, // 176: paddock.host.v1.HostService.StatFile:output_type -> paddock.host.v1.StatFileResponse
+	114, // 177: paddock.host.v1.HostService.RemoveFile:output_type -> paddock.host.v1.RemoveFileResponse
+	116, // 178: paddock.host.v1.HostService.MakeDirectory:output_type -> paddock.host.v1.MakeDirectoryResponse
+	118, // 179: paddock.host.v1.HostService.GetPaths:output_type -> paddock.host.v1.GetPathsResponse
+	124, // 180: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
+	54,  // 181: paddock.host.v1.HostService.HoldSandbox:output_type -> paddock.host.v1.HoldSandboxResponse
+	140, // [140:182] is the sub-list for method output_type
+	98,  // [98:140] is the sub-list for method input_type
+	98,  // [98:98] is the sub-list for extension type_name
+	98,  // [98:98] is the sub-list for extension extendee
+	0,   // [0:98] is the sub-list for field type_name
 }
 
 func init() { file_paddock_host_v1_host_proto_init() }
@@ -9419,17 +10126,17 @@ func file_paddock_host_v1_host_proto_init() {
 		(*ExecResponse_Attached)(nil),
 		(*ExecResponse_InputAck)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[101].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[105].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[105].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[117].OneofWrappers = []any{
 		(*WriteFileRequest_Target)(nil),
 		(*WriteFileRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[106].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[108].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[118].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[120].OneofWrappers = []any{
 		(*ForwardRequest_Target)(nil),
 		(*ForwardRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[110].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[122].OneofWrappers = []any{
 		(*ForwardResponse_Opened)(nil),
 		(*ForwardResponse_Data)(nil),
 		(*ForwardResponse_Closed)(nil),
@@ -9440,7 +10147,7 @@ func file_paddock_host_v1_host_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_host_v1_host_proto_rawDesc), len(file_paddock_host_v1_host_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   122,
+			NumMessages:   134,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -49,12 +49,18 @@ const (
 	HostService_ReadLogs_FullMethodName        = "/paddock.host.v1.HostService/ReadLogs"
 	HostService_Exec_FullMethodName            = "/paddock.host.v1.HostService/Exec"
 	HostService_Attach_FullMethodName          = "/paddock.host.v1.HostService/Attach"
+	HostService_ListCommands_FullMethodName    = "/paddock.host.v1.HostService/ListCommands"
+	HostService_WatchCommand_FullMethodName    = "/paddock.host.v1.HostService/WatchCommand"
 	HostService_Signal_FullMethodName          = "/paddock.host.v1.HostService/Signal"
 	HostService_ResizeTerminal_FullMethodName  = "/paddock.host.v1.HostService/ResizeTerminal"
 	HostService_Preload_FullMethodName         = "/paddock.host.v1.HostService/Preload"
 	HostService_ReadFile_FullMethodName        = "/paddock.host.v1.HostService/ReadFile"
 	HostService_WriteFile_FullMethodName       = "/paddock.host.v1.HostService/WriteFile"
 	HostService_ListDirectory_FullMethodName   = "/paddock.host.v1.HostService/ListDirectory"
+	HostService_StatFile_FullMethodName        = "/paddock.host.v1.HostService/StatFile"
+	HostService_RemoveFile_FullMethodName      = "/paddock.host.v1.HostService/RemoveFile"
+	HostService_MakeDirectory_FullMethodName   = "/paddock.host.v1.HostService/MakeDirectory"
+	HostService_GetPaths_FullMethodName        = "/paddock.host.v1.HostService/GetPaths"
 	HostService_Forward_FullMethodName         = "/paddock.host.v1.HostService/Forward"
 	HostService_HoldSandbox_FullMethodName     = "/paddock.host.v1.HostService/HoldSandbox"
 )
@@ -163,6 +169,15 @@ type HostServiceClient interface {
 	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
 	// buf:lint:ignore RPC_RESPONSE_STANDARD_NAME
 	Attach(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error)
+	// ListCommands returns the running commands of a sandbox, and the detached ones that
+	// have ended and that its guest still remembers, oldest first.
+	ListCommands(ctx context.Context, in *ListCommandsRequest, opts ...grpc.CallOption) (*ListCommandsResponse, error)
+	// WatchCommand follows a command without affecting it. The server sends attached, with
+	// only the pid and the offset, then the output, and finally exited. It sends attached
+	// again wherever it skips output.
+	// buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
+	// buf:lint:ignore RPC_RESPONSE_STANDARD_NAME
+	WatchCommand(ctx context.Context, in *WatchCommandRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExecResponse], error)
 	// Signal sends a signal to a process that Exec started, and to the processes that it
 	// started in turn. Unread input does not delay the signal. It fails with NOT_FOUND
 	// if the process has exited.
@@ -179,6 +194,14 @@ type HostServiceClient interface {
 	WriteFile(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteFileRequest, WriteFileResponse], error)
 	// ListDirectory returns one page of a sandbox directory's entries, by name.
 	ListDirectory(ctx context.Context, in *ListDirectoryRequest, opts ...grpc.CallOption) (*ListDirectoryResponse, error)
+	// StatFile describes the file that a path leads to. A dangling link is file_not_found.
+	StatFile(ctx context.Context, in *StatFileRequest, opts ...grpc.CallOption) (*StatFileResponse, error)
+	// RemoveFile removes a file, a link or a directory. A missing path is file_not_found.
+	RemoveFile(ctx context.Context, in *RemoveFileRequest, opts ...grpc.CallOption) (*RemoveFileResponse, error)
+	// MakeDirectory creates a directory and its parents. It succeeds if the directory exists.
+	MakeDirectory(ctx context.Context, in *MakeDirectoryRequest, opts ...grpc.CallOption) (*MakeDirectoryResponse, error)
+	// GetPaths returns the default directories of a user in a sandbox.
+	GetPaths(ctx context.Context, in *GetPathsRequest, opts ...grpc.CallOption) (*GetPathsResponse, error)
 	// Forward proxies one connection to a TCP port of a sandbox, whose address is
 	// reachable only from its host. The client first sends target; the server sends
 	// opened once the port has accepted the connection. The client half-closes by
@@ -517,6 +540,35 @@ func (c *hostServiceClient) Attach(ctx context.Context, opts ...grpc.CallOption)
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type HostService_AttachClient = grpc.BidiStreamingClient[ExecRequest, ExecResponse]
 
+func (c *hostServiceClient) ListCommands(ctx context.Context, in *ListCommandsRequest, opts ...grpc.CallOption) (*ListCommandsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListCommandsResponse)
+	err := c.cc.Invoke(ctx, HostService_ListCommands_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *hostServiceClient) WatchCommand(ctx context.Context, in *WatchCommandRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExecResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[7], HostService_WatchCommand_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[WatchCommandRequest, ExecResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type HostService_WatchCommandClient = grpc.ServerStreamingClient[ExecResponse]
+
 func (c *hostServiceClient) Signal(ctx context.Context, in *SignalRequest, opts ...grpc.CallOption) (*SignalResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SignalResponse)
@@ -539,7 +591,7 @@ func (c *hostServiceClient) ResizeTerminal(ctx context.Context, in *ResizeTermin
 
 func (c *hostServiceClient) Preload(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PreloadRequest, PreloadResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[7], HostService_Preload_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[8], HostService_Preload_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -552,7 +604,7 @@ type HostService_PreloadClient = grpc.ClientStreamingClient[PreloadRequest, Prel
 
 func (c *hostServiceClient) ReadFile(ctx context.Context, in *ReadFileRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadFileResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[8], HostService_ReadFile_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[9], HostService_ReadFile_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -571,7 +623,7 @@ type HostService_ReadFileClient = grpc.ServerStreamingClient[ReadFileResponse]
 
 func (c *hostServiceClient) WriteFile(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteFileRequest, WriteFileResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[9], HostService_WriteFile_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[10], HostService_WriteFile_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -592,9 +644,49 @@ func (c *hostServiceClient) ListDirectory(ctx context.Context, in *ListDirectory
 	return out, nil
 }
 
+func (c *hostServiceClient) StatFile(ctx context.Context, in *StatFileRequest, opts ...grpc.CallOption) (*StatFileResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StatFileResponse)
+	err := c.cc.Invoke(ctx, HostService_StatFile_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *hostServiceClient) RemoveFile(ctx context.Context, in *RemoveFileRequest, opts ...grpc.CallOption) (*RemoveFileResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveFileResponse)
+	err := c.cc.Invoke(ctx, HostService_RemoveFile_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *hostServiceClient) MakeDirectory(ctx context.Context, in *MakeDirectoryRequest, opts ...grpc.CallOption) (*MakeDirectoryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MakeDirectoryResponse)
+	err := c.cc.Invoke(ctx, HostService_MakeDirectory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *hostServiceClient) GetPaths(ctx context.Context, in *GetPathsRequest, opts ...grpc.CallOption) (*GetPathsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetPathsResponse)
+	err := c.cc.Invoke(ctx, HostService_GetPaths_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *hostServiceClient) Forward(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ForwardRequest, ForwardResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[10], HostService_Forward_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[11], HostService_Forward_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -607,7 +699,7 @@ type HostService_ForwardClient = grpc.BidiStreamingClient[ForwardRequest, Forwar
 
 func (c *hostServiceClient) HoldSandbox(ctx context.Context, in *HoldSandboxRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[HoldSandboxResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[11], HostService_HoldSandbox_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[12], HostService_HoldSandbox_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -728,6 +820,15 @@ type HostServiceServer interface {
 	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
 	// buf:lint:ignore RPC_RESPONSE_STANDARD_NAME
 	Attach(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error
+	// ListCommands returns the running commands of a sandbox, and the detached ones that
+	// have ended and that its guest still remembers, oldest first.
+	ListCommands(context.Context, *ListCommandsRequest) (*ListCommandsResponse, error)
+	// WatchCommand follows a command without affecting it. The server sends attached, with
+	// only the pid and the offset, then the output, and finally exited. It sends attached
+	// again wherever it skips output.
+	// buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
+	// buf:lint:ignore RPC_RESPONSE_STANDARD_NAME
+	WatchCommand(*WatchCommandRequest, grpc.ServerStreamingServer[ExecResponse]) error
 	// Signal sends a signal to a process that Exec started, and to the processes that it
 	// started in turn. Unread input does not delay the signal. It fails with NOT_FOUND
 	// if the process has exited.
@@ -744,6 +845,14 @@ type HostServiceServer interface {
 	WriteFile(grpc.ClientStreamingServer[WriteFileRequest, WriteFileResponse]) error
 	// ListDirectory returns one page of a sandbox directory's entries, by name.
 	ListDirectory(context.Context, *ListDirectoryRequest) (*ListDirectoryResponse, error)
+	// StatFile describes the file that a path leads to. A dangling link is file_not_found.
+	StatFile(context.Context, *StatFileRequest) (*StatFileResponse, error)
+	// RemoveFile removes a file, a link or a directory. A missing path is file_not_found.
+	RemoveFile(context.Context, *RemoveFileRequest) (*RemoveFileResponse, error)
+	// MakeDirectory creates a directory and its parents. It succeeds if the directory exists.
+	MakeDirectory(context.Context, *MakeDirectoryRequest) (*MakeDirectoryResponse, error)
+	// GetPaths returns the default directories of a user in a sandbox.
+	GetPaths(context.Context, *GetPathsRequest) (*GetPathsResponse, error)
 	// Forward proxies one connection to a TCP port of a sandbox, whose address is
 	// reachable only from its host. The client first sends target; the server sends
 	// opened once the port has accepted the connection. The client half-closes by
@@ -847,6 +956,12 @@ func (UnimplementedHostServiceServer) Exec(grpc.BidiStreamingServer[ExecRequest,
 func (UnimplementedHostServiceServer) Attach(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error {
 	return status.Error(codes.Unimplemented, "method Attach not implemented")
 }
+func (UnimplementedHostServiceServer) ListCommands(context.Context, *ListCommandsRequest) (*ListCommandsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListCommands not implemented")
+}
+func (UnimplementedHostServiceServer) WatchCommand(*WatchCommandRequest, grpc.ServerStreamingServer[ExecResponse]) error {
+	return status.Error(codes.Unimplemented, "method WatchCommand not implemented")
+}
 func (UnimplementedHostServiceServer) Signal(context.Context, *SignalRequest) (*SignalResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Signal not implemented")
 }
@@ -864,6 +979,18 @@ func (UnimplementedHostServiceServer) WriteFile(grpc.ClientStreamingServer[Write
 }
 func (UnimplementedHostServiceServer) ListDirectory(context.Context, *ListDirectoryRequest) (*ListDirectoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListDirectory not implemented")
+}
+func (UnimplementedHostServiceServer) StatFile(context.Context, *StatFileRequest) (*StatFileResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StatFile not implemented")
+}
+func (UnimplementedHostServiceServer) RemoveFile(context.Context, *RemoveFileRequest) (*RemoveFileResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveFile not implemented")
+}
+func (UnimplementedHostServiceServer) MakeDirectory(context.Context, *MakeDirectoryRequest) (*MakeDirectoryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MakeDirectory not implemented")
+}
+func (UnimplementedHostServiceServer) GetPaths(context.Context, *GetPathsRequest) (*GetPathsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetPaths not implemented")
 }
 func (UnimplementedHostServiceServer) Forward(grpc.BidiStreamingServer[ForwardRequest, ForwardResponse]) error {
 	return status.Error(codes.Unimplemented, "method Forward not implemented")
@@ -1331,6 +1458,35 @@ func _HostService_Attach_Handler(srv interface{}, stream grpc.ServerStream) erro
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type HostService_AttachServer = grpc.BidiStreamingServer[ExecRequest, ExecResponse]
 
+func _HostService_ListCommands_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListCommandsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).ListCommands(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_ListCommands_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).ListCommands(ctx, req.(*ListCommandsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _HostService_WatchCommand_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(WatchCommandRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(HostServiceServer).WatchCommand(m, &grpc.GenericServerStream[WatchCommandRequest, ExecResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type HostService_WatchCommandServer = grpc.ServerStreamingServer[ExecResponse]
+
 func _HostService_Signal_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SignalRequest)
 	if err := dec(in); err != nil {
@@ -1406,6 +1562,78 @@ func _HostService_ListDirectory_Handler(srv interface{}, ctx context.Context, de
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(HostServiceServer).ListDirectory(ctx, req.(*ListDirectoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _HostService_StatFile_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StatFileRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).StatFile(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_StatFile_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).StatFile(ctx, req.(*StatFileRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _HostService_RemoveFile_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveFileRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).RemoveFile(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_RemoveFile_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).RemoveFile(ctx, req.(*RemoveFileRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _HostService_MakeDirectory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MakeDirectoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).MakeDirectory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_MakeDirectory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).MakeDirectory(ctx, req.(*MakeDirectoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _HostService_GetPaths_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetPathsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).GetPaths(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_GetPaths_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).GetPaths(ctx, req.(*GetPathsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1520,6 +1748,10 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _HostService_VerifyState_Handler,
 		},
 		{
+			MethodName: "ListCommands",
+			Handler:    _HostService_ListCommands_Handler,
+		},
+		{
 			MethodName: "Signal",
 			Handler:    _HostService_Signal_Handler,
 		},
@@ -1530,6 +1762,22 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListDirectory",
 			Handler:    _HostService_ListDirectory_Handler,
+		},
+		{
+			MethodName: "StatFile",
+			Handler:    _HostService_StatFile_Handler,
+		},
+		{
+			MethodName: "RemoveFile",
+			Handler:    _HostService_RemoveFile_Handler,
+		},
+		{
+			MethodName: "MakeDirectory",
+			Handler:    _HostService_MakeDirectory_Handler,
+		},
+		{
+			MethodName: "GetPaths",
+			Handler:    _HostService_GetPaths_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
@@ -1570,6 +1818,11 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 			Handler:       _HostService_Attach_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
+		},
+		{
+			StreamName:    "WatchCommand",
+			Handler:       _HostService_WatchCommand_Handler,
+			ServerStreams: true,
 		},
 		{
 			StreamName:    "Preload",

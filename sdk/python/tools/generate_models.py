@@ -9,7 +9,7 @@ from typing import Any
 import yaml
 
 ROOTS = {
-    "master": ["Sandbox", "Snapshot", "NamedVolume", "DirectoryEntry", "Template", "Job", "Event", "WaitingCreates"],
+    "master": ["Sandbox", "Snapshot", "NamedVolume", "DirectoryEntry", "CommandInfo", "Template", "Job", "Event", "WaitingCreates"],
     "workspace": ["Run", "Entry", "Diff"],
 }
 RENAMED = {"Sandbox": "SandboxInfo", "Run": "RunInfo", "Usage": "RunUsage"}

@@ -230,6 +230,66 @@ func (h *Host) ListDirectory(_ context.Context, r *hostpb.ListDirectoryRequest) 
 	return list, nil
 }
 
+// MakeDirectory stores a directory as an empty file.
+func (h *Host) MakeDirectory(_ context.Context, r *hostpb.MakeDirectoryRequest) (*hostpb.MakeDirectoryResponse, error) {
+	s, err := h.findRunning(r.GetSandboxId())
+	if err == nil {
+		s.Files[r.GetPath()] = ""
+	}
+	return &hostpb.MakeDirectoryResponse{}, err
+}
+
+// StatFile gives the name and the size of a file outside volumes.
+func (h *Host) StatFile(_ context.Context, r *hostpb.StatFileRequest) (*hostpb.StatFileResponse, error) {
+	s, err := h.findFile(r.GetSandboxId(), r.GetPath())
+	if err != nil {
+		return nil, err
+	}
+	return &hostpb.StatFileResponse{Entry: &hostpb.DirectoryEntry{Name: path.Base(r.GetPath()), SizeBytes: int64(len(s.Files[r.GetPath()]))}}, nil
+}
+
+// RemoveFile removes a file outside volumes.
+func (h *Host) RemoveFile(_ context.Context, r *hostpb.RemoveFileRequest) (*hostpb.RemoveFileResponse, error) {
+	s, err := h.findFile(r.GetSandboxId(), r.GetPath())
+	if err == nil {
+		delete(s.Files, r.GetPath())
+	}
+	return &hostpb.RemoveFileResponse{}, err
+}
+
+// findFile returns a running sandbox if it has the file.
+func (h *Host) findFile(id, name string) (*sandbox, error) {
+	s, err := h.findRunning(id)
+	if err != nil {
+		return nil, err
+	}
+	if _, exists := s.Files[name]; !exists {
+		return nil, fault.New(fault.FileNotFound, "path %q", name)
+	}
+	return s, nil
+}
+
+// GetPaths gives root's directories for a running sandbox.
+func (h *Host) GetPaths(_ context.Context, r *hostpb.GetPathsRequest) (*hostpb.GetPathsResponse, error) {
+	_, err := h.findRunning(r.GetSandboxId())
+	return &hostpb.GetPathsResponse{Home: "/root", WorkingDir: "/root"}, err
+}
+
+// ListCommands lists nothing for a running sandbox.
+func (h *Host) ListCommands(_ context.Context, r *hostpb.ListCommandsRequest) (*hostpb.ListCommandsResponse, error) {
+	_, err := h.findRunning(r.GetSandboxId())
+	return &hostpb.ListCommandsResponse{}, err
+}
+
+// WatchCommand reports that the command has succeeded without output.
+func (h *Host) WatchCommand(r *hostpb.WatchCommandRequest, stream hostpb.HostService_WatchCommandServer) error {
+	return h.use(r.GetSandboxId(), func(*guest) error {
+		return cmp.Or(
+			stream.Send(&hostpb.ExecResponse{Message: &hostpb.ExecResponse_Attached{Attached: &hostpb.ExecAttached{Pid: r.GetPid()}}}),
+			stream.Send(&hostpb.ExecResponse{Message: &hostpb.ExecResponse_Exited{Exited: &hostpb.ExecExited{}}}))
+	})
+}
+
 // Forward connects to Port.
 func (h *Host) Forward(stream hostpb.HostService_ForwardServer) error {
 	first, err := stream.Recv()

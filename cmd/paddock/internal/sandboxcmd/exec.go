@@ -46,8 +46,8 @@ terminated if its output pipe is closed. If the connection is lost, the command 
 and paddock reconnects for up to two minutes.
 
 With -it the command runs on a terminal of the same size as yours, as a shell needs. With -d it
-runs in the background and its process ID is printed. Its output is then discarded, and is not in
-"paddock sandbox logs": redirect it to a file.`,
+runs in the background and its process ID is printed. Its output is then not in "paddock sandbox
+logs", and only the SDKs can read its last 256 KiB: to keep all of it, redirect it to a file.`,
 		Example: `  paddock sandbox exec $id -- sh -c 'echo $HOME'
   paddock sandbox exec -it $id -- sh
   echo hello | paddock sandbox exec -i $id -- wc -c
@@ -109,7 +109,7 @@ runs in the background and its process ID is printed. Its output is then discard
 
 // addProcessFlags adds the flags for a command's directory and user.
 func addProcessFlags(f *pflag.FlagSet, r *client.ExecRequest) {
-	f.StringVarP(&r.Cwd, "cwd", "w", "", "working directory")
+	f.StringVarP(&r.Cwd, "cwd", "w", "", "working directory; a relative one starts at the user's home directory")
 	cli.AliasFlag(f, "cwd", "workdir")
 	f.StringVarP(&r.User, "user", "u", "", "user, as NAME, UID or UID:GID (default: the image's USER, else root)")
 }
@@ -125,11 +125,12 @@ func explainNotFound(err error, command []string) error {
 
 // runDetached starts a command and prints its process ID.
 func runDetached(ctx context.Context, a *cli.App, api *client.Client, r client.ExecRequest) error {
+	warnRelativeCwd(ctx, a, api, r)
 	pid, err := api.StartProcess(ctx, r)
 	if pid != 0 {
 		cli.Printf(a.Stdout, "%v\n", pid)
 		if cli.IsTerminal(a.Stdout) {
-			cli.Printf(a.Stderr, "its output is discarded; to keep it, redirect it: sh -c 'COMMAND >FILE 2>&1'\n")
+			cli.Printf(a.Stderr, "its output is not shown; to keep it, redirect it: sh -c 'COMMAND >FILE 2>&1'\n")
 		}
 	}
 	return explainNotFound(err, r.Command)
@@ -154,6 +155,7 @@ func isNullDevice(r io.Reader) bool {
 
 // runAttached runs a command with this process's streams. stdin may be nil.
 func runAttached(outer context.Context, a *cli.App, api *client.Client, r client.ExecRequest, stdin io.Reader, onTerminal bool) (err error) {
+	warnRelativeCwd(outer, a, api, r)
 	if outer.Err() != nil {
 		return signalStatus(int(syscall.SIGINT)) // interrupted before the command started
 	}

@@ -226,13 +226,18 @@ func (g *Client) doWith(ctx context.Context, method, path string, body io.Reader
 		return response, nil
 	}
 	defer response.Body.Close()
+	return nil, responseFault(response)
+}
+
+// responseFault reads the error in a guest's response.
+func responseFault(response *http.Response) error {
 	var e struct {
 		Message string `json:"message"`
 	}
 	if err := json.NewDecoder(io.LimitReader(response.Body, 1<<16)).Decode(&e); err != nil {
 		e.Message = response.Status
 	}
-	return nil, guestFault(response.Header.Get(headerCode), response.StatusCode, e.Message)
+	return guestFault(response.Header.Get(headerCode), response.StatusCode, e.Message)
 }
 
 // Sanitize truncates untrusted text from a guest and makes it valid UTF-8.

@@ -3,6 +3,7 @@ package guestclient
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"io"
 	"net/http"
 	"net/url"
@@ -11,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/envdpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
@@ -76,6 +78,9 @@ func (g *Client) stat(ctx context.Context, path, user string) *envdpb.EntryInfo 
 // Stat describes a file. The texts in the result are not sanitized.
 func (g *Client) Stat(ctx context.Context, path, user string) (*envdpb.EntryInfo, error) {
 	response, err := g.files().Stat(ctx, requestAs(user, &envdpb.StatRequest{Path: path}))
+	if e, ok := errors.AsType[*connect.Error](err); ok && e.Code() == connect.CodeNotFound { // A custom envd sends no fault code.
+		return nil, fault.New(fault.FileNotFound, "%s", Sanitize(e.Message()))
+	}
 	if err != nil {
 		return nil, RPCFault(err)
 	}

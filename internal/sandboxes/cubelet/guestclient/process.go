@@ -18,7 +18,10 @@ const startTag = "start"
 
 // Start starts a process as user and returns its event stream.
 func (g *Client) Start(ctx context.Context, m *envdpb.StartRequest, user string) (*connect.ServerStreamForClient[envdpb.StartResponse], error) {
-	request := requestAs(user, m)
+	return g.start(ctx, requestAs(user, m))
+}
+
+func (g *Client) start(ctx context.Context, request *connect.Request[envdpb.StartRequest]) (*connect.ServerStreamForClient[envdpb.StartResponse], error) {
 	request.Header().Set(commandlink.HeaderNative, "1")
 	stream, err := g.rpc.Start(ctx, request)
 	return stream, RPCFault(err)
@@ -54,7 +57,9 @@ func (g *Client) StartDetached(ctx context.Context, m *envdpb.StartRequest, user
 	defer stop()
 	stopAfter := context.AfterFunc(ctx, stop)
 	defer stopAfter()
-	events, err := g.Start(callCtx, m, user)
+	request := requestAs(user, m)
+	request.Header().Set(commandlink.HeaderDetached, "1")
+	events, err := g.start(callCtx, request)
 	if err != nil {
 		return 0, err
 	}

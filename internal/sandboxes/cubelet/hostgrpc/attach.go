@@ -11,8 +11,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
-// HandOff waits until ctx ends, and then ends the Attach calls, which would otherwise delay a restart.
-// Their clients attach again.
+// HandOff waits until ctx ends, and then ends the Attach and WatchCommand calls, which would otherwise
+// delay a restart. Their clients connect again.
 func (s *Server) HandOff(ctx context.Context) error {
 	<-ctx.Done()
 	s.handOff()
@@ -21,10 +21,15 @@ func (s *Server) HandOff(ctx context.Context) error {
 
 // Attach relays a command whose state is in the guest.
 func (s *Server) Attach(stream hostpb.HostService_AttachServer) error {
-	ctx, cancel := context.WithCancel(stream.Context())
+	return s.untilHandOff(stream.Context(), func(ctx context.Context) error { return s.attach(ctx, stream) })
+}
+
+// untilHandOff runs a call that HandOff ends, and returns its error as a gRPC status.
+func (s *Server) untilHandOff(ctx context.Context, call func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.serving, cancel)()
-	err := s.attach(ctx, stream)
+	err := call(ctx)
 	if err != nil && s.serving.Err() != nil {
 		err = fault.New(fault.HostUnreachable, "the cubelet is stopping")
 	}

@@ -68,6 +68,39 @@ func (s *Server) ListDirectory(ctx context.Context, r *hostpb.ListDirectoryReque
 	return page, serve.GRPCError(i.Explain(err))
 }
 
+// StatFile describes the file that a path leads to.
+func (s *Server) StatFile(ctx context.Context, r *hostpb.StatFileRequest) (*hostpb.StatFileResponse, error) {
+	response := &hostpb.StatFileResponse{}
+	return response, s.callGuest(ctx, r.GetSandboxId(), func(ctx context.Context, i *cubelet.Runner) (err error) {
+		response.Entry, err = i.Guest().StatFile(ctx, r.GetPath(), r.GetUser())
+		return err
+	})
+}
+
+// RemoveFile removes a file, a link or a directory.
+func (s *Server) RemoveFile(ctx context.Context, r *hostpb.RemoveFileRequest) (*hostpb.RemoveFileResponse, error) {
+	return &hostpb.RemoveFileResponse{}, s.callGuest(ctx, r.GetSandboxId(), func(ctx context.Context, i *cubelet.Runner) error {
+		return i.Guest().RemoveFile(ctx, r)
+	})
+}
+
+// MakeDirectory creates a directory and its parents.
+func (s *Server) MakeDirectory(ctx context.Context, r *hostpb.MakeDirectoryRequest) (*hostpb.MakeDirectoryResponse, error) {
+	return &hostpb.MakeDirectoryResponse{}, s.callGuest(ctx, r.GetSandboxId(), func(ctx context.Context, i *cubelet.Runner) error {
+		return i.Guest().MakeDirectory(ctx, r.GetPath(), r.GetUser())
+	})
+}
+
+// GetPaths returns the default directories of a user.
+func (s *Server) GetPaths(ctx context.Context, r *hostpb.GetPathsRequest) (*hostpb.GetPathsResponse, error) {
+	var paths *hostpb.GetPathsResponse
+	err := s.callGuest(ctx, r.GetSandboxId(), func(ctx context.Context, i *cubelet.Runner) (err error) {
+		paths, err = i.Guest().Paths(ctx, r.GetUser())
+		return err
+	})
+	return paths, err
+}
+
 // WriteFile streams one file into a sandbox.
 func (s *Server) WriteFile(stream hostpb.HostService_WriteFileServer) error {
 	return serve.GRPCError(s.writeFile(stream))

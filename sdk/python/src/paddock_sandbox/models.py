@@ -55,6 +55,20 @@ class CheckResult:
 
 
 @dataclass(frozen=True, kw_only=True)
+class CommandInfo:
+    """Describes a command in a sandbox. It never has the command's variables."""
+
+    pid: int = 0
+    """The process ID, with which the command can be watched or signaled. """
+    command: list[str] = field(default_factory=list)
+    """Program and arguments; a very long command is cut short, and then ends in "…". """
+    cwd: str = ""
+    """The directory in which it started. """
+    exit: ExecExit | None = None
+    """How it ended; absent while it runs. """
+
+
+@dataclass(frozen=True, kw_only=True)
 class ContentBlock:
     """A part of a message. Its only type is "text"."""
 
@@ -223,6 +237,20 @@ class Event:
     """Of a sandbox, except while it starts, pauses, resumes or rolls back. """
     e2b_type: str = ""
     """The type in E2B's API, if that reports the change. """
+
+
+@dataclass(frozen=True, kw_only=True)
+class ExecExit:
+    """The exit status of a command."""
+
+    code: int = 0
+    """The exit code; 0 means success. """
+    signal: str = ""
+    """Name of the signal that terminated the command, if any. """
+    signal_number: int = 0
+    """0 if there was no signal or its number is unknown. """
+    reason: str = ""
+    """Why it was killed, if known; starts with a keyword such as "oom". """
 
 
 @dataclass(frozen=True, kw_only=True)
