@@ -2159,6 +2159,7 @@ paths:
       parameters:
         - name: snapshot_id
           in: query
+          description: the snapshot's ID or name
           required: true
           schema:
             type: string
@@ -2207,6 +2208,7 @@ paths:
       parameters:
         - name: snapshot_id
           in: query
+          description: the snapshot's ID or name
           required: true
           schema:
             type: string
@@ -5369,7 +5371,7 @@ components:
           description: The sandbox's ID.
           type: string
         snapshot_id:
-          description: The snapshot's ID.
+          description: The snapshot's ID or name.
           type: string
         alias:
           description: A name for the template, which moves from any other template when this one is ready.
@@ -9422,7 +9424,7 @@ components:
           description: The sandbox's ID.
           type: string
         snapshot_id:
-          description: A snapshot of this sandbox, or the one that it was created from.
+          description: The ID or name of a snapshot of this sandbox, or of the one that it was created from.
           type: string
       required:
         - sandbox_id
@@ -9946,7 +9948,7 @@ components:
           description: Resume the paused sandbox when traffic arrives.
           type: boolean
         snapshot_id:
-          description: Create from this snapshot instead of a template.
+          description: The ID or name of a snapshot to create from, instead of a template.
           type: string
         driver:
           description: Runtime; by default, the template's or else the host's.
@@ -10076,7 +10078,7 @@ components:
           description: Resume the paused sandbox when traffic arrives.
           type: boolean
         snapshot_id:
-          description: Create from this snapshot instead of a template.
+          description: The ID or name of a snapshot to create from, instead of a template.
           type: string
         driver:
           description: Runtime; by default, the template's or else the host's.
@@ -10644,7 +10646,7 @@ components:
           description: Name of its owner.
           type: string
         name:
-          description: A name for display.
+          description: Its name, which stands for its ID unless another snapshot of the tenant has it too.
           type: string
         status:
           description: Such as CREATING, READY or FAILED.
@@ -10718,7 +10720,7 @@ components:
           description: Returned in the response, to identify the request.
           type: string
         snapshot_id:
-          description: The snapshot's ID.
+          description: The snapshot's ID or name.
           type: string
       required:
         - snapshot_id
@@ -10760,7 +10762,7 @@ components:
           description: Returned in the response, to identify the request.
           type: string
         snapshot_id:
-          description: The snapshot's ID.
+          description: The snapshot's ID or name.
           type: string
       required:
         - snapshot_id
@@ -10775,7 +10777,7 @@ components:
           description: The sandbox's ID.
           type: string
         name:
-          description: A name for display.
+          description: A name that later calls can pass in place of the ID; it need not be unique.
           type: string
         memory:
           description: Include memory as well as files; absent means true if the runtime supports it.

@@ -13,6 +13,7 @@
 // The request and response types mirror the JSON of the API. A host is called a
 // node in some field names. Times are RFC 3339 strings in UTC. Wherever a call
 // names an existing template, it accepts the template's ID or its alias.
+// Likewise, it accepts a snapshot's ID or its name.
 package client
 
 import (

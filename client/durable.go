@@ -26,7 +26,7 @@ type Durability struct {
 // SnapshotPersistRequest makes a snapshot durable.
 type SnapshotPersistRequest struct {
 	RequestID  string `json:"requestID"`                  // returned in the response, to identify the request
-	SnapshotID string `json:"snapshot_id" api:"required"` // the snapshot's ID
+	SnapshotID string `json:"snapshot_id" api:"required"` // the snapshot's ID or name
 }
 
 // PersistSnapshot returns when a snapshot is in the object store. After

@@ -17,7 +17,7 @@ type SandboxCreateRequest struct {
 	Timeout      *int64 `json:"timeout,omitempty"`       // idle timeout in seconds; -1 means none, and nil a snapshot's or else none
 	OnTimeout    string `json:"on_timeout,omitempty"`    // OnTimeoutKill, the default, or OnTimeoutPause
 	AutoResume   bool   `json:"auto_resume,omitempty"`   // resume the paused sandbox when traffic arrives
-	SnapshotID   string `json:"snapshot_id,omitempty"`   // create from this snapshot instead of a template
+	SnapshotID   string `json:"snapshot_id,omitempty"`   // the ID or name of a snapshot to create from, instead of a template
 	Driver       string `json:"driver,omitempty"`        // runtime; by default, the template's or else the host's
 	// Name is unique among the tenant's sandboxes until the sandbox's termination begins: a create
 	// with a name that is taken fails with "already_exists". It has 1 to 63 lowercase letters, digits

@@ -5,13 +5,16 @@ import (
 	"net/http"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 )
+
+var snapshotIDForm = lazyregexp.New(`^snap-[0-9a-f]{24}$`)
 
 // Snapshot is the saved state of a sandbox, stored on that sandbox's host.
 type Snapshot struct {
 	SnapshotID string `json:"snapshot_id"`      // the snapshot's ID
 	Tenant     string `json:"tenant,omitempty"` // name of its owner
-	Name       string `json:"name,omitempty"`   // a name for display
+	Name       string `json:"name,omitempty"`   // its name, which stands for its ID unless another snapshot of the tenant has it too
 	Status     string `json:"status"`           // such as CREATING, READY or FAILED
 	SandboxID  string `json:"sandbox_id"`       // the sandbox that it was taken of
 	TemplateID string `json:"template_id"`      // the template's ID
@@ -29,7 +32,7 @@ type Snapshot struct {
 type SnapshotRequest struct {
 	RequestID string `json:"requestID"`                 // an idempotency key: repeating it returns the first result
 	SandboxID string `json:"sandbox_id" api:"required"` // the sandbox's ID
-	Name      string `json:"name,omitempty"`            // a name for display
+	Name      string `json:"name,omitempty"`            // a name that later calls can pass in place of the ID; it need not be unique
 	Memory    *bool  `json:"memory,omitempty"`          // include memory as well as files; nil means true if the runtime supports it
 	Durable   bool   `json:"durable,omitempty"`         // wait until the snapshot is in the object store
 }
@@ -48,7 +51,7 @@ func (c *Client) CreateSnapshot(ctx context.Context, r SnapshotRequest) (*Snapsh
 	return resp.Snapshot, err
 }
 
-// GetSnapshot returns one snapshot.
+// GetSnapshot returns the snapshot with an ID or name.
 func (c *Client) GetSnapshot(ctx context.Context, id string) (*Snapshot, error) {
 	resp, err := callFor[SnapshotResponse](ctx, c, http.MethodGet, query{"snapshot_id": {id}}.on("/cube/snapshot"), nil)
 	return resp.Snapshot, err
@@ -89,12 +92,21 @@ func (c *Client) ListSnapshotsPage(ctx context.Context, q SnapshotQuery) (Snapsh
 // SnapshotDeleteRequest deletes a snapshot.
 type SnapshotDeleteRequest struct {
 	RequestID  string `json:"requestID"`                  // returned in the response, to identify the request
-	SnapshotID string `json:"snapshot_id" api:"required"` // the snapshot's ID
+	SnapshotID string `json:"snapshot_id" api:"required"` // the snapshot's ID or name
 }
 
-// DeleteSnapshot deletes a snapshot. Sandboxes created from it are not affected.
+// DeleteSnapshot deletes the snapshot with an ID or name. Sandboxes created from it are not affected.
 // An unreachable host removes the data later.
 func (c *Client) DeleteSnapshot(ctx context.Context, id string) error {
+	if !snapshotIDForm.MatchString(id) { // a retry by name could delete a second snapshot
+		s, err := c.GetSnapshot(ctx, id)
+		if err != nil {
+			return err
+		}
+		if s != nil {
+			id = s.SnapshotID
+		}
+	}
 	return c.remove(ctx, "/cube/snapshot", SnapshotDeleteRequest{SnapshotID: id}, fault.SnapshotNotFound)
 }
 
@@ -102,7 +114,7 @@ func (c *Client) DeleteSnapshot(ctx context.Context, id string) error {
 type RollbackRequest struct {
 	RequestID  string `json:"requestID"`                  // returned in the response, to identify the request
 	SandboxID  string `json:"sandbox_id" api:"required"`  // the sandbox's ID
-	SnapshotID string `json:"snapshot_id" api:"required"` // a snapshot of this sandbox, or the one that it was created from
+	SnapshotID string `json:"snapshot_id" api:"required"` // the ID or name of a snapshot of this sandbox, or of the one that it was created from
 }
 
 // RollbackSandbox restores a sandbox to a snapshot and waits until it is ready for use.
@@ -135,7 +147,7 @@ func (c *Client) CloneSandbox(ctx context.Context, r CloneRequest) (SandboxBatch
 type CommitRequest struct {
 	RequestID  string `json:"requestID"`             // an idempotency key: repeating it returns the first result
 	SandboxID  string `json:"sandbox_id,omitempty"`  // the sandbox's ID
-	SnapshotID string `json:"snapshot_id,omitempty"` // the snapshot's ID
+	SnapshotID string `json:"snapshot_id,omitempty"` // the snapshot's ID or name
 	Alias      string `json:"alias,omitempty"`       // a name for the template, which moves from any other template when this one is ready
 }
 

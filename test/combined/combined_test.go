@@ -49,6 +49,7 @@ var operations = []operation{
 	{"clone", 5, (*world).clone},
 	{"commit", 1, (*world).commit},
 	{"persist a snapshot", 1, func(w *world) { w.persistSnapshot(w.pickSnapshot()) }},
+	{"share a snapshot's name", 1, (*world).shareSnapshotName},
 	{"delete a snapshot", 2, func(w *world) { w.deleteSnapshot(w.pickSnapshot()) }},
 
 	{"mount a volume", 3, func(w *world) { w.create(withVolume) }},

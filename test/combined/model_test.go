@@ -109,8 +109,9 @@ func (s *sandbox) wakesOnUse() bool {
 
 type snapshot struct {
 	state
-	id     string
-	source *sandbox
+	id         string
+	uniqueName string // empty if other snapshots may have its name
+	source     *sandbox
 }
 
 type volume struct {

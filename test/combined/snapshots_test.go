@@ -20,10 +20,17 @@ func (s *sandbox) saved(memory *bool) state {
 }
 
 func (w *world) snapshot(s *sandbox) *snapshot {
+	name := w.unique("undo")
+	n := w.snapshotNamed(s, name)
+	n.uniqueName = name
+	return n
+}
+
+func (w *world) snapshotNamed(s *sandbox, name string) *snapshot {
 	if own := w.snapshotsOf(s.tenant); len(own) >= 4 {
 		w.deleteSnapshot(own[0])
 	}
-	r := client.SnapshotRequest{RequestID: w.unique("snapshot"), SandboxID: s.id, Name: "undo", Memory: w.drawMemory(s), Durable: w.oneIn(3) && !s.hostMount}
+	r := client.SnapshotRequest{RequestID: w.unique("snapshot"), SandboxID: s.id, Name: name, Memory: w.drawMemory(s), Durable: w.oneIn(3) && !s.hostMount}
 	announced := w.expectEvent(s, "snapshotted", "request")
 	var made *client.Snapshot
 	w.run(call{what: describe("snapshot", r), needs: toSave(s), survivesCrash: true, do: func() (err error) {
@@ -50,6 +57,25 @@ func (w *world) pickSnapshot() *snapshot {
 	return n
 }
 
+// refer returns the ID of a snapshot, or at times its name if that is unique.
+func (w *world) refer(n *snapshot) string {
+	if n.uniqueName == "" || w.oneIn(2) {
+		return n.id
+	}
+	return n.uniqueName
+}
+
+// shareSnapshotName gives snapshots of two sandboxes the same name. It is then ambiguous, except in a rollback.
+func (w *world) shareSnapshotName() {
+	name := w.unique("shared")
+	s := w.unpaused(w.pick(noVolume))
+	own := w.snapshotNamed(s, name)
+	w.write(s)
+	w.snapshotNamed(w.create(noVolume), name)
+	w.refused("show "+name, "snapshot_ambiguous", func() error { return errOf(s.tenant.GetSnapshot(w.ctx, name)) })
+	w.rollBackBy(s, own, name)
+}
+
 func (w *world) showSnapshot(n *snapshot) *client.Snapshot {
 	shown, err := n.source.tenant.GetSnapshot(w.ctx, n.id)
 	w.check(err)
@@ -57,12 +83,14 @@ func (w *world) showSnapshot(n *snapshot) *client.Snapshot {
 }
 
 func (w *world) deleteSnapshot(n *snapshot) {
-	w.must("delete "+n.id, func() error { return n.source.tenant.DeleteSnapshot(w.ctx, n.id) })
+	ref := w.refer(n)
+	w.must("delete "+ref, func() error { return n.source.tenant.DeleteSnapshot(w.ctx, ref) })
 	w.snapshots = without(w.snapshots, n)
 }
 
 func (w *world) persistSnapshot(n *snapshot) {
-	c := call{what: "persist " + n.id, survivesCrash: true, do: func() error { return errOf(n.source.tenant.PersistSnapshot(w.ctx, n.id)) }}
+	ref := w.refer(n)
+	c := call{what: "persist " + ref, survivesCrash: true, do: func() error { return errOf(n.source.tenant.PersistSnapshot(w.ctx, ref)) }}
 	if n.hostMount {
 		c.refusal = "unsupported"
 	}
@@ -98,7 +126,7 @@ func (w *world) overrideIdlePause(s *state) (requested int64) {
 
 func (w *world) draftFrom(n *snapshot) *draft {
 	d := &draft{sandbox: sandbox{tenant: n.source.tenant, state: n.state, origin: n}}
-	d.request = client.SandboxCreateRequest{RequestID: w.unique("create"), SnapshotID: n.id}
+	d.request = client.SandboxCreateRequest{RequestID: w.unique("create"), SnapshotID: w.refer(n)}
 	return d
 }
 
@@ -125,7 +153,12 @@ func (w *world) rollBack() {
 }
 
 func (w *world) rollBackTo(s *sandbox, n *snapshot, mayFail ...string) {
-	r := client.RollbackRequest{SandboxID: s.id, SnapshotID: n.id}
+	w.rollBackBy(s, n, w.refer(n), mayFail...)
+}
+
+// rollBackBy rolls back to n, for which ref stands in the request.
+func (w *world) rollBackBy(s *sandbox, n *snapshot, ref string, mayFail ...string) {
+	r := client.RollbackRequest{SandboxID: s.id, SnapshotID: ref}
 	// After a rewind, a master cancels a rollback that it finds unfinished.
 	if w.run(call{what: describe("roll back", r), needs: toWake(s), mayFail: mayFail, survivesCrash: !w.rewound, do: func() error {
 		return errOf(s.tenant.RollbackSandbox(w.ctx, r))
@@ -168,7 +201,7 @@ func (w *world) commit() {
 	var needs need
 	if w.commits++; w.commits%2 == 0 {
 		n := w.pickSnapshot()
-		r.SnapshotID, saved = n.id, n.state
+		r.SnapshotID, saved = w.refer(n), n.state
 	} else {
 		s := w.pick(noVolume)
 		r.SandboxID, saved, needs = s.id, s.state, toSave(s)

@@ -157,13 +157,9 @@ func (c *call) requestID() (string, error) {
 
 // createFrom creates a sandbox from the template or snapshot that in names.
 func (c *call) createFrom(in createRequest, req client.SandboxCreateRequest) (client.SandboxResponse, error) {
-	name, err := parseName(in.TemplateID)
-	if err != nil {
-		return client.SandboxResponse{}, err
-	}
 	var created client.SandboxResponse
-	found, err := c.lookUp(name, func() (err error) {
-		if req.TemplateID, err = c.resolve(name); err != nil {
+	found, err := c.lookUp(in.TemplateID, func(n name) (err error) {
+		if req.TemplateID, err = c.resolve(n); err != nil {
 			return err
 		}
 		if err := c.checkRestriction(req); err != nil {

@@ -62,6 +62,21 @@ func (c *call) translateRulesForDefault(policy *client.NetworkConfig) error {
 	return err
 }
 
+// rollbackTarget returns the ID of the snapshot that has a name in E2B's form. It leaves any other name for the master
+// to resolve, which looks among the sandbox's own snapshots first.
+func (c *call) rollbackTarget(given string) (string, error) {
+	if n, err := parseName(given); err == nil {
+		found, err := c.findSnapshots(n)
+		if err == nil {
+			return found[len(found)-1].SnapshotID, nil
+		}
+		if n.isSnapshotID() || !errors.Is(err, fault.SnapshotNotFound) {
+			return "", err
+		}
+	}
+	return given, nil
+}
+
 func (c *call) rollback() error {
 	var in struct {
 		SnapshotID string `json:"snapshotID"`
@@ -73,13 +88,9 @@ func (c *call) rollback() error {
 	if err != nil {
 		return err
 	}
-	n, err := parseName(in.SnapshotID)
-	if err != nil {
-		return fault.Wrap(fault.InvalidInput, err, "snapshotID")
-	}
-	found, err := c.findSnapshots(n)
+	to, err := c.rollbackTarget(in.SnapshotID)
 	if err == nil {
-		_, err = c.api.RollbackSandbox(c.ctx, client.RollbackRequest{SandboxID: s.SandboxID, SnapshotID: found[len(found)-1].SnapshotID})
+		_, err = c.api.RollbackSandbox(c.ctx, client.RollbackRequest{SandboxID: s.SandboxID, SnapshotID: to})
 	}
 	if errors.Is(err, fault.SnapshotNotFound) { // the SDK reports any other 404 as a missing sandbox
 		return templateNotFound(in.SnapshotID, err)

@@ -16,8 +16,7 @@ const defaultTag = "default"
 var (
 	nameForm = lazyregexp.New(`^([a-z0-9_-]{1,64}/)?([a-z0-9_-]{1,64})(?::([a-z0-9_.-]{1,63}))?$`)
 	// buildIDSuffix matches a build ID with its options in the place of a tag.
-	buildIDSuffix  = lazyregexp.New(`:[0-9a-f-]{36}(\.eyJ[\w-]+)$`)
-	snapshotIDForm = lazyregexp.New(`^` + sandbox.SnapshotPrefix + `[0-9a-f]{24}$`)
+	buildIDSuffix = lazyregexp.New(`:[0-9a-f-]{36}(\.eyJ[\w-]+)$`)
 )
 
 // name is E2B's reference to a template or a snapshot: [NAMESPACE/]BASE[:TAG]. The namespace is
@@ -45,7 +44,7 @@ func (n name) String() string { return n.prefix() + cmp.Or(n.tag, defaultTag) }
 // prefix returns what the stored names of all tags start with.
 func (n name) prefix() string { return n.namespace + n.base + ":" }
 
-func (n name) isSnapshotID() bool { return snapshotIDForm.MatchString(n.base) }
+func (n name) isSnapshotID() bool { return sandbox.IsSnapshotID(n.base) }
 
 func (n name) canBeTemplate() bool { return !strings.HasPrefix(n.base, sandbox.SnapshotPrefix) }
 

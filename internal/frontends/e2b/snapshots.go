@@ -50,10 +50,35 @@ func (c *call) findSnapshots(n name) (found []client.Snapshot, err error) {
 	return found, nil
 }
 
-// lookUp calls asTemplate for a name that may be a template's. If there is no such template, it
+// lookUp is lookUpE2BName for the text of a request. Text that names nothing in E2B's form may still be the name that a
+// snapshot got through Paddock's own API, which stores names as they are given.
+func (c *call) lookUp(given string, asTemplate func(name) error) (found []client.Snapshot, err error) {
+	n, err := parseName(given)
+	if err == nil {
+		found, err = c.lookUpE2BName(n, func() error { return asTemplate(n) })
+		if n.isSnapshotID() || !errors.Is(err, fault.SnapshotNotFound) && !errors.Is(err, fault.TemplateNotFound) {
+			return found, err
+		}
+	}
+	s, nativeErr := c.api.GetSnapshot(c.ctx, given)
+	switch {
+	case isUnknownName(nativeErr), nativeErr == nil && notReady(*s):
+		return nil, err
+	case nativeErr != nil:
+		return nil, nativeErr
+	}
+	return []client.Snapshot{*s}, nil
+}
+
+// isUnknownName reports whether the master knows no snapshot of some name. A master of 0.5.0 rejects every name as invalid.
+func isUnknownName(err error) bool {
+	return errors.Is(err, fault.SnapshotNotFound) || errors.Is(err, fault.InvalidInput)
+}
+
+// lookUpE2BName calls asTemplate for a name that may be a template's. If there is no such template, it
 // returns the snapshots with that name. A name with a namespace matches a snapshot more exactly, so
 // for it the order is reversed.
-func (c *call) lookUp(n name, asTemplate func() error) ([]client.Snapshot, error) {
+func (c *call) lookUpE2BName(n name, asTemplate func() error) ([]client.Snapshot, error) {
 	if !n.canBeTemplate() {
 		return c.findSnapshots(n)
 	}

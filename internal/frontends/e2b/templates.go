@@ -88,12 +88,8 @@ func (c *call) listTemplatesV2() error {
 
 func (c *call) templateByAlias() error {
 	given := c.r.PathValue("name")
-	n, err := parseName(given)
-	if err != nil {
-		return err
-	}
 	var t client.Template
-	snapshots, err := c.lookUp(n, func() (err error) {
+	snapshots, err := c.lookUp(given, func(n name) (err error) {
 		t, err = c.anyBuild(n)
 		return err
 	})
@@ -110,11 +106,7 @@ func (c *call) templateByAlias() error {
 // namespace or a tag deletes only a snapshot, so that a repeated request cannot delete a template.
 func (c *call) deleteTemplate() error {
 	given := c.r.PathValue("name")
-	n, err := parseName(given)
-	if err != nil {
-		return err
-	}
-	snapshots, err := c.lookUp(n, func() error {
+	snapshots, err := c.lookUp(given, func(n name) error {
 		if n.namespace != "" || n.tag != "" {
 			return fault.TemplateNotFound
 		}

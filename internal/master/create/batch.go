@@ -251,7 +251,7 @@ func (svc *Service) mergeBatch(ctx context.Context, b *batch) (earlier []string,
 			return err
 		}
 		b.versions = map[client.NamedVolumeMount]volumes.Version{}
-		known := map[string]*plan{}
+		known := map[source]*plan{}
 		var pending error
 		for i, p := range b.members {
 			if err := b.mergeOne(ctx, tx, p, known); errors.Is(err, errImagePending) {
@@ -272,8 +272,11 @@ func (svc *Service) mergeBatch(ctx context.Context, b *batch) (earlier []string,
 	return earlier, err
 }
 
-func (b *batch) mergeOne(ctx context.Context, tx *store.Tx, p *member, known map[string]*plan) (err error) {
-	name := cmp.Or(p.templateName(), p.req.SnapshotID)
+// source is what a request starts from. A template and a snapshot may have the same name.
+type source struct{ template, snapshot string }
+
+func (b *batch) mergeOne(ctx context.Context, tx *store.Tx, p *member, known map[source]*plan) (err error) {
+	name := source{p.templateName(), p.req.SnapshotID}
 	if one := known[name]; one != nil {
 		p.template, p.artifact, p.from, p.portable = one.template, one.artifact, one.from, one.portable
 		if p.from.ID != "" {

@@ -18,7 +18,11 @@ import (
 // readSnapshot resolves the source snapshot and its template, which cannot be deleted while the
 // snapshot exists.
 func (p *plan) readSnapshot(ctx context.Context, tx *store.Tx) (err error) {
-	if p.from, err = masterdb.ReadySnapshot(ctx, tx, sandbox.SnapshotID(p.req.SnapshotID)); err != nil {
+	id, err := masterdb.SnapshotID(ctx, tx, p.req.SnapshotID)
+	if err != nil {
+		return err
+	}
+	if p.from, err = masterdb.ReadySnapshot(ctx, tx, id); err != nil {
 		return err
 	}
 	if p.template, err = templatedb.GetDefinition(ctx, tx, p.from.TemplateID); err != nil {
@@ -40,6 +44,7 @@ func (p *plan) inherit() error {
 	if p.inherited { // a retried transaction would take the inherited values for the request's own
 		return nil
 	}
+	p.req.SnapshotID = string(p.from.ID) // the request is stored, and a name may later mean another snapshot
 	was, err := spec.DecodeSnapshot(p.from)
 	if err != nil {
 		return err

@@ -182,7 +182,7 @@ func checkCreate(r *client.SandboxCreateRequest) (err error) {
 		return err
 	}
 	if r.SnapshotID != "" {
-		if err := spec.CheckSnapshotID(r.SnapshotID); err != nil {
+		if err := spec.CheckSnapshotRef(r.SnapshotID); err != nil {
 			return err
 		}
 	}

@@ -108,6 +108,9 @@ func Boolean(name, description string) openapi.Param {
 // Required describes a required query parameter.
 func Required(name string) openapi.Param { return openapi.Param{Name: name, Required: true} }
 
+// SnapshotParam is the parameter of a route that reads one snapshot.
+var SnapshotParam = openapi.Param{Name: "snapshot_id", Required: true, Description: "the snapshot's ID or name"}
+
 // EnableFullDuplex lets a handler respond while it still reads the request. Even a rejection must
 // not wait for the end of interactive input.
 func EnableFullDuplex(next http.Handler) http.Handler {

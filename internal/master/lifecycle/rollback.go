@@ -13,17 +13,58 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/grants"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
 func (svc *Service) serveRollback(r *http.Request, req client.RollbackRequest) (resp client.SandboxResponse, err error) {
-	if err := cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckSnapshotID(req.SnapshotID)); err != nil {
+	if err := cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckSnapshotRef(req.SnapshotID)); err != nil {
 		return resp, err
 	}
-	s, err := svc.rollback(r.Context(), sandbox.ID(req.SandboxID), sandbox.SnapshotID(req.SnapshotID))
+	id := sandbox.ID(req.SandboxID)
+	to, err := svc.rollbackTarget(r.Context(), id, req.SnapshotID)
+	if err != nil {
+		return resp, err
+	}
+	s, err := svc.rollback(r.Context(), id, to)
 	return svc.sandboxResponse(r, req.RequestID, s, err)
+}
+
+// rollbackTarget returns the ID that ref, a snapshot's ID or name, stands for in a rollback. A name means one of the sandbox's own
+// snapshots, or else the one that it was created from, so that many sandboxes can each have a snapshot called "before".
+func (svc *Service) rollbackTarget(ctx context.Context, id sandbox.ID, ref string) (sandbox.SnapshotID, error) {
+	if sandbox.IsSnapshotID(ref) {
+		return sandbox.SnapshotID(ref), nil
+	}
+	return store.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.SnapshotID, error) {
+		s, err := sandboxdb.GetSandbox(ctx, tx, id)
+		if err != nil {
+			return "", err
+		}
+		named, err := masterdb.NamedSnapshots(ctx, tx, ref, id)
+		if err != nil {
+			return "", err
+		}
+		if len(named) > 0 {
+			return masterdb.OnlySnapshot(ctx, ref, named)
+		}
+		origin, err := sandboxdb.GetSnapshot(ctx, tx, originOf(s))
+		if err := ignore.Error(err, fault.SnapshotNotFound); err != nil {
+			return "", err
+		}
+		if origin.Name == ref && origin.ExpiresAt.IsZero() && origin.Tenant == auth.PrincipalOf(ctx).Tenant {
+			return origin.ID, nil
+		}
+		// The rollback will refuse another sandbox's snapshot, with an error that says whose it is.
+		to, err := masterdb.SnapshotID(ctx, tx, ref)
+		if errors.Is(err, fault.SnapshotAmbiguous) {
+			err = fault.New(fault.SnapshotNotFound, "sandbox %s has no snapshot with the name %q; only other sandboxes have", id, ref)
+		}
+		return to, err
+	})
 }
 
 // rollback restores a running sandbox to one of its snapshots, or to the snapshot that it was
@@ -93,9 +134,17 @@ func checkRollback(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, to sand
 }
 
 func mayRollBack(s sandbox.Sandbox, n sandbox.Snapshot) bool {
-	// Each rollback replaces Lifecycle.Snapshot, so only the request still names the first one.
+	return n.SandboxID == s.ID || s.Lifecycle.Snapshot == n.ID || originOf(s) == n.ID
+}
+
+// originOf returns the snapshot that a sandbox was created from, or "". Each rollback replaces Lifecycle.Snapshot,
+// so only the stored request still names it.
+func originOf(s sandbox.Sandbox) sandbox.SnapshotID {
 	var created client.SandboxCreateRequest
-	return n.SandboxID == s.ID || s.Lifecycle.Snapshot == n.ID || json.Unmarshal(s.Request, &created) == nil && created.SnapshotID == string(n.ID)
+	if json.Unmarshal(s.Request, &created) != nil {
+		return ""
+	}
+	return sandbox.SnapshotID(created.SnapshotID)
 }
 
 // provideSnapshot brings the snapshot of a valid rollback to the sandbox's host.

@@ -142,7 +142,7 @@ func (svc *Service) Routes() []httpapi.Route {
 				httpapi.Query("sandbox_id", "filter by sandbox"), httpapi.TenantParam, httpapi.OwnParam,
 				httpapi.Query("name_prefix", "filter by the start of the name"), httpapi.LimitParam, httpapi.NextParam),
 			httpapi.Read.Route("GET", roleapi.PathSnapshot, "Get a snapshot.", httpapi.NoBody(svc.serveSnapshotInfo),
-				httpapi.Required("snapshot_id")),
+				httpapi.SnapshotParam),
 			httpapi.Write.Route("POST", roleapi.PathSnapshotPersist, "Copy a snapshot to the object store, and wait until it is durable.",
 				httpapi.JSON(httpapi.Warn, svc.serveSnapshotPersist)),
 			httpapi.Write.Route("DELETE", roleapi.PathSnapshot, "Delete a snapshot. Sandboxes created from it are not affected.",

@@ -31,11 +31,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-const (
-	// snapshotCreator is the holder of snapshot submissions.
-	snapshotCreator = "snapshot"
-	maxSnapshotName = 128
-)
+// snapshotCreator is the holder of snapshot submissions.
+const snapshotCreator = "snapshot"
 
 func snapshotView(n sandbox.Snapshot, tenant string) client.Snapshot {
 	if n.State == sandbox.SnapCreating {
@@ -60,8 +57,8 @@ func (svc *Service) serveSnapshot(r *http.Request, req client.SnapshotRequest) (
 	if err := cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckRequestID(req.RequestID)); err != nil {
 		return resp, err
 	}
-	if len(req.Name) > maxSnapshotName || !spec.IsName(req.Name) {
-		return resp, fault.New(fault.InvalidInput, "name %.64q: must be text of at most %d bytes", req.Name, maxSnapshotName)
+	if len(req.Name) > spec.MaxSnapshotName || !spec.IsName(req.Name) {
+		return resp, fault.New(fault.InvalidInput, "name %.64q: must be text of at most %d bytes", req.Name, spec.MaxSnapshotName)
 	}
 	n, err := svc.CreateSnapshot(r.Context(), req, 0)
 	if err == nil && req.Durable {
@@ -74,10 +71,10 @@ func (svc *Service) serveSnapshot(r *http.Request, req client.SnapshotRequest) (
 }
 
 func (svc *Service) serveSnapshotPersist(r *http.Request, req client.SnapshotPersistRequest) (resp client.SnapshotResponse, err error) {
-	if err := cmp.Or(spec.CheckSnapshotID(req.SnapshotID), spec.CheckRequestID(req.RequestID)); err != nil {
+	if err := spec.CheckRequestID(req.RequestID); err != nil {
 		return resp, err
 	}
-	n, err := svc.DB.Snapshot(r.Context(), sandbox.SnapshotID(req.SnapshotID))
+	n, err := svc.findSnapshot(r.Context(), req.SnapshotID)
 	if err == nil {
 		svc.Durable.RepairBeforeUse(r.Context(), n.Object())
 		_, err = svc.Durable.Persist(r.Context(), n.Object())
@@ -243,7 +240,7 @@ func (svc *Service) serveSnapshots(r *http.Request) (client.SnapshotListResponse
 	if err != nil {
 		return resp, err
 	}
-	if f.After != "" && spec.CheckSnapshotID(string(f.After)) != nil {
+	if f.After != "" && !sandbox.IsSnapshotID(string(f.After)) {
 		return resp, httpapi.ErrCursor
 	}
 	f.Owners, f.Limit = svc.DB.ListedOwners(r.Context(), q), limit+1
@@ -266,12 +263,20 @@ func (svc *Service) serveSnapshots(r *http.Request) (client.SnapshotListResponse
 	return resp, err
 }
 
-func (svc *Service) serveSnapshotInfo(r *http.Request) (resp client.SnapshotResponse, err error) {
-	given := r.URL.Query().Get("snapshot_id")
-	if err := spec.CheckSnapshotID(given); err != nil {
-		return resp, err
+// findSnapshot returns the snapshot that a request names by its ID or its name.
+func (svc *Service) findSnapshot(ctx context.Context, ref string) (n sandbox.Snapshot, err error) {
+	if err := spec.CheckSnapshotRef(ref); err != nil {
+		return n, err
 	}
-	n, err := svc.DB.Snapshot(r.Context(), sandbox.SnapshotID(given))
+	id, err := svc.DB.SnapshotID(ctx, ref)
+	if err != nil {
+		return n, err
+	}
+	return svc.DB.Snapshot(ctx, id)
+}
+
+func (svc *Service) serveSnapshotInfo(r *http.Request) (resp client.SnapshotResponse, err error) {
+	n, err := svc.findSnapshot(r.Context(), r.URL.Query().Get("snapshot_id"))
 	if err == nil && n.State == sandbox.SnapGone {
 		err = fault.New(fault.SnapshotNotFound, "snapshot %s was deleted", n.ID)
 	}
@@ -279,10 +284,11 @@ func (svc *Service) serveSnapshotInfo(r *http.Request) (resp client.SnapshotResp
 }
 
 func (svc *Service) serveSnapshotDelete(r *http.Request, req client.SnapshotDeleteRequest) (resp client.Envelope, err error) {
-	if err := spec.CheckSnapshotID(req.SnapshotID); err != nil {
+	n, err := svc.findSnapshot(r.Context(), req.SnapshotID)
+	if err != nil {
 		return resp, err
 	}
-	hostErr, err := svc.DeleteSnapshot(r.Context(), sandbox.SnapshotID(req.SnapshotID))
+	hostErr, err := svc.DeleteSnapshot(r.Context(), n.ID)
 	if hostErr != nil {
 		return httpapi.OK(r, req.RequestID, "the snapshot is still on its host; the removal will be retried: "+hostErr.Error()), err
 	}

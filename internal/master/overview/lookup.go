@@ -66,8 +66,12 @@ func (svc Service) lookup(ctx context.Context, tx *store.Tx, text string) ([]cli
 	j, err := templatedb.GetJob(ctx, tx, template.JobID(text))
 	all.add(err, p.Sees(j.Tenant), client.LookupMatch{Kind: "job", ID: text, ParentID: string(j.TemplateID)})
 
-	n, err := sandboxdb.GetSnapshot(ctx, tx, sandbox.SnapshotID(text))
-	all.add(err, p.Sees(n.Tenant) && n.State != sandbox.SnapGone, client.LookupMatch{Kind: "snapshot", ID: text, Name: n.Name, ParentID: string(n.SandboxID)})
+	var n sandbox.Snapshot
+	snapshotID, err := masterdb.SnapshotID(ctx, tx, text)
+	if err == nil {
+		n, err = sandboxdb.GetSnapshot(ctx, tx, snapshotID)
+	}
+	all.add(err, p.Sees(n.Tenant) && n.State != sandbox.SnapGone, client.LookupMatch{Kind: "snapshot", ID: string(n.ID), Name: n.Name, ParentID: string(n.SandboxID)})
 
 	_, err = sandboxdb.GetVolume(ctx, tx, p.Tenant, text)
 	all.add(err, true, client.LookupMatch{Kind: "volume", ID: text, Name: text})

@@ -13,7 +13,6 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
@@ -186,15 +185,16 @@ func CheckSandboxID(id string) error {
 	return sandbox.CheckID(id)
 }
 
-var snapshotForm = lazyregexp.New(`^` + sandbox.SnapshotPrefix + `[0-9a-f]{24}$`)
+// MaxSnapshotName is the length limit of a snapshot's name, in bytes.
+const MaxSnapshotName = 128
 
-// CheckSnapshotID validates the form of a snapshot ID.
-func CheckSnapshotID(id string) error {
-	if id == "" {
+// CheckSnapshotRef validates text that stands for a snapshot: its ID or its name.
+func CheckSnapshotRef(ref string) error {
+	if ref == "" {
 		return fault.New(fault.InvalidInput, "snapshot_id is missing")
 	}
-	if !snapshotForm.MatchString(id) {
-		return fault.New(fault.InvalidInput, "%.64q is not a snapshot id; `paddock snapshot list` shows the ids", id)
+	if len(ref) > MaxSnapshotName || !IsName(ref) {
+		return fault.New(fault.InvalidInput, "%.64q is neither the ID nor the name of a snapshot; `paddock snapshot list` shows both", ref)
 	}
 	return nil
 }

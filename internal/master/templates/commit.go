@@ -52,7 +52,7 @@ func checkCommit(r client.CommitRequest) error {
 	case (r.SandboxID == "") == (r.SnapshotID == ""):
 		return fault.New(fault.InvalidInput, "exactly one of sandbox_id and snapshot_id is required")
 	case r.SnapshotID != "":
-		return spec.CheckSnapshotID(r.SnapshotID)
+		return spec.CheckSnapshotRef(r.SnapshotID)
 	}
 	return spec.CheckSandboxID(r.SandboxID)
 }
@@ -68,22 +68,13 @@ func (svc *Service) commit(ctx context.Context, req client.CommitRequest) (templ
 	if err := svc.DB.View(ctx, func(tx *store.Tx) error { return checkAliasMove(ctx, tx, req.Alias) }); err != nil {
 		return template.Job{}, err
 	}
-	id := sandbox.SnapshotID(req.SnapshotID)
-	if req.SandboxID != "" {
-		memory := false
-		snapshotReq := client.SnapshotRequest{RequestID: commitRequestPrefix + req.RequestID, SandboxID: req.SandboxID, Name: "commit", Memory: &memory}
-		if err := spec.CheckRequestID(snapshotReq.RequestID); err != nil {
-			return template.Job{}, err
-		}
-		n, err := svc.Sandboxes.CreateSnapshot(ctx, snapshotReq, svc.Timings.CommitSnapshotTTL)
-		if err != nil {
-			return template.Job{}, err
-		}
-		id = n.ID
+	id, err := svc.snapshotToCommit(ctx, req)
+	if err != nil {
+		return template.Job{}, err
 	}
 	var build client.FromImageRequest
 	var owner string
-	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		n, err := masterdb.ReadySnapshot(ctx, tx, id)
 		if err != nil {
 			return err
@@ -123,6 +114,19 @@ func (svc *Service) commit(ctx context.Context, req client.CommitRequest) (templ
 	return j, err
 }
 
+// snapshotToCommit returns the snapshot that a commit names, or takes one of its sandbox.
+func (svc *Service) snapshotToCommit(ctx context.Context, req client.CommitRequest) (sandbox.SnapshotID, error) {
+	if req.SandboxID == "" {
+		return svc.DB.SnapshotID(ctx, req.SnapshotID)
+	}
+	snapshotReq := client.SnapshotRequest{RequestID: commitRequestPrefix + req.RequestID, SandboxID: req.SandboxID, Name: "commit", Memory: new(false)}
+	if err := spec.CheckRequestID(snapshotReq.RequestID); err != nil {
+		return "", err
+	}
+	n, err := svc.Sandboxes.CreateSnapshot(ctx, snapshotReq, svc.Timings.CommitSnapshotTTL)
+	return n.ID, err
+}
+
 // findCommitJob returns the job of an earlier submission of the same request.
 func (svc *Service) findCommitJob(ctx context.Context, req client.CommitRequest) (j template.Job, found bool, err error) {
 	err = svc.DB.View(ctx, func(tx *store.Tx) error {
@@ -132,7 +136,8 @@ func (svc *Service) findCommitJob(ctx context.Context, req client.CommitRequest)
 		source, ok := snapshotOf(j)
 		same := ok && j.Alias == req.Alias
 		if n, err := sandboxdb.GetSnapshot(ctx, tx, source); same && err == nil {
-			same = string(n.SandboxID) == req.SandboxID || string(n.ID) == req.SnapshotID
+			sameName := n.Name != "" && n.Name == req.SnapshotID
+			same = string(n.SandboxID) == req.SandboxID || string(n.ID) == req.SnapshotID || sameName
 		} else if err != nil && !errors.Is(err, fault.SnapshotNotFound) {
 			return err
 		}
@@ -171,15 +176,17 @@ func (svc *Service) releaseCommitSnapshot(ctx context.Context, tx *store.Tx, j t
 // serveSnapshotRoot streams a snapshot's root file system to the template center as a tar archive.
 // An error after the first byte aborts the connection.
 func (svc *Service) serveSnapshotRoot(w http.ResponseWriter, r *http.Request) error {
-	id := r.URL.Query().Get("snapshot_id")
-	if err := spec.CheckSnapshotID(id); err != nil {
+	ref := r.URL.Query().Get("snapshot_id")
+	if err := spec.CheckSnapshotRef(ref); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	n, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Snapshot, error) {
-		return masterdb.ReadySnapshot(ctx, tx, sandbox.SnapshotID(id))
-	})
+	id, err := svc.DB.SnapshotID(ctx, ref)
+	if err != nil {
+		return err
+	}
+	n, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Snapshot, error) { return masterdb.ReadySnapshot(ctx, tx, id) })
 	if err != nil {
 		return err
 	}
@@ -190,7 +197,7 @@ func (svc *Service) serveSnapshotRoot(w http.ResponseWriter, r *http.Request) er
 	if err != nil {
 		return err
 	}
-	stream, err := client.ExportRoot(ctx, &hostpb.ExportRootRequest{SnapshotId: id})
+	stream, err := client.ExportRoot(ctx, &hostpb.ExportRootRequest{SnapshotId: string(id)})
 	if err != nil {
 		return hostconn.Error(ctx, err, n.HostID)
 	}
@@ -206,7 +213,7 @@ func (svc *Service) serveSnapshotRoot(w http.ResponseWriter, r *http.Request) er
 		part, err = stream.Recv()
 	}
 	if !errors.Is(err, io.EOF) {
-		svc.Log.WarnContext(ctx, "failed to stream the snapshot's root file system", slog.String("snapshot_id", id), slog.String("error", err.Error()))
+		svc.Log.WarnContext(ctx, "failed to stream the snapshot's root file system", slog.String("snapshot_id", string(id)), slog.String("error", err.Error()))
 		panic(http.ErrAbortHandler) // a truncated archive must not look complete
 	}
 	return nil

@@ -80,7 +80,7 @@ func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 			httpapi.Write.Route("POST", roleapi.PathSandboxCommit, "Creates a template from the disk of a sandbox or snapshot and returns the job immediately.",
 				httpapi.JSON(httpapi.Warn, svc.serveCommit)),
 			httpapi.RoleToken.Route("GET", roleapi.PathSnapshotRoot, "Streams a snapshot's root file system to the template center as a tar archive.",
-				httpapi.Download("application/x-tar", svc.serveSnapshotRoot), httpapi.Required("snapshot_id")),
+				httpapi.Download("application/x-tar", svc.serveSnapshotRoot), httpapi.SnapshotParam),
 		),
 	)
 }

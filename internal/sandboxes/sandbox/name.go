@@ -15,7 +15,12 @@ var (
 	// A name is a DNS label in lower case, because ssh converts host names to that.
 	namePattern  = lazyregexp.New(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 	idEndPattern = lazyregexp.New(`^[0-9a-f]{8,24}$`)
+
+	snapshotIDPattern = lazyregexp.New(`^` + SnapshotPrefix + `[0-9a-f]{24}$`)
 )
+
+// IsSnapshotID reports whether text has the form of a snapshot's ID.
+func IsSnapshotID(text string) bool { return snapshotIDPattern.MatchString(text) }
 
 // IsIDEnd reports whether text has the form of the end of a sandbox's ID.
 func IsIDEnd(text string) bool { return idEndPattern.MatchString(text) }

@@ -54,6 +54,7 @@ type SnapshotFilter struct {
 	States        []sandbox.SnapshotState
 	HostID        host.ID
 	SandboxID     sandbox.ID
+	Name          string // excludes the temporary snapshots of clones and commits, which no user has named
 	NamePrefix    string
 	TemplateID    template.ID
 	ArtifactID    template.ArtifactID
@@ -70,6 +71,7 @@ func ListSnapshots(ctx context.Context, tx *store.Tx, f SnapshotFilter) ([]sandb
 	w.AndIn("state", store.Strings(f.States))
 	w.AndIf(f.HostID != "", "host_id = ?", []byte(f.HostID))
 	w.AndIf(f.SandboxID != "", "sandbox_id = ?", string(f.SandboxID))
+	w.AndIf(f.Name != "", "name = ? AND expires_us = 0", []byte(f.Name))
 	w.AndIf(f.NamePrefix != "", "INSTR(name, ?) = 1", []byte(f.NamePrefix))
 	w.AndIf(f.TemplateID != "", "template_id = ?", string(f.TemplateID))
 	w.AndIf(f.ArtifactID != "", "artifact_id = ?", string(f.ArtifactID))
@@ -84,6 +86,8 @@ func ListSnapshots(ctx context.Context, tx *store.Tx, f SnapshotFilter) ([]sandb
 		from += tx.ByIndex("snapshot_due")
 	} else if !f.ChangedBefore.IsZero() {
 		from += tx.ByIndex("snapshot_changed")
+	} else if f.Name != "" && f.SandboxID != "" { // names have no index, so read as few rows as another one allows
+		from += tx.ByIndex("snapshot_sandbox")
 	}
 	return store.Collect(ctx, tx, scanSnapshot, `SELECT `+snapshotColumns+` FROM `+from+w.SQL()+` ORDER BY id LIMIT ?`, append(w.Args, f.Limit)...)
 }

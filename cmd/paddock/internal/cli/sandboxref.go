@@ -2,11 +2,13 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
@@ -52,4 +54,19 @@ func ShowEachSandbox[T any](ctx context.Context, a *App, api *client.Client, arg
 		}
 		return do(id)
 	})
+}
+
+// SnapshotInstead is for an argument that may be a snapshot's name, after its usual meaning has failed with notFound.
+// It returns the ID of that snapshot, or notFound if there is none.
+func SnapshotInstead(ctx context.Context, api *client.Client, name string, notFound error) (string, error) {
+	s, err := api.GetSnapshot(ctx, name)
+	switch {
+	case errors.Is(err, fault.SnapshotNotFound), errors.Is(err, fault.InvalidInput): // a master of 0.5.0 rejects every name
+		return "", notFound
+	case err != nil:
+		return "", err
+	case s == nil:
+		return "", notFound
+	}
+	return s.SnapshotID, nil
 }

@@ -21,7 +21,8 @@ func createCommand(a *cli.App) *cobra.Command {
 	var idle time.Duration
 	c := &cobra.Command{
 		Use: "create [TEMPLATE|SNAPSHOT]", Short: "Create a sandbox from a template, snapshot or image", Args: spec.source.args,
-		Long: "Create a sandbox from a template (by ID or alias), a snapshot or an image, and print its ID.\n" +
+		Long: "Create a sandbox from a template (by ID or alias), a snapshot (by ID or name) or an image, and print its ID.\n" +
+			"If a template and a snapshot have the same name, it means the template.\n" +
 			"A sandbox from a snapshot inherits the settings that no flag gives, except labels and the name.",
 		Example: `  id=$(paddock sandbox create app)
   paddock sandbox create app --timeout 15m --on-timeout pause --auto-resume
@@ -34,38 +35,16 @@ func createCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			r.Timeout = timeoutOf(a, timeout, r.SnapshotID != "")
 			if r.IdlePauseMS, err = idlePauseOf(c, idle); err != nil {
 				return err
 			}
-			if c.Flags().Changed("count") {
-				return createBatch(a, c, r, res, batch)
-			}
 			return a.WithClient(func(api *client.Client) error {
-				stop := showProgress(c.Context(), a, api, r)
-				resp, err := api.CreateSandbox(c.Context(), r)
-				if stop(); err != nil {
-					return err
-				}
-				if resp.Sandbox != nil && !resp.Reused {
-					if len(resp.Warnings) == 0 {
-						warnOverridden(a, res, resp.Sandbox)
+				return spec.send(c, api, func() error {
+					r.Timeout = timeoutOf(a, timeout, r.SnapshotID != "")
+					if c.Flags().Changed("count") {
+						return createBatch(c.Context(), a, api, r, res, batch)
 					}
-					warnUnreachable(a, resp.Sandbox)
-					if inheritsTimeout(r) {
-						warnShortLived(a, resp.Sandbox)
-					}
-				}
-				return a.Show(resp, func(w io.Writer) {
-					cli.Printf(w, "%v\n", resp.SandboxID)
-					if resp.Reused {
-						cli.Printf(a.Stderr, "reused %s on %s, with the settings that it has\n", r.Name, resp.HostID)
-						return
-					}
-					cli.Printf(a.Stderr, "created on %s in %s ms\n", resp.HostID, resp.ExtInfo["cube-e2e"])
-					if resp.Sandbox != nil && (res != (client.ResourceSpec{}) || r.WritableLayerSize != "") {
-						cli.Printf(a.Stderr, "resources: %s\n", formatSizes(resp.Sandbox))
-					}
+					return createOne(c.Context(), a, api, r, res)
 				})
 			})
 		},
@@ -84,32 +63,60 @@ func createCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
+func createOne(ctx context.Context, a *cli.App, api *client.Client, r client.SandboxCreateRequest, requested client.ResourceSpec) error {
+	stop := showProgress(ctx, a, api, r)
+	resp, err := api.CreateSandbox(ctx, r)
+	stop()
+	if err != nil {
+		return err
+	}
+	if resp.Sandbox != nil && !resp.Reused {
+		if len(resp.Warnings) == 0 {
+			warnOverridden(a, requested, resp.Sandbox)
+		}
+		warnUnreachable(a, resp.Sandbox)
+		if inheritsTimeout(r) {
+			warnShortLived(a, resp.Sandbox)
+		}
+	}
+	return a.Show(resp, func(w io.Writer) {
+		cli.Printf(w, "%v\n", resp.SandboxID)
+		if resp.Reused {
+			cli.Printf(a.Stderr, "reused %s on %s, with the settings that it has\n", r.Name, resp.HostID)
+			return
+		}
+		cli.Printf(a.Stderr, "created on %s in %s ms\n", resp.HostID, resp.ExtInfo["cube-e2e"])
+		if resp.Sandbox != nil && (requested != (client.ResourceSpec{}) || r.WritableLayerSize != "") {
+			cli.Printf(a.Stderr, "resources: %s\n", formatSizes(resp.Sandbox))
+		}
+	})
+}
+
 type batchFlags struct {
 	count int
 	all   bool
 }
 
-func createBatch(a *cli.App, c *cobra.Command, r client.SandboxCreateRequest, requested client.ResourceSpec, batch batchFlags) error {
+func createBatch(ctx context.Context, a *cli.App, api *client.Client, r client.SandboxCreateRequest, requested client.ResourceSpec, batch batchFlags) error {
 	q := client.SandboxBatchRequest{SandboxCreateRequest: r, Count: batch.count, Mode: client.BatchBestEffort}
 	if batch.all || r.Wait > 0 {
 		q.Mode = client.BatchAll
 	}
-	return a.WithClient(func(api *client.Client) error {
-		stop := showProgress(c.Context(), a, api, r)
-		resp, err := api.CreateSandboxes(c.Context(), q)
-		if stop(); err != nil {
-			return err
+	stop := showProgress(ctx, a, api, r)
+	resp, err := api.CreateSandboxes(ctx, q)
+	stop()
+	if err != nil {
+		return err
+	}
+	if (requested.CPU != "" || requested.Mem != "") && len(resp.Warnings) == 0 {
+		if s := firstCreated(ctx, api, resp); s != nil {
+			warnOverridden(a, requested, s)
 		}
-		if (requested.CPU != "" || requested.Mem != "") && len(resp.Warnings) == 0 {
-			if s := firstCreated(c.Context(), api, resp); s != nil {
-				warnOverridden(a, requested, s)
-			}
-		}
-		if inheritsTimeout(r) {
-			warnShortLived(a, firstCreated(c.Context(), api, resp))
-		}
-		return showBatch(a, resp)
-	})
+	}
+	if inheritsTimeout(r) {
+		warnShortLived(a, firstCreated(ctx, api, resp))
+	}
+	return showBatch(a, resp)
 }
 
 // firstCreated returns a sandbox of a batch for a warning, or nil. It ignores errors, because the IDs matter more.

@@ -57,7 +57,7 @@ If paddock is killed or loses its connection for good, the sandbox is deleted th
 			if err := r.prepare(c); err != nil {
 				return err
 			}
-			return a.WithClient(func(api *client.Client) error { return r.run(c.Context(), api) })
+			return a.WithClient(func(api *client.Client) error { return r.run(c, api) })
 		},
 	}
 	f := c.Flags()
@@ -119,7 +119,8 @@ func (r *runner) prepare(c *cobra.Command) error {
 	return r.spec.apply(r.app, c, r.source)
 }
 
-func (r *runner) run(ctx context.Context, api *client.Client) error {
+func (r *runner) run(c *cobra.Command, api *client.Client) error {
+	ctx := c.Context()
 	uninterrupted, received := context.WithoutCancel(ctx), make(chan os.Signal, 1)
 	signal.Notify(received, syscall.SIGTERM)
 	defer signal.Stop(received)
@@ -129,9 +130,13 @@ func (r *runner) run(ctx context.Context, api *client.Client) error {
 		creating, release = signal.NotifyContext(ctx, syscall.SIGHUP)
 		defer release()
 	}
-	stop := showProgress(ctx, r.app, api, r.create)
-	created, err := api.CreateSandbox(creating, r.create)
-	if stop(); err != nil {
+	var created client.SandboxResponse
+	err := r.spec.send(c, api, func() (err error) {
+		defer showProgress(ctx, r.app, api, r.create)()
+		created, err = api.CreateSandbox(creating, r.create)
+		return err
+	})
+	if err != nil {
 		if creating.Err() == nil {
 			return err
 		}

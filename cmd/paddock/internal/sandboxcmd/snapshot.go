@@ -1,6 +1,7 @@
 package sandboxcmd
 
 import (
+	"context"
 	"io"
 	"time"
 
@@ -15,7 +16,7 @@ func takeSnapshotCommand(a *cli.App) *cobra.Command {
 	r := client.SnapshotRequest{}
 	c := &cobra.Command{
 		Use: "snapshot SANDBOX", Short: "Take a snapshot of a sandbox, which keeps running", Args: cli.Args(1, 1),
-		Example: "  snapshot=$(paddock sandbox snapshot $id --name before-upgrade)",
+		Example: "  snapshot=$(paddock sandbox snapshot $id)\n  paddock sandbox snapshot dev --name before-upgrade",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := cli.RequireUTF8("--name", r.Name); err != nil {
 				return err
@@ -24,6 +25,7 @@ func takeSnapshotCommand(a *cli.App) *cobra.Command {
 				r.SandboxID, r.Memory = id, memory()
 				s, err := api.CreateSnapshot(c.Context(), r)
 				if err == nil {
+					warnHiddenByTemplate(c.Context(), a, api, r.Name)
 					err = confirmDurable(r.Durable, s.SnapshotID, s.Durable)
 				}
 				return a.ShowResult(s, err, func(w io.Writer) {
@@ -33,16 +35,26 @@ func takeSnapshotCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&r.Name, "name", "", "display name of the snapshot")
+	c.Flags().StringVar(&r.Name, "name", "", "name that later commands accept in place of the snapshot's ID")
 	c.Flags().BoolVar(&r.Durable, "durable", false, durableUsage)
 	memory = memoryFlag(c)
 	return c
 }
 
+// warnHiddenByTemplate warns if `paddock sandbox create NAME` would start from a template instead of the new snapshot.
+func warnHiddenByTemplate(ctx context.Context, a *cli.App, api *client.Client, name string) {
+	if name == "" {
+		return
+	}
+	if _, err := api.GetTemplate(ctx, name); err == nil {
+		a.Warnf("%q also names a template, which `paddock sandbox create` and `run` prefer; give them the snapshot's ID", name)
+	}
+}
+
 func rollbackCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "rollback SANDBOX SNAPSHOT", Short: "Restore a sandbox to one of its snapshots", Args: cli.Args(2, 2),
-		Example: "  paddock sandbox rollback $id $snapshot",
+		Example: "  paddock sandbox rollback $id $snapshot\n  paddock sandbox rollback dev before-upgrade",
 		RunE: a.RunWithSandbox(func(c *cobra.Command, api *client.Client, args []string) error {
 			s, err := api.RollbackSandbox(c.Context(), client.RollbackRequest{SandboxID: args[0], SnapshotID: args[1]})
 			if err != nil {

@@ -1,6 +1,7 @@
 package sandboxcmd
 
 import (
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -44,6 +45,32 @@ func (s *specFlags) addTo(a *cli.App, c *cobra.Command, r *client.SandboxCreateR
 	s.network.AddInjectTo(c)
 	s.privileges.addTo(c)
 	s.source.addTo(c, r)
+}
+
+// send calls create, which sends the request. The argument TEMPLATE|SNAPSHOT means a template if there is one. If there is
+// none, send changes the request to start from the snapshot of that name, and calls create again.
+func (s *specFlags) send(c *cobra.Command, api *client.Client, create func() error) error {
+	err := create()
+	name := s.r.TemplateID
+	switch {
+	case name == "":
+		return err
+	case errors.Is(err, fault.TemplateNotFound):
+		if _, err := cli.SnapshotInstead(c.Context(), api, name, err); err != nil {
+			return err
+		}
+	case errors.Is(err, fault.SubmissionConflict):
+		// The first request with this --request-id may have started from a snapshot, which need not have the name any more.
+	default:
+		return err
+	}
+	s.r.TemplateID, s.r.SnapshotID = "", name
+	overrideSnapshot(c, s.r)
+	again := create()
+	if errors.Is(err, fault.SubmissionConflict) && (errors.Is(again, fault.InvalidInput) || errors.Is(again, fault.Unsupported)) {
+		return err // the request is not even valid for a snapshot, so the conflict is real
+	}
+	return again
 }
 
 // apply checks the flags and completes the request. args has the template or snapshot, if any.

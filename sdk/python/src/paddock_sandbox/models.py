@@ -802,7 +802,7 @@ class Snapshot:
     tenant: str = ""
     """Name of its owner. """
     name: str = ""
-    """A name for display. """
+    """Its name, which stands for its ID unless another snapshot of the tenant has it too. """
     status: str = ""
     """Such as CREATING, READY or FAILED. """
     sandbox_id: str = ""
