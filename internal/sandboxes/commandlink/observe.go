@@ -1,10 +1,6 @@
 package commandlink
 
-import (
-	"strings"
-
-	"github.com/paddock-dev/paddock/internal/fault"
-)
+import "strings"
 
 // The routes with which a cubelet observes commands, whichever API has started them.
 const (
@@ -92,5 +88,5 @@ func shorten(text string, room int) string {
 	return validClip(text, room)
 }
 
-// validClip returns valid UTF-8 of at most n bytes.
-func validClip(text string, n int) string { return strings.ToValidUTF8(fault.Clip(text, n), "?") }
+// validClip returns at most n bytes of text, without the rest of a character that was cut in two.
+func validClip(text string, n int) string { return strings.ToValidUTF8(text[:min(len(text), n)], "") }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/test/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
@@ -97,6 +98,13 @@ func upgradeInOrder(t *testing.T, version string) {
 	check(t, err)
 	refusedFor("master " + machine)
 	replace("master1")
+	if version <= lastWithoutWatch {
+		_, listErr := c.Master.ListCommands(t.Context(), kept[0])
+		_, watchErr := c.Master.WatchCommand(t.Context(), kept[0], 2, client.WatchOptions{})
+		if faultCode(listErr) != "unsupported" || faultCode(watchErr) != "unsupported" {
+			t.Errorf("an old host should refuse to list and watch commands: %v; %v", listErr, watchErr)
+		}
+	}
 	c.AddTemplate("old-center", image, "--writable-layer-size", "32Mi", "--memory", "129Mi", "--cpu", "100m")
 	replace("templatecenter")
 	c.AddTemplate("old-hosts", image, "--writable-layer-size", "32Mi", "--memory", "130Mi", "--cpu", "100m")

@@ -81,7 +81,7 @@ func upgradeRecent(t *testing.T, version string, database cluster.Database) {
 	hooks := newReceiver(in)
 	add := func(s *stored, in *installation) func() {
 		clone := prepareRuns(in, internet.Files()...)
-		checks := inOrder(s.addTenant(in), addSecrets(in), s.addForks(in), s.addRuns(in, clone), addCachedSetup(in, clone, version))
+		checks := inOrder(s.addTenant(in), addSecrets(in), s.addForks(in), s.addRuns(in, clone), addCachedSetup(in, clone, version), addOldGuest(in, version))
 		if version == third {
 			return checks
 		}
