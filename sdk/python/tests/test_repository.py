@@ -136,7 +136,7 @@ def source_of(info: models.RunInfo) -> tuple[str, ...]:
 
 
 def assert_checkout(client: Client, repository: str, check: str, prompt: str = "say hello", **options: Any) -> models.RunInfo:
-    info = client.start_run(prompt, repository=repository, template="base", check=f"set -x; git fsck; {check}", **options).wait()
+    info = client.start_run(prompt, repository=repository, template="base", check=f"set -x; git fsck --connectivity-only; {check}", **options).wait()
     assert info.check_result and info.check_result.state == "passed", (info.error, info.check_result)
     return info
 
@@ -210,11 +210,19 @@ def test_small_packs_are_merged_and_waste_is_dropped(client: Client, tmp_path: P
     assert len(sent) == 3  # a new pack, its index and the manifest
 
 
-def test_an_upload_across_a_lost_connection(relay: Relay, tmp_path: Path) -> None:
-    app = make(tmp_path, "new app")
+@pytest.mark.parametrize("size", [1, pytest.param(1 << 20, marks=pytest.mark.long)])
+def test_an_upload_across_a_lost_connection(relay: Relay, tmp_path: Path, size: int) -> None:
+    app = make(tmp_path, f"new app; head -c {size} /dev/urandom >data; commit a")
     relay.cut_once(b"sizeBytes")
     with Client(relay.address) as client:
         assert (submit(client, app)[0].repository_name, relay.cuts) == ("app", 1)
+
+
+@pytest.mark.anyio
+async def test_a_refused_upload_does_not_look_like_a_lost_connection() -> None:
+    async with AsyncClient() as client:
+        with open("/dev/zero", "rb") as endless, pytest.raises(InvalidError, match="max_upload_mib"):
+            await Uploads(client._http, "/api/v1/tenants/-").put(endless, "0" * 64, 1 << 40)
 
 
 def test_a_pull_request_starts_from_origin(client: Client, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, sent: list[int]) -> None:

@@ -1,6 +1,9 @@
 // Package gitrepo runs git for the commands of runs. It uploads a local branch,
 // and reads the untrusted bundles that sandboxes deliver. It never changes a
 // work tree, an index or the current branch.
+//
+// The Python SDK repeats the upload in its package _repository. A change to what is uploaded must be
+// made there too, and sdk/python/tests/test_repository.py compares the two.
 package gitrepo
 
 import (
