@@ -11,6 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+import anyio
 import pytest
 from support import Relay, unique
 
@@ -326,8 +327,10 @@ async def test_a_cancelled_upload_leaves_nothing(tmp_path: Path, monkeypatch: py
             await asyncio.sleep(0.01)
         git, child = pids.read_text().split()
         assert (task.cancelled(), is_running(git), open_files(temporary), os.listdir(temporary)) == (True, False, [], [])
-        while is_running(child):
-            await asyncio.sleep(0.01)
+        with anyio.move_on_after(20):  # SIGKILL takes effect a moment after it is sent.
+            while is_running(child):
+                await asyncio.sleep(0.01)
+        assert not is_running(child)
         assert not [run async for run in client.runs() if run.info.prompt == prompt]
 
 
