@@ -1,16 +1,26 @@
 """What several test modules need."""
 
+import os
 import socket
+import sys
 import threading
 import uuid
 from collections.abc import Callable
 from contextlib import suppress
+from pathlib import Path
+
+import paddock_sandbox
 
 IMAGE = "python:3.13"
 
 
 def unique() -> str:
     return f"t-{uuid.uuid4().hex[:8]}-x"
+
+
+def child_environment() -> dict[str, str]:
+    """Returns variables with which a program in another directory imports the same packages as the tests."""
+    return os.environ | {"PYTHONPATH": os.pathsep.join([str(Path(paddock_sandbox.__file__).parents[1]), *sys.path[1:]])}
 
 
 def until_gone(pid_file: str) -> str:
@@ -27,6 +37,9 @@ class Relay:
         self.address = f"http://127.0.0.1:{self._listener.getsockname()[1]}"
         self.cut: Callable[[bytes], bool] = lambda _: False
         self.cuts = 0
+        self.refuses = False  # It closes each new connection.
+        self.is_silent = False  # It drops all data, and keeps the connections open.
+        self._connections: list[socket.socket] = []
         threading.Thread(target=self._accept, daemon=True).start()
 
     def cut_once(self, marker: bytes) -> None:
@@ -43,6 +56,11 @@ class Relay:
 
         self.cut = cut
 
+    def cut_all(self) -> None:
+        for connection in self._connections:
+            with suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
+
     def close(self) -> None:
         self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
@@ -50,9 +68,21 @@ class Relay:
     def _accept(self) -> None:
         with suppress(OSError):
             while True:
-                near, far = self._listener.accept()[0], socket.create_connection(self._master)
+                near = self._listener.accept()[0]
+                if self.refuses:
+                    near.close()
+                    continue
+                far = socket.create_connection(self._master)
+                if not self._greet(near, far):
+                    near.close()
+                    continue
+                self._connections.append(near)
                 threading.Thread(target=self._copy, args=(near, far, False), daemon=True).start()
                 threading.Thread(target=self._copy, args=(far, near, True), daemon=True).start()
+
+    def _greet(self, near: socket.socket, far: socket.socket) -> bool:
+        """Lets a subclass speak first, and refuse the connection."""
+        return True
 
     def _copy(self, source: socket.socket, target: socket.socket, from_master: bool) -> None:
         with suppress(OSError):
@@ -60,7 +90,8 @@ class Relay:
                 if from_master and self.cut(data):
                     self.cuts += 1
                     break
-                target.sendall(data)
+                if not self.is_silent:
+                    target.sendall(data)
         for end in (source, target):
             with suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)

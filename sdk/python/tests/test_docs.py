@@ -6,9 +6,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from support import IMAGE
+from support import IMAGE, child_environment
 
-import paddock_sandbox
 from paddock_sandbox import Client
 from paddock_sandbox._errors import STREAM_STATUS
 
@@ -40,8 +39,7 @@ def project(app: None, client: Client, tmp_path: Path) -> Iterator[Path]:
 
 def output_of(directory: Path, *parts: str) -> str:
     program = "\n".join([f"repository = {os.environ['TEST_REPOSITORY']!r}", *parts])
-    environment = os.environ | {"PYTHONPATH": os.pathsep.join([str(Path(paddock_sandbox.__file__).parents[1]), *sys.path[1:]])}
-    done = subprocess.run([sys.executable, "-c", program], cwd=directory, env=environment, capture_output=True, text=True)
+    done = subprocess.run([sys.executable, "-c", program], cwd=directory, env=child_environment(), capture_output=True, text=True)
     assert (done.returncode, done.stderr) == (0, "")
     return done.stdout
 

@@ -26,7 +26,7 @@ def test_settings_and_names(client: Client) -> None:
             assert reused.name == name
         assert client.get(name).id == reused.id == box.id
         for wrong in {"cpu": "500m"}, {"memory": 512}:
-            with pytest.raises(InvalidError, match=f"{next(iter(wrong))} is "):
+            with pytest.raises(InvalidError, match=f"'{next(iter(wrong))}' must be "):
                 client.create(image=IMAGE, **wrong)
         with pytest.raises(ConflictError, match="already_exists"):
             client.create(image=IMAGE, name=name)

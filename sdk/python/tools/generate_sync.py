@@ -6,19 +6,20 @@ from pathlib import Path
 
 MODULES = ["_client", "_sandbox", "_process", "_forward", "_build", "_runs"]
 SPECIAL = {"__aenter__": "__enter__", "__aexit__": "__exit__", "__aiter__": "__iter__", "__repr__": "__repr__"}
-CREATES = {"create", "clone", "start_run"}  # an interrupted call must remove what these return
+CREATES = {"create", "clone", "snapshot", "start", "attach", "forward", "start_run"}  # an interrupted call must remove what these return
 
 HEADER = '''"""The blocking classes. Generated from the asynchronous ones by `make generate`; do not edit."""
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterator, Mapping, Sequence
-from typing import IO, Literal
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Literal
 
 from . import models
-from ._output import Output, Result
-from ._portal import call, iterate, wrap
+from ._arguments import AnyPath, CommandLine, Data, Environment, Source
+from ._forks import Clones, Snapshot
+from ._output import Line, Output, Result
+from ._portal import call, drain, iterate, wrap
 from ._process import MAX_OUTPUT
 '''
 
@@ -34,7 +35,9 @@ def body(node: ast.FunctionDef | ast.AsyncFunctionDef, owner: str, returns: str)
     if node.name == "__init__":
         return f"self._inner = {owner}({listed})"
     if node.name == "__aenter__":
-        return "return self"
+        return "self._inner._enter(); return self" if owner in ("AsyncSandbox", "AsyncProcess") else "return self"
+    if node.name == "lines":
+        return "return drain(self._inner._lines())"
     value = f"self._inner.{node.name}" + ("" if node.decorator_list else f"({listed})")
     if returns.startswith("AsyncIterator"):
         value = f"iterate({value})"
@@ -42,7 +45,7 @@ def body(node: ast.FunctionDef | ast.AsyncFunctionDef, owner: str, returns: str)
         value = f"call({value}, creates=True)" if node.name in CREATES else f"call({value})"
     if wrapped := re.fullmatch(r"(?:(\w+)\[)?Async(\w+)\]?", returns):
         each = f"wrap({wrapped[2]}, item) for item in {value}"
-        value = {None: f"wrap({wrapped[2]}, {value})", "list": f"[{each}]", "AsyncIterator": f"({each})"}[wrapped[1]]
+        value = {None: f"wrap({wrapped[2]}, {value})", "list": f"[{each}]", "Clones": f"Clones({each})", "AsyncIterator": f"({each})"}[wrapped[1]]
     return value if returns == "None" else f"return {value}"
 
 

@@ -14,13 +14,16 @@ from ._errors import (
     NotFoundError,
     PaddockError,
     UnavailableError,
+    WaitTimeoutError,
 )
+from ._forks import Clones, Snapshot
 from ._forward import AsyncForward
-from ._output import Output, Result
+from ._output import Line, Output, Result
 from ._process import AsyncProcess
 from ._runs import AsyncRun
 from ._sandbox import AsyncSandbox
 from ._sync import Build, Client, Forward, Process, Run, Sandbox
+from ._tasks import PaddockWarning
 
 __all__ = [
     "AsyncBuild",
@@ -34,18 +37,23 @@ __all__ = [
     "BuildError",
     "CapacityError",
     "Client",
+    "Clones",
     "CommandError",
     "CommandTimeoutError",
     "ConflictError",
     "Forward",
     "InvalidError",
+    "Line",
     "NotFoundError",
     "Output",
     "PaddockError",
+    "PaddockWarning",
     "Process",
     "Result",
     "Run",
     "Sandbox",
+    "Snapshot",
     "UnavailableError",
+    "WaitTimeoutError",
     "models",
 ]

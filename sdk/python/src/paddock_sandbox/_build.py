@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator
 from . import models
 from ._errors import BuildError
 from ._http import Json, Repeat, Transport, segment
+from ._remedies import for_python
 from ._wire import decode
 
 
@@ -45,7 +46,7 @@ class AsyncBuild:
         job = await self.refresh()
         if job.status == "FAILED":
             code = job.error_code or "internal"
-            raise BuildError(code, f"job {job.job_id} failed: {job.error_message.removesuffix(': ' + code)}", job.error_remedy)
+            raise BuildError(code, f"job {job.job_id} failed: {job.error_message.removesuffix(': ' + code)}", for_python(job.error_remedy))
         return job.template_id
 
     async def cancel(self) -> None:

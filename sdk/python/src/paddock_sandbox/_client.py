@@ -8,27 +8,39 @@ from pathlib import Path
 from typing import Literal
 
 from . import _context, _create, _runs, _wire, models
+from ._arguments import AnyPath, CommandLine, Data, Environment, checked
 from ._build import AsyncBuild
 from ._errors import UnavailableError, invalid
+from ._forks import delete_snapshot, snapshot_id
 from ._http import Json, Repeat, Transport, segment
 from ._login import find_target
 from ._runs import AsyncRun
-from ._sandbox import AsyncSandbox, snapshot_id
+from ._sandbox import AsyncSandbox
+from ._sources import to_bytes
 from ._tasks import Backoff
-from ._wire import decode, size_bytes, strings, whole
+from ._wire import decode, size_bytes, whole
 
 
+@checked
 class AsyncClient:
     """A client of one master. Times are seconds, `cpu` is cores, and sizes are strings such as "512Mi" or "4Gi".
 
     What is not passed comes from PADDOCK_ADDRESS, PADDOCK_API_KEY and PADDOCK_CA_FILE, else from `paddock login`, else
     from the server on this machine. A call that is safe to repeat is retried for `retry_time` while a master restarts.
+    Connections go through an HTTP proxy only if `proxy` or PADDOCK_CLIENT_PROXY has its URL. A client can be shared
+    between threads, and pickled. The pickle contains the API key and the proxy's password.
     """
 
     def __init__(
-        self, address: str | None = None, api_key: str | None = None, *, ca_file: str | os.PathLike[str] | None = None, retry_time: float = 30
+        self,
+        address: str | None = None,
+        api_key: str | None = None,
+        *,
+        ca_file: AnyPath | None = None,
+        retry_time: float = 30,
+        proxy: str | None = None,
     ) -> None:
-        self._http = Transport(find_target(address, api_key, os.fspath(ca_file or "")), retry_time)
+        self._http = Transport(find_target(address, api_key, os.fsdecode(ca_file or ""), proxy), retry_time)
 
     async def __aenter__(self) -> "AsyncClient":
         return self
@@ -48,6 +60,7 @@ class AsyncClient:
         snapshot: models.Snapshot | str | None = None,
         name: str | None = None,
         reuse: bool = False,
+        keep: bool | None = None,
         wait: float = 0,
         cpu: float | None = None,
         memory: str | None = None,
@@ -57,14 +70,14 @@ class AsyncClient:
         on_timeout: Literal["kill", "pause"] | None = None,
         auto_resume: bool = False,
         idle_pause: float | None = None,
-        env: Mapping[str, str] | None = None,
+        env: Environment | None = None,
         labels: Mapping[str, str] | None = None,
         ports: Sequence[int] | None = None,
         network: models.NetworkConfig | None = None,
         volumes: Sequence[models.NamedVolumeMount] | None = None,
-        command: str | Sequence[str] | None = None,
-        args: Sequence[str] | None = None,
-        cwd: str | None = None,
+        command: CommandLine | None = None,
+        args: Sequence[AnyPath] | None = None,
+        cwd: AnyPath | None = None,
         user: str | None = None,
         capabilities: Sequence[str] | None = None,
         driver: str | None = None,
@@ -77,10 +90,12 @@ class AsyncClient:
         next use. `network` is merged with the template's policy, which by default allows nothing. `command` replaces
         the start command, and `args` only what follows the image's entrypoint. `registry_auth` is a user and a password.
         An option that the template overrides is an error.
+
+        With `keep=True`, a `with` block leaves the sandbox running, and with `keep=False` it deletes even one that `reuse` has found.
         """
         if sum(source is not None for source in (template, image, snapshot)) != 1:
             raise invalid("a sandbox needs exactly one source", "pass a template, image or snapshot")
-        container = _wire.container(cpu, memory, shm, command, cwd, user, capabilities) | _wire.encode({"args": strings(args)})
+        container = _wire.container(cpu, memory, shm, command, cwd, user, capabilities) | _wire.encode({"args": args})
         body = {
             "template_id": template,
             "image": image,
@@ -103,22 +118,25 @@ class AsyncClient:
             **_wire.registry_login(registry_auth),
         }
         if "security_context" in container and image is None:
-            await _create.check_security(self._http, body, user, strings(capabilities) or [])
+            await _create.check_security(self._http, body, user, capabilities or [])
 
         async def accept(answer: Json) -> AsyncSandbox:
             _create.check_honored(answer)
-            return AsyncSandbox(self._http, answer.get("sandbox"), bool(answer.get("reused")))
+            found = bool(answer.get("reused"))
+            caution = "so reuse=True will not find it again; pass keep=True to keep it, or keep=False" if reuse and keep is None else ""
+            return AsyncSandbox(self._http, answer.get("sandbox"), found if keep is None else keep, created=not found, caution=caution)
 
         return await _create.create(self._http, "/cube/sandbox", body, accept, wait)
 
-    async def get(self, sandbox: str) -> AsyncSandbox:
-        """Finds a sandbox by its name, its ID, or at least the last 8 digits of its ID."""
-        return AsyncSandbox(self._http, (await self._http.get("/cube/sandbox/find", ref=sandbox)).get("sandbox"))
+    async def get(self, sandbox: str, *, keep: bool | None = None) -> AsyncSandbox:
+        """Finds a sandbox by its name, its ID, or at least the last 8 digits of its ID. A `with` block deletes it, unless `keep` is true."""
+        caution = "although it did not create it; pass keep=True to get() to keep it, or keep=False" if keep is None else ""
+        return AsyncSandbox(self._http, (await self._http.get("/cube/sandbox/find", ref=sandbox)).get("sandbox"), bool(keep), caution=caution)
 
     async def sandboxes(self, *, labels: Mapping[str, str] | None = None, states: Sequence[str] | None = None) -> list[AsyncSandbox]:
         """Returns the sandboxes that have all of `labels`, newest first. Without `states`, it omits terminated ones."""
-        found = await self._http.pages("/cube/sandbox/list", label=[f"{key}={value}" for key, value in (labels or {}).items()], state=strings(states))
-        return [AsyncSandbox(self._http, info) for info in found]
+        found = await self._http.pages("/cube/sandbox/list", label=[f"{key}={value}" for key, value in (labels or {}).items()], state=states)
+        return [AsyncSandbox(self._http, info, caution="although it did not create it; call delete() if you mean that") for info in found]
 
     async def queue(self) -> list[models.WaitingCreates]:
         """Returns the creates that wait for room, and why."""
@@ -129,8 +147,8 @@ class AsyncClient:
         return [decode(models.Snapshot, item) for item in await self._http.pages("/cube/snapshots", sandbox_id=sandbox_id, own="true")]
 
     async def delete_snapshot(self, snapshot: models.Snapshot | str) -> None:
-        """Deletes a snapshot. The sandboxes that were created from it are not affected."""
-        await self._http.delete("/cube/snapshot", {"snapshot_id": snapshot_id(snapshot)}, Repeat.ALWAYS)
+        """Deletes a snapshot, which a string names by its ID or its name. The sandboxes that were created from it are not affected."""
+        await delete_snapshot(self._http, snapshot)
 
     async def create_volume(self, name: str, size: str) -> models.NamedVolume:
         """Creates a disk that outlives sandboxes, or returns the one that has this name and size."""
@@ -147,15 +165,15 @@ class AsyncClient:
 
     async def build(
         self,
-        context: str | os.PathLike[str] | None = None,
+        context: AnyPath | None = None,
         *,
-        dockerfile: str | os.PathLike[str] | None = None,
+        dockerfile: AnyPath | None = None,
         text: str | None = None,
         image: str | None = None,
         alias: str | None = None,
         target: str | None = None,
         args: Mapping[str, str] | None = None,
-        secrets: Mapping[str, bytes | str] | None = None,
+        secrets: Mapping[str, Data] | None = None,
         no_cache: bool = False,
         build_cpu: float | None = None,
         build_memory: str | None = None,
@@ -167,11 +185,11 @@ class AsyncClient:
         max_memory: str | None = None,
         disk: str | None = None,
         shm: str | None = None,
-        env: Mapping[str, str] | None = None,
+        env: Environment | None = None,
         ports: Sequence[int] | None = None,
         network: models.NetworkConfig | None = None,
-        command: str | Sequence[str] | None = None,
-        cwd: str | None = None,
+        command: CommandLine | None = None,
+        cwd: AnyPath | None = None,
         user: str | None = None,
         capabilities: Sequence[str] | None = None,
         driver: str | None = None,
@@ -211,10 +229,16 @@ class AsyncClient:
             return AsyncBuild(self._http, await self._http.post("/cube/template/from-image", body, Repeat.ALWAYS))
         if dockerfile and text is not None:
             raise invalid("dockerfile and text exclude each other", "pass one of them")
-        body["build"] = spec | await _context.prepare(self._http, None if context is None else Path(context), dockerfile, text)
+        body["build"] = spec | await _context.prepare(
+            self._http, None if context is None else Path(os.fsdecode(context)), os.fsdecode(dockerfile or ""), text
+        )
         if secrets:
-            body["secrets"] = {key: base64.b64encode(value.encode() if isinstance(value, str) else value).decode() for key, value in secrets.items()}
+            body["secrets"] = {key: base64.b64encode(to_bytes(value)).decode() for key, value in secrets.items()}
         return AsyncBuild(self._http, await self._http.post("/cube/template/build", body, Repeat.ALWAYS))
+
+    async def templates(self) -> list[models.Template]:
+        """Returns the templates that the key can use, newest first, followed by those whose build is in progress or has failed."""
+        return [decode(models.Template, item) for item in await self._http.pages("/cube/template")]
 
     async def template(self, template: str) -> models.Template:
         """Returns a template by its ID or alias."""
@@ -238,7 +262,7 @@ class AsyncClient:
         while True:
             position: Json = {"after": after, "wait": 25 if follow else None} if after else {"oldest_first": "true"}
             try:
-                page = await self._http.get("/cube/events", type=strings(types), subject=subject, limit=limit, **position)
+                page = await self._http.get("/cube/events", type=types, subject=subject, limit=limit, **position)
             except UnavailableError:
                 if not (follow and self._http.reached and await backoff.wait(math.inf)):
                     raise
@@ -254,7 +278,7 @@ class AsyncClient:
         self,
         prompt: str,
         *,
-        repository: str | None = None,
+        repository: AnyPath | None = None,
         ref: str | None = None,
         credential: str | None = None,
         agent: str | None = None,
@@ -272,13 +296,13 @@ class AsyncClient:
         keep_open: bool = False,
         resume: str | None = None,
     ) -> AsyncRun:
-        """Gives an agent a task in the Git repository at an https URL, or continues the run with the ID `resume`.
+        """Gives an agent a task in the Git repository at an https URL or a local path, or continues the run with the ID `resume`.
 
         `check` is a shell command that judges the result. With `keep_open`, the run waits for messages until `Run.end`.
         """
         body = {
             "prompt": prompt,
-            "repository": repository,
+            "repository": None if repository is None else os.fsdecode(repository),
             "ref": ref,
             "credential": credential,
             "agent": agent,

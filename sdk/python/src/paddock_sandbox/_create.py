@@ -1,12 +1,14 @@
 """Creates sandboxes as they were requested, and so that none is left if the caller does not get them."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeVar
 
 from ._errors import InvalidError, PaddockError
 from ._http import Json, Repeat, Transport
-from ._tasks import finish, log
-from ._wire import request_id
+from ._remedies import for_python
+from ._shutdown import Cleanup
+from ._tasks import finish
+from ._wire import encode, request_id
 
 T = TypeVar("T")
 
@@ -14,16 +16,21 @@ T = TypeVar("T")
 async def create(http: Transport, path: str, body: Json, accept: Callable[[Json], Awaitable[T]], wait: float = 0) -> T:
     """Revokes the request unless `accept` returns. That also stops a request that has yet to arrive."""
     key, answer = request_id(), None
+    request = encode(body) | {"requestID": key}
+    revoke = Cleanup(f"a sandbox of the request {key}", lambda: http.post("/cube/sandbox/revoke", {"create_request_id": key}, Repeat.ALWAYS))
     try:
-        answer = await http.post(path, body | {"requestID": key}, Repeat.ALWAYS, wait=wait)
-        return await accept(answer)
-    except BaseException as failure:
-        if answer is not None or not (isinstance(failure, PaddockError) and failure._without_effect):
-            try:
-                await finish(lambda: http.post("/cube/sandbox/revoke", {"create_request_id": key}, Repeat.ALWAYS))
-            except PaddockError as error:
-                log.warning("a sandbox of the request %s may remain: %s", key, error)
+        answer = await http.post(path, request, Repeat.ALWAYS, wait=wait)
+        created = await accept(answer)
+    except GeneratorExit:  # The call's event loop is gone, so the program's exit revokes the request.
         raise
+    except BaseException as failure:
+        if answer is None and isinstance(failure, PaddockError) and failure._without_effect:
+            revoke.dismiss()
+        else:
+            await finish(revoke.run_quietly)
+        raise
+    revoke.dismiss()
+    return created
 
 
 def check_honored(answer: Json) -> None:
@@ -32,10 +39,10 @@ def check_honored(answer: Json) -> None:
         if warning.startswith("unknown field"):
             raise InvalidError("unsupported", f"the master is too old for this request: {warning}", "omit the option, or upgrade the master")
         if "has no effect" in warning:
-            raise InvalidError("invalid_input", warning, "omit the option, or use a template that does not set it")
+            raise InvalidError("invalid_input", for_python(warning), "omit the option, or use a template that does not set it")
 
 
-async def check_security(http: Transport, body: Json, user: str | None, capabilities: list[str]) -> None:
+async def check_security(http: Transport, body: Json, user: str | None, capabilities: Sequence[str]) -> None:
     """The master prefers a template's user and capabilities to those of a create, without a warning."""
     planned = (await http.post("/cube/sandbox/preview", body, Repeat.ALWAYS))["cubelet_request"]
     granted = planned.get("privileges", {}).get("capabilities", ())

@@ -3,7 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
-from ._output import Result
+from ._output import Result, printable
+from ._remedies import for_python
 
 
 class PaddockError(Exception):
@@ -21,11 +22,15 @@ class PaddockError(Exception):
 
     def __str__(self) -> str:
         cause = f": {self.cause}" if self.cause not in self.message else ""
-        return f"{self.message}{cause} [{self.code}]" + (f"; remedy: {self.remedy}" if self.remedy else "")
+        return printable(f"{self.message}{cause} [{self.code}]" + (f"; remedy: {self.remedy}" if self.remedy else ""))
 
 
 class InvalidError(PaddockError):
     """The request is malformed, or asks for something that is not supported."""
+
+
+class _ArgumentError(InvalidError, TypeError):
+    """An argument has a type that the call does not accept."""
 
 
 class AuthError(PaddockError):
@@ -62,6 +67,10 @@ class CommandTimeoutError(CommandError):
     """A command was killed at its timeout. `result` has its output until then."""
 
 
+class WaitTimeoutError(PaddockError):
+    """A command did not end, or a port did not open, in the time that the call was to wait. Nothing was stopped."""
+
+
 _BY_STATUS: dict[int, type[PaddockError]] = {
     **dict.fromkeys((400, 405, 410, 413, 428), InvalidError),
     **dict.fromkeys((401, 403), AuthError),
@@ -86,13 +95,18 @@ def from_detail(detail: Mapping[str, Any], status: int = 0) -> PaddockError:
     if code == "no_capacity":  # its status is that of an outage
         status = 429
     kind = _BY_STATUS.get(status or STREAM_STATUS.get(code, 503 if retryable else 500), PaddockError)
-    return kind(code, detail.get("message", "").removesuffix(f": {code}"), detail.get("remedy", ""), detail.get("cause", ""), retryable)
+    return kind(code, detail.get("message", "").removesuffix(f": {code}"), for_python(detail.get("remedy", "")), detail.get("cause", ""), retryable)
 
 
 def invalid(message: str, remedy: str) -> InvalidError:
     return InvalidError("invalid_input", message, remedy)
 
 
-def unavailable(message: str, cause: object = "") -> UnavailableError:
+def wrong_type(subject: str, accepted: str, found: str) -> InvalidError:
+    """Returns an error that is also a `TypeError`."""
+    return _ArgumentError("invalid_input", f"{subject} must be {accepted}, not {found}")
+
+
+def unavailable(message: str, cause: object = "", remedy: str = "check the address, and that the master is running") -> UnavailableError:
     text = str(cause) or (type(cause).__name__ if cause else "")
-    return UnavailableError("peer_unavailable", message, "check the address, and that the master is running", text, True)
+    return UnavailableError("peer_unavailable", message, remedy, text, True)

@@ -1,12 +1,15 @@
 """Tunnels from a local port to a port of a sandbox."""
 
 import asyncio
+import math
+import os
 import struct
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from socket import SO_LINGER, SOL_SOCKET
 
-from ._errors import PaddockError
-from ._http import Interrupted, Repeat, Transport
+from ._errors import PaddockError, WaitTimeoutError
+from ._http import Interrupted, Transport
 from ._socket import MAX_DATA, Socket
 from ._tasks import Backoff, background, log
 
@@ -31,36 +34,34 @@ class AsyncForward:
 
     async def close(self) -> None:
         """Stops listening, and cuts the open connections."""
-        self._server.close()
-        for tunnel in self._tunnels:
-            tunnel.cancel()
-        await asyncio.gather(*self._tunnels, return_exceptions=True)
+        owner = self._serving.get_loop()
+        if owner is asyncio.get_running_loop():
+            self._serving.cancel()
+            await asyncio.wait([self._serving, *self._tunnels])
+        elif self._process == os.getpid() and not owner.is_closed():  # A forked child leaves its parent's port alone.
+            owner.call_soon_threadsafe(self._serving.cancel)
+
+    async def _discard(self) -> None:
+        await self.close()
 
     async def _listen(self, port: int) -> None:
-        self._server = await asyncio.start_server(self._accept, "127.0.0.1", port)
-        self._port: int = self._server.sockets[0].getsockname()[1]
+        server = await asyncio.start_server(self._accept, "127.0.0.1", port)
+        self._port: int = server.sockets[0].getsockname()[1]
+
+        def stop(_: object) -> None:
+            server.close()
+            for tunnel in self._tunnels:
+                tunnel.cancel()
+
+        # A closing event loop cancels this task. Connections are then refused, and do not wait for a listener that no longer runs.
+        self._process, self._serving = os.getpid(), background(asyncio.Event().wait())
+        self._serving.add_done_callback(stop)
 
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         tunnel = background(self._tunnel(reader, writer))
         self._tunnels.add(tunnel)
         tunnel.add_done_callback(self._tunnels.discard)
         tunnel.add_done_callback(lambda _: writer.close())
-
-    async def _dial(self) -> Socket:
-        backoff = Backoff()
-        while True:
-            try:
-                socket = await Socket.dial(self._http, "/cube/sandbox/forward", self._query)
-                try:
-                    await socket.ready()
-                except BaseException:
-                    socket.abort()
-                    raise
-                socket.silent_limit *= 6  # a tunnel cannot be reattached
-                return socket
-            except (Interrupted, PaddockError) as failure:
-                if not await backoff.wait(self._http.patience(failure, Repeat.ALWAYS)):
-                    raise
 
     async def _tunnel(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         async def send() -> None:
@@ -70,7 +71,7 @@ class AsyncForward:
             await socket.send({"eof": True})
 
         try:
-            socket = await self._dial()
+            socket = await Socket.open(self._http, "/cube/sandbox/forward", self._query)
             sender = background(send())
             try:
                 while isinstance(message := await socket.receive(), bytes):
@@ -88,3 +89,26 @@ class AsyncForward:
             writer.transport.abort()
         except OSError:
             pass  # the local program has gone
+
+
+async def wait_for_port(http: Transport, sandbox_id: str, port: int, timeout: float, check: Callable[[], Awaitable[None]]) -> None:
+    """Tries to open a tunnel until that works. `check` first refuses a port that can never open."""
+
+    async def poll() -> None:
+        await check()
+        backoff = Backoff(longest=0.25)
+        while True:
+            try:
+                return (await Socket.open(http, "/cube/sandbox/forward", {"sandbox_id": sandbox_id, "port": port})).abort()
+            except PaddockError as error:
+                if error.code == "port_loopback_only":
+                    return
+                if error.code != "port_not_open":
+                    raise
+            await backoff.wait(math.inf)
+
+    try:
+        await asyncio.wait_for(poll(), timeout)
+    except asyncio.TimeoutError:
+        message = f"port {port} of sandbox {sandbox_id} accepted no connection within {timeout:g} seconds"
+        raise WaitTimeoutError("deadline_exceeded", message, "read the server's output with `logs()` or `attach()`, or raise `timeout=`") from None

@@ -3,6 +3,7 @@
 import asyncio
 import enum
 import json
+import os
 import ssl
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
@@ -12,8 +13,12 @@ from urllib.parse import quote
 
 import httpx
 
-from ._errors import PaddockError, from_detail, invalid, unavailable
+from ._errors import InvalidError, PaddockError, from_detail, invalid, unavailable
 from ._login import Target
+from ._loop import look_up_names_in_threads
+from ._output import printable
+from ._remedies import for_python
+from ._shutdown import main_thread_has_ended
 from ._tasks import Backoff, log
 from ._wire import encode
 
@@ -23,6 +28,7 @@ Content = Callable[[], AsyncIterator[bytes]]  # called for each attempt
 
 _SILENCE = 60  # seconds; the master sends keepalives while it works on a request
 _REFUSED = 0.3  # how long to try an address that has never answered, which is probably wrong
+_ROUTES_OF_0_6 = ("/cube/sandbox/commands", "/cube/sandbox/exec/watch", "/cube/sandbox/files/info", "/cube/sandbox/paths")
 
 
 class Repeat(enum.Enum):
@@ -84,7 +90,7 @@ class Response:
         except (ValueError, TypeError) as error:
             raise unavailable("the response is not from a Paddock master", error) from error
         for warning in answer.get("warnings") or ():
-            log.warning("%s", warning)
+            log.warning("%s", printable(for_python(warning)))
         return answer
 
 
@@ -94,14 +100,27 @@ class Transport:
         self.reached = False
         self._pools: dict[asyncio.AbstractEventLoop, httpx.AsyncClient] = {}
 
+    def __reduce__(self) -> tuple[object, ...]:
+        return Transport, (self.target, self.retry_time), {"reached": self.reached}
+
+    def loop(self) -> asyncio.AbstractEventLoop:
+        """Returns the running event loop, ready to make a connection."""
+        loop = asyncio.get_running_loop()
+        if main_thread_has_ended():
+            look_up_names_in_threads(loop)
+        return loop
+
     def _pool(self) -> httpx.AsyncClient:
         """Connections belong to an event loop, and a client may outlive one."""
-        loop = asyncio.get_running_loop()
+        loop = self.loop()
         if loop not in self._pools:
-            self._pools = {other: pool for other, pool in self._pools.items() if not other.is_closed()}
+            for other in list(self._pools):
+                if other.is_closed():
+                    self._pools.pop(other, None)
             self._pools[loop] = httpx.AsyncClient(
                 verify=self.target.tls or ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT),  # plain HTTP need not load any CA
                 trust_env=False,
+                proxy=self.target.proxy or None,
                 timeout=httpx.Timeout(_SILENCE, connect=15),
                 limits=httpx.Limits(max_connections=None, max_keepalive_connections=20),
                 headers={"X-Paddock-Keepalive": "true", "Accept-Encoding": "identity"},
@@ -112,18 +131,30 @@ class Transport:
         if pool := self._pools.pop(asyncio.get_running_loop(), None):
             await pool.aclose()
 
-    def refusal(self, status: int, body: bytes) -> Exception:
+    def refusal(self, path: str, status: int, body: bytes) -> Exception:
         try:
             error = from_detail(json.loads(body)["error"], status)
         except (ValueError, LookupError, TypeError, AttributeError):
-            error = unavailable(f"the server at {self.target.address} answered with status {status}, and not as a Paddock master")
+            server = "the proxy or the server" if self.target.proxy else "the server"
+            error = self._unavailable(f"{server} at {self.target.address} answered with status {status}, and not as a Paddock master")
             return Interrupted(error) if status in (500, 502, 503, 504) else error
         self.reached = True
+        if status == 405 or (error.code == "not_found" and path in _ROUTES_OF_0_6):
+            return InvalidError("unsupported", f"the master is too old for this call to {path}", "upgrade the master")
         return error
 
     def broken(self, cause: BaseException, *, sent: bool, silent: bool = False) -> Interrupted:
         self.reached = self.reached or sent
-        return Interrupted(unavailable(f"the connection to the master at {self.target.address} failed", cause), sent=sent, silent=silent)
+        return Interrupted(self._unavailable(f"the connection to the master at {self.target.address} failed", cause), sent=sent, silent=silent)
+
+    def _unavailable(self, message: str, cause: object = "") -> PaddockError:
+        error = unavailable(message, cause)
+        unused = [name for name, value in os.environ.items() if value and name.upper() in ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY")]
+        if self.target.proxy:
+            error.remedy += "; the connection goes through the proxy of proxy= or PADDOCK_CLIENT_PROXY, so check its address, login and rules too"
+        elif unused:
+            error.remedy += f"; the client does not use {unused[0]}, so set proxy= or PADDOCK_CLIENT_PROXY if only a proxy leads to the master"
+        return error
 
     def patience(self, failure: Interrupted | PaddockError, repeat: Repeat, host_outage: bool = False) -> float:
         """Returns for how many seconds a request that failed in this way is tried again."""
@@ -150,11 +181,11 @@ class Transport:
                 response = Response(raw)
                 await response.begin()
                 if response.status >= 300:
-                    raise self.refusal(response.status, await response.read())
+                    raise self.refusal(path, response.status, await response.read())
                 self.reached = True
                 yield response
         except (httpx.TransportError, ssl.SSLError) as error:
-            sent = not isinstance(error, httpx.ConnectError | httpx.ConnectTimeout)
+            sent = not isinstance(error, httpx.ConnectError | httpx.ConnectTimeout | httpx.ProxyError)
             raise self.broken(error, sent=sent, silent=isinstance(error, httpx.TimeoutException)) from error
 
     async def request(
@@ -203,7 +234,7 @@ class Transport:
         return await self.request("POST", path, Response.json, content=json.dumps(encode(body)).encode(), headers=headers, repeat=repeat, wait=wait)
 
     async def delete(self, path: str, body: Json, repeat: Repeat) -> None:
-        headers, content = {"Content-Type": "application/json"}, json.dumps(body).encode()
+        headers, content = {"Content-Type": "application/json"}, json.dumps(encode(body)).encode()
         await self.request("DELETE", path, Response.json, content=content, headers=headers, repeat=repeat, host_outage=True, if_gone=dict)
 
     async def pages(self, path: str, /, **query: Any) -> list[Json]:
@@ -212,5 +243,5 @@ class Transport:
         while True:
             page = await self.get(path, cursor=cursor, **query)
             items += page.get("data") or ()
-            if not (cursor := page.get("next")):
+            if not (cursor := page.get("next") or page.get("next_cursor")):
                 return items

@@ -6,6 +6,7 @@ import os
 import ssl
 import sys
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -16,7 +17,20 @@ from ._errors import InvalidError, UnavailableError, invalid
 class Target:
     address: str
     key: str = field(repr=False)
-    tls: ssl.SSLContext | None
+    ca: str = field(repr=False)  # These certificates, in PEM, are trusted besides the system's.
+    proxy: str = field(repr=False)  # Its URL may hold a password.
+
+    @cached_property
+    def tls(self) -> ssl.SSLContext | None:
+        if self.address.startswith("http:"):
+            return None
+        context = ssl.create_default_context()
+        if self.ca:
+            context.load_verify_locations(cadata=self.ca)
+        return context
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return Target, (self.address, self.key, self.ca, self.proxy)
 
 
 def read_text(path: Path) -> str:
@@ -81,17 +95,19 @@ def _saved(address: str) -> dict[str, str]:
     return {}
 
 
-def _trust(ca_file: str, pem: str) -> ssl.SSLContext:
-    context = ssl.create_default_context()
+def _checked_proxy(proxy: str) -> str:
     try:
-        if ca_file or pem:
-            context.load_verify_locations(cadata=read_text(Path(ca_file)).encode("ascii", "ignore").decode() if ca_file else pem)
-    except (OSError, ValueError) as error:
-        raise invalid(f"cannot use the CA of {ca_file or 'the login'}: {error}", "name a PEM file, such as the cluster's ca.crt") from None
-    return context
+        url = urlsplit(proxy)
+        valid = url.scheme in ("http", "https") and url.hostname and url.port != 0 and not url.path.strip("/") + url.query + url.fragment
+        valid = valid and "%" not in (url.hostname or "") and (url.username is None) == (url.password is None)
+    except ValueError:
+        valid = False
+    if proxy and not (valid and proxy.isascii() and proxy.isprintable()):  # The message omits the text, which may hold a password.
+        raise invalid("the proxy's address is not a valid URL", "set proxy= or PADDOCK_CLIENT_PROXY to http://HOST:PORT or https://HOST:PORT")
+    return proxy
 
 
-def find_target(address: str | None, api_key: str | None, ca_file: str | None) -> Target:
+def find_target(address: str | None, api_key: str | None, ca_file: str | None, proxy: str | None = None) -> Target:
     address = _given(address, "PADDOCK_ADDRESS")
     address = address and _canonical(address)
     saved = _saved(address)
@@ -102,6 +118,14 @@ def find_target(address: str | None, api_key: str | None, ca_file: str | None) -
     key = _given(api_key, "PADDOCK_API_KEY") or saved.get("api_key", "")
     if not (key.isascii() and key.isprintable()):
         raise invalid("the API key contains a line break or another invalid character", "pass the key alone, on one line")
+    proxy = _checked_proxy(_given(proxy, "PADDOCK_CLIENT_PROXY"))
     if address.startswith("http:"):
-        return Target(address, key, None)
-    return Target(address, key, _trust(_given(ca_file, "PADDOCK_CA_FILE") or saved.get("ca_file", ""), saved.get("ca", "")))
+        return Target(address, key, "", proxy)
+    ca_file = _given(ca_file, "PADDOCK_CA_FILE") or saved.get("ca_file", "")
+    try:
+        ca = (read_text(Path(ca_file)).encode("ascii", "ignore").decode() or "empty") if ca_file else saved.get("ca", "")
+        target = Target(address, key, ca, proxy)
+        _ = target.tls  # This reports a bad certificate now, and not at the first call.
+    except (OSError, ValueError) as error:
+        raise invalid(f"cannot use the CA of {ca_file or 'the login'}: {error}", "name a PEM file, such as the cluster's ca.crt") from None
+    return target

@@ -9,6 +9,7 @@ from contextlib import aclosing
 from pathlib import Path
 
 from . import models
+from ._arguments import AnyPath, checked
 from ._errors import NotFoundError, PaddockError, from_detail, unavailable
 from ._http import Interrupted, Json, Repeat, Response, Transport, segment
 from ._repository.source import resolve
@@ -60,6 +61,7 @@ async def _events(response: Response) -> AsyncIterator[tuple[bytes, Json]]:
                 name, data = b"", b""
 
 
+@checked
 class AsyncRun:
     """An agent's work on a repository, from `Client.start_run`. It continues if its client goes away."""
 
@@ -113,7 +115,7 @@ class AsyncRun:
         """Returns the changes that the run saved."""
         return decode(models.Diff, await self._http.get(f"{self._path}/revision/diff"))
 
-    async def download_bundle(self, target: str | os.PathLike[str]) -> None:
+    async def download_bundle(self, target: AnyPath) -> None:
         """Saves the run's commits as a Git bundle. It was made in the sandbox, so treat it as untrusted."""
         revision = (await self.refresh()).delivery.revision
         if not revision or not revision.bundle:
@@ -128,7 +130,7 @@ class AsyncRun:
             if digest.hexdigest() != expected:
                 raise unavailable(f"the bundle of run {self.id} does not have its SHA-256")
 
-        await self._http.request("GET", f"{self._path}/revision/bundle", lambda response: save(response, Path(target), verify))
+        await self._http.request("GET", f"{self._path}/revision/bundle", lambda response: save(response, Path(os.fsdecode(target)), verify))
 
     async def _discard(self) -> None:
         try:

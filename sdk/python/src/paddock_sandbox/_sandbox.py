@@ -3,51 +3,74 @@
 import asyncio
 import io
 import json
+import math
 import os
-from collections.abc import Mapping, Sequence
+import posixpath
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import suppress
-from pathlib import Path
-from typing import IO, Literal
+from functools import partial
+from typing import Any, Literal
 from urllib.parse import urlsplit
 
-from . import _transfer, models
+from . import _sources, _transfer, models
+from ._arguments import AnyPath, CommandLine, Environment, Source, checked
 from ._build import AsyncBuild
-from ._command import Command
+from ._command import Command, Watch, send_signal
 from ._create import create
-from ._errors import CommandError, ConflictError, InvalidError, NotFoundError, PaddockError, from_detail, unavailable
-from ._forward import AsyncForward
-from ._http import Json, Repeat, Response, Transport
-from ._output import Result
-from ._process import MAX_OUTPUT, AsyncProcess
-from ._tasks import background, finish, log
-from ._wire import argv, cores, decode, encode, lifetime, request_id, whole
+from ._errors import CommandError, ConflictError, InvalidError, NotFoundError, PaddockError, from_detail, invalid, unavailable
+from ._forks import Clones, Snapshot, snapshot_id, take_snapshot
+from ._forward import AsyncForward, wait_for_port
+from ._http import Interrupted, Json, Repeat, Response, Transport
+from ._output import Line, LineSplitter, Output, Result, tail
+from ._process import MAX_OUTPUT, AsyncProcess, communicate, connected
+from ._shutdown import Owner, main_thread_has_ended
+from ._socket import Socket
+from ._tasks import finish, warn
+from ._wire import argv, cores, decode, encode, lifetime, request_id, text, whole
 
 _LONGEST_COMMAND = 24 * 3600
 
 
-def snapshot_id(snapshot: models.Snapshot | str) -> str:
-    return snapshot if isinstance(snapshot, str) else snapshot.snapshot_id
-
-
+@checked
 class AsyncSandbox:
-    """A sandbox, from `Client.create` or `Client.get`. Leaving a `with` block deletes it, unless `reuse` has found it."""
+    """A sandbox, from `Client.create` or `Client.get`. Leaving a `with` block deletes it, unless `keep` is set or `reuse` has found it.
 
-    def __init__(self, http: Transport, info: object, reused: bool = False) -> None:
-        self._http, self._info, self._reused = http, decode(models.SandboxInfo, info), reused
+    It can be pickled, together with its client's API key. A `with` block on such a copy, or in a forked child, deletes nothing.
+    """
+
+    def __init__(self, http: Transport, info: object, keep: bool = False, *, created: bool = False, caution: str = "") -> None:
+        self._http, self._info, self._keep = http, decode(models.SandboxInfo, info), keep
+        self._created, self._caution = created, caution  # The caution is a warning for a `with` block that may surprise its author.
+        self._directories: dict[str | None, Json] = {}  # This has the home and the working directory of each user.
+        self._owner = self._new_owner()
+
+    def _new_owner(self) -> Owner:
+        return Owner(f"sandbox {self.id}", partial(self._http.delete, "/cube/sandbox", {"sandbox_id": self.id}, Repeat.ALWAYS))
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {name: value for name, value in vars(self).items() if name != "_owner"}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        self._owner = self._new_owner()
+        self._owner.process = None
 
     def __repr__(self) -> str:
         return f"<sandbox {self.id}>"
 
     async def __aenter__(self) -> "AsyncSandbox":
+        self._enter()
         return self
 
     async def __aexit__(self, *exception: object) -> None:
-        if self._reused:
-            return
-        if exception and exception[0]:
-            await self._discard()
-        else:
-            await self.delete()
+        if not self._keep:
+            await self._owner.leave(failing=bool(exception and exception[0]))
+
+    def _enter(self) -> None:
+        if not self._keep:
+            if self._caution and self._owner.is_here:
+                warn(f"this `with` block will delete sandbox {self.name or self.id}, {self._caution}")
+            self._owner.enter()
 
     @property
     def id(self) -> str:
@@ -71,66 +94,62 @@ class AsyncSandbox:
 
     async def delete(self) -> None:
         """Deletes the sandbox unless it is gone. A cancellation takes effect afterward."""
+        if self._owner.process not in (None, os.getpid()) and main_thread_has_ended():
+            return  # A forked child that exits also runs the `atexit` functions and the finalizers of its parent.
         with suppress(NotFoundError):
             await finish(lambda: self._http.delete("/cube/sandbox", {"sandbox_id": self.id}, Repeat.ALWAYS))
 
     async def run(
         self,
-        command: str | Sequence[str],
+        command: CommandLine,
         *,
-        cwd: str | None = None,
-        user: str | None = None,
-        env: Mapping[str, str] | None = None,
-        stdin: bytes | str | IO[bytes] | None = None,
+        cwd: AnyPath | None = None,
+        user: str | int | None = None,
+        env: Environment | None = None,
+        stdin: Source | None = None,
         timeout: float | None = None,
         check: bool = False,
         max_output: int = MAX_OUTPUT,
+        on_line: Callable[[Line], object] | None = None,
     ) -> Result:
         """Runs a command to its end. A string goes to /bin/sh, and a list is a program and its arguments.
 
         After `timeout` seconds, by default a day, it is killed with `CommandTimeoutError`. It is also killed if the
         call is cancelled. With `check`, a nonzero status raises `CommandError`. The result has the last `max_output`
-        bytes of each stream. If the connection is lost, the command continues and the call reattaches.
+        bytes of each stream, and `on_line` gets each line of both streams as it arrives. If the connection is lost,
+        the command continues and the call reattaches.
         """
         async with await self.start(command, cwd=cwd, user=user, env=env, stdin=stdin is not None, timeout=timeout) as process:
-            feeder = None if stdin is None else background(feed(process, stdin))
-            try:
-                result = await process.wait(max_output=max_output)
-            finally:
-                if feeder and not feeder.cancel() and not feeder.cancelled():
-                    feeder.result()
+            result = await communicate(process, stdin, max_output, on_line)
         if check and result.exit_code:
-            error = CommandError("command_failed", f"the command exited with status {result.exit_code}", cause=result.stderr.strip()[-2000:])
+            output = "\n".join(shown for data in (result.stdout_bytes, result.stderr_bytes) if (shown := tail(data).strip()))
+            error = CommandError("command_failed", f"the command {result._ending()}", cause=output)
             error.result = result
             raise error
         return result
 
     async def start(
         self,
-        command: str | Sequence[str],
+        command: CommandLine,
         *,
-        cwd: str | None = None,
-        user: str | None = None,
-        env: Mapping[str, str] | None = None,
+        cwd: AnyPath | None = None,
+        user: str | int | None = None,
+        env: Environment | None = None,
         stdin: bool = False,
         timeout: float | None = None,
     ) -> AsyncProcess:
-        """Starts a command as `run` does, to stream its output and, with `stdin`, its input."""
-        limit = whole("timeout", _LONGEST_COMMAND if timeout is None else timeout, 1000)
-        running = Command(self._http, self._command(command, cwd, user, env) | {"timeout_ms": limit}, stdin)
-        try:
-            await running.started()
-        except BaseException:
-            await finish(running.stop)
-            raise
-        if running.error and not running.pid:
-            raise running.error
-        return AsyncProcess(running, stdin)
+        """Starts a command as `run` does, to stream its output and, with `stdin=True`, its input."""
+        return await self._start(self._command(command, cwd, user, env), stdin, timeout)
 
-    async def spawn(
-        self, command: str | Sequence[str], *, cwd: str | None = None, user: str | None = None, env: Mapping[str, str] | None = None
-    ) -> int:
-        """Starts a command that outlives this client, such as a server, and returns its process ID. Its output is discarded."""
+    async def _start(self, request: Json, stdin: bool, timeout: float | None, patient: bool = False) -> AsyncProcess:
+        if timeout is not None and timeout > _LONGEST_COMMAND:
+            raise invalid(f"timeout is {timeout!r}, but a command may run for at most a day", "omit it, or use `spawn()`, which has no limit")
+        limit = whole("timeout", _LONGEST_COMMAND if timeout is None else timeout, 1000)
+        await self._check_cwd(request)
+        return await connected(Command(self._http, request | {"timeout_ms": limit}, stdin, patient), stdin)
+
+    async def spawn(self, command: CommandLine, *, cwd: AnyPath | None = None, user: str | int | None = None, env: Environment | None = None) -> int:
+        """Starts a command that outlives this client, such as a server, and returns its process ID for `attach` and `kill`."""
 
         async def receive(response: Response) -> int:
             for line in (await response.read()).splitlines():
@@ -140,10 +159,39 @@ class AsyncSandbox:
                     return int(event["pid"])
             raise unavailable("the response has no process ID")
 
-        body, headers = json.dumps(self._command(command, cwd, user, env) | {"detach": True}).encode(), {"Content-Type": "application/json"}
+        request = self._command(command, cwd, user, env)
+        await self._check_cwd(request)
+        body, headers = json.dumps(request | {"detach": True}).encode(), {"Content-Type": "application/json"}
         return await self._http.request("POST", "/cube/sandbox/exec", receive, content=body, headers=headers, repeat=Repeat.NEVER)
 
-    async def read(self, path: str, *, user: str | None = None, max_size: int | None = None) -> bytes:
+    async def commands(self) -> list[models.CommandInfo]:
+        """Returns the running commands of all clients, and those from `spawn` that have recently ended, oldest first."""
+        return [decode(models.CommandInfo, item) for item in await self._http.pages("/cube/sandbox/commands", host_outage=True, sandbox_id=self.id)]
+
+    async def attach(self, pid: int) -> AsyncProcess:
+        """Follows a command that any program has started, beginning with the output that the sandbox still has."""
+        return await connected(Watch(self._http, self.id, pid), stdin=False)
+
+    async def kill(self, pid: int, signal: int = 9) -> None:
+        """Sends a Linux signal to the command with this process ID and to its children, unless it has ended."""
+        await send_signal(self._http, self.id, pid, signal)
+
+    async def logs(self, *, tail: int | None = None, follow: bool = False) -> AsyncIterator[str]:
+        """Yields the lines that the start command has printed, or its last `tail` lines. With `follow`, it continues until the sandbox stops."""
+        query = {"sandbox_id": self.id, "tail": whole("tail", tail), "follow": str(follow).lower()}
+        socket, splitter = await Socket.open(self._http, "/cube/sandbox/logs", query), LineSplitter()
+        try:
+            while isinstance(message := await socket.receive(), bytes):
+                for line in splitter.add(Output("stdout", message[1:])):
+                    yield str(line)
+        except Interrupted as failure:
+            raise failure.error from failure.__cause__
+        finally:
+            socket.abort()
+        for line in splitter.flush():
+            yield str(line)
+
+    async def read(self, path: AnyPath, *, user: str | int | None = None, max_size: int | None = None) -> bytes:
         """Returns a file's content. Beyond `max_size` bytes it fails with "object_too_large". `download` takes files of any size."""
 
         async def receive(response: Response) -> bytes:
@@ -151,29 +199,73 @@ class AsyncSandbox:
             async for chunk in response.chunks():
                 content.write(chunk)
                 if max_size is not None and content.tell() > max_size:
-                    raise InvalidError("object_too_large", f"{path} has more than {max_size} bytes", "raise max_size, or download the file")
+                    raise InvalidError("object_too_large", f"{text(path)} has more than {max_size} bytes", "raise max_size, or download the file")
             return content.getvalue()
 
-        return await self._http.request("GET", _transfer.FILES, receive, query=self._file(path, user), host_outage=True)
+        return await self._http.request("GET", _transfer.FILES, receive, query=await self._locate(path, user), host_outage=True)
 
-    async def write(self, path: str, data: bytes | str | IO[bytes], *, user: str | None = None, mode: int | None = None) -> None:
-        """Writes a file, and creates its parent directories. `mode` is for a new file."""
-        source = data.encode() if isinstance(data, str) else data
-        content = source if isinstance(source, bytes) else _transfer.from_file(source)
-        await _transfer.put(self._http, self._file(path, user) | {"mode": None if mode is None else f"{mode:o}"}, content)
+    async def write(self, path: AnyPath, data: Source, *, user: str | int | None = None, mode: int | None = None) -> None:
+        """Writes a file, and creates its parent directories. Text is written as UTF-8. `mode` is for a new file."""
+        content = _sources.content(data)
+        await _transfer.put(self._http, await self._locate(path, user) | {"mode": None if mode is None else f"{mode:o}"}, content)
 
-    async def listdir(self, path: str, *, user: str | None = None) -> list[models.DirectoryEntry]:
+    async def listdir(self, path: AnyPath, *, user: str | int | None = None) -> list[models.DirectoryEntry]:
         """Returns a directory's entries, ordered by name."""
-        entries = await self._http.pages("/cube/sandbox/directory", host_outage=True, **self._file(path, user))
+        entries = await self._http.pages("/cube/sandbox/directory", host_outage=True, **await self._locate(path, user))
         return [decode(models.DirectoryEntry, entry) for entry in entries]
 
-    async def upload(self, source: str | os.PathLike[str], target: str, *, user: str | None = None) -> None:
-        """Copies a local file, or the content of a local directory, into the sandbox, with permission bits and links."""
-        await _transfer.upload(self._http, self._file(target, user), Path(source))
+    async def exists(self, path: AnyPath, *, user: str | int | None = None) -> bool:
+        """Reports whether a file or a directory exists. Like `os.path.exists`, it follows symbolic links."""
+        try:
+            await self._http.get(f"{_transfer.FILES}/info", host_outage=True, **await self._locate(path, user))
+        except NotFoundError as error:
+            if error.code != "file_not_found":
+                raise
+            return False
+        return True
 
-    async def download(self, source: str, target: str | os.PathLike[str], *, user: str | None = None) -> None:
-        """Copies a file, or the content of a directory, out of the sandbox. Links stay links, and nothing is written through one."""
-        await _transfer.download(self._http, self._file(source, user), Path(target))
+    async def mkdir(self, path: AnyPath, *, user: str | int | None = None) -> None:
+        """Creates a directory and its parents, unless it exists."""
+        await self._http.request("PUT", "/cube/sandbox/directory", Response.json, query=await self._locate(path, user), repeat=Repeat.ORDERED)
+
+    async def remove(self, path: AnyPath, *, recursive: bool = False, user: str | int | None = None) -> None:
+        """Removes a file, a link or an empty directory. With `recursive`, it also removes a directory with all of its content."""
+        query = await self._locate(path, user) | {"recursive": recursive or None}
+        await self._http.request("DELETE", _transfer.FILES, Response.json, query=query, repeat=Repeat.ORDERED, if_gone=dict)
+
+    async def upload(self, source: AnyPath, target: AnyPath, *, user: str | int | None = None, exclude: Sequence[str] = ()) -> None:
+        """Copies a local file, or the content of a local directory, into the sandbox, with permission bits and links.
+
+        `exclude` has patterns as in .dockerignore, such as ".git" or "**/*.pyc".
+        """
+        await _transfer.upload(self._http, await self._locate(target, user), os.fsdecode(source), exclude)
+
+    async def download(
+        self,
+        source: AnyPath,
+        target: AnyPath,
+        *,
+        user: str | int | None = None,
+        max_size: int | None = None,
+        max_entries: int | None = None,
+        outside_links: bool = True,
+    ) -> None:
+        """Copies a file, or the content of a directory, out of the sandbox. Links stay links.
+
+        Beyond `max_size` bytes or `max_entries` entries, it fails with "object_too_large". It warns about a link that
+        points outside the download, or leaves it out with `outside_links=False`.
+        """
+        await _transfer.download(self._http, await self._locate(source, user), os.fsdecode(target), max_size, max_entries, outside_links)
+
+    async def wait_for_port(self, port: int, *, timeout: float = 60) -> None:
+        """Waits until a server in the sandbox accepts connections. After `timeout` seconds it raises `WaitTimeoutError`."""
+        if timeout != math.inf:
+            whole("timeout", timeout)
+
+        async def check() -> None:
+            self._check_port(port, await self.refresh())
+
+        await wait_for_port(self._http, self.id, port, timeout, check)
 
     async def url(self, port: int) -> str:
         """Returns the URL of a port at the cluster's proxy."""
@@ -214,22 +306,25 @@ class AsyncSandbox:
         """Resumes the sandbox unless it is running."""
         await self._change("resume", {})
 
-    async def snapshot(self, *, name: str | None = None, memory: bool | None = None, durable: bool = False) -> models.Snapshot:
-        """Saves the state as `pause` does, but the sandbox keeps running. The snapshot outlives it."""
+    async def snapshot(self, *, name: str | None = None, memory: bool | None = None, durable: bool = False) -> Snapshot:
+        """Saves the state as `pause` does, but the sandbox keeps running. The snapshot outlives it, unless you use it in a `with` block."""
         body = {"requestID": request_id(), "sandbox_id": self.id, "name": name, "memory": memory, "durable": durable}
-        return decode(models.Snapshot, (await self._http.post("/cube/sandbox/snapshot", body, Repeat.ALWAYS)).get("snapshot"))
+        return await take_snapshot(self._http, body)
 
     async def rollback(self, snapshot: models.Snapshot | str) -> None:
-        """Returns to one of the sandbox's snapshots."""
+        """Returns to one of the sandbox's snapshots, which a string names by its ID or its name."""
         await self._change("rollback", {"snapshot_id": snapshot_id(snapshot)}, Repeat.NEVER)
 
-    async def clone(self, count: int = 1, *, memory: bool | None = None, timeout: float | None = None) -> "list[AsyncSandbox]":
-        """Creates `count` copies, or none. They outlive this sandbox, and have its idle timeout unless `timeout` is given."""
+    async def clone(self, count: int = 1, *, memory: bool | None = None, timeout: float | None = None) -> "Clones[AsyncSandbox]":
+        """Creates `count` copies, or none. They have this sandbox's idle timeout unless `timeout` is given.
+
+        They outlive this sandbox, unless you use the list in a `with` block.
+        """
         body = {"sandbox_id": self.id, "count": whole("count", count), "memory": memory, "timeout": lifetime(timeout)}
 
-        async def accept(answer: Json) -> list[AsyncSandbox]:
+        async def accept(answer: Json) -> Clones[AsyncSandbox]:
             copies = [await self._http.get("/cube/sandbox/info", sandbox_id=copy["sandbox_id"], tokens="true") for copy in answer["data"]]
-            return [AsyncSandbox(self._http, copy.get("sandbox")) for copy in copies]
+            return Clones(AsyncSandbox(self._http, copy.get("sandbox"), created=True) for copy in copies)
 
         return await create(self._http, "/cube/sandbox/clone", body, accept)
 
@@ -239,21 +334,46 @@ class AsyncSandbox:
         return AsyncBuild(self._http, await self._http.post("/cube/sandbox/commit", body, Repeat.ALWAYS))
 
     async def _discard(self) -> None:
-        """Deletes the sandbox without replacing the exception that is under way."""
-        try:
-            await self.delete()
-        except PaddockError as error:
-            log.warning("sandbox %s may remain: %s", self.id, error)
+        """Deletes a sandbox that this client has created, without replacing the exception that is under way."""
+        if self._created:
+            await self._owner.leave(failing=True)
 
     async def _change(self, action: str, fields: Json, repeat: Repeat = Repeat.ORDERED) -> None:
         answer = await self._http.post(f"/cube/sandbox/{action}", {"sandbox_id": self.id, **fields}, repeat)
         self._info = decode(models.SandboxInfo, answer.get("sandbox"))
 
-    def _command(self, command: str | Sequence[str], cwd: str | None, user: str | None, env: Mapping[str, str] | None) -> Json:
-        return dict(encode({"sandbox_id": self.id, "command": argv(command), "cwd": cwd, "user": user, "envs": env}))
+    def _command(self, command: CommandLine, cwd: AnyPath | None, user: str | int | None, env: Environment | None) -> Json:
+        return dict(encode({"sandbox_id": self.id, "command": argv(command), "cwd": cwd, "user": None if user is None else str(user), "envs": env}))
 
-    def _file(self, path: str, user: str | None) -> Json:
-        return {"sandbox_id": self.id, "path": path, "user": user}
+    def _file(self, path: AnyPath, user: str | int | None) -> Json:
+        return {"sandbox_id": self.id, "path": text(path), "user": None if user is None else str(user)}
+
+    async def _locate(self, path: AnyPath, user: str | int | None) -> Json:
+        """Returns the query for a file."""
+        query = self._file(path, user)
+        await self._warn_if_relative(query["path"], query["user"])
+        return query
+
+    async def _check_cwd(self, request: Json) -> None:
+        if _is_relative(request.get("cwd", "")):
+            with suppress(asyncio.TimeoutError, PaddockError):  # The warning must not use up the command's timeout.
+                await asyncio.wait_for(self._warn_if_relative(request["cwd"], request.get("user")), 2)
+
+    async def _warn_if_relative(self, path: str, user: str | None) -> None:
+        """A relative path starts at the user's home directory, which is a trap if commands start elsewhere."""
+        if not _is_relative(path):
+            return
+        if user not in self._directories:
+            try:
+                self._directories[user] = await self._http.get("/cube/sandbox/paths", host_outage=True, sandbox_id=self.id, user=user)
+            except PaddockError as error:
+                if error.retryable:
+                    raise
+                return  # The master is older than this route, or the call itself will report the error.
+        home, working = (self._directories[user].get(name, "") for name in ("home", "working_dir"))
+        if home != working:
+            full, other = (posixpath.normpath(posixpath.join(start, path)) for start in (home, working))
+            warn(f"the relative path {path!r} means {full}, but commands start in {working}; pass an absolute path, such as {other!r}")
 
     def _check_port(self, port: int, info: models.SandboxInfo) -> None:
         if info.status in ("TERMINATING", "TERMINATED"):
@@ -262,14 +382,5 @@ class AsyncSandbox:
             raise ConflictError("port_not_open", f"sandbox {self.id} does not expose port {port}", "add it with update(ports=...)")
 
 
-async def feed(process: AsyncProcess, source: bytes | str | IO[bytes]) -> None:
-    try:
-        if isinstance(source, bytes | str):
-            await process.write(source)
-        else:
-            while data := await asyncio.to_thread(source.read, 1 << 16):
-                await process.write(data)
-    except Exception:
-        process._command.abandon()  # it must not take partial input for the whole
-        raise
-    await process.close_stdin()
+def _is_relative(path: str) -> bool:
+    return path not in ("", "~") and not path.startswith(("/", "~/"))

@@ -1,17 +1,19 @@
 """A WebSocket to the master. Text messages are JSON, and binary ones a channel's number and data."""
 
 import asyncio
+import dataclasses
 import json
 from contextlib import suppress
 from typing import Any
-from urllib.parse import urlencode
+from urllib.parse import unquote, urlencode
 
+from websockets.asyncio import client
 from websockets.asyncio.client import ClientConnection, connect
-from websockets.exceptions import InvalidStatus, WebSocketException
+from websockets.exceptions import InvalidStatus, ProxyError, WebSocketException
 
-from ._errors import from_detail
-from ._http import Interrupted, Json, Transport
-from ._tasks import background
+from ._errors import PaddockError, from_detail
+from ._http import Interrupted, Json, Repeat, Transport
+from ._tasks import Backoff, background
 from ._wire import encode
 
 MAX_DATA = 64 << 10
@@ -24,6 +26,21 @@ _UNREADY_TICKS = 30  # a master without its database may send nothing but keepal
 class _Connect(connect):
     def process_redirect(self, exc: Exception) -> Exception:
         return exc  # a redirect would disclose the key
+
+    async def create_connection(self) -> ClientConnection:
+        """The library would send a proxy's user and password still percent-encoded."""
+        if not isinstance(self.proxy, str) or "%" not in self.proxy:
+            return await super().create_connection()
+        library: Any = client
+        proxy, uri = library.parse_proxy(self.proxy), library.parse_uri(self.uri)
+        proxy = dataclasses.replace(proxy, username=unquote(proxy.username), password=unquote(proxy.password))
+        transport = await library.connect_http_proxy(proxy, uri, ssl=proxy.scheme == "https" or None)
+        connection = self.protocol_factory(uri)
+        transport.set_protocol(connection)
+        if uri.secure:
+            transport = await asyncio.get_running_loop().start_tls(transport, connection, self.connection_kwargs["ssl"], server_hostname=uri.host)
+        connection.connection_made(transport)
+        return connection
 
 
 class Socket:
@@ -39,12 +56,13 @@ class Socket:
     @classmethod
     async def dial(cls, http: Transport, path: str, query: Json) -> "Socket":
         target = http.target
+        http.loop()
         try:
             connection = await _Connect(
                 f"ws{target.address.removeprefix('http')}{path}?{urlencode(encode(query))}",
                 additional_headers={"X-API-KEY": target.key},
                 ssl=target.tls,
-                proxy=None,
+                proxy=target.proxy or None,
                 compression=None,
                 open_timeout=30,
                 ping_interval=None,
@@ -52,11 +70,34 @@ class Socket:
                 max_queue=2,
             )
         except InvalidStatus as error:
-            raise http.refusal(error.response.status_code, bytes(error.response.body)) from None
+            raise http.refusal(path, error.response.status_code, bytes(error.response.body)) from None
         except (OSError, EOFError, asyncio.TimeoutError, WebSocketException) as error:
-            raise http.broken(error, sent=isinstance(error, ConnectionResetError) or not isinstance(error, OSError)) from error
+            raise http.broken(error, sent=isinstance(error, ConnectionResetError) or not isinstance(error, OSError | ProxyError)) from error
         http.reached = True
         return cls(http, connection)
+
+    @classmethod
+    async def open(cls, http: Transport, path: str, query: Json) -> "Socket":
+        """Returns a stream that is ready, for the routes at which a client cannot reattach."""
+        backoff = Backoff()
+        while True:
+            try:
+                socket = await cls.dial(http, path, query)
+                try:
+                    await socket.ready()
+                except BaseException:
+                    socket.abort()
+                    raise
+                socket.silent_limit *= 6  # There is no second attempt.
+                return socket
+            except (Interrupted, PaddockError) as failure:
+                if not await backoff.wait(http.patience(failure, Repeat.ALWAYS)):
+                    raise (failure.error if isinstance(failure, Interrupted) else failure) from failure.__cause__
+
+    @property
+    def responsive(self) -> bool:
+        """Whether the master's keepalives are arriving."""
+        return self._silent <= 1
 
     def _tick(self) -> None:
         self._ticks += 1
@@ -115,4 +156,5 @@ class Socket:
 
     def abort(self) -> None:
         self._timer.cancel()
-        self._connection.transport.abort()
+        with suppress(RuntimeError):  # The event loop is closed.
+            self._connection.transport.abort()

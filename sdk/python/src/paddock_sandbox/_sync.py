@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterator, Mapping, Sequence
-from typing import IO, Literal
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Literal
 
 from . import models
+from ._arguments import AnyPath, CommandLine, Data, Environment, Source
 from ._build import AsyncBuild
 from ._client import AsyncClient
+from ._forks import Clones, Snapshot
 from ._forward import AsyncForward
-from ._output import Output, Result
-from ._portal import call, iterate, wrap
+from ._output import Line, Output, Result
+from ._portal import call, drain, iterate, wrap
 from ._process import MAX_OUTPUT, AsyncProcess
 from ._runs import AsyncRun
 from ._sandbox import AsyncSandbox
@@ -22,14 +23,22 @@ class Client:
 
     What is not passed comes from PADDOCK_ADDRESS, PADDOCK_API_KEY and PADDOCK_CA_FILE, else from `paddock login`, else
     from the server on this machine. A call that is safe to repeat is retried for `retry_time` while a master restarts.
+    Connections go through an HTTP proxy only if `proxy` or PADDOCK_CLIENT_PROXY has its URL. A client can be shared
+    between threads, and pickled. The pickle contains the API key and the proxy's password.
     """
 
     _inner: AsyncClient
 
     def __init__(
-        self, address: str | None = None, api_key: str | None = None, *, ca_file: str | os.PathLike[str] | None = None, retry_time: float = 30
+        self,
+        address: str | None = None,
+        api_key: str | None = None,
+        *,
+        ca_file: AnyPath | None = None,
+        retry_time: float = 30,
+        proxy: str | None = None,
     ) -> None:
-        self._inner = AsyncClient(address, api_key, ca_file=ca_file, retry_time=retry_time)
+        self._inner = AsyncClient(address, api_key, ca_file=ca_file, retry_time=retry_time, proxy=proxy)
 
     def __enter__(self) -> Client:
         return self
@@ -49,6 +58,7 @@ class Client:
         snapshot: models.Snapshot | str | None = None,
         name: str | None = None,
         reuse: bool = False,
+        keep: bool | None = None,
         wait: float = 0,
         cpu: float | None = None,
         memory: str | None = None,
@@ -58,14 +68,14 @@ class Client:
         on_timeout: Literal["kill", "pause"] | None = None,
         auto_resume: bool = False,
         idle_pause: float | None = None,
-        env: Mapping[str, str] | None = None,
+        env: Environment | None = None,
         labels: Mapping[str, str] | None = None,
         ports: Sequence[int] | None = None,
         network: models.NetworkConfig | None = None,
         volumes: Sequence[models.NamedVolumeMount] | None = None,
-        command: str | Sequence[str] | None = None,
-        args: Sequence[str] | None = None,
-        cwd: str | None = None,
+        command: CommandLine | None = None,
+        args: Sequence[AnyPath] | None = None,
+        cwd: AnyPath | None = None,
         user: str | None = None,
         capabilities: Sequence[str] | None = None,
         driver: str | None = None,
@@ -78,6 +88,8 @@ class Client:
         next use. `network` is merged with the template's policy, which by default allows nothing. `command` replaces
         the start command, and `args` only what follows the image's entrypoint. `registry_auth` is a user and a password.
         An option that the template overrides is an error.
+
+        With `keep=True`, a `with` block leaves the sandbox running, and with `keep=False` it deletes even one that `reuse` has found.
         """
         return wrap(
             Sandbox,
@@ -88,6 +100,7 @@ class Client:
                     snapshot=snapshot,
                     name=name,
                     reuse=reuse,
+                    keep=keep,
                     wait=wait,
                     cpu=cpu,
                     memory=memory,
@@ -114,9 +127,9 @@ class Client:
             ),
         )
 
-    def get(self, sandbox: str) -> Sandbox:
-        """Finds a sandbox by its name, its ID, or at least the last 8 digits of its ID."""
-        return wrap(Sandbox, call(self._inner.get(sandbox)))
+    def get(self, sandbox: str, *, keep: bool | None = None) -> Sandbox:
+        """Finds a sandbox by its name, its ID, or at least the last 8 digits of its ID. A `with` block deletes it, unless `keep` is true."""
+        return wrap(Sandbox, call(self._inner.get(sandbox, keep=keep)))
 
     def sandboxes(self, *, labels: Mapping[str, str] | None = None, states: Sequence[str] | None = None) -> list[Sandbox]:
         """Returns the sandboxes that have all of `labels`, newest first. Without `states`, it omits terminated ones."""
@@ -131,7 +144,7 @@ class Client:
         return call(self._inner.snapshots(sandbox_id=sandbox_id))
 
     def delete_snapshot(self, snapshot: models.Snapshot | str) -> None:
-        """Deletes a snapshot. The sandboxes that were created from it are not affected."""
+        """Deletes a snapshot, which a string names by its ID or its name. The sandboxes that were created from it are not affected."""
         call(self._inner.delete_snapshot(snapshot))
 
     def create_volume(self, name: str, size: str) -> models.NamedVolume:
@@ -148,15 +161,15 @@ class Client:
 
     def build(
         self,
-        context: str | os.PathLike[str] | None = None,
+        context: AnyPath | None = None,
         *,
-        dockerfile: str | os.PathLike[str] | None = None,
+        dockerfile: AnyPath | None = None,
         text: str | None = None,
         image: str | None = None,
         alias: str | None = None,
         target: str | None = None,
         args: Mapping[str, str] | None = None,
-        secrets: Mapping[str, bytes | str] | None = None,
+        secrets: Mapping[str, Data] | None = None,
         no_cache: bool = False,
         build_cpu: float | None = None,
         build_memory: str | None = None,
@@ -168,11 +181,11 @@ class Client:
         max_memory: str | None = None,
         disk: str | None = None,
         shm: str | None = None,
-        env: Mapping[str, str] | None = None,
+        env: Environment | None = None,
         ports: Sequence[int] | None = None,
         network: models.NetworkConfig | None = None,
-        command: str | Sequence[str] | None = None,
-        cwd: str | None = None,
+        command: CommandLine | None = None,
+        cwd: AnyPath | None = None,
         user: str | None = None,
         capabilities: Sequence[str] | None = None,
         driver: str | None = None,
@@ -222,6 +235,10 @@ class Client:
             ),
         )
 
+    def templates(self) -> list[models.Template]:
+        """Returns the templates that the key can use, newest first, followed by those whose build is in progress or has failed."""
+        return call(self._inner.templates())
+
     def template(self, template: str) -> models.Template:
         """Returns a template by its ID or alias."""
         return call(self._inner.template(template))
@@ -244,7 +261,7 @@ class Client:
         self,
         prompt: str,
         *,
-        repository: str | None = None,
+        repository: AnyPath | None = None,
         ref: str | None = None,
         credential: str | None = None,
         agent: str | None = None,
@@ -262,7 +279,7 @@ class Client:
         keep_open: bool = False,
         resume: str | None = None,
     ) -> Run:
-        """Gives an agent a task in the Git repository at an https URL, or continues the run with the ID `resume`.
+        """Gives an agent a task in the Git repository at an https URL or a local path, or continues the run with the ID `resume`.
 
         `check` is a shell command that judges the result. With `keep_open`, the run waits for messages until `Run.end`.
         """
@@ -303,7 +320,10 @@ class Client:
 
 
 class Sandbox:
-    """A sandbox, from `Client.create` or `Client.get`. Leaving a `with` block deletes it, unless `reuse` has found it."""
+    """A sandbox, from `Client.create` or `Client.get`. Leaving a `with` block deletes it, unless `keep` is set or `reuse` has found it.
+
+    It can be pickled, together with its client's API key. A `with` block on such a copy, or in a forked child, deletes nothing.
+    """
 
     _inner: AsyncSandbox
 
@@ -311,6 +331,7 @@ class Sandbox:
         return self._inner.__repr__()
 
     def __enter__(self) -> Sandbox:
+        self._inner._enter()
         return self
 
     def __exit__(self, *exception: object) -> None:
@@ -341,60 +362,112 @@ class Sandbox:
 
     def run(
         self,
-        command: str | Sequence[str],
+        command: CommandLine,
         *,
-        cwd: str | None = None,
-        user: str | None = None,
-        env: Mapping[str, str] | None = None,
-        stdin: bytes | str | IO[bytes] | None = None,
+        cwd: AnyPath | None = None,
+        user: str | int | None = None,
+        env: Environment | None = None,
+        stdin: Source | None = None,
         timeout: float | None = None,
         check: bool = False,
         max_output: int = MAX_OUTPUT,
+        on_line: Callable[[Line], object] | None = None,
     ) -> Result:
         """Runs a command to its end. A string goes to /bin/sh, and a list is a program and its arguments.
 
         After `timeout` seconds, by default a day, it is killed with `CommandTimeoutError`. It is also killed if the
         call is cancelled. With `check`, a nonzero status raises `CommandError`. The result has the last `max_output`
-        bytes of each stream. If the connection is lost, the command continues and the call reattaches.
+        bytes of each stream, and `on_line` gets each line of both streams as it arrives. If the connection is lost,
+        the command continues and the call reattaches.
         """
-        return call(self._inner.run(command, cwd=cwd, user=user, env=env, stdin=stdin, timeout=timeout, check=check, max_output=max_output))
+        return call(
+            self._inner.run(command, cwd=cwd, user=user, env=env, stdin=stdin, timeout=timeout, check=check, max_output=max_output, on_line=on_line)
+        )
 
     def start(
         self,
-        command: str | Sequence[str],
+        command: CommandLine,
         *,
-        cwd: str | None = None,
-        user: str | None = None,
-        env: Mapping[str, str] | None = None,
+        cwd: AnyPath | None = None,
+        user: str | int | None = None,
+        env: Environment | None = None,
         stdin: bool = False,
         timeout: float | None = None,
     ) -> Process:
-        """Starts a command as `run` does, to stream its output and, with `stdin`, its input."""
-        return wrap(Process, call(self._inner.start(command, cwd=cwd, user=user, env=env, stdin=stdin, timeout=timeout)))
+        """Starts a command as `run` does, to stream its output and, with `stdin=True`, its input."""
+        return wrap(Process, call(self._inner.start(command, cwd=cwd, user=user, env=env, stdin=stdin, timeout=timeout), creates=True))
 
-    def spawn(self, command: str | Sequence[str], *, cwd: str | None = None, user: str | None = None, env: Mapping[str, str] | None = None) -> int:
-        """Starts a command that outlives this client, such as a server, and returns its process ID. Its output is discarded."""
+    def spawn(self, command: CommandLine, *, cwd: AnyPath | None = None, user: str | int | None = None, env: Environment | None = None) -> int:
+        """Starts a command that outlives this client, such as a server, and returns its process ID for `attach` and `kill`."""
         return call(self._inner.spawn(command, cwd=cwd, user=user, env=env))
 
-    def read(self, path: str, *, user: str | None = None, max_size: int | None = None) -> bytes:
+    def commands(self) -> list[models.CommandInfo]:
+        """Returns the running commands of all clients, and those from `spawn` that have recently ended, oldest first."""
+        return call(self._inner.commands())
+
+    def attach(self, pid: int) -> Process:
+        """Follows a command that any program has started, beginning with the output that the sandbox still has."""
+        return wrap(Process, call(self._inner.attach(pid), creates=True))
+
+    def kill(self, pid: int, signal: int = 9) -> None:
+        """Sends a Linux signal to the command with this process ID and to its children, unless it has ended."""
+        call(self._inner.kill(pid, signal))
+
+    def logs(self, *, tail: int | None = None, follow: bool = False) -> Iterator[str]:
+        """Yields the lines that the start command has printed, or its last `tail` lines. With `follow`, it continues until the sandbox stops."""
+        return iterate(self._inner.logs(tail=tail, follow=follow))
+
+    def read(self, path: AnyPath, *, user: str | int | None = None, max_size: int | None = None) -> bytes:
         """Returns a file's content. Beyond `max_size` bytes it fails with "object_too_large". `download` takes files of any size."""
         return call(self._inner.read(path, user=user, max_size=max_size))
 
-    def write(self, path: str, data: bytes | str | IO[bytes], *, user: str | None = None, mode: int | None = None) -> None:
-        """Writes a file, and creates its parent directories. `mode` is for a new file."""
+    def write(self, path: AnyPath, data: Source, *, user: str | int | None = None, mode: int | None = None) -> None:
+        """Writes a file, and creates its parent directories. Text is written as UTF-8. `mode` is for a new file."""
         call(self._inner.write(path, data, user=user, mode=mode))
 
-    def listdir(self, path: str, *, user: str | None = None) -> list[models.DirectoryEntry]:
+    def listdir(self, path: AnyPath, *, user: str | int | None = None) -> list[models.DirectoryEntry]:
         """Returns a directory's entries, ordered by name."""
         return call(self._inner.listdir(path, user=user))
 
-    def upload(self, source: str | os.PathLike[str], target: str, *, user: str | None = None) -> None:
-        """Copies a local file, or the content of a local directory, into the sandbox, with permission bits and links."""
-        call(self._inner.upload(source, target, user=user))
+    def exists(self, path: AnyPath, *, user: str | int | None = None) -> bool:
+        """Reports whether a file or a directory exists. Like `os.path.exists`, it follows symbolic links."""
+        return call(self._inner.exists(path, user=user))
 
-    def download(self, source: str, target: str | os.PathLike[str], *, user: str | None = None) -> None:
-        """Copies a file, or the content of a directory, out of the sandbox. Links stay links, and nothing is written through one."""
-        call(self._inner.download(source, target, user=user))
+    def mkdir(self, path: AnyPath, *, user: str | int | None = None) -> None:
+        """Creates a directory and its parents, unless it exists."""
+        call(self._inner.mkdir(path, user=user))
+
+    def remove(self, path: AnyPath, *, recursive: bool = False, user: str | int | None = None) -> None:
+        """Removes a file, a link or an empty directory. With `recursive`, it also removes a directory with all of its content."""
+        call(self._inner.remove(path, recursive=recursive, user=user))
+
+    def upload(self, source: AnyPath, target: AnyPath, *, user: str | int | None = None, exclude: Sequence[str] = ()) -> None:
+        """Copies a local file, or the content of a local directory, into the sandbox, with permission bits and links.
+
+        `exclude` has patterns as in .dockerignore, such as ".git" or "**/*.pyc".
+        """
+        call(self._inner.upload(source, target, user=user, exclude=exclude))
+
+    def download(
+        self,
+        source: AnyPath,
+        target: AnyPath,
+        *,
+        user: str | int | None = None,
+        max_size: int | None = None,
+        max_entries: int | None = None,
+        outside_links: bool = True,
+    ) -> None:
+        """Copies a file, or the content of a directory, out of the sandbox. Links stay links.
+
+        Beyond `max_size` bytes or `max_entries` entries, it fails with "object_too_large". It warns about a link that
+        points outside the download, or leaves it out with `outside_links=False`.
+        """
+        call(self._inner.download(source, target, user=user, max_size=max_size, max_entries=max_entries, outside_links=outside_links))
+
+    def wait_for_port(self, port: int, *, timeout: float = 60) -> None:
+        """Waits until a server in the sandbox accepts connections. After `timeout` seconds it raises `WaitTimeoutError`."""
+        call(self._inner.wait_for_port(port, timeout=timeout))
 
     def url(self, port: int) -> str:
         """Returns the URL of a port at the cluster's proxy."""
@@ -402,7 +475,7 @@ class Sandbox:
 
     def forward(self, port: int, *, local_port: int = 0) -> Forward:
         """Makes a TCP port available on 127.0.0.1, through the master. By default the local port is a free one."""
-        return wrap(Forward, call(self._inner.forward(port, local_port=local_port)))
+        return wrap(Forward, call(self._inner.forward(port, local_port=local_port), creates=True))
 
     def update(
         self, *, network: models.NetworkConfig | None = None, ports: Sequence[int] | None = None, labels: Mapping[str, str] | None = None
@@ -426,17 +499,20 @@ class Sandbox:
         """Resumes the sandbox unless it is running."""
         call(self._inner.resume())
 
-    def snapshot(self, *, name: str | None = None, memory: bool | None = None, durable: bool = False) -> models.Snapshot:
-        """Saves the state as `pause` does, but the sandbox keeps running. The snapshot outlives it."""
-        return call(self._inner.snapshot(name=name, memory=memory, durable=durable))
+    def snapshot(self, *, name: str | None = None, memory: bool | None = None, durable: bool = False) -> Snapshot:
+        """Saves the state as `pause` does, but the sandbox keeps running. The snapshot outlives it, unless you use it in a `with` block."""
+        return call(self._inner.snapshot(name=name, memory=memory, durable=durable), creates=True)
 
     def rollback(self, snapshot: models.Snapshot | str) -> None:
-        """Returns to one of the sandbox's snapshots."""
+        """Returns to one of the sandbox's snapshots, which a string names by its ID or its name."""
         call(self._inner.rollback(snapshot))
 
-    def clone(self, count: int = 1, *, memory: bool | None = None, timeout: float | None = None) -> list[Sandbox]:
-        """Creates `count` copies, or none. They outlive this sandbox, and have its idle timeout unless `timeout` is given."""
-        return [wrap(Sandbox, item) for item in call(self._inner.clone(count, memory=memory, timeout=timeout), creates=True)]
+    def clone(self, count: int = 1, *, memory: bool | None = None, timeout: float | None = None) -> Clones[Sandbox]:
+        """Creates `count` copies, or none. They have this sandbox's idle timeout unless `timeout` is given.
+
+        They outlive this sandbox, unless you use the list in a `with` block.
+        """
+        return Clones(wrap(Sandbox, item) for item in call(self._inner.clone(count, memory=memory, timeout=timeout), creates=True))
 
     def commit(self, *, alias: str | None = None) -> Build:
         """Starts to build a template from the sandbox's files."""
@@ -444,14 +520,16 @@ class Sandbox:
 
 
 class Process:
-    """A running command, from `Sandbox.start`. Iterate over it for its output: it blocks while 1 MiB is unread.
+    """A running command, from `Sandbox.start` or `Sandbox.attach`. Iterate over it, or over `lines()`, for its output.
 
-    Leaving a `with` block kills it.
+    A command from `start` blocks while 1 MiB of its output is unread, and leaving a `with` block kills it.
+    A command from `attach` never waits for this reader, and keeps running after the block.
     """
 
     _inner: AsyncProcess
 
     def __enter__(self) -> Process:
+        self._inner._enter()
         return self
 
     def __exit__(self, *exception: object) -> None:
@@ -460,13 +538,17 @@ class Process:
     def __iter__(self) -> Iterator[Output]:
         return iterate(self._inner.__aiter__())
 
+    def lines(self) -> Iterator[Line]:
+        """Yields the lines of both streams as they arrive, as text without line endings. Each line's `stream` says where it is from."""
+        return drain(self._inner._lines())
+
     @property
     def pid(self) -> int:
         """The process's ID in the sandbox."""
         return self._inner.pid
 
-    def write(self, data: bytes | str) -> None:
-        """Sends input. It waits while the command has 1 MiB that it has not read."""
+    def write(self, data: Data) -> None:
+        """Sends input. It waits while the command has 1 MiB that it has not read, and meanwhile stores up to 16 MiB of unread output."""
         call(self._inner.write(data))
 
     def close_stdin(self) -> None:
@@ -477,12 +559,15 @@ class Process:
         """Sends a Linux signal to the command and its children, unless it has ended."""
         call(self._inner.kill(signal))
 
-    def wait(self, *, max_output: int = MAX_OUTPUT) -> Result:
-        """Waits for the end. The result has the last `max_output` unread bytes of each stream."""
-        return call(self._inner.wait(max_output=max_output))
+    def wait(self, *, max_output: int = MAX_OUTPUT, timeout: float | None = None) -> Result:
+        """Waits for the end. The result has the last `max_output` unread bytes of each stream.
+
+        After `timeout` seconds it raises `WaitTimeoutError`. The command then keeps running, and you can wait again.
+        """
+        return call(self._inner.wait(max_output=max_output, timeout=timeout))
 
     def close(self) -> None:
-        """Kills the command unless it has ended, and releases its connection."""
+        """Kills a command from `start` unless it has ended, and releases the connection."""
         call(self._inner.close())
 
 
@@ -577,6 +662,6 @@ class Run:
         """Returns the changes that the run saved."""
         return call(self._inner.diff())
 
-    def download_bundle(self, target: str | os.PathLike[str]) -> None:
+    def download_bundle(self, target: AnyPath) -> None:
         """Saves the run's commits as a Git bundle. It was made in the sandbox, so treat it as untrusted."""
         call(self._inner.download_bundle(target))

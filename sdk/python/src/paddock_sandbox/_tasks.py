@@ -2,13 +2,14 @@
 
 import asyncio
 import contextvars
+import inspect
 import logging
 import random
 import sys
 import threading
 import time
 import warnings
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
 from types import FrameType
 from typing import Any, ParamSpec, TypeVar
@@ -87,6 +88,25 @@ async def in_thread(function: Callable[P, T], *args: P.args, **kwargs: P.kwargs)
     return results.pop()
 
 
+async def call_back(function: Callable[[T], object], items: Sequence[T]) -> None:
+    """Passes each item to a caller's function. For a blocking call, the function runs in the thread that made the call."""
+    post = to_caller.get()
+    if not post:
+        for item in items:
+            if inspect.isawaitable(result := function(item)):
+                await result
+    elif items:
+        loop, finished = asyncio.get_running_loop(), asyncio.Event()
+
+        def errand() -> None:
+            for item in items:
+                function(item)
+            loop.call_soon_threadsafe(finished.set)
+
+        post(errand)
+        await finished.wait()
+
+
 class PaddockWarning(UserWarning):
     """A call has worked, but probably not in the way that its caller expects."""
 
@@ -110,9 +130,9 @@ def warn(message: str) -> None:
 class Backoff:
     """Paces the attempts since a first failure."""
 
-    def __init__(self) -> None:
+    def __init__(self, longest: float = 1) -> None:
         self._failed_at: float | None = None
-        self._delay = 0.025
+        self._delay, self._longest = 0.025, longest
 
     async def wait(self, patience: float) -> bool:
         """Pauses before another attempt, unless the first failure was `patience` seconds ago."""
@@ -121,5 +141,5 @@ class Backoff:
         if time.monotonic() - self._failed_at >= patience:
             return False
         await asyncio.sleep(self._delay * random.uniform(0.5, 1))
-        self._delay = min(2 * self._delay, 1)
+        self._delay = min(2 * self._delay, self._longest)
         return True

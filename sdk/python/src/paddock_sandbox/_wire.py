@@ -2,15 +2,19 @@
 
 import dataclasses
 import math
+import os
 import re
 import types
 import typing
 import uuid
 from collections.abc import Iterable, Mapping
 from functools import cache
+from numbers import Integral, Real
+from pathlib import PurePath
 from typing import Any, TypeVar
 
-from ._errors import invalid, unavailable
+from ._arguments import AnyPath, CommandLine
+from ._errors import invalid, unavailable, wrong_type
 
 T = TypeVar("T")
 
@@ -40,15 +44,32 @@ def decode(model: type[T], value: Any) -> T:
         raise unavailable(f"the response has no valid {model.__name__}", error) from error
 
 
+def text(value: AnyPath) -> str:
+    """Returns a name, an argument or a path for a sandbox. The API carries only Unicode, and would silently replace anything else."""
+    given = value.as_posix() if isinstance(value, PurePath) else os.fspath(value)
+    if isinstance(given, str) and given.isascii():
+        return given
+    try:
+        return (given.encode(errors="surrogateescape") if isinstance(given, str) else given).decode()
+    except UnicodeError:  # The message omits the text, which may be a secret.
+        raise invalid("a name, an argument or a variable is not valid UTF-8", "pass other bytes in a file or as the command's input") from None
+
+
 def encode(value: Any) -> Any:
     """Returns JSON's types. Fields that are None are left out."""
+    if value is None or isinstance(value, bool):
+        return value
+    if isinstance(value, str | bytes | os.PathLike):
+        return text(value)
+    if isinstance(value, Real):
+        return int(value) if isinstance(value, Integral) else float(value)
     if dataclasses.is_dataclass(value):
         value = {f.metadata.get("json", f.name): getattr(value, f.name) for f in dataclasses.fields(value)}
     if isinstance(value, Mapping):
-        return {key: encode(item) for key, item in value.items() if item is not None}
-    if isinstance(value, Iterable) and not isinstance(value, str | bytes):
+        return {encode(key): encode(item) for key, item in value.items() if item is not None}
+    if isinstance(value, Iterable):
         return [encode(item) for item in value]
-    return value
+    raise wrong_type("each value in a request", "a str, a path, a number, a bool, a list, a mapping or a model", type(value).__name__)
 
 
 def request_id() -> str:
@@ -59,7 +80,7 @@ def whole(name: str, amount: float | None, per_unit: int = 1) -> int | None:
     """Rounds up, because zero has a meaning of its own in the API."""
     if amount is None:
         return None
-    if isinstance(amount, str) or not 0 < amount < math.inf:
+    if not 0 < amount < math.inf:
         raise invalid(f"{name} is {amount!r}", "pass a positive number")
     return max(1, math.ceil(round(amount * per_unit, 6)))
 
@@ -75,35 +96,30 @@ def cores(cpu: float | None) -> str | None:
 def size_bytes(size: str | None) -> int | None:
     if size is None:
         return None
-    match = re.fullmatch(r"(\d+(?:\.\d+)?)([KMGT])i", str(size))
+    match = re.fullmatch(r"(\d+(?:\.\d+)?)([kKMGT])(i?)", size)
     if not match:
         raise invalid(f"{size!r} is not a size", 'use Ki, Mi, Gi or Ti, as in "512Mi"')
-    return math.ceil(float(match[1]) * (1 << 10 * ("KMGT".index(match[2]) + 1)))
+    return math.ceil(float(match[1]) * math.pow(1024 if match[3] else 1000, "KMGT".index(match[2].upper()) + 1))
 
 
-def strings(values: Iterable[str] | None) -> list[str] | None:
-    """Takes a lone string as one item, and not as its characters."""
-    return None if values is None else [values] if isinstance(values, str) else list(values)
-
-
-def argv(command: str | Iterable[str]) -> list[str]:
-    return ["/bin/sh", "-c", command] if isinstance(command, str) else list(command)
+def argv(command: CommandLine) -> list[str]:
+    """A string is for the shell, and a lone path is a program."""
+    if isinstance(command, str | bytes):
+        return ["/bin/sh", "-c", text(command)]
+    return [text(command)] if isinstance(command, os.PathLike) else [text(argument) for argument in command]
 
 
 def container(
     cpu: float | None,
     memory: str | None,
     shm: str | None,
-    command: str | Iterable[str] | None,
-    cwd: str | None,
+    command: CommandLine | None,
+    cwd: AnyPath | None,
     user: str | None,
     capabilities: Iterable[str] | None,
 ) -> dict[str, Any]:
     """The settings that a sandbox and a template share."""
-    for name, size in ("memory", memory), ("shm", shm):
-        if not isinstance(size, str | None):
-            raise invalid(f"{name} is {size!r}", 'pass a string with a unit, such as "512Mi"')
-    security: dict[str, Any] = {"capabilities": {"add": strings(capabilities)}} if capabilities else {}
+    security: dict[str, Any] = {"capabilities": {"add": capabilities}} if capabilities else {}
     if ids := re.fullmatch(r"(\d+)(?::(\d+))?", user or ""):
         security |= {"run_as_user": {"value": int(ids[1])}, "run_as_group": {"value": int(ids[2])} if ids[2] else None}
     elif user:

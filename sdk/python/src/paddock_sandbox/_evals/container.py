@@ -11,8 +11,8 @@ from typing import Literal
 
 from .._errors import CapacityError, CommandError
 from .._output import Result
-from .._process import AsyncProcess
-from .._sandbox import AsyncSandbox, feed
+from .._process import AsyncProcess, feed
+from .._sandbox import AsyncSandbox
 from .._tasks import background
 
 Listener = Callable[[str, Literal["stdout", "stderr"]], Awaitable[None]]
@@ -53,8 +53,8 @@ class Container(ABC):
             try:
                 result = await (_follow(process, max_output, listener) if listener else process.wait(max_output=max_output))
             finally:
-                if feeder and not feeder.cancel() and not feeder.cancelled():
-                    feeder.result()
+                if feeder and not feeder.cancel() and not feeder.cancelled() and (failure := feeder.result()):
+                    raise failure
         if result.reason.startswith("pids"):
             raise CapacityError("no_capacity", f"sandbox {self.box.id} has reached its limit of processes", "give the task more memory")
         if not self._own_limit and (result.reason.startswith("oom") or await self._had_memory_kill()):
@@ -62,6 +62,11 @@ class Container(ABC):
                 "no_capacity", f"sandbox {self.box.id} ran out of memory, at a limit that is not the task's", "give the task more memory"
             )
         return await self._check(result)
+
+    async def _launch(self, command: Exec) -> AsyncProcess:
+        """Only the time that the command runs counts toward its timeout, so that a restart of the master does not end a trial."""
+        request = self.box._command(command.argv, command.cwd, command.user, command.env)
+        return await self.box._start(request, command.stdin is not None, command.timeout, patient=True)
 
     async def _had_memory_kill(self) -> bool:
         """A command reports only the kills while it runs, and not those of a server between commands."""

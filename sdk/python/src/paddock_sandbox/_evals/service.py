@@ -37,7 +37,7 @@ class Service(Container):
         flags = [f"{flag}={value}" for flag, value in options.items() if value] + [f"--env={name}={value}" for name, value in command.env.items()]
         try:
             argv = [DOCKER, "exec", *flags, self.container, *command.argv]
-            async with await self.box.start(argv, user="root", stdin=has_input, timeout=command.timeout) as process:
+            async with await self._launch(Exec(argv, user="root", stdin=command.stdin, timeout=command.timeout)) as process:
                 yield process
         except BaseException:
             with suppress(PaddockError):

@@ -18,9 +18,7 @@ class Single(Container):
     @asynccontextmanager
     async def _start(self, command: Exec) -> AsyncIterator[AsyncProcess]:
         try:
-            process = await self.box.start(
-                command.argv, cwd=command.cwd, user=command.user, env=command.env, stdin=command.stdin is not None, timeout=command.timeout
-            )
+            process = await self._launch(command)
         except PaddockError as error:
             if error.code not in ("invalid_input", "command_not_found"):
                 raise

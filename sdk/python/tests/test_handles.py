@@ -1,0 +1,143 @@
+"""Handles that reach another process, thread or event loop, and what `with` deletes."""
+
+import asyncio
+import copy
+import dataclasses
+import multiprocessing
+import pickle
+import socket
+import warnings
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+
+import pytest
+from support import IMAGE, Relay, unique, until_gone
+
+from paddock_sandbox import AsyncClient, AsyncProcess, Client, CommandError, NotFoundError, PaddockWarning, Sandbox, WaitTimeoutError
+from paddock_sandbox._shutdown import _owed
+
+
+def status(box: Sandbox) -> str:
+    return box.refresh().status
+
+
+def in_worker(client: Client, box: Sandbox) -> str:
+    with pytest.warns(PaddockWarning, match="does not delete"), box:
+        return client.get(box.id).run("echo $0", check=True).stdout + box.run("echo 2; exit 3", check=True).stdout
+
+
+def test_a_worker_gets_a_client_and_a_sandbox_and_returns_an_error(client: Client, box: Sandbox) -> None:
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool, pytest.raises(CommandError, match="status 3") as failed:
+        pool.submit(in_worker, client, box).result()
+    assert (failed.value.result.stdout, status(copy.deepcopy(box))) == ("2\n", "RUNNING")
+
+
+def test_a_process_explains_why_it_cannot_be_pickled(box: Sandbox) -> None:
+    with box.start("cat", stdin=True) as process, pytest.raises(TypeError, match="attach"):
+        pickle.dumps(process)
+
+
+def test_another_client_follows_and_stops_a_server(box: Sandbox, relay: Relay) -> None:
+    pid = box.spawn("echo ready; sleep 1000 & echo $! >/tmp/server; until [ -e /tmp/go ]; do sleep 0.05; done; echo later >&2; wait")
+    other = Client(relay.address).get(box.id)
+    assert [command.command[:2] for command in other.commands() if command.pid == pid] == [["/bin/sh", "-c"]]
+    with other.attach(pid) as server:
+        lines = server.lines()
+        assert next(lines) == "ready"
+        relay.cut_once(b"later")
+        box.write("/tmp/go", "")
+        later = next(lines)
+        assert (later, later.stream, relay.cuts) == ("later", "stderr", 1)
+        with pytest.raises(WaitTimeoutError):
+            server.wait(timeout=0.1)
+    with other.attach(pid) as server:  # Leaving the first block did not stop it.
+        other.kill(pid, 15)
+        result = server.wait()
+    assert (result.exit_code, result.stdout, result.stderr, result.truncated) == (143, "ready\n", "later\n", False)
+    box.run(until_gone("/tmp/server"), timeout=60, check=True)
+    assert other.attach(pid).wait().exit_code == 143
+    with pytest.raises(NotFoundError, match="command_not_found"):
+        other.attach(1 << 20)
+
+
+def test_following_does_not_take_a_command_from_its_client(box: Sandbox) -> None:
+    with box.start("cat", stdin=True) as process, box.attach(process.pid) as follower:
+        process.write("both")
+        process.close_stdin()
+        assert process.wait().stdout == follower.wait().stdout == "both"
+
+
+def test_output_that_is_no_longer_kept_is_reported(box: Sandbox) -> None:
+    pid = box.spawn("seq 1000000")
+    box.attach(pid).wait()
+    with pytest.warns(PaddockWarning, match="are missing"):
+        assert list(box.attach(pid).lines())[-1] == "1000000"
+    assert box.attach(pid).wait().truncated
+
+
+async def echo(process: AsyncProcess, text: str) -> str:
+    await process.write(text + "\n")
+    return await anext(process.lines())
+
+
+def test_a_process_moves_between_event_loops(box: Sandbox) -> None:
+    remote = asyncio.run(AsyncClient().get(box.id))
+    process = asyncio.run(remote.start("cat", stdin=True))
+    assert asyncio.run(echo(process, "after a closed loop")) == "after a closed loop"
+    stopped = asyncio.new_event_loop()
+    assert stopped.run_until_complete(echo(process, "1")) == "1"
+    assert asyncio.run(echo(process, "after a stopped loop")) == "after a stopped loop"
+
+    async def share() -> None:
+        assert await echo(process, "2") == "2"
+        assert await asyncio.to_thread(asyncio.run, echo(process, "beside a running loop")) == "beside a running loop"
+        with ThreadPoolExecutor() as pool:
+            assert pool.submit(asyncio.run, echo(process, "beside a blocked loop")).result() == "beside a blocked loop"
+        await process.close_stdin()
+        assert (await process.wait()).exit_code == 0
+
+    stopped.run_until_complete(share())
+    stopped.run_until_complete(asyncio.wait(asyncio.all_tasks(stopped) or [stopped.create_task(asyncio.sleep(0))]))
+    stopped.close()
+
+
+def test_a_forward_ends_with_its_event_loop(box: Sandbox) -> None:
+    forward = asyncio.run(asyncio.run(AsyncClient().get(box.id)).forward(8080))
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection(("127.0.0.1", forward.port))
+    asyncio.run(forward.close())
+
+
+def test_keep(client: Client, box: Sandbox) -> None:
+    name = unique()
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", PaddockWarning)
+        with client.create(image=IMAGE, name=name, reuse=True, keep=True) as first:
+            pass
+        with client.create(image=IMAGE, name=name, reuse=True) as second, client.get(name, keep=True):
+            assert second.id == first.id
+        with pytest.raises(PaddockWarning), client.get(name):  # As an error, the warning must also prevent the delete.
+            pass
+    assert not [cleanup for cleanup in _owed if first.id in cleanup.subject]
+    with pytest.warns(PaddockWarning, match=f"will delete sandbox {name}.*keep=True") as seen, client.get(name):
+        assert status(first) == "RUNNING"
+    assert (seen[0].filename, status(first)) == (__file__, "TERMINATED")
+    with pytest.warns(PaddockWarning, match="will not find it again"), client.create(image=IMAGE, name=name, reuse=True) as third:
+        pass
+    assert status(third) == "TERMINATED"
+
+
+def test_with_deletes_snapshots_and_clones(client: Client, box: Sandbox) -> None:
+    name = unique()
+    with client.create(image=IMAGE) as parent, parent.snapshot(name=name) as before:
+        assert client.snapshots(sandbox_id=parent.id) == [before] == [pickle.loads(pickle.dumps(before))]
+        assert vars(before) == dataclasses.asdict(before)
+        parent.write("/tmp/later", "")
+        parent.rollback(name)
+        with client.create(snapshot=name) as restored:
+            assert not parent.exists("/tmp/later") and not restored.exists("/tmp/later")
+        with pytest.raises(ZeroDivisionError), parent.clone(2) as copies:
+            both = [copies.pop(), *copies]
+            copies[0].delete()
+            raise ZeroDivisionError
+        assert [status(one) for one in (parent, *both)] == ["RUNNING", "TERMINATED", "TERMINATED"]
+    assert not client.snapshots(sandbox_id=parent.id)
