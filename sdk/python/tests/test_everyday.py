@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import io
 import random
 import re
 import threading
@@ -10,7 +11,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from support import IMAGE, unique, until_gone
+from support import IMAGE, Relay, unique, until_gone
 
 from paddock_sandbox import (
     AsyncClient,
@@ -24,6 +25,7 @@ from paddock_sandbox import (
     PaddockWarning,
     Result,
     Sandbox,
+    UnavailableError,
     WaitTimeoutError,
 )
 from paddock_sandbox._output import LineSplitter
@@ -172,3 +174,26 @@ def test_no_documented_remedy_keeps_a_flag_that_python_has() -> None:
     flags = {flag for remedy in remedies for flag in re.findall(r"--[\w-]+", re.sub(r"`.*?`|--network host", "", for_python(remedy)))}
     arguments = {name for method in (Client.create, Client.build, Client.start_run, Sandbox.pause) for name in inspect.signature(method).parameters}
     assert len(remedies) > 100 and not {flag[2:].replace("-", "_") for flag in flags} & arguments
+
+
+def test_a_large_write_to_a_deleted_sandbox_says_so(client: Client, box: Sandbox) -> None:
+    gone = client.create(image=IMAGE)
+    gone.delete()
+    for data in bytes(50_000_000), io.BytesIO(bytes(50_000_000)):
+        with pytest.raises(NotFoundError, match="sandbox_gone"):
+            gone.write("/tmp/file", data)
+
+
+def test_a_large_write_that_is_cut_leaves_no_empty_file(box: Sandbox, relay: Relay) -> None:
+    remote = Client(relay.address, retry_time=0).get(box.id)
+    box.write("/tmp/whole", "old")
+
+    class Cutting(io.BytesIO):
+        def read(self, size: int | None = -1) -> bytes:
+            if self.tell() == 2 << 20:
+                relay.cut_all()
+            return super().read(size)
+
+    with pytest.raises(UnavailableError):
+        remote.write("/tmp/whole", Cutting(b"x" * 50_000_000))
+    assert box.read("/tmp/whole") == b"old"

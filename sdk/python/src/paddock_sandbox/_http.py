@@ -6,14 +6,15 @@ import json
 import os
 import ssl
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import asynccontextmanager
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import asynccontextmanager, suppress
 from typing import Any, TypeVar
 from urllib.parse import quote
 
+import httpcore
 import httpx
 
-from ._errors import InvalidError, PaddockError, from_detail, invalid, unavailable
+from ._errors import InvalidError, PaddockError, UnavailableError, from_detail, invalid, unavailable
 from ._login import Target
 from ._loop import look_up_names_in_threads
 from ._output import printable
@@ -28,6 +29,7 @@ Content = Callable[[], AsyncIterator[bytes]]  # called for each attempt
 
 _SILENCE = 60  # seconds; the master sends keepalives while it works on a request
 _REFUSED = 0.3  # how long to try an address that has never answered, which is probably wrong
+_ALWAYS_READ = 256 << 10  # The master reads this much of a request that it has refused.
 _ROUTES_OF_0_6 = ("/cube/sandbox/commands", "/cube/sandbox/exec/watch", "/cube/sandbox/files/info", "/cube/sandbox/paths")
 
 
@@ -50,6 +52,18 @@ def segment(text: str) -> str:
     if text in ("", ".", ".."):
         raise invalid(f"{text!r} is not an ID", "pass the ID that the server returned")
     return quote(text, safe="")
+
+
+class _Counted:
+    """A request's body. `size` is how many bytes have been sent so far."""
+
+    def __init__(self, chunks: AsyncIterator[bytes]) -> None:
+        self._chunks, self.size = chunks, 0
+
+    async def __aiter__(self) -> AsyncIterator[bytes]:
+        async for chunk in self._chunks:
+            self.size += len(chunk)
+            yield chunk
 
 
 class Response:
@@ -170,7 +184,7 @@ class Transport:
 
     @asynccontextmanager
     async def open(
-        self, method: str, path: str, query: Json | None, headers: Mapping[str, str], content: bytes | AsyncIterator[bytes] | None = None
+        self, method: str, path: str, query: Json | None, headers: Mapping[str, str], content: bytes | AsyncIterable[bytes] | None = None
     ) -> AsyncGenerator[Response, None]:
         """Makes one attempt, and yields a successful response."""
         key = self.target.key
@@ -211,10 +225,14 @@ class Transport:
         while True:
             if repeated and wait:
                 headers["X-Paddock-Elapsed-Ms"] = str(int((time.monotonic() - began) * 1000))
+            body = _Counted(content()) if callable(content) else content
             try:
-                async with self.open(method, path, query, headers, content() if callable(content) else content) as response:
+                async with self.open(method, path, query, headers, body) as response:
                     return await receive(response)
             except (Interrupted, PaddockError) as failure:
+                is_large = method == "PUT" and (body.size if isinstance(body, _Counted) else len(body or b"")) > _ALWAYS_READ
+                if is_large and isinstance(failure, Interrupted) and failure.sent and not failure.silent:
+                    await self._raise_refusal(path, query, headers)
                 error = failure.error if isinstance(failure, Interrupted) else failure
                 if repeated and if_gone and error.code.endswith("not_found"):
                     return if_gone()
@@ -225,6 +243,27 @@ class Transport:
                     patience = wait
                 if not await backoff.wait(patience):
                     raise error from failure.__cause__
+
+    async def _raise_refusal(self, path: str, query: Json | None, headers: Mapping[str, str]) -> None:
+        """Sends only the headers of a failed upload again, and raises the master's refusal if there is one.
+
+        The master refuses some uploads without reading them, such as one to a sandbox that is gone. The next
+        write then fails, and asyncio discards the response, so the refusal looks like a lost connection.
+        """
+
+        async def no_content() -> AsyncIterator[bytes]:
+            yield b""
+            raise httpcore.WriteError  # This is the only way to make httpx read the response before the request is complete.
+
+        # The length keeps the upload incomplete. Without "close", the master would wait for content before it sends the refusal.
+        headers = {"Content-Length": str(2 * _ALWAYS_READ), **headers, "Connection": "close"}
+
+        async def ask() -> None:
+            async with self.open("PUT", path, query, headers, no_content()):
+                pass
+
+        with suppress(Interrupted, UnavailableError, asyncio.TimeoutError):
+            await asyncio.wait_for(ask(), 2)  # A master that accepts the upload waits for its content.
 
     async def get(self, path: str, /, *, host_outage: bool = False, **query: Any) -> Json:
         return await self.request("GET", path, Response.json, query=query, host_outage=host_outage)

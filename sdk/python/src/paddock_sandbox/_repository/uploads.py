@@ -3,19 +3,14 @@
 import hashlib
 import io
 from collections.abc import AsyncIterator
-from contextlib import suppress
 from typing import IO
 
-import anyio
-import httpcore
-
-from .._errors import NotFoundError, UnavailableError, unavailable
-from .._http import Interrupted, Response, Transport, segment
+from .._errors import NotFoundError, unavailable
+from .._http import Response, Transport, segment
 from .._tasks import in_thread
 from .git import unusable
 
 CHUNK = 1 << 20
-_ALWAYS_READ = 256 << 10  # The server reads a body of this size even if it refuses the request.
 
 
 def digest_of(file: IO[bytes]) -> tuple[str, int]:
@@ -78,30 +73,7 @@ class Uploads:
                 yield data
 
         headers = {"Content-Type": "application/octet-stream", "Content-Length": str(size)}
-        path = self._path(digest)
-        with suppress(Interrupted, UnavailableError):
-            async with self._http.open("PUT", path, None, headers, content()) as response:
-                await response.json()
-                return
-        if size > _ALWAYS_READ:
-            await self._raise_refusal(path, headers)
-        await self._http.request("PUT", path, Response.json, content=content, headers=headers)
-
-    async def _raise_refusal(self, path: str, headers: dict[str, str]) -> None:
-        """Sends only the headers of a failed upload again, and raises the server's refusal if there is one.
-
-        The server refuses a file that exceeds its limit or the quota without reading it. The next write then fails,
-        and asyncio discards the response, so the refusal looks like a lost connection.
-        """
-
-        async def no_content() -> AsyncIterator[bytes]:
-            yield b""
-            raise httpcore.WriteError  # This is the only way to make httpx read the response before the request is complete.
-
-        headers = headers | {"Connection": "close"}  # Otherwise the master would wait for content before it passes the refusal on.
-        with anyio.move_on_after(3), suppress(Interrupted, UnavailableError):  # A server that accepts the file waits for it.
-            async with self._http.open("PUT", path, None, headers, no_content()):
-                pass
+        await self._http.request("PUT", self._path(digest), Response.json, content=content, headers=headers)
 
     async def add(self, content: IO[bytes] | bytes) -> tuple[str, int]:
         """Uploads content unless the server has it already, and returns its digest and size."""
