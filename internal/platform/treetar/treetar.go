@@ -21,6 +21,14 @@ type Limits struct {
 	Bytes   int64 // total file size, including holes
 }
 
+// LimitError is the fault.ArchiveRefused for a tree that exceeds its Limits.
+type LimitError struct {
+	error
+	Entries bool // The tree has too many entries, rather than too many bytes.
+}
+
+func (e *LimitError) Unwrap() error { return e.error }
+
 // budget tracks usage against Limits.
 type budget struct {
 	limits  Limits
@@ -31,10 +39,10 @@ type budget struct {
 func (s *budget) take(size int64) error {
 	s.entries++
 	if s.limits.Entries > 0 && s.entries > s.limits.Entries {
-		return fault.New(fault.ArchiveRefused, "the tree has more than %d entries", s.limits.Entries)
+		return &LimitError{fault.New(fault.ArchiveRefused, "the tree has more than %d entries", s.limits.Entries), true}
 	}
 	if s.limits.Bytes > 0 && size > s.limits.Bytes-s.bytes {
-		return fault.New(fault.ArchiveRefused, "the tree has more than %d bytes", s.limits.Bytes)
+		return &LimitError{fault.New(fault.ArchiveRefused, "the tree has more than %d bytes", s.limits.Bytes), false}
 	}
 	s.bytes += size
 	return nil

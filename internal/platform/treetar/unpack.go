@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/ctxio"
 	"github.com/paddock-dev/paddock/internal/platform/inroot"
+	"github.com/paddock-dev/paddock/internal/platform/localfs"
 )
 
 // UnpackOptions configures Unpack.
@@ -34,6 +36,10 @@ type UnpackOptions struct {
 	// SystemRoot says that the target is the / of a sandbox. Its own links to directories, such as /lib,
 	// are then followed and kept, because replacing one by a directory would hide the system's files.
 	SystemRoot bool
+	// Guard, if not nil, checks where the archive's symbolic links lead.
+	Guard *LinkGuard
+	// OnHoles, if not nil, is called for each complete file in which blocks of zeros have become holes.
+	OnHoles func(*os.File) error
 }
 
 type unpacker struct {
@@ -44,17 +50,23 @@ type unpacker struct {
 	created map[string]bool        // directories that Unpack has made
 	dirs    map[string]*tar.Header // the last entry of each directory
 	order   []string               // the keys of dirs, in archive order
+	held    map[string]*tar.Header // the symbolic links that wait for the end of the archive, with a Guard
 }
 
 // Unpack extracts a tar archive into root. An entry replaces an existing file, symbolic link or empty
 // directory of the same name; other files stay. No link is followed, so an entry below one is refused.
-// Directories get their modes and times last, so that read-only ones can be filled.
+// Directories get their modes and times last, so that read-only ones can be filled. Blocks of zeros become holes.
 //
 // For an invalid archive, Unpack returns fault.ArchiveRefused with the name of the entry. Earlier entries
 // remain extracted.
 func Unpack(ctx context.Context, root *os.Root, r io.Reader, o UnpackOptions) error {
 	u := &unpacker{root: root, o: o, budget: budget{limits: o.Limits}, checked: map[string]bool{}, created: map[string]bool{}, dirs: map[string]*tar.Header{}}
-	if err := u.entries(ctx, r); err != nil {
+	u.held = map[string]*tar.Header{}
+	err := u.entries(ctx, r)
+	if err == nil {
+		err = u.createLinks(ctx)
+	}
+	if err != nil {
 		if !o.ApplyRoot { // otherwise the caller removes the target, which read-only directories would prevent
 			_ = u.finish() // the entry's error matters more
 		}
@@ -81,7 +93,8 @@ func (u *unpacker) entries(ctx context.Context, r io.Reader) error {
 			return source.corrupt(err)
 		}
 		content := &reader{Reader: archive}
-		if err := u.entry(h, content); err != nil {
+		// A sparse entry yields its zeros without reading from r, so closing r would not stop it.
+		if err := u.entry(h, ctxio.Reader(ctx, content)); err != nil {
 			if content.err != nil {
 				err = content.corrupt(content.err)
 			}
@@ -107,8 +120,9 @@ func (r *reader) Read(p []byte) (int, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		r.err = err
 	}
-	if kept := len(bytes.TrimRight(p[:n], "\x00")); kept > 0 {
-		r.zeros = n - kept
+	tail := p[max(0, n-trailerSize):n]
+	if kept := len(bytes.TrimRight(tail, "\x00")); kept > 0 {
+		r.zeros = len(tail) - kept
 	} else {
 		r.zeros += n
 	}
@@ -130,6 +144,7 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	if err := u.budget.take(max(0, h.Size)); err != nil {
 		return err
 	}
+	delete(u.held, name) // A later entry replaces an earlier one.
 	if h.Typeflag == tar.TypeDir {
 		if _, linked := u.systemLink(name); linked {
 			return nil // the directory behind it keeps its owner and mode
@@ -147,7 +162,7 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	case tar.TypeReg:
 		err = u.replace(name, func(at string) error { return u.newFile(at, h, content) })
 	case tar.TypeSymlink:
-		err = u.symlink(name, h)
+		err = u.linkEntry(name, h)
 	case tar.TypeLink:
 		err = u.hardLink(name, h)
 	default:
@@ -200,6 +215,8 @@ func (u *unpacker) parents(name string, create bool) error {
 		return err
 	}
 	switch info, err := u.root.Lstat(dir); {
+	case u.held[dir] != nil, err == nil && info.Mode()&fs.ModeSymlink != 0:
+		return fault.New(fault.ArchiveRefused, "%q is below the symbolic link %q, which is not followed", name, dir)
 	case create && errors.Is(err, fs.ErrNotExist):
 		if err := u.budget.take(0); err != nil {
 			return err
@@ -210,8 +227,6 @@ func (u *unpacker) parents(name string, create bool) error {
 		return entryError(dir, errors.Join(u.root.Chmod(dir, 0o755), u.chown(dir, 0, 0)))
 	case err != nil:
 		return entryError(dir, err)
-	case info.Mode()&fs.ModeSymlink != 0:
-		return fault.New(fault.ArchiveRefused, "%q is below the symbolic link %q, which is not followed", name, dir)
 	case !info.IsDir():
 		return fault.New(fault.ArchiveRefused, "%q is below %q, which is not a directory", name, dir)
 	}
@@ -248,12 +263,24 @@ func (u *unpacker) dir(name string, h *tar.Header) error {
 		if err := u.mkdir(name); err != nil {
 			return entryError(name, err)
 		}
+		u.unlock(name)
 	}
 	if u.dirs[name] == nil {
 		u.order = append(u.order, name)
 	}
 	u.dirs[name] = h
 	return nil
+}
+
+// unlock lets the owner fill an existing read-only directory, such as one from an earlier copy of the same
+// tree. The directory gets the entry's mode in the end.
+func (u *unpacker) unlock(name string) {
+	if u.created[name] || u.o.KeepDirs {
+		return
+	}
+	if info, err := u.root.Lstat(name); err == nil && info.Mode()&0o700 != 0o700 {
+		_ = u.root.Chmod(name, info.Mode()|0o700) // If this fails, an entry in the directory reports why.
+	}
 }
 
 // replace puts what create makes at name. An existing file, link or empty directory stays until that is
@@ -287,11 +314,17 @@ func (u *unpacker) replace(name string, create func(at string) error) error {
 
 // newFile creates a file that must not exist, and removes it on failure.
 func (u *unpacker) newFile(name string, h *tar.Header, content io.Reader) error {
-	f, err := u.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	f, err := u.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(f, content)
+	sparse := &localfs.SparseWriter{File: f}
+	if _, err = io.Copy(sparse, content); err == nil {
+		err = sparse.Finish()
+	}
+	if err == nil && sparse.Skipped() && u.o.OnHoles != nil {
+		err = u.o.OnHoles(f)
+	}
 	if err == nil && u.o.MapOwner != nil {
 		err = f.Chown(u.o.MapOwner(h.Uid, h.Gid))
 	}
@@ -307,10 +340,19 @@ func (u *unpacker) newFile(name string, h *tar.Header, content io.Reader) error 
 	return nil
 }
 
-func (u *unpacker) symlink(name string, h *tar.Header) error {
+// linkEntry creates a symbolic link, or holds it back for the guard.
+func (u *unpacker) linkEntry(name string, h *tar.Header) error {
 	if h.Linkname == "" || len(h.Linkname) > maxNameBytes {
 		return fault.New(fault.ArchiveRefused, "entry %q: the link target is empty or too long", name)
 	}
+	if u.o.Guard != nil {
+		u.held[name] = h
+		return nil
+	}
+	return u.symlink(name, h)
+}
+
+func (u *unpacker) symlink(name string, h *tar.Header) error {
 	return u.replace(name, func(at string) error {
 		if err := u.root.Symlink(h.Linkname, at); err != nil {
 			return err
@@ -330,6 +372,10 @@ func (u *unpacker) hardLink(name string, h *tar.Header) error {
 	if err != nil {
 		return err
 	}
+	if link := u.held[target]; link != nil {
+		u.held[name] = link
+		return nil
+	}
 	var info fs.FileInfo
 	target = u.physical(target)
 	if err = u.parents(target, false); err == nil {
@@ -340,6 +386,8 @@ func (u *unpacker) hardLink(name string, h *tar.Header) error {
 		return fault.New(fault.ArchiveRefused, "entry %q: hard link target %q is not a file in the tree", name, target)
 	case err != nil:
 		return err
+	case u.o.Guard != nil && info.Mode()&fs.ModeSymlink != 0: // In another directory, the link would lead elsewhere.
+		return fault.New(fault.ArchiveRefused, "entry %q: hard link target %q is a symbolic link that is not from this archive", name, target)
 	}
 	if old, err := u.root.Lstat(name); err == nil && os.SameFile(old, info) {
 		return nil // a rename would keep both names

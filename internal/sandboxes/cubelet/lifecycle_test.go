@@ -111,7 +111,7 @@ func fileCases(t *testing.T, f *fixture, id string) {
 	if err := f.write(id, "/root", []byte("x")); !errors.Is(err, fault.FileIsDirectory) {
 		t.Errorf("writing a directory: %v", err)
 	}
-	if err := f.write(id, "/root/huge", make([]byte, 48<<20)); !errors.Is(err, fault.SandboxDiskFull) {
+	if err := f.write(id, "/root/huge", bytes.Repeat([]byte("x"), 48<<20)); !errors.Is(err, fault.SandboxDiskFull) {
 		t.Errorf("48 MiB to a layer of 32: %v", err)
 	}
 	if got := f.exec(id, "probe", "echo", "alive"); got.out != "alive\n" {

@@ -16,7 +16,7 @@ import (
 
 const (
 	archiveType       = "application/x-tar"
-	maxArchiveEntries = 2_000_000 // only the disk limits an archive's size
+	maxArchiveEntries = 2_000_000 // Nothing limits an archive's size, because holes take no space.
 	// trailerSkipped is the HTTP trailer with the number of files omitted from an archive.
 	trailerSkipped = "X-Paddock-Left-Out"
 )
@@ -89,7 +89,7 @@ func (g *Guest) unpackAt(ctx context.Context, path string, u account, r *http.Re
 		return dirError(path, err)
 	}
 	defer root.Close()
-	o.SystemRoot = g.isRoot(root)
+	o.SystemRoot, o.OnHoles = g.isRoot(root), allocateSwap
 	if err = treetar.Unpack(ctx, root, body, o); err != nil {
 		if o.ApplyRoot {
 			err = errors.Join(err, os.RemoveAll(path))

@@ -25,9 +25,9 @@ type fileSpec struct {
 	owner    account
 	mode     fs.FileMode // for a new file; an existing one keeps its mode
 	metadata map[string]string
-	// direct allows writing straight into an existing file when no temporary
-	// file can be made beside it, as in /proc.
-	direct bool
+	// direct, if not nil, writes straight into an existing file when no temporary
+	// file can be made beside it, as in /proc. It must write every byte, in order.
+	direct func(*os.File) error
 }
 
 // writeFile stores c at path, through symbolic links. The data goes to a
@@ -57,10 +57,10 @@ func writeFile(path string, c fileSpec) error {
 		part, err = os.OpenFile(filepath.Join(filepath.Dir(target), treetar.PartName(old != nil)), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	}
 	if err != nil {
-		if old == nil || !c.direct || exhausted(err) {
+		if old == nil || c.direct == nil || exhausted(err) {
 			return err
 		}
-		return overwrite(path, c, os.O_TRUNC, c.fill)
+		return overwrite(path, c, os.O_WRONLY|os.O_TRUNC, c.direct)
 	}
 	defer part.Close()
 	renamed := false
@@ -84,7 +84,7 @@ func writeFile(path string, c fileSpec) error {
 		}
 	}
 	// A mount point cannot be replaced, and hard links must keep sharing their file.
-	return overwrite(path, c, 0, func(f *os.File) error { return copyOver(f, part) })
+	return overwrite(path, c, os.O_RDWR, func(f *os.File) error { return copyOver(f, part) })
 }
 
 // exhausted reports whether err is a lack of resources, under which writing in
@@ -138,7 +138,7 @@ func copyAttrs(from, to string) {
 
 // overwrite fills the existing file at path in place.
 func overwrite(path string, c fileSpec, flags int, fill func(*os.File) error) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|syscall.O_NONBLOCK|flags, 0)
+	f, err := os.OpenFile(path, syscall.O_NONBLOCK|flags, 0)
 	if err != nil {
 		return err
 	}
@@ -155,7 +155,7 @@ func overwrite(path string, c fileSpec, flags int, fill func(*os.File) error) er
 }
 
 // copyOver gives f the content of part. It reserves the space first, so that a
-// full disk leaves f as it was.
+// full disk leaves f as it was. Zeros are written only where f has other data.
 func copyOver(f, part *os.File) error {
 	size, err := part.Seek(0, io.SeekEnd)
 	if err != nil {
@@ -165,10 +165,27 @@ func copyOver(f, part *os.File) error {
 	if err != nil {
 		return err
 	}
-	if err := unix.Fallocate(int(f.Fd()), 0, 0, size); exhausted(err) {
+	err = eachDataRun(part, size, func(offset int64, run []byte) error { return reserve(f, offset, int64(len(run))) })
+	if err == nil && isSwap(part) {
+		err = reserve(f, 0, size)
+	}
+	if err != nil {
 		return errors.Join(err, f.Truncate(old.Size()))
 	}
-	if _, err := io.Copy(f, io.NewSectionReader(part, 0, size)); err != nil {
+	write := func(offset int64, run []byte) error {
+		_, err := f.WriteAt(run, offset)
+		return err
+	}
+	err = eachDataRun(f, min(size, old.Size()), func(offset int64, run []byte) error {
+		if _, err := part.ReadAt(run, offset); err != nil {
+			return err
+		}
+		return write(offset, run)
+	})
+	if err == nil {
+		err = eachDataRun(part, size, write)
+	}
+	if err != nil {
 		return err
 	}
 	return f.Truncate(size)

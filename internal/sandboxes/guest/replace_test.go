@@ -44,7 +44,7 @@ func wantEntries(t *testing.T, dir string, want ...string) {
 func TestFailedUploadKeepsTheOldFile(t *testing.T) {
 	b := newTestbed(t)
 	dir := b.onTmpfs("size=64k,mode=755")
-	big := make([]byte, 1<<20)
+	big := bytes.Repeat([]byte("x"), 1<<20)
 	check(t, os.WriteFile(b.home+"/big", big, 0o600))
 	check(t, os.Symlink("f", dir+"/link"))
 	check(t, os.Symlink("absent", dir+"/dangling"))

@@ -31,6 +31,10 @@ const (
 // an upload echoes it to show that the guest supports it.
 const headerMode = "X-Paddock-Mode"
 
+// headerSparse asks for an upload's blocks of zeros to become holes. E2B's clients do not send it, so their
+// files take their full size, as they do with E2B.
+const headerSparse = "X-Paddock-Sparse"
+
 // uploadResult describes a stored file. Clients reject additional keys.
 type uploadResult struct {
 	Path     string            `json:"path"`
@@ -198,10 +202,15 @@ func (g *Guest) store(r *http.Request, requested string, data io.Reader, metadat
 		return uploadResult{}, err
 	}
 	body := &bodyReader{Reader: data}
-	err = writeFile(path, fileSpec{owner: u, mode: mode, metadata: metadata, direct: true, fill: func(f *os.File) error {
+	copyAll := func(f *os.File) error {
 		_, err := io.Copy(f, body)
 		return err
-	}})
+	}
+	spec := fileSpec{owner: u, mode: mode, metadata: metadata, fill: copyAll, direct: copyAll}
+	if r.Header.Get(headerSparse) == "true" {
+		spec.fill = func(f *os.File) error { return copySparse(f, body) }
+	}
+	err = writeFile(path, spec)
 	if body.err != nil {
 		return uploadResult{}, badInput("the body ended early: %s", body.err.Error())
 	}

@@ -19,10 +19,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/localfs"
+	"github.com/paddock-dev/paddock/internal/platform/treetar"
 )
 
 func copyCommand(a *cli.App) *cobra.Command {
 	var user string
+	var rules downloadRules
 	c := &cobra.Command{
 		Use: "cp SOURCE TARGET", Short: "Copy a file or directory to or from a sandbox", Args: cli.Args(2, 2),
 		Long: `Copy a file or directory to or from a sandbox. One side is SANDBOX:/path; the other is a local
@@ -33,9 +35,14 @@ are kept. Symbolic links below the target are replaced, not followed, except for
 directories directly under the sandbox's /, such as /lib.
 
 A file is copied into the target if that is an existing directory, or is in the sandbox and ends in
-a slash. A new file gets the permission bits of its source; an existing file keeps its own.`,
+a slash. A new file gets the permission bits of its source; an existing file keeps its own.
+Blocks of zeros become holes, so a sparse file stays sparse.
+
+A download warns when it leaves a symbolic link that points outside the target, and a later download
+refuses to write through that link. Links that you made yourself are followed on the way to the target.`,
 		Example: `  paddock sandbox cp ./src $id:/work
   paddock sandbox cp $id:/etc/passwd .
+  paddock sandbox cp $id:/results ./results --max-size 1Gi --outside-links=false
   echo hello | paddock sandbox cp - $id:/tmp/hello.txt`,
 		RunE: func(c *cobra.Command, args []string) error {
 			into, target, in := remotePath(args[1])
@@ -46,6 +53,9 @@ a slash. A new file gets the permission bits of its source; an existing file kee
 			if in {
 				box = into
 			}
+			if err := rules.parse(c, in); err != nil {
+				return err
+			}
 			err := a.WithSandbox(c.Context(), box, func(api *client.Client, id string) error {
 				api = api.FilesAs(user)
 				if in {
@@ -54,7 +64,7 @@ a slash. A new file gets the permission bits of its source; an existing file kee
 					}
 					return upload(c.Context(), a, api, args[0], id, target)
 				}
-				return download(c.Context(), a, api, id, source, args[1])
+				return download(c.Context(), a, api, id, source, args[1], rules)
 			})
 			if err != nil || isStdout(a, args[1]) {
 				return err
@@ -63,6 +73,7 @@ a slash. A new file gets the permission bits of its source; an existing file kee
 		},
 	}
 	c.Flags().StringVarP(&user, "user", "u", "", "user in the sandbox who owns uploaded files, as NAME, UID or UID:GID (default: the user that commands run as)")
+	rules.addFlags(c)
 	return c
 }
 
@@ -115,28 +126,32 @@ func upload(ctx context.Context, a *cli.App, api *client.Client, source, sandbox
 }
 
 // download copies a file or a directory out of a sandbox.
-func download(ctx context.Context, a *cli.App, api *client.Client, sandboxID, source, target string) error {
+func download(ctx context.Context, a *cli.App, api *client.Client, sandboxID, source, target string, rules downloadRules) error {
 	file, err := api.OpenFile(ctx, sandboxID, source)
 	if errors.Is(err, fault.FileIsDirectory) && target != "-" {
-		return downloadTree(ctx, api, sandboxID, source, target)
+		return downloadTree(ctx, a, api, sandboxID, source, target, rules)
 	}
 	if err != nil {
 		return err
 	}
 	defer file.Close()
+	fill := func(w io.Writer) error { return rules.copyFile(w, file, source) }
 	if target == "-" {
-		return file.CopyTo(a.Stdout)
+		return fill(a.Stdout)
 	}
 	if info, err := os.Stat(target); err == nil && info.IsDir() {
 		target = strings.TrimSuffix(target, "/") + "/" + filepath.Base(source)
 	}
-	return saveFile(target, file.Mode, file.CopyTo)
+	return saveFile(target, file.Mode, fill)
 }
 
 // saveFile writes a file atomically, through a temporary file in the same directory. It follows a
-// symlink, unless that is dangling, preserves an existing file's mode, and writes directly to a pipe or
-// device. A new file gets mode, unless that is nil.
+// symlink, unless that is dangling or an earlier download has marked it. It preserves an existing file's
+// mode, and writes directly to a pipe or device. A new file gets mode, unless that is nil.
 func saveFile(path string, mode *fs.FileMode, fill func(io.Writer) error) error {
+	if err := treetar.CheckTarget(path); err != nil {
+		return err
+	}
 	switch info, err := os.Stat(path); {
 	case err == nil && info.IsDir():
 		return fault.New(fault.InvalidInput, "target %q is a directory: name a file in it", path)
@@ -171,13 +186,20 @@ func saveFile(path string, mode *fs.FileMode, fill func(io.Writer) error) error 
 	return nil
 }
 
+// writeFile fills a pipe or a device, or with os.O_CREATE a new file, in which blocks of zeros become holes.
 func writeFile(path string, flag int, mode fs.FileMode, fill func(io.Writer) error) error {
 	f, err := os.OpenFile(path, flag, mode)
 	if err != nil {
 		return targetError(err)
 	}
-	local := &localWriter{to: f}
+	local, sparse := &localWriter{to: f}, &localfs.SparseWriter{File: f}
+	if flag&os.O_CREATE != 0 {
+		local.to = sparse
+	}
 	err = fill(local)
+	if err == nil && local.err == nil {
+		local.err = sparse.Finish()
+	}
 	if closeErr := f.Close(); local.err == nil {
 		local.err = closeErr
 	}

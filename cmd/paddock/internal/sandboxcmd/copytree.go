@@ -3,6 +3,7 @@ package sandboxcmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -43,15 +44,42 @@ func uploadTree(ctx context.Context, a *cli.App, api *client.Client, source, san
 
 // downloadTree copies the contents of source in the sandbox to the directory target. The archive is
 // untrusted and cannot write outside target. A new target gets the mode of source, less the umask, and a failure removes it.
-func downloadTree(ctx context.Context, api *client.Client, sandboxID, source, target string) error {
+func downloadTree(ctx context.Context, a *cli.App, api *client.Client, sandboxID, source, target string, rules downloadRules) error {
+	if err := treetar.CheckTarget(target); err != nil {
+		return err
+	}
 	created, err := makeTarget(target)
 	if err != nil {
 		return targetError(err)
 	}
-	if err = receiveTree(ctx, api, sandboxID, source, target, created); err != nil && created {
+	guard := &treetar.LinkGuard{LeaveOut: !rules.outsideLinks}
+	err = receiveTree(ctx, api, sandboxID, source, target, treetar.UnpackOptions{Limits: rules.limits(), Guard: guard, DropSpecialBits: true, ApplyRoot: created})
+	if err != nil && created {
 		_ = os.RemoveAll(target) // the first error matters more
+	} else {
+		warnOfLinks(a, target, guard.Outside)
+	}
+	if limit, ok := errors.AsType[*treetar.LimitError](err); ok {
+		return rules.exceeded(source, limit.Entries)
 	}
 	return err
+}
+
+// warnOfLinks names the first few of the links that point outside target.
+func warnOfLinks(a *cli.App, target string, links []treetar.Link) {
+	const shown = 3
+	if len(links) == 0 {
+		return
+	}
+	var names []string
+	for _, link := range links[:min(shown, len(links))] {
+		names = append(names, fmt.Sprintf("%.200s -> %.200s", link.Name, link.Target))
+	}
+	if len(links) > shown {
+		names = append(names, fmt.Sprintf("and %d more", len(links)-shown))
+	}
+	a.Warnf("the download left symbolic links that point outside %s: %s. A program that opens one reaches your own files. Pass --outside-links=false to leave them out.",
+		target, strings.Join(names, ", "))
 }
 
 // makeTarget is os.MkdirAll, and reports whether it has created dir itself.
@@ -68,7 +96,7 @@ func makeTarget(dir string) (created bool, err error) {
 	return false, os.MkdirAll(dir, mode)
 }
 
-func receiveTree(ctx context.Context, api *client.Client, sandboxID, source, target string, created bool) error {
+func receiveTree(ctx context.Context, api *client.Client, sandboxID, source, target string, o treetar.UnpackOptions) error {
 	root, err := os.OpenRoot(target)
 	if err != nil {
 		return targetError(err)
@@ -81,7 +109,7 @@ func receiveTree(ctx context.Context, api *client.Client, sandboxID, source, tar
 		in.CloseWithError(err)
 		read <- err
 	}()
-	err = treetar.Unpack(ctx, root, out, treetar.UnpackOptions{DropSpecialBits: true, ApplyRoot: created})
+	err = treetar.Unpack(ctx, root, out, o)
 	out.CloseWithError(errors.Join(io.ErrClosedPipe, err))
 	if remote := <-read; remote != nil && !errors.Is(remote, io.ErrClosedPipe) {
 		return remote

@@ -26,6 +26,9 @@ const (
 // headerMode has a file's permission bits in octal. Older guests neither send nor read it.
 const headerMode = "X-Paddock-Mode"
 
+// headerSparse asks for an upload's blocks of zeros to become holes. Older guests ignore it.
+const headerSparse = "X-Paddock-Sparse"
+
 func fileQuery(endpoint, path, user string) string {
 	q := url.Values{"path": {path}}
 	if user != "" {
@@ -53,7 +56,7 @@ func (g *Client) ReadFile(ctx context.Context, r *hostpb.ReadFileRequest) (io.Re
 
 // WriteFile stores data as a file, or unpacks it if the target is an archive.
 func (g *Client) WriteFile(ctx context.Context, t *hostpb.WriteFileTarget, user string, data io.Reader) (*hostpb.WriteFileResponse, error) {
-	method, to, header := http.MethodPost, t.GetPath(), http.Header{"Content-Type": {"application/octet-stream"}}
+	method, to, header := http.MethodPost, t.GetPath(), http.Header{"Content-Type": {"application/octet-stream"}, headerSparse: {"true"}}
 	if t.GetArchive() {
 		method = http.MethodPut
 	} else if t.GetName() != "" && g.stat(ctx, to, user).GetType() == envdpb.FileType_FILE_TYPE_DIRECTORY {
