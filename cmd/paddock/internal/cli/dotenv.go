@@ -14,6 +14,8 @@ import (
 var (
 	dotenvName    = lazyregexp.New(`^(?:export[ \t]+)?([A-Za-z_][\w.-]*)[ \t]*(=|\n)`)
 	dotenvComment = lazyregexp.New(`[ \t]#.*`)
+	// dotenvDollar matches the start of a reference, and also the escapes and the "$$" that keep a dollar sign from being one.
+	dotenvDollar  = lazyregexp.New(`\\[\\$]|\$\$?\{|\$[$A-Za-z_]`)
 	dotenvEscapes = strings.NewReplacer(`\n`, "\n", `\r`, "\r", `\t`, "\t", `\"`, `"`, `\$`, "$", `\\`, `\`)
 )
 
@@ -59,14 +61,24 @@ func (a *App) parseVariable(where, text string, into map[string]string) (rest st
 	} else if value, rest, err = cutQuoted(value); err != nil {
 		return "", err
 	}
-	if quote != '\'' && strings.Contains(strings.ReplaceAll(value, `\$`, ""), "${") {
-		a.Warnf("%s: ${...} is not expanded; put the value in single quotes if that is intended", where)
+	if quote != '\'' && refersToVariable(value) {
+		a.Warnf("%s: $NAME or ${NAME} is not expanded; write out the value, or put it in single quotes if that is intended", where)
 	}
 	if quote == '"' {
 		value = dotenvEscapes.Replace(value)
 	}
 	into[m[1]] = value
 	return rest, nil
+}
+
+// refersToVariable reports whether a shell or Docker Compose would expand a variable in value.
+func refersToVariable(value string) bool {
+	for _, found := range dotenvDollar().FindAllString(value, -1) {
+		if found[0] == '$' && found != "$$" {
+			return true
+		}
+	}
+	return false
 }
 
 // cutQuoted returns what stands between the quote that begins text and its end, and the lines after that.
