@@ -165,6 +165,8 @@ func TestUp(t *testing.T) {
 	t.Run("what the tracer loses is logged", u.testTracerIsLogged)
 	t.Run("exec", u.testExec)
 	t.Run("sandbox run", u.testSandboxRun)
+	t.Run("sandbox run of images", u.testRunOfImages)
+	t.Run("sandbox run in a new directory", u.testRunCreatesItsDirectory)
 	t.Run("names of snapshots", u.testSnapshotNames)
 	t.Run("scripts", func(t *testing.T) {
 		for _, name := range []string{"silent", "quiet"} { // scripts run side by side, and one removes its host

@@ -43,6 +43,14 @@ func Image(tb testing.TB, registry, repository string, files ...File) (reference
 	return push(tb, registry, repository, image(tb, "amd64", files))
 }
 
+// ImageThatRuns is [Image] with an ENTRYPOINT and a CMD, either of which may be nil.
+func ImageThatRuns(tb testing.TB, registry, repository string, entrypoint, cmd []string, files ...File) (reference string) {
+	tb.Helper()
+	img, err := mutate.Config(image(tb, "amd64", files), v1.Config{Entrypoint: entrypoint, Cmd: cmd})
+	must(tb, err)
+	return push(tb, registry, repository, img)
+}
+
 // ForeignImage pushes an image that is for linux/s390x only.
 func ForeignImage(tb testing.TB, registry, repository string, files ...File) (reference string) {
 	tb.Helper()

@@ -1,9 +1,11 @@
 package sandboxcmd
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -49,6 +51,9 @@ func runCommand(a *cli.App) *cobra.Command {
 Without a command, open a shell. Signals, including Ctrl-C, are forwarded to the command, as by
 "paddock sandbox exec". Flags after the command's first word are the command's.
 
+Unlike "docker run", it does not pass the command to an image's ENTRYPOINT, and the image's own
+ENTRYPOINT and CMD run as well. With --image, a warning says when that matters.
+
 If paddock is killed or loses its connection for good, the sandbox is deleted three minutes later.`,
 		Example: `  paddock sandbox run base -- python3 -c 'print(6 * 7)'
   paddock sandbox run base --allow-out pypi.org --env-file .env
@@ -65,6 +70,7 @@ If paddock is killed or loses its connection for good, the sandbox is deleted th
 	r.spec.addTo(a, c, &r.create, &r.resources)
 	addNameFlag(c, &r.create)
 	addProcessFlags(f, &r.exec)
+	f.Lookup("cwd").Usage = "working directory, which is created if it is missing"
 	f.DurationVar(&r.timeout, "timeout", inputTimeout, "kill the command after this time, at most 24h")
 	f.BoolVarP(&r.interactive, "stdin", "i", false, "pass standard input to the command while it runs")
 	f.BoolVarP(&r.onTerminal, "tty", "t", false, "run the command on a terminal; requires -i")
@@ -157,6 +163,12 @@ func (r *runner) run(c *cobra.Command, api *client.Client) error {
 	if created.Sandbox != nil {
 		warnUnreachable(r.app, created.Sandbox)
 	}
+	if r.create.Image != "" && created.Sandbox != nil {
+		warnOfImageCommands(ctx, r.app, api, created.Sandbox.TemplateID, r.exec.Command)
+	}
+	if err := r.createWorkdir(ctx, api); err != nil && ctx.Err() == nil { // runAttached reports an interrupt
+		return err
+	}
 	if r.hasDeadline(ctx, api) {
 		defer periodic.Start(uninterrupted, refreshInterval, func(ctx context.Context) {
 			_, _ = api.RefreshSandbox(ctx, client.RefreshRequest{SandboxID: created.SandboxID}) // the command reports an outage
@@ -167,6 +179,22 @@ func (r *runner) run(c *cobra.Command, api *client.Client) error {
 		stdin = r.app.Stdin
 	}
 	return runAttached(ctx, r.app, api, r.exec, stdin, r.onTerminal)
+}
+
+// createWorkdir creates the directory of --cwd for the command's user, if it is missing. In a new sandbox, nothing else could have.
+func (r *runner) createWorkdir(ctx context.Context, api *client.Client) error {
+	if r.exec.Cwd == "" {
+		return nil
+	}
+	files := api.FilesAs(r.exec.User).With(client.WithWarningHandler(nil))
+	if _, err := files.ListDirectory(ctx, r.exec.SandboxID, r.exec.Cwd, ""); !errors.Is(err, fault.FileNotFound) {
+		return nil // the command reports anything else that is wrong with the path
+	}
+	emptyTar := make([]byte, 1024) // extracting it only creates the target, and needs no mkdir in the image
+	if err := files.WriteArchive(ctx, r.exec.SandboxID, r.exec.Cwd, bytes.NewReader(emptyTar)); err != nil {
+		return fmt.Errorf("create the working directory: %w", err)
+	}
+	return nil
 }
 
 // hasDeadline reports whether the sandbox may have inherited E2B's kind of timeout, which a command does not postpone.
