@@ -27,25 +27,29 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/platform/apicall"
+	"github.com/paddock-dev/paddock/internal/platform/clientproxy"
 )
 
 // Client calls one master. It is safe for concurrent use.
 type Client struct {
 	caller   apicall.Caller
 	fileUser string
+
+	direct   *http.Client // the connections that the client would use without a proxy
+	proxyURL string
 }
 
 // New returns a client for the master at address, which is a URL such as
 // "http://127.0.0.1:8089". New does not contact the server, so the first call
 // reports a wrong address or API key.
 //
-// By default the client ignores proxy environment variables. It never follows
-// redirects, which would disclose the API key to another server.
+// By default the client ignores proxy environment variables; see [WithProxy].
+// It never follows redirects, which would disclose the API key to another server.
 func New(address, apiKey string, options ...Option) *Client {
 	c := &Client{caller: apicall.Caller{
-		Base: strings.TrimRight(address, "/"), Header: "X-API-KEY", Secret: apiKey, Peer: "master", HTTP: apicall.NewHTTPClient(nil),
-		RetryTime: defaultRetryTime,
+		Base: strings.TrimRight(address, "/"), Header: "X-API-KEY", Secret: apiKey, Peer: "master", RetryTime: defaultRetryTime,
 	}}
+	c.connect(apicall.NewHTTPClient(nil), "")
 	return c.With(options...)
 }
 
@@ -66,13 +70,29 @@ type Option func(*Client)
 // redirects. The Timeout of hc also limits streaming calls such as [Client.Exec].
 // This option and [WithTLSConfig] replace each other.
 func WithHTTPClient(hc *http.Client) Option {
-	return func(c *Client) { c.caller.HTTP = apicall.WithoutRedirects(*hc) }
+	return func(c *Client) { c.connect(apicall.WithoutRedirects(*hc), c.proxyURL) }
 }
 
 // WithTLSConfig uses the default transport with config for an https address,
 // for example to trust a private certificate authority.
 func WithTLSConfig(config *tls.Config) Option {
-	return func(c *Client) { c.caller.HTTP = apicall.NewHTTPClient(config) }
+	return func(c *Client) { c.connect(apicall.NewHTTPClient(config), c.proxyURL) }
+}
+
+// WithProxy sends all requests through the HTTP proxy at proxyURL, such as
+// "http://user:password@proxy.example:3128". An https address and the streams of
+// commands, ports and logs need the proxy to allow CONNECT. An empty proxyURL means
+// no proxy, so WithProxy(os.Getenv("PADDOCK_CLIENT_PROXY")) behaves as the CLI does.
+//
+// It combines with [WithTLSConfig], whose authorities also verify an https proxy, and
+// with a [WithHTTPClient] whose transport is an [*http.Transport]. With any other
+// transport, or an invalid URL, each call fails with "invalid_input".
+func WithProxy(proxyURL string) Option {
+	return func(c *Client) { c.connect(c.direct, proxyURL) }
+}
+
+func (c *Client) connect(direct *http.Client, proxyURL string) {
+	c.direct, c.proxyURL, c.caller.HTTP = direct, proxyURL, clientproxy.Through(direct, proxyURL)
 }
 
 // WithRequestHook calls hook before each request is sent. The hook can add

@@ -32,6 +32,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/apicall"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/clientproxy"
 )
 
 const (
@@ -47,14 +48,15 @@ type Client struct {
 	retryTime time.Duration
 	onRetry   func(error)
 	reached   atomic.Bool // the server has answered at least once
+	proxyURL  string
 }
 
 // New returns a client for the cloud role at address, which is a URL such as
 // "http://127.0.0.1:8091". credential is an API key or a JWT, and tenant is a
 // slug or an ID. New does not contact the server.
 //
-// By default the client ignores proxy environment variables. It never follows
-// redirects, which would disclose the credential to another server.
+// By default the client ignores proxy environment variables; see [WithProxy].
+// It never follows redirects, which would disclose the credential to another server.
 func New(address, credential, tenant string, options ...Option) *Client {
 	c := &Client{tenant: tenant, retryTime: defaultRetryTime, onRetry: func(error) {}, caller: apicall.Caller{
 		Base: strings.TrimRight(address, "/"), Header: "Authorization", Secret: "Bearer " + credential,
@@ -63,6 +65,7 @@ func New(address, credential, tenant string, options ...Option) *Client {
 	for _, apply := range options {
 		apply(c)
 	}
+	c.caller.HTTP = clientproxy.Through(c.caller.HTTP, c.proxyURL)
 	return c
 }
 
@@ -80,6 +83,9 @@ func WithHTTPClient(hc *http.Client) Option {
 func WithTLSConfig(config *tls.Config) Option {
 	return func(c *Client) { c.caller.HTTP = apicall.NewHTTPClient(config) }
 }
+
+// WithProxy sends all requests through the HTTP proxy at proxyURL, as client.WithProxy does.
+func WithProxy(proxyURL string) Option { return func(c *Client) { c.proxyURL = proxyURL } }
 
 // WithRetryTime sets how long a call is retried while the server is unavailable.
 // The default is 30 seconds, and zero disables retries. If the client has never

@@ -168,6 +168,7 @@ func TestUp(t *testing.T) {
 	t.Run("sandbox run of images", u.testRunOfImages)
 	t.Run("sandbox run in a new directory", u.testRunCreatesItsDirectory)
 	t.Run("names of snapshots", u.testSnapshotNames)
+	t.Run("through a proxy", u.testClientProxy)
 	t.Run("scripts", func(t *testing.T) {
 		for _, name := range []string{"silent", "quiet"} { // scripts run side by side, and one removes its host
 			u.silentHost(t, name)

@@ -96,6 +96,19 @@ type StatusError struct {
 func (e *StatusError) Error() string { return e.err.Error() }
 func (e *StatusError) Unwrap() error { return e.err }
 
+// RouteError is how a transport reports a failure on the way to the server that has a code or a remedy of its own,
+// such as a proxy's refusal.
+type RouteError struct {
+	Code   *fault.Code
+	Err    error
+	Remedy string
+	Unsent bool // no connection to the server came about, as when a dial fails
+	Status int  // set if a proxy answered that the server failed, perhaps after it got the request
+}
+
+func (e *RouteError) Error() string { return e.Err.Error() }
+func (e *RouteError) Unwrap() error { return e.Err }
+
 // Do sends one request and returns a successful response, whose body the caller
 // must close. An error response becomes its fault, wrapped in a StatusError. An
 // unreachable server is fault.PeerUnavailable.
@@ -134,6 +147,13 @@ func (c Caller) roundTrip(ctx context.Context, method, path string, body io.Read
 		}
 		if u, ok := errors.AsType[*url.Error](err); ok {
 			err = u.Err // the URL may contain sensitive values
+		}
+		if route, ok := errors.AsType[*RouteError](err); ok {
+			err = &fault.Error{Code: route.Code, Message: c.Peer + " at " + c.Base, Cause: route, Remedy: route.Remedy}
+			if route.Status != 0 {
+				err = &StatusError{Status: route.Status, err: err, foreign: true}
+			}
+			return nil, err
 		}
 		if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 			return nil, &fault.Error{Code: fault.PeerUnavailable, Message: c.Peer + " at " + c.Base, Cause: err, Remedy: untrustedRemedy}

@@ -176,7 +176,7 @@ func (c Caller) RetryTimeAfter(err error) time.Duration {
 	s, answered := errors.AsType[*StatusError](err)
 	switch {
 	case isDialError(err):
-		if op, _ := errors.AsType[*net.OpError](err); op.Timeout() || errors.As(err, new(*net.DNSError)) {
+		if op, ok := errors.AsType[*net.OpError](err); ok && op.Timeout() || errors.As(err, new(*net.DNSError)) {
 			return 0
 		}
 		return min(c.RetryTime, refusedTime)
@@ -208,6 +208,9 @@ func isGatewayStatus(status int) bool {
 
 // isDialError reports whether a request failed before it was sent.
 func isDialError(err error) bool {
+	if route, ok := errors.AsType[*RouteError](err); ok && route.Unsent {
+		return true
+	}
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && op.Op == "dial"
 }

@@ -81,7 +81,11 @@ func (a *App) newClient() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return client.New(t.address, t.key, client.WithTLSConfig(t.trust), client.WithWarningHandler(a.Warn), client.WithTenant(a.asTenant)), nil
+	hc, err := a.HTTPClient(t.trust)
+	if err != nil {
+		return nil, err
+	}
+	return client.New(t.address, t.key, client.WithHTTPClient(hc), client.WithWarningHandler(a.Warn), client.WithTenant(a.asTenant)), nil
 }
 
 // flagOrEnv returns a flag's value, or else a variable's. Either is often read from a file, with a

@@ -26,15 +26,19 @@ func (a *App) WithWorkspaces(do func(*workspaces.Client) error) error {
 	if err != nil {
 		return err
 	}
+	hc, err := a.HTTPClient(t.trust)
+	if err != nil {
+		return err
+	}
 	tenant := flagOrEnv(a.tenant, "PADDOCK_TENANT")
 	if tenant == "" && a.asTenant != "" {
 		a.Warnf("--as-tenant does not apply to the Workspace API, so this command uses the key's own tenant")
 	}
 	if tenant == "" && t.askTenant {
-		tenant = tenantOfKey(workspaces.New(t.address, t.key, OwnTenant, workspaces.WithTLSConfig(t.trust), workspaces.WithRetryTime(0)))
+		tenant = tenantOfKey(workspaces.New(t.address, t.key, OwnTenant, workspaces.WithHTTPClient(hc), workspaces.WithRetryTime(0)))
 	}
 	return do(workspaces.New(t.address, t.key, cmp.Or(tenant, t.tenant),
-		workspaces.WithTLSConfig(t.trust), workspaces.WithRetryHandler(func(error) { a.Warnf("the Workspace API is unavailable; retrying") })))
+		workspaces.WithHTTPClient(hc), workspaces.WithRetryHandler(func(error) { a.Warnf("the Workspace API is unavailable; retrying") })))
 }
 
 // SeparateCloud returns client.VerifyOptions.Cloud, which is nil unless the user gave the cloud role's address.
@@ -43,7 +47,14 @@ func (a *App) SeparateCloud() (*client.Client, error) {
 		return nil, nil
 	}
 	t, err := a.cloudTarget()
-	return client.New(t.address, t.key, client.WithTLSConfig(t.trust)), err
+	if err != nil {
+		return nil, err
+	}
+	hc, err := a.HTTPClient(t.trust)
+	if err != nil {
+		return nil, err
+	}
+	return client.New(t.address, t.key, client.WithHTTPClient(hc)), nil
 }
 
 // OwnTenant names the tenant of the credential.

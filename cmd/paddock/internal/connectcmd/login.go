@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"net/url"
 	"os"
 	"strings"
@@ -50,7 +51,9 @@ offers it, it replaces the prompt. --browser opens a browser on this machine ($B
 --device prints a code for a browser on any machine. By default, the command chooses.
 
 Later commands use the login, unless a flag or variable names another address, a data directory or
-a configuration file. The saved key is sent only to the saved address.`,
+a configuration file. The saved key is sent only to the saved address.
+
+To connect through an HTTP proxy, set PADDOCK_CLIENT_PROXY to its URL, also for later commands.`,
 		Example: `  paddock login https://paddock.example.com
   paddock login https://paddock.example.com --sso --tenant acme
   paddock login https://10.0.0.1:8089 --ca-file ca.crt --key-stdin < key`,
@@ -73,12 +76,12 @@ a configuration file. The saved key is sent only to the saved address.`,
 			case s.tenant != "" && !sso:
 				return fault.New(fault.InvalidInput, "--tenant needs --sso, because an API key has its own tenant")
 			}
-			l, err := findServer(c.Context(), a, args[0])
+			l, hc, err := findServer(c.Context(), a, args[0])
 			if err != nil {
 				return err
 			}
 			var key client.Key
-			s.master = client.New(l.Address, "", client.WithTLSConfig(l.TLS()), client.WithRetryTime(0))
+			s.master = client.New(l.Address, "", client.WithHTTPClient(hc), client.WithRetryTime(0))
 			if sso || !keyStdin && !c.Flags().Changed("sso") && prefersSSO(c.Context(), a, s.master) {
 				key, err = s.run(c.Context())
 			} else {
@@ -88,7 +91,7 @@ a configuration file. The saved key is sent only to the saved address.`,
 				return err
 			}
 			l.APIKey = key.Secret
-			result, err := checkKey(c.Context(), a, l)
+			result, err := checkKey(c.Context(), a, l, hc)
 			if err != nil {
 				return err
 			}
@@ -113,26 +116,29 @@ a configuration file. The saved key is sent only to the saved address.`,
 	return c
 }
 
-// findServer returns a login without a key, once a trusted master has responded at the address.
-func findServer(ctx context.Context, a *cli.App, address string) (l *login.Login, err error) {
+// findServer returns a login without a key and a connection for it, once a trusted master has responded at the address.
+func findServer(ctx context.Context, a *cli.App, address string) (l *login.Login, hc *http.Client, err error) {
 	l = &login.Login{}
 	if l.Address, err = login.ParseAddress(address); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if strings.HasPrefix(l.Address, "http://") {
-		if !isLoopback(l.Address) {
+		if !isLoopback(l.Address) || cli.ClientProxy() != "" {
 			a.Warnf("%s does not use TLS, so others on the network can read the API key", l.Address)
 		}
 	} else if file := a.CAFile(""); file != "" {
 		if l.CA, err = login.ReadCA(file); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	} else if earlier, _ := login.Load(); earlier != nil && earlier.Matches(l.Address) { // a damaged one is replaced
 		l.CA = earlier.CA
 	}
+	if hc, err = a.HTTPClient(l.TLS()); err != nil {
+		return nil, nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	return l, explainTimeout(l, client.New(l.Address, "", client.WithTLSConfig(l.TLS())).Health(ctx))
+	return l, hc, explainTimeout(l, client.New(l.Address, "", client.WithHTTPClient(hc)).Health(ctx))
 }
 
 func isLoopback(address string) bool {
@@ -142,7 +148,7 @@ func isLoopback(address string) bool {
 
 func explainTimeout(l *login.Login, err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
-		return &fault.Error{Code: fault.PeerUnavailable, Message: l.Address + " did not respond in time", Remedy: "check the URL, and that this machine can reach the master"}
+		return &fault.Error{Code: fault.PeerUnavailable, Message: l.Address + " did not respond in time", Remedy: "check the URL, and that this machine can reach the master" + cli.IgnoredProxyHint()}
 	}
 	return err
 }
@@ -161,11 +167,11 @@ func readKey(ctx context.Context, a *cli.App, fromStdin bool) (string, error) {
 
 // checkKey succeeds if either API accepts the key: a server may run no cloud role, and some
 // credentials are only for the Workspace API.
-func checkKey(ctx context.Context, a *cli.App, l *login.Login) (loginResult, error) {
+func checkKey(ctx context.Context, a *cli.App, l *login.Login, hc *http.Client) (loginResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	caller, masterErr := client.New(l.Address, l.APIKey, client.WithTLSConfig(l.TLS())).WhoAmI(ctx)
-	tenant, cloudErr := workspaces.New(l.Address, l.APIKey, cli.OwnTenant, workspaces.WithTLSConfig(l.TLS()), workspaces.WithRetryTime(0)).GetTenant(ctx)
+	caller, masterErr := client.New(l.Address, l.APIKey, client.WithHTTPClient(hc)).WhoAmI(ctx)
+	tenant, cloudErr := workspaces.New(l.Address, l.APIKey, cli.OwnTenant, workspaces.WithHTTPClient(hc), workspaces.WithRetryTime(0)).GetTenant(ctx)
 	switch {
 	case errors.Is(cloudErr, context.Canceled):
 		return loginResult{}, cloudErr

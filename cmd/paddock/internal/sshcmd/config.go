@@ -60,6 +60,9 @@ entry before "Host *".`,
 			if key, _ := a.GivenKey(); key != "" {
 				a.Warnf("the entry omits your API key; run `paddock login`, or set PADDOCK_API_KEY for ssh and your editor")
 			}
+			if cli.ClientProxy() != "" {
+				a.Warnf("the entry omits your proxy; set PADDOCK_CLIENT_PROXY for ssh and your editor too")
+			}
 			// The first line break ends the last line of a file that lacks one.
 			cli.Printf(a.Stdout, "\nHost *.%s\n", domain)
 			for _, option := range options {
