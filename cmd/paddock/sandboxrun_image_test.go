@@ -42,6 +42,8 @@ func (u *up) testRunOfImages(t *testing.T) {
 			}
 		}
 	}
+	broken := service.ImageThatRuns(t, registry, "broken:1", nil, []string{"nosuch"}, files...)
+	u.wantFailure(t, "sandbox run --disk 32Mi --image "+broken+" sh -c :", "nosuch", "the image's own ENTRYPOINT or CMD")
 }
 
 func (u *up) testRunCreatesItsDirectory(t *testing.T) {

@@ -144,7 +144,7 @@ func (r *runner) run(c *cobra.Command, api *client.Client) error {
 	})
 	if err != nil {
 		if creating.Err() == nil {
-			return err
+			return explainImageCommand(err, r.create.Image)
 		}
 		// The master may have created the sandbox already. If this fails too, its timeout deletes it.
 		bounded, cancel := context.WithTimeout(uninterrupted, signalTimeout)

@@ -2,6 +2,7 @@ package sandboxcmd
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -13,6 +14,8 @@ import (
 
 // maxShownCommand bounds the bytes of an image's command in a warning.
 const maxShownCommand = 200
+
+const avoidImageCommand = "to prevent that, make a template with `paddock tpl create-from-image --image IMAGE --alias NAME --cmd sh`, and run that"
 
 var (
 	// promptProgram matches the shells and interpreters that only read their input if they have no arguments.
@@ -34,9 +37,16 @@ func warnOfImageCommands(ctx context.Context, a *cli.App, api *client.Client, te
 		a.Warnf("unlike `docker run`, this command skips the image's entrypoint; if your command needs it, put it first: -- %s COMMAND", shellLine(entrypoint))
 	}
 	if !endsAtOnce(start) {
-		a.Warnf("the image's own ENTRYPOINT and CMD also run in the sandbox, beside your command: %s; "+
-			"to prevent that, make a template with `paddock tpl create-from-image --image IMAGE --alias NAME --cmd sh`, and run that", shellLine(start))
+		a.Warnf("the image's own ENTRYPOINT and CMD also run in the sandbox, beside your command: %s; %s", shellLine(start), avoidImageCommand)
 	}
+}
+
+// explainImageCommand says whose program is missing if the create from an image fails for lack of one. image may be empty.
+func explainImageCommand(err error, image string) error {
+	if image == "" || !errors.Is(err, fault.CommandNotFound) {
+		return err
+	}
+	return cli.WithRemedy(err, "this program is from the image's own ENTRYPOINT or CMD, which run beside your command; "+avoidImageCommand)
 }
 
 // startCommand returns the start command that a sandbox of a template would have with args. It returns nil
