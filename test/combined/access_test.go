@@ -237,7 +237,13 @@ func (w *world) useDirectory() {
 	w.access(s, "get the default directories", func() error { return errOf(api.SandboxPaths(w.ctx, s.id)) })
 	w.access(s, "create "+name, func() error { return api.MakeDirectory(w.ctx, s.id, name) })
 	w.access(s, "describe "+name, func() error { return errOf(api.StatFile(w.ctx, s.id, name)) })
-	w.access(s, "remove "+name, func() error { return api.RemoveFile(w.ctx, s.id, name) })
+	w.access(s, "remove "+name, func() error {
+		err := api.RemoveFile(w.ctx, s.id, name)
+		if codeOf(err) == "file_not_found" { // An earlier attempt has removed it, and then lost its response.
+			return nil
+		}
+		return err
+	})
 	w.access(s, "miss "+name, func() error {
 		_, err := api.StatFile(w.ctx, s.id, name)
 		if codeOf(err) == "file_not_found" {

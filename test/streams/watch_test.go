@@ -2,13 +2,18 @@ package streams
 
 import (
 	"bufio"
+	"bytes"
 	"context"
+	"fmt"
 	"io"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/coder/websocket"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/test/cluster"
@@ -21,6 +26,7 @@ func TestCommandsByPID(t *testing.T) {
 	r := start(t, cluster.Options{Roles: cluster.SandboxRoles, Env: []string{"PADDOCK_ON_STOP=keep"}})
 	r.run("a detached command is listed and read later", detachedIsKept)
 	r.run("watchers share a command with its client", watchersShare)
+	r.run("a watcher cannot reach the command", watcherHasNoSay)
 	r.run("a stalled watcher skips output", stalledWatcher)
 	r.run("a signal reaches a shell's children", signalReachesChildren)
 	r.run("the reason for a kill", reasonForKill)
@@ -134,6 +140,31 @@ func watchersShare(r rig) {
 	r.Check(owner.wait())
 	r.Check(second.wait())
 	r.want("the watcher's exit code", exit.Code, 3)
+}
+
+func watcherHasNoSay(r rig) {
+	ctx, id, started := r.t.Context(), r.create(), make(chan uint32, 1)
+	owner, _ := r.exec(ctx, script(id, "cat"), client.ExecStreams{Started: func(pid uint32) { started <- pid }})
+	url := fmt.Sprintf("ws://%s/cube/sandbox/exec/watch?sandbox_id=%s&pid=%d", r.address, id, <-started)
+	for message, refused := range map[string]bool{"\x00input\n": true, `{"eof":true}`: true, `{"ack":1}`: true, `{"hang_up":true}`: false} {
+		conn, _, err := websocket.Dial(ctx, url, &websocket.DialOptions{HTTPHeader: http.Header{"Authorization": {"Bearer " + r.APIKey}}}) //nolint:bodyclose // the library closes it
+		r.Check(err)
+		kind := websocket.MessageText
+		if message[0] == 0 {
+			kind = websocket.MessageBinary
+		}
+		var received []byte
+		for err == nil && !bytes.Contains(received, []byte(`"error"`)) { // After a hang-up, the master closes the socket.
+			if _, received, err = conn.Read(ctx); bytes.Contains(received, []byte(`"ready"`)) {
+				r.Check(conn.Write(ctx, kind, []byte(message)))
+			}
+		}
+		_ = conn.CloseNow() // It may be closed already.
+		r.want("the refusal of "+message, bytes.Contains(received, []byte("invalid_input")), refused)
+		owner.echo("still here")
+	}
+	r.Check(owner.in.Close())
+	r.Check(owner.wait())
 }
 
 func stalledWatcher(r rig) {
