@@ -20,7 +20,8 @@ import (
 
 type rig struct {
 	*cluster.Cluster
-	t *testing.T
+	t  *testing.T
+	cp copier
 }
 
 func (r rig) run(args ...string) string {
@@ -53,14 +54,34 @@ func TestCopy(t *testing.T) {
 	c := cluster.Start(t, cluster.Options{})
 	// The sandbox runs this machine's GNU tar, with its libraries.
 	gnu := t.TempDir()
-	rig{c, t}.local(gnu, `tar=$(command -v tar); cp "$tar" gnutar; cp -L --parents $(ldd "$tar" | grep -o '/[^ ]*') .`)
-	c.AddTemplate("base", service.BusyboxImage(t, c.Registry, "cat", "ln", "mkdir", "readlink", "stat"))
-	id := rig{c, t}.run("sandbox", "create", "base")
-	c.Must("sandbox", "cp", gnu, id+":/")
-	t.Run("MatchesGNUTar", func(t *testing.T) { rig{c.For(t), t}.matchesTar(id, seeds) })
-	t.Run("LinksUnderTheRoot", func(t *testing.T) { rig{c.For(t), t}.linksUnderRoot(id) })
-	t.Run("Arguments", func(t *testing.T) { rig{c.For(t), t}.arguments(id) })
-	c.Must("sandbox", "delete", id)
+	rig{Cluster: c, t: t}.local(gnu, `tar=$(command -v tar); cp "$tar" gnutar; cp -L --parents $(ldd "$tar" | grep -o '/[^ ]*') .`)
+	c.AddTemplate("base", service.BusyboxImage(t, c.Registry, "cat", "chmod", "cmp", "ln", "mkdir", "readlink", "stat", "truncate"))
+	for name, client := range map[string]func(rig, string) copier{"CLI": rig.cli, "SDK": rig.sdk} {
+		t.Run(name, func(t *testing.T) {
+			r := rig{Cluster: c.For(t), t: t}
+			id := r.run("sandbox", "create", "base")
+			r.Must("sandbox", "cp", gnu, id+":/")
+			for name, test := range map[string]func(rig, string){
+				"MatchesGNUTar":     func(r rig, id string) { r.matchesTar(id, seeds) },
+				"LinksUnderTheRoot": rig.linksUnderRoot, "Arguments": rig.arguments, "OddEntries": rig.oddEntries, "FileTargets": rig.fileTargets,
+				"Bounds": rig.bounds, "OutsideLinks": rig.outsideLinks,
+			} {
+				t.Run(name, func(t *testing.T) {
+					r := rig{Cluster: c.For(t), t: t}
+					r.cp = client(r, id)
+					test(r, id)
+				})
+			}
+			r.Must("sandbox", "delete", id)
+			t.Run("Holes", func(t *testing.T) {
+				r := rig{Cluster: c.For(t), t: t}
+				small := r.run("sandbox", "create", "base", "--disk", "64Mi")
+				r.cp = client(r, small)
+				r.holes(small)
+				r.Must("sandbox", "delete", small)
+			})
+		})
+	}
 }
 
 // tarCopy copies the contents of from into to, and reports whether GNU tar succeeded.
@@ -76,7 +97,7 @@ func (r rig) tarCopy(from, to string) bool {
 	return ok
 }
 
-// matchesTar copies random trees over others in both directions. Each target has a neighbor that its links may lead to.
+// matchesTar copies random trees over others in both directions. The trees are the same for each client. Each target has a neighbor that its links may lead to.
 func (r rig) matchesTar(id string, seeds int) {
 	dir := r.t.TempDir()
 	at := func(side string, n int) string { return fmt.Sprintf("%s/%s/%d", dir, side, n) }
@@ -102,8 +123,8 @@ func (r rig) matchesTar(id string, seeds int) {
 	for n := range seeds {
 		copied[n] = r.tarCopy(at("source", n), at("want", n)+"/a")
 		for side, result := range map[string]cluster.Result{
-			"up":   r.Try("sandbox", "cp", at("source", n), fmt.Sprintf("%s:/trees/up/%d/a", id, n)),
-			"down": r.Try("sandbox", "cp", fmt.Sprintf("%s:/trees/source/%d", id, n), at("down", n)+"/a"),
+			"up":   r.cp(at("source", n), fmt.Sprintf("%s:/trees/up/%d/a", id, n)),
+			"down": r.cp(fmt.Sprintf("%s:/trees/source/%d", id, n), at("down", n)+"/a"),
 		} {
 			if (result.Code == 0) != copied[n] || !copied[n] && !strings.Contains(result.Stderr, "non-empty directory") {
 				r.t.Errorf("seed %d, %s: status %d, %s; tar succeeded: %v", tier.Seed(r.t)+uint64(n), side, result.Code, result.Stderr, copied[n])
@@ -140,7 +161,7 @@ func (r rig) linksUnderRoot(id string) {
 		ln -s /real /hop; ln -s hop/chain /chain; ln -s ../other /real/relative/below; ln -s none /dangling; ln -s /gnutar /plain; ln -s / /root/top`)
 	r.local(dir, `for d in relative relative/below absolute chain dangling plain; do mkdir -m 700 $d; echo $d >$d/f; done; ln relative/f absolute/twin`)
 	for _, target := range []string{"/", "/root/top"} {
-		r.run("sandbox", "cp", dir, id+":"+target)
+		r.copy(dir, id+":"+target)
 		got := r.shell(id, `cd /real; cat relative/f relative/below/f absolute/f chain/f /dangling/f /plain/f; echo other/*
 			stat -c %F /relative /absolute /chain relative/below /dangling /plain; stat -c %a relative; stat -c %h absolute/twin`)
 		want := "relative relative/below absolute chain dangling plain other/* symbolic link symbolic link symbolic link directory directory directory 755 2"
@@ -157,17 +178,17 @@ func (r rig) arguments(id string) {
 	r.local(dir, layout+"; chmod 700 real/dir")
 	r.shell(id, "cd /; "+layout)
 	here, there := dir+"/args/", id+":/args/"
-	if result := r.Try("sandbox", "cp", there+"real/f", here+"dangling"); result.Code == 0 || !strings.Contains(result.Stderr, "missing file") {
+	if result := r.cp(there+"real/f", here+"dangling"); result.Code == 0 || !strings.Contains(result.Stderr, "missing file") {
 		r.t.Errorf("a download through a dangling link: %+v", result)
 	}
 	r.local(dir, "[ ! -e args/real/made ]; touch args/real/made")
 	for _, sides := range [][2]string{{here, there}, {there, here}} {
 		from, to := sides[0], sides[1]
 		for _, args := range [][2]string{{"link/../f", "link/../g"}, {"real/f", "link/../dir/."}, {"real/f", "dangling"}, {"link/../dir", "link/../tree"}, {"real/dir", "link"}} {
-			r.run("sandbox", "cp", from+args[0], to+args[1])
+			r.copy(from+args[0], to+args[1])
 		}
 		for _, args := range [][2]string{{"real/f/", "no"}, {"missing/../real/f", "no"}, {"real/f", "loop"}, {"real/f", "real/g/"}, {"real/dir", "loop"}} {
-			if result := r.Try("sandbox", "cp", from+args[0], to+args[1]); result.Code == 0 {
+			if result := r.cp(from+args[0], to+args[1]); result.Code == 0 {
 				r.t.Errorf("cp %s %s succeeded", from+args[0], to+args[1])
 			}
 		}
@@ -176,9 +197,9 @@ func (r rig) arguments(id string) {
 		[ "$(cat real/g real/dir/f real/made)" = "$(cat real/f real/f real/f)" ]; [ -d real/tree ]`
 	r.local(dir, verify+"; [ -f real/tree/f ]; [ -f real/sub/f ]")
 	r.shell(id, "cd /; "+verify)
-	r.run("sandbox", "cp", there+"real/tree", filepath.Join(dir, "new/private"))
+	r.copy(there+"real/tree", filepath.Join(dir, "new/private"))
 	r.local(dir, `[ "$(stat -c %a new/private)" = 700 ]`)
 	r.shell(id, "mkdir -m 1777 /shared")
-	r.run("sandbox", "cp", id+":/shared", filepath.Join(dir, "new/shared"))
+	r.copy(id+":/shared", filepath.Join(dir, "new/shared"))
 	r.local(dir, `mkdir new/plain; [ "$(stat -c %a new/shared)" = "$(stat -c %a new/plain)" ]`)
 }

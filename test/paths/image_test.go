@@ -32,7 +32,7 @@ var layouts = []struct {
 }
 
 func TestLinkedDirectories(t *testing.T) {
-	r := rig{cluster.Start(t, cluster.Options{}), t}
+	r := rig{Cluster: cluster.Start(t, cluster.Options{}), t: t}
 	r.savesKeepLinks(0, "runsc")
 	r.buildsKeepLinks()
 
@@ -58,7 +58,7 @@ func TestLinkedDirectoriesOnMicroVM(t *testing.T) {
 func eachLayout(t *testing.T, extra string, drivers ...string) {
 	c := cluster.Start(t, cluster.Options{Env: service.DriverEnv(extra, "PADDOCK_DEFAULT_DRIVER=runsc")})
 	for i, layout := range layouts {
-		t.Run(layout.name, func(t *testing.T) { rig{c.For(t), t}.savesKeepLinks(i, drivers...) })
+		t.Run(layout.name, func(t *testing.T) { rig{Cluster: c.For(t), t: t}.savesKeepLinks(i, drivers...) })
 	}
 }
 

@@ -4,7 +4,7 @@ import pytest
 from support import IMAGE, unique
 
 from paddock_sandbox import BuildError, Client, InvalidError
-from paddock_sandbox._context import parse_ignore, select
+from paddock_sandbox._ignore import parse_ignore, select
 from paddock_sandbox.models import NetworkConfig
 
 DOCKERFILE = f"""

@@ -1,14 +1,13 @@
 import io
 import os
 import random
-import tarfile
 from pathlib import Path
 
 import pytest
 from support import Relay, unique
 
 from paddock_sandbox import Client, InvalidError, NotFoundError, Sandbox, UnavailableError
-from paddock_sandbox._archive import unpack, walk
+from paddock_sandbox._ignore import select
 
 
 def test_read_write_and_list(box: Sandbox) -> None:
@@ -26,10 +25,11 @@ def test_read_write_and_list(box: Sandbox) -> None:
 
 
 def describe(root: Path) -> dict[str, object]:
-    paths = {name: root / name for name in walk(root)}
+    paths = {name: root / name for name in select(root, [])}
     return {name: os.readlink(p) if p.is_symlink() else (p.stat().st_mode, p.is_file() and p.read_bytes()) for name, p in paths.items()}
 
 
+@pytest.mark.filterwarnings("ignore:the download left symbolic links")
 def test_a_tree_returns_unchanged(box: Sandbox, tmp_path: Path) -> None:
     source, remote = tmp_path / "source", f"/tmp/{unique()}"
     (source / "empty").mkdir(parents=True)
@@ -67,31 +67,3 @@ def test_a_repeated_upload_sends_the_same_bytes(box: Sandbox, relay: Relay) -> N
     relay.cut_once(b"written_bytes")
     Client(relay.address).get(box.id).write("/tmp/again", source)
     assert (box.read("/tmp/again"), relay.cuts) == (b"sent", 1)
-
-
-FILE, LINK, HARD = tarfile.REGTYPE, tarfile.SYMTYPE, tarfile.LNKTYPE
-
-
-@pytest.mark.parametrize(
-    "entries",
-    [
-        [("../outside/file", FILE, "")],
-        [("{outside}/file", FILE, "")],
-        [("link", LINK, "{outside}"), ("link/file", FILE, "")],
-        [("hard", HARD, "../outside/file")],
-        [("link", LINK, "{outside}/file"), ("hard", HARD, "link")],
-    ],
-)
-def test_an_archive_stays_in_its_directory(tmp_path: Path, entries: list[tuple[str, bytes, str]]) -> None:
-    outside, archive = tmp_path / "outside", io.BytesIO()
-    outside.mkdir()
-    (outside / "file").write_text("kept")
-    with tarfile.open(fileobj=archive, mode="w") as tar:
-        for name, kind, link in entries:
-            entry = tarfile.TarInfo(name.format(outside=outside))
-            entry.type, entry.linkname = kind, link.format(outside=outside)
-            tar.addfile(entry)
-    archive.seek(0)
-    with pytest.raises(InvalidError, match="archive_refused"):
-        unpack(archive, tmp_path / "target")
-    assert (outside / "file").read_text() == "kept"

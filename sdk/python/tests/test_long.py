@@ -58,11 +58,12 @@ def test_large_copies_in_100_mb(client: Client, tmp_path: Path, tree: bool, size
     with large.open("wb") as file:
         file.seek(size - 3)
         file.write(b"end")
+    original = large.stat().st_ino
     with client.create(image=IMAGE, wait=600, cpu=2, disk="3Gi") as box:
         assert peak_memory(COPY, box.id, str(tmp_path if tree else large)) < 100e6
     with large.open("rb") as copy:
         copy.seek(size - 4)
-        assert (copy.read(), large.stat().st_blocks * 512 >= size) == (b"\0end", True)
+        assert (copy.read(), large.stat().st_ino != original, large.stat().st_blocks * 512 < 1 << 20) == (b"\0end", True, True)
     large.unlink()
 
 

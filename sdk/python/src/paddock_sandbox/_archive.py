@@ -1,30 +1,22 @@
-"""Packs and unpacks directory trees in bounded memory."""
+"""Packs directory trees as tar archives, in bounded memory."""
 
 import os
-import shutil
 import stat
 import tarfile
 from collections.abc import Iterable, Iterator
-from pathlib import Path, PurePath
+from pathlib import Path
 from typing import IO
 
-from ._errors import InvalidError, invalid
+from ._errors import invalid
 
 CHUNK = 1 << 20
 
 
-def walk(root: Path, prefix: str = "") -> Iterator[str]:
-    """Yields the names below root in order, each directory before its content. It follows no link."""
-    for name in sorted(os.listdir(root / prefix)):
-        yield prefix + name
-        if stat.S_ISDIR((root / prefix / name).lstat().st_mode):
-            yield from walk(root, f"{prefix}{name}/")
-
-
-def _entry(root: Path, name: str, times: bool) -> Iterator[bytes]:
-    path, info = root / name, tarfile.TarInfo(name)
-    status = path.lstat()
-    info.mode, info.mtime = 0o755 if os.name == "nt" else status.st_mode & 0o777, int(status.st_mtime) if times else 0
+def _header(path: Path, name: str, status: os.stat_result, mode_bits: int, times: bool) -> tarfile.TarInfo | None:
+    """Returns None for a socket, a pipe or a device."""
+    info = tarfile.TarInfo(name)
+    info.mode = 0o755 if os.name == "nt" else status.st_mode & mode_bits
+    info.mtime = status.st_mtime_ns // 10**9 if times else 0
     if stat.S_ISREG(status.st_mode):
         info.size = status.st_size
     elif stat.S_ISDIR(status.st_mode):
@@ -32,70 +24,78 @@ def _entry(root: Path, name: str, times: bool) -> Iterator[bytes]:
     elif stat.S_ISLNK(status.st_mode):
         info.type, info.linkname = tarfile.SYMTYPE, os.readlink(path)
     else:
-        return  # a socket, a pipe or a device
-    yield info.tobuf(tarfile.PAX_FORMAT)
-    if left := info.size:
-        with path.open("rb") as file:
-            while left:
-                if not (data := file.read(min(left, CHUNK))):
-                    raise invalid(f"{path} shrank while it was being copied", "copy it again when nothing writes to it")
-                left -= len(data)
-                yield data
-        yield bytes(-info.size % tarfile.BLOCKSIZE)
+        return None
+    return info
+
+
+def _content(file: IO[bytes], path: Path, size: int) -> Iterator[bytes]:
+    left = size
+    while left:
+        if not (data := file.read(min(left, CHUNK))):
+            raise invalid(f"{path} shrank while it was being copied", "copy it again when nothing writes to it")
+        left -= len(data)
+        yield data
+    yield bytes(-size % tarfile.BLOCKSIZE)
+
+
+def _entry(path: Path, info: tarfile.TarInfo) -> Iterator[bytes]:
+    if not info.size:
+        yield info.tobuf(tarfile.PAX_FORMAT)
+        return
+    with path.open("rb") as file:  # This comes first, so that a missing file leaves no header behind.
+        yield info.tobuf(tarfile.PAX_FORMAT)
+        yield from _content(file, path, info.size)
+
+
+def _batches(pieces: Iterable[bytes]) -> Iterator[bytes]:
+    """Joins the pieces of an archive into large chunks, and ends the archive."""
+    batch: list[bytes] = []
+    size = 0
+    for data in pieces:
+        batch.append(data)
+        size += len(data)
+        if size >= CHUNK:
+            yield b"".join(batch)
+            batch, size = [], 0
+    yield b"".join([*batch, bytes(2 * tarfile.BLOCKSIZE)])
 
 
 def pack(root: Path, names: Iterable[str], *, times: bool) -> Iterator[bytes]:
-    """Yields a tar archive without owners."""
-    batch = bytearray()
-    for name in names:
-        for data in _entry(root, name, times):
-            batch += data
-            if len(batch) >= CHUNK:
-                yield bytes(batch)
-                batch.clear()
-    yield bytes(batch) + bytes(2 * tarfile.BLOCKSIZE)
+    """Yields the archive of a build context. The digests of templates depend on its bytes, so equal files must always give the same."""
+
+    def pieces() -> Iterator[bytes]:
+        for name in names:
+            path = root / name
+            if info := _header(path, name, path.lstat(), 0o777, times):
+                yield from _entry(path, info)
+
+    return _batches(pieces())
 
 
-def _refused(why: str) -> InvalidError:
-    return InvalidError("archive_refused", f"the sandbox's archive {why}", "remove that entry, or download to an empty directory")
+def pack_copy(root: Path, names: Iterable[str], skipped: set[str]) -> Iterator[bytes]:
+    """Yields the archive that `paddock sandbox cp` would send. It also has root itself, hard links and all bits of the modes.
 
+    The names of sockets, pipes and devices are added to `skipped`. A file that is deleted meanwhile is ignored.
+    """
 
-def _inside(root: Path, name: str) -> Path:
-    """Returns the place of an entry. No link may be on the way to it, because the sandbox may have chosen its target."""
-    relative = PurePath(name)
-    if relative.anchor or ".." in relative.parts or any((root / parent).is_symlink() for parent in relative.parents):
-        raise _refused(f"has the entry {name!r}, which leads out of the directory or through a link")
-    return root / relative
-
-
-def unpack(archive: IO[bytes], root: Path) -> None:
-    """Merges an untrusted archive into root. It keeps permission bits and links, and skips devices and pipes."""
-    root = root.resolve()
-    directories: list[tuple[Path, int]] = []
-    try:
-        with tarfile.open(fileobj=archive, mode="r:") as tar:
-            while entry := tar.next():
-                path = _inside(root, entry.name)
-                if path == root or entry.isdev():
+    def pieces() -> Iterator[bytes]:
+        first_names: dict[tuple[int, int], str] = {}
+        if top := _header(root, ".", root.stat(), 0o7777, True):
+            yield from _entry(root, top)
+        for name in names:
+            path = root / name
+            try:
+                status = path.lstat()
+                if not (info := _header(path, name, status, 0o7777, True)):
+                    skipped.add(name)
                     continue
-                path.parent.mkdir(parents=True, exist_ok=True)
-                if path.is_symlink() or path.is_file():
-                    path.unlink()
-                if entry.isdir():
-                    path.mkdir(exist_ok=True)
-                    directories.append((path, entry.mode & 0o777))
-                elif entry.issym():
-                    path.symlink_to(entry.linkname)
-                elif entry.islnk():
-                    if (source := _inside(root, entry.linkname)).is_symlink():
-                        raise _refused(f"has the entry {entry.name!r}, which is a hard link to a link")
-                    os.link(source, path)
-                elif content := tar.extractfile(entry):
-                    with path.open("xb") as file:
-                        shutil.copyfileobj(content, file, CHUNK)
-                    path.chmod(entry.mode & 0o777)
-                    os.utime(path, (entry.mtime, entry.mtime))
-    except tarfile.TarError as error:
-        raise _refused(f"is corrupt: {error}") from error
-    for path, mode in reversed(directories):
-        path.chmod(mode | 0o700)  # so that the owner can download again, and delete the tree
+                inode = status.st_dev, status.st_ino
+                if inode in first_names and status.st_nlink > 1:
+                    info.type, info.linkname, info.size = tarfile.LNKTYPE, first_names[inode], 0
+                yield from _entry(path, info)
+            except FileNotFoundError:
+                continue
+            if status.st_nlink > 1 and status.st_ino and not info.isdir():
+                first_names.setdefault(inode, name)
+
+    return _batches(pieces())
