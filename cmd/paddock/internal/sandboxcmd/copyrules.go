@@ -61,7 +61,10 @@ func (r *downloadRules) exceeded(source string, entries bool) error {
 	if entries {
 		limit, flag = fmt.Sprintf("%d entries", r.maxEntries), "--max-entries"
 	}
-	return &fault.Error{Code: fault.ObjectTooLarge, Message: source + " has more than " + limit, Remedy: "raise " + flag + ", or download less"}
+	return &fault.Error{
+		Code: fault.ObjectTooLarge, Message: "download of " + source,
+		Cause: fmt.Errorf("it has more than %s", limit), Remedy: "raise " + flag + ", or download less",
+	}
 }
 
 // copyFile copies a single file to w, and stops before the first write that would exceed --max-size.
