@@ -47,8 +47,9 @@ manual() (
 )
 examples() (
 	PATH=$TOOLS/python/bin:$TOOLS/node22/bin:$TOOLS/web/node_modules/.bin:$PATH
-	ruff check --no-cache examples && ruff format --no-cache --diff examples/{python,openapi} &&
+	ruff check --no-cache examples && ruff format --no-cache --diff examples/{python,openapi,sdk} &&
 		PYTHONPATH=$TOOLS/e2b-python mypy --strict --cache-dir "$ROOT/.cache/mypy" examples/python &&
+		MYPYPATH=sdk/python/src PYTHONPATH=$TOOLS/sdk-python mypy --strict --cache-dir "$ROOT/.cache/mypy-sdk" examples/sdk &&
 		prettier --check --config web/.prettierrc.json examples/*/main.js && eslint --config web/eslint.config.js examples/{javascript,playwright}
 )
 python_sdk() (

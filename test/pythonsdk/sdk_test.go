@@ -2,6 +2,7 @@
 package pythonsdk_test
 
 import (
+	"compress/gzip"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -11,9 +12,11 @@ import (
 	"testing"
 
 	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
 	"github.com/paddock-dev/paddock/test/cluster"
+	"github.com/paddock-dev/paddock/test/ociimage"
 	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )
@@ -98,6 +101,10 @@ func start(t *testing.T, tls bool) *cluster.Cluster {
 	image, err := remote.Get(pushed)
 	c.Check(err)
 	c.Check(remote.Tag(pushed.Context().Tag("3.13"), image))
+
+	debian, config := mirror+"/debian-python:test", v1.Config{Env: []string{"PATH=/usr/sbin:/usr/bin"}}
+	c.Check(ociimage.Push(t.Context(), debian, ociimage.File(service.Downloaded(t, "image.sh")), gzip.NoCompression, config))
+	c.Setenv("TEST_PYTHON_IMAGE=" + debian)
 	return c
 }
 

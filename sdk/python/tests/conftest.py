@@ -1,6 +1,6 @@
 """Fixtures for the cluster that test/pythonsdk starts.
 
-PADDOCK_DATA_DIR leads to the cluster, in which the image python:3.13 has only BusyBox. TEST_PADDOCK is the CLI,
+PADDOCK_DATA_DIR leads to the cluster, in which the image python:3.13 has only BusyBox. TEST_PYTHON_IMAGE has Python, TEST_PADDOCK is the CLI,
 TEST_REPOSITORY a Git repository, and a request to TEST_RESTART_URL kills and restarts the server.
 """
 

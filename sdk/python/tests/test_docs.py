@@ -53,7 +53,7 @@ def test_the_examples_of_the_guide(project: Path) -> None:
 )
 def test_the_example_of_a_main_guide(project: Path, guide: str) -> None:
     printed = {"guest": "stdout b'hello\\n'", "builds": "100% ", "runs": "turnEnded", "waiting": "'task 2\\n'", "proxy": "://8080-"}
-    assert printed.get(guide, "") in output_of(project, examples("python")[2], examples(guide)[0])
+    assert printed.get(guide, "") in output_of(project, examples("python")[1], examples(guide)[0])
 
 
 def test_errors_in_streams_have_the_documented_status() -> None:
