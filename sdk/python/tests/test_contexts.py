@@ -89,8 +89,7 @@ def check(case: Case, client: Client, relay: Relay, directory: Path) -> None:
     for line in program.stdout:
         if line == "ready\n":
             relay.refuses, relay.is_silent = case.fault == "no master", case.fault == "silent master"
-            if case.context != "signal handler":  # The call must look up the master's name again.
-                relay.cut_all()
+            relay.cut_all()  # The call must look up the master's name again.
             if case.fault == "cut connection":
                 relay.cut_once(b"HTTP/1.1")
             if case.fault.startswith("Ctrl-C"):

@@ -221,9 +221,10 @@ def in_signal_handler() -> None:
 
 
 def in_forked_child() -> None:
-    """The child leaves its parent's blocks, runs its parent's atexit function, and exits."""
+    """The child leaves its parent's blocks, runs its parent's atexit functions, and exits."""
     with box, box.start("cat", stdin=True) as process:
         atexit.register(box.delete)
+        atexit.register(process.kill)
         if (child := os.fork()) == 0:
             perform(attempt(box))
             sys.exit()

@@ -1,7 +1,6 @@
 """The event loops on which this package does the work of callers that have none."""
 
 import asyncio
-import gc
 import os
 import socket
 import sys
@@ -9,6 +8,7 @@ import threading
 from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
+from types import FrameType
 from typing import Any, TypeVar
 
 from ._tasks import in_thread, start_thread, to_caller
@@ -20,13 +20,18 @@ _shared: dict[int, asyncio.AbstractEventLoop] = {}
 _spare: dict[int, list[asyncio.AbstractEventLoop]] = {}
 
 _this_thread = threading.local()
+_interrupted: list[asyncio.AbstractEventLoop | None] = []  # These loops wait for a finalizer that has made a call in their thread.
 
 
-def _note_collection(phase: str, _: object, state: threading.local = _this_thread) -> None:
-    state.collects_garbage = phase == "start"
+def is_interrupted(loop: asyncio.AbstractEventLoop) -> bool:
+    return loop in _interrupted
 
 
-gc.callbacks.append(_note_collection)
+def _is_logging() -> bool:
+    frame: FrameType | None = sys._getframe()
+    while frame and frame.f_globals.get("__name__") != "logging":
+        frame = frame.f_back
+    return frame is not None
 
 
 def look_up_names_in_threads(loop: asyncio.AbstractEventLoop) -> None:
@@ -58,11 +63,11 @@ def _serve(loop: asyncio.AbstractEventLoop) -> None:
 def shared_loop() -> asyncio.AbstractEventLoop | None:
     """Returns the loop that runs in a thread of its own, or None if the calling thread must not wait for that thread.
 
-    The thread no longer runs when Python is shutting down. A finalizer may run in that very thread, or
-    may have interrupted code that holds a lock which the thread needs, such as that of a log.
+    The thread no longer runs when Python is shutting down. A finalizer may run in that very thread. A finalizer
+    or a signal handler may also have interrupted `logging`, whose locks the thread needs.
     """
     process = os.getpid()
-    if sys.is_finalizing() or getattr(_this_thread, "collects_garbage", False) or getattr(_this_thread, "serves", 0) == process:
+    if sys.is_finalizing() or _is_logging() or getattr(_this_thread, "serves", 0) == process:
         return None
     if loop := _shared.get(process):
         return loop
@@ -89,9 +94,11 @@ def _outside_of_any_loop() -> Iterator[None]:
     if outer and task:
         asyncio._leave_task(outer, task)
     asyncio._set_running_loop(None)
+    _interrupted.append(outer)
     try:
         yield
     finally:
+        _interrupted.remove(outer)
         asyncio._set_running_loop(outer)
         if outer and task:
             asyncio._enter_task(outer, task)

@@ -9,7 +9,7 @@ from queue import Empty, SimpleQueue
 from typing import Any, TypeVar
 
 from ._errors import ConflictError, PaddockError
-from ._loop import run_here, shared_loop
+from ._loop import is_interrupted, run_here, shared_loop
 from ._shutdown import is_left_behind, prepare_for_finalizer
 from ._tasks import background, to_caller
 
@@ -37,9 +37,10 @@ def _wait(loop: asyncio.AbstractEventLoop, mailbox: Mailbox, process: int) -> No
         try:
             errand = mailbox.get(timeout=1)
         except Empty:
-            unanswered.append(None)
+            if not is_interrupted(loop):
+                unanswered.append(None)
             if len(unanswered) > _STUCK_SECONDS or loop.is_closed():
-                raise _Unattended("the SDK's thread is blocked", "do not make calls while holding the lock of a log or an import") from None
+                raise _Unattended("the SDK's thread is blocked", "do not make calls while holding a lock that it needs") from None
             loop.call_soon_threadsafe(unanswered.clear)
             continue
         if errand is None:

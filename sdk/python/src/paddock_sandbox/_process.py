@@ -10,7 +10,7 @@ from ._arguments import Data, Source, checked
 from ._command import Command, Watch
 from ._errors import CommandError, CommandTimeoutError, WaitTimeoutError, invalid
 from ._output import Line, LineSplitter, Output, Result
-from ._shutdown import Cleanup
+from ._shutdown import Cleanup, main_thread_has_ended
 from ._tasks import background, call_back, finish, warn
 
 MAX_OUTPUT = 16 << 20
@@ -105,6 +105,8 @@ class AsyncProcess:
 
     async def kill(self, signal: int = 9) -> None:
         """Sends a Linux signal to the command and its children, unless it has ended."""
+        if self._command.inherited and main_thread_has_ended():
+            return  # A forked child that exits also runs the `atexit` functions and the finalizers of its parent.
         if not self._command.done:
             await self._command.signal(signal)
 

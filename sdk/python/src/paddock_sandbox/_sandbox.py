@@ -231,7 +231,7 @@ class AsyncSandbox:
     async def remove(self, path: AnyPath, *, recursive: bool = False, user: str | int | None = None) -> None:
         """Removes a file, a link or an empty directory. With `recursive`, it also removes a directory with all of its content."""
         query = await self._locate(path, user) | {"recursive": recursive or None}
-        await self._http.request("DELETE", _transfer.FILES, Response.json, query=query, repeat=Repeat.ORDERED, if_gone=dict)
+        await self._http.request("DELETE", _transfer.FILES, Response.json, query=query, repeat=Repeat.NEVER)
 
     async def upload(self, source: AnyPath, target: AnyPath, *, user: str | int | None = None, exclude: Sequence[str] = ()) -> None:
         """Copies a local file, or the content of a local directory, into the sandbox, with permission bits and links.
