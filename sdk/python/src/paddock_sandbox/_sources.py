@@ -4,6 +4,7 @@ import io
 import os
 import select
 import stat
+import sys
 import threading
 from collections.abc import AsyncIterator
 from contextlib import suppress
@@ -26,7 +27,7 @@ def _descriptor_that_may_block(stream: Readable) -> int | None:
     """Returns the descriptor of a stream that Python has opened on a pipe or a terminal."""
     raw: Any = stream.buffer if isinstance(stream, io.TextIOWrapper) else stream
     raw = raw.raw if isinstance(raw, io.BufferedReader | io.BufferedRandom) else raw
-    if isinstance(raw, io.FileIO) and hasattr(select, "poll") and not stat.S_ISREG(os.fstat(raw.fileno()).st_mode):
+    if isinstance(raw, io.FileIO) and not stat.S_ISREG(os.fstat(raw.fileno()).st_mode):
         return raw.fileno()
     return None
 
@@ -38,7 +39,7 @@ def _read(stream: Any, abandoned: threading.Event) -> bytes:
     stream's lock, so that the program could neither close the stream nor exit.
     """
     descriptor = _descriptor_that_may_block(stream)
-    if descriptor is None:
+    if descriptor is None or sys.platform == "win32":
         data = stream.read(_CHUNK)
     else:
         pending = select.poll()
