@@ -280,6 +280,7 @@ func (b *batch) mergeOne(ctx context.Context, tx *store.Tx, p *member, known map
 	if one := known[name]; one != nil {
 		p.template, p.artifact, p.from, p.portable = one.template, one.artifact, one.from, one.portable
 		if p.from.ID != "" {
+			p.req.SnapshotID = one.req.SnapshotID // the ID, if the request gave a name
 			if err := p.inherit(); err != nil {
 				return err
 			}

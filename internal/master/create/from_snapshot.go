@@ -22,6 +22,7 @@ func (p *plan) readSnapshot(ctx context.Context, tx *store.Tx) (err error) {
 	if err != nil {
 		return err
 	}
+	p.req.SnapshotID = string(id) // the request is stored, and a name may later mean another snapshot
 	if p.from, err = masterdb.ReadySnapshot(ctx, tx, id); err != nil {
 		return err
 	}
@@ -44,7 +45,6 @@ func (p *plan) inherit() error {
 	if p.inherited { // a retried transaction would take the inherited values for the request's own
 		return nil
 	}
-	p.req.SnapshotID = string(p.from.ID) // the request is stored, and a name may later mean another snapshot
 	was, err := spec.DecodeSnapshot(p.from)
 	if err != nil {
 		return err
