@@ -14,7 +14,8 @@ func (u *up) testRunOfImages(t *testing.T) {
 	check(t, err)
 	registry := service.Registry(t)
 	files := []service.File{
-		{Name: "bin/busybox", Body: string(busybox), Mode: 0o755}, {Name: "bin/sh", Link: "busybox"},
+		{Name: "bin/busybox", Body: string(busybox), Mode: 0o755},
+		{Name: "bin/sh", Link: "busybox"},
 		{Name: "entry", Body: "#!/bin/sh\nexport ACTIVE=yes\nexec \"$@\"\n", Mode: 0o755},
 	}
 	const skips, also = "skips the image's entrypoint; if your command needs it, put it first: -- ", "beside your command: "

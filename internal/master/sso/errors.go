@@ -11,7 +11,7 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 )
 
 // unavailable logs the cause. An anonymous caller learns only which setting it concerns.
@@ -27,7 +27,7 @@ func (rp *RelyingParty) unavailable(ctx context.Context, operation string, cause
 		e.Remedy = "the provider names another issuer; sso.issuer must equal it, including a trailing slash"
 	} else if _, ok := errors.AsType[*tls.CertificateVerificationError](cause); ok {
 		e.Remedy = "the master does not trust the provider's certificate; a private CA belongs in outbound.ca_file or sso.ca_file"
-	} else if refusal, ok := errors.AsType[*outbound.Refusal](cause); ok {
+	} else if refusal, ok := errors.AsType[*proxywire.Refusal](cause); ok {
 		e.Remedy = refusal.Error() + "; it must let the master reach the provider"
 	}
 	return e

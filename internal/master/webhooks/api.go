@@ -17,7 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/events"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/eventdb"
@@ -110,7 +110,7 @@ func (svc *Service) prepare(ctx context.Context, h eventdb.Webhook, s client.Web
 		if err != nil || len(*s.URL) > maxURL || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil {
 			return nil, fault.New(fault.InvalidInput, "url: must be an http or https URL of at most %d bytes, without a user or password", maxURL)
 		}
-		if err := svc.guard.CheckLiteral(outbound.HostPort(u)); err != nil {
+		if err := svc.guard.CheckLiteral(proxywire.HostPort(u)); err != nil {
 			return nil, err
 		}
 	}

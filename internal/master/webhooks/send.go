@@ -23,7 +23,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store/eventdb"
 )
@@ -113,7 +113,7 @@ func (svc *Service) post(ctx context.Context, h eventdb.Webhook, secret, attempt
 // classify describes a failure. It omits the text of network errors, which names the operator's addresses.
 func classify(status int, err error) (class, message string) {
 	var errno syscall.Errno
-	var refusal *outbound.Refusal
+	var refusal *proxywire.Refusal
 	switch {
 	case err == nil && status/100 == 2:
 		return "", ""

@@ -15,7 +15,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/apicall"
-	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 )
 
 // Variable names the proxy of the CLI and of the Python SDK.
@@ -26,7 +26,7 @@ func Parse(text string) (*url.URL, error) {
 	if !strings.Contains(text, "://") {
 		return nil, errors.New("must begin with http:// or https://, such as http://proxy.example:3128")
 	}
-	return outbound.ParseProxy(text)
+	return proxywire.ParseProxy(text)
 }
 
 // Through returns a copy of direct that sends every request through the proxy at proxyURL, or direct itself if proxyURL is empty.
@@ -73,20 +73,20 @@ func newTransport(base *http.Transport, proxy *url.URL) *transport {
 	d := newDialer(base, proxy)
 	t := &transport{proxy: proxy, forward: base.Clone(), tunneled: base.Clone()}
 	// The dialer has done the TLS of an https:// proxy, so the transport treats every proxy as a plain one.
-	t.forward.Proxy = http.ProxyURL(&url.URL{Scheme: "http", User: proxy.User, Host: outbound.HostPort(proxy)})
+	t.forward.Proxy = http.ProxyURL(&url.URL{Scheme: "http", User: proxy.User, Host: proxywire.HostPort(proxy)})
 	t.forward.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return d.dialProxy(ctx) }
 	t.tunneled.Proxy, t.tunneled.DialContext, t.tunneled.DialTLSContext = nil, d.dialTunnel, nil
 	return t
 }
 
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	target := outbound.HostPort(r.URL)
+	target := proxywire.HostPort(r.URL)
 	if r.URL.Scheme != "http" || r.Header.Get("Upgrade") != "" {
 		resp, err := t.tunneled.RoundTrip(r)
 		if err != nil {
 			return nil, t.blame(err, "check that the proxy allows CONNECT to "+target+"; one that inspects TLS may refuse a tunnel by closing it")
 		}
-		if outbound.FromProxy(resp.StatusCode, resp.Header) { // a proxy that inspects TLS refuses inside the tunnel
+		if proxywire.FromProxy(resp.StatusCode, resp.Header) { // a proxy that inspects TLS refuses inside the tunnel
 			return nil, t.refusal(resp, target)
 		}
 		return resp, nil
@@ -117,7 +117,7 @@ func (t *transport) blame(err error, remedy string) error {
 // refusal closes the proxy's own response to a request, and returns it as an error.
 func (t *transport) refusal(resp *http.Response, target string) error {
 	defer resp.Body.Close()
-	return refusalError(t.proxy, outbound.ReadRefusal(resp, t.proxy.User), target, false)
+	return refusalError(t.proxy, proxywire.ReadRefusal(resp, t.proxy.User), target, false)
 }
 
 // CloseIdleConnections is called by http.Client.
@@ -132,14 +132,14 @@ func isFromProxy(resp *http.Response) bool {
 		return false
 	}
 	typical := []int{http.StatusForbidden, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
-	return slices.Contains(typical, resp.StatusCode) || outbound.FromProxy(resp.StatusCode, resp.Header)
+	return slices.Contains(typical, resp.StatusCode) || proxywire.FromProxy(resp.StatusCode, resp.Header)
 }
 
 // neverConnected has the names that Squid and RFC 9209 give to a failure to connect to the server.
 var neverConnected = []string{"ERR_CONNECT_FAIL", "ERR_DNS_FAIL", "connection_refused", "dns_error"}
 
 // refusalError describes the proxy's answer to a request for the server at target, or to a CONNECT if tunnel is set.
-func refusalError(proxy *url.URL, refusal *outbound.Refusal, target string, tunnel bool) error {
+func refusalError(proxy *url.URL, refusal *proxywire.Refusal, target string, tunnel bool) error {
 	text := strings.TrimSpace(fmt.Sprintf("the proxy at %s answered %d %s", proxy.Host, refusal.Status, http.StatusText(refusal.Status)))
 	if refusal.Detail != "" {
 		text += " (" + refusal.Detail + ")"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/apicall"
-	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 )
 
 const (
@@ -45,7 +45,7 @@ func newDialer(base *http.Transport, proxy *url.URL) *dialer {
 func (d *dialer) dialProxy(ctx context.Context) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
 	defer cancel()
-	conn, err := d.dial(ctx, "tcp", outbound.HostPort(d.proxy))
+	conn, err := d.dial(ctx, "tcp", proxywire.HostPort(d.proxy))
 	if err != nil {
 		return nil, d.unreachable(err)
 	}
@@ -82,7 +82,7 @@ func (d *dialer) dialTunnel(ctx context.Context, _, target string) (net.Conn, er
 func (d *dialer) connect(conn net.Conn, target string) error {
 	request := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: target}, Host: target, Header: http.Header{}}
 	if d.proxy.User != nil {
-		request.Header.Set("Proxy-Authorization", outbound.Authorization(d.proxy.User))
+		request.Header.Set("Proxy-Authorization", proxywire.Authorization(d.proxy.User))
 	}
 	if err := request.Write(conn); err != nil {
 		return d.unreachable(err)
@@ -93,7 +93,7 @@ func (d *dialer) connect(conn net.Conn, target string) error {
 		return d.unreachable(errors.New("it gave no HTTP response to a CONNECT request"))
 	}
 	if resp.StatusCode/100 != 2 {
-		return refusalError(d.proxy, outbound.ReadRefusal(resp, d.proxy.User), target, true)
+		return refusalError(d.proxy, proxywire.ReadRefusal(resp, d.proxy.User), target, true)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 	"github.com/paddock-dev/paddock/internal/platform/textfile"
 )
 
@@ -30,7 +31,7 @@ var noProxyPattern = lazyregexp.New(`^(\*|(\*?\.)?[\pL\d_-]+(\.[\pL\d_-]+)*(:\d{
 
 func (c *Config) checkOutbound(k *checker) {
 	o := c.Outbound
-	if _, err := outbound.ParseProxy(o.Proxy.Reveal()); o.Proxy != "" && err != nil {
+	if _, err := proxywire.ParseProxy(o.Proxy.Reveal()); o.Proxy != "" && err != nil {
 		k.require(false, "outbound.proxy", o.Proxy, err.Error())
 	}
 	for _, entry := range o.NoProxy {

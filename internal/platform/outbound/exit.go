@@ -4,17 +4,17 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 
 	"golang.org/x/net/http/httpproxy"
+
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 )
 
 // Exit is how traffic leaves a company's network. The zero value leaves it to HTTPS_PROXY and the system's CAs.
@@ -23,20 +23,6 @@ type Exit struct {
 	NoProxy       string // as in NO_PROXY
 	ResolvesNames bool   // only the proxy resolves the names that it serves
 	CA            []byte // PEM certificates to trust besides the system's
-}
-
-// ParseProxy parses the URL of an HTTP proxy. Its error does not quote the URL, which may hold a password.
-func ParseProxy(text string) (*url.URL, error) {
-	if text = strings.TrimSpace(text); !strings.Contains(text, "://") {
-		text = "http://" + text
-	}
-	u, err := url.Parse(text)
-	if err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != "" && strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment == "" {
-		if port, err := strconv.ParseUint(u.Port(), 10, 16); u.Port() == "" || err == nil && port > 0 {
-			return u, nil
-		}
-	}
-	return nil, errors.New("must be a URL such as http://user:password@proxy.example:3128, with special characters in the user and password percent-encoded")
 }
 
 // Bypass returns a function that reports whether a host is reached without the proxy: localhost, a
@@ -71,13 +57,13 @@ func init() { current.Store(&routing{proxy: http.ProxyFromEnvironment}) }
 func Use(e Exit) error {
 	r := &routing{Exit: e, proxy: http.ProxyFromEnvironment}
 	if e.Proxy != "" {
-		proxy, err := ParseProxy(e.Proxy)
+		proxy, err := proxywire.ParseProxy(e.Proxy)
 		if err != nil {
 			return err
 		}
 		bypass := e.Bypass()
 		r.proxy = func(request *http.Request) (*url.URL, error) {
-			if host, port, _ := net.SplitHostPort(HostPort(request.URL)); bypass(host, port) {
+			if host, port, _ := net.SplitHostPort(proxywire.HostPort(request.URL)); bypass(host, port) {
 				return nil, nil
 			}
 			return proxy, nil
@@ -93,7 +79,7 @@ func HasProxy() bool { return current.Load().Proxy != "" }
 // ProxyResolvesNames reports whether that proxy alone resolves the names that it serves.
 func ProxyResolvesNames() bool { return HasProxy() && current.Load().ResolvesNames }
 
-// Routed is a transport to services outside the installation. It reports an answer of the proxy itself as a *Refusal.
+// Routed is a transport to services outside the installation. It reports an answer of the proxy itself as a *proxywire.Refusal.
 type Routed struct {
 	*http.Transport
 	resolvesNames bool
@@ -108,7 +94,7 @@ func Route(base *http.Transport) *Routed {
 		if response.StatusCode == http.StatusOK {
 			return nil
 		}
-		return ReadRefusal(response, proxy.User)
+		return proxywire.ReadRefusal(response, proxy.User)
 	}
 	if len(r.CA) > 0 {
 		config := base.TLSClientConfig.Clone()
@@ -130,7 +116,7 @@ func Route(base *http.Transport) *Routed {
 // RoundTrip implements http.RoundTripper.
 func (t *Routed) RoundTrip(r *http.Request) (*http.Response, error) {
 	response, err := t.Transport.RoundTrip(r)
-	if err != nil || t.Proxy == nil || !FromProxy(response.StatusCode, response.Header) {
+	if err != nil || t.Proxy == nil || !proxywire.FromProxy(response.StatusCode, response.Header) {
 		return response, err
 	}
 	proxy, _ := t.Proxy(r) // an error would have failed the request
@@ -138,7 +124,7 @@ func (t *Routed) RoundTrip(r *http.Request) (*http.Response, error) {
 		return response, nil
 	}
 	defer response.Body.Close()
-	return nil, ReadRefusal(response, proxy.User)
+	return nil, proxywire.ReadRefusal(response, proxy.User)
 }
 
 // Client is http.DefaultClient with the process's proxy and the company's CA.

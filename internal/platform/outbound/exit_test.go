@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 )
 
 func use(t *testing.T, e Exit) {
@@ -42,7 +44,7 @@ func TestParseProxy(t *testing.T) {
 		"": false, "socks5://proxy": false, "http://u:hunter2/x@proxy": false, "http://u:123#hunter2@proxy": false, "http://u:hunter2%@proxy": false,
 		"http://proxy:99999": false, "http://proxy/proxy.pac": false,
 	} {
-		if _, err := ParseProxy(text); (err == nil) != valid || err != nil && strings.Contains(err.Error(), "hunter2") {
+		if _, err := proxywire.ParseProxy(text); (err == nil) != valid || err != nil && strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
@@ -67,7 +69,7 @@ func TestRouteUsesTheProxyAndTheCA(t *testing.T) {
 	user := url.UserPassword("paddock", "hunter2")
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case r.Header.Get("Proxy-Authorization") != Authorization(user):
+		case r.Header.Get("Proxy-Authorization") != proxywire.Authorization(user):
 			w.WriteHeader(http.StatusProxyAuthRequired)
 		case r.Host == "example.com:443":
 			far, err := net.Dial("tcp", site.Listener.Addr().String())

@@ -7,9 +7,10 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"strings"
 	"syscall"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 )
 
 // Guard decides which private addresses a client may reach. An address is a URL's host, usually with
@@ -45,7 +46,7 @@ func (g Guard) CheckLiteral(address string) error {
 }
 
 func (g Guard) checkProxied(ctx context.Context, u *url.URL) error {
-	address := HostPort(u)
+	address := proxywire.HostPort(u)
 	if !g.ResolveProxied || g.Allows(address, netip.Addr{}) {
 		return g.CheckLiteral(address)
 	}
@@ -54,11 +55,6 @@ func (g Guard) checkProxied(ctx context.Context, u *url.URL) error {
 		err = cmp.Or(err, g.Check(address, ip))
 	}
 	return err
-}
-
-// HostPort returns the lowercase host of an HTTP or HTTPS URL with its port, or its scheme's.
-func HostPort(u *url.URL) string {
-	return net.JoinHostPort(strings.ToLower(u.Hostname()), cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme]))
 }
 
 // Transport is an http.RoundTripper for URLs from untrusted input. It checks each address just before

@@ -14,6 +14,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
@@ -86,7 +87,7 @@ func (t policyTransport) allows(ctx context.Context, u *url.URL) bool {
 		if p.DeniesAll() || !ok && p.HasNames() || !p.Resolves(name) {
 			return false
 		}
-		if p.ListsEndpoint(outbound.HostPort(u)) {
+		if p.ListsEndpoint(proxywire.HostPort(u)) {
 			return true
 		}
 		if p.Denies(name) { // it resolves for another port

@@ -7,7 +7,7 @@ import (
 	"net/url"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/workspaces/nodelink"
 	"github.com/paddock-dev/paddock/internal/workspaces/supportpb"
@@ -50,5 +50,5 @@ func allowsURL(policy *client.NetworkConfig, u *url.URL) bool {
 		return p.Reaches(address)
 	}
 	domain, ok := netpolicy.ParseDomain(u.Hostname())
-	return ok && (p.ListsEndpoint(outbound.HostPort(u)) || p.AllowsByDefault() && !p.Denies(domain))
+	return ok && (p.ListsEndpoint(proxywire.HostPort(u)) || p.AllowsByDefault() && !p.Denies(domain))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 )
 
 // sandboxProxy returns the checks of the proxy through which sandboxes connect, if there is one. site is a public name.
@@ -25,7 +26,7 @@ func sandboxProxy(c config.Config, site string) []Check {
 		return nil
 	}
 	list := []Check{{Name: "sandboxes' proxy", Direct: true, Optional: !c.Outbound.ProxyResolvesNames, Try: func(ctx context.Context) (string, error) {
-		proxy, err := outbound.ParseProxy(address)
+		proxy, err := proxywire.ParseProxy(address)
 		if err != nil {
 			return "", inSetting(setting, err)
 		}
@@ -39,7 +40,7 @@ func sandboxProxy(c config.Config, site string) []Check {
 	}
 	// The check above is optional, because sandboxes may need no public site. A wrong address or password is never harmless.
 	return append(list, Check{Name: "proxy's login", Direct: true, Try: func(ctx context.Context) (string, error) {
-		proxy, err := outbound.ParseProxy(address)
+		proxy, err := proxywire.ParseProxy(address)
 		if err != nil {
 			return "", inSetting(setting, err)
 		}
@@ -75,7 +76,7 @@ func acceptsAddresses(ctx context.Context, proxy *url.URL, setting, site string)
 }
 
 // ask sends a HEAD through the proxy, and returns its refusal of the destination, if any.
-func ask(ctx context.Context, proxy *url.URL, setting, target string) (*outbound.Refusal, error) {
+func ask(ctx context.Context, proxy *url.URL, setting, target string) (*proxywire.Refusal, error) {
 	transport := outbound.Route(&http.Transport{DisableKeepAlives: true})
 	transport.Proxy = http.ProxyURL(proxy)
 	request, err := http.NewRequestWithContext(ctx, http.MethodHead, target, nil)
@@ -83,12 +84,12 @@ func ask(ctx context.Context, proxy *url.URL, setting, target string) (*outbound
 		return nil, err
 	}
 	response, err := transport.RoundTrip(request)
-	refusal, refused := errors.AsType[*outbound.Refusal](err)
+	refusal, refused := errors.AsType[*proxywire.Refusal](err)
 	dial, noConnection := errors.AsType[*net.OpError](err)
 	_, wrongName := errors.AsType[*tls.CertificateVerificationError](err) // few certificates name an address
 	switch {
 	case err == nil && response.StatusCode == http.StatusForbidden: // not every proxy marks its own answers
-		return &outbound.Refusal{Status: response.StatusCode}, response.Body.Close()
+		return &proxywire.Refusal{Status: response.StatusCode}, response.Body.Close()
 	case err == nil:
 		return nil, response.Body.Close()
 	case refused && refusal.Status == http.StatusProxyAuthRequired:

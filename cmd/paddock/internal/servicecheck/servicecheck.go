@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 )
 
 const (
@@ -64,7 +64,7 @@ func Run(ctx context.Context, checks []Check) []Result {
 
 // remedy prefers an obstacle on the way to the service, which the service's own error may only call an outage.
 func (c Check) remedy(err error) string {
-	refusal, refused := errors.AsType[*outbound.Refusal](err)
+	refusal, refused := errors.AsType[*proxywire.Refusal](err)
 	dial, noConnection := errors.AsType[*net.OpError](err)
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, unresolved := errors.AsType[*net.DNSError](err)

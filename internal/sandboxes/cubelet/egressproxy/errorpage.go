@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 )
 
 const maxErrorPage = 256 << 10
@@ -24,9 +24,9 @@ func (c *serverConn) screenError(r *response, body *bufio.Reader, size int64) (*
 	}
 	refusal := func() error {
 		// Without the status text, with which a sandbox's own server could test guesses of the password.
-		return outbound.ReadRefusal(&http.Response{StatusCode: r.status, Header: header}, c.via.User)
+		return proxywire.ReadRefusal(&http.Response{StatusCode: r.status, Header: header}, c.via.User)
 	}
-	if outbound.FromProxy(r.status, header) {
+	if proxywire.FromProxy(r.status, header) {
 		return nil, 0, refusal()
 	}
 	if c.origin == "" || c.via.User == nil { // the request had no password
@@ -35,7 +35,7 @@ func (c *serverConn) screenError(r *response, body *bufio.Reader, size int64) (*
 	// Not every proxy marks its pages.
 	page, whole := readPage(body, size)
 	text, readable := decodePage(page, header.Get("Content-Encoding"))
-	if outbound.QuotesAuthorization(r.line+strings.Join(r.header, "\n")+string(text), c.via.User) {
+	if proxywire.QuotesAuthorization(r.line+strings.Join(r.header, "\n")+string(text), c.via.User) {
 		return nil, 0, refusal()
 	}
 	if size == 0 {

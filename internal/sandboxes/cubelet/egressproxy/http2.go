@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 )
 
 // http2Stream is one HTTP/2 request and its response.
@@ -64,8 +64,8 @@ func (x *http2Stream) forward(w http.ResponseWriter, r *http.Request) {
 			if response.StatusCode == http.StatusSwitchingProtocols {
 				return errResponse
 			}
-			if proxy := c.sandbox.server.proxy; proxy.serves(x.to) && outbound.FromProxy(response.StatusCode, response.Header) {
-				return outbound.ReadRefusal(response, proxy.url.User) // its page may quote the request
+			if proxy := c.sandbox.server.proxy; proxy.serves(x.to) && proxywire.FromProxy(response.StatusCode, response.Header) {
+				return proxywire.ReadRefusal(response, proxy.url.User) // its page may quote the request
 			}
 			for _, name := range []string{"Content-Type", "Content-Length", "Date"} {
 				w.Header()[name] = nil // so that net/http does not add it

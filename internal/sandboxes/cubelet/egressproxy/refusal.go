@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"os"
 
-	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 )
 
 // ReasonPolicy is the Reason of an Entry whose destination the sandbox's policy does not allow.
@@ -17,7 +17,7 @@ const ReasonPolicy = "not allowed by the network policy"
 const trustRemedy = "restart it with the variables in /.paddock/trust/env, or make it trust the CA in $NODE_EXTRA_CA_CERTS"
 
 // refusal is why traffic did not reach its server. Sandboxes and logs get only these fixed texts and an
-// outbound.Refusal, because other errors can quote a request or a response.
+// proxywire.Refusal, because other errors can quote a request or a response.
 type refusal struct {
 	verdict Verdict
 	status  int
@@ -53,7 +53,7 @@ func refusalOf(err error) *refusal {
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return r
 	}
-	if r, ok := errors.AsType[*outbound.Refusal](err); ok {
+	if r, ok := errors.AsType[*proxywire.Refusal](err); ok {
 		if r.Status == http.StatusForbidden {
 			return &refusal{Failed, r.Status, r.Error()}
 		}

@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
@@ -32,7 +32,7 @@ func (o Options) upstream() (upstream, error) {
 	}
 	proxy, err := url.Parse(text)
 	if o.Upstream == "" {
-		proxy, err = outbound.ParseProxy(text)
+		proxy, err = proxywire.ParseProxy(text)
 	}
 	if err != nil || proxy.Scheme != "http" && proxy.Scheme != "https" || proxy.Hostname() == "" {
 		// The setting may hold a password, so neither it nor err is quoted.
@@ -57,7 +57,7 @@ func (u upstream) connect(ctx context.Context, roots *x509.CertPool, to target, 
 	// With an address, only a tunnel is sure to keep the Host header. Most proxies refuse one to port 80.
 	if !plain || !u.ResolvesNames {
 		c, err := u.tunnel(ctx, roots, net.JoinHostPort(host, strconv.Itoa(int(to.port))))
-		refused, ok := errors.AsType[*outbound.Refusal](err)
+		refused, ok := errors.AsType[*proxywire.Refusal](err)
 		if !plain || !ok || refused.Status == http.StatusProxyAuthRequired || refused.Status > http.StatusNotImplemented {
 			return c, err
 		}
@@ -70,7 +70,7 @@ func (u upstream) connect(ctx context.Context, roots *x509.CertPool, to target, 
 }
 
 func (u upstream) open(ctx context.Context, roots *x509.CertPool) (*serverConn, error) {
-	c, err := dialTCP(ctx, outbound.HostPort(u.url))
+	c, err := dialTCP(ctx, proxywire.HostPort(u.url))
 	if err != nil {
 		return nil, errUpstream
 	}
@@ -101,7 +101,7 @@ func (u upstream) tunnel(ctx context.Context, roots *x509.CertPool, address stri
 func requestTunnel(c io.ReadWriter, user *url.Userinfo, address string) error {
 	request := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: address}, Host: address, Header: http.Header{}}
 	if user != nil {
-		request.Header.Set("Proxy-Authorization", outbound.Authorization(user))
+		request.Header.Set("Proxy-Authorization", proxywire.Authorization(user))
 	}
 	if request.Write(c) != nil {
 		return errUpstream
@@ -111,7 +111,7 @@ func requestTunnel(c io.ReadWriter, user *url.Userinfo, address string) error {
 	case err != nil:
 		return errUpstream
 	case response.StatusCode/100 != 2:
-		return outbound.ReadRefusal(response, user)
+		return proxywire.ReadRefusal(response, user)
 	}
 	return nil
 }
@@ -132,6 +132,6 @@ func (r *request) addressTo(c *serverConn) error {
 	if strings.EqualFold(r.method, http.MethodTrace) || strings.EqualFold(r.method, "TRACK") {
 		return errEcho
 	}
-	r.header.set("Proxy-Authorization", outbound.Authorization(c.via.User))
+	r.header.set("Proxy-Authorization", proxywire.Authorization(c.via.User))
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 )
 
@@ -22,7 +23,7 @@ func strictProxy(t *testing.T, exit outbound.Exit) (func(*Options), chan string)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		login := r.Header.Values("Proxy-Authorization")
 		switch {
-		case len(login) != 1 || login[0] != outbound.Authorization(user):
+		case len(login) != 1 || login[0] != proxywire.Authorization(user):
 			w.WriteHeader(http.StatusProxyAuthRequired)
 		case r.URL.Path == "/quote":
 			http.Error(w, "<html>Denied: "+url.QueryEscape(login[0]), http.StatusForbidden)

@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 )
 
@@ -121,7 +122,7 @@ func (o *origin) follow(ctx context.Context, to *url.URL, span string) (*http.Re
 
 // clientFor returns the client that may follow a redirect to this URL.
 func (o *origin) clientFor(to *url.URL) *http.Client {
-	if from, err := url.Parse(o.url); err == nil && outbound.HostPort(from) == outbound.HostPort(to) {
+	if from, err := url.Parse(o.url); err == nil && proxywire.HostPort(from) == proxywire.HostPort(to) {
 		return o.clients.cluster
 	}
 	return o.clients.stores
