@@ -38,9 +38,9 @@ asyncio.run(hold(AsyncClient()))
 """
 
 
-def test_a_thousand_commands_in_300_mb(client: Client) -> None:
+def test_a_thousand_commands_in_100_mb(client: Client) -> None:
     with client.create(image=IMAGE, wait=600, cpu=2, memory="3Gi") as box:
-        assert peak_memory(THOUSAND, box.id) < 300e6
+        assert peak_memory(THOUSAND, box.id) < 100e6
 
 
 COPY = """

@@ -137,7 +137,7 @@ class Transport:
                 proxy=self.target.proxy or None,
                 timeout=httpx.Timeout(_SILENCE, connect=15),
                 limits=httpx.Limits(max_connections=None, max_keepalive_connections=20),
-                headers={"X-Paddock-Keepalive": "true", "Accept-Encoding": "identity"},
+                headers={"X-Paddock-Keepalive": "true", "Accept-Encoding": "identity", "Cache-Control": "no-cache, no-store"},
             )
         return self._pools[loop]
 
