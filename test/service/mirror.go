@@ -39,21 +39,26 @@ func DebianMirror(tb testing.TB, args ...string) (url string) {
 // OutsideAddress is in a second network namespace, because sandboxes cannot reach their host.
 const OutsideAddress = "203.0.113.2"
 
+// OutsideSecondPort is another port of the server at [OutsideAddress], besides 80.
+const OutsideSecondPort = "8443"
+
 // ServeOutside serves HTTP at [OutsideAddress]. The process needs a network namespace of its own,
 // and can have one such server.
 func ServeOutside(tb testing.TB, handler http.Handler) {
 	tb.Helper()
-	server, listener := &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}, listenOutside(tb)
-	go func() { _ = server.Serve(listener) }() // until Close
+	server := &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}
+	for _, listener := range listenOutside(tb) {
+		go func() { _ = server.Serve(listener) }() // until Close
+	}
 	cleanUp(tb, server.Close)
 }
 
-// listenOutside listens on port 80 of OutsideAddress, behind a veth pair.
-func listenOutside(tb testing.TB) net.Listener {
+// listenOutside listens on both ports of OutsideAddress, behind a veth pair.
+func listenOutside(tb testing.TB) []net.Listener {
 	tb.Helper()
 	var (
-		there    netns.NsHandle
-		listener net.Listener
+		there     netns.NsHandle
+		listeners []net.Listener
 	)
 	done := make(chan error)
 	go func() {
@@ -66,7 +71,10 @@ func listenOutside(tb testing.TB) net.Listener {
 		}
 		defer here.Close()
 		if there, err = netns.New(); err == nil {
-			listener, err = net.Listen("tcp4", ":80") // the namespace has one link
+			for _, port := range []string{"80", OutsideSecondPort} {
+				listener, failure := net.Listen("tcp4", ":"+port) // the namespace has one link
+				listeners, err = append(listeners, listener), errors.Join(err, failure)
+			}
 			err = errors.Join(err, netns.Set(here))
 		}
 		done <- err
@@ -85,5 +93,5 @@ func listenOutside(tb testing.TB) net.Listener {
 		must(tb, h.AddrAdd(link, parsed))
 		must(tb, h.LinkSetUp(link))
 	}
-	return listener
+	return listeners
 }

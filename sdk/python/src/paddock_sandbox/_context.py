@@ -29,7 +29,7 @@ def _is_unreadable(path: Path) -> bool:
     return not stat.S_ISLNK(mode) and not os.access(path, needed, effective_ids=os.access in os.supports_effective_ids)
 
 
-def _write(root: Path, dockerfile: Path | None, text: str, archive: IO[bytes]) -> tuple[str, bool]:
+def _write(root: Path, dockerfile: Path | None, text: str, archive: IO[bytes], times: bool) -> tuple[str, bool]:
     """Returns the archive's digest, and whether it has the whole context. Equal files give an equal archive, which is uploaded once."""
     digest, is_whole = hashlib.sha256(), True
 
@@ -41,7 +41,7 @@ def _write(root: Path, dockerfile: Path | None, text: str, archive: IO[bytes]) -
         is_whole = False
         return True
 
-    for data in pack(root, select(root, read_rules(root, dockerfile), omits), times=False):
+    for data in pack(root, select(root, read_rules(root, dockerfile), omits), times=times):
         digest.update(data)
         archive.write(data)
     return f"sha256:{digest.hexdigest()}", is_whole
@@ -56,7 +56,7 @@ def _find_dockerfile(root: Path | None, name: str | os.PathLike[str] | None) -> 
     raise invalid(f"{root} has no Dockerfile" if root else "there is nothing to build", "pass a context with a Dockerfile, dockerfile, text or image")
 
 
-async def prepare(http: Transport, root: Path | None, dockerfile: str | os.PathLike[str] | None, text: str | None) -> Json:
+async def prepare(http: Transport, root: Path | None, dockerfile: str | os.PathLike[str] | None, text: str | None, times: bool = False) -> Json:
     """Uploads a context unless the server has it, and returns the fields of a build that describe it."""
     file = None
     if text is None:
@@ -65,7 +65,7 @@ async def prepare(http: Transport, root: Path | None, dockerfile: str | os.PathL
     if root is None:
         return {"dockerfile": text}
     with tempfile.TemporaryFile() as archive:
-        ref, is_whole = await in_thread(_write, root, file, text, archive)
+        ref, is_whole = await in_thread(_write, root, file, text, archive, times)
         try:
             await http.get(f"/cube/uploads/{ref}")
         except NotFoundError:

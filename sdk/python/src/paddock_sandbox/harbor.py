@@ -2,12 +2,15 @@
 
 import asyncio
 import json
-from collections.abc import Iterator
-from contextlib import contextmanager
+import shutil
+import time
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
+from contextvars import ContextVar
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
-from typing import Literal
+from typing import Annotated, Any, Literal
 
 from harbor.constants import MAIN_SERVICE_NAME
 from harbor.environments.base import BaseEnvironment, ExecResult, SandboxBuildFailedError, ServiceOperationsUnsupportedError
@@ -16,45 +19,63 @@ from harbor.environments.definition import COMPOSE_FILE_NAME, require_agent_envi
 from harbor.environments.docker.compose_env import legacy_log_mount_env_vars
 from harbor.environments.options import EnvironmentOptions
 from harbor.models.task.config import NetworkMode, NetworkPolicy
+from pydantic import Field, field_validator
 
 from . import models
 from ._client import AsyncClient
-from ._errors import BuildError, InvalidError, PaddockError, UnavailableError
-from ._evals import compose, single
+from ._errors import BuildError, InvalidError, PaddockError, unavailable
+from ._evals import compose, downloads, ports, single
 from ._evals.container import Container, Exec, NotStartedError
 from ._evals.lease import Lease, Size, connect, policy
+from ._evals.outages import WatchedTransport
+from ._evals.progress import Progress
 from ._evals.project import Project
-from ._evals.service import Service, ServiceStoppedError
+from ._evals.record import Record, blocked_connections, describe
+from ._evals.record import RuntimeRequestError as RuntimeRequestError
+from ._evals.service import DOCKER, Service, ServiceStoppedError
 from ._evals.templates import Dockerfile
 from ._evals.tree import Tree
 from ._login import read_text
-from ._output import Result
+from ._output import Result, printable
+from ._sandbox import AsyncSandbox
 from ._tasks import background
 
 __all__ = ["PaddockEnvironment"]
 
 _IDLE = ["sh", "-c", "sleep infinity"]  # as under Harbor's Docker backend
 _MAX_OUTPUT = 256 << 20
+_PROBE_TIME = 5  # A server that takes more seconds than this for a simple question is not working.
+_HARMLESS_OUTAGE = 5  # An outage of fewer seconds is not blamed for a timeout.
+
+# While Harbor copies a directory through a compressed archive, this is the directory's name in the sandbox.
+_packed_directory: ContextVar[str | None] = ContextVar("packed_directory", default=None)
 
 
-def _network(wanted: NetworkPolicy) -> models.NetworkConfig:
-    allowed = wanted.allowed_hosts if wanted.network_mode == NetworkMode.ALLOWLIST else []
-    return policy(internet=wanted.network_mode == NetworkMode.PUBLIC, allow=allowed)
+class PaddockOptions(EnvironmentOptions):
+    """The backend's options, which `--ek NAME=VALUE` sets."""
+
+    allowed_ports: list[Annotated[int, Field(ge=1, le=65535)]] | None = Field(
+        default=None, description="The TCP ports, besides 80 and 443, that each name of an allow list opens."
+    )
+
+    @field_validator("allowed_ports", mode="before")
+    @classmethod
+    def _split_ports(cls, value: object) -> object:
+        return [port for port in str(value).split(",") if port] if isinstance(value, str | int) else value
 
 
-class RuntimeRequestError(RuntimeError):
-    """The platform has failed a trial. Harbor knows an error by its class's name: it scores after an unknown one, but not after this."""
+class CommandTimedOutError(RuntimeError):
+    """A command has used up its own time."""
 
 
 class PaddockEnvironment(BaseEnvironment):
     """Runs a task in a sandbox. It finds the server as `Client` does."""
 
-    options_model = EnvironmentOptions
+    options_model = PaddockOptions
 
     _client: AsyncClient | None = None
     _lease: Lease | None = None
     _stopped_by = ""
-    _failure: PaddockError | None = None
 
     @staticmethod
     def type() -> str:
@@ -89,6 +110,19 @@ class PaddockEnvironment(BaseEnvironment):
     def _commands(self) -> set[asyncio.Task[Result]]:
         return set()
 
+    @cached_property
+    def _record(self) -> Record:
+        return Record.of(self.trial_paths)
+
+    @cached_property
+    def _allowed_names(self) -> set[str]:
+        """The names that any phase has allowed so far."""
+        return set()
+
+    @property
+    def _allowed_ports(self) -> list[int] | None:
+        return self.options.allowed_ports if isinstance(self.options, PaddockOptions) else None
+
     @property
     def _uses_compose(self) -> bool:
         return bool(self._compose_files)
@@ -99,27 +133,49 @@ class PaddockEnvironment(BaseEnvironment):
         if self._host_mounts:
             raise InvalidError("unsupported", "a sandbox cannot mount this machine's directories", "put the files into the task's environment")
 
+    def _network(self, wanted: NetworkPolicy) -> models.NetworkConfig:
+        allowed = wanted.allowed_hosts if wanted.network_mode == NetworkMode.ALLOWLIST else []
+        names = ports.names_among(allowed)
+        self._allowed_names.update(names)
+        with_ports = [f"{name}:{port}" for name in names for port in self._allowed_ports or () if port not in ports.ALWAYS_OPEN]
+        return policy(internet=wanted.network_mode == NetworkMode.PUBLIC, allow=[*allowed, *with_ports])
+
     async def start(self, force_build: bool) -> None:
+        self._record.check()  # A separate verifier must not judge what an outage has left of the agent's work.
+        progress = Progress(self.logger)
+        try:
+            with progress.as_current():
+                await self._start(force_build)
+        except asyncio.CancelledError as error:  # Harbor's timeout has no cause in its message, but its traceback includes this error.
+            cause = f"the start was stopped while it was waiting for {progress.waits_for}"
+            self._stopped_by = f": {cause}"
+            self._record.fail(RuntimeError(cause))
+            self.logger.warning("%s: %s", self.session_id, cause)
+            error.add_note(f"Paddock: {cause}")
+            raise
+        except (PaddockError, OSError) as error:
+            self._stopped_by = f": {error}"  # Harbor prints the error of its next call last
+            failure = self._record.fail(error)
+            if isinstance(error, BuildError) and error.code == "build_step_failed":
+                raise SandboxBuildFailedError(str(error)) from error
+            raise failure from error
+
+    async def _start(self, force_build: bool) -> None:
         image: str | None = self.task_env_config.docker_image
         if not should_use_prebuilt_docker_image(self.environment_dir, docker_image=image, force_build=force_build):
             image = None
         size = Size(self._effective_cpus, self._effective_memory_mb, self._effective_storage_mb)
-        labels, network = {"harness": "harbor", "trial": self.session_id[-63:]}, _network(self.network_policy)
+        labels, network = {"harness": "harbor", "trial": self.session_id[-63:]}, self._network(self.network_policy)
         self._client = self._client or connect()
-        try:
-            if self._uses_compose:
-                self._lease, project = await compose.start(self._client, self._project(image, size), size, labels, force_build)
-                self._containers.update(await project.up(network))
-            else:
-                source, env = image or Dockerfile(Tree(self.environment_dir)), self._startup_env()
-                self._lease, self._containers[MAIN_SERVICE_NAME] = await single.start(
-                    self._client, source, size, args=_IDLE, env=env, network=network, labels=labels, rebuild=force_build
-                )
-        except PaddockError as error:
-            self._stopped_by = f": {error}"  # Harbor prints the error of its next call last
-            if not isinstance(error, BuildError) or error.code != "build_step_failed":
-                raise
-            raise SandboxBuildFailedError(str(error)) from error  # Harbor does not retry this one
+        self._record.download_limit += max(size.disk, size.defaults.disk) << 20
+        if self._uses_compose:
+            self._lease, project = await compose.start(self._client, self._project(image, size), size, labels, force_build)
+            self._containers.update(await project.up(network))
+        else:
+            source, env = image or Dockerfile(Tree(self.environment_dir)), self._startup_env()
+            self._lease, self._containers[MAIN_SERVICE_NAME] = await single.start(
+                self._client, source, size, args=_IDLE, env=env, network=network, labels=labels, rebuild=force_build
+            )
         await self._upload_environment_dir_after_start()
         await self.ensure_dirs(self._mount_targets(writable_only=True))
 
@@ -140,7 +196,10 @@ class PaddockEnvironment(BaseEnvironment):
         self._containers.clear()
         try:
             if lease:
-                await lease.end(keep=not delete)
+                try:
+                    await self._report(lease.box)
+                finally:
+                    await lease.end(keep=not delete)
                 if not delete:
                     self.logger.warning("The sandbox %s remains until you delete it", lease.box.id)
         finally:
@@ -150,6 +209,23 @@ class PaddockEnvironment(BaseEnvironment):
             self._commands.clear()
             if client:
                 await client.close()
+        if client:
+            self._record.save(self.trial_paths.trial_dir)
+            self._record.check()  # Harbor ignores the errors of collect hooks and of downloads, but records this one.
+
+    async def _report(self, box: AsyncSandbox) -> None:
+        """Adds the sandbox, and the connections that its policy has blocked, to the trial's results."""
+        entry: dict[str, Any] = {"environment": self.session_id, "sandbox_id": box.id, "template_id": box.info.template_id}
+        entry["blocked_connections"] = None
+        self._record.sandboxes.append(entry)
+        try:
+            blocked, dropped = await asyncio.wait_for(blocked_connections(box), _PROBE_TIME if self._record.failure else None)
+        except (PaddockError, TimeoutError) as error:
+            self.logger.warning("Could not list the blocked connections of the sandbox %s: %r", box.id, error)
+            return
+        entry |= {"blocked_connections": blocked, "dropped_events": dropped}
+        if blocked:
+            self.logger.debug("The network policy of the sandbox %s blocked: %s", box.id, printable(", ".join(map(describe, blocked))))
 
     def _container(self, service: str | None = None) -> Container:
         if not self._containers:
@@ -159,11 +235,11 @@ class PaddockEnvironment(BaseEnvironment):
         return self._containers[name]
 
     async def _apply_network_policy(self, network_policy: NetworkPolicy) -> None:
-        network = _network(network_policy)
+        network = self._network(network_policy)
         if self._uses_compose and network.allow_internet_access:
             # Containers keep the name server of their start. A rule with a domain keeps the sandbox's resolver there.
             network = replace(network, deny_out=["resolver.invalid"])
-        with self._never_scored():
+        async with self._never_scored():
             await self._container().box.update(network=network)
 
     async def exec(
@@ -196,15 +272,15 @@ class PaddockEnvironment(BaseEnvironment):
             if attached and callback:
                 await callback(text, stream)
 
-        with self._never_scored():
+        async with self._never_scored():
             task = background(container.run(Exec(argv, cwd, None if user is None else str(user), env or {}), _MAX_OUTPUT, listen))
             self._commands.add(task)
             try:
-                await asyncio.wait([task], timeout=timeout or None)
+                await self._wait(task, timeout or None)
             finally:
                 attached = False
             if not task.done():
-                raise RuntimeError(f"Command timed out after {timeout} seconds")
+                raise CommandTimedOutError(f"Command timed out after {timeout} seconds")
             self._commands.discard(task)
             try:
                 result = task.result()
@@ -212,42 +288,156 @@ class PaddockEnvironment(BaseEnvironment):
                 return ExecResult(stderr=str(error), return_code=error.status)
             except ServiceStoppedError as error:
                 return ExecResult(stderr=str(error), return_code=1)
+            if self._allowed_names and self._allowed_ports is None:
+                ports.check((await blocked_connections(container.box))[0], self._allowed_names)
         return ExecResult(stdout=result.stdout or None, stderr=result.stderr or None, return_code=result.exit_code)
 
-    @contextmanager
-    def _never_scored(self) -> Iterator[None]:
+    @property
+    def _transport(self) -> WatchedTransport | None:
+        return self._client._http if self._client and isinstance(self._client._http, WatchedTransport) else None
+
+    async def _wait(self, task: asyncio.Task[Result], timeout: float | None) -> None:
+        """Waits for a command until its timeout. The time in which Paddock does not answer is not counted."""
+        while transport := self._transport:
+            lost_before = transport.lost
+            if (await asyncio.wait([task], timeout=timeout))[0]:
+                return
+            asked_at = time.monotonic()
+            await self._container().usage()  # This lasts until an outage is over.
+            timeout = max(transport.lost - lost_before, time.monotonic() - asked_at)
+            if timeout < 1 or task.done():
+                return
+            timeout += 2  # The command needs a moment to connect again.
+
+    @asynccontextmanager
+    async def _never_scored(self) -> AsyncIterator[None]:
         """After a failure of the platform, no further command runs, because an agent may catch the error."""
+        self._record.check()
         try:
-            if self._failure:
-                raise self._failure
-            yield
+            async with self._blaming_outages():
+                yield
         except PaddockError as error:
-            self._failure = error
-            raise RuntimeRequestError(str(error)) from error
+            raise self._record.fail(error) from error
+
+    @asynccontextmanager
+    async def _blaming_outages(self) -> AsyncIterator[None]:
+        """Harbor cancels a call when the agent's time is up, and then scores the trial. That is wrong if an outage has taken that time."""
+        try:
+            yield
+        except asyncio.CancelledError:
+            if (transport := self._transport) and self._containers:
+                try:
+                    if transport.lost > _HARMLESS_OUTAGE:
+                        raise unavailable(f"the trial ran out of time after Paddock had not answered for {transport.lost:.0f} seconds")
+                    await asyncio.wait_for(self._container().usage(), _PROBE_TIME)
+                except TimeoutError:
+                    raise self._record.fail(unavailable("the trial ran out of time while Paddock did not answer")) from None
+                except PaddockError as error:
+                    raise self._record.fail(error) from error
+            raise
+
+    @contextmanager
+    def _must_answer(self) -> Iterator[None]:
+        """Harbor guesses an artifact's kind, or leaves the artifact out, if one of its own commands times out."""
+        try:
+            yield
+        except CommandTimedOutError as error:
+            raise self._record.fail(
+                unavailable("the sandbox was too slow for one of Harbor's own commands", error, "run fewer trials at once")
+            ) from error
+
+    async def is_dir(self, path: str, user: str | int | None = None) -> bool:
+        with self._must_answer():
+            return await super().is_dir(path, user)
+
+    async def is_file(self, path: str, user: str | int | None = None) -> bool:
+        with self._must_answer():
+            return await super().is_file(path, user)
+
+    async def service_is_dir(self, path: str, *, service: str | None = None, user: str | int | None = None) -> bool:
+        with self._must_answer():
+            return await super().service_is_dir(path, service=service, user=user)
 
     async def upload_file(self, source_path: Path | str, target_path: str) -> None:
-        try:
-            await self._container().upload(Path(source_path), target_path)
-        except UnavailableError as error:
-            self._failure = error
-            raise RuntimeRequestError(str(error)) from error
+        self._record.check()
+        async with self._blaming_outages():
+            with self._record.copying():
+                await self._container().upload(Path(source_path), target_path)
 
     async def upload_dir(self, source_dir: Path | str, target_dir: str) -> None:
         await self.upload_file(source_dir, target_dir)
 
     async def download_file(self, source_path: str, target_path: Path | str) -> None:
-        await self._container().download(source_path, Path(target_path))
+        await self._download(None, source_path, Path(target_path))
 
     async def download_dir(self, source_dir: str, target_dir: Path | str) -> None:
-        await self._container().download(source_dir, Path(target_dir))
+        await self._download(None, source_dir, Path(target_dir))
 
     async def service_download_file(self, source_path: str, target_path: Path | str, *, service: str | None = None) -> None:
-        await self._container(service).download(source_path, Path(target_path))
+        await self._download(service, source_path, Path(target_path))
 
     async def service_download_dir(self, source_dir: str, target_dir: Path | str, *, service: str | None = None) -> None:
-        await self._container(service).download(source_dir, Path(target_dir))
+        await self._download(service, source_dir, Path(target_dir))
+
+    async def _download(self, service: str | None, source: str, target: Path) -> None:
+        """This also works after a failure, because the agent's logs help to explain it. It then does not wait for another outage."""
+        container, transport = self._container(service), self._transport
+        if self._record.failure and transport and transport.in_outage:
+            self._record.check()
+        async with self._blaming_outages():
+            with self._record.copying():
+                room = await asyncio.to_thread(downloads.Room(self._record.download_limit).left_in, self.trial_paths.trial_dir)
+                try:
+                    await container.download(source, target, room)
+                    if directory := _packed_directory.get():
+                        await asyncio.to_thread(room.check_archive, target, directory)
+                except InvalidError as error:
+                    if error.code == "object_too_large":
+                        error.remedy = f"a trial may download {self._record.download_limit >> 20} MiB in all; give the task more storage_mb"
+                    raise
+
+    @asynccontextmanager
+    async def _unpacking(self, source: str, target: Path | str) -> AsyncIterator[None]:
+        """Applies the limits of a download to a directory that Harbor packs in the sandbox and unpacks here."""
+        token = _packed_directory.set(source)
+        try:
+            with self._must_answer(), self._record.copying():
+                yield
+        finally:
+            _packed_directory.reset(token)
+            await asyncio.to_thread(downloads.remove_outside_links, Path(target))
+
+    async def _download_dir_with_exclusions_impl(self, *, source_dir: str, target_dir: Path | str, exclude: list[str], service: str | None) -> None:
+        async with self._unpacking(source_dir, target_dir):
+            await super()._download_dir_with_exclusions_impl(source_dir=source_dir, target_dir=target_dir, exclude=exclude, service=service)
+
+    async def download_dir_filtered(
+        self,
+        *,
+        source_dir: str,
+        target_dir: Path | str,
+        include: Sequence[str] | None = None,
+        exclude: Sequence[str] | None = None,
+        protect: Sequence[str] | None = None,
+    ) -> None:
+        async with self._unpacking(source_dir, target_dir):
+            await super().download_dir_filtered(source_dir=source_dir, target_dir=target_dir, include=include, exclude=exclude, protect=protect)
+
+    async def attach(self) -> None:
+        """Opens a shell for `harbor task start-env --interactive`. The CLI handles the terminal, and finds the same server."""
+        container, cli = self._container(), shutil.which("paddock")
+        if not cli:
+            raise NotImplementedError("an interactive start needs the command paddock on your PATH")
+        options = [f"--workdir={self.task_env_config.workdir}"] if self.task_env_config.workdir else []
+        if isinstance(container, Service):
+            shell = ["--user=root", "--", DOCKER, "exec", "-it", *options, container.container, "bash"]
+        else:
+            shell = [*options, "--", "bash"]
+        process = await asyncio.create_subprocess_exec(cli, "sandbox", "exec", "-it", container.box.id, *shell)
+        await process.wait()
 
     async def stop_service(self, service: str) -> None:
         if not isinstance(container := self._container(service), Service):
             raise ServiceOperationsUnsupportedError("the task has no Compose file")
-        await container.stop()
+        async with self._never_scored():
+            await container.stop()

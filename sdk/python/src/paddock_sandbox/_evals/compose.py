@@ -107,7 +107,8 @@ async def start(client: AsyncClient, project: Project, size: Size, labels: Mappi
     """Returns a sandbox that is ready for `Compose.up`. It has room for Docker and for services without a size, beyond `size`."""
     try:
         template = await _provide(client, project, size, labels, rebuild)
-        lease = await Lease.create(client, template, cpu=size.cpu + 1, memory=size.memory + 2 * GIB, disk=size.disk, network=policy(), labels=labels)
+        cpu, memory, driver = size.cpu + 1, size.memory + 2 * GIB, size.defaults.driver
+        lease = await Lease.create(client, template, cpu=cpu, memory=memory, disk=size.disk, network=policy(), labels=labels, driver=driver)
     except AuthError as error:
         error.message = f"a task with services needs Docker in its sandbox: {error.message}"
         raise

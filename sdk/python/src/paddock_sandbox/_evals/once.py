@@ -10,7 +10,8 @@ from weakref import WeakKeyDictionary
 
 from .._client import AsyncClient
 from .._errors import NotFoundError, PaddockError
-from .._tasks import background, finish, log
+from .._tasks import background, finish
+from . import progress
 from .lease import Lease, connect
 
 Make = Callable[[AsyncClient], Awaitable[str]]
@@ -20,6 +21,7 @@ Make = Callable[[AsyncClient], Awaitable[str]]
 class _Work:
     task: asyncio.Task[str]
     source: object
+    progress: progress.Progress
     waiters: int = 0
 
 
@@ -48,10 +50,13 @@ async def once(alias: str, make: Make, rebuild: bool = False, source: object = N
     """
     current = _work.setdefault(asyncio.get_running_loop(), {})
     if not (work := current.get(alias)):
-        work = current[alias] = _Work(background(_provide(alias, make, rebuild)), source)
+        shared = progress.Progress()
+        with shared.as_current():
+            work = current[alias] = _Work(background(_provide(alias, make, rebuild)), source, shared)
     work.waiters += 1
     try:
-        return await asyncio.shield(work.task)
+        with work.progress.followed_by(progress.current()):
+            return await asyncio.shield(work.task)
     except PaddockError:
         if work.source == source:
             raise
@@ -83,7 +88,7 @@ async def _provide(alias: str, make: Make, rebuild: bool) -> str:
                 _building.discard(alias)
             restarts += failure.code == "credentials_needed"  # a restart of the server has lost them
             if failure.code in _NO_ROOM and (not alone or _busy() or _finished() != before):
-                log.info("will build %s again: %s", alias, failure)
+                progress.current().wait_for(f"other trials or builds to end, because the build of {alias} lacked room: {failure}")
                 while _busy() and _finished() == before:  # noqa: ASYNC110
                     await asyncio.sleep(random.uniform(0.5, 2))
             elif failure.code != "credentials_needed" or restarts > 3:

@@ -1,17 +1,19 @@
 """A container of Docker in a sandbox."""
 
 import posixpath
+import re
 import uuid
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
-from .._errors import NotFoundError, PaddockError
+from .._errors import NotFoundError, PaddockError, UnavailableError
 from .._output import Result
 from .._process import AsyncProcess
 from .._sandbox import AsyncSandbox
 from .._tasks import finish
 from .container import Container, Exec, NotStartedError, absolute
+from .downloads import Room
 
 DOCKER = "/usr/bin/docker"
 
@@ -19,6 +21,9 @@ DOCKER = "/usr/bin/docker"
 _MARK = "PADDOCK_EXEC"
 _KILL = r"""first=$(grep -lszxF "$1" /proc/[0-9]*/environ | cut -d/ -f3 | sort -n | head -n 1)
 session=$(ps -o sid= -p "$first") && [ $session -gt 1 ] && pkill -KILL -s $session"""
+
+# Docker's client prints one of these words when it loses its daemon. A task's command may print them too.
+_DAEMON_TROUBLE = re.compile(rb"docker|daemon|containerd|EOF|connection reset", re.IGNORECASE)
 
 
 class ServiceStoppedError(Exception):
@@ -50,6 +55,13 @@ class Service(Container):
             raise NotStartedError(output)
         if result.exit_code == 1 and output.startswith("Error response from daemon: container") and "is not running" in output:
             raise ServiceStoppedError(output)
+        if result.signal:  # The client reports the signal of the task's command as a plain status, so this one hit the client itself.
+            raise UnavailableError("command_lost", f"Docker's client in sandbox {self.box.id} was killed by {result.signal}", "run the trial again")
+        if result.exit_code and _DAEMON_TROUBLE.search(result.stderr_bytes[-1000:]):
+            answer = await self._docker("version", check=False)
+            if answer.exit_code:
+                message = f"Docker has stopped in sandbox {self.box.id}"
+                raise UnavailableError("command_lost", message, "run the trial again", answer.stderr[-1000:].strip())
         return result
 
     async def _docker(self, *arguments: str, check: bool = True) -> Result:
@@ -67,20 +79,20 @@ class Service(Container):
     async def upload(self, source: Path, target: str) -> None:
         target, is_directory = absolute(target), source.is_dir()  # noqa: ASYNC240
         async with self._staged(source.name or "files") as staged:
-            await self.box.upload(source, staged, user="root")
+            await self._put(source, staged)
             copy = "cp", "--quiet", staged + "/." * is_directory, f"{self.container}:{target}"
             if (await self._docker(*copy, check=False)).exit_code:
                 await self._docker("exec", "--user=root", self.container, "mkdir", "-p", target if is_directory else posixpath.dirname(target))
                 await self._docker(*copy)
 
-    async def download(self, source: str, target: Path) -> None:
+    async def download(self, source: str, target: Path, room: Room) -> None:
         async with self._staged(posixpath.basename(posixpath.normpath(source)).strip(".") or "files") as staged:
             script = 'mkdir "${2%/*}" && exec docker cp --quiet --follow-link "$1" "$2"'
             result = await self.box.run(["/bin/sh", "-c", script, "sh", f"{self.container}:{absolute(source)}", staged], user="root")
             if result.exit_code:
                 missing = "Could not find the file" in result.stderr
                 raise NotFoundError("file_not_found", result.stderr.strip()) if missing else PaddockError("command_failed", result.stderr.strip())
-            await self.box.download(staged, target, user="root")
+            await self._get(staged, target, room)
 
     async def stop(self) -> None:
         await self._docker("stop", self.container)

@@ -1,5 +1,7 @@
 """An environment with one container, which is the sandbox itself."""
 
+import asyncio
+import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -7,11 +9,17 @@ from pathlib import Path
 from .. import models
 from .._client import AsyncClient
 from .._errors import PaddockError
-from .._http import Repeat
+from .._http import Json, Repeat
 from .._process import AsyncProcess
-from . import templates
+from . import progress, templates
 from .container import Container, Exec, NotStartedError, absolute
+from .downloads import Room
 from .lease import GIB, Lease, Size
+
+# Docker takes up to 1.5 seconds from a container's start to its first command, and published tasks start their servers in that time.
+_HEAD_START = 1.5
+_LONGEST_HEAD_START = 5  # Programs start more slowly in a sandbox, so one that is still computing gets more time.
+_IDLE_COMMANDS = ("", "sh -c sleep infinity", "sleep infinity", "tail -f /dev/null", "bash", "/bin/bash", "sh", "/bin/sh", "python3")
 
 
 class Single(Container):
@@ -27,10 +35,10 @@ class Single(Container):
             yield process
 
     async def upload(self, source: Path, target: str) -> None:
-        await self.box.upload(source, absolute(target), user="root")
+        await self._put(source, absolute(target))
 
-    async def download(self, source: str, target: Path) -> None:
-        await self.box.download(absolute(source), target, user="root")
+    async def download(self, source: str, target: Path, room: Room) -> None:
+        await self._get(absolute(source), target, room)
 
 
 async def start(
@@ -49,18 +57,49 @@ async def start(
     """`args` replace the image's CMD, and follow its ENTRYPOINT."""
     if isinstance(source, str):
         template = await templates.of_image(source, rebuild)
+        await templates.report_ignored(client, template)
     else:
         template = await templates.of_dockerfile(
             source, memory=f"{max(size.memory, 2 * GIB)}Mi", disk=f"{max(size.disk, 8 * GIB)}Mi", rebuild=rebuild
         )
-    cwd = cwd or await _working_directory(client, template)
+    planned = await _plan(client, template, args)
     lease = await Lease.create(
-        client, template, cpu=size.cpu, memory=size.memory, disk=size.disk, network=network, labels=labels, env=env, args=args, cwd=cwd, shm=shm
+        client,
+        template,
+        cpu=size.cpu,
+        memory=size.memory,
+        disk=size.disk,
+        network=network,
+        labels=labels,
+        env=env,
+        args=args,
+        cwd=cwd or planned.get("working_dir") or "/",  # Without a WORKDIR, Docker's commands start in /, and Paddock's in the home directory.
+        shm=shm,
+        driver=size.defaults.driver,
     )
-    return lease, Single(lease.box, size.stated_memory is not None)
+    container = Single(lease.box, size.stated_memory is not None, size.stated_disk is not None)
+    try:
+        if " ".join(planned.get("command") or ()) not in _IDLE_COMMANDS:
+            await _give_head_start(container)
+    except BaseException:
+        await lease.end()
+        raise
+    return lease, container
 
 
-async def _working_directory(client: AsyncClient, template: str) -> str:
-    """Without a WORKDIR, Docker's commands start in /, and Paddock's in the home directory."""
-    planned = await client._http.post("/cube/sandbox/preview", {"template_id": template}, Repeat.ALWAYS)
-    return str(planned["cubelet_request"].get("working_dir") or "/")
+async def _plan(client: AsyncClient, template: str, args: Sequence[str] | None) -> Json:
+    """Returns the settings that a sandbox would have, among them its start command and its directory."""
+    body = {"template_id": template, "containers": None if args is None else [{"args": args}]}
+    return dict((await client._http.post("/cube/sandbox/preview", body, Repeat.ALWAYS))["cubelet_request"])
+
+
+async def _give_head_start(container: Single) -> None:
+    progress.current().wait_for(f"the entrypoint of the sandbox {container.box.id} to get its head start")
+    deadline, interval = time.monotonic() + _LONGEST_HEAD_START, 0.3
+    await asyncio.sleep(_HEAD_START - interval)
+    used = (await container.usage()).get("cpu_us", 0)
+    while time.monotonic() < deadline:
+        await asyncio.sleep(interval)
+        before, used = used, (await container.usage()).get("cpu_us", 0)
+        if used - before < 0.05 * interval * 1e6:  # It has used less than a twentieth of a core.
+            return

@@ -1,25 +1,72 @@
 """The templates of Dockerfiles and images."""
 
 import asyncio
+import logging
+import os
 import tempfile
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from .. import _context
+from .. import _context, _wire
 from .._build import AsyncBuild
 from .._client import AsyncClient
+from .._errors import BuildError, NotFoundError
+from .._http import Json, Repeat
 from .._login import read_text
-from .._tasks import log
-from . import logins
-from .once import alias_for, once
+from . import logins, progress
+from .once import alias_for, find, once
 from .tree import Tree
 
 
 async def complete(build: AsyncBuild) -> str:
+    """Waits for a build, and copies its log to the trial's."""
+    report, name = progress.current(), f"the build {build.info.job_id} of the template {build.info.template_id}"
+    report.wait_for(name)
+    step = ""
     async for line in build.logs():
-        log.debug("%s: %s", build.info.job_id, line)
+        report.note(f"{build.info.job_id}: {line}")
+        if line.startswith("STEP "):
+            step = f" at {line[:200]}"
+        if build.info.queue_position:
+            report.wait_for(f"a free builder: {name} is number {build.info.queue_position} in the queue")
+        else:
+            report.wait_for(f"{name}{step}, whose last line was: {line.strip()}", quietly=True)
     return await build.wait()
+
+
+async def _join_running_build(client: AsyncClient, alias: str) -> str | None:
+    """Waits for the tenant's running build of this alias, which an earlier attempt or another process has started.
+
+    The server does not show the alias of an unfinished template, so the ID of the build's request begins with it.
+    """
+    unfinished = await client._http.pages("/cube/template", status="CREATING")
+    tenant = (await client._http.get("/cube/whoami"))["caller"].get("tenant", "") if unfinished else ""
+    for template in unfinished:
+        if template.get("tenant", "") not in ("", tenant) or not template.get("job_id"):  # The operator's tenant has no name here.
+            continue
+        try:
+            build = AsyncBuild(client._http, await client._http.get("/cube/template/from-image", job_id=template["job_id"]))
+            if build.info.request_id.startswith(f"{alias}-"):
+                progress.current().note(f"Joining the build {build.info.job_id}, which is still running")
+                await complete(build)
+                break
+        except NotFoundError:
+            continue  # The template has just been deleted.
+        except BuildError as error:
+            if error.code == "build_step_failed":
+                raise
+    return await find(client, alias)  # The build may also have ended just before the listing.
+
+
+async def report_ignored(client: AsyncClient, template: str) -> None:
+    """Logs the warnings of a template's build, which name the settings of its image that have no effect."""
+    with suppress(NotFoundError):
+        if job_id := (await client.template(template)).job_id:
+            job = (await client._http.get("/cube/template/from-image", job_id=job_id))["job"]
+            if warning := job.get("error_message"):
+                progress.current().note(f"The template {template} has a warning: {warning}", logging.WARNING)
 
 
 @dataclass(frozen=True)
@@ -47,24 +94,28 @@ async def of_dockerfile(source: Dockerfile, *, memory: str, disk: str, rebuild: 
     text = read_text(tree.root / source.file)
 
     async def build(client: AsyncClient) -> str:
+        if not rebuild and (joined := await _join_running_build(client, alias)):
+            return joined
         registry, login = next(iter((await asyncio.to_thread(logins.find, logins.base_images(text))).items()), (None, None))
         with tempfile.TemporaryDirectory() as directory:
             await asyncio.to_thread(tree.copy, names, Path(directory))
+            await asyncio.to_thread(_copy_times, tree.root, names, Path(directory))
             if (tree.root / f"{source.file}.dockerignore").exists():  # it takes precedence, and has been applied
                 await asyncio.to_thread(Path(directory, ".dockerignore").unlink, missing_ok=True)
-            started = await client.build(
-                directory,
-                text=text,
-                alias=alias,
-                target=target,
-                args=args,
-                build_memory=memory,
-                build_disk=disk,
-                registry=registry,
-                registry_auth=login,
-            )
-        return await complete(started)
+            context = await _context.prepare(client._http, Path(directory), None, text, times=True)  # `Client.build` sends no times.
+        spec = _wire.encode({"target": target, "args": args, "memory": memory, "disk": disk, "registry": registry}) | context
+        body: Json = {"requestID": f"{alias}-{_wire.request_id()[-16:]}", "alias": alias, "distribution": "auto", "build": spec}
+        started = await client._http.post("/cube/template/build", body | _wire.registry_login(login), Repeat.ALWAYS)
+        return await complete(AsyncBuild(client._http, started))
 
     names = await asyncio.to_thread(lambda: tree.among(_context.select(tree.root, _context.read_rules(tree.root, tree.root / source.file))))
     alias = alias_for("build", text, await asyncio.to_thread(tree.digest, names, source.file), target, args)
     return await once(alias, build, rebuild)
+
+
+def _copy_times(source: Path, names: list[str], target: Path) -> None:
+    """Gives the copies the modification times of their sources, which Docker's COPY keeps."""
+    for name in names:
+        with suppress(FileNotFoundError, NotImplementedError):  # Sockets and pipes have no copy, and Windows cannot change a link.
+            modified = (source / name).lstat().st_mtime_ns
+            os.utime(target / name, ns=(modified, modified), follow_symlinks=not (target / name).is_symlink())

@@ -1,0 +1,73 @@
+package harnesses_test
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/miekg/dns"
+
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+// startWithoutDocker is a backend for tasks without services. Its sandboxes resolve allowed.test to the outside server.
+func startWithoutDocker(t *testing.T) backend {
+	needHarnesses(t)
+	s := start(t, "PADDOCK_RESOLV_CONF="+serveName(t, "allowed.test."))
+	path := "PATH=" + s.Bin + ":/usr/bin:/bin" // An interactive start uses the CLI.
+	return backend{server: s, env: []string{installSDK(t), path, "PADDOCK_DATA_DIR=" + s.DataDir, "PYTHONDONTWRITEBYTECODE=1"}}
+}
+
+// serveName runs a name server on loopback, and returns the path of a resolv.conf that names it.
+func serveName(t *testing.T, name string) string {
+	conn, err := net.ListenPacket("udp", "127.0.0.1:53")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	answer := dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
+		reply := new(dns.Msg).SetReply(query)
+		reply.RecursionAvailable = true
+		if q := query.Question[0]; q.Name == name && q.Qtype == dns.TypeA {
+			header := dns.RR_Header{Name: name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: 600}
+			reply.Answer = []dns.RR{&dns.A{Hdr: header, A: net.ParseIP(service.OutsideAddress)}}
+		}
+		_ = w.WriteMsg(reply) // The client asks again.
+	})
+	go func() { _ = dns.ActivateAndServe(nil, conn, answer) }() // It ends when conn is closed.
+	path := filepath.Join(t.TempDir(), "resolv.conf")
+	if err := os.WriteFile(path, []byte("nameserver 127.0.0.1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// runWithHarbor runs a script of this directory with the base image as its first argument.
+func (b backend) runWithHarbor(t *testing.T, script string, args ...string) {
+	path, err := filepath.Abs(script)
+	b.For(t).Check(err)
+	check(t, b.onPaddock(t, t.TempDir(), "common", "python", append([]string{path, b.image}, args...)...))
+}
+
+// Whichever of Harbor's calls a fault precedes, the trial gets the right score or an error.
+func TestHarborBackendFaults(t *testing.T) {
+	b := startWithoutDocker(t)
+	b.runWithHarbor(t, "with_harbor_faults.py", "1", "0")
+	b.checkNoSandboxes(t)
+}
+
+func TestHarborBackendTrials(t *testing.T) {
+	b := startWithoutDocker(t)
+	// The checks of a group run at the same time. Those that change variables or hold a builder run alone.
+	for _, group := range []string{
+		"head_start times ignored_settings links large_downloads blocked_connections ports_of_a_name agent_timeouts",
+		"slow_build",
+		"interactive_start",
+		"driver",
+	} {
+		b.runWithHarbor(t, "with_harbor_trials.py", strings.Fields(group)...)
+	}
+	b.checkNoSandboxes(t)
+}
