@@ -23,6 +23,9 @@ with open("results/summary.json", "w") as file:
     json.dump({"rows": len(rows), "means": means}, file)
 """
 
+if len(sys.argv) != 2:
+    sys.exit(__doc__)
+
 with Client().create("base", timeout=300) as box:
     box.upload(sys.argv[1], "/tmp/job/input.csv")
     box.mkdir("/tmp/job/results")

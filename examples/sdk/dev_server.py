@@ -12,6 +12,9 @@ from paddock_sandbox import Client
 
 SERVER = ["python3", "-u", "-m", "http.server", "8000", "--directory", "/tmp/site"]
 
+if len(sys.argv) != 2:
+    sys.exit(__doc__)
+
 with Client().create("base", name="dev", reuse=True, keep=True, timeout=3600) as box:
     box.upload(sys.argv[1], "/tmp/site", exclude=[".git", "**/__pycache__"])
     running = [command.pid for command in box.commands() if command.command == SERVER and not command.exit]

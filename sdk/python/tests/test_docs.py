@@ -45,7 +45,9 @@ def output_of(directory: Path, *parts: str) -> str:
 
 
 def test_the_examples_of_the_guide(project: Path) -> None:
-    assert "sandbox_not_found" in output_of(project, *examples("python"))
+    with_python = f"create(image={os.environ['TEST_PYTHON_IMAGE']!r}, wait=600)"
+    printed = output_of(project, *(example.replace('create("app")', with_python) for example in examples("python")))
+    assert "Serving HTTP" in printed and "sandbox_not_found" in printed
 
 
 @pytest.mark.parametrize(

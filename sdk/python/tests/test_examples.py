@@ -1,5 +1,6 @@
 """Runs the programs of examples/sdk as their README says."""
 
+import itertools
 import os
 import re
 import signal
@@ -23,7 +24,7 @@ def base(client: Client) -> None:
 
 def output_of(client: Client, program: str, *arguments: Path) -> str:
     before = {box.id for box in client.sandboxes()}
-    done = subprocess.run([sys.executable, EXAMPLES / program, *arguments], env=child_environment(), capture_output=True, text=True)
+    done = subprocess.run([sys.executable, "-X", "dev", EXAMPLES / program, *arguments], env=child_environment(), capture_output=True, text=True)
     assert (done.returncode, done.stderr, {box.id for box in client.sandboxes()} - before) == (0, "", set())
     return done.stdout
 
@@ -58,7 +59,8 @@ def test_dev_server(client: Client, tmp_path: Path) -> None:
                 pids.add(pid)
                 assert httpx.get(f"{url}.git/", trust_env=False, timeout=60).status_code == 404
                 assert httpx.get(f"{url}{version}.txt", trust_env=False, timeout=60).text == version
-                assert any(f"GET /{version}.txt" in line for line in program.stdout)
+                before = list(itertools.takewhile(lambda line, version=version: f"GET /{version}.txt" not in line, program.stdout))  # type: ignore[misc]
+                assert program.poll() is None and not [line for line in before if "Traceback" in line]
             finally:
                 program.send_signal(signal.SIGINT)
             assert "keeps running" in program.stdout.read()

@@ -61,6 +61,9 @@ func (s *Server) watchCommand(ctx context.Context, r *hostpb.WatchCommandRequest
 	defer watch.Close()
 	for wasRunning := false; ; {
 		e, err := watch.Receive()
+		if err != nil && stream.Context().Err() != nil {
+			return fault.Wrap(fault.Cancelled, err, "watch") // The watcher has left, which is no fault of the guest's.
+		}
 		if err != nil {
 			return i.Explain(err)
 		}

@@ -296,7 +296,7 @@ class Command:
             raise
         except PaddockError as error:
             if error.code == "deadline_exceeded" and self.pid and not self._patience(error):
-                self._fail(CommandTimeoutError(error.code, error.message))
+                self._fail(CommandTimeoutError(error.code, error.message.partition(f": {error.code}")[0]))
             elif not self._patience(error):
                 self._fail(error)
             raise

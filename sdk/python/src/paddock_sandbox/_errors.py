@@ -29,7 +29,7 @@ class InvalidError(PaddockError):
     """The request is malformed, or asks for something that is not supported."""
 
 
-class _ArgumentError(InvalidError, TypeError):
+class InvalidTypeError(InvalidError, TypeError):
     """An argument has a type that the call does not accept."""
 
 
@@ -104,7 +104,7 @@ def invalid(message: str, remedy: str) -> InvalidError:
 
 def wrong_type(subject: str, accepted: str, found: str) -> InvalidError:
     """Returns an error that is also a `TypeError`."""
-    return _ArgumentError("invalid_input", f"{subject} must be {accepted}, not {found}")
+    return InvalidTypeError("invalid_input", f"{subject} must be {accepted}, not {found}")
 
 
 def unavailable(message: str, cause: object = "", remedy: str = "check the address, and that the master is running") -> UnavailableError:

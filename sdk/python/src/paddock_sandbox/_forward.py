@@ -94,21 +94,25 @@ class AsyncForward:
 async def wait_for_port(http: Transport, sandbox_id: str, port: int, timeout: float, check: Callable[[], Awaitable[None]]) -> None:
     """Tries to open a tunnel until that works. `check` first refuses a port that can never open."""
 
-    async def poll() -> None:
+    async def poll() -> Socket | None:
         await check()
         backoff = Backoff(longest=0.25)
         while True:
             try:
-                return (await Socket.open(http, "/cube/sandbox/forward", {"sandbox_id": sandbox_id, "port": port})).abort()
+                return await Socket.open(http, "/cube/sandbox/forward", {"sandbox_id": sandbox_id, "port": port})
             except PaddockError as error:
                 if error.code == "port_loopback_only":
-                    return
+                    return None
                 if error.code != "port_not_open":
                     raise
             await backoff.wait(math.inf)
 
     try:
-        await asyncio.wait_for(poll(), timeout)
+        tunnel = await asyncio.wait_for(poll(), timeout)
     except asyncio.TimeoutError:
         message = f"port {port} of sandbox {sandbox_id} accepted no connection within {timeout:g} seconds"
-        raise WaitTimeoutError("deadline_exceeded", message, "read the server's output with `logs()` or `attach()`, or raise `timeout=`") from None
+        raise WaitTimeoutError(
+            "deadline_exceeded", message, "read the server's output with `attach(pid)`, or with `logs()` for the start command, or raise `timeout=`"
+        ) from None
+    if tunnel:
+        await tunnel.close({"eof": True})  # An abort would reset the connection, which many servers log as an error.

@@ -16,11 +16,11 @@ import httpx
 
 from ._errors import InvalidError, PaddockError, UnavailableError, from_detail, invalid, unavailable
 from ._login import Target
-from ._loop import look_up_names_in_threads
+from ._loop import is_own, kept_open, look_up_names_in_threads
 from ._output import printable
 from ._remedies import for_python
 from ._shutdown import main_thread_has_ended
-from ._tasks import Backoff, log
+from ._tasks import Backoff, background, log
 from ._wire import encode
 
 T = TypeVar("T")
@@ -117,6 +117,17 @@ class Transport:
     def __reduce__(self) -> tuple[object, ...]:
         return Transport, (self.target, self.retry_time), {"reached": self.reached}
 
+    def __del__(self) -> None:
+        """Closes the connections of a client that was dropped without `close`."""
+        for loop, pool in self._pools.items():
+            if loop.is_running():
+                loop.call_soon_threadsafe(self._close_in_background, pool)
+
+    @staticmethod
+    def _close_in_background(pool: httpx.AsyncClient) -> None:
+        kept_open.discard(pool)
+        background(pool.aclose())
+
     def loop(self) -> asyncio.AbstractEventLoop:
         """Returns the running event loop, ready to make a connection."""
         loop = asyncio.get_running_loop()
@@ -139,10 +150,13 @@ class Transport:
                 limits=httpx.Limits(max_connections=None, max_keepalive_connections=20),
                 headers={"X-Paddock-Keepalive": "true", "Accept-Encoding": "identity", "Cache-Control": "no-cache, no-store"},
             )
+            if is_own(loop):
+                kept_open.add(self._pools[loop])
         return self._pools[loop]
 
     async def close(self) -> None:
         if pool := self._pools.pop(asyncio.get_running_loop(), None):
+            kept_open.discard(pool)
             await pool.aclose()
 
     def refusal(self, path: str, status: int, body: bytes) -> Exception:

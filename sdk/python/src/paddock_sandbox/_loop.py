@@ -19,12 +19,19 @@ T = TypeVar("T")
 _shared: dict[int, asyncio.AbstractEventLoop] = {}
 _spare: dict[int, list[asyncio.AbstractEventLoop]] = {}
 
+# The connections of a loop that never closes must outlive their client, so that the loop, and not the garbage collector, closes them.
+kept_open: set[object] = set()
+
 _this_thread = threading.local()
 _interrupted: list[asyncio.AbstractEventLoop | None] = []  # These loops wait for a finalizer that has made a call in their thread.
 
 
 def is_interrupted(loop: asyncio.AbstractEventLoop) -> bool:
     return loop in _interrupted
+
+
+def is_own(loop: asyncio.AbstractEventLoop) -> bool:
+    return loop is _shared.get(os.getpid())
 
 
 def _is_logging() -> bool:

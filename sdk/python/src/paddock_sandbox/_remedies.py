@@ -63,4 +63,4 @@ def for_python(advice: str) -> str:
         python = _FLAGS[match["flag"]] if match["flag"] else _COMMANDS.get(match["command"])
         return f"`{python}`" if python else match[0]
 
-    return _ADVICE.sub(replace, advice)
+    return _ADVICE.sub(replace, advice.replace("needs --as-tenant", "needs that tenant's key"))

@@ -26,7 +26,7 @@ from ._process import MAX_OUTPUT, AsyncProcess, communicate, connected
 from ._shutdown import Owner, main_thread_has_ended
 from ._socket import Socket
 from ._tasks import finish, warn
-from ._wire import argv, cores, decode, encode, lifetime, request_id, text, whole
+from ._wire import argv, cores, decode, encode, lifetime, request_id, size_bytes, text, whole
 
 _LONGEST_COMMAND = 24 * 3600
 
@@ -191,15 +191,16 @@ class AsyncSandbox:
         for line in splitter.flush():
             yield str(line)
 
-    async def read(self, path: AnyPath, *, user: str | int | None = None, max_size: int | None = None) -> bytes:
+    async def read(self, path: AnyPath, *, user: str | int | None = None, max_size: int | str | None = None) -> bytes:
         """Returns a file's content. Beyond `max_size` bytes it fails with "object_too_large". `download` takes files of any size."""
+        limit = size_bytes(max_size) if isinstance(max_size, str) else max_size
 
         async def receive(response: Response) -> bytes:
             content = io.BytesIO()
             async for chunk in response.chunks():
                 content.write(chunk)
-                if max_size is not None and content.tell() > max_size:
-                    raise InvalidError("object_too_large", f"{text(path)} has more than {max_size} bytes", "raise max_size, or download the file")
+                if limit is not None and content.tell() > limit:
+                    raise InvalidError("object_too_large", f"{text(path)} has more than {limit} bytes", "raise max_size, or download the file")
             return content.getvalue()
 
         return await self._http.request("GET", _transfer.FILES, receive, query=await self._locate(path, user), host_outage=True)
@@ -246,7 +247,7 @@ class AsyncSandbox:
         target: AnyPath,
         *,
         user: str | int | None = None,
-        max_size: int | None = None,
+        max_size: int | str | None = None,
         max_entries: int | None = None,
         outside_links: bool = True,
     ) -> None:
@@ -255,7 +256,8 @@ class AsyncSandbox:
         Beyond `max_size` bytes or `max_entries` entries, it fails with "object_too_large". It warns about a link that
         points outside the download, or leaves it out with `outside_links=False`.
         """
-        await _transfer.download(self._http, await self._locate(source, user), os.fsdecode(target), max_size, max_entries, outside_links)
+        limit = size_bytes(max_size) if isinstance(max_size, str) else max_size
+        await _transfer.download(self._http, await self._locate(source, user), os.fsdecode(target), limit, max_entries, outside_links)
 
     async def wait_for_port(self, port: int, *, timeout: float = 60) -> None:
         """Waits until a server in the sandbox accepts connections. After `timeout` seconds it raises `WaitTimeoutError`."""

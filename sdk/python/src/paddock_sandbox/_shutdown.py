@@ -91,7 +91,9 @@ class Owner:
 
     def enter(self) -> None:
         if not self.is_here:
-            warn(f"this `with` block does not delete {self._subject}, because its handle is a copy or comes from another process")
+            warn(
+                f"this `with` block does not delete {self._subject}, because its handle is a copy or comes from another process; delete it explicitly"
+            )
         elif not self._cleanup or self._cleanup not in _owed:
             self._cleanup = Cleanup(self._subject, self._delete_unless_gone)
 

@@ -417,7 +417,7 @@ class Sandbox:
         """Yields the lines that the start command has printed, or its last `tail` lines. With `follow`, it continues until the sandbox stops."""
         return iterate(self._inner.logs(tail=tail, follow=follow))
 
-    def read(self, path: AnyPath, *, user: str | int | None = None, max_size: int | None = None) -> bytes:
+    def read(self, path: AnyPath, *, user: str | int | None = None, max_size: int | str | None = None) -> bytes:
         """Returns a file's content. Beyond `max_size` bytes it fails with "object_too_large". `download` takes files of any size."""
         return call(self._inner.read(path, user=user, max_size=max_size))
 
@@ -454,7 +454,7 @@ class Sandbox:
         target: AnyPath,
         *,
         user: str | int | None = None,
-        max_size: int | None = None,
+        max_size: int | str | None = None,
         max_entries: int | None = None,
         outside_links: bool = True,
     ) -> None:
