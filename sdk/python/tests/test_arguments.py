@@ -4,6 +4,7 @@ import inspect
 import io
 import os
 import re
+import socket
 import subprocess
 import sys
 from pathlib import Path, PureWindowsPath
@@ -121,3 +122,14 @@ async def test_a_failure_of_the_sending_task_reaches_the_caller(box: Sandbox) ->
 
 def test_sizes() -> None:
     assert [_wire.size_bytes(size) for size in ("1G", "1Gi", "1.5k")] == [10**9, 1 << 30, 1500]
+
+
+def test_input_that_stays_open(box: Sandbox) -> None:
+    reading, writing = os.pipe()
+    near, far = socket.socketpair()
+    os.write(writing, b"a\nb\nunfinished")
+    far.sendall(b"a\nb\nunfinished")
+    with open(reading, encoding="utf-8") as text, near.makefile("rb") as binary:
+        for stream in text, binary:
+            assert box.run("head -n 2", stdin=stream, timeout=60).stdout == "a\nb\n"
+    os.close(writing)

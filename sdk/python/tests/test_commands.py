@@ -90,3 +90,10 @@ def test_streams_survive_lost_connections(box: Sandbox, relay: Relay) -> None:
     result = remote.run("cat", stdin=io.BytesIO(data))
     assert hashlib.sha256(result.stdout_bytes).digest() == hashlib.sha256(data).digest()
     assert relay.cuts >= 5
+
+
+@pytest.mark.long
+def test_a_command_that_ends_in_time_with_unread_output_has_not_timed_out(box: Sandbox) -> None:
+    with box.start("head -c 1070000 /dev/zero", timeout=5) as process:
+        box.run("sleep 12")
+        assert len(process.wait().stdout_bytes) == 1070000

@@ -3,14 +3,17 @@
 import asyncio
 import copy
 import dataclasses
+import itertools
 import multiprocessing
 import pickle
 import socket
+import subprocess
+import sys
 import warnings
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 
 import pytest
-from support import IMAGE, Relay, unique, until_gone
+from support import IMAGE, Relay, child_environment, unique, until_gone
 
 from paddock_sandbox import AsyncClient, AsyncProcess, Client, CommandError, NotFoundError, PaddockWarning, Sandbox, WaitTimeoutError
 from paddock_sandbox._shutdown import _owed
@@ -141,3 +144,60 @@ def test_with_deletes_snapshots_and_clones(client: Client, box: Sandbox) -> None
             raise ZeroDivisionError
         assert [status(one) for one in (parent, *both)] == ["RUNNING", "TERMINATED", "TERMINATED"]
     assert not client.snapshots(sandbox_id=parent.id)
+
+
+def test_a_label_without_a_value_matches_nothing(client: Client, box: Sandbox) -> None:
+    assert client.sandboxes(labels={"job": None}) == client.sandboxes(labels={"job": 7}) == []
+
+
+def test_no_output_is_lost_or_repeated_between_two_event_loops(box: Sandbox) -> None:
+    loops = [asyncio.new_event_loop() for _ in range(2)]
+    process = loops[0].run_until_complete(loops[0].run_until_complete(AsyncClient().get(box.id)).start("seq 1500000"))
+    received = bytearray()
+
+    async def read(pieces: int) -> bool:
+        async for output in process:
+            received.extend(output.data)
+            if not (pieces := pieces - 1):
+                await asyncio.sleep(0.01)  # More output is on its way when the loop stops.
+                return True
+        return False
+
+    for loop in itertools.cycle(loops):
+        if not loop.run_until_complete(read(20)):
+            break
+    assert received == b"".join(b"%d\n" % i for i in range(1, 1500001))
+    for loop in loops:
+        for task in asyncio.all_tasks(loop):
+            task.cancel()
+        loop.run_until_complete(asyncio.wait([*asyncio.all_tasks(loop), loop.create_task(asyncio.sleep(0))]))
+        loop.close()
+
+
+AT_EXIT = """
+import atexit, contextlib, sys
+atexit.register(lambda: print(last.run("echo still there").stdout))
+from paddock_sandbox import Client
+
+def create(name):
+    return Client().create(image=sys.argv[1], labels={"exit": sys.argv[2], "kind": name})
+
+def unfinished():
+    with contextlib.ExitStack() as stack:
+        yield stack.enter_context(create("unfinished"))
+
+with contextlib.ExitStack() as stack:
+    stack.enter_context(create("popped"))
+    stack.pop_all()
+generator = unfinished()
+last = next(generator)
+"""
+
+
+def test_the_exit_waits_for_earlier_atexit_functions_and_respects_pop_all(client: Client, box: Sandbox) -> None:
+    label = unique()
+    done = subprocess.run([sys.executable, "-c", AT_EXIT, IMAGE, label], env=child_environment(), capture_output=True, text=True)
+    left = client.sandboxes(labels={"exit": label})
+    for sandbox in left:
+        sandbox.delete()
+    assert (done.stdout.strip(), done.stderr, [sandbox.info.labels["kind"] for sandbox in left]) == ("still there", "", ["popped"])

@@ -122,7 +122,8 @@ def make(directory: Path, script: str) -> str:
 def submit(client: Client, repository: str, **options: Any) -> tuple[models.RunInfo, str]:
     """Starts a run that ends before it gets a sandbox, and returns it with the warnings."""
     with warnings.catch_warnings(record=True) as issued:
-        warnings.simplefilter("always")
+        warnings.simplefilter("ignore")  # The garbage collector may warn about what another test has left open.
+        warnings.simplefilter("always", UserWarning)
         info = client.start_run("say hello", repository=repository, template="absent", **options).info
     return info, "\n".join(str(warning.message) for warning in issued)
 

@@ -112,7 +112,7 @@ def _accept_items(kind: Any, parts: tuple[Any, ...], value: Any) -> Any:
         raise _Mismatch(value)
     try:
         if isinstance(value, Mapping):
-            return {_accept(parts[0], key): _accept(parts[1], item) for key, item in value.items() if item is not None}
+            return {_accept(parts[0], key): None if item is None else _accept(parts[1], item) for key, item in value.items()}
         items = [_accept(parts[0], item) for item in value]
     except _Mismatch as failure:
         raise _Mismatch(value, f"{type(value).__name__} that contains {failure.found}") from None
@@ -132,6 +132,8 @@ def _checking(method: Callable[..., Any]) -> Callable[..., Any]:
             return value
         if value is None and parameter.default is not parameter.empty:
             return parameter.default
+        if name in ("check", "follow") and parameter.annotation is bool and isinstance(value, str):  # Release 0.5.0 accepted that.
+            return bool(value)
         try:
             return _accept(parameter.annotation, value)
         except _Mismatch as mismatch:

@@ -133,7 +133,7 @@ class AsyncClient:
         caution = "although it did not create it; pass keep=True to get() to keep it, or keep=False" if keep is None else ""
         return AsyncSandbox(self._http, (await self._http.get("/cube/sandbox/find", ref=sandbox)).get("sandbox"), bool(keep), caution=caution)
 
-    async def sandboxes(self, *, labels: Mapping[str, str] | None = None, states: Sequence[str] | None = None) -> list[AsyncSandbox]:
+    async def sandboxes(self, *, labels: Mapping[str, object] | None = None, states: Sequence[str] | None = None) -> list[AsyncSandbox]:
         """Returns the sandboxes that have all of `labels`, newest first. Without `states`, it omits terminated ones."""
         found = await self._http.pages("/cube/sandbox/list", label=[f"{key}={value}" for key, value in (labels or {}).items()], state=states)
         return [AsyncSandbox(self._http, info, caution="although it did not create it; call delete() if you mean that") for info in found]

@@ -112,8 +112,14 @@ class Command:
     async def _change(self) -> None:
         """Returns when the state may have changed."""
         if await self._serves_here():
-            self._waiters.append(self._loop.create_future())
-            await self._waiters[-1]
+            await self._notified()
+
+    async def _notified(self) -> None:
+        """Is like `_change`, for the tasks of a connection, which must never take the command back from another loop."""
+        if asyncio.get_running_loop() is not self._loop:
+            raise asyncio.CancelledError
+        self._waiters.append(self._loop.create_future())
+        await self._waiters[-1]
 
     async def started(self) -> None:
         while not self.pid and not self.done:
@@ -160,14 +166,18 @@ class Command:
                 if self.read_while_writing:
                     await self._change()
                 elif self._stored - self._consumed < _UNREAD_LIMIT:
-                    if self._ack < self._received:
-                        self._ack, self._room = self._received, _UNREAD_LIMIT + 2 * _WINDOW
-                        self._notify()
+                    self._store_output()
                     await self._change()
                 else:
                     await self._fail_if_deadlocked()
         finally:
             self._writers -= 1
+
+    def _store_output(self) -> None:
+        """Lets the guest send more, although the caller has not read what has arrived."""
+        if self._ack < self._received:
+            self._ack, self._room = self._received, _UNREAD_LIMIT + 2 * _WINDOW
+            self._notify()
 
     async def _fail_if_deadlocked(self) -> None:
         taken = self._taken
@@ -249,12 +259,14 @@ class Command:
         if not self._timeout:
             return
         if self._patient and not self.pid:
-            await self.started()
+            while not self.pid:
+                await self._notified()
             self._began = time.monotonic()
         await asyncio.sleep(self._began + self._timeout - time.monotonic())
         # Counting single seconds gives an event loop that was blocked the time to receive the command's status.
         waited = 0
         while waited < _GRACE * (2 if self._patient else 1):
+            self._store_output()  # The status of a command that has ended in time may wait behind unread output.
             await asyncio.sleep(1)
             waited = 0 if self._patient and not (self._socket and self._socket.responsive) else waited + 1
         if self.done:
@@ -288,6 +300,7 @@ class Command:
             raise
         try:
             ready = await socket.ready()
+            self._stop_if_replaced()
             self._socket = socket
             self._connections += 1
             await self._serve(socket, ready)
@@ -329,6 +342,11 @@ class Command:
         finally:
             _cancel(sender)
 
+    def _stop_if_replaced(self) -> None:
+        """An event loop that runs again may deliver old messages before it sees that another loop has taken over."""
+        if asyncio.current_task() is not self._task:
+            raise asyncio.CancelledError
+
     def _skip_to(self, offset: int) -> None:
         self.lost += offset - self._received
         self._received = offset
@@ -336,8 +354,9 @@ class Command:
     async def _receive(self, socket: Socket) -> None:
         while not self.done:
             while self._stored - self._consumed > self._room:
-                await self._change()
+                await self._notified()
             message = await socket.receive()
+            self._stop_if_replaced()
             if isinstance(message, bytes):
                 output = Output("stdout" if message[0] == 1 else "stderr", message[1:])
                 self._received += len(output.data)
@@ -372,7 +391,7 @@ class Command:
                 ended = True
                 await socket.send({"eof": True})
             else:
-                await self._change()
+                await self._notified()
 
 
 class Watch(Command):

@@ -2,6 +2,7 @@
 
 import asyncio
 import enum
+import errno
 import json
 import os
 import ssl
@@ -52,6 +53,14 @@ def segment(text: str) -> str:
     if text in ("", ".", ".."):
         raise invalid(f"{text!r} is not an ID", "pass the ID that the server returned")
     return quote(text, safe="")
+
+
+def _lacks_descriptors(cause: object) -> bool:
+    for _ in range(10):
+        if not isinstance(cause, BaseException) or getattr(cause, "errno", None) == errno.EMFILE:
+            break
+        cause = cause.__cause__ or cause.__context__
+    return getattr(cause, "errno", None) == errno.EMFILE
 
 
 class _Counted:
@@ -178,7 +187,9 @@ class Transport:
     def _unavailable(self, message: str, cause: object = "") -> PaddockError:
         error = unavailable(message, cause)
         unused = [name for name, value in os.environ.items() if value and name.upper() in ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY")]
-        if self.target.proxy:
+        if _lacks_descriptors(cause):
+            error.remedy = "close some processes or files, or raise this program's limit of open files with `ulimit -n`"
+        elif self.target.proxy:
             error.remedy += "; the connection goes through the proxy of proxy= or PADDOCK_CLIENT_PROXY, so check its address, login and rules too"
         elif unused:
             error.remedy += f"; the client does not use {unused[0]}, so set proxy= or PADDOCK_CLIENT_PROXY if only a proxy leads to the master"

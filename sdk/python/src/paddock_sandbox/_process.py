@@ -114,6 +114,7 @@ class AsyncProcess:
         """Waits for the end. The result has the last `max_output` unread bytes of each stream.
 
         After `timeout` seconds it raises `WaitTimeoutError`. The command then keeps running, and you can wait again.
+        The output until then is kept for the result, so a later iteration does not yield it.
         """
         if timeout is None:
             return await self._wait(max_output)

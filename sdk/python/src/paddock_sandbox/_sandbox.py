@@ -68,9 +68,12 @@ class AsyncSandbox:
 
     def _enter(self) -> None:
         if not self._keep:
+            if self._created:  # If the warning is an error, the program's exit still deletes a new sandbox, but no other.
+                self._owner.enter()
             if self._caution and self._owner.is_here:
                 warn(f"this `with` block will delete sandbox {self.name or self.id}, {self._caution}")
-            self._owner.enter()
+            if not self._created:
+                self._owner.enter()
 
     @property
     def id(self) -> str:
@@ -269,7 +272,7 @@ class AsyncSandbox:
 
         await wait_for_port(self._http, self.id, port, timeout, check)
 
-    async def url(self, port: int) -> str:
+    async def url(self, port: int | str) -> str:
         """Returns the URL of a port at the cluster's proxy."""
         self._check_port(port, await self.refresh())
         proxy = urlsplit((await self._http.get("/cube/endpoints"))["endpoints"].get("proxy_url", ""))
@@ -279,10 +282,10 @@ class AsyncSandbox:
             )
         return f"{proxy.scheme}://{port}-{self.id}.{proxy.netloc}/"
 
-    async def forward(self, port: int, *, local_port: int = 0) -> AsyncForward:
+    async def forward(self, port: int | str, *, local_port: int = 0) -> AsyncForward:
         """Makes a TCP port available on 127.0.0.1, through the master. By default the local port is a free one."""
         self._check_port(port, await self.refresh())
-        forward = AsyncForward(self._http, self.id, port)
+        forward = AsyncForward(self._http, self.id, int(port))
         await forward._listen(local_port)
         return forward
 
@@ -377,10 +380,10 @@ class AsyncSandbox:
             full, other = (posixpath.normpath(posixpath.join(start, path)) for start in (home, working))
             warn(f"the relative path {path!r} means {full}, but commands start in {working}; pass an absolute path, such as {other!r}")
 
-    def _check_port(self, port: int, info: models.SandboxInfo) -> None:
+    def _check_port(self, port: int | str, info: models.SandboxInfo) -> None:
         if info.status in ("TERMINATING", "TERMINATED"):
             raise NotFoundError("sandbox_gone", f"sandbox {self.id} has terminated", "create another")
-        if info.exposed_ports and port not in info.exposed_ports:
+        if info.exposed_ports and int(port) not in info.exposed_ports:
             raise ConflictError("port_not_open", f"sandbox {self.id} does not expose port {port}", "add it with update(ports=...)")
 
 

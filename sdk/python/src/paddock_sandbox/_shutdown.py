@@ -4,13 +4,15 @@ import asyncio
 import atexit
 import codecs
 import contextvars
+import importlib
 import os
 import signal
 import sys
 import threading
+import weakref
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from types import ModuleType
+from types import FrameType, ModuleType
 
 from ._errors import ConflictError, NotFoundError, PaddockError
 from ._loop import run_here
@@ -27,6 +29,11 @@ _is_exiting_thread = contextvars.ContextVar("is_exiting_thread", default=False)
 
 
 codecs.lookup("idna")  # A name lookup needs this codec, which a late finalizer could not load.
+
+# httpx imports these during its first request. A child that is forked during an import would inherit the import's lock.
+for _name in "sniffio", "anyio._backends._asyncio":
+    with suppress(ImportError):
+        importlib.import_module(_name)
 
 
 def main_thread_has_ended() -> bool:
@@ -48,6 +55,20 @@ def exiting() -> PaddockError:
     return ConflictError("state_conflict", "the program is exiting", "wait for this thread before the program ends")
 
 
+def _is_in_a_block() -> Callable[[], bool]:
+    """Returns a function that tells whether the block that is being entered still counts.
+
+    After `ExitStack.pop_all`, the program has chosen not to leave that block, and expects the object to remain.
+    """
+    frame: FrameType | None = sys._getframe()
+    while frame and frame.f_globals.get("__name__", "").partition(".")[0] == __package__:
+        frame = frame.f_back
+    if not frame or frame.f_globals.get("__name__") != "contextlib" or frame.f_code.co_name not in ("enter_context", "enter_async_context"):
+        return lambda: True
+    stack, callbacks = weakref.ref(frame.f_locals["self"]), weakref.ref(frame.f_locals["self"]._exit_callbacks)
+    return lambda: callbacks() is not None and getattr(stack(), "_exit_callbacks", None) is callbacks()
+
+
 class Cleanup:
     """Something that an open `with` block or an unfinished call must remove. If the program exits first, that removes it.
 
@@ -56,6 +77,7 @@ class Cleanup:
 
     def __init__(self, subject: str, work: Callable[[], Awaitable[object]], early: bool = False) -> None:
         self.subject, self._work, self.early = subject, work, early
+        self.is_due_at_exit = _is_in_a_block()
         _owed[self] = os.getpid()
         if is_left_behind():
             raise exiting()
@@ -110,7 +132,8 @@ class Owner:
 
 
 def _still_owed(only_early: bool) -> list[Cleanup]:
-    return [cleanup for cleanup, process in _owed.copy().items() if process == os.getpid() and (cleanup.early or not only_early)]
+    own = [cleanup for cleanup, process in _owed.copy().items() if process == os.getpid()]
+    return [cleanup for cleanup in own if cleanup.is_due_at_exit() and (cleanup.early or not only_early)]
 
 
 async def _clean_up(only_early: bool) -> None:
@@ -138,7 +161,6 @@ async def _clean_up(only_early: bool) -> None:
         log.warning("%s may remain: the master did not respond before the program exited", cleanup.subject)
 
 
-@atexit.register
 def _at_exit() -> None:
     handler = signal.getsignal(signal.SIGINT)
     with suppress(ValueError):  # Only the main thread can set a handler.
@@ -153,6 +175,25 @@ def _at_exit() -> None:
         _modules.update({name: module for name, module in sys.modules.copy().items() if module and name.partition(".")[0] in _LIBRARIES})
         with suppress(ValueError, TypeError):
             signal.signal(signal.SIGINT, handler)
+
+
+class _LastToExit:
+    """Runs the cleanup after all `atexit` functions, which may still need sandboxes, even those that were registered earlier.
+
+    CPython releases its references to those functions when it has called the last one.
+    """
+
+    _was_called = False
+
+    def __call__(self) -> None:
+        self._was_called = True
+
+    def __del__(self) -> None:
+        if self._was_called:
+            _at_exit()
+
+
+atexit.register(_LastToExit() if sys.implementation.name == "cpython" else _at_exit)
 
 
 def prepare_for_finalizer() -> None:

@@ -1,8 +1,10 @@
 """Reads the data and the streams that callers pass to `write` and as `stdin`."""
 
+import codecs
 import io
 import os
 import select
+import socket
 import stat
 import sys
 import threading
@@ -24,12 +26,23 @@ def to_bytes(data: Data) -> bytes:
 
 
 def _descriptor_that_may_block(stream: Readable) -> int | None:
-    """Returns the descriptor of a stream that Python has opened on a pipe or a terminal."""
+    """Returns the descriptor of a stream that Python has opened on a pipe, a terminal or a socket without TLS."""
     raw: Any = stream.buffer if isinstance(stream, io.TextIOWrapper) else stream
     raw = raw.raw if isinstance(raw, io.BufferedReader | io.BufferedRandom) else raw
-    if isinstance(raw, io.FileIO) and not stat.S_ISREG(os.fstat(raw.fileno()).st_mode):
-        return raw.fileno()
+    is_plain_socket = isinstance(raw, socket.SocketIO) and type(getattr(raw, "_sock", None)) is socket.socket
+    if is_plain_socket or isinstance(raw, io.FileIO) and not stat.S_ISREG(os.fstat(raw.fileno()).st_mode):
+        return int(raw.fileno())
     return None
+
+
+def _without_decoding(stream: Readable) -> Readable:
+    """Returns the bytes below a text pipe, as `subprocess` would use them. Reading text could wait for the end of a line."""
+    if isinstance(stream, io.TextIOWrapper) and codecs.lookup(stream.encoding).name == "utf-8" and _descriptor_that_may_block(stream) is not None:
+        with suppress(io.UnsupportedOperation):  # This fails if the stream has been read, so that it may hold decoded text.
+            stream.reconfigure(encoding=stream.encoding, errors=stream.errors)
+            binary: Readable = stream.buffer
+            return binary
+    return stream
 
 
 def _read(stream: Any, abandoned: threading.Event) -> bytes:
@@ -61,9 +74,9 @@ async def chunks(source: Source) -> AsyncIterator[bytes]:
     if isinstance(source, Data):
         yield to_bytes(source)
         return
-    abandoned = threading.Event()
+    stream, abandoned = _without_decoding(source), threading.Event()
     try:
-        while data := await in_thread(_read, source, abandoned):
+        while data := await in_thread(_read, stream, abandoned):
             yield data
     finally:
         abandoned.set()

@@ -131,7 +131,7 @@ class Client:
         """Finds a sandbox by its name, its ID, or at least the last 8 digits of its ID. A `with` block deletes it, unless `keep` is true."""
         return wrap(Sandbox, call(self._inner.get(sandbox, keep=keep)))
 
-    def sandboxes(self, *, labels: Mapping[str, str] | None = None, states: Sequence[str] | None = None) -> list[Sandbox]:
+    def sandboxes(self, *, labels: Mapping[str, object] | None = None, states: Sequence[str] | None = None) -> list[Sandbox]:
         """Returns the sandboxes that have all of `labels`, newest first. Without `states`, it omits terminated ones."""
         return [wrap(Sandbox, item) for item in call(self._inner.sandboxes(labels=labels, states=states))]
 
@@ -469,11 +469,11 @@ class Sandbox:
         """Waits until a server in the sandbox accepts connections. After `timeout` seconds it raises `WaitTimeoutError`."""
         call(self._inner.wait_for_port(port, timeout=timeout))
 
-    def url(self, port: int) -> str:
+    def url(self, port: int | str) -> str:
         """Returns the URL of a port at the cluster's proxy."""
         return call(self._inner.url(port))
 
-    def forward(self, port: int, *, local_port: int = 0) -> Forward:
+    def forward(self, port: int | str, *, local_port: int = 0) -> Forward:
         """Makes a TCP port available on 127.0.0.1, through the master. By default the local port is a free one."""
         return wrap(Forward, call(self._inner.forward(port, local_port=local_port), creates=True))
 
@@ -563,6 +563,7 @@ class Process:
         """Waits for the end. The result has the last `max_output` unread bytes of each stream.
 
         After `timeout` seconds it raises `WaitTimeoutError`. The command then keeps running, and you can wait again.
+        The output until then is kept for the result, so a later iteration does not yield it.
         """
         return call(self._inner.wait(max_output=max_output, timeout=timeout))
 

@@ -100,7 +100,9 @@ async def call_back(function: Callable[[T], object], items: Sequence[T]) -> None
 
         def errand() -> None:
             for item in items:
-                function(item)
+                if inspect.iscoroutine(result := function(item)):
+                    result.close()
+                    raise TypeError("a blocking call needs an ordinary function as its callback; use AsyncClient for an async one")
             loop.call_soon_threadsafe(finished.set)
 
         post(errand)
