@@ -159,6 +159,8 @@ func saveFile(path string, mode *fs.FileMode, fill func(io.Writer) error) error 
 		return writeFile(path, os.O_WRONLY, 0, fill)
 	case err == nil:
 		mode = new(info.Mode().Perm())
+	case errors.Is(err, fs.ErrNotExist) && strings.HasSuffix(path, "/"):
+		return fault.New(fault.InvalidInput, "the target directory %q does not exist: create it first", path)
 	}
 	names, err := localfs.LinkChain(path)
 	if err != nil {
