@@ -3,8 +3,10 @@ package harnesses_test
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/test/harnesses/rig"
 	"github.com/paddock-dev/paddock/test/service"
 )
@@ -23,6 +25,12 @@ func TestInspectBackend(t *testing.T) {
 			t.Errorf("%d templates were built, want 4", built)
 		}
 	})
+	t.Run("untrusted", func(t *testing.T) {
+		script, err := filepath.Abs("with_untrusted_tasks.py")
+		b.For(t).Check(err)
+		check(t, b.onPaddock(t, t.TempDir(), "suite-inspect", "python", script, rig.Registry))
+	})
+	t.Run("cleanup", b.checkCleanupKeepsToItsTenant)
 	t.Run("self-check", func(t *testing.T) {
 		const one = "services:\n  default:\n    image: " + rig.Registry + "/redis:latest\n    command: tail -f /dev/null\n    init: true\n    network_mode: none\n"
 		const withCompose = one + "    hostname: needs-docker\n"
@@ -36,6 +44,35 @@ func TestInspectBackend(t *testing.T) {
 			}
 		}
 	})
+	b.checkNoSandboxes(t)
+}
+
+// checkCleanupKeepsToItsTenant runs Inspect's cleanup with the operator's key, while another tenant has a sample too.
+func (b backend) checkCleanupKeepsToItsTenant(t *testing.T) {
+	c := b.For(t)
+	c.Must("tenant", "create", "team")
+	c.Must("tenant", "set", "team", "--grant", "capabilities")
+	c.Must("tpl", "share", "docker")
+	c.Must("sandbox", "create", "docker", "--label", "harness=inspect")
+	other := strings.TrimSpace(c.Must("sandbox", "create", "docker", "--label", "harness=inspect", "--as-tenant", "team"))
+	check(t, b.onPaddock(t, t.TempDir(), "suite-inspect", "inspect", "sandbox", "cleanup", "paddock"))
+	left, err := b.Master.ListSandboxes(t.Context(), client.SandboxQuery{States: []string{client.SandboxRunning}})
+	c.Check(err)
+	if len(left) != 1 || left[0].SandboxID != other {
+		t.Errorf("after the cleanup, these sandboxes run: %+v; want only %s", left, other)
+	}
+	c.Must("sandbox", "delete", other)
+}
+
+// Each Compose file of inspect_evals means the same to the backend as to Docker Compose, or is refused for a documented reason.
+func TestInspectEvals(t *testing.T) {
+	needHarnesses(t)
+	b, dir := startBackend(t, nil), t.TempDir()
+	script, err := os.ReadFile("with_inspect_evals.py")
+	b.Check(err)
+	b.Check(os.WriteFile(dir+"/compare.py", script, 0o644))
+	check(t, b.startDocker(t)(t, dir, "suite-inspect", "python", "compare.py", "docker"))
+	check(t, b.onPaddock(t, dir, "suite-inspect", "python", "compare.py", "paddock"))
 	b.checkNoSandboxes(t)
 }
 

@@ -15,6 +15,7 @@ const FileVariable = "PADDOCK_CONFIG"
 var nonSettingVars = []string{FileVariable, "CUBE_TEMPLATE_ID", "PADDOCK_ADDRESS", "PADDOCK_CA_FILE", "PADDOCK_CLIENT_PROXY", "PADDOCK_CLOUD_ADDRESS", "PADDOCK_CONTROLLER_ID", "PADDOCK_EPOCH", "PADDOCK_FAILPOINTS", "PADDOCK_OUTPUT", "PADDOCK_TENANT", "PADDOCK_USER_PATH",
 	// The Python SDK's backends for evaluations read these.
 	"PADDOCK_EVAL_DEFAULT_CPUS", "PADDOCK_EVAL_DEFAULT_MEMORY_MB", "PADDOCK_EVAL_DEFAULT_STORAGE_MB", "PADDOCK_EVAL_DRIVER",
+	"PADDOCK_EVAL_DIRECTORIES", "PADDOCK_EVAL_VARIABLES",
 }
 
 // rename maps a legacy variable to its current name. If their units differ, the legacy value is divided by

@@ -1,19 +1,16 @@
 """What the backends for Harbor and Inspect share. test/harnesses runs the backends themselves, and Compose."""
 
 import asyncio
-import json
-import os
 from pathlib import Path
 
 import pytest
 from support import IMAGE
 
-from paddock_sandbox import AsyncClient, BuildError, CapacityError, CommandTimeoutError, InvalidError
-from paddock_sandbox._evals import logins, plain, single, templates
+from paddock_sandbox import AsyncClient, BuildError, CapacityError, CommandTimeoutError
+from paddock_sandbox._evals import single, templates
 from paddock_sandbox._evals.container import Exec, NotStartedError
 from paddock_sandbox._evals.lease import Size, policy
 from paddock_sandbox._evals.once import once
-from paddock_sandbox._evals.project import Project, parse
 from paddock_sandbox._evals.tree import Tree
 
 SMALL = Size(0.5, 128, 64)
@@ -119,78 +116,3 @@ async def test_a_single_container_behaves_as_under_docker(tmp_path: Path) -> Non
         finally:
             await lease.end()
         assert (await lease.box.refresh()).status in ("TERMINATING", "TERMINATED")
-
-
-def recognize(service: str, **variables: str) -> plain.Plain | None:
-    text = f"services:\n  default: {{image: app, {service}}}\n"
-    return plain.recognize(Project(None, [text], variables), parse(text))
-
-
-def test_a_simple_service_needs_no_docker() -> None:
-    settings = """command: sh -c 'echo $$A', init: true, x-local: true, network_mode: none, cpus: '0.5', mem_limit: 1.5gb, shm_size: 1g,
-        environment: ['A=${A:-empty}', 'B=${B-unset}', 'C=$C.$D', D, E]"""
-    env = {"A": "empty", "B": "", "C": ".d", "D": "d"}
-    assert recognize(settings, A="", B="", D="d") == plain.Plain(
-        "default", "app", Size(0.5, 1536), ["sh", "-c", "echo $A"], env, None, "1024Mi", False
-    )
-
-
-@pytest.mark.parametrize(
-    "service",
-    [
-        "volumes: [./data:/data]",
-        "user: nobody",
-        "network_mode: host",
-        "environment: {A: yes}",
-        "environment: {A: '${A:?needed}'}",
-        "mem_limit: much",
-        "deploy: {resources: {reservations: {devices: [{capabilities: [gpu]}]}}}",
-    ],
-)
-def test_other_services_are_left_to_compose(service: str) -> None:
-    assert recognize(service) is None
-
-
-@pytest.mark.parametrize("text", ["services: [", "[]1", "text", "services: [a]", "services: {a: b}"])
-def test_a_broken_compose_file(text: str) -> None:
-    with pytest.raises(InvalidError, match="Compose file"):
-        parse(text)
-
-
-def test_only_named_variables_leave_and_only_some_rebuild(monkeypatch: pytest.MonkeyPatch) -> None:
-    text = """services:
-      a: {image: "app:${TAG}", environment: [KEY, "LITERAL=$$ESCAPED"], ports: !reset []}
-      b: {build: {args: {ARGUMENT: }}}"""
-    for name in "TAG", "KEY", "LITERAL", "ESCAPED", "ARGUMENT", "UNRELATED":
-        monkeypatch.setenv(name, "1")
-    first = Project(None, [text], {"OF_TASK": "1"})
-    assert set(first.environment) == {"TAG", "KEY", "ARGUMENT", "OF_TASK"}
-    rebuilt = {name for name in first.environment if Project(None, [text], {name: "2"}).images() != first.images()}
-    assert rebuilt == {"TAG", "ARGUMENT"}
-
-
-def test_included_files_decide_the_images(tmp_path: Path) -> None:
-    def images(tree: Tree) -> object:
-        return Project(tree, ["include: [more.yaml]\nservices: {a: {image: app}}"], {}).images()
-
-    (tmp_path / "more.yaml").write_text("services: {}")
-    before = images(of_one_run := Tree(tmp_path))
-    (tmp_path / "more.yaml").write_text("services: {b: {image: other}}")
-    assert images(Tree(tmp_path)) != before
-    assert images(of_one_run) == before
-
-
-def test_logins_are_those_of_the_images(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    helper = tmp_path / "docker-credential-test"
-    helper.write_text("""#!/bin/sh\necho "{\\"Username\\": \\"helper\\", \\"Secret\\": \\"$(cat)\\"}"\n""")
-    helper.chmod(0o755)
-    auths = {"https://index.docker.io/v1/": {"auth": "aHViOmE6Yg=="}, "unused.example": {"auth": "YTpi"}}
-    (tmp_path / "config.json").write_text(json.dumps({"auths": auths, "credHelpers": {"cloud.example:5000": "test"}}))
-    monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
-    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    images = logins.base_images("ARG R=cloud.example:5000\nFROM --platform=x ${R}/a AS one\nfrom one\nFROM team/b\nFROM open.example/c")
-    assert logins.find(images) == {"cloud.example:5000": ("helper", "cloud.example:5000"), "docker.io": ("hub", "a:b")}
-    (tmp_path / "config.json").write_text('{"auths": {"docker.io": {"auth": "secret')
-    with pytest.raises(InvalidError, match="cannot read the logins") as raised:
-        logins.find(images)
-    assert "secret" not in str(raised.value)

@@ -12,6 +12,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
+import tomllib
 from harbor.constants import MAIN_SERVICE_NAME
 from harbor.environments.base import BaseEnvironment, ExecResult, SandboxBuildFailedError, ServiceOperationsUnsupportedError
 from harbor.environments.capabilities import EnvironmentCapabilities, EnvironmentResourceCapabilities
@@ -24,11 +25,11 @@ from pydantic import Field, field_validator
 from . import models
 from ._client import AsyncClient
 from ._errors import BuildError, InvalidError, PaddockError, unavailable
-from ._evals import compose, downloads, ports, single
+from ._evals import access, compose, downloads, ports, single
 from ._evals.container import Container, Exec, NotStartedError
 from ._evals.lease import Lease, Size, connect, policy
 from ._evals.outages import WatchedTransport
-from ._evals.progress import Progress
+from ._evals.progress import Progress, warn
 from ._evals.project import Project
 from ._evals.record import Record, blocked_connections, describe
 from ._evals.record import RuntimeRequestError as RuntimeRequestError
@@ -168,6 +169,7 @@ class PaddockEnvironment(BaseEnvironment):
         labels, network = {"harness": "harbor", "trial": self.session_id[-63:]}, self._network(self.network_policy)
         self._client = self._client or connect()
         self._record.download_limit += max(size.disk, size.defaults.disk) << 20
+        self._check_task()
         if self._uses_compose:
             self._lease, project = await compose.start(self._client, self._project(image, size), size, labels, force_build)
             self._containers.update(await project.up(network))
@@ -178,6 +180,13 @@ class PaddockEnvironment(BaseEnvironment):
             )
         await self._upload_environment_dir_after_start()
         await self.ensure_dirs(self._mount_targets(writable_only=True))
+
+    def _check_task(self) -> None:
+        """Refuses a task that asks for variables or files of this machine that it may not have."""
+        settings: list[object] = [{"env": self.task_env_config.env}]
+        if (file := self.environment_dir.parent / "task.toml").is_file():
+            settings.append(tomllib.loads(read_text(file)))
+        warn(access.check_task(self.environment_dir.parent, settings))
 
     def _project(self, image: str | None, size: Size) -> Project:
         """Puts the task's files between Harbor's defaults for the main service and its overrides."""

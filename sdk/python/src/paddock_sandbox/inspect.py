@@ -27,14 +27,15 @@ from inspect_ai.util import (
 
 from ._client import AsyncClient
 from ._errors import CommandTimeoutError, invalid
-from ._evals import compose, plain, single
+from ._evals import access, compose, plain, progress, single
 from ._evals.container import Container, Exec, NotStartedError
 from ._evals.lease import Lease, connect, policy
-from ._evals.project import Project, parse
+from ._evals.project import Project
 from ._evals.service import Service, ServiceStoppedError
 from ._evals.tree import Tree
 from ._login import read_text
 from ._output import Result
+from ._sandbox import AsyncSandbox
 from ._tasks import finish
 
 __all__ = ["PaddockSandboxEnvironment"]
@@ -81,13 +82,17 @@ def _own_files(here: Path) -> Callable[[Path], bool]:
     return lambda path: path.suffix == ".eval" or path.name == "__pycache__" or Path(os.path.normpath(here / path)) in own
 
 
-def _check(project: Project, default: str) -> None:
+def _default_service(project: Project) -> str:
+    """Returns the name of the service that runs a sample's commands, and refuses a project that needs this machine's images."""
+    marked = [name for name, service in project.services.items() if service.get("x-default")]
+    default = marked[-1] if marked else "default"
     if project.services and default not in project.services:
         raise invalid("the Compose file has no default service", "name a service default, or give one `x-default: true`")
     built = {service.get("image") for service in project.services.values() if "build" in service}
     for name, service in project.services.items():
         if (service.get("x-local") or service.get("pull_policy") == "never") and "build" not in service and service.get("image") not in built:
             raise invalid(f"the image of service {name} is only in this machine's Docker", "push it to a registry, or give the service a build")
+    return default
 
 
 def _project(config: SandboxEnvironmentConfigType | None, metadata: Mapping[str, object]) -> Project:
@@ -101,6 +106,7 @@ def _project(config: SandboxEnvironmentConfigType | None, metadata: Mapping[str,
     if not isinstance(config, str):
         raise invalid(f"{type(config).__name__} is not a configuration of this backend", "name a Dockerfile or a Compose file")
     file = Path(config).absolute()
+    access.check_link(file)
     text, tree = read_text(file), Tree(file.parent, _own_files(Path.cwd()), _DIGESTS)
     if is_dockerfile(config):
         return Project(tree, [only({"build": {"dockerfile": file.name.replace("$", "$$")}})], {})
@@ -115,6 +121,13 @@ def _online(config: Mapping[str, Any]) -> bool:
         service.get("network_mode") in ("bridge", "host") or any(not networks[name].get("internal") for name in service.get("networks", ()))
         for service in config["services"].values()
     )
+
+
+async def _own_samples(client: AsyncClient) -> list[AsyncSandbox]:
+    """Returns the samples of the key's tenant. With an operator's key, `client.sandboxes` would return those of all tenants."""
+    caller = await client._http.get("/cube/whoami")
+    found = await client._http.pages("/cube/sandbox/list", label="harness=inspect", tenant=caller["caller"]["tenant_id"])
+    return [AsyncSandbox(client._http, info) for info in found]
 
 
 @sandboxenv(name="paddock")
@@ -134,13 +147,12 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
         cls, task_name: str, config: SandboxEnvironmentConfigType | None, metadata: dict[str, str]
     ) -> dict[str, SandboxEnvironment]:
         project = _project(config, metadata)
-        marked = [name for name, service in project.services.items() if service.get("x-default")]
-        default = marked[-1] if marked else "default"
-        _check(project, default)
+        default = _default_service(project)
         sample = _Sample()
         containers: dict[str, Container] = {}
         try:
-            if one := plain.recognize(project, parse(project.files[0])):
+            if one := plain.recognize(project):
+                progress.warn(project.warnings() + plain.ignored(project, one))
                 network = policy(internet=one.online)
                 sample.lease, containers[one.name] = await single.start(
                     sample.client, one.source, one.size, args=one.args, env=one.env, network=network, labels=_LABELS, cwd=one.cwd, shm=one.shm
@@ -179,7 +191,7 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
     @classmethod
     async def cli_cleanup(cls, id: str | None) -> None:
         async with connect() as client:
-            for box in [await client.get(id)] if id else await client.sandboxes(labels=_LABELS):
+            for box in [await client.get(id)] if id else await _own_samples(client):
                 await box.delete()
                 print(f"Deleted the sandbox {box.id}")
 

@@ -5,11 +5,12 @@ import json
 import os
 import re
 import subprocess
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from .._errors import invalid
 from .._login import read_text
+from .syntax import expand_leniently
 
 _HUB = "docker.io"
 HUB_KEY = "https://index.docker.io/v1/"  # Docker's name for its login
@@ -20,17 +21,27 @@ def registry_of(image: str) -> str:
     return first if slash and (first == "localhost" or "." in first or ":" in first) and first != "index.docker.io" else _HUB
 
 
-def base_images(dockerfile: str) -> list[str]:
-    """Returns what follows FROM, except stages. Variables get the default values of their ARGs."""
-    defaults = dict(re.findall(r"(?im)^\s*ARG\s+(\w+)=[\"']?([^\s\"']*)", dockerfile))
-    lines = re.findall(r"(?im)^\s*FROM\s+(?:--\S+\s+)*(\S+)(?:\s+AS\s+(\S+))?", dockerfile)
-    stages = {"scratch", *(stage for _, stage in lines)}
-    return [re.sub(r"\$\{?(\w+)\}?", lambda match: defaults.get(match[1], ""), image) for image, _ in lines if image not in stages]
+def base_images(dockerfile: str, args: Mapping[str, str] | None = None) -> list[str]:
+    """Returns the images that a build reads: those of FROM first, and then those of `--from`, of mounts and of `# syntax`."""
+    text = re.sub(r"\\[ \t]*\n", " ", re.sub(r"(?m)^[ \t]*#.*\n", "", dockerfile))
+    variables: dict[str, str] = {}
+    for line in re.findall(r"(?im)^[ \t]*ARG[ \t]+(.*)", text):
+        for name, default in re.findall(r"(\w+)=[\"']?([^\s\"']*)", line):
+            variables.setdefault(name, expand_leniently(default, variables | dict(args or {})))
+    lines = re.findall(r"(?im)^[ \t]*FROM\s+(?:--\S+\s+)*(\S+)(?:\s+AS\s+(\S+))?", text)
+    others = re.findall(r"(?i)(?:--from=|--mount=(?:\S*,)?from=)([^\s,]+)", text) + re.findall(r"(?i)\A#\s*syntax\s*=\s*(\S+)", dockerfile)
+    stages = {"", "scratch", *(stage.lower() for _, stage in lines)}
+    images = [expand_leniently(image, variables | dict(args or {})).strip("\"'") for image in [*(image for image, _ in lines), *others]]
+    return [image for image in images if image.lower() not in stages and not image.isdigit()]
+
+
+def config_file() -> Path:
+    return Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker", "config.json")
 
 
 def find(images: Iterable[str]) -> dict[str, tuple[str, str]]:
     """Returns a user and a password for each of the images' registries that has a login."""
-    file = Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker", "config.json")
+    file = config_file()
     if not file.exists():
         return {}
     logins = {}

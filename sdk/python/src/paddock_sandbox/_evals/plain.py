@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from . import access, syntax
 from .lease import Size
 from .project import Project
 from .templates import Dockerfile
@@ -29,24 +30,27 @@ class Plain:
     online: bool
 
 
-def recognize(project: Project, document: Mapping[str, Any]) -> Plain | None:
+def recognize(project: Project) -> Plain | None:
     """Returns None for whatever only Docker Compose reads correctly, which then also reports the file's mistakes."""
-    tree = project.tree
+    tree, variables = project.tree, project.environment
     try:
-        ((name, service),) = _interpolate(document["services"], project.environment).items()
+        (document,) = project.documents
+        ((name, service),) = _interpolate(document["services"], variables).items()
         _only(document, {"services", "version", "name"})
         _only(service, _HONORED | _WITHOUT_EFFECT)
         _only(service.get("deploy", {}), {"resources"})
         _only(service.get("deploy", {}).get("resources", {}), {"limits"})
-        if tree and tree.among([".env"]) and (tree.root / ".env").exists() and "$" in "".join(project.files):
+        if tree and tree.among([".env"]) and (tree.root / ".env").exists() and project.sources.uses:
             return None
-        command, shm = service.get("command"), service.get("shm_size")
+        if not all(isinstance(service.get(key, ""), str) for key in ("image", "working_dir")):
+            return None
+        shm = service.get("shm_size")
         return Plain(
             name,
-            _dockerfile(tree or Tree(Path()), service["build"], project.environment) if "build" in service else str(service["image"]),
+            _dockerfile(tree or Tree(Path()), service["build"], variables) if "build" in service else str(service["image"]),
             size_of(service),
-            shlex.split(command) if isinstance(command, str) else command and [str(word) for word in command],
-            _pairs(service.get("environment"), project.environment),
+            _words(service.get("command")),
+            _pairs(service.get("environment"), variables),
             service.get("working_dir"),
             f"{_mebibytes(shm)}Mi" if shm else None,
             {None: True, "bridge": True, "none": False}[service.get("network_mode")],
@@ -55,12 +59,20 @@ def recognize(project: Project, document: Mapping[str, Any]) -> Plain | None:
         return None
 
 
+def ignored(project: Project, one: Plain) -> list[str]:
+    """Returns what the trial's log should say about the settings that have no effect on a service that runs without Docker."""
+    keys = ", ".join(sorted(_WITHOUT_EFFECT.intersection(project.services.get(one.name, ()))))
+    return [f"The service {one.name} runs as a sandbox of its own, without Docker, so these settings are ignored: {keys}."] if keys else []
+
+
 def total_size(project: Project) -> Size:
     """Adds up the services' limits."""
     sizes = []
     for service in project.services.values():
         try:
-            sizes.append(size_of(_interpolate({key: service[key] for key in ("cpus", "mem_limit", "deploy") if key in service}, project.environment)))
+            sizes.append(
+                size_of(_interpolate({key: service[key] for key in ("cpus", "mem_limit", "deploy") if key in service}, project.sources.variables))
+            )
         except (AttributeError, TypeError, ValueError):
             continue  # Docker Compose judges it
     return Size(sum(size.stated_cpu or 0 for size in sizes) or None, sum(size.stated_memory or 0 for size in sizes) or None)
@@ -77,6 +89,17 @@ def _only(settings: Mapping[str, Any], known: set[str]) -> None:
         raise ValueError
 
 
+def _words(command: Any) -> list[str] | None:
+    if isinstance(command, str):
+        unquoted = re.sub(r"""'[^']*'|"[^"\\]*\"""", "", command)
+        if re.search(r"[\\;&|<>`()]", unquoted):
+            raise ValueError  # Docker Compose does not split these as a shell would.
+        command = shlex.split(command)
+    if command is not None and not (isinstance(command, list) and command and all(isinstance(word, str) for word in command)):
+        raise ValueError
+    return command
+
+
 def _mebibytes(size: object) -> int:
     if not (match := re.fullmatch(r"([\d.]+) ?([kmgt]?)i?b?", str(size).lower())):
         raise ValueError
@@ -88,30 +111,26 @@ def _dockerfile(tree: Tree, build: Any, variables: Mapping[str, str]) -> Dockerf
     _only(build, {"context", "dockerfile", "target", "args"})
     if not (context := tree.root / build.get("context", ".")).is_dir():
         raise ValueError
-    return Dockerfile(
-        Tree(context, tree.omits, tree.digests), build.get("dockerfile", "Dockerfile"), build.get("target"), _pairs(build.get("args"), variables)
-    )
+    file = build.get("dockerfile", "Dockerfile")
+    for path in context, context / file:
+        access.check_inside("the build", path, tree.root)
+    return Dockerfile(Tree(context, tree.omits, tree.digests), file, build.get("target"), _pairs(build.get("args"), variables))
 
 
 def _pairs(settings: Any, variables: Mapping[str, str]) -> dict[str, str]:
     if isinstance(settings, list):
         settings = {name: value if equals else None for name, equals, value in (item.partition("=") for item in settings)}
     if not all(isinstance(value, str | None) or type(value) is int for value in (settings or {}).values()):
-        raise ValueError  # the versions of YAML disagree on such values
+        raise ValueError  # Docker Compose has its own spelling of such values.
     values = {name: variables.get(name) if value is None else str(value) for name, value in (settings or {}).items()}
     return {name: value for name, value in values.items() if value is not None}
 
 
 def _interpolate(value: Any, variables: Mapping[str, str]) -> Any:
-    def replace(match: re.Match[str]) -> str:
-        if match[0] == "$":
-            raise ValueError  # another form
-        found = "$" if match[0] == "$$" else variables.get(match["bare"] or match["name"])
-        return match["default"] or "" if found is None or (not found and match["colon"]) else found
-
+    if isinstance(value, syntax.Unusual):
+        raise ValueError
     if isinstance(value, dict):
         return {key: _interpolate(item, variables) for key, item in value.items()}
     if isinstance(value, list):
         return [_interpolate(item, variables) for item in value]
-    pattern = r"\$(?:\$|(?P<bare>[A-Za-z_]\w*)|\{(?P<name>\w+)(?:(?P<colon>:?)-(?P<default>[^$}]*))?\})?"
-    return re.sub(pattern, replace, value) if isinstance(value, str) else value
+    return syntax.expand(value, variables) if isinstance(value, str) else value

@@ -2,7 +2,7 @@
 
 import logging
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 
@@ -60,6 +60,12 @@ class Progress:
 
 
 _current: ContextVar[Progress | None] = ContextVar("progress", default=None)
+
+
+def warn(lines: Iterable[str]) -> None:
+    """Adds warnings to the trial's log."""
+    for line in lines:
+        current().note(line, logging.WARNING)
 
 
 def current() -> Progress:

@@ -1,51 +1,18 @@
 """The files and variables of a Compose project. Docker Compose interprets them; this reads only what is needed before it runs."""
 
 import os
-import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from pathlib import Path
 from typing import Any
 
-import yaml
-
-from .._errors import invalid
+from . import access, syntax
+from .sources import Sources
 from .tree import Tree
 
 _CHOOSE_IMAGES = ("image", "build", "platform", "profiles")
-
-
-def parse(text: str) -> dict[str, Any]:
-    """Returns a Compose file's content. Tags such as !reset are ignored."""
-    try:
-        loader = yaml.SafeLoader(text)
-        loader.yaml_multi_constructors = {"!": _untagged}
-        content = loader.get_single_data() or {}
-    except yaml.YAMLError as error:
-        raise invalid(f"the Compose file is not valid YAML: {error}", "correct the file") from None
-    services = content.get("services") or {} if isinstance(content, dict) else None
-    if not isinstance(services, dict) or not all(isinstance(service or {}, dict) for service in services.values()):
-        raise invalid("the Compose file has no mapping of services", "correct the file")
-    return dict(content, services={str(name): service or {} for name, service in services.items()})
-
-
-def _untagged(loader: yaml.SafeLoader, _: str, node: yaml.Node) -> object:
-    if isinstance(node, yaml.MappingNode):
-        return loader.construct_mapping(node, deep=True)
-    return loader.construct_sequence(node, deep=True) if isinstance(node, yaml.SequenceNode) else node.value
-
-
-def _variables(value: object, key: str = "") -> Iterator[str]:
-    """Yields the variables that a part of a file interpolates, or passes on by their name alone."""
-    passes_on = key in ("environment", "args")
-    if isinstance(value, dict):
-        for name, item in value.items():
-            yield from [str(name)] if passes_on and item is None else _variables(item, str(name))
-    elif isinstance(value, list):
-        for item in value:
-            yield from _variables(item, key)
-    elif isinstance(value, str):
-        yield from [value] if passes_on and value.isidentifier() else re.findall(r"\$\{?(\w+)", value.replace("$$", ""))
+_PROFILES = "COMPOSE_PROFILES"
 
 
 @dataclass(frozen=True)
@@ -59,35 +26,78 @@ class Project:
     """Directories of the sandbox that services may mount."""
 
     @cached_property
-    def _documents(self) -> list[dict[str, Any]]:
-        return [parse(text) for text in self.files]
+    def documents(self) -> list[dict[str, Any]]:
+        return [document for text in self.files for document in syntax.documents(text)]
 
     @cached_property
-    def services(self) -> dict[str, dict[str, Any]]:
-        """The services' settings, merged only at their top level."""
-        merged: dict[str, dict[str, Any]] = {}
-        for document in self._documents:
-            for name, service in document["services"].items():
-                merged.setdefault(name, {}).update(service)
-        return merged
+    def _shell(self) -> dict[str, str]:
+        """The variables of this process that the task may have: those that the user lists, or else those that `files` name."""
+        names = access.listed_variables()
+        if names is None:
+            names = {name for name, _ in syntax.uses(self.documents) if not access.is_private(name)}
+        return {name: os.environ[name] for name in sorted({*names, _PROFILES}) if name in os.environ and name not in self.variables}
+
+    @cached_property
+    def sources(self) -> Sources:
+        """Raises an error if the task needs a file or a variable of this machine that it may not have."""
+        sources = Sources(self.tree, self.documents, self._shell | dict(self.variables))
+        access.refuse_variables({name for name, lacking in sources.uses if lacking and name in os.environ})
+        return sources
 
     @cached_property
     def environment(self) -> dict[str, str]:
-        """The project's variables, and those of this process that the files name. No others leave this machine."""
-        named = {name: os.environ[name] for name in _variables(self._documents) if name in os.environ}
-        return named | dict(self.variables)
+        """The project's variables, and those of this process that it uses and may have. No others leave this machine."""
+        used = {_PROFILES, *(name for name, _ in self.sources.uses)}
+        return {name: value for name, value in self._shell.items() if name in used} | dict(self.variables)
+
+    @cached_property
+    def services(self) -> dict[str, dict[str, Any]]:
+        """The settings of the services that the profiles enable, including those of other files. They are merged only at their top level."""
+        variables = self.sources.variables
+        enabled = {name.strip() for name in variables.get(_PROFILES, "").split(",")}
+
+        def is_enabled(profiles: object) -> bool:
+            if not profiles or not isinstance(profiles, list) or "*" in enabled:
+                return True
+            return any(syntax.expand_leniently(str(profile), variables) in enabled for profile in profiles)
+
+        return {name: service for name, service in self.sources.services.items() if is_enabled(service.get("profiles"))}
+
+    def warnings(self) -> list[str]:
+        """Returns what the trial's log should say about the shell's variables."""
+        passed = set(self.environment) - set(self.variables) - {_PROFILES}
+        lines = access.unlisted_warning(passed) if access.listed_variables() is None else []
+        if withheld := sorted({name for name, _ in self.sources.uses if name in os.environ and name not in self.environment}):
+            lines.append(f"The task gets its own defaults instead of your shell's {', '.join(withheld)}, which {access.VARIABLES} does not list.")
+        return lines
+
+    @cached_property
+    def outside(self) -> dict[Path, Tree]:
+        """The files and directories from beyond the task's own, by the paths at which its Compose files expect them."""
+        if not (tree := self.tree):
+            return {}
+        parts: dict[Path, Tree] = {}
+        for path in sorted(self.sources.outside):
+            source = access.real(path)
+            covered = any(part.root / path.relative_to(above) == source for above, part in parts.items() if path.is_relative_to(above))
+            if (source.is_dir() or source.is_file()) and not covered and not tree.leaves_out(source):
+                parts[path] = Tree(source, tree.omits, tree.digests)
+        return parts
 
     def images(self) -> object:
         """Returns all that decides which images the project has."""
-        services = [(name, service) for document in self._documents for name, service in document["services"].items()]
-        indirect = any("include" in document for document in self._documents) or any("extends" in service for _, service in services)
+        services = [(name, service) for document in self.documents for name, service in document["services"].items()]
+        indirect = any("include" in document for document in self.documents) or any("extends" in service for _, service in services)
         builds = indirect or any("build" in service for _, service in services)
         names = [name for name in self.tree.names() if builds or name == ".env"] if self.tree else []
         files = self.tree.digest(names, "all files" if builds else ".env") if self.tree and names else None
+        if builds and self.tree and self.outside:
+            root = access.real(self.tree.root)
+            files = repr([files, [(os.path.relpath(path, root), tree.whole_digest()) for path, tree in self.outside.items()]])
         if indirect:
             return files, self.files, self.environment
         parts: list[object] = []
         for name, merged in self.services.items():
             chosen = [{key: service[key] for key in _CHOOSE_IMAGES if key in service} for other, service in services if other == name]
             parts.append([name if "build" in merged else "", *filter(None, chosen)])  # a built image is named after its service
-        return files, sorted(set(map(repr, parts))), {name: self.environment.get(name) for name in _variables(parts)}
+        return files, sorted(set(map(repr, parts))), {name: self.sources.variables.get(name) for name, _ in syntax.uses(parts)}

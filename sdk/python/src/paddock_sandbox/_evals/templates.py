@@ -96,7 +96,7 @@ async def of_dockerfile(source: Dockerfile, *, memory: str, disk: str, rebuild: 
     async def build(client: AsyncClient) -> str:
         if not rebuild and (joined := await _join_running_build(client, alias)):
             return joined
-        registry, login = next(iter((await asyncio.to_thread(logins.find, logins.base_images(text))).items()), (None, None))
+        registry, login = next(iter((await asyncio.to_thread(logins.find, logins.base_images(text, args))).items()), (None, None))
         with tempfile.TemporaryDirectory() as directory:
             await asyncio.to_thread(tree.copy, names, Path(directory))
             await asyncio.to_thread(_copy_times, tree.root, names, Path(directory))

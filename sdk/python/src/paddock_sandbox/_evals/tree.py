@@ -5,10 +5,12 @@ import os
 import shutil
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 
 from .. import _archive, _transfer
 from .._sandbox import AsyncSandbox
+from . import access
 
 
 @dataclass(frozen=True)
@@ -17,18 +19,26 @@ class Tree:
     omits: Callable[[Path], bool] | None = None
     digests: dict[tuple[Path, str], str] = field(default_factory=dict, compare=False)
 
+    @cached_property
+    def _private(self) -> set[Path]:
+        """The paths of the user's logins, also as they would be spelled below `root`."""
+        root, files = access.real(self.root), access.private_files()
+        return {*files, *(self.root / file.relative_to(root) for file in files if file.is_relative_to(root))}
+
+    def leaves_out(self, path: Path) -> bool:
+        return path in self._private or bool(self.omits and self.omits(path))
+
     def names(self, prefix: str = "") -> Iterator[str]:
         for name in sorted(os.listdir(self.root / prefix)):
             path = self.root / prefix / name
-            if not (self.omits and self.omits(path)):
+            if not self.leaves_out(path):
                 yield prefix + name
                 if path.is_dir() and not path.is_symlink():
                     yield from self.names(f"{prefix}{name}/")
 
     def among(self, names: Iterable[str]) -> list[str]:
         """Returns those of the names that are not omitted."""
-        omits = self.omits or (lambda _: False)
-        return [name for name in names if not any(omits(self.root / part) for part in [Path(name), *Path(name).parents[:-1]])]
+        return [name for name in names if not any(self.leaves_out(self.root / part) for part in [Path(name), *Path(name).parents[:-1]])]
 
     def digest(self, names: Iterable[str], purpose: str) -> str:
         """Covers names, modes, links and contents. Trees that share `digests` keep the first result for each purpose."""
@@ -39,6 +49,10 @@ class Tree:
             total.update(data)
         return self.digests.setdefault((self.root, purpose), total.hexdigest())
 
+    def whole_digest(self) -> str:
+        """Covers everything. Here, `root` may also be a single file."""
+        return self.digest(self.names(), "all files") if self.root.is_dir() else hashlib.sha256(self.root.read_bytes()).hexdigest()
+
     def copy(self, names: Iterable[str], target: Path) -> None:
         for name in names:
             if (source := self.root / name).is_symlink() or source.is_file():
@@ -48,5 +62,9 @@ class Tree:
                 (target / name).chmod(source.stat().st_mode | 0o700)
 
     async def upload(self, box: AsyncSandbox, target: str) -> None:
+        """Copies everything. Here, `root` may also be a single file."""
+        if not self.root.is_dir():
+            await box.upload(self.root, target, user="root")
+            return
         content = _transfer.from_thread(lambda: _archive.pack(self.root, self.names(), times=True))
         await _transfer.put(box._http, box._file(target, "root") | {"archive": "true"}, content)
