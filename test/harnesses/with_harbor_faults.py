@@ -70,6 +70,11 @@ async def attempt(task: Path, plan: Plan, room: asyncio.Semaphore) -> str:
         plans[name] = plan
         result = await run_trial(task, name, "__main__:Faulty")
         plan.relay.cut()
+        if plan.fault == "lost server":  # The trial could not delete its sandbox, whose room the later ones need.
+            async with AsyncClient() as client:
+                for box in await client.sandboxes(labels={"harness": "harbor"}):
+                    if box.info.labels["trial"].startswith(f"{name}__"):
+                        await box.delete()
     rewards, error = result.verifier_result and result.verifier_result.rewards, result.exception_info
     if rewards == {"reward": 1} and not error:
         return "scored"
@@ -100,11 +105,6 @@ async def main(image: str, step: int, first: int) -> None:
         attempts += [(task, Plan(fault, call)) for call in range(len(control.calls)) for fault in FAULTS]
     outcomes = Counter(await asyncio.gather(*(attempt(task, plan, room) for task, plan in attempts[first % step :: step])))
     print(dict(outcomes))
-    async with AsyncClient() as client:  # A trial that has lost its server cannot delete its sandbox.
-        cut_off = {name for name, plan in plans.items() if plan.fault == "lost server"}
-        for box in await client.sandboxes(labels={"harness": "harbor"}):
-            if box.info.labels["trial"].partition("__")[0] in cut_off:
-                await box.delete()
     assert set(outcomes) == {"scored", "error"}
 
 

@@ -58,7 +58,7 @@ async def ignored_settings() -> None:
     for name in "builds", "reuses":
         directory = await expect(task, name=name)
         log, (sandbox,) = (directory / "trial.log").read_text(), json.loads((directory / "paddock.json").read_text())["sandboxes"]
-        assert (name == "reuses" or "VOLUME" in log) and sandbox["sandbox_id"] in log and sandbox["template_id"] in log, log
+        assert "VOLUME" in log and sandbox["sandbox_id"] in log and sandbox["template_id"] in log, log
 
 
 async def links() -> None:

@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import os
+import re
 import tempfile
 from collections.abc import Mapping
 from contextlib import suppress
@@ -18,6 +19,8 @@ from .._login import read_text
 from . import logins, progress
 from .once import alias_for, find, once
 from .tree import Tree
+
+_IGNORED = re.compile(r"^[ \t]*(?:VOLUME|STOPSIGNAL)[ \t].*", re.IGNORECASE | re.MULTILINE)
 
 
 async def complete(build: AsyncBuild) -> str:
@@ -92,6 +95,8 @@ async def of_dockerfile(source: Dockerfile, *, memory: str, disk: str, rebuild: 
     """`memory` and `disk` are for the build's steps."""
     tree, target, args = source.context, source.target, dict(source.args)
     text = read_text(tree.root / source.file)
+    for instruction in _IGNORED.findall(text):  # The build warns too, but only the first trial sees a build.
+        progress.current().note(f"The instruction `{instruction.strip()}` of {source.file} has no effect", logging.WARNING)
 
     async def build(client: AsyncClient) -> str:
         if not rebuild and (joined := await _join_running_build(client, alias)):
