@@ -6,11 +6,12 @@ from pathlib import Path
 import pytest
 from support import IMAGE
 
-from paddock_sandbox import AsyncClient, BuildError, CapacityError, CommandTimeoutError
+from paddock_sandbox import AsyncClient, BuildError, CapacityError, CommandTimeoutError, UnavailableError
 from paddock_sandbox._evals import single, templates
 from paddock_sandbox._evals.container import Exec, NotStartedError
 from paddock_sandbox._evals.lease import Size, policy
 from paddock_sandbox._evals.once import once
+from paddock_sandbox._evals.service import DOCKER, Service, ServiceStoppedError
 from paddock_sandbox._evals.tree import Tree
 
 SMALL = Size(0.5, 128, 64)
@@ -116,3 +117,31 @@ async def test_a_single_container_behaves_as_under_docker(tmp_path: Path) -> Non
         finally:
             await lease.end()
         assert (await lease.box.refresh()).status in ("TERMINATING", "TERMINATED")
+
+
+@pytest.mark.anyio
+async def test_only_a_task_that_states_its_disk_may_fill_it_for_a_while() -> None:
+    async with AsyncClient() as client, await client.create(image=IMAGE, wait=600, disk="100Mi") as box:
+        stated, unstated = single.Single(box, True, own_disk=True), single.Single(box, True)
+        frees_it = Exec(["sh", "-c", "cat /dev/zero >/fits || dd if=/dev/zero of=/fits bs=1M count=20"], user="root")
+        for _ in range(5):
+            assert (await stated.run(frees_it, 1000)).exit_code == 0
+        for container in stated, unstated:
+            with pytest.raises(CapacityError, match="has filled its disk"):
+                await container.run(Exec(["sh", "-c", "cat /dev/zero >/fits"], user="root"), 1000)
+        with pytest.raises(CapacityError, match="has filled its disk"):
+            await unstated.run(frees_it, 1000)
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize(("log", "expected"), [("started", ServiceStoppedError), ("dockerd exited with status 137; restarting it", UnavailableError)])
+async def test_a_service_that_stopped_with_its_daemon_is_a_failure(log: str, expected: type[Exception]) -> None:
+    """A script answers as Docker's client does for a stopped container."""
+    script = '#!/bin/sh\n[ "$1" = version ] && exit\necho "Error response from daemon: container c is not running" >&2; exit 1'
+    async with AsyncClient() as client, await client.create(image=IMAGE, wait=600, command=f"echo '{log}' >&2; sleep 600") as box:
+        await box.write(DOCKER, script, user="root", mode=0o755)
+        async for line in box.logs(follow=True):
+            if line == log:
+                break
+        with pytest.raises(expected):
+            await Service(box, "c").run(Exec(["id"]), 1000)

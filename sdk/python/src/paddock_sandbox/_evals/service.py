@@ -54,15 +54,19 @@ class Service(Container):
         if result.exit_code in (126, 127) and output.startswith(("OCI runtime exec failed", "unable to find user")):
             raise NotStartedError(output)
         if result.exit_code == 1 and output.startswith("Error response from daemon: container") and "is not running" in output:
+            await self._check_daemon()
             raise ServiceStoppedError(output)
         if result.signal:  # The client reports the signal of the task's command as a plain status, so this one hit the client itself.
             raise UnavailableError("command_lost", f"Docker's client in sandbox {self.box.id} was killed by {result.signal}", "run the trial again")
         if result.exit_code and _DAEMON_TROUBLE.search(result.stderr_bytes[-1000:]):
-            answer = await self._docker("version", check=False)
-            if answer.exit_code:
-                message = f"Docker has stopped in sandbox {self.box.id}"
-                raise UnavailableError("command_lost", message, "run the trial again", answer.stderr[-1000:].strip())
+            await self._check_daemon()
         return result
+
+    async def _check_daemon(self) -> None:
+        """The template restarts a daemon that has ended, and says so in the sandbox's log. The task's containers do not survive that."""
+        answers = not (await self._docker("version", check=False)).exit_code
+        if not answers or [line async for line in self.box.logs() if line.startswith(("dockerd exited", "containerd exited"))]:
+            raise UnavailableError("command_lost", f"Docker has stopped in sandbox {self.box.id}", "run the trial again")
 
     async def _docker(self, *arguments: str, check: bool = True) -> Result:
         return await self.box.run([DOCKER, *arguments], user="root", check=check)
