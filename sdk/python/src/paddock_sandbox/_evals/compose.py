@@ -32,8 +32,8 @@ export DOCKER_CONFIG=$(mktemp -d /dev/shm/logins.XXXXXX)
 trap 'rm -r "$DOCKER_CONFIG"' EXIT
 trap 'exit 1' HUP INT TERM
 cat >"$DOCKER_CONFIG/config.json"
-[ ! -e services.json ] || {DOCKER} compose --ansi=never --file=services.json pull --quiet
-[ ! -e bases.json ] || {DOCKER} compose --ansi=never --file=bases.json pull --quiet --ignore-pull-failures || true
+[ ! -e services.json ] || {DOCKER} compose --ansi=never --file=services.json pull --quiet --policy=missing
+[ ! -e bases.json ] || {DOCKER} compose --ansi=never --file=bases.json pull --quiet --policy=missing --ignore-pull-failures || true
 """
 _LIMITS = ("cpus", "cpu_quota", "cpu_shares", "cpuset", "mem_limit", "memswap_limit", "pids_limit")
 _LOGGED_LINES = 5000
@@ -95,9 +95,10 @@ class Compose:
         """Pulls and builds the images, and then removes all else of the project. The logins are gone before any build starts."""
         services = self.config["services"]
         builds = {name: service for name, service in services.items() if "build" in service}
-        built = {service.get("image") or f"task-{name}" for name, service in builds.items()}
-        pulled = {(each["image"], each.get("platform")) for each in services.values() if "image" in each and each["image"] not in built}
-        bases = {(image, each.get("platform")) for each in builds.values() for image in await self._base_images(each["build"]) if image not in built}
+        built = {_tagged(service.get("image") or f"task-{name}") for name, service in builds.items()}
+        pulled = {(each["image"], each.get("platform")) for each in services.values() if "image" in each}
+        bases = {(image, each.get("platform")) for each in builds.values() for image in await self._base_images(each["build"])}
+        pulled, bases = ({pair for pair in images if _tagged(pair[0]) not in built} for images in (pulled, bases))
         found = await asyncio.to_thread(logins.find, [image for image, _ in pulled | bases])
         bases = {base for base in bases - pulled if logins.registry_of(base[0]) in found}  # The build pulls the others itself.
         for file, images in ("services.json", pulled), ("bases.json", bases):
