@@ -29,7 +29,14 @@ if len(sys.argv) != 2:
 with Client().create("base", timeout=300) as box:
     box.upload(sys.argv[1], "/tmp/job/input.csv")
     box.mkdir("/tmp/job/results")
-    box.run(["python3", "-"], stdin=ANALYSIS, cwd="/tmp/job", on_line=print, timeout=60, check=True)
+    box.run(
+        ["python3", "-"],
+        stdin=ANALYSIS,
+        cwd="/tmp/job",
+        on_line=print,
+        timeout=60,
+        check=True,
+    )
     summary = json.loads(box.read("/tmp/job/results/summary.json", max_size=1_000_000))
 
 print(f"The file has {summary['rows']} rows.")

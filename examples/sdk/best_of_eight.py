@@ -33,10 +33,15 @@ def score(box: Sandbox, candidate: str) -> int:
     return int(result.stdout) if result.exit_code == 0 else 0
 
 
-with Client().create("base", cpu=0.25, memory="256Mi", disk="256Mi", timeout=300) as prepared:
+with Client().create(
+    "base", cpu=0.25, memory="256Mi", disk="256Mi", timeout=300
+) as prepared:
     prepared.write("/tmp/task/score.py", SCORER)
     # The clones' block ends first, so after Ctrl-C the pool does not wait for their commands.
-    with ThreadPoolExecutor(len(CANDIDATES)) as pool, prepared.clone(len(CANDIDATES)) as clones:
+    with (
+        ThreadPoolExecutor(len(CANDIDATES)) as pool,
+        prepared.clone(len(CANDIDATES)) as clones,
+    ):
         scores = list(pool.map(score, clones, CANDIDATES))
         winner = clones[scores.index(max(scores))]
         print(f"The scores are {scores}, and the best solution is:")

@@ -17,10 +17,18 @@ if len(sys.argv) != 2:
 
 with Client().create("base", name="dev", reuse=True, keep=True, timeout=3600) as box:
     box.upload(sys.argv[1], "/tmp/site", exclude=[".git", "**/__pycache__"])
-    running = [command.pid for command in box.commands() if command.command == SERVER and not command.exit]
+    running = [
+        command.pid
+        for command in box.commands()
+        if command.command == SERVER and not command.exit
+    ]
     pid = running[0] if running else box.spawn(SERVER)
     box.wait_for_port(8000)
-    with box.forward(8000) as forward, box.attach(pid) as server, suppress(KeyboardInterrupt):
+    with (
+        box.forward(8000) as forward,
+        box.attach(pid) as server,
+        suppress(KeyboardInterrupt),
+    ):
         print(f"Process {pid} serves http://127.0.0.1:{forward.port}/", flush=True)
         for line in server.lines():
             print(line, flush=True)

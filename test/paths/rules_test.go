@@ -59,8 +59,11 @@ func (r rig) bounds(id string) {
 	r.shell(id, "mkdir -p /bounded/sub /endless; cd /bounded; truncate -s 3000 a sub/b; ln -s a link; truncate -s 1000G /endless/image")
 	r.local(dir, "mkdir existing; echo old >existing/image")
 	for _, args := range [][]string{
-		{"/bounded", "new", "--max-size=5999"}, {"/bounded", "new", "--max-entries=3"}, {"/bounded/a", "new", "--max-size=2999"},
-		{"/endless", "existing", "--max-size=1000000"}, {"/endless/image", "existing", "--max-size=1000000"},
+		{"/bounded", "new", "--max-size=5999"},
+		{"/bounded", "new", "--max-entries=3"},
+		{"/bounded/a", "new", "--max-size=2999"},
+		{"/endless", "existing", "--max-size=1000000"},
+		{"/endless/image", "existing", "--max-size=1000000"},
 	} {
 		r.copySays(false, "object_too_large", id+":"+args[0], dir+"/"+args[1], args[2])
 	}
