@@ -3,6 +3,7 @@ package company
 import (
 	"crypto/rand"
 	"net"
+	"os"
 	"strings"
 	"testing"
 
@@ -27,6 +28,9 @@ func relay(t *testing.T, from, to string) {
 
 // This follows "Connect through a proxy" in docs/guides/client.md.
 func TestAClientBehindSquid(t *testing.T) {
+	if os.Getenv("TEST_REAL") == "" {
+		t.Skip("needs Squid: run make test-all SHARD=company-network")
+	}
 	const host = "10.9.0.1" // this machine's address in Squid's network
 	name := site("uninspected-master")
 	squid := rig.NewInternet(t).StartSquid(rig.SquidOptions{Hosts: map[string]string{name: host}, Allowed: []string{name}, Rules: "acl SSL_ports port 8089"})
