@@ -1,6 +1,8 @@
 package master
 
-import "github.com/paddock-dev/paddock/internal/master/durable"
+import (
+	"github.com/paddock-dev/paddock/internal/master/holders"
+)
 
-// DurableService returns the service of durable copies.
-func (m *Master) DurableService() *durable.Service { return m.durable }
+// Holders returns the service that changes which host holds saved state.
+func (m *Master) Holders() *holders.Service { return m.holders }

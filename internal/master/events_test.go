@@ -10,7 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/holders"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -198,9 +198,9 @@ func TestEventOfAnIdleSandboxThatLosesItsHost(t *testing.T) {
 	t.Parallel()
 	r, _ := lively(t, sqlite(t))
 	ctx := t.Context()
-	var state *durable.Service
+	var state *holders.Service
 	r.crash()
-	r.start(func(p *running) { state = p.DurableService() })
+	r.start(func(p *running) { state = p.Holders() })
 	for idle, want := range map[bool]string{false: "", true: "sandbox.lifecycle.paused"} {
 		id := r.live()
 		must(t, errOf(r.api.PauseSandbox(ctx, client.PauseRequest{SandboxID: id})))

@@ -31,12 +31,12 @@ func (m *Master) routes(c config.Config, center *url.URL, metrics http.Handler) 
 		httpapi.Public.Route("GET", roleapi.PathMetrics, "Metrics in the Prometheus text format.", httpapi.Handler{Serve: metrics.ServeHTTP, Out: openapi.Bytes("text/plain")}),
 		httpapi.Public.Route("GET", roleapi.PathOpenAPI, "This document.", httpapi.Handler{Serve: openapi.Handler(api.Master).ServeHTTP, Out: openapi.Bytes("application/yaml")}),
 	)
-	own = append(verify.Service{DB: m.db, Durable: m.durable, Images: m.verifier, Keys: m.keys}.Routes(), own...)
+	own = append(verify.Service{DB: m.db, Integrity: m.integrity, Images: m.verifier, Keys: m.keys}.Routes(), own...)
 	return slices.Concat(
 		m.templates.Routes(center), m.templates.TagRoutes(), m.builds.Routes(), m.gc.Routes(), m.create.Routes(), m.lifecycle.Routes(), m.access.Routes(),
 		m.volumes.Routes(), m.placer.Routes(), m.backlog.Routes(), m.hosts.Routes(), m.reconciler.Routes(), m.tenants.Routes(), quota.Reporter{DB: m.db}.Routes(), m.audit.Routes(), m.overview.Routes(),
 		m.events.Routes(), m.webhooks.Routes(),
-		(&recovery.Service{DB: m.db, Keys: m.keys, Durable: m.durable, Lifecycle: m.lifecycle, Versions: m.versions}).Routes(),
+		(&recovery.Service{DB: m.db, Keys: m.keys, Copies: m.copies, Holders: m.holders, Lifecycle: m.lifecycle, Versions: m.versions}).Routes(),
 		m.egress.Routes(), m.rotation.Routes(), m.signOn.Routes(), endpointRoutes(c), own,
 	)
 }

@@ -27,18 +27,22 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/master/backlog"
 	"github.com/paddock-dev/paddock/internal/master/builds"
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/create"
 	"github.com/paddock-dev/paddock/internal/master/deletion"
-	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/events"
+	"github.com/paddock-dev/paddock/internal/master/eviction"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
+	"github.com/paddock-dev/paddock/internal/master/holders"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/hosts"
+	"github.com/paddock-dev/paddock/internal/master/integrity"
 	"github.com/paddock-dev/paddock/internal/master/kubenodes"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/masterkey"
+	"github.com/paddock-dev/paddock/internal/master/moves"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/overview"
 	"github.com/paddock-dev/paddock/internal/master/placement"
@@ -49,6 +53,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/rotation"
 	"github.com/paddock-dev/paddock/internal/master/routing"
 	"github.com/paddock-dev/paddock/internal/master/sso"
+	"github.com/paddock-dev/paddock/internal/master/stategc"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/master/templates"
 	"github.com/paddock-dev/paddock/internal/master/tenants"
@@ -105,9 +110,12 @@ type Master struct {
 	backlog     *backlog.Backlog
 	egress      *egress.Service
 	routing     *routing.Publisher
-	durable     *durable.Service
-	uploader    *durable.Uploader
-	stateGC     *durable.Collector
+	copies      *copies.Service
+	holders     *holders.Service
+	integrity   *integrity.Service
+	moves       *moves.Service
+	uploader    *copies.Uploader
+	stateGC     *stategc.Collector
 	lifecycle   *lifecycle.Service
 	volumes     *volumes.Service
 	expirer     *lifecycle.Expirer
@@ -173,23 +181,42 @@ func New(d Deps) (m *Master, err error) {
 		return nil, err
 	}
 	m.routing = routing.New(m.db, m.outbox, c.Redis)
-	m.egress = &egress.Service{DB: m.db, Log: d.Log, Keys: m.keys, Tasks: m.tasks, CheckNames: c.Master.DomainFilter == client.DomainFilterNames}
+	m.egress = &egress.Service{DB: m.db, Log: d.Log, Keys: m.keys, Tasks: m.tasks, Hosts: m.hostConns, CheckNames: c.Master.DomainFilter == client.DomainFilterNames}
 
 	fetcher := &templates.Fetcher{Tasks: m.tasks} // completed below: trials need creates, and creates need fetches
 	uptime := lifecycle.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
 	onHosts := deletion.Guard{HeardSince: uptime.HeardSince}
 	pausedDisk := &masterdb.PausedDisk{DB: m.db, Setting: c.Master.PausedDisk}
-	m.durable = durable.New(durable.Config{
-		DB: m.db, Log: d.Log, Failpoint: failpoint, Tasks: m.tasks, Hosts: m.hostConns, Fleet: m.fleet, Placer: m.placer, Routing: m.routing,
+	m.verifier = &templates.Verifier{
+		DB: m.db, Log: d.Log, Center: center, Tasks: m.tasks, Heal: c.Master.HealRebuild,
+		DistributeTimeout: c.Master.DistributeTimeout, LocalArtifactDir: c.ArtifactStore.Dir,
+	}
+	m.copies = copies.New(copies.Config{
+		DB: m.db, Log: d.Log, Failpoint: failpoint, Tasks: m.tasks, Hosts: m.hostConns, Fleet: m.fleet, Placer: m.placer,
+		Egress: m.egress, Images: m.verifier, Runsc: c.Cubelet.Runsc, RunscVersion: d.RunscVersion,
 		Transfer: transfer.New(transfer.Config{
-			Store: c.ArtifactStore, Hosts: m.hostConns, Keys: m.keys.Materials, Format: durable.FormatOf(m.db), CheckIdentity: durable.SameStore(m.db), Log: d.Log,
+			Store: c.ArtifactStore, Hosts: m.hostConns, Keys: m.keys.Materials, Log: d.Log,
+			Format: copies.FormatOf(m.db), CheckIdentity: copies.SameStore(m.db),
 		}),
-		Fetch: fetcher.FetchArtifact, Runsc: c.Cubelet.Runsc, RunscVersion: d.RunscVersion, PausedDisk: pausedDisk,
-		HostStaleAfter: c.Master.HostStaleAfter, Timeout: c.Master.DurableTimeout, Retention: c.Master.DurableRetention, Deletion: onHosts, Interval: max(c.Master.SweepInterval, time.Second),
+		HostStaleAfter: c.Master.HostStaleAfter, Timeout: c.Master.DurableTimeout, Retention: c.Master.DurableRetention,
+		Interval: max(c.Master.SweepInterval, time.Second),
 	})
-	m.uploader = &durable.Uploader{Service: m.durable, Mode: c.Master.DurableState}
-	m.stateGC = &durable.Collector{Service: m.durable}
-	evictor := durable.NewEvictor(durable.EvictorConfig{Service: m.durable, Metrics: d.Metrics, Uploads: c.Master.DurableState != "off"})
+	m.holders = &holders.Service{
+		DB: m.db, Log: d.Log, Failpoint: failpoint, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing,
+		Egress: m.egress, Fetcher: fetcher, Copies: m.copies, Deletion: onHosts,
+	}
+	m.integrity = &integrity.Service{DB: m.db, Log: d.Log, Hosts: m.hostConns, Copies: m.copies, Holders: m.holders}
+	m.moves = &moves.Service{
+		DB: m.db, Tasks: m.tasks, Fleet: m.fleet, Placer: m.placer, Fetcher: fetcher,
+		Copies: m.copies, Holders: m.holders, Integrity: m.integrity, PausedDisk: pausedDisk,
+	}
+	m.uploader = &copies.Uploader{Service: m.copies, Mode: c.Master.DurableState}
+	m.stateGC = &stategc.Collector{DB: m.db, Log: d.Log, Copies: m.copies, Holders: m.holders}
+	evictor := eviction.New(eviction.Config{
+		DB: m.db, Log: d.Log, Metrics: d.Metrics, Tasks: m.tasks, Fleet: m.fleet, Placer: m.placer, Routing: m.routing,
+		Images: m.verifier, Copies: m.copies, Holders: m.holders, Deletion: onHosts, PausedDisk: pausedDisk,
+		Uploads: c.Master.DurableState != "off",
+	})
 	if c.ArtifactStore.Backend != "s3" {
 		evictor.StoreDir = c.ArtifactStore.StateDir
 	}
@@ -198,32 +225,32 @@ func New(d Deps) (m *Master, err error) {
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper,
 		Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing, Egress: m.egress,
 		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout,
-		TransitionTimeout: c.Master.TransitionTimeout, PauseAttempts: c.Master.PauseAttempts, Backlog: m.backlog, Durable: m.durable, Deletion: onHosts,
+		TransitionTimeout: c.Master.TransitionTimeout, PauseAttempts: c.Master.PauseAttempts, Backlog: m.backlog, Deletion: onHosts,
+		Copies: m.copies, Holders: m.holders, Integrity: m.integrity, Moves: m.moves,
 	})
-	m.keys.Archive, m.rotation = m.durable.Transfer, rotation.New(m.keys, m.egress, d.Log)
-	m.egress.Send = m.lifecycle.SendNetwork
-	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Durable: m.durable, Deletion: onHosts})
-	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Uptime: uptime, Deletion: onHosts, CheckStore: m.durable.CheckStore}
+	m.keys.Archive, m.rotation = m.copies.Transfer, rotation.New(m.keys, m.egress, d.Log)
+	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Copies: m.copies, Deletion: onHosts})
+	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Uptime: uptime, Deletion: onHosts, Copies: m.copies}
 	m.create = create.New(create.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns,
-		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Egress: m.egress, Lifecycle: m.lifecycle, Durable: m.durable,
+		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Egress: m.egress, Lifecycle: m.lifecycle,
+		Copies: m.copies, Holders: m.holders, Integrity: m.integrity, Moves: m.moves,
 		CreateTimeout: c.Master.CreateTimeout, GuestsOpen: c.Auth.GuestsOpen(), Fetcher: fetcher, FetchTimeout: c.Master.FetchTimeout,
 		Backlog: m.backlog, Authorize: m.tenants.Authorize, E2BWaitMode: c.Master.E2BWait,
 	})
-	m.durable.Constraints, m.durable.SendNetwork = m.create.Constraints, m.lifecycle.SendNetwork
 	m.access = access.New(access.Config{
 		DB: m.db, Log: d.Log, Audit: m.audit, Hosts: m.hostConns, Lifecycle: m.lifecycle,
 		GuestsOpen: c.Auth.GuestsOpen(),
 	})
 
 	m.mover = &hosts.Mover{
-		DB: m.db, Log: d.Log, Wake: wake.New(), State: m.durable, Lifecycle: m.lifecycle,
+		DB: m.db, Log: d.Log, Wake: wake.New(), Copies: m.copies, State: m.moves, Lifecycle: m.lifecycle,
 		Interval: c.Master.SweepInterval, HostStaleAfter: c.Master.HostStaleAfter,
 	}
 	m.hosts = &hosts.Service{
 		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing,
 		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates, Prefetch: fetcher.Prefetch, Egress: m.egress,
-		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr, Uptime: uptime, StartMoves: m.mover.Wake.Fire, ReleaseHost: m.durable.ReleaseHost,
+		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr, Uptime: uptime, StartMoves: m.mover.Wake.Fire, Copies: m.copies, Holders: m.holders,
 		HostStaleAfter: c.Master.HostStaleAfter, PausedDisk: pausedDisk, EvictExcess: evictor.EvictExcess,
 	}
 	m.drainer = &hosts.Drainer{DB: m.db, Log: d.Log, Outbox: m.outbox, Lifecycle: m.lifecycle, Deletion: onHosts}
@@ -232,10 +259,6 @@ func New(d Deps) (m *Master, err error) {
 		Namespace: c.Master.KubernetesNamespace, Credentials: c.Master.KubernetesCredentials, Interval: c.Master.SweepInterval,
 	}
 
-	m.verifier = &templates.Verifier{
-		DB: m.db, Log: d.Log, Center: center, Tasks: m.tasks, Heal: c.Master.HealRebuild,
-		DistributeTimeout: c.Master.DistributeTimeout, LocalArtifactDir: c.ArtifactStore.Dir,
-	}
 	m.distributor = templates.NewDistributor(templates.DistributorConfig{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Hosts: m.hostConns, Fleet: m.fleet, Sandboxes: m.lifecycle,
 		Trials: m.create, HostStaleAfter: c.Master.HostStaleAfter, DistributeWorkers: c.Master.DistributeWorkers,
@@ -244,7 +267,6 @@ func New(d Deps) (m *Master, err error) {
 	})
 	fetcher.Distributor, fetcher.Verifier = m.distributor, m.verifier
 	m.verifier.Distributor = m.distributor
-	m.durable.EnsureImage, m.durable.Secrets, m.hosts.CheckCopies = m.verifier.Ensure, m.egress.SecretsFor, m.durable.CheckHost
 	m.cleaner = templates.NewCleaner(templates.CleanerConfig{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet,
 		Center: center, HostStaleAfter: c.Master.HostStaleAfter, DistributeWorkers: c.Master.DistributeWorkers,
@@ -252,7 +274,7 @@ func New(d Deps) (m *Master, err error) {
 	m.templates = templates.New(templates.Config{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper, Outbox: m.outbox,
 		Hosts: m.hostConns, Center: center, CenterTLS: d.TLS.ClientTLS(), Progress: pulls, Sandboxes: m.lifecycle, Verifier: m.verifier,
-		Distributor: m.distributor, Cleaner: m.cleaner, SnapshotHost: m.durable.SnapshotHost,
+		Distributor: m.distributor, Cleaner: m.cleaner, SnapshotHost: m.moves.SnapshotHost,
 		HostStaleAfter: c.Master.HostStaleAfter, BuiltStaleAfter: c.Master.BuiltStaleAfter,
 		SweepInterval: c.Master.SweepInterval, RunningStaleAfter: c.TemplateCenter.RunningStaleAfter,
 		CenterReconcileInterval: c.TemplateCenter.ReconcileInterval,
@@ -284,7 +306,7 @@ func New(d Deps) (m *Master, err error) {
 	m.recounter = &quota.Recounter{DB: m.db, Log: d.Log, Interval: c.Master.SweepInterval}
 	m.versions = recovery.Versions{DB: m.db, Uptime: uptime, SweepInterval: c.Master.SweepInterval}
 	if d.Store != nil { // tests of the scheduler's rules have none
-		d.Metrics.MustRegister(m.overview.Metrics(), m.durable.Metrics(), m.kubeNodes)
+		d.Metrics.MustRegister(m.overview.Metrics(), m.copies.Metrics(), m.kubeNodes)
 	}
 	m.handler, err = m.newHandler(d)
 	return m, err
@@ -307,7 +329,9 @@ func (m *Master) Run(ctx context.Context) error {
 	loops.Go(func() { m.mover.Run(ctx) })
 	loops.Go(func() { m.kubeNodes.Run(ctx) })
 	loops.Go(func() { m.repairer.Run(ctx) })
-	loops.Go(func() { (&durable.Checker{Service: m.durable}).Run(ctx) })
+	loops.Go(func() { (&integrity.Checker{Service: m.integrity}).Run(ctx) })
+	loops.Go(func() { m.integrity.RunRepairs(ctx) })
+	loops.Go(func() { m.copies.KeepRuntimesRegularly(ctx) })
 	loops.Go(func() { m.uploader.Run(ctx) })
 	loops.Go(func() { m.stateGC.Run(ctx) })
 	loops.Go(func() { m.placer.Run(ctx) })

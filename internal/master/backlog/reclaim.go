@@ -21,7 +21,7 @@ const (
 	maxReclaimPlans = 3
 )
 
-// Evictor frees the disk space of paused sandboxes. See durable.Evictor.
+// Evictor frees the disk space of paused sandboxes. See eviction.Evictor.
 type Evictor interface {
 	MayHelp(*host.Record) bool
 	Evict(ctx context.Context, from host.ID, keep sandbox.ID, enough func(context.Context) bool)

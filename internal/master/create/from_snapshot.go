@@ -7,7 +7,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -29,7 +29,7 @@ func (p *plan) readSnapshot(ctx context.Context, tx *store.Tx) (err error) {
 	if p.template, err = templatedb.GetDefinition(ctx, tx, p.from.TemplateID); err != nil {
 		return err
 	}
-	needs, stored, err := durable.SnapshotNeeds(ctx, tx, p.from)
+	needs, stored, err := copies.SnapshotNeeds(ctx, tx, p.from)
 	if err != nil {
 		return err
 	}

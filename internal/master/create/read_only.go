@@ -23,10 +23,6 @@ type readOnlyMount struct {
 	target string
 }
 
-func hasReadOnly(r client.SandboxCreateRequest) bool {
-	return slices.ContainsFunc(r.NamedVolumes, func(m client.NamedVolumeMount) bool { return m.ReadOnly })
-}
-
 // readVolumes notes the volumes whose latest state the requests mount read-only. It removes the suffix ":ro", with
 // which clients make a master of 0.3.0 refuse such a mount.
 func (w *waitable) readVolumes(requests ...client.SandboxCreateRequest) {
@@ -48,7 +44,7 @@ func (svc *Service) storeVersions(ctx context.Context, names []string) error {
 		return nil
 	}
 	owner := auth.PrincipalOf(ctx).Tenant
-	if err := svc.Durable.ReviewVolumes(ctx, owner, names); err != nil {
+	if err := svc.Holders.ReviewVolumes(ctx, owner, names); err != nil {
 		return err
 	}
 	for _, name := range names {
@@ -58,7 +54,7 @@ func (svc *Service) storeVersions(ctx context.Context, names []string) error {
 		if refusal != nil || v.Name != "" {
 			continue
 		}
-		if err := svc.Durable.StoreVersion(ctx, v.Volume); err != nil {
+		if err := svc.Copies.StoreVersion(ctx, v.Volume); err != nil {
 			return fmt.Errorf("store volume %s for read-only mounts: %w", name, err)
 		}
 	}
@@ -127,7 +123,7 @@ func (svc *Service) createWithVersions(ctx context.Context, p *plan, f host.Reco
 			p.leaveQueue() // a slow transfer must not block other creates
 		}
 		start := time.Now()
-		err = svc.Durable.ProvideVersions(ctx, p.row, f.ID)
+		err = svc.Holders.ProvideVersions(ctx, p.row, f.ID)
 		if p.fetched += time.Since(start); err != nil {
 			return nil, err
 		}

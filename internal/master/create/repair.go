@@ -21,9 +21,9 @@ func (svc *Service) createOrRepair(ctx context.Context, p *plan, f host.Record) 
 	}
 	start := time.Now()
 	if p.from.ID != "" {
-		err = svc.Durable.RepairLocal(ctx, p.from.Object(), f.ID, err)
+		err = svc.Integrity.RepairLocal(ctx, p.from.Object(), f.ID, err)
 	} else {
-		err = svc.Durable.ProvideVersions(ctx, p.row, f.ID)
+		err = svc.Holders.ProvideVersions(ctx, p.row, f.ID)
 	}
 	if p.fetched += time.Since(start); err != nil {
 		return nil, err

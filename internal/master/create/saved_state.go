@@ -3,20 +3,15 @@ package create
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/durable"
-	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
-	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/templatedb"
-	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
 // portable describes the snapshot or the durable volumes of a create, which let it leave their host.
@@ -28,63 +23,13 @@ type portable struct {
 	fixed   bool  // another volume is not durable
 }
 
-// Constraints returns what an existing sandbox requires of a host that it moves to.
-func (svc *Service) Constraints(ctx context.Context, s sandbox.Sandbox) (r scheduler.Request, err error) {
-	p := &plan{owner: s.Tenant, rules: svc.Placer.Rules.Load()}
-	if err := json.Unmarshal(s.Request, &p.req); err != nil {
-		return r, fault.Wrap(fault.Internal, err, "stored request of sandbox %s", s.ID)
-	}
-	p.req.InsID, p.req.InsIP = "", "" // they chose its first host only
-	p.template, err = store.Read(ctx, svc.DB, func(tx *store.Tx) (template.Definition, error) {
-		return templatedb.GetDefinition(ctx, tx, s.TemplateID)
-	})
-	if err != nil {
-		return r, err
-	}
-	if err := p.merge(); err != nil {
-		return r, err
-	}
-	if len(p.spec.Mounts) > 0 {
-		return r, &fault.Error{Code: fault.Unsupported, Message: "sandbox " + string(s.ID) + " mounts a directory of its host", Remedy: "keep the data in a volume, which can move"}
-	}
-	n, err := spec.DecodeNetwork(s)
-	if err != nil {
-		return r, err
-	}
-	if p.spec.Egress, err = n.DecodeEgress(); err != nil {
-		return r, err
-	}
-	p.row.Resources, p.row.Metadata = cmp.Or(s.Resources, p.row.Resources), s.Metadata
-	if r, err = p.schedulerRequest(); err != nil {
-		return r, err
-	}
-	r.Driver, r.Force, r.OnDemand, r.FetchScope = s.Lifecycle.Driver, false, true, p.templateScope
-	r.Pause = true
-	if p.spec.Driver == "" {
-		r.Unfit = sameIsolation(r.Driver)
-	}
-	err = svc.resolveConstraints(ctx, p, &r)
-	return r, err
-}
-
-// sameIsolation keeps a sandbox that got another driver than runsc by default, and so without a grant,
-// on hosts with that default.
-func sameIsolation(driver string) func(*host.Record) string {
-	return func(f *host.Record) string {
-		if driver == host.DriverRunsc || driver == f.DefaultDriver {
-			return ""
-		}
-		return "its default driver is not " + driver
-	}
-}
-
 // anyHost returns r without its tie to the host of the saved state.
 func (p *plan) anyHost(r scheduler.Request) scheduler.Request {
 	r.Pin, r.Resources.DiskBytes = "", r.Resources.DiskBytes+p.portable.bytes
 	if p.from.ID != "" {
-		r.Direct, r.OnDemand, r.FetchScope, r.Unfit = "", true, p.templateScope, sameIsolation(p.from.Driver)
+		r.Direct, r.OnDemand, r.FetchScope, r.Unfit = "", true, p.templateScope, placement.SameIsolation(p.from.Driver)
 	}
-	return durable.Requiring(r, p.portable.needs)
+	return placement.Requiring(r, p.portable.needs)
 }
 
 // elsewhere returns the request for other hosts after the host of the saved state was rejected for cause.
@@ -135,7 +80,7 @@ func (svc *Service) leaveHost(ctx context.Context, p *plan, t *attempts, cause e
 	}
 	others := wide
 	others.Exclude = append(slices.Clone(wide.Exclude), p.row.HostID)
-	if ok = svc.Durable.Fits(ctx, others) == nil; ok {
+	if ok = svc.Placer.Fits(ctx, others) == nil; ok {
 		t.request, t.last = wide, cause
 	}
 	return ok
@@ -153,9 +98,9 @@ func (svc *Service) provide(ctx context.Context, p *plan, t *attempts) error {
 	start := time.Now()
 	defer func() { p.fetched += time.Since(start) }()
 	if p.from.ID != "" {
-		return svc.Durable.ProvideSnapshot(ctx, p.from.Object(), to)
+		return svc.Moves.ProvideSnapshot(ctx, p.from.Object(), to)
 	}
-	err := svc.Durable.ProvideVolumes(ctx, p.row, p.portable.volumes)
+	err := svc.Moves.ProvideVolumes(ctx, p.row, p.portable.volumes)
 	if err == nil {
 		t.request.Pin, p.portable = to, &portable{fixed: true}
 	}
@@ -177,7 +122,7 @@ func (p *plan) require(n volumes.Needs) {
 			p.portable.bytes += v.Bytes
 		} else {
 			p.request.Resources.DiskBytes += v.Bytes
-			p.request = durable.Requiring(p.request, host.Needs{})
+			p.request = placement.Requiring(p.request, host.Needs{})
 		}
 	}
 }

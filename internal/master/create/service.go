@@ -13,13 +13,16 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/backlog"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
+	"github.com/paddock-dev/paddock/internal/master/holders"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/integrity"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/moves"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/routing"
@@ -45,7 +48,10 @@ type Config struct {
 	Egress    *egress.Service
 	Lifecycle *lifecycle.Service
 	Fetcher   Fetcher
-	Durable   *durable.Service
+	Copies    *copies.Service
+	Holders   *holders.Service
+	Integrity *integrity.Service
+	Moves     *moves.Service
 	Backlog   *backlog.Backlog
 	Authorize func(*http.Request, httpapi.Access) (auth.Principal, error)
 	// ImageTemplate returns the caller's template of an image, which it may have to build.

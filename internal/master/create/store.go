@@ -39,7 +39,7 @@ func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest, 
 		for _, m := range req.NamedVolumes {
 			names = append(names, m.Name)
 		}
-		if err := svc.Durable.ReviewVolumes(ctx, auth.PrincipalOf(ctx).Tenant, names); err != nil {
+		if err := svc.Holders.ReviewVolumes(ctx, auth.PrincipalOf(ctx).Tenant, names); err != nil {
 			return &plan{rules: svc.Placer.Rules.Load()}, err
 		}
 	}

@@ -11,7 +11,9 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -68,7 +70,7 @@ func (svc *Service) sendAll(ctx context.Context, list []sandbox.Sandbox) error {
 	defer cancel()
 	errs := make([]error, len(list))
 	hostconn.Each(list, callsPerHost, func(i int, s sandbox.Sandbox) {
-		if err := svc.Send(ctx, s); !errors.Is(err, fault.SandboxNotFound) && !errors.Is(err, fault.HostUnknown) {
+		if err := svc.SendNetwork(ctx, s); !errors.Is(err, fault.SandboxNotFound) && !errors.Is(err, fault.HostUnknown) {
 			errs[i] = err
 		}
 	})
@@ -128,4 +130,26 @@ func neededVersion(ctx context.Context, tx *store.Tx, owner string, names []stri
 		version = max(version, s.UpdatedAt.UnixMicro())
 	}
 	return version, err
+}
+
+// SendNetwork sends a sandbox's network policy, ports and guest token to its host.
+func (svc *Service) SendNetwork(ctx context.Context, s sandbox.Sandbox) error {
+	if s.HostID == "" { // its next host gets them before it becomes the holder
+		return nil
+	}
+	n, err := spec.DecodeNetwork(s)
+	if err != nil {
+		return err
+	}
+	e, err := n.DecodeEgress()
+	if err != nil {
+		return err
+	}
+	secrets, err := svc.SecretsFor(ctx, s)
+	if err != nil {
+		return err
+	}
+	_, err = hostconn.CallByID(ctx, svc.Hosts, s.HostID, hostpb.HostServiceClient.UpdateSandbox,
+		&hostpb.UpdateSandboxRequest{SandboxId: string(s.ID), Revision: s.Lifecycle.Revision, Egress: e, Secrets: secrets, ExposedPorts: n.Ports, AccessToken: s.Lifecycle.AccessToken})
+	return err
 }

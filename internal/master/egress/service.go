@@ -5,18 +5,17 @@
 package egress
 
 import (
-	"context"
 	"log/slog"
 	"net/http"
 	"sync"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/background"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/masterkey"
 	"github.com/paddock-dev/paddock/internal/roleapi"
-	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // Service manages secrets and what depends on them.
@@ -25,9 +24,8 @@ type Service struct {
 	Log        *slog.Logger
 	Keys       *masterkey.Keys
 	Tasks      *background.Group
+	Hosts      *hostconn.Pool
 	CheckNames bool // in new policies
-	// Send updates a sandbox's policy and secrets on its host.
-	Send func(context.Context, sandbox.Sandbox) error
 
 	refreshing sync.Map // the IDs of the hosts for which Refresh is at work
 }

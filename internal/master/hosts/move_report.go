@@ -20,8 +20,8 @@ const (
 	maxMoveReason = 400
 )
 
-// holders returns the sandbox that holds each volume of a host, by the volume's ID.
-func holders(ctx context.Context, tx *store.Tx, id host.ID) (map[string]string, error) {
+// volumeHolders returns the sandbox that holds each volume of a host, by the volume's ID.
+func volumeHolders(ctx context.Context, tx *store.Tx, id host.ID) (map[string]string, error) {
 	volumes, err := sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{HostID: id, State: sandbox.VolumeReady})
 	held := map[string]string{}
 	for _, v := range volumes {
@@ -71,7 +71,7 @@ func (mv *Mover) reportNotResumed(ctx context.Context, m *move, cause error) err
 
 // moveView returns the progress of a drain that moves, given what the host still has.
 func moveView(ctx context.Context, tx *store.Tx, f host.Record, items []client.HostItem) (*client.HostMove, error) {
-	held, err := holders(ctx, tx, f.ID)
+	held, err := volumeHolders(ctx, tx, f.ID)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -47,8 +48,8 @@ type Mover struct {
 
 	HostStaleAfter time.Duration
 
-	State interface {
-		Transfers() int
+	Copies *copies.Service
+	State  interface {
 		CheckMove(context.Context, client.HostItem) error
 		Move(context.Context, client.HostItem) (host.ID, error)
 	}
@@ -124,7 +125,7 @@ func (mv *Mover) round(ctx context.Context) error {
 	families := inTurns(moves)
 	_, err = mv.DB.WithLock(ctx, "paddock_master_moves", 0, func(ctx context.Context) error {
 		errs, began := make([]error, len(families)), time.Now()
-		hostconn.Each(families, min(movesPerHost*len(byHost), mv.State.Transfers()), func(i int, f *family) {
+		hostconn.Each(families, min(movesPerHost*len(byHost), mv.Copies.Transfers()), func(i int, f *family) {
 			for _, m := range f.moves {
 				if time.Since(began) < roundLength {
 					errs[i] = errors.Join(errs[i], mv.advance(ctx, m))
@@ -195,7 +196,7 @@ func (mv *Mover) plan(ctx context.Context, tx *store.Tx) (moves []*move, _ error
 		if err != nil {
 			return nil, err
 		}
-		held, err := holders(ctx, tx, f.ID)
+		held, err := volumeHolders(ctx, tx, f.ID)
 		if err != nil {
 			return nil, err
 		}

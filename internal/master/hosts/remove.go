@@ -82,7 +82,7 @@ func (svc *Service) checkBeforeRemoval(ctx context.Context, id host.ID, force bo
 	if err != nil {
 		return nil, err
 	}
-	return svc.CheckCopies(ctx, id)
+	return svc.Copies.CheckHost(ctx, id)
 }
 
 // removeHost deregisters and revokes a host, and gives up what is not durable. If the host registers
@@ -107,7 +107,7 @@ func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool, endI
 		if lost, err = contents(ctx, tx, id); err != nil {
 			return err
 		}
-		if kept, err = svc.ReleaseHost(ctx, tx, id); err != nil {
+		if kept, err = svc.Holders.ReleaseHost(ctx, tx, id); err != nil {
 			return err
 		}
 		isKept := map[string]bool{}

@@ -8,9 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
+	"github.com/paddock-dev/paddock/internal/master/holders"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
@@ -23,7 +24,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/throttle"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
-	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -37,16 +37,14 @@ type Service struct {
 	Fleet                *fleet.Cache
 	Routing              *routing.Publisher
 	Egress               *egress.Service
+	Copies               *copies.Service
+	Holders              *holders.Service
 	Lifecycle            *lifecycle.Service
 	ResolveWarmTemplates func(ctx context.Context, names []string) ([]roleapi.WarmTemplate, error)
 	Prefetch             func(context.Context, template.ID, host.ID) // fetches an on-demand template in the background
 	StartMoves           func()
 	PausedDisk           *masterdb.PausedDisk
 	EvictExcess          func(host.ID) // in the background
-	// ReleaseHost takes what is durable off a lost host, and returns it.
-	ReleaseHost func(context.Context, *store.Tx, host.ID) ([]client.HostItem, error)
-	// CheckCopies is durable.Service.CheckHost.
-	CheckCopies func(context.Context, host.ID) (map[string]error, error)
 
 	TLS       *mtls.Keyring // nil: plain text, and hosts have no identities
 	TLSConfig config.TLS

@@ -15,7 +15,7 @@ import (
 // repair restores the sandbox's saved state and read-only volumes on its host. If it cannot, the obstacle remains.
 func (r *resumer) repair(ctx context.Context) error {
 	r.Verified = true
-	if r.Intact = r.svc.Durable.RepairLocal(ctx, r.row.Object(), r.row.HostID, fault.MemoryImageDamaged) == nil; r.Intact {
+	if r.Intact = r.svc.Integrity.RepairLocal(ctx, r.row.Object(), r.row.HostID, fault.MemoryImageDamaged) == nil; r.Intact {
 		r.meet(sandbox.NoObstacle, nil)
 	}
 	return r.read(ctx)
@@ -29,7 +29,7 @@ func (r *resumer) discard(ctx context.Context) error {
 	if err != nil || c.Manifest == "" || c.Damage != "" || !c.Current && !r.call.AllowOutdated {
 		return err
 	}
-	if err := r.svc.Durable.Read(ctx, c); err != nil {
+	if err := r.svc.Copies.Read(ctx, c); err != nil {
 		return errors.Join(r.failure, err)
 	}
 	err = r.svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
@@ -42,7 +42,7 @@ func (r *resumer) discard(ctx context.Context) error {
 				return err
 			}
 		}
-		_, err = r.svc.Durable.ReleaseSandbox(ctx, tx, s)
+		_, err = r.svc.Holders.ReleaseSandbox(ctx, tx, s)
 		return err
 	})
 	r.Moves = 0

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -36,8 +37,7 @@ type Expirer struct {
 	Hosts    *hostconn.Pool
 	Uptime   Uptime
 	Deletion deletion.Guard
-	// CheckStore fails during an outage of the store of saved state.
-	CheckStore func(context.Context) error
+	Copies   *copies.Service
 
 	swept  expiryCursor
 	outage atomic.Pointer[time.Time] // when CheckStore last failed
@@ -188,7 +188,7 @@ func (ex *Expirer) spareUnreachable(ctx context.Context, rows []sandbox.Sandbox)
 		return rows, nil
 	}
 	if !ex.storeIsDown() {
-		if ex.CheckStore(ctx) == nil {
+		if ex.Copies.CheckStore(ctx) == nil {
 			return rows, nil
 		}
 		ex.outage.Store(new(time.Now()))

@@ -11,7 +11,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -103,7 +103,7 @@ func (svc *Service) serveList(r *http.Request) (client.SandboxListResponse, erro
 	}
 	f.Owners = svc.DB.Owners(r.URL.Query().Get("tenant"))
 	var page []sandbox.Sandbox
-	var copies map[string]sandbox.Copy
+	var stored map[string]sandbox.Copy
 	err = svc.DB.View(r.Context(), func(tx *store.Tx) (err error) {
 		var possible bool
 		if r.URL.Query().Get("count") == "true" {
@@ -114,7 +114,7 @@ func (svc *Service) serveList(r *http.Request) (client.SandboxListResponse, erro
 		}
 		page, resp.Next, resp.Partial, err = svc.sandboxPage(r.Context(), tx, f)
 		if err == nil {
-			copies, err = durable.Copies(r.Context(), tx, page)
+			stored, err = copies.Of(r.Context(), tx, page)
 		}
 		if err == nil && resp.Total != nil {
 			*resp.Total, err = sandboxdb.CountSandboxes(r.Context(), tx, f)
@@ -124,7 +124,7 @@ func (svc *Service) serveList(r *http.Request) (client.SandboxListResponse, erro
 	nameOf := svc.DB.TenantNamer(r.Context())
 	for _, s := range page {
 		view := sandboxView(s, nameOf(s.Tenant))
-		view.Durable = durable.View(copies[string(s.ID)])
+		view.Durable = copies.View(stored[string(s.ID)])
 		view.Unreachable = s.State != sandbox.Terminated && slices.Contains(resp.Partial, string(s.HostID))
 		resp.Data = append(resp.Data, view)
 	}

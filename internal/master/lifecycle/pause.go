@@ -24,7 +24,7 @@ func (svc *Service) servePause(r *http.Request, req client.PauseRequest) (resp c
 	var stored *client.Durability
 	var warnings []string
 	if err == nil && req.Durable {
-		stored, err = svc.Durable.Persist(r.Context(), s.Object())
+		stored, err = svc.Copies.Persist(r.Context(), s.Object())
 	} else if already {
 		warnings = append(warnings, alreadyDone+"the sandbox is paused")
 	}

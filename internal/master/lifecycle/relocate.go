@@ -8,7 +8,8 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/backlog"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/holders"
+	"github.com/paddock-dev/paddock/internal/master/moves"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -19,7 +20,7 @@ import (
 
 // locate finds out where a paused sandbox can resume.
 func (r *resumer) locate(ctx context.Context) error {
-	stranded, isDurable, err := r.svc.Durable.Stranded(ctx, r.row)
+	stranded, isDurable, err := r.svc.Moves.Stranded(ctx, r.row)
 	if errors.Is(err, fault.SandboxNotFound) {
 		return cmp.Or(r.svc.ReconcileSandbox(ctx, r.row, nil, r.row.ChangedAt), r.read(ctx))
 	}
@@ -37,7 +38,7 @@ func (r *resumer) move(ctx context.Context) error {
 	err := r.svc.DB.Update(ctx, func(tx *store.Tx) error { return r.admit(ctx, tx, s) })
 	if err == nil {
 		r.Moves++
-		_, err = r.svc.Durable.Relocate(ctx, s.Object(), s.HostID, durable.Options{Run: true, FilesOnly: r.call.FilesOnly, AllowOutdated: r.call.AllowOutdated})
+		_, err = r.svc.Moves.Relocate(ctx, s.Object(), s.HostID, moves.Options{Run: true, FilesOnly: r.call.FilesOnly, AllowOutdated: r.call.AllowOutdated})
 		r.reserved = err == nil
 	}
 	switch {
@@ -80,12 +81,12 @@ func (svc *Service) EnsureHost(ctx context.Context, id sandbox.ID) error {
 	if err != nil || !s.Detached() {
 		return ignore.Error(err, fault.SandboxNotFound)
 	}
-	_, err = svc.Durable.Relocate(ctx, s.Object(), "", durable.Options{})
+	_, err = svc.Moves.Relocate(ctx, s.Object(), "", moves.Options{})
 	if errors.Is(err, fault.NoCapacity) && svc.Backlog.Reclaim(ctx, func() (backlog.Request, bool) {
-		need, err := svc.Durable.Request(ctx, s.Object(), durable.Options{})
+		need, err := svc.Moves.Request(ctx, s.Object(), moves.Options{})
 		return backlog.Request{Sandboxes: []backlog.Sandbox{{Request: need}}}, err == nil
 	}) {
-		_, err = svc.Durable.Relocate(ctx, s.Object(), "", durable.Options{})
+		_, err = svc.Moves.Relocate(ctx, s.Object(), "", moves.Options{})
 	}
 	return explainOutage(s, ignore.Error(err, fault.SandboxNotFound))
 }
@@ -110,11 +111,11 @@ func (svc *Service) onHost(ctx context.Context, id sandbox.ID, do func() error) 
 // blame, a durable copy keeps it paused.
 func (svc *Service) endOrRelease(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, reported *hostpb.Sandbox, reason string) (sandbox.Sandbox, error) {
 	if reported == nil || sandbox.HostNote(reported.GetReason()).BlamesHost() {
-		if err := durable.OutdateIfRan(ctx, tx, reported); err != nil {
+		if err := holders.OutdateIfRan(ctx, tx, reported); err != nil {
 			return s, err
 		}
 		s.Lifecycle.Generation = max(s.Lifecycle.Generation, sandbox.Generation(reported.GetGeneration()))
-		c, err := svc.Durable.ReleaseSandbox(ctx, tx, s)
+		c, err := svc.Holders.ReleaseSandbox(ctx, tx, s)
 		if err != nil {
 			return s, err
 		}

@@ -81,7 +81,7 @@ func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.S
 	if s, err = svc.attemptRollback(parent, id, to); s.State != sandbox.Running || !errors.Is(err, fault.MemoryImageDamaged) {
 		return s, err
 	}
-	if err := svc.Durable.RepairLocal(parent, sandbox.Snapshot{ID: to, Tenant: s.Tenant}.Object(), s.HostID, err); err != nil {
+	if err := svc.Integrity.RepairLocal(parent, sandbox.Snapshot{ID: to, Tenant: s.Tenant}.Object(), s.HostID, err); err != nil {
 		return s, errNotRolledBack(s, err)
 	}
 	return svc.attemptRollback(parent, id, to)
@@ -157,5 +157,5 @@ func (svc *Service) provideSnapshot(ctx context.Context, id sandbox.ID, to sandb
 	if err != nil || !mayRollBack(s, n) {
 		return ignore.Error(err, fault.SnapshotNotFound)
 	}
-	return svc.Durable.ProvideSnapshot(ctx, n.Object(), s.HostID)
+	return svc.Moves.ProvideSnapshot(ctx, n.Object(), s.HostID)
 }

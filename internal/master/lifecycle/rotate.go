@@ -42,7 +42,7 @@ func (svc *Service) serveRotate(r *http.Request, req client.RotateTokensRequest)
 	if err != nil {
 		return resp, err
 	}
-	if err := svc.whenStable(ctx, s.ID, func(now sandbox.Sandbox) error { return svc.SendNetwork(ctx, now) }); err != nil {
+	if err := svc.whenStable(ctx, s.ID, func(now sandbox.Sandbox) error { return svc.Egress.SendNetwork(ctx, now) }); err != nil {
 		return resp, fmt.Errorf("sandbox %s has new tokens, but its guest may accept the old one until a retry succeeds: %w", s.ID, err)
 	}
 	if resp, err = svc.sandboxResponse(r, req.RequestID, s, backoff.Sleep(ctx, proxyDelay)); err == nil {
@@ -62,7 +62,7 @@ func (svc *Service) checkRotation(ctx context.Context, s sandbox.Sandbox) error 
 	case s.Lifecycle.AccessToken == "" && s.Lifecycle.TrafficToken == "":
 		return &fault.Error{Code: fault.StateConflict, Message: "sandbox " + string(s.ID) + " has no tokens", Remedy: "create a sandbox with `secure: true`"}
 	}
-	return svc.SendNetwork(ctx, s)
+	return svc.Egress.SendNetwork(ctx, s)
 }
 
 // replaceTokens stores new tokens, with the outbox message that sends them to the host.

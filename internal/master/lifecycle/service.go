@@ -12,13 +12,16 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/master/backlog"
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/deletion"
-	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
+	"github.com/paddock-dev/paddock/internal/master/holders"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/integrity"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/moves"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/routing"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
@@ -38,7 +41,10 @@ type Config struct {
 	Fleet     *fleet.Cache
 	Routing   *routing.Publisher
 	Egress    *egress.Service
-	Durable   *durable.Service
+	Copies    *copies.Service
+	Holders   *holders.Service
+	Integrity *integrity.Service
+	Moves     *moves.Service
 	Backlog   *backlog.Backlog
 	Deletion  deletion.Guard
 

@@ -14,7 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -49,7 +49,7 @@ func (svc *Service) snapshotResponse(r *http.Request, id string, n sandbox.Snaps
 		return client.SnapshotResponse{}, err
 	}
 	view := snapshotView(n, svc.DB.TenantNamer(r.Context())(n.Tenant))
-	view.Durable, err = svc.Durable.Describe(r.Context(), string(n.ID))
+	view.Durable, err = svc.Copies.Describe(r.Context(), string(n.ID))
 	return client.SnapshotResponse{Envelope: httpapi.OK(r, id), Snapshot: &view}, err
 }
 
@@ -62,7 +62,7 @@ func (svc *Service) serveSnapshot(r *http.Request, req client.SnapshotRequest) (
 	}
 	n, err := svc.CreateSnapshot(r.Context(), req, 0)
 	if err == nil && req.Durable {
-		_, err = svc.Durable.Persist(r.Context(), n.Object())
+		_, err = svc.Copies.Persist(r.Context(), n.Object())
 	}
 	if e, ok := errors.AsType[*fault.Error](err); ok && e.Code == fault.NotDurable && !errors.Is(err, fault.MemoryImageDamaged) {
 		e.Remedy = "the snapshot is usable; fix the cause and run `paddock snapshot persist " + string(n.ID) + "`"
@@ -76,8 +76,8 @@ func (svc *Service) serveSnapshotPersist(r *http.Request, req client.SnapshotPer
 	}
 	n, err := svc.findSnapshot(r.Context(), req.SnapshotID)
 	if err == nil {
-		svc.Durable.RepairBeforeUse(r.Context(), n.Object())
-		_, err = svc.Durable.Persist(r.Context(), n.Object())
+		svc.Integrity.RepairBeforeUse(r.Context(), n.Object())
+		_, err = svc.Copies.Persist(r.Context(), n.Object())
 	}
 	if err == nil {
 		n, err = svc.DB.Snapshot(r.Context(), n.ID) // the repair may have changed its error
@@ -132,11 +132,11 @@ func (svc *Service) createSnapshot(parent context.Context, req client.SnapshotRe
 		}
 	}
 	if s.State == sandbox.Paused { // the snapshot would share its damage
-		svc.Durable.RepairBeforeUse(ctx, s.Object())
+		svc.Integrity.RepairBeforeUse(ctx, s.Object())
 	}
 	if filesOnly := req.Memory != nil && !*req.Memory; s.Asleep() || s.Phase() == sandbox.PhaseDamaged && !filesOnly {
 		commit := ttl > 0 && clones == 0 && filesOnly // it recovers the intact files
-		if err := svc.Durable.CheckBeforeCopy(ctx, s, commit); err != nil && !commit {
+		if err := svc.Integrity.CheckBeforeCopy(ctx, s, commit); err != nil && !commit {
 			return n, err
 		}
 	}
@@ -244,10 +244,10 @@ func (svc *Service) serveSnapshots(r *http.Request) (client.SnapshotListResponse
 		return resp, httpapi.ErrCursor
 	}
 	f.Owners, f.Limit = svc.DB.ListedOwners(r.Context(), q), limit+1
-	var copies map[string]sandbox.Copy
+	var stored map[string]sandbox.Copy
 	list, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (list []sandbox.Snapshot, err error) {
 		if list, err = sandboxdb.ListSnapshots(r.Context(), tx, f); err == nil {
-			copies, err = durable.Copies(r.Context(), tx, list)
+			stored, err = copies.Of(r.Context(), tx, list)
 		}
 		return list, err
 	})
@@ -257,7 +257,7 @@ func (svc *Service) serveSnapshots(r *http.Request) (client.SnapshotListResponse
 	nameOf := svc.DB.TenantNamer(r.Context())
 	for _, n := range list {
 		view := snapshotView(n, nameOf(n.Tenant))
-		view.Durable = durable.View(copies[string(n.ID)])
+		view.Durable = copies.View(stored[string(n.ID)])
 		resp.Data = append(resp.Data, view)
 	}
 	return resp, err
@@ -315,7 +315,7 @@ func (svc *Service) DeleteSnapshot(ctx context.Context, id sandbox.SnapshotID) (
 	if err != nil {
 		return nil, err
 	}
-	svc.Durable.Erase(ctx, string(id))
+	svc.Copies.Erase(ctx, string(id))
 	if err := svc.Failpoint("master.snapshot_delete.after_commit"); err != nil {
 		return nil, err
 	}

@@ -201,7 +201,7 @@ func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {
 		return err
 	}
 	svc.Outbox.Notify(outbox.TopicRoute)
-	svc.Durable.Erase(ctx, string(id))
+	svc.Copies.Erase(ctx, string(id))
 	if s.State == sandbox.Terminated {
 		return nil
 	}

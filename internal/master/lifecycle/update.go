@@ -15,10 +15,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/grants"
-	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -143,7 +141,7 @@ func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client
 	if err := svc.Failpoint("master.update.after_commit"); err != nil {
 		return s, nil, err
 	}
-	err = svc.SendNetwork(ctx, s)
+	err = svc.Egress.SendNetwork(ctx, s)
 	switch {
 	case err == nil:
 		return s, nil, nil
@@ -225,29 +223,7 @@ func (svc *Service) handleNetwork(ctx context.Context, msg store.Message) error 
 	if err != nil || !slices.Contains(stable, s.State) && !s.State.InTransition() {
 		return err
 	}
-	return svc.SendNetwork(ctx, s)
-}
-
-// SendNetwork sends a sandbox's network policy, ports and guest token to its host.
-func (svc *Service) SendNetwork(ctx context.Context, s sandbox.Sandbox) error {
-	if s.HostID == "" { // its next host gets them before it becomes the holder
-		return nil
-	}
-	n, err := spec.DecodeNetwork(s)
-	if err != nil {
-		return err
-	}
-	e, err := n.DecodeEgress()
-	if err != nil {
-		return err
-	}
-	secrets, err := svc.Egress.SecretsFor(ctx, s)
-	if err != nil {
-		return err
-	}
-	_, err = hostconn.CallByID(ctx, svc.Hosts, s.HostID, hostpb.HostServiceClient.UpdateSandbox,
-		&hostpb.UpdateSandboxRequest{SandboxId: string(s.ID), Revision: s.Lifecycle.Revision, Egress: e, Secrets: secrets, ExposedPorts: n.Ports, AccessToken: s.Lifecycle.AccessToken})
-	return err
+	return svc.Egress.SendNetwork(ctx, s)
 }
 
 // resendNetwork enqueues an update for a host that reports an old network revision.

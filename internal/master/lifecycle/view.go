@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/roleapi"
@@ -36,7 +36,7 @@ func (svc *Service) addStatus(ctx context.Context, view *client.Sandbox, s sandb
 			return err
 		}
 		heard, registered, err := sandboxdb.LastHeartbeat(ctx, tx, s.HostID)
-		view.Durable = durable.View(stored)
+		view.Durable = copies.View(stored)
 		view.Unreachable = registered && s.State != sandbox.Terminated && tx.Now.Sub(heard) > svc.HostStaleAfter
 		return err
 	})

@@ -48,3 +48,19 @@ func IsNoFit(err error) bool {
 	code := fault.Of(err)
 	return code == fault.NoHost || code == fault.NoCapacity || code == fault.DriverMissing
 }
+
+// Fits returns why no host can take r, and reserves nothing.
+func (pl *Placer) Fits(ctx context.Context, r scheduler.Request) error {
+	_, err := pl.Decide(ctx, r)
+	return err
+}
+
+// Decide returns the host that Choose would select, and reserves nothing.
+func (pl *Placer) Decide(ctx context.Context, r scheduler.Request) (d scheduler.Decision, err error) {
+	if _, _, err = pl.Fleet.View(ctx); err == nil {
+		pl.Fleet.WithView(func(v *scheduler.View, now time.Time) {
+			d, err = pl.Rules.Load().Scheduler.Decide(v, pl.Fleet.Ledger, r, now)
+		})
+	}
+	return d, err
+}

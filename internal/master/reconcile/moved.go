@@ -7,7 +7,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/holders"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -17,7 +17,7 @@ import (
 )
 
 // spareIDs returns the objects that a host may have without holding them. They are not orphans, because
-// durable.Collector removes them.
+// stategc.Collector removes them.
 func spareIDs(ctx context.Context, tx *store.Tx, on host.ID) (map[string]bool, error) {
 	spares, err := durabledb.Spares(ctx, tx, on)
 	ids := make(map[string]bool, len(spares))
@@ -46,7 +46,7 @@ func (rc *Reconciler) distrustCopy(ctx context.Context, f host.Record, o orphan)
 				return err
 			}
 		}
-		return durable.OutdateIfLater(ctx, tx, o.ID, durable.Held{Version: o.version})
+		return holders.OutdateIfLater(ctx, tx, o.ID, holders.Found{Version: o.version})
 	})
 }
 

@@ -26,7 +26,7 @@ type orphan struct {
 	client.HostItem
 	sandbox  *hostpb.Sandbox  // nil for other kinds
 	snapshot *hostpb.Snapshot // likewise
-	version  int64            // see durable.Held
+	version  int64            // see holders.Found
 	asOf     time.Time        // the database's time at which no move was bringing it to the host
 	// disposable is set if it holds no data, or its row shows that it was meant to go. Every other
 	// orphan is quarantined: only an operator deletes it.

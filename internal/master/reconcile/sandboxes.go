@@ -10,7 +10,8 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/copies"
+	"github.com/paddock-dev/paddock/internal/master/holders"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
@@ -53,7 +54,7 @@ func (rc *Reconciler) compare(ctx context.Context, f host.Record, s scope) (_ []
 	// which has a grace period; in the other order it would look lost.
 	var rows []sandbox.Sandbox
 	var volumes []sandbox.Volume
-	var copies map[string]sandbox.Copy
+	var stored map[string]sandbox.Copy
 	var spares map[string]bool
 	var now time.Time
 	err := rc.DB.View(ctx, func(tx *store.Tx) (err error) {
@@ -64,7 +65,7 @@ func (rc *Reconciler) compare(ctx context.Context, f host.Record, s scope) (_ []
 		if volumes, err = sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{HostID: f.ID}); err != nil {
 			return err
 		}
-		if copies, err = durable.Copies(ctx, tx, volumes); err != nil {
+		if stored, err = copies.Of(ctx, tx, volumes); err != nil {
 			return err
 		}
 		spares, err = spareIDs(ctx, tx, f.ID)
@@ -102,7 +103,7 @@ func (rc *Reconciler) compare(ctx context.Context, f host.Record, s scope) (_ []
 		var ofSnapshots, ofVolumes []orphan
 		var snapshots int
 		ofSnapshots, snapshots, snapshotsErr = rc.reconcileSnapshots(ctx, f)
-		ofVolumes, volumesErr = rc.reconcileVolumes(ctx, volumes, copies, resp.GetVolumes())
+		ofVolumes, volumesErr = rc.reconcileVolumes(ctx, volumes, stored, resp.GetVolumes())
 		orphans, read = slices.Concat(orphans, ofSnapshots, ofVolumes), read+snapshots
 	}
 	// classify reads the spares again, but would miss those that were removed after the host's list.
@@ -115,17 +116,17 @@ func (rc *Reconciler) compare(ctx context.Context, f host.Record, s scope) (_ []
 
 // reconcileVolumes releases the volumes that the host lacks, or has in an older state than their copy, and
 // returns the orphans. The rows and copies were read before the host's list.
-func (rc *Reconciler) reconcileVolumes(ctx context.Context, rows []sandbox.Volume, copies map[string]sandbox.Copy, list *hostpb.VolumeList) (orphans []orphan, err error) {
+func (rc *Reconciler) reconcileVolumes(ctx context.Context, rows []sandbox.Volume, stored map[string]sandbox.Copy, list *hostpb.VolumeList) (orphans []orphan, err error) {
 	if list == nil {
 		return nil, nil
 	}
 	sizes := list.GetSizes()
 	for _, v := range rows {
 		version, known := list.GetVersions()[string(v.ID)]
-		older := known && v.Holder == "" && version < int64(copies[string(v.ID)].HostGeneration)
+		older := known && v.Holder == "" && version < int64(stored[string(v.ID)].HostGeneration)
 		if _, stored := sizes[string(v.ID)]; (!stored || older) && v.State == sandbox.VolumeReady {
 			failure := rc.DB.Update(ctx, func(tx *store.Tx) error {
-				_, err := durable.ReleaseVolume(ctx, tx, v)
+				_, err := holders.ReleaseVolume(ctx, tx, v)
 				return err
 			})
 			err = errors.Join(err, ignore.Error(failure, fault.VersionConflict)) // it was deleted meanwhile
@@ -133,7 +134,7 @@ func (rc *Reconciler) reconcileVolumes(ctx context.Context, rows []sandbox.Volum
 		delete(sizes, string(v.ID))
 	}
 	for _, id := range slices.Sorted(maps.Keys(sizes)) {
-		orphans = append(orphans, orphan{HostItem: client.HostItem{Kind: client.HostItemVolume, ID: id, SizeBytes: sizes[id]}, version: durable.VolumeVersion(list, id)})
+		orphans = append(orphans, orphan{HostItem: client.HostItem{Kind: client.HostItemVolume, ID: id, SizeBytes: sizes[id]}, version: holders.VolumeVersion(list, id)})
 	}
 	return orphans, err
 }

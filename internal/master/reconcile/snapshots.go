@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/holders"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -72,7 +72,7 @@ func (rc *Reconciler) markSnapshotLost(ctx context.Context, n sandbox.Snapshot) 
 		if err != nil || now.Version != n.Version {
 			return err
 		}
-		if c, err := durable.ReleaseSnapshot(ctx, tx, now); err != nil || c.Manifest != "" {
+		if c, err := holders.ReleaseSnapshot(ctx, tx, now); err != nil || c.Manifest != "" {
 			return err
 		}
 		now.Error = sandbox.ReasonLost

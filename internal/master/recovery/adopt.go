@@ -11,7 +11,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -32,11 +32,11 @@ type adoption struct {
 }
 
 type adoptedCopy struct {
-	durable.Record
+	copies.Record
 	note string
 }
 
-func (a *adoption) adopt(ctx context.Context, r durable.Record) error {
+func (a *adoption) adopt(ctx context.Context, r copies.Record) error {
 	if err := durabledb.Lock(ctx, a.tx, r.Object); err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (a *adoption) adopt(ctx context.Context, r durable.Record) error {
 
 // holder returns the host with the latest data that is no older than r, and that data's version. Failing that,
 // the first of the likely hosts that is registered but silent may still have it.
-func (a *adoption) holder(r durable.Record, likely ...host.ID) (best host.ID, version int64) {
+func (a *adoption) holder(r copies.Record, likely ...host.ID) (best host.ID, version int64) {
 	version = r.Copy.Generation
 	for _, id := range slices.Concat(likely, slices.Sorted(maps.Keys(a.hosts))) {
 		if held, ok := a.hosts[id][r.Object.ID]; ok && !held.Ended && (held.Version > version || best == "" && (held.Version == version || held.Kind == sandbox.KindSnapshot)) {
@@ -73,7 +73,7 @@ func (a *adoption) holder(r durable.Record, likely ...host.ID) (best host.ID, ve
 }
 
 // isLatest reports whether nothing is known to have followed r.
-func (a *adoption) isLatest(r durable.Record, version int64) bool {
+func (a *adoption) isLatest(r copies.Record, version int64) bool {
 	for _, has := range a.hosts {
 		version = max(version, has[r.Object.ID].Version)
 		for _, v := range r.Copy.Volumes {
@@ -85,7 +85,7 @@ func (a *adoption) isLatest(r durable.Record, version int64) bool {
 	return !r.Autosave && version == r.Copy.Generation && !a.blocked[r.Object.ID]
 }
 
-func (a *adoption) adoptSandbox(ctx context.Context, r durable.Record) error {
+func (a *adoption) adoptSandbox(ctx context.Context, r copies.Record) error {
 	row, err := sandboxdb.GetSandbox(ctx, a.tx, sandbox.ID(r.Object.ID))
 	ended := row.State == sandbox.Terminating || row.State == sandbox.Terminated
 	switch {
@@ -141,7 +141,7 @@ func (a *adoption) noteName(ctx context.Context, s sandbox.Sandbox) error {
 
 // restoredSandbox returns the row of a sandbox that is paused on a host, or on none. It has no deadline, so
 // that it waits for its owner.
-func restoredSandbox(r durable.Record, row sandbox.Sandbox, on host.ID, version int64) sandbox.Sandbox {
+func restoredSandbox(r copies.Record, row sandbox.Sandbox, on host.ID, version int64) sandbox.Sandbox {
 	s := r.Sandbox
 	if s.ID == "" || row.Lifecycle.Revision > s.Lifecycle.Revision {
 		s = row
@@ -153,7 +153,7 @@ func restoredSandbox(r durable.Record, row sandbox.Sandbox, on host.ID, version 
 	return s
 }
 
-func (a *adoption) adoptSnapshot(ctx context.Context, r durable.Record) error {
+func (a *adoption) adoptSnapshot(ctx context.Context, r copies.Record) error {
 	row, err := sandboxdb.GetSnapshot(ctx, a.tx, sandbox.SnapshotID(r.Object.ID))
 	if ignore.Error(err, fault.SnapshotNotFound) != nil {
 		return err
@@ -196,7 +196,7 @@ func (a *adoption) adoptHeldVolume(ctx context.Context, name, id string, c sandb
 	return a.placeVolume(ctx, r, v, c, on)
 }
 
-func (a *adoption) adoptFreeVolume(ctx context.Context, r durable.Record) error {
+func (a *adoption) adoptFreeVolume(ctx context.Context, r copies.Record) error {
 	v, err := a.volumeRow(ctx, r)
 	if err != nil {
 		return err
@@ -219,7 +219,7 @@ func (a *adoption) adoptFreeVolume(ctx context.Context, r durable.Record) error 
 
 // volumeRow returns the row of r's volume, which it adds if necessary. If another volume has the name, this one
 // is named after its ID.
-func (a *adoption) volumeRow(ctx context.Context, r durable.Record) (sandbox.Volume, error) {
+func (a *adoption) volumeRow(ctx context.Context, r copies.Record) (sandbox.Volume, error) {
 	v := r.Volume
 	rows, err := sandboxdb.ListVolumes(ctx, a.tx, sandboxdb.VolumeFilter{ID: sandbox.VolumeID(r.Object.ID)})
 	if err != nil {
@@ -252,7 +252,7 @@ func (a *adoption) volumeRow(ctx context.Context, r durable.Record) (sandbox.Vol
 	return sandboxdb.AddVolume(ctx, a.tx, v)
 }
 
-func (a *adoption) placeVolume(ctx context.Context, r durable.Record, v sandbox.Volume, c sandbox.Copy, on host.ID) error {
+func (a *adoption) placeVolume(ctx context.Context, r copies.Record, v sandbox.Volume, c sandbox.Copy, on host.ID) error {
 	if v.HostID, v.State = on, sandbox.VolumeReady; on == "" && c.Generation == sandbox.NoGeneration {
 		v.State = sandbox.VolumeLost
 	}
@@ -264,9 +264,9 @@ func (a *adoption) placeVolume(ctx context.Context, r durable.Record, v sandbox.
 }
 
 // publish makes r the copy of its object. c has the writer and the generation.
-func (a *adoption) publish(ctx context.Context, r durable.Record, c sandbox.Copy, on host.ID) error {
+func (a *adoption) publish(ctx context.Context, r copies.Record, c sandbox.Copy, on host.ID) error {
 	c.Object = r.Object
-	c, err := durable.Describing(c, r.Copy)
+	c, err := copies.Describing(c, r.Copy)
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
@@ -13,7 +13,7 @@ import (
 )
 
 // adoptDependencies adds the tenant, the artifact and the template of a copy, if they are newer than the database.
-func adoptDependencies(ctx context.Context, tx *store.Tx, r durable.Record) (err error) {
+func adoptDependencies(ctx context.Context, tx *store.Tx, r copies.Record) (err error) {
 	if r.Tenant.ID != "" {
 		err = adoptTenant(ctx, tx, r)
 	}
@@ -26,7 +26,7 @@ func adoptDependencies(ctx context.Context, tx *store.Tx, r durable.Record) (err
 	return err
 }
 
-func adoptTenant(ctx context.Context, tx *store.Tx, r durable.Record) error {
+func adoptTenant(ctx context.Context, tx *store.Tx, r copies.Record) error {
 	t, err := tenantdb.Get(ctx, tx, r.Tenant.ID)
 	if t.Deleted {
 		return errDeleted
@@ -46,7 +46,7 @@ var towardsReady = map[template.ArtifactState]template.ArtifactEvent{
 	template.ArtifactFailed: template.OnArtifactClaimed, template.ArtifactBuilding: template.OnArtifactStored,
 }
 
-func adoptArtifact(ctx context.Context, tx *store.Tx, r durable.Record) error {
+func adoptArtifact(ctx context.Context, tx *store.Tx, r copies.Record) error {
 	a := r.Artifact
 	row, err := templatedb.GetArtifact(ctx, tx, a.ID)
 	if errors.Is(err, fault.ArtifactNotFound) {
@@ -67,7 +67,7 @@ func adoptArtifact(ctx context.Context, tx *store.Tx, r durable.Record) error {
 }
 
 // adoptTemplate gives a template its alias only if that is free.
-func adoptTemplate(ctx context.Context, tx *store.Tx, r durable.Record) error {
+func adoptTemplate(ctx context.Context, tx *store.Tx, r copies.Record) error {
 	d := r.Template
 	if _, err := templatedb.GetDefinition(ctx, tx, d.ID); !errors.Is(err, fault.TemplateNotFound) {
 		return err

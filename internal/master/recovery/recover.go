@@ -13,7 +13,8 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/copies"
+	"github.com/paddock-dev/paddock/internal/master/holders"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -29,8 +30,8 @@ type run struct {
 	req  client.RecoverRequest
 	resp client.RecoverResponse
 
-	hosts      map[host.ID]durable.Holdings
-	records    map[string]durable.Record // of the unknown copies, by name
+	hosts      map[host.ID]holders.Inventory
+	records    map[string]copies.Record // of the unknown copies, by name
 	tombstones map[string]time.Time
 	adopted    map[string]string // the name of each object's new copy, by ID
 	blocked    map[string]bool   // objects with a later copy that stays unknown
@@ -42,9 +43,9 @@ func (svc *Service) serveRecover(r *http.Request, req client.RecoverRequest) (cl
 	}
 	rc := &run{
 		Service: svc, req: req, resp: client.RecoverResponse{Envelope: httpapi.OK(r, req.RequestID), Items: []client.RecoveredItem{}},
-		records: map[string]durable.Record{}, adopted: map[string]string{}, blocked: map[string]bool{},
+		records: map[string]copies.Record{}, adopted: map[string]string{}, blocked: map[string]bool{},
 	}
-	ctx, cancel := svc.Durable.Tasks.Detach(r.Context(), svc.Durable.Timeout) // it may outlast a load balancer's timeout
+	ctx, cancel := svc.Copies.Tasks.Detach(r.Context(), svc.Copies.Timeout) // it may outlast a load balancer's timeout
 	defer cancel()
 	locked, err := svc.DB.WithLock(ctx, "paddock_recover", 0, rc.recover)
 	if err == nil && !locked {
@@ -54,7 +55,7 @@ func (svc *Service) serveRecover(r *http.Request, req client.RecoverRequest) (cl
 }
 
 func (rc *run) recover(ctx context.Context) (err error) {
-	if rc.hosts, err = rc.Durable.AllHoldings(ctx); err != nil {
+	if rc.hosts, err = rc.Holders.Inventories(ctx); err != nil {
 		return err
 	}
 	for _, id := range slices.Sorted(maps.Keys(rc.hosts)) {
@@ -62,7 +63,7 @@ func (rc *run) recover(ctx context.Context) (err error) {
 			rc.resp.Warnings = append(rc.resp.Warnings, "host "+string(id)+" does not respond, and may have later state; if it is lost, run `paddock host remove --force "+string(id)+"`")
 		}
 	}
-	used, err := rc.Durable.StoreInUse(ctx)
+	used, err := rc.Copies.StoreInUse(ctx)
 	if err == nil && used {
 		err = rc.recoverStore(ctx)
 	}
@@ -84,10 +85,10 @@ func (rc *run) outdateCopies(ctx context.Context) error {
 	for _, has := range rc.hosts {
 		for id, held := range has {
 			err := rc.update(ctx, func(tx *store.Tx) error {
-				if _, err := rc.Durable.ReleaseIfSuperseded(ctx, tx, id, rc.hosts); err != nil {
+				if _, err := rc.Holders.ReleaseIfSuperseded(ctx, tx, id, rc.hosts); err != nil {
 					return err
 				}
-				return durable.OutdateIfLater(ctx, tx, id, held)
+				return holders.OutdateIfLater(ctx, tx, id, held)
 			})
 			if err != nil {
 				return err
@@ -114,25 +115,25 @@ func (rc *run) update(ctx context.Context, change func(*store.Tx) error) error {
 }
 
 func (rc *run) recoverStore(ctx context.Context) error {
-	l, err := rc.Durable.CompareStore(ctx)
-	if durable.IsOtherStore(err) && rc.req.TakeOver {
+	l, err := rc.Copies.CompareStore(ctx)
+	if copies.IsOtherStore(err) && rc.req.TakeOver {
 		rc.resp.Warnings = append(rc.resp.Warnings, "this master's store replaces the recorded one; copies that it lacks become FAILED")
 		if rc.req.DryRun {
-			ctx, err = durable.WithAnyStore(ctx), nil
+			ctx, err = copies.WithAnyStore(ctx), nil
 		} else if err = rc.update(ctx, func(tx *store.Tx) error { return durabledb.UnpinStore(ctx, tx) }); err == nil {
-			l, err = rc.Durable.CompareStore(ctx)
+			l, err = rc.Copies.CompareStore(ctx)
 		}
 	}
 	if err != nil || l.Problem == installdb.Foreign && !rc.req.TakeOver {
 		return err
 	}
 	if !rc.req.DryRun {
-		if err := rc.Durable.Audit(ctx); err != nil {
+		if err := rc.Copies.Audit(ctx); err != nil {
 			return err
 		}
 	}
-	var records []durable.Record
-	if records, rc.tombstones, err = rc.Durable.Unknown(ctx); err != nil {
+	var records []copies.Record
+	if records, rc.tombstones, err = rc.Copies.Unknown(ctx); err != nil {
 		return err
 	}
 	for _, r := range records {
@@ -217,7 +218,7 @@ func (rc *run) reviewSpares(ctx context.Context, tx *store.Tx) error {
 	return err
 }
 
-func (rc *run) report(ctx context.Context, action string, r durable.Record, note string) {
+func (rc *run) report(ctx context.Context, action string, r copies.Record, note string) {
 	o := r.Object
 	item := client.RecoveredItem{Action: action, Kind: string(o.Kind), ID: o.ID, Name: o.Name, AsOf: httpapi.OptionalTimestamp(r.Copy.SavedAt), Tenant: r.Tenant.Slug, Note: note}
 	if o.ID == "" {

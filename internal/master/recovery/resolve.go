@@ -8,7 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
 )
@@ -31,7 +31,7 @@ var (
 )
 
 // resolve decides what becomes of one unknown copy. It is called for the newest first.
-func (rc *run) resolve(ctx context.Context, r durable.Record) error {
+func (rc *run) resolve(ctx context.Context, r copies.Record) error {
 	if rc.adopted[r.Object.ID] == r.Copy.Name { // with its sandbox
 		return nil
 	}
@@ -65,14 +65,14 @@ func (rc *run) resolve(ctx context.Context, r durable.Record) error {
 }
 
 // block reports the newest copy of an object that cannot be adopted.
-func (rc *run) block(ctx context.Context, action string, r durable.Record, reason string) {
+func (rc *run) block(ctx context.Context, action string, r copies.Record, reason string) {
 	if id := cmp.Or(r.Object.ID, r.Copy.Name); !rc.blocked[id] {
 		rc.blocked[id] = true
 		rc.report(ctx, action, r, reason)
 	}
 }
 
-func (rc *run) tryAdopt(ctx context.Context, r durable.Record) error {
+func (rc *run) tryAdopt(ctx context.Context, r copies.Record) error {
 	switch id := r.Object.ID; {
 	case id == "":
 		return refusal("it is damaged, or none of the encryption keys opens it")
@@ -84,7 +84,7 @@ func (rc *run) tryAdopt(ctx context.Context, r durable.Record) error {
 	if err := rc.DB.View(ctx, func(tx *store.Tx) error { return checkNewer(ctx, tx, r) }); err != nil {
 		return err
 	}
-	if err := rc.Durable.Transfer.Verify(ctx, r.Object.Tenant, r.Copy.Name, false); errors.Is(err, fault.DurableCopyDamaged) || errors.Is(err, fault.DurableCopyMissing) {
+	if err := rc.Copies.Transfer.Verify(ctx, r.Object.Tenant, r.Copy.Name, false); errors.Is(err, fault.DurableCopyDamaged) || errors.Is(err, fault.DurableCopyMissing) {
 		return refusal(err.Error())
 	} else if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (rc *run) tryAdopt(ctx context.Context, r durable.Record) error {
 	return nil
 }
 
-func checkNewer(ctx context.Context, tx *store.Tx, r durable.Record) error {
+func checkNewer(ctx context.Context, tx *store.Tx, r copies.Record) error {
 	if m, err := durabledb.GetManifest(ctx, tx, r.Copy.Name); err != nil || m.Status == durabledb.Erased || m.Status == durabledb.Retired {
 		return cmp.Or(err, errDeleted)
 	} else if m.Lock == durabledb.Abandoned {

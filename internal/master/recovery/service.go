@@ -6,7 +6,8 @@ import (
 	"net/http"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/copies"
+	"github.com/paddock-dev/paddock/internal/master/holders"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -19,7 +20,8 @@ import (
 // Service serves the routes of the installation.
 type Service struct {
 	DB        *masterdb.DB
-	Durable   *durable.Service
+	Copies    *copies.Service
+	Holders   *holders.Service
 	Lifecycle *lifecycle.Service
 	Keys      *masterkey.Keys
 	Versions  Versions

@@ -7,7 +7,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -33,11 +33,11 @@ func (rc *run) applyTombstones(ctx context.Context) error {
 		err := rc.update(ctx, func(tx *store.Tx) error { return rc.delete(ctx, tx, o) })
 		switch reason, refused := reasonOf(err); {
 		case refused:
-			rc.report(ctx, client.RecoverKeep, durable.Record{Object: o}, "it was deleted after the backup, but "+reason)
+			rc.report(ctx, client.RecoverKeep, copies.Record{Object: o}, "it was deleted after the backup, but "+reason)
 		case err != nil:
 			return err
 		default:
-			rc.report(ctx, client.RecoverDelete, durable.Record{Object: o}, "it was deleted after the backup")
+			rc.report(ctx, client.RecoverDelete, copies.Record{Object: o}, "it was deleted after the backup")
 		}
 	}
 	for on, has := range rc.hosts { // otherwise it could be recovered from their quarantine

@@ -6,14 +6,14 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/integrity"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
 	"github.com/paddock-dev/paddock/internal/verification"
 )
 
 func (svc Service) copies(read bool) verification.Section {
-	inspection := svc.Durable.Inspect(read)
+	inspection := svc.Integrity.Verifier(read)
 	list := func(ctx context.Context, after string) ([]verification.Check, string, error) {
 		ids, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]string, error) {
 			return durabledb.IDsAfter(ctx, tx, after, verification.BatchSize)
@@ -26,7 +26,7 @@ func (svc Service) copies(read bool) verification.Section {
 	return verification.Section{Name: "copies", Count: svc.counter(durabledb.Count), List: list}
 }
 
-func (svc Service) checkCopy(ctx context.Context, in *durable.Inspection, id string) *client.VerifyFinding {
+func (svc Service) checkCopy(ctx context.Context, in *integrity.Verifier, id string) *client.VerifyFinding {
 	v, err := in.Verify(ctx, id)
 	if err == nil && v.Problem == nil {
 		return nil
@@ -36,7 +36,7 @@ func (svc Service) checkCopy(ctx context.Context, in *durable.Inspection, id str
 }
 
 // finding completes f with the result of a check. It is nil for an intact object.
-func finding(f client.VerifyFinding, v durable.Verdict, err error) *client.VerifyFinding {
+func finding(f client.VerifyFinding, v integrity.Verdict, err error) *client.VerifyFinding {
 	switch {
 	case err != nil:
 		return verification.Unchecked(f, err)

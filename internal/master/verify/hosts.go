@@ -52,7 +52,7 @@ func (svc Service) nextHost(ctx context.Context, at *hostPosition, read bool) ([
 		return nil, err
 	}
 	on := all[i].ID
-	refusal := svc.Durable.CanVerify(ctx, on)
+	refusal := svc.Integrity.CanVerify(ctx, on)
 	if at.Host = on; refusal == nil {
 		at.Kind = sandbox.KindSnapshot
 	}
@@ -61,7 +61,7 @@ func (svc Service) nextHost(ctx context.Context, at *hostPosition, read bool) ([
 		if refusal != nil {
 			return verification.Unchecked(f, refusal)
 		}
-		v, err := svc.Durable.VerifyVersions(ctx, on, read)
+		v, err := svc.Integrity.VerifyVersions(ctx, on, read)
 		return finding(f, v, err)
 	}}, err
 }
@@ -97,8 +97,8 @@ func (svc Service) nextObjects(ctx context.Context, at *hostPosition, read bool)
 }
 
 func (svc Service) checkLocal(ctx context.Context, o sandbox.Object, on host.ID, read bool) *client.VerifyFinding {
-	v, err := svc.Durable.VerifyLocal(ctx, o, on, read)
-	if v.Problem == nil && (err == nil || errors.Is(err, fault.StateConflict) || !svc.Durable.Holds(ctx, on, o)) {
+	v, err := svc.Integrity.VerifyLocal(ctx, o, on, read)
+	if v.Problem == nil && (err == nil || errors.Is(err, fault.StateConflict) || !svc.Integrity.Holds(ctx, on, o)) {
 		return nil // it is intact, or was resumed, moved or deleted meanwhile
 	}
 	return finding(client.VerifyFinding{Kind: string(o.Kind), ID: o.ID, Tenant: svc.DB.TenantNamer(ctx)(o.Tenant)}, v, err)

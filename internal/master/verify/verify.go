@@ -11,8 +11,8 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/integrity"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/masterkey"
 	"github.com/paddock-dev/paddock/internal/master/templates"
@@ -25,10 +25,10 @@ import (
 
 // Service serves the verification.
 type Service struct {
-	DB      *masterdb.DB
-	Durable *durable.Service
-	Keys    *masterkey.Keys
-	Images  *templates.Verifier
+	DB        *masterdb.DB
+	Integrity *integrity.Service
+	Keys      *masterkey.Keys
+	Images    *templates.Verifier
 }
 
 // Routes returns the route of a page.

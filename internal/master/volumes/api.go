@@ -10,7 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -61,7 +61,7 @@ func (svc *Service) response(r *http.Request, requestID string, v sandbox.Volume
 	if err == nil && v.Placed() {
 		var c sandbox.Copy
 		c, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(r.Context(), tx, v.ID) })
-		out.Durable, out.Version = durable.View(c), c.Manifest
+		out.Durable, out.Version = copies.View(c), c.Manifest
 	}
 	return client.VolumeResponse{Envelope: httpapi.OK(r, requestID), Volume: &out}, err
 }
@@ -128,10 +128,10 @@ func (svc *Service) serveList(r *http.Request) (client.VolumeListResponse, error
 	if err != nil {
 		return resp, err
 	}
-	var copies map[string]sandbox.Copy
+	var stored map[string]sandbox.Copy
 	list, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (list []sandbox.Volume, err error) {
 		if list, err = sandboxdb.ListVolumes(r.Context(), tx, f); err == nil {
-			copies, err = durable.Copies(r.Context(), tx, list)
+			stored, err = copies.Of(r.Context(), tx, list)
 		}
 		return list, err
 	})
@@ -141,8 +141,8 @@ func (svc *Service) serveList(r *http.Request) (client.VolumeListResponse, error
 	nameOf := svc.DB.TenantNamer(r.Context())
 	for _, v := range list {
 		out := view(v, nameOf(v.Tenant))
-		c := copies[string(v.ID)]
-		out.Durable, out.Version = durable.View(c), c.Manifest
+		c := stored[string(v.ID)]
+		out.Durable, out.Version = copies.View(c), c.Manifest
 		resp.Data = append(resp.Data, out)
 	}
 	return resp, err

@@ -10,7 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/durable"
+	"github.com/paddock-dev/paddock/internal/master/holders"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
@@ -35,7 +35,7 @@ func (svc *Service) servePersist(r *http.Request, req client.VolumeRequest) (res
 	}
 	var stored *client.Durability
 	if err == nil && v.Placed() { // a volume that was never mounted has no data
-		stored, err = svc.Durable.Persist(ctx, v.Object())
+		stored, err = svc.Copies.Persist(ctx, v.Object())
 	}
 	if resp, err = svc.response(r, req.RequestID, v, err); err == nil {
 		resp.Volume.Durable = stored
@@ -51,7 +51,7 @@ func (svc *Service) serveRestore(r *http.Request, req client.VolumeRequest) (res
 	var v sandbox.Volume
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if v, err = sandboxdb.GetVolume(ctx, tx, auth.PrincipalOf(ctx).Tenant, req.Name); err == nil {
-			v, err = durable.RestoreVolume(ctx, tx, v)
+			v, err = holders.RestoreVolume(ctx, tx, v)
 		}
 		if errors.Is(err, fault.VolumeInUse) {
 			if command, resumes, err := RestoreCommand(ctx, tx, v); err != nil || resumes {

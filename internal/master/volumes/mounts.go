@@ -52,7 +52,7 @@ func (ms Mounts) Acquire(ctx context.Context, tx *store.Tx, holder sandbox.ID, g
 		if err := sandboxdb.HoldVolume(ctx, tx, v, holder); err != nil || !isDurable {
 			return err
 		}
-		return durabledb.Stamp(ctx, tx, string(v.ID), holder, sandbox.AnyGeneration) // until durable.Service.ProvideVolumes
+		return durabledb.Stamp(ctx, tx, string(v.ID), holder, sandbox.AnyGeneration) // until moves.Service.ProvideVolumes
 	})
 }
 

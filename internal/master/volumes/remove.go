@@ -46,7 +46,7 @@ func (svc *Service) delete(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	svc.Durable.Erase(ctx, string(v.ID))
+	svc.Copies.Erase(ctx, string(v.ID))
 	if err := svc.Failpoint("master.volume_delete.after_commit"); err != nil {
 		return err
 	}

@@ -6,8 +6,8 @@
 package volumes
 
 import (
+	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/deletion"
-	"github.com/paddock-dev/paddock/internal/master/durable"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -22,7 +22,7 @@ type Config struct {
 	Outbox    *outbox.Dispatcher
 	Hosts     *hostconn.Pool
 	Fleet     *fleet.Cache
-	Durable   *durable.Service
+	Copies    *copies.Service
 	Deletion  deletion.Guard
 }
 

@@ -1,0 +1,92 @@
+package moves
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/copies"
+	"github.com/paddock-dev/paddock/internal/master/placement"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/durabledb"
+)
+
+// choose selects another host for an object. Unless m.dryRun is set, it reserves capacity there.
+func (svc *Service) choose(ctx context.Context, sub copies.Subject, m move) (c placement.Choice, _ error) {
+	r, err := svc.Copies.Constraints(ctx, sub)
+	if err != nil {
+		return c, err
+	}
+	if err := svc.Placer.Resolve(ctx, sub.Tenant, &r); err != nil {
+		return c, err
+	}
+	needs, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (host.Needs, error) { return sub.Needs(ctx, tx) })
+	if err != nil {
+		return c, err
+	}
+	if m.FilesOnly {
+		needs = needs.FilesOnly()
+	}
+	if r.Wake = m.Run; !m.Run {
+		if mode, err := svc.PausedDisk.Get(ctx); err != nil {
+			return c, err
+		} else if mode == host.ReserveSaved { // otherwise the host reserves the whole disk
+			r.WakeBytes = sub.Sandbox.Resources.DiskBytes
+		}
+		r.Resources = host.Resources{DiskBytes: r.Resources.DiskBytes - r.WakeBytes + sub.Sandbox.Lifecycle.SavedBytes}
+	}
+	if r.Seed, r.Exclude = rand.Uint64(), m.failed; sub.Holder != "" {
+		r.Exclude = append(slices.Clone(m.failed), sub.Holder)
+	}
+	c.Request = placement.Requiring(r, needs)
+	svc.Fleet.Invalidate() // a fresh view costs little next to a transfer
+	if rules := svc.Placer.Rules.Load(); m.dryRun {
+		c.Decision, err = svc.Placer.Decide(ctx, c.Request)
+	} else if err = svc.Placer.Score(ctx, rules, &c.Request); err == nil {
+		near := c.Request
+		if !m.Run {
+			near.Pin = svc.hostOfFamily(ctx, sub, near)
+		}
+		if c.Decision, c.At, err = svc.Placer.Choose(ctx, rules, near); placement.IsNoFit(err) && near.Pin != c.Request.Pin { // it has filled up
+			c.Decision, c.At, err = svc.Placer.Choose(ctx, rules, c.Request)
+		}
+	}
+	if placement.IsNoFit(err) && sub.Kind == sandbox.KindSandbox && fault.Of(err) == fault.NoHost && svc.Placer.Fits(ctx, placement.Requiring(r, needs.FilesOnly())) == nil {
+		err = fault.Wrap(fault.MemoryIncompatible, err, "no other host can restore the memory of %s, but one can restore its files", sub.Object)
+	}
+	return c, err
+}
+
+// hostOfFamily returns a host that can take r and has another state of the same sandbox, whose pages the object would
+// share there. It returns r.Pin if there is none.
+func (svc *Service) hostOfFamily(ctx context.Context, sub copies.Subject, r scheduler.Request) host.ID {
+	if sub.Kind == sandbox.KindVolume || r.Pin != "" {
+		return r.Pin
+	}
+	hosts, _ := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]host.ID, error) { // it is only a preference
+		return durabledb.HostsOfFamily(ctx, tx, sub.Family())
+	})
+	for _, r.Pin = range hosts {
+		if !slices.Contains(r.Exclude, r.Pin) && svc.Placer.Fits(ctx, r) == nil {
+			return r.Pin
+		}
+	}
+	return ""
+}
+
+// Request returns what a host needs for Relocate.
+func (svc *Service) Request(ctx context.Context, o sandbox.Object, opts Options) (scheduler.Request, error) {
+	sub, err := svc.Copies.Lookup(ctx, o)
+	if err != nil {
+		return scheduler.Request{}, err
+	}
+	c, err := svc.choose(ctx, sub, move{Options: opts, dryRun: true})
+	if c.Request.Sandbox != "" { // whether or not a host fits now
+		err = nil
+	}
+	return c.Request, err
+}
