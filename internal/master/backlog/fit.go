@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 )
 
@@ -114,13 +115,6 @@ type vacantFleet struct {
 	unreported bool // a host has just registered, so its artifacts are unknown
 }
 
-// vacantDisk estimates the most disk that h would offer if it were empty. A host offers less while sandboxes run,
-// because it keeps room to save their files and memory, and while paused ones keep their templates.
-func vacantDisk(h *host.Record) int64 {
-	limit, _ := h.Settings.Quota.Apply(h.Capacity, 0)
-	return max(h.Allocatable.DiskBytes, min(limit.DiskBytes, h.Allocatable.DiskBytes+2*h.Allocated.DiskBytes+h.Allocated.MemBytes+h.Sleepers.Bytes))
-}
-
 // withoutArtifacts returns r as if every host had its artifacts.
 func (r Request) withoutArtifacts() Request {
 	r.Sandboxes = slices.Clone(r.Sandboxes)
@@ -144,7 +138,9 @@ func (b *Backlog) fitVacant(v *scheduler.View, r Request) error {
 		f.unreported = slices.ContainsFunc(hosts, func(h host.Record) bool { return h.Reason == host.ReasonUnreported })
 		for i := range hosts {
 			h := &hosts[i]
-			h.Cordoned, h.HeartbeatAt, h.Allocatable.DiskBytes = false, now, vacantDisk(h)
+			h.Allocatable.DiskBytes = room.Vacant(h)
+			h.Cordoned = false
+			h.HeartbeatAt = now
 			h.Status = host.Status{Ready: true, Artifacts: h.Artifacts, Usage: host.Usage{CPUType: h.Usage.CPUType, CreateLimit: h.Usage.CreateLimit, MaxSandboxes: h.Usage.MaxSandboxes}}
 		}
 		f.view, f.ledger = scheduler.NewView(hosts, now), scheduler.NewLedger()

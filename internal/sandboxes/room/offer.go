@@ -1,0 +1,48 @@
+package room
+
+import "github.com/paddock-dev/paddock/internal/sandboxes/host"
+
+// Offer is what a host reports about its disk. It decides the claims that a master places: Create, Resume and Install.
+type Offer struct {
+	Allocatable int64 // the most that may be allocated after a create
+	Allocated   int64
+	Sleepers    host.Sleepers
+}
+
+// OfferOf returns the last report of a host.
+func OfferOf(h *host.Record) Offer {
+	return Offer{Allocatable: h.Allocatable.DiskBytes, Allocated: h.Allocated.DiskBytes, Sleepers: h.Sleepers}
+}
+
+// Left returns how many bytes a claim like c may take now. It is negative if the host has promised too much.
+func (o Offer) Left(c Claim) int64 {
+	left := o.Allocatable - o.Allocated
+	switch c.Kind {
+	case Create:
+		return left - o.Sleepers.WakeRoom
+	case Resume:
+		return left + o.Sleepers.Margin
+	default:
+		return left + o.Sleepers.Margin - max(o.Sleepers.WakeRoom, c.Disk)
+	}
+}
+
+// Evictable reports whether the host has paused sandboxes that the master may evict.
+func (o Offer) Evictable() bool { return o.Sleepers.Bytes > 0 && o.Sleepers.Stay == "" }
+
+// Obtainable is Left after the eviction of all paused sandboxes, which also frees their wake room.
+func (o Offer) Obtainable(c Claim) int64 {
+	if o.Evictable() {
+		o.Allocated -= max(0, o.Sleepers.Bytes-c.Own)
+		o.Sleepers.WakeRoom = 0
+	}
+	return o.Left(c)
+}
+
+// Vacant estimates the most disk that h would offer if it were empty. A host offers less while sandboxes run,
+// because it keeps room to save their files and memory, and while paused ones keep their templates.
+func Vacant(h *host.Record) int64 {
+	limit, _ := h.Settings.Quota.Apply(h.Capacity, 0)
+	most := h.Allocatable.DiskBytes + 2*h.Allocated.DiskBytes + h.Allocated.MemBytes + h.Sleepers.Bytes
+	return max(h.Allocatable.DiskBytes, min(limit.DiskBytes, most))
+}
