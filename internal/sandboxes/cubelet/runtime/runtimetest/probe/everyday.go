@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"runtime"
 	"syscall"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -30,6 +31,8 @@ func everyday(what string) error {
 		return typeIntoTerminal()
 	case "watchpoint":
 		return setWatchpoint()
+	case "scheduling":
+		return askAboutScheduling()
 	case "go":
 		fmt.Println(runtime.GOMAXPROCS(0))
 		return nil
@@ -97,4 +100,20 @@ func setWatchpoint() error {
 	_, enabled := unix.PtracePokeUser(c.Process.Pid, dr7, binary.LittleEndian.AppendUint64(nil, 1))
 	fmt.Println(cleared, enabled)
 	return errors.Join(err, c.Process.Kill())
+}
+
+// askAboutScheduling makes the calls with which chrt, prlimit and thread libraries learn what they may set.
+func askAboutScheduling() error {
+	const unknownPolicy = 99
+	var priority int32
+	var interval unix.Timespec
+	highest, _, _ := unix.Syscall(unix.SYS_SCHED_GET_PRIORITY_MAX, unix.SCHED_FIFO, 0, 0)
+	_, _, unknown := unix.Syscall(unix.SYS_SCHED_GET_PRIORITY_MIN, unknownPolicy, 0, 0)
+	_, _, set := unix.Syscall(unix.SYS_SCHED_SETPARAM, 0, uintptr(unsafe.Pointer(&priority)), 0)
+	_, _, asked := unix.Syscall(unix.SYS_SCHED_RR_GET_INTERVAL, 0, uintptr(unsafe.Pointer(&interval)), 0)
+	priority = 1
+	_, _, realTime := unix.Syscall(unix.SYS_SCHED_SETSCHEDULER, 0, unix.SCHED_FIFO, uintptr(unsafe.Pointer(&priority)))
+	absent := unix.Prlimit(-1, unix.RLIMIT_AS, nil, &unix.Rlimit{})
+	fmt.Printf("highest %d, set %t, interval %t; %v; %v; %v\n", highest, set == 0, asked == 0, unknown, realTime, absent)
+	return nil
 }

@@ -85,6 +85,10 @@ func run(what, first, second string) error {
 		return changeHeap(number(first))
 	case "size":
 		return size()
+	case "default-acl":
+		return setDefaultACL(first)
+	case "new-modes":
+		return printNewModes(first)
 	case "everyday":
 		return everyday(first)
 	case "hog":
