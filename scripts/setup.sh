@@ -17,6 +17,7 @@
 #   team: the image and the project of test/team
 #   harnesses: run, with the Python packages and the image of test/harnesses
 #   everyday: run, with the image of test/everyday
+#   linux: run, with runc and the image of test/linux
 #   desktop: ui, with the desktop starter's packages and E2B's desktop SDKs
 #   forge: run, with Gitea and Squid; llama: llama.cpp and a small model
 #   kubernetes: chart, with the programs of Kubernetes
@@ -25,7 +26,7 @@
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
-levels='run|old-runtime|microvm|ui|real|team|harnesses|everyday|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|python|bench|check|docs|chart|kubernetes|package|docker|arm64|deploy'
+levels='run|old-runtime|microvm|ui|real|team|harnesses|everyday|linux|desktop|forge|llama|test|release|releases|mysql|builds|kernels|compilers|python|bench|check|docs|chart|kubernetes|package|docker|arm64|deploy'
 [[ $level =~ ^($levels)$ && ${2:---dry-run} = --dry-run ]] || die "usage: setup.sh $levels [--dry-run]"
 [ $# -lt 2 ] || exit 0
 case $level in
@@ -94,6 +95,13 @@ everyday)
 	provide_node22
 	quiet "Go modules" go -C "$ROOT" mod download
 	quiet "image with everyday tools" "$ROOT/scripts/everyday-image.sh"
+	exit
+	;;
+linux)
+	"$0" run
+	install_missing runc=runc
+	quiet "Go modules" go -C "$ROOT" mod download
+	quiet "image with CPython's tests" "$ROOT/scripts/linux-image.sh"
 	exit
 	;;
 desktop)
