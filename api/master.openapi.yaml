@@ -7054,6 +7054,14 @@ components:
         quarantined_left:
           description: Number of quarantined items on the host.
           type: integer
+        stranded_left:
+          description: The number of sandboxes that are only in the object store, and that this host can resume but no host without a drain can. The host is not drained while there are any, and no drain deletes them.
+          type: integer
+        stranded:
+          description: Up to 100 of those sandboxes, each with the reason.
+          type: array
+          items:
+            $ref: "#/components/schemas/HostItem"
         deletes:
           description: Lists, in the response that starts a forced drain, what it deletes at the deadline.
           type: array
@@ -10620,7 +10628,7 @@ components:
       required:
         - shared
     Sleepers:
-      description: Describes the disk space of a host's paused sandboxes. It is zero without `saved`.
+      description: Describes the disk space of a host's paused sandboxes. It is zero without `saved`. The package room interprets it.
       type: object
       properties:
         wake_room:
@@ -10635,6 +10643,13 @@ components:
           description: The part of bytes that the host needs back.
           type: integer
           format: int64
+        margin:
+          description: Bytes beyond the allocatable disk that resumes may take, but creates may not.
+          type: integer
+          format: int64
+        stay:
+          description: The reason why they cannot be evicted now, or empty. The master sets it when it receives a heartbeat.
+          type: string
     Snapshot:
       description: The saved state of a sandbox, stored on that sandbox's host.
       type: object

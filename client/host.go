@@ -202,6 +202,10 @@ type HostDrain struct {
 	Snapshots   int `json:"snapshots_left,omitempty"`   // number of snapshots on the host
 	Volumes     int `json:"volumes_left,omitempty"`     // number of volumes on the host
 	Quarantined int `json:"quarantined_left,omitempty"` // number of quarantined items on the host
+	// Stranded is the number of sandboxes that are only in the object store, and that this host can resume but no host
+	// without a drain can. The host is not drained while there are any, and no drain deletes them.
+	Stranded          int        `json:"stranded_left,omitempty"`
+	StrandedSandboxes []HostItem `json:"stranded,omitempty"` // up to 100 of those sandboxes, each with the reason
 	// Deletes lists, in the response that starts a forced drain, what it deletes at the deadline.
 	Deletes []HostItem `json:"deletes,omitempty"`
 	// Move is nil unless the drain moves the host's contents.
@@ -221,8 +225,8 @@ type HostMove struct {
 // Left describes what remains on the host, such as "2 sandboxes, 3 volumes left".
 func (d *HostDrain) Left() string {
 	text := fmt.Sprintf("%d sandboxes", d.Remaining)
-	kinds := []string{"snapshots", "volumes", "quarantined"}
-	for i, n := range []int{d.Snapshots, d.Volumes, d.Quarantined} {
+	kinds := []string{"snapshots", "volumes", "quarantined", "stored sandboxes that no other host can resume"}
+	for i, n := range []int{d.Snapshots, d.Volumes, d.Quarantined, d.Stranded} {
 		if n > 0 {
 			text += fmt.Sprintf(", %d %s", n, kinds[i])
 		}

@@ -24,6 +24,7 @@ var phaseRules = []struct {
 	{`INSTR\((\w+\.)?wish|wish LIKE`, `INSTR(s.wish, ?)`, "store/sandboxdb/phase.go", "add a condition to sandboxdb/phase.go"},
 	{`sandbox\.NextStep\(`, `sandbox.NextStep(s, c, p)`, "master/lifecycle/resumer.go", "use lifecycle's resumer"},
 	{`Transition\(.*OnResumeRequested`, `svc.requestTransition(ctx, id, sandbox.OnResumeRequested, f)`, "master/lifecycle/resume.go", "use lifecycle's resumer"},
+	{`Moves\.Relocate\(`, `svc.Moves.Relocate(ctx, o, "", opts)`, "master/lifecycle/relocate.go", "use lifecycle's resumer, as Service.WithHost does"},
 }
 
 func TestOnlyPackageSandboxReadsMarksAndReasons(t *testing.T) {
@@ -62,7 +63,7 @@ func TestAResumeHasOneLoop(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	methods, repeats := regexp.MustCompile(`(?m)^func \(r \*resumer\) (\w+).*\{\n(\t.*\n|\n)*`), regexp.MustCompile(`\t(for|goto) |r\.run\(|svc\.(Hold|Resume)\(`)
+	methods, repeats := regexp.MustCompile(`(?m)^func \(r \*resumer\) (\w+).*\{\n(\t.*\n|\n)*`), regexp.MustCompile(`\t(for|goto) |r\.run\(|svc\.(Hold|Resume|WithHost)\(`)
 	var loops []string
 	for _, file := range files {
 		text, err := os.ReadFile(file)

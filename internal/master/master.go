@@ -35,6 +35,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/eviction"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/holders"
+	"github.com/paddock-dev/paddock/internal/master/homes"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/hosts"
 	"github.com/paddock-dev/paddock/internal/master/integrity"
@@ -205,7 +206,8 @@ func New(d Deps) (m *Master, err error) {
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing,
 		Egress: m.egress, Fetcher: fetcher, Copies: m.copies, Deletion: onHosts,
 	}
-	m.integrity = &integrity.Service{DB: m.db, Log: d.Log, Hosts: m.hostConns, Copies: m.copies, Holders: m.holders}
+	finder := &homes.Finder{Placer: m.placer, Deletion: onHosts}
+	m.integrity = &integrity.Service{DB: m.db, Log: d.Log, Hosts: m.hostConns, Copies: m.copies, Holders: m.holders, Homes: finder}
 	m.moves = &moves.Service{
 		DB: m.db, Tasks: m.tasks, Fleet: m.fleet, Placer: m.placer, Fetcher: fetcher,
 		Copies: m.copies, Holders: m.holders, Integrity: m.integrity, PausedDisk: pausedDisk,
@@ -213,7 +215,7 @@ func New(d Deps) (m *Master, err error) {
 	m.uploader = &copies.Uploader{Service: m.copies, Mode: c.Master.DurableState}
 	m.stateGC = &stategc.Collector{DB: m.db, Log: d.Log, Copies: m.copies, Holders: m.holders}
 	evictor := eviction.New(eviction.Config{
-		DB: m.db, Log: d.Log, Metrics: d.Metrics, Tasks: m.tasks, Fleet: m.fleet, Placer: m.placer, Routing: m.routing,
+		DB: m.db, Log: d.Log, Metrics: d.Metrics, Tasks: m.tasks, Fleet: m.fleet, Homes: finder, Routing: m.routing,
 		Images: m.verifier, Copies: m.copies, Holders: m.holders, Deletion: onHosts, PausedDisk: pausedDisk,
 		Uploads: c.Master.DurableState != "off",
 	})
@@ -230,7 +232,7 @@ func New(d Deps) (m *Master, err error) {
 	})
 	m.keys.Archive, m.rotation = m.copies.Transfer, rotation.New(m.keys, m.egress, d.Log)
 	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Copies: m.copies, Deletion: onHosts})
-	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Uptime: uptime, Deletion: onHosts, Copies: m.copies}
+	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Uptime: uptime, Deletion: onHosts, Copies: m.copies, Homes: finder}
 	m.create = create.New(create.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns,
 		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Egress: m.egress, Lifecycle: m.lifecycle,
@@ -250,7 +252,7 @@ func New(d Deps) (m *Master, err error) {
 	m.hosts = &hosts.Service{
 		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing,
 		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates, Prefetch: fetcher.Prefetch, Egress: m.egress,
-		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr, Uptime: uptime, StartMoves: m.mover.Wake.Fire, Copies: m.copies, Holders: m.holders,
+		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr, Uptime: uptime, StartMoves: m.mover.Wake.Fire, Homes: finder, Copies: m.copies, Holders: m.holders,
 		HostStaleAfter: c.Master.HostStaleAfter, PausedDisk: pausedDisk, EvictExcess: evictor.EvictExcess,
 	}
 	m.drainer = &hosts.Drainer{DB: m.db, Log: d.Log, Outbox: m.outbox, Lifecycle: m.lifecycle, Deletion: onHosts}

@@ -87,10 +87,11 @@ func (svc *Service) liveHost(ctx context.Context, id string) (hostpb.HostService
 		return nil, "", err
 	}
 	if s.Evicted() { // its logs are in its copy
-		if err := svc.Lifecycle.EnsureHost(ctx, s.ID); err != nil {
-			return nil, "", err
-		}
-		if s, err = svc.DB.Sandbox(ctx, s.ID); err != nil {
+		err := svc.Lifecycle.WithHost(ctx, s.ID, func(installed sandbox.Sandbox) error {
+			s = installed
+			return nil
+		})
+		if err != nil {
 			return nil, "", err
 		}
 	}

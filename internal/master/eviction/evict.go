@@ -14,7 +14,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/holders"
-	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
@@ -108,7 +107,7 @@ func (ev *Evictor) store(ctx context.Context, f host.Record, o sandbox.Object) (
 	case !sub.Stored.Durable() && (!ev.Uploads || now.Before(sub.Stored.RetryAt)):
 		return sub, errStays
 	}
-	if err := ev.checkReturn(ctx, f, sub); err != nil {
+	if err := ev.checkReturn(ctx, sub); err != nil {
 		return sub, err
 	}
 	if ev.Uploads {
@@ -116,31 +115,17 @@ func (ev *Evictor) store(ctx context.Context, f host.Record, o sandbox.Object) (
 			return sub, err
 		}
 	}
-	if sub, err = ev.Copies.Lookup(ctx, o); err == nil && (sub.Holder != f.ID || !sub.Stored.Durable()) {
-		err = errStays
+	if sub, err = ev.Copies.Lookup(ctx, o); err != nil || sub.Holder != f.ID || !sub.Stored.Durable() {
+		return sub, cmp.Or(err, errStays)
 	}
-	return sub, err
+	return sub, ev.checkReturn(ctx, sub) // Only the copy shows its full size, and the runtime that it needs.
 }
 
-// checkReturn returns errCannotLeave unless the sandbox's host, or another, could install it again. A resume on its
-// host checks much less.
-func (ev *Evictor) checkReturn(ctx context.Context, f host.Record, sub copies.Subject) error {
-	r, err := ev.Copies.Constraints(ctx, sub)
-	if err != nil {
-		return errors.Join(errCannotLeave, err)
-	}
-	needs, err := store.Read(ctx, ev.DB, func(tx *store.Tx) (host.Needs, error) { return sub.Needs(ctx, tx) })
-	if err != nil {
-		return err
-	}
-	r = placement.Requiring(r, needs)
-	r.Resources, r.Wake = host.Resources{}, true
-	now, _ := ev.Fleet.Now()
-	f.Status, f.HeartbeatAt = host.Status{Ready: true, Artifacts: f.Artifacts, Usage: host.Usage{CPUType: f.Usage.CPUType}}, now
-	if _, err := ev.Placer.Rules.Load().Scheduler.Decide(scheduler.NewView([]host.Record{f}, now), scheduler.NewLedger(), r, now); err == nil {
-		return nil
-	}
-	if err = ev.Placer.Fits(ctx, r); placement.IsNoFit(err) {
+// checkReturn returns errCannotLeave unless the sandbox's host, or another, could install it again now. A resume on the
+// host that has its state checks much less.
+func (ev *Evictor) checkReturn(ctx context.Context, sub copies.Subject) error {
+	home, err := store.Read(ctx, ev.DB, func(tx *store.Tx) (scheduler.Home, error) { return ev.Homes.AfterEviction(ctx, tx, sub) })
+	if err == nil && home.When != scheduler.Now {
 		return errCannotLeave
 	}
 	return err

@@ -19,8 +19,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/holders"
+	"github.com/paddock-dev/paddock/internal/master/homes"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
-	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/routing"
 	"github.com/paddock-dev/paddock/internal/master/templates"
 	"github.com/paddock-dev/paddock/internal/platform/diskspace"
@@ -45,7 +45,7 @@ type Config struct {
 	Log        *slog.Logger
 	Tasks      *background.Group
 	Fleet      *fleet.Cache
-	Placer     *placement.Placer
+	Homes      *homes.Finder
 	Routing    *routing.Publisher
 	Images     *templates.Verifier
 	Copies     *copies.Service

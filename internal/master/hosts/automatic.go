@@ -21,12 +21,12 @@ type DrainProgress struct {
 
 // DrainProgress reads the progress of a host's drain.
 func (svc *Service) DrainProgress(ctx context.Context, tx *store.Tx, f host.Record) (DrainProgress, error) {
-	view, err := drainView(ctx, tx, f)
+	view, err := svc.drainView(ctx, tx, f)
 	if err != nil {
 		return DrainProgress{}, err
 	}
 	if view.State != string(host.Drained) {
-		return DrainProgress{Blocked: view.Move != nil && len(view.Move.Blocked) > 0}, nil
+		return DrainProgress{Blocked: view.Stranded > 0 || view.Move != nil && len(view.Move.Blocked) > 0}, nil
 	}
 	err = svc.checkRemovable(ctx, tx, f, false)
 	return DrainProgress{Empty: err == nil}, ignore.Error(err, fault.StateConflict)

@@ -2,6 +2,7 @@ package hosts
 
 import (
 	"context"
+	"slices"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -44,7 +45,7 @@ func sandboxItem(s sandbox.Sandbox) client.HostItem {
 }
 
 // drainView returns the progress of a host's drain.
-func drainView(ctx context.Context, tx *store.Tx, f host.Record) (*client.HostDrain, error) {
+func (svc *Service) drainView(ctx context.Context, tx *store.Tx, f host.Record) (*client.HostDrain, error) {
 	d := f.Settings.Drain
 	view := &client.HostDrain{NodeID: string(f.ID), Force: d.Force, Quarantined: f.Settings.Quarantined, DeadlineAt: httpapi.OptionalTimestamp(d.Deadline), RequestedAt: httpapi.OptionalTimestamp(d.RequestedAt)}
 	items, err := contents(ctx, tx, f.ID)
@@ -60,10 +61,17 @@ func drainView(ctx context.Context, tx *store.Tx, f host.Record) (*client.HostDr
 			}
 		}
 	}
-	left := len(items) + view.Quarantined
+	var stranded []client.HostItem
+	if err == nil && d.Requested() {
+		stranded, err = svc.strandedByDrain(ctx, tx, f)
+		view.Stranded, view.StrandedSandboxes = len(stranded), stranded[:min(len(stranded), drainListed)]
+	}
+	left := len(items) + view.Quarantined + view.Stranded
 	if err == nil && d.Move {
 		if view.Move, err = moveView(ctx, tx, f, items); err == nil {
-			left += view.Move.Pending // includes the sandboxes that have left, but do not run yet
+			left += view.Move.Pending                                           // includes the sandboxes that have left, but do not run yet
+			blocked := slices.Concat(view.Move.Blocked, view.StrandedSandboxes) // Clients of earlier releases read only this list.
+			view.Move.Blocked = blocked[:min(len(blocked), drainListed)]
 		}
 	}
 	state := d.State(tx.Now, left)

@@ -72,23 +72,33 @@ func (svc *Service) checkRemovable(ctx context.Context, tx *store.Tx, f host.Rec
 	return nil
 }
 
-// checkBeforeRemoval records the damage of the copies that a removal is about to report as kept, and returns
-// why others could not be checked.
-func (svc *Service) checkBeforeRemoval(ctx context.Context, id host.ID, force bool) (map[string]error, error) {
-	f, err := svc.DB.Host(ctx, id)
-	if err == nil {
-		err = svc.DB.View(ctx, func(tx *store.Tx) error { return svc.checkRemovable(ctx, tx, f, force) })
-	}
-	if err != nil {
-		return nil, err
-	}
-	return svc.Copies.CheckHost(ctx, id)
+// checkBeforeRemoval makes the checks that take too long for the transaction of the removal. It returns the sandboxes
+// whose last home is the host, and without force refuses the removal if there are any.
+func (svc *Service) checkBeforeRemoval(ctx context.Context, id host.ID, force bool) ([]client.HostItem, error) {
+	return store.Read(ctx, svc.DB, func(tx *store.Tx) ([]client.HostItem, error) {
+		f, err := sandboxdb.GetHost(ctx, tx, id)
+		if err != nil {
+			return nil, err
+		}
+		if err := svc.checkRemovable(ctx, tx, f, force); err != nil {
+			return nil, err
+		}
+		stranded, err := svc.strandedBy(ctx, tx, f, func(host.Record) bool { return false })
+		if err == nil && len(stranded) > 0 && !force {
+			return nil, strandingError(id, stranded)
+		}
+		return stranded, err
+	})
 }
 
 // removeHost deregisters and revokes a host, and gives up what is not durable. If the host registers
 // again, its lost volumes are usable and its lost sandboxes and snapshots are quarantined.
 func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool, endIdentity func(context.Context, *store.Tx, host.ID) error) (kept, lost []client.HostItem, err error) {
-	unchecked, err := svc.checkBeforeRemoval(ctx, id, force)
+	stranded, err := svc.checkBeforeRemoval(ctx, id, force)
+	if err != nil {
+		return nil, nil, err
+	}
+	unchecked, err := svc.Copies.CheckHost(ctx, id) // This records the damage of copies that would be reported as kept.
 	if err != nil {
 		return nil, nil, err
 	}
@@ -138,7 +148,10 @@ func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool, endI
 		if err := audit.Record(ctx, tx, audit.ActionHostRemove, string(id), "sandboxes", strconv.Itoa(len(ended)), "force", strconv.FormatBool(force)); err != nil {
 			return err
 		}
-		return sandboxdb.DeleteHost(ctx, tx, id)
+		if err := sandboxdb.DeleteHost(ctx, tx, id); err != nil {
+			return err
+		}
+		return svc.adviseHomeless(ctx, tx, kept)
 	})
 	if err != nil {
 		return nil, nil, err
@@ -155,7 +168,7 @@ func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool, endI
 	svc.Log.WarnContext(ctx, "host removed", slog.String("host_id", string(id)), slog.Int("sandboxes", len(ended)))
 	svc.Outbox.Notify(outbox.TopicRoute)
 	svc.Sweeper.Trigger() // unblock work that waited for the host
-	return kept, lost, nil
+	return append(kept, stranded...), lost, nil
 }
 
 // labelRun is the label with which a controller marks the sandbox of an agent run.

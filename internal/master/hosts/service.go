@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/holders"
+	"github.com/paddock-dev/paddock/internal/master/homes"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
@@ -39,6 +40,7 @@ type Service struct {
 	Egress               *egress.Service
 	Copies               *copies.Service
 	Holders              *holders.Service
+	Homes                *homes.Finder
 	Lifecycle            *lifecycle.Service
 	ResolveWarmTemplates func(ctx context.Context, names []string) ([]roleapi.WarmTemplate, error)
 	Prefetch             func(context.Context, template.ID, host.ID) // fetches an on-demand template in the background
@@ -53,7 +55,8 @@ type Service struct {
 	HostStaleAfter time.Duration
 	Uptime         lifecycle.Uptime
 
-	suspended sync.Map // host.ID to the installdb.Problem that was last logged
+	suspended        sync.Map // host.ID to the installdb.Problem that was last logged
+	strandedSearches sync.Map // host.ID to strandedSearch
 }
 
 func (svc *Service) Routes() []httpapi.Route {

@@ -48,14 +48,13 @@ func (svc *Service) updateSettings(r *http.Request, action string, change func(f
 		if err := sandboxdb.PutHostSettings(ctx, tx, was); err != nil {
 			return err
 		}
-		if err := audit.Record(ctx, tx, action, string(id), detail...); err != nil {
-			return err
-		}
-		resp, err = svc.hostResponse(r, tx)
-		return err
+		return audit.Record(ctx, tx, action, string(id), detail...)
 	})
 	svc.Fleet.Invalidate()
-	return resp, err
+	if err != nil {
+		return resp, err
+	}
+	return svc.serveHost(r) // The progress of a drain can take too long for a transaction that writes.
 }
 
 // serveCordon cordons a host, which keeps new sandboxes and templates away, or uncordons it and
@@ -242,7 +241,7 @@ func (svc *Service) serveDrainState(r *http.Request) (client.HostDrainResponse, 
 		if err != nil {
 			return err
 		}
-		view, err = drainView(r.Context(), tx, f)
+		view, err = svc.drainView(r.Context(), tx, f)
 		return err
 	})
 	return client.HostDrainResponse{Envelope: httpapi.OK(r, ""), Data: view}, err

@@ -29,7 +29,7 @@ func (svc *Service) hostView(ctx context.Context, tx *store.Tx, f host.Record, p
 		},
 	}
 	if f.Settings.Drain.Requested() {
-		h.Drain, err = drainView(ctx, tx, f)
+		h.Drain, err = svc.drainView(ctx, tx, f)
 	}
 	h.Warnings = append(suspensionWarnings(f.ID, problems), duplicateWarnings(f, tx.Now)...)
 	if f.TooOld() {

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
 )
@@ -109,6 +110,10 @@ func (in *Verifier) Verify(ctx context.Context, id string) (Verdict, error) {
 		} else if err != nil {
 			return v, err
 		}
+		if cause, err := in.svc.whyHomeless(ctx, sub); cause != nil || err != nil {
+			v.Problem, v.Remedy = cause, "its copy is intact: add a host that suits it, raise a host's quota, or delete the sandbox"
+			return v, err
+		}
 		if c.Current || c.Error == "" || !in.svc.mayUpload(ctx, sub) {
 			return v, nil
 		}
@@ -178,4 +183,20 @@ func (svc *Service) live(ctx context.Context, id string) (copies.Subject, error)
 		return copies.Subject{}, copies.IgnoreDeleted(err)
 	}
 	return sub, nil
+}
+
+// whyHomeless returns why no registered host could ever resume a sandbox that is on no host, or nil. An installation
+// without any host is still being set up or restored, so nothing is reported there.
+func (svc *Service) whyHomeless(ctx context.Context, sub copies.Subject) (cause, err error) {
+	if !sub.Sandbox.Detached() {
+		return nil, nil
+	}
+	if view, _, err := svc.Copies.Fleet.View(ctx); err != nil || view.Len() == 0 {
+		return nil, err
+	}
+	found, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]scheduler.Home, error) { return svc.Homes.Of(ctx, tx, sub.Sandbox) })
+	if err != nil || found[0].When != scheduler.Never {
+		return nil, err
+	}
+	return fmt.Errorf("it is only in the object store, and no host can resume it: %w", found[0].Cause), nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/holders"
+	"github.com/paddock-dev/paddock/internal/master/homes"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 )
@@ -18,4 +19,5 @@ type Service struct {
 	Hosts   *hostconn.Pool
 	Copies  *copies.Service
 	Holders *holders.Service
+	Homes   *homes.Finder
 }

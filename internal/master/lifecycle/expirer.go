@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/deletion"
+	"github.com/paddock-dev/paddock/internal/master/homes"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
@@ -38,9 +39,11 @@ type Expirer struct {
 	Uptime   Uptime
 	Deletion deletion.Guard
 	Copies   *copies.Service
+	Homes    *homes.Finder
 
-	swept  expiryCursor
-	outage atomic.Pointer[time.Time] // when CheckStore last failed
+	swept     expiryCursor
+	storeDown recently // The store of saved state has failed a check.
+	crowded   recently // The deadlines that wait for a home have filled much of a list.
 }
 
 // Uptime tells an outage from idleness. A host that has no recent heartbeat, or none since this master
@@ -104,7 +107,7 @@ func (ex *Expirer) list(ctx context.Context, cursor *expiryCursor, deadlinesOnly
 	return store.Read(ctx, ex.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
 		list, err := sandboxdb.ListExpired(ctx, tx, sandboxdb.ExpiryFilter{
 			StaleBefore: ex.Uptime.HeardSince(tx.Now), DeadlinesOnly: deadlinesOnly, SuspendedSince: cursor.get(), Limit: maxExpired,
-			SkipEvictedDeadlines: ex.storeIsDown(),
+			SkipEvictedDeadlines: ex.storeDown.happened() || ex.crowded.happened(),
 		})
 		if err == nil && len(list) < maxExpired {
 			cursor.advance(tx.Now, list)
@@ -146,7 +149,7 @@ func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) err
 		return err
 	}
 	rows = slices.DeleteFunc(rows, func(s sandbox.Sandbox) bool { return !mayExpire(s, verdict) })
-	if rows, err = ex.spareUnreachable(ctx, rows); err != nil {
+	if rows, err = ex.postponeUnwakeable(ctx, rows); err != nil {
 		return err
 	}
 	rows = rows[:min(len(rows), sweep.BatchSize)]
@@ -178,41 +181,6 @@ func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) err
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// spareUnreachable returns rows without those that their timeout would delete while the outage of a store keeps their
-// users from waking them. It restarts their idle timers, as the return of a host does.
-func (ex *Expirer) spareUnreachable(ctx context.Context, rows []sandbox.Sandbox) ([]sandbox.Sandbox, error) {
-	atRisk := func(s sandbox.Sandbox) bool { return s.Evicted() && s.Lifecycle.OnTimeout != sandbox.Pause }
-	if !slices.ContainsFunc(rows, atRisk) {
-		return rows, nil
-	}
-	if !ex.storeIsDown() {
-		if ex.Copies.CheckStore(ctx) == nil {
-			return rows, nil
-		}
-		ex.outage.Store(new(time.Now()))
-	}
-	err := ex.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		for _, s := range rows {
-			if !atRisk(s) || spec.HasDeadline(s) {
-				continue
-			}
-			if err := sandboxdb.ExtendExpiry(ctx, tx, s.ID, tx.Now); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	return slices.DeleteFunc(rows, atRisk), err
-}
-
-// outageTime is how long a failed check of the store counts. Each check can delay the expiry of other sandboxes.
-const outageTime = 15 * time.Second
-
-func (ex *Expirer) storeIsDown() bool {
-	at := ex.outage.Load()
-	return at != nil && time.Since(*at) < outageTime
 }
 
 // mayExpire reports whether the timeout of s applies now. A pause loses nothing, so it always does.

@@ -7,11 +7,9 @@ import (
 	"fmt"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/backlog"
 	"github.com/paddock-dev/paddock/internal/master/holders"
 	"github.com/paddock-dev/paddock/internal/master/moves"
 	"github.com/paddock-dev/paddock/internal/master/placement"
-	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -35,11 +33,15 @@ func (r *resumer) move(ctx context.Context) error {
 	if before == nil && !s.Detached() {
 		before = fault.New(fault.HostUnreachable, "sandbox %s is paused on host %s", s.ID, s.HostID)
 	}
-	err := r.svc.DB.Update(ctx, func(tx *store.Tx) error { return r.admit(ctx, tx, s) })
+	opts := moveOptions(r.call)
+	var err error
+	if opts.Run {
+		err = r.svc.DB.Update(ctx, func(tx *store.Tx) error { return r.admit(ctx, tx, s) })
+	}
 	if err == nil {
 		r.Moves++
-		_, err = r.svc.Moves.Relocate(ctx, s.Object(), s.HostID, moves.Options{Run: true, FilesOnly: r.call.FilesOnly, AllowOutdated: r.call.AllowOutdated})
-		r.reserved = err == nil
+		_, err = r.svc.Moves.Relocate(ctx, s.Object(), s.HostID, opts)
+		r.reserved = err == nil && opts.Run
 	}
 	switch {
 	case err == nil, errors.Is(err, fault.VersionConflict), errors.Is(err, fault.SandboxNotReady): // the row has the answer
@@ -64,6 +66,10 @@ func (r *resumer) move(ctx context.Context) error {
 	return r.read(ctx)
 }
 
+func moveOptions(c sandbox.Call) moves.Options {
+	return moves.Options{Run: c.Purpose != sandbox.ForState, FilesOnly: c.FilesOnly, AllowOutdated: c.AllowOutdated}
+}
+
 // explainOutage says why a sandbox that its user only paused depends on the object store.
 func explainOutage(s sandbox.Sandbox, err error) error {
 	if !s.Evicted() || !errors.Is(err, fault.StoreUnavailable) {
@@ -75,35 +81,23 @@ func explainOutage(s sandbox.Sandbox, err error) error {
 	}
 }
 
-// EnsureHost installs a paused sandbox that is on no host. The caller reports a missing sandbox.
-func (svc *Service) EnsureHost(ctx context.Context, id sandbox.ID) error {
-	s, err := svc.DB.Sandbox(ctx, id)
-	if err != nil || !s.Detached() {
-		return ignore.Error(err, fault.SandboxNotFound)
-	}
-	_, err = svc.Moves.Relocate(ctx, s.Object(), "", moves.Options{})
-	if errors.Is(err, fault.NoCapacity) && svc.Backlog.Reclaim(ctx, func() (backlog.Request, bool) {
-		need, err := svc.Moves.Request(ctx, s.Object(), moves.Options{})
-		return backlog.Request{Sandboxes: []backlog.Sandbox{{Request: need}}}, err == nil
-	}) {
-		_, err = svc.Moves.Relocate(ctx, s.Object(), "", moves.Options{})
-	}
-	return explainOutage(s, ignore.Error(err, fault.SandboxNotFound))
+// WithHost calls work with a sandbox that runs, or is paused on a host. It first installs a sandbox that is on no host, and
+// leaves it paused. No idle pause begins during work. If work fails because the sandbox was evicted meanwhile, it is
+// called again after the sandbox's return.
+func (svc *Service) WithHost(ctx context.Context, id sandbox.ID, work func(sandbox.Sandbox) error) error {
+	r := resumer{svc: svc, id: id, call: sandbox.Call{Purpose: sandbox.ForState, Hold: true, NeedsHost: true}, work: work}
+	defer func() { r.release() }()
+	return r.run(ctx)
 }
 
-// onHost runs do after EnsureHost, and once more if it fails because an eviction came in between.
-func (svc *Service) onHost(ctx context.Context, id sandbox.ID, do func() error) (err error) {
-	for range 2 {
-		if err = svc.EnsureHost(ctx, id); err != nil {
-			return err
-		}
-		if err = do(); err == nil {
-			return nil
-		}
-		if s, _ := svc.DB.Sandbox(ctx, id); !s.Evicted() { // also if it cannot be read
-			break
-		}
+// use does the work of Service.WithHost.
+func (r *resumer) use(ctx context.Context) error {
+	r.meet(sandbox.NoObstacle, nil)
+	err := r.work(r.row)
+	if err != nil && r.read(ctx) == nil && r.row.Evicted() {
+		return nil
 	}
+	r.Used = true
 	return err
 }
 

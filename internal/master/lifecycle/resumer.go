@@ -20,6 +20,7 @@ type resumer struct {
 	call    sandbox.Call
 	timeout *int64                                 // replaces the sandbox's, if not nil
 	check   func(*store.Tx, sandbox.Sandbox) error // see Service.Hold
+	work    func(sandbox.Sandbox) error            // see Service.WithHost
 
 	sandbox.Progress
 	row      sandbox.Sandbox
@@ -89,6 +90,8 @@ func (r *resumer) run(ctx context.Context) error {
 			}
 		case sandbox.StepHold:
 			err = r.hold(ctx)
+		case sandbox.StepUse:
+			err = r.use(ctx)
 		}
 	}
 	if r.Authorized {

@@ -94,16 +94,6 @@ func (svc *Service) CreateSnapshot(ctx context.Context, req client.SnapshotReque
 // CreateSnapshotForClones is like CreateSnapshot. If clones is positive, the host saves only what
 // creates need, and prepares for that many.
 func (svc *Service) CreateSnapshotForClones(ctx context.Context, req client.SnapshotRequest, ttl time.Duration, clones int) (n sandbox.Snapshot, err error) {
-	err = svc.onHost(ctx, sandbox.ID(req.SandboxID), func() (err error) {
-		n, err = svc.createSnapshot(ctx, req, ttl, clones)
-		return err
-	})
-	return n, err
-}
-
-func (svc *Service) createSnapshot(parent context.Context, req client.SnapshotRequest, ttl time.Duration, clones int) (n sandbox.Snapshot, err error) {
-	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
-	defer cancel()
 	sub := store.Submission{Holder: masterdb.Holder(ctx, snapshotCreator), ID: req.RequestID}
 	if req.RequestID != "" {
 		body, err := json.Marshal(req)
@@ -112,15 +102,25 @@ func (svc *Service) createSnapshot(parent context.Context, req client.SnapshotRe
 		}
 		sum := sha256.Sum256(body)
 		sub.Fingerprint = sum[:]
-		if n, found, err := svc.earlierSnapshot(ctx, sub); err != nil || found {
+		bounded, cancel := context.WithTimeout(ctx, svc.TransitionTimeout)
+		defer cancel()
+		if n, found, err := svc.earlierSnapshot(bounded, sub); err != nil || found {
 			return n, err
 		}
 	}
-	s, release, err := svc.Hold(ctx, sandbox.ID(req.SandboxID), sandbox.ForState, nil)
-	if err != nil {
-		return n, err
-	}
-	defer release()
+	err = svc.WithHost(ctx, sandbox.ID(req.SandboxID), func(s sandbox.Sandbox) (err error) {
+		n, err = svc.createSnapshot(ctx, s, sub, req, ttl, clones)
+		return err
+	})
+	return n, err
+}
+
+// createSnapshot snapshots a sandbox that is on a host.
+func (svc *Service) createSnapshot(
+	parent context.Context, s sandbox.Sandbox, sub store.Submission, req client.SnapshotRequest, ttl time.Duration, clones int,
+) (n sandbox.Snapshot, err error) {
+	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
+	defer cancel()
 	if err := CheckNotBuilding(ctx, s); err != nil {
 		return n, err
 	}

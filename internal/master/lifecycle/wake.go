@@ -10,7 +10,6 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/backlog"
-	"github.com/paddock-dev/paddock/internal/master/moves"
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
@@ -156,7 +155,7 @@ func (svc *Service) wakeRequest(ctx context.Context, s sandbox.Sandbox, call san
 // resumeNeeds returns what a resume needs of the sandbox's host, or of any if it has none.
 func (svc *Service) resumeNeeds(ctx context.Context, s sandbox.Sandbox, call sandbox.Call) (scheduler.Request, error) {
 	if s.Detached() {
-		need, err := svc.Moves.Request(ctx, s.Object(), moves.Options{Run: true, FilesOnly: call.FilesOnly})
+		need, err := svc.Moves.Request(ctx, s.Object(), moveOptions(call))
 		need.Exclude = nil // a host that has received it since
 		return need, err
 	}

@@ -48,9 +48,7 @@ func (svc *Service) choose(ctx context.Context, sub copies.Subject, m move) (c p
 		c.Decision, err = svc.Placer.Decide(ctx, c.Request)
 	} else if err = svc.Placer.Score(ctx, rules, &c.Request); err == nil {
 		near := c.Request
-		if !m.Run {
-			near.Pin = svc.hostOfFamily(ctx, sub, near)
-		}
+		near.Pin = svc.hostOfFamily(ctx, sub, near)
 		if c.Decision, c.At, err = svc.Placer.Choose(ctx, rules, near); placement.IsNoFit(err) && near.Pin != c.Request.Pin { // it has filled up
 			c.Decision, c.At, err = svc.Placer.Choose(ctx, rules, c.Request)
 		}

@@ -20,6 +20,8 @@ type Call struct {
 	AllowOutdated bool
 	Patient       bool // a resume waits for room, as a wake-up does
 	Hold          bool // no idle pause may begin until the caller is done
+	// NeedsHost is for ForState. A sandbox that is on no host is installed on one and stays paused, and StepUse follows.
+	NeedsHost bool
 }
 
 // Obstacle is why a call's latest attempt failed.
@@ -57,6 +59,7 @@ type Progress struct {
 	Resumed    bool // it has ended an ordinary pause
 	Confirmed  bool // there is no need to ask the host whether the sandbox really runs
 	Held       bool
+	Used       bool // StepUse has had its result
 }
 
 // maxMoves limits the moves of one resume, whose new host may turn out to be full.
@@ -83,6 +86,7 @@ const (
 	StepRetry     Step = "retry"   // call a busy host again
 	StepConfirm   Step = "confirm" // ask the host whether it has stopped the sandbox
 	StepHold      Step = "hold"
+	StepUse       Step = "use" // do the caller's work, which an eviction may interrupt
 )
 
 // isResume reports whether the call's whole job is to resume the sandbox.
@@ -125,6 +129,8 @@ func (c Call) Cause(s Sandbox) Cause {
 func NextStep(s Sandbox, c Call, p Progress) Step {
 	wakes := c.Wakes(s)
 	switch {
+	case p.Used:
+		return StepDone
 	case p.Resumed && c.isResume(): // even if another call has paused it again
 		return StepDone
 	case s.State == Running:
@@ -136,7 +142,7 @@ func NextStep(s Sandbox, c Call, p Progress) Step {
 	case s.Moving() && c.Purpose != ForDrain, s.State.InTransition() && (wakes || c.Purpose != ForUse):
 		return StepWait
 	case s.State == Paused && c.Purpose == ForState:
-		return StepDone
+		return c.forSavedState(s, p)
 	case s.State != Paused, !wakes && !c.insists(s):
 		return StepRefuse
 	case !p.Leads:
@@ -155,8 +161,25 @@ func (c Call) whileRunning(p Progress) Step {
 		return StepConfirm
 	case c.Hold && !p.Held:
 		return StepHold
+	case c.NeedsHost:
+		return StepUse
 	}
 	return StepDone
+}
+
+// forSavedState decides for a call that leaves a paused sandbox paused.
+func (c Call) forSavedState(s Sandbox, p Progress) Step {
+	switch {
+	case !c.NeedsHost:
+		return StepDone
+	case !s.Detached():
+		return StepUse
+	case p.Obstacle != NoObstacle:
+		return c.afterObstacle(s, p)
+	case p.Moves < maxMoves:
+		return StepMove
+	}
+	return StepRefuse
 }
 
 func (c Call) whilePaused(s Sandbox, p Progress) Step {

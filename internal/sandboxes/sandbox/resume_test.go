@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
@@ -90,6 +91,22 @@ func TestStepsOfAWakeUp(t *testing.T) {
 		s := sandbox.Sandbox{State: sandbox.Paused, HostID: "a", Lifecycle: sandbox.Lifecycle{Pending: tc.marks}}
 		if got := fmt.Sprint(walk(s, sandbox.Call{Purpose: sandbox.ForUse}, tc.durable, tc.obstacle)); got != "[authorize lead locate "+tc.want+"]" {
 			t.Errorf("%+v: got %s", tc, got)
+		}
+	}
+}
+
+func TestStepsOfACallThatNeedsSavedStateOnAHost(t *testing.T) {
+	call := sandbox.Call{Purpose: sandbox.ForState, NeedsHost: true}
+	for _, tc := range []struct {
+		on   host.ID
+		want string
+	}{
+		{"a", "[use]"},
+		{"", "[move move move refuse]"}, // It is evicted again after each move.
+	} {
+		s := sandbox.Sandbox{State: sandbox.Paused, HostID: tc.on, Lifecycle: sandbox.Lifecycle{Pending: sandbox.Transition{Idle: true}}}
+		if got := fmt.Sprint(walk(s, call, true, sandbox.NoObstacle)); got != tc.want {
+			t.Errorf("on host %q: got %s, want %s", tc.on, got, tc.want)
 		}
 	}
 }

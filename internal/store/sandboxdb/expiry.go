@@ -52,7 +52,7 @@ func extendExpiries[ID ~string](ctx context.Context, tx *store.Tx, ids []ID, use
 
 // ExpiryFilter selects among the sandboxes whose timeout has passed.
 type ExpiryFilter struct {
-	StaleBefore   time.Time // skips those whose host has sent no heartbeat since, and evicted ones if all hosts have not
+	StaleBefore   time.Time // skips those whose host has sent no heartbeat since
 	DeadlinesOnly bool      // only running or idle E2B sandboxes
 	// SuspendedSince skips earlier timeouts while deletion is suspended, so that those that wait are not read again.
 	SuspendedSince time.Time
@@ -84,7 +84,6 @@ func ListExpired(ctx context.Context, tx *store.Tx, f ExpiryFilter) ([]sandbox.S
 	w.AndIf(f.SkipEvictedDeadlines, "(state <> 'paused' OR LENGTH(host_id) > 0 OR NOT "+hasDeadline+")", e2bOptions, cubeOption)
 	w.And("(state <> ? OR "+isIdle+")", string(sandbox.Paused))
 	w.And("(state NOT IN (?, ?) OR host_id NOT IN (SELECT id FROM host WHERE heard_us < ?))", string(sandbox.Running), string(sandbox.Paused), f.StaleBefore.UnixMicro())
-	w.And("(state <> ? OR LENGTH(host_id) > 0 OR COALESCE((SELECT MAX(heard_us) FROM host), ?) >= ?)", string(sandbox.Paused), f.StaleBefore.UnixMicro(), f.StaleBefore.UnixMicro())
 	list, err := store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox`+tx.ByIndex("sandbox_due")+w.SQL()+` LIMIT ?`, append(w.Args, f.Limit)...)
 	slices.SortStableFunc(list, func(a, b sandbox.Sandbox) int { return a.ChangedAt.Compare(b.ChangedAt) })
 	return list, err
@@ -143,6 +142,18 @@ func ApplyReturn(ctx context.Context, tx *store.Tx, on host.ID, rows ...sandbox.
 		}
 	}
 	return extendExpiries(ctx, tx, ids, returned, " AND timeout_set_us < ?", us)
+}
+
+// ReturnTimes returns the time of each host's last RestartIdleTimers.
+func ReturnTimes(ctx context.Context, tx *store.Tx) (map[host.ID]time.Time, error) {
+	times := map[host.ID]time.Time{}
+	_, err := store.Collect(ctx, tx, func(r store.Scanner) (id host.ID, err error) {
+		var us int64
+		err = r.Scan(&id, &us)
+		times[id] = time.UnixMicro(us)
+		return id, err
+	}, `SELECT id, returned_us FROM host`)
+	return times, err
 }
 
 // SettleExpiry calls ApplyReturn and updates s. It must precede whatever keeps or compares the time that s has left.

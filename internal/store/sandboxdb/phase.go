@@ -74,3 +74,9 @@ func StayPaused(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, cause sand
 	}
 	return recordMarks(ctx, tx, s)
 }
+
+// ListDetached returns the paused sandboxes that are on no host, ordered by ID.
+func ListDetached(ctx context.Context, tx *store.Tx) ([]sandbox.Sandbox, error) {
+	return store.Collect(ctx, tx, scanSandbox,
+		`SELECT `+sandboxColumns+` FROM sandbox`+tx.ByIndex("sandbox_host_state")+` WHERE host_id = ? AND state = 'paused' ORDER BY id`, []byte{})
+}

@@ -23,7 +23,8 @@ func drainCommand(a *cli.App) *cobra.Command {
 		Long: `Empty hosts for maintenance: place nothing new on them, and wait for their sandboxes to
 terminate. With --force, the master deletes the sandboxes that remain after --timeout, even if
 this command has exited. That includes paused ones, and the command lists them all. A host is
-drained only when it also has no snapshots, volumes or quarantined data, which no drain deletes.
+drained only when it also has no snapshots, volumes or quarantined data, which no drain deletes,
+and when it is not the last host that can resume an evicted sandbox.
 
 With --move, the master moves sandboxes, snapshots and volumes to other hosts instead. A running
 sandbox is paused with its memory, and resumed there. What cannot move is named and stays usable;
@@ -92,10 +93,12 @@ func waitForDrain(ctx context.Context, a *cli.App, api *client.Client, d *client
 			cli.Printf(a.Stderr, "host drained: %s\n", id)
 			return nil
 		case d.Remaining == 0 && (d.State == string(host.Overdue) || d.State != string(host.NoDrain) && d.DeadlineAt == ""):
-			return &fault.Error{
-				Code: fault.StateConflict, Message: "host " + id + " is not drained: " + d.Left(),
-				Remedy: "a drain deletes only sandboxes: the host can restart safely, but move the rest with --move, or delete it, before you wipe it",
+			remedy := "a drain deletes only sandboxes: the host can restart safely, but move the rest with --move, or delete it, before you wipe it"
+			if d.Stranded > 0 {
+				remedy = "the host can restart safely; before you remove it, add a host that suits the stored sandboxes or delete them, and move the rest with --move"
 			}
+			reportItems(a, "  would strand", d.StrandedSandboxes)
+			return &fault.Error{Code: fault.StateConflict, Message: "host " + id + " is not drained: " + d.Left(), Remedy: remedy}
 		case d.State == string(host.Overdue):
 			return fault.New(fault.StateConflict, "host %s still has %d sandboxes after the drain timeout: allow more time, or use --force", id, d.Remaining)
 		case d.State == string(host.NoDrain):

@@ -106,6 +106,10 @@ func printHost(w io.Writer, h *client.Host) {
 			for _, item := range d.Move.NotResumed {
 				line("not_resumed", "%s", formatItem(item))
 			}
+		} else {
+			for _, item := range d.StrandedSandboxes {
+				line("would_strand", "%s", formatItem(item))
+			}
 		}
 	}
 	cli.Field(w, "zone", h.Zone)

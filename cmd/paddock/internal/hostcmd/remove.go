@@ -13,7 +13,8 @@ func removeCommand(a *cli.App) *cobra.Command {
 		Use: "remove HOST...", Aliases: []string{"rm"}, Short: "Deregister hosts", Args: cli.Args(1, -1),
 		Example: `  paddock host remove host-b
   paddock host remove host-c --force`,
-		Long: `Deregister hosts. A host must be cordoned and empty (see "paddock host drain").
+		Long: `Deregister hosts. A host must be cordoned and empty (see "paddock host drain"), and must not be
+the last one that can resume an evicted sandbox.
 
 --force removes any host that has stopped reporting, so stop its cubelet first. Its durable
 sandboxes, snapshots and volumes are kept for other hosts, and the rest is marked lost; the command
