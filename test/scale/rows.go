@@ -8,9 +8,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
-	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -137,11 +135,12 @@ func (in *Installation) Fill(ctx context.Context, stateDir string) error {
 	if errStore := <-stored; err != nil || errStore != nil {
 		return fmt.Errorf("rows: %w; store: %w", err, errStore)
 	}
-	p, err := store.Read(ctx, in.DB, func(tx *store.Tx) (sandbox.Sandbox, error) {
-		rows, err := sandboxdb.GetSandboxes(ctx, tx, []sandbox.ID{sandbox.ID(in.prototype)})
-		return rows[sandbox.ID(in.prototype)], err
+	// The database may have the schema of an earlier release, which sandboxdb cannot read.
+	size := &hostpb.Resources{Slots: 1}
+	err = in.DB.View(ctx, func(tx *store.Tx) error {
+		_, err := tx.Row(ctx, `SELECT milli_cpu, mem_bytes, disk_bytes FROM sandbox WHERE id = ?`, []any{in.prototype}, &size.MilliCpu, &size.MemBytes, &size.DiskBytes)
+		return err
 	})
-	size := &hostpb.Resources{MilliCpu: p.Resources.MilliCPU, MemBytes: p.Resources.MemBytes, DiskBytes: p.Resources.DiskBytes, Slots: 1}
 	for i := in.History; i < in.History+in.Sleeping+in.Running; i++ {
 		box := &hostpb.Sandbox{
 			SandboxId: ID("i", i), TemplateId: ID("tpl-", i%popular), ArtifactId: ID("rfs-", i%popular), Resources: size, Generation: 1, Driver: "runsc",
