@@ -84,6 +84,21 @@ func TestFlagsReachTheMasterAsTyped(t *testing.T) {
 	}
 }
 
+// No sandbox has two values for one label, and the last value alone would select sandboxes that the user did not mean.
+func TestSelectorsRejectALabelWithTwoValues(t *testing.T) {
+	for _, command := range []string{"delete", "list"} {
+		for _, flags := range [][]string{{"-l", "k=a", "-l", "k=b"}, {"--label", "k=a,k=b"}, {"--label", "k=a", "-l", "k="}} {
+			x := against(t, http.StatusOK, anySuccess, "", append([]string{"sandbox", command}, flags...)...)
+			if x.code != 2 || x.sent != "" || !strings.Contains(x.stderr, "twice") {
+				t.Errorf("%s %q: %+v", command, flags, x)
+			}
+		}
+	}
+	if x := against(t, http.StatusOK, anySuccess, "", "sandbox", "list", "-l", "k=a", "-l", "k=a"); x.code != 0 {
+		t.Errorf("a repeated pair: %+v", x)
+	}
+}
+
 func TestBadFlagsAreRejectedInPlainWords(t *testing.T) {
 	for flag, want := range map[string]string{
 		"--timeout=-5m": "must not be negative", "--timeout=300": "the units are ms, s, m, h, d and w", "--count=many": "must be a whole number",

@@ -216,6 +216,25 @@ func TestEventOfAnIdleSandboxThatLosesItsHost(t *testing.T) {
 	}
 }
 
+// The reason is the same as in the event of a running sandbox's pause.
+func TestEventOfAnIdleSandboxThatStaysPaused(t *testing.T) {
+	t.Parallel()
+	r, _ := lively(t, sqlite(t))
+	ctx := t.Context()
+	for _, cause := range []sandbox.Cause{sandbox.CauseTimeout, sandbox.CauseRequest} {
+		id := r.live()
+		must(t, errOf(r.api.PauseSandbox(ctx, client.PauseRequest{SandboxID: id})))
+		must(t, r.db.Update(ctx, func(tx *store.Tx) error {
+			s, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(id))
+			s.Lifecycle.Pending.Idle = true
+			return errors.Join(err, errOf(sandboxdb.StayPaused(ctx, tx, s, cause)))
+		}))
+		if list := r.eventsOf(id, "sandbox.updated"); len(list) != 1 || list[0].Reason != string(cause) {
+			t.Errorf("%s: %+v", cause, list)
+		}
+	}
+}
+
 func TestEventsOfAPauseByTheHost(t *testing.T) {
 	t.Parallel()
 	r, h := lively(t, sqlite(t))

@@ -121,10 +121,14 @@ func readList(r *http.Request) (req listRequest, err error) {
 	if req.Size, err = number(q, "size"); err != nil {
 		return req, err
 	}
-	for _, pair := range strings.FieldsFunc(q.Get("filter.label_selector"), func(c rune) bool { return c == ',' }) {
+	selector := strings.Join(q["filter.label_selector"], ",")
+	for _, pair := range strings.FieldsFunc(selector, func(c rune) bool { return c == ',' }) {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok {
 			return req, fault.New(fault.InvalidInput, "filter.label_selector %q: must be key=value", pair)
+		}
+		if earlier, twice := req.Filter.Labels[key]; twice && earlier != value {
+			return req, fault.New(fault.InvalidInput, "filter.label_selector: label %.64q is given twice with different values", key)
 		}
 		req.Filter.Labels[key] = value
 	}

@@ -117,7 +117,8 @@ func parseMetadata(given string) (map[string]string, error) {
 	}
 	labels := make(map[string]string, len(pairs))
 	for key, values := range pairs {
-		if key = unescape(key); len(values) > 1 {
+		key = unescape(key)
+		if _, twice := labels[key]; twice || len(values) > 1 { // Two spellings can be the same key.
 			return nil, fault.New(fault.InvalidInput, "metadata key %.64q: a filter cannot repeat a key", key)
 		}
 		labels[key] = unescape(values[0])

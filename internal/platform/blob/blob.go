@@ -108,6 +108,7 @@ func (n Namespace) listed(arg string) (dir, prefix string, err error) {
 // wrap adds a fault code to the error of a backend.
 func (n Namespace) wrap(err error, missing bool, key, store string) error {
 	switch {
+	case errors.Is(err, errNoResponse): // A store that hangs is as unavailable as one that refuses connections.
 	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return err
 	case missing:

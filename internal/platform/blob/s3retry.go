@@ -57,8 +57,14 @@ func retryIf(ctx context.Context, temporary func(error) bool, request func() err
 	return err
 }
 
-// withReason adds the status and the code of the store's response, which the library's text omits.
+var errNoResponse = fmt.Errorf("the store did not respond in time: %w", context.DeadlineExceeded)
+
+// withReason adds the status and the code of the store's response, which the library's text omits. It replaces the text
+// of a timeout, which would only quote a URL.
 func withReason(err error) error {
+	if _, coded := errors.AsType[*fault.Error](err); !coded && errors.Is(err, context.DeadlineExceeded) {
+		return errNoResponse
+	}
 	e, ok := errors.AsType[minio.ErrorResponse](err)
 	if !ok || e.StatusCode == 0 {
 		return err

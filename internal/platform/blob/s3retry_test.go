@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/blob"
@@ -22,7 +23,10 @@ import (
 
 func errorOf[T any](_ T, err error) error { return err }
 
+const hangs = 0
+
 // eachCall runs every kind of request behind a proxy of its own, which refuses the first ones.
+// With the status hangs, it never answers them.
 func eachCall(t *testing.T, refusals int64, status int, code string, check func(name string, err error)) {
 	c, body := s3Config(service.S3(t)), strings.Repeat("data", 1<<18)
 	put(t, openS3(t, c), "k", "data")
@@ -62,13 +66,25 @@ func eachCall(t *testing.T, refusals int64, status int, code string, check func(
 				return
 			}
 			_, _ = io.Copy(io.Discard, r.Body)
+			if status == hangs {
+				<-r.Context().Done()
+				return
+			}
 			w.WriteHeader(status)
 			fmt.Fprintf(w, "<Error><Code>%s</Code><Message>its reason</Message></Error>", code)
 		}))
 		t.Cleanup(proxy.Close)
 		c.Endpoint = proxy.URL
 		s := openS3(t, c)
-		calls.Go(func() { check(name, call(t.Context(), s)) })
+		calls.Go(func() {
+			ctx := t.Context()
+			if status == hangs { // The store's own limit would take 30 seconds.
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, 200*time.Millisecond)
+				defer cancel()
+			}
+			check(name, call(ctx, s))
+		})
 	}
 	calls.Wait()
 }
@@ -84,6 +100,14 @@ func TestThrottlingIsRetried(t *testing.T) {
 func TestRefusalsHaveTheirReason(t *testing.T) {
 	eachCall(t, 100, http.StatusForbidden, "InvalidObjectState", func(name string, err error) {
 		if !errors.Is(err, fault.StoreUnavailable) || !strings.Contains(err.Error(), "403 InvalidObjectState: its reason") {
+			t.Errorf("%s: %v", name, err)
+		}
+	})
+}
+
+func TestStoreThatHangsIsUnavailable(t *testing.T) {
+	eachCall(t, 100, hangs, "", func(name string, err error) {
+		if fault.Of(err) != fault.StoreUnavailable || !strings.Contains(err.Error(), "did not respond") || strings.Contains(err.Error(), "http://") {
 			t.Errorf("%s: %v", name, err)
 		}
 	})

@@ -63,6 +63,9 @@ func StayPaused(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, cause sand
 	if s.Idle() {
 		e = sandboxEvent(s, "updated", "paused", "its idle pause became an ordinary one")
 	}
+	if s.Idle() && cause != sandbox.CauseIdle { // To its users it was running, so this is the event of its pause.
+		e.Reason = string(cause)
+	}
 	e.Detail["cause"] = string(cause)
 	s.StayPaused(cause)
 	pending, err := marshalPending(s)

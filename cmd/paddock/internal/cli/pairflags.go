@@ -3,6 +3,7 @@ package cli
 import (
 	"encoding/csv"
 	"errors"
+	"fmt"
 	"strings"
 	"unicode/utf8"
 
@@ -13,19 +14,30 @@ import (
 // pairs, and --NAME-literal with the shorthand short, which never splits. Both
 // fill one map, and the last value of a name wins.
 func (a *App) PairFlags(f *pflag.FlagSet, into *map[string]string, name, short, what string) {
+	a.pairFlags(f, pairFlag{into: into}, name, short, what)
+}
+
+// SelectorFlags is like PairFlags, for pairs that must all match. It rejects two values for one name, because nothing
+// has both, and the last one alone would select more than the user meant.
+func (a *App) SelectorFlags(f *pflag.FlagSet, into *map[string]string, name, short, what string) {
+	a.pairFlags(f, pairFlag{into: into, selects: true}, name, short, what)
+}
+
+func (a *App) pairFlags(f *pflag.FlagSet, whole pairFlag, name, short, what string) {
 	literal := "--" + name + "-literal"
 	if short != "" {
 		literal = "-" + short
 	}
-	f.Var(&pairFlag{into: into, split: func(names []string) {
+	f.Var(&pairFlag{into: whole.into, selects: whole.selects, split: func(names []string) {
 		a.Warnf("--%s was split at its commas into %s; to keep the commas in one value use %s NAME=VALUE, and for several pairs repeat the flag", name, strings.Join(names, ", "), literal)
 	}}, name, what+" NAME=VALUE; A=1,B=2 is split into two pairs, with a warning")
-	f.VarP(&pairFlag{into: into}, name+"-literal", short, what+" NAME=VALUE, with the value exactly as written")
+	f.VarP(&whole, name+"-literal", short, what+" NAME=VALUE, with the value exactly as written")
 }
 
 type pairFlag struct {
-	into  *map[string]string
-	split func(names []string) // reports a split; nil: the flag never splits
+	into    *map[string]string
+	selects bool                 // see SelectorFlags
+	split   func(names []string) // reports a split; nil: the flag never splits
 }
 
 func (f *pairFlag) String() string { return "" }
@@ -57,7 +69,11 @@ func (f *pairFlag) Set(s string) error {
 		if len(pairs) > 1 {
 			name = strings.TrimSpace(name)
 		}
-		(*f.into)[name], names = value, append(names, name)
+		if earlier, twice := (*f.into)[name]; f.selects && twice && earlier != value {
+			return fmt.Errorf("%.64q is given twice with different values, and nothing can match both; run the command once for each value", name)
+		}
+		(*f.into)[name] = value
+		names = append(names, name)
 	}
 	if len(pairs) > 1 {
 		f.split(names)

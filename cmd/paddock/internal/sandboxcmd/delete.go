@@ -57,7 +57,7 @@ only the key's own tenant; an operator reaches another one with --as-tenant.`,
 			})
 		}),
 	}
-	a.PairFlags(c.Flags(), &labels, "label", "l", "delete the sandboxes with the label")
+	a.SelectorFlags(c.Flags(), &labels, "label", "l", "delete the sandboxes with the label")
 	c.Flags().BoolVarP(&force, "force", "f", false, "succeed even if a sandbox does not exist; running ones are deleted without it, too")
 	return c
 }
