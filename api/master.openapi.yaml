@@ -7481,6 +7481,9 @@ components:
         paused_disk:
           description: "What a paused sandbox reserves: saved or full. If it is absent, the host keeps its last value."
           type: string
+        sleepers_stay:
+          description: The reason why the master cannot evict the host's paused sandboxes now. If it is absent, it may.
+          type: string
         mark:
           description: "Absent: the host keeps its mark."
           $ref: "#/components/schemas/Mark"
@@ -7601,6 +7604,10 @@ components:
         sleepers:
           description: Absent unless paused sandboxes reserve only what they saved.
           $ref: "#/components/schemas/Sleepers"
+        disk_wanted:
+          description: The disk space that operations wait for, and that the eviction of paused sandboxes would free.
+          type: integer
+          format: int64
         disk:
           description: Identifies the file system of the host's data, until the machine restarts.
           type: string

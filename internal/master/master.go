@@ -215,14 +215,15 @@ func New(d Deps) (m *Master, err error) {
 	m.uploader = &copies.Uploader{Service: m.copies, Mode: c.Master.DurableState}
 	m.stateGC = &stategc.Collector{DB: m.db, Log: d.Log, Copies: m.copies, Holders: m.holders}
 	evictor := eviction.New(eviction.Config{
-		DB: m.db, Log: d.Log, Metrics: d.Metrics, Tasks: m.tasks, Fleet: m.fleet, Homes: finder, Routing: m.routing,
+		DB: m.db, Log: d.Log, Metrics: d.Metrics, Tasks: m.tasks, Fleet: m.fleet, Homes: finder, Hosts: m.hostConns, Routing: m.routing,
 		Images: m.verifier, Copies: m.copies, Holders: m.holders, Deletion: onHosts, PausedDisk: pausedDisk,
 		Uploads: c.Master.DurableState != "off",
 	})
 	if c.ArtifactStore.Backend != "s3" {
 		evictor.StoreDir = c.ArtifactStore.StateDir
 	}
-	m.backlog = backlog.New(backlog.Config{DB: m.db, Log: d.Log, Metrics: d.Metrics, Fleet: m.fleet, Placer: m.placer, Evictor: evictor})
+	m.backlog = backlog.New(backlog.Config{DB: m.db, Log: d.Log, Metrics: d.Metrics, Fleet: m.fleet, Placer: m.placer})
+	m.hostConns.AwaitEviction = evictor.AwaitEviction
 	m.lifecycle = lifecycle.New(lifecycle.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper,
 		Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing, Egress: m.egress,
@@ -253,7 +254,7 @@ func New(d Deps) (m *Master, err error) {
 		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing,
 		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates, Prefetch: fetcher.Prefetch, Egress: m.egress,
 		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr, Uptime: uptime, StartMoves: m.mover.Wake.Fire, Homes: finder, Copies: m.copies, Holders: m.holders,
-		HostStaleAfter: c.Master.HostStaleAfter, PausedDisk: pausedDisk, EvictExcess: evictor.EvictExcess,
+		HostStaleAfter: c.Master.HostStaleAfter, PausedDisk: pausedDisk, WhySleepersStay: evictor.WhyStay, EvictExcess: evictor.EvictExcess,
 	}
 	m.drainer = &hosts.Drainer{DB: m.db, Log: d.Log, Outbox: m.outbox, Lifecycle: m.lifecycle, Deletion: onHosts}
 	m.kubeNodes = &kubenodes.Reconciler{

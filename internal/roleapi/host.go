@@ -154,6 +154,8 @@ type HostStatusRequest struct {
 	SameArtifacts string `json:"same_local_templates,omitempty"`
 	// Sleepers is absent unless paused sandboxes reserve only what they saved.
 	Sleepers host.Sleepers `json:"sleepers,omitempty,omitzero"`
+	// DiskWanted is the disk space that operations wait for, and that the eviction of paused sandboxes would free.
+	DiskWanted int64 `json:"disk_wanted,omitempty"`
 	// Disk identifies the file system of the host's data, until the machine restarts.
 	Disk string `json:"disk,omitempty"`
 	HostOrigin
@@ -193,6 +195,8 @@ type HostStatusAnswer struct {
 	ArtifactsDigest string `json:"artifacts_digest,omitempty"`
 	// PausedDisk is what a paused sandbox reserves: saved or full. If it is absent, the host keeps its last value.
 	PausedDisk host.PausedDisk `json:"paused_disk,omitempty"`
+	// SleepersStay is the reason why the master cannot evict the host's paused sandboxes now. If it is absent, it may.
+	SleepersStay string `json:"sleepers_stay,omitempty"`
 	HostMarkAnswer
 }
 

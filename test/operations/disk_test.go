@@ -22,7 +22,7 @@ func TestTemplatesAndSnapshotsLeaveRoomForSandboxes(t *testing.T) {
 			r.sh(busy, "head -c 50000000 /dev/urandom >/root/f")
 			last = r.Try(command...)
 		}
-		r.mentions(last.Stderr, "disk_full", "reserved for sandboxes")
+		r.mentions(last.Stderr, "disk_full", "reserve", "sandboxes")
 	}
 	sum := r.sh(quiet, "head -c 60000000 /dev/urandom >/root/f; md5sum /root/f")
 	r.Must("sandbox", "pause", "--memory=false", quiet, busy)

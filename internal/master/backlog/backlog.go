@@ -32,7 +32,6 @@ type Config struct {
 	Metrics prometheus.Registerer
 	Fleet   *fleet.Cache
 	Placer  *placement.Placer
-	Evictor Evictor
 }
 
 // Backlog holds the waiting creates of one master.

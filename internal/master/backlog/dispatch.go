@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -21,9 +20,6 @@ const storeTimeout = 10 * time.Second
 // Run gives room to waiting creates until ctx ends.
 func (b *Backlog) Run(ctx context.Context) {
 	defer periodic.Start(ctx, b.ShareInterval, b.share)()
-	var reclaimer sync.WaitGroup
-	defer reclaimer.Wait()
-	reclaimer.Go(func() { b.reclaimForWaiters(ctx) })
 	for {
 		var poll <-chan time.Time
 		if b.dispatch(ctx) {

@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 )
@@ -38,9 +39,10 @@ func (p *plan) elsewhere(r scheduler.Request, cause error) (scheduler.Request, b
 	if !tied || p.portable == nil || p.portable.fixed || len(p.spec.Mounts) > 0 {
 		return r, false
 	}
-	switch fault.Of(cause) {
-	case fault.NoCapacity, fault.InsufficientCapacity:
+	if room.IsLack(cause) {
 		return p.anyHost(r), true
+	}
+	switch fault.Of(cause) {
 	case fault.NoHost, fault.HostUnreachable, fault.SnapshotNotFound, fault.MemoryImageDamaged:
 		return p.anyHost(r), p.portable.stored
 	}

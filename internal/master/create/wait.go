@@ -72,11 +72,7 @@ func (svc *Service) createWhenRoom(r *http.Request, w *waitable) error {
 		return svc.explainRevoked(ctx, w.requestID, svc.awaitingHosts(ctx, func() error { return w.create(ctx, room) }))
 	}
 	if w.wait == 0 {
-		err := attempt(nil)
-		if errors.Is(err, fault.NoCapacity) && svc.Backlog.Reclaim(ctx, func() (backlog.Request, bool) { return w.needs(ctx) }) {
-			err = attempt(nil)
-		}
-		return err
+		return attempt(nil)
 	}
 	deadline := time.Now().Add(w.wait - apicall.Elapsed(r.Header))
 	if repeated, err := svc.isRepeated(ctx, w.requestID); err != nil {

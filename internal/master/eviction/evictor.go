@@ -20,23 +20,30 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/holders"
 	"github.com/paddock-dev/paddock/internal/master/homes"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/routing"
 	"github.com/paddock-dev/paddock/internal/master/templates"
-	"github.com/paddock-dev/paddock/internal/platform/diskspace"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
 )
 
 const (
-	// evictionsPerTurn is how many sandboxes leave a host for its excess before a request that lacks room gets a turn.
-	evictionsPerTurn = 16
-	// restIntervals is the delay after a failure, in units of Config.Interval.
+	// restIntervals is the delay after a failure, in units of the copies' Interval.
 	restIntervals = 2
 	// skipIntervals is the same for a sandbox whose own failure it was.
 	skipIntervals = 12
+
+	// An operation waits for patience while no sandbox can be evicted, because one may be about to finish its pause or
+	// its snapshot. The Evictor looks for one every retryDelay.
+	patience   = time.Second
+	retryDelay = 200 * time.Millisecond
 )
 
 // Config holds the dependencies and settings of an Evictor.
@@ -46,6 +53,7 @@ type Config struct {
 	Tasks      *background.Group
 	Fleet      *fleet.Cache
 	Homes      *homes.Finder
+	Hosts      *hostconn.Pool
 	Routing    *routing.Publisher
 	Images     *templates.Verifier
 	Copies     *copies.Service
@@ -65,20 +73,19 @@ type Evictor struct {
 	mu        sync.Mutex
 	hosts     map[host.ID]*evictions
 	storeDisk string
-	diskAt    time.Time // when storeDisk was read
+	diskAt    time.Time // when the last read of storeDisk began
 
 	verified verifiedImages
 }
 
-// evictions is the Evictor's work on one host.
+// evictions is the Evictor's work on one host. At most one round runs at a time.
 type evictions struct {
-	turn chan struct{}            // held during a round
-	skip map[sandbox.ID]time.Time // until when; guarded by turn
+	skip map[sandbox.ID]time.Time // until when; only the running round uses it
 
 	// Evictor.mu guards these.
-	trimming  bool
-	restUntil time.Time // of all rounds
-	trimAt    time.Time // of the next one for the host's excess
+	running chan struct{} // closed at the end of the round; nil if there is none
+	trimAt  time.Time     // when the next round for the host's excess may begin
+	rest    rest
 }
 
 // New returns an Evictor and registers its metric.
@@ -95,138 +102,161 @@ func New(c Config) *Evictor {
 
 func (ev *Evictor) ofLocked(id host.ID) *evictions {
 	if ev.hosts[id] == nil {
-		ev.hosts[id] = &evictions{turn: make(chan struct{}, 1), skip: map[sandbox.ID]time.Time{}}
+		ev.hosts[id] = &evictions{skip: map[sandbox.ID]time.Time{}}
 	}
 	return ev.hosts[id]
 }
 
-// MayHelp reports whether evictions could free space on a host. It does no I/O.
-func (ev *Evictor) MayHelp(f *host.Record) bool {
-	if f.Sleepers.Bytes == 0 || f.Settings.Drain.Move {
-		return false
+// aim is what a round evicts for.
+type aim int
+
+const (
+	forExcess  aim = iota // The host is beyond its mark, and nothing waits.
+	forClaims             // Operations wait on the host, which says when they have enough.
+	forRefusal            // A host of 0.5.0 has refused an operation, which is repeated after each eviction.
+)
+
+// EvictExcess starts the evictions that a host's heartbeat asks for, in the background.
+func (ev *Evictor) EvictExcess(id host.ID, heartbeat roleapi.HostStatusRequest) {
+	if heartbeat.DiskWanted > 0 {
+		ev.start(id, forClaims)
+	} else {
+		ev.start(id, forExcess)
 	}
-	ev.mu.Lock()
-	defer ev.mu.Unlock()
-	if h := ev.hosts[f.ID]; h != nil && time.Now().Before(h.restUntil) {
-		return false
-	}
-	return ev.StoreDir == "" || ev.storeDisk != f.Disk || time.Since(ev.diskAt) > skipIntervals*ev.Copies.Interval
 }
 
-func (ev *Evictor) readStoreDisk() string {
-	id, _ := diskspace.ID(ev.StoreDir) // if it is unknown, nothing is evicted
-	ev.mu.Lock()
-	defer ev.mu.Unlock()
-	ev.storeDisk, ev.diskAt = id, time.Now()
-	return id
+// AwaitEviction evicts one sandbox from a host of 0.5.0, which has refused the sandbox id with the given usage. It
+// reports whether the call is worth repeating.
+func (ev *Evictor) AwaitEviction(ctx context.Context, from host.ID, id sandbox.ID, usage *hostpb.HostTruth) bool {
+	ev.Fleet.ObserveUsage(from, usage)
+	f, err := ev.record(ctx, from)
+	if err != nil || ev.whyStay(from, f.Disk, f.Sleepers.Bytes) != "" {
+		return false
+	}
+	need, offer := ev.Fleet.Ledger.ReservedFor(id), room.OfferOf(&f)
+	disk := room.Claim{Kind: room.Create, Bytes: need.DiskBytes}
+	free := f.Allocatable.Sub(f.Allocated)
+	free.DiskBytes = offer.Obtainable(disk)
+	lacksDisk := f.Sleepers.Excess > 0 || disk.Bytes > offer.Left(disk)
+	if !lacksDisk || !need.Fits(free) {
+		return false
+	}
+	select {
+	case <-ev.start(from, forRefusal):
+	case <-time.After(2 * patience): // A long round may have freed enough already.
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }
 
-// EvictExcess evicts from a host, in the background, for as long as it reports an excess.
-func (ev *Evictor) EvictExcess(id host.ID) {
+// start begins a round unless one is running, and returns the channel that is closed at its end. The round does not
+// run as the caller, whose tenant sees only its own sandboxes.
+func (ev *Evictor) start(id host.ID, a aim) <-chan struct{} {
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
 	h := ev.ofLocked(id)
-	if h.trimming || time.Now().Before(h.trimAt) {
-		return
+	if h.running != nil || a == forExcess && time.Now().Before(h.trimAt) {
+		return h.running
 	}
-	h.trimming = true
+	h.running = make(chan struct{})
 	ev.Tasks.Go(ev.Tasks.Context(), func(ctx context.Context) {
-		ev.Fleet.Invalidate() // for the heartbeat
-		for evicted := evictionsPerTurn; evicted == evictionsPerTurn; {
-			evicted = ev.round(ctx, id, request{settled: ev.Copies.Interval, enough: func(f *host.Record, evicted int) bool {
-				return f.Sleepers.Excess == 0 || evicted == evictionsPerTurn
-			}})
-		}
+		next := ev.round(audit.AsComponent(ctx, "evictor"), id, h, a)
 		ev.mu.Lock()
 		defer ev.mu.Unlock()
-		h.trimming, h.trimAt = false, time.Now().Add(ev.Copies.Interval)
+		h.rest = next
+		h.trimAt = time.Now().Add(ev.Copies.Interval)
+		close(h.running)
+		h.running = nil
 	})
+	return h.running
 }
 
-// Evict evicts the longest asleep from a host, other than keep, until enough returns true or no more can go. Work that
-// has begun continues if ctx ends.
-func (ev *Evictor) Evict(ctx context.Context, id host.ID, keep sandbox.ID, enough func(context.Context) bool) {
-	done := make(chan struct{})
-	ev.Tasks.Go(ev.Tasks.Context(), func(work context.Context) { // not as the caller, whose tenant sees only its own
-		defer close(done)
-		ev.round(work, id, request{keep: keep, abandoned: ctx.Done(), enough: func(*host.Record, int) bool { return enough(work) }})
+// round evicts from a host when it is its turn among the rounds of all masters. If it cannot reach its aim, it returns
+// the rest that follows.
+func (ev *Evictor) round(ctx context.Context, id host.ID, h *evictions, a aim) rest {
+	ev.Fleet.Invalidate() // The view must include the heartbeat that has started the round.
+	err := ev.Copies.WithLock(ctx, "paddock_evict_"+string(id), func(ctx context.Context) error {
+		for progressAt := time.Now(); ; {
+			evicted, err := ev.evictInOrder(ctx, id, h, a)
+			if evicted > 0 {
+				progressAt = time.Now()
+			}
+			if !errors.Is(err, errNoneLeft) || a == forExcess || time.Since(progressAt) > patience {
+				return err
+			}
+			if err := backoff.Sleep(ctx, retryDelay); err != nil {
+				return err
+			}
+		}
 	})
-	select {
-	case <-done:
-	case <-ctx.Done():
-	case <-ev.Tasks.Context().Done():
-	}
-}
-
-// request is the aim of one round.
-type request struct {
-	enough    func(f *host.Record, evicted int) bool
-	keep      sandbox.ID
-	settled   time.Duration   // for how long a sandbox must have been unchanged
-	abandoned <-chan struct{} // ends the wait for the round's turn
-}
-
-// round runs when it is its turn among the rounds of all masters, and returns how many sandboxes it has evicted.
-func (ev *Evictor) round(ctx context.Context, id host.ID, r request) (evicted int) {
-	ev.mu.Lock()
-	h := ev.ofLocked(id)
-	ev.mu.Unlock()
-	select {
-	case h.turn <- struct{}{}:
-		defer func() { <-h.turn }()
-	case <-r.abandoned:
-		return 0
-	case <-ctx.Done():
-		return 0
-	}
-	if _, wanted := ev.wanted(ctx, id, r, 0); !wanted {
-		return 0
-	}
-	began := time.Now()
-	err := ev.Copies.WithLock(audit.AsComponent(ctx, "evictor"), "paddock_evict_"+string(id), func(ctx context.Context) (err error) {
-		evicted, err = ev.evictInOrder(ctx, id, h, r)
-		return err
-	})
-	rest := restIntervals * ev.Copies.Interval
+	soon := time.Now().Add(ev.Copies.Interval)
 	switch {
-	case ctx.Err() != nil, errors.Is(err, errNotAllowed), err == nil && evicted > 0:
-		return evicted
-	case err == nil: // a host's sandboxes may all have to stay, and each request would read them again
-		rest = min(rest, 4*time.Since(began))
-	default:
-		ev.Log.WarnContext(ctx, "failed to evict paused sandboxes from a host; will retry", slog.String("host_id", string(id)), slog.String("error", err.Error()))
+	case err == nil, ctx.Err() != nil, errors.Is(err, errNoneLeft) && a == forExcess:
+		return rest{}
+	case errors.Is(err, errNoneLeft):
+		f, _ := ev.record(ctx, id) // Without a record, the rest ends at once.
+		return rest{why: stayNoneLeft, until: soon, whileBytes: new(f.Sleepers.Bytes)}
+	case errors.Is(err, errDraining):
+		return rest{why: stayDraining, until: soon}
+	case errors.Is(err, errNotAllowed):
+		return rest{why: stayNotAllowed, until: soon}
 	}
-	ev.mu.Lock()
-	defer ev.mu.Unlock()
-	h.restUntil = time.Now().Add(rest)
-	return evicted
+	ev.Log.WarnContext(ctx, "failed to evict paused sandboxes from a host; will retry", slog.String("host_id", string(id)), slog.String("error", err.Error()))
+	return rest{why: stayFailed + fault.Of(err).Name, until: time.Now().Add(restIntervals * ev.Copies.Interval)}
 }
 
-// wanted returns the latest report of a host, and whether r needs another eviction from it.
-func (ev *Evictor) wanted(ctx context.Context, id host.ID, r request, evicted int) (host.Record, bool) {
+func (ev *Evictor) record(ctx context.Context, id host.ID) (host.Record, error) {
 	view, _, err := ev.Fleet.View(ctx)
 	if err != nil {
-		return host.Record{}, false
+		return host.Record{}, err
 	}
-	f, ok := view.Host(id)
-	return f, ok && ev.MayHelp(&f) && !r.enough(&f, evicted)
+	f, _ := view.Host(id) // A host that was removed has no paused sandboxes.
+	return f, nil
 }
 
-func (ev *Evictor) evictInOrder(ctx context.Context, id host.ID, h *evictions, r request) (evicted int, _ error) {
-	f, wanted := ev.wanted(ctx, id, r, 0)
-	if !wanted {
-		return 0, nil
+// wanted returns the latest report of a host, and whether a round that has evicted some sandboxes needs another.
+func (ev *Evictor) wanted(ctx context.Context, id host.ID, a aim, evicted int) (_ host.Record, more bool, _ error) {
+	f, err := ev.record(ctx, id)
+	switch {
+	case err != nil || f.ID == "":
+		return f, false, err
+	case f.Settings.Drain.Move:
+		return f, false, errDraining
+	case a == forExcess:
+		return f, f.Sleepers.Excess > 0, nil
+	case a == forRefusal:
+		return f, evicted == 0, nil
+	}
+	// Only the host knows whether another master or a delete has freed enough, or the operation has left.
+	answer, err := hostconn.Call(ctx, ev.Hosts, f, hostpb.HostServiceClient.GetUsage, &hostpb.GetUsageRequest{})
+	ev.Fleet.ObserveUsage(id, answer.GetTruth())
+	return f, answer.GetTruth().GetDiskWanted() > 0, err
+}
+
+// evictInOrder evicts the sandboxes that have slept longest, until the round has reached its aim. It returns
+// errNoneLeft if all the others must stay.
+func (ev *Evictor) evictInOrder(ctx context.Context, id host.ID, h *evictions, a aim) (evicted int, _ error) {
+	f, more, err := ev.wanted(ctx, id, a, 0)
+	if !more {
+		return 0, err
 	}
 	if err := ev.checkAllowed(ctx, f); err != nil {
 		return 0, err
 	}
+	var settled time.Duration
+	if a == forExcess { // A sandbox that has just paused is likely to wake soon, and nothing waits for its space.
+		settled = ev.Copies.Interval
+	}
 	sleepers, err := store.Read(ctx, ev.DB, func(tx *store.Tx) ([]sandbox.ID, error) {
-		return durabledb.Sleepers(ctx, tx, id, tx.Now.Add(-r.settled))
+		return durabledb.Sleepers(ctx, tx, id, tx.Now.Add(-settled))
 	})
+	if err != nil {
+		return 0, err
+	}
 	maps.DeleteFunc(h.skip, func(_ sandbox.ID, until time.Time) bool { return time.Now().After(until) })
 	in := ev.Copies.Inspect(true)
 	for _, sleeper := range sleepers {
-		if _, skipped := h.skip[sleeper]; skipped || sleeper == r.keep || ev.Fleet.Ledger.Has(sleeper) { // it is about to resume
+		if _, skipped := h.skip[sleeper]; skipped || ev.Fleet.Ledger.Has(sleeper) { // One with a reservation is about to resume.
 			continue
 		}
 		switch err := ev.evict(ctx, in, f, sleeper); {
@@ -249,11 +279,11 @@ func (ev *Evictor) evictInOrder(ctx context.Context, id host.ID, h *evictions, r
 			h.skip[sleeper] = time.Now().Add(skipIntervals * ev.Copies.Interval)
 			ev.Log.WarnContext(ctx, "failed to evict a paused sandbox; it stays on its host", slog.String("sandbox_id", string(sleeper)), slog.String("error", err.Error()))
 		}
-		if f, wanted = ev.wanted(ctx, id, r, evicted); !wanted {
-			break
+		if f, more, err = ev.wanted(ctx, id, a, evicted); !more {
+			return evicted, err
 		}
 	}
-	return evicted, err
+	return evicted, errNoneLeft
 }
 
 // wasOvertaken reports whether err only says that a sandbox was resumed, moved or deleted.

@@ -336,7 +336,8 @@ func (f *Cache) applyUsage(id host.ID, t *hostpb.HostTruth) bool {
 	}
 	h.Usage.Revision, h.Usage.Creating = t.GetRevision(), int64(t.GetCreating())
 	h.Allocated, h.Sandboxes = resourcesFromProto(t.GetAllocated()), int(t.GetSandboxes())
-	h.Sleepers = host.Sleepers{WakeRoom: t.GetSleepers().GetWakeRoom(), Bytes: t.GetSleepers().GetBytes(), Excess: t.GetSleepers().GetExcess()}
+	s := t.GetSleepers()
+	h.Sleepers = host.Sleepers{WakeRoom: s.GetWakeRoom(), Bytes: s.GetBytes(), Excess: s.GetExcess(), Margin: s.GetMargin(), Stay: h.Sleepers.Stay}
 	if t.GetAllocatable() != nil {
 		h.Allocatable = resourcesFromProto(t.GetAllocatable())
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // dialTimeout bounds how long a host that is switched off can delay a call.
@@ -33,6 +34,9 @@ var reconnect = backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.
 
 // Pool is a connection pool with one connection to each host.
 type Pool struct {
+	// AwaitEviction serves hosts of 0.5.0; see RetryAfterEvictions. It may be nil.
+	AwaitEviction func(context.Context, host.ID, sandbox.ID, *hostpb.HostTruth) (retry bool)
+
 	db         *masterdb.DB
 	token      config.Secret
 	tls        *mtls.Keyring
@@ -67,14 +71,15 @@ func (d *Pool) Client(f host.Record) (hostpb.HostServiceClient, error) {
 	c := d.conns[to]
 	if f.RegisteredAt.After(d.registered[to]) {
 		// The cubelet has restarted. Calls must not fail until the connection's next attempt.
-		if d.registered[to] = f.RegisteredAt; c != nil && c.GetState() == connectivity.TransientFailure {
+		d.registered[to] = f.RegisteredAt
+		if c != nil && c.GetState() == connectivity.TransientFailure {
 			_ = c.Close() // fails only if it is closed already
 			c = nil
 		}
 	}
 	if c == nil {
 		options := append(d.tls.DialHost(string(f.ID), d.token), grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTimeout, Backoff: reconnect}),
-			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)))
+			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)), grpc.WithChainUnaryInterceptor(d.evictingInterceptor(f.ID)))
 		if d.tls != nil {
 			options = append(options, grpc.WithPerRPCCredentials(identityCheck{d, f.ID, func() { d.drop(to, c) }}))
 		}

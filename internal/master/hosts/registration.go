@@ -108,6 +108,7 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	if err != nil {
 		return resp, err
 	}
+	status.Sleepers.Stay = svc.WhySleepersStay(id, req)
 	var stored storedHeartbeat
 	shared := installdb.WillCompare(store.WillRead(ctx, id), installdb.Host(id))
 	err = masterdb.RetryConflicts(ctx, func() error {
@@ -122,8 +123,8 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	svc.Fleet.ObserveHeartbeat(id, status)
 	svc.Egress.Refresh(ctx, id, req.Secrets)
 	svc.Lifecycle.PauseIdle(ctx, id, req.Idle)
-	if req.Sleepers.Excess > 0 {
-		svc.EvictExcess(id)
+	if req.Sleepers.Excess > 0 && status.Sleepers.Stay == "" {
+		svc.EvictExcess(id, req)
 	}
 	for _, t := range warm {
 		if t.Refused == "" && !slices.Contains(stored.artifacts, t.ArtifactID) {
@@ -132,7 +133,7 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	}
 	return roleapi.HostStatusAnswer{
 		Envelope: httpapi.OK(r, req.RequestID), Quota: &stored.Quota, ArtifactsDigest: stored.ArtifactsDigest, Warm: warm, DeletedTemplates: deleted, Authorities: svc.TLS.Authorities(), HostMarkAnswer: stored.mark,
-		PausedDisk: pausedDisk,
+		PausedDisk: pausedDisk, SleepersStay: status.Sleepers.Stay,
 	}, nil
 }
 

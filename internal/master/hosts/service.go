@@ -46,7 +46,8 @@ type Service struct {
 	Prefetch             func(context.Context, template.ID, host.ID) // fetches an on-demand template in the background
 	StartMoves           func()
 	PausedDisk           *masterdb.PausedDisk
-	EvictExcess          func(host.ID) // in the background
+	WhySleepersStay      func(host.ID, roleapi.HostStatusRequest) string // returns "" if they may be evicted
+	EvictExcess          func(host.ID, roleapi.HostStatusRequest)        // in the background
 
 	TLS       *mtls.Keyring // nil: plain text, and hosts have no identities
 	TLSConfig config.TLS

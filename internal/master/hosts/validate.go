@@ -83,6 +83,8 @@ func checkStatus(r roleapi.HostStatusRequest) error {
 		{"sleepers.wake_room", r.Sleepers.WakeRoom, maxAmount},
 		{"sleepers.bytes", r.Sleepers.Bytes, maxAmount},
 		{"sleepers.excess", r.Sleepers.Excess, maxAmount},
+		{"sleepers.margin", r.Sleepers.Margin, maxAmount},
+		{"disk_wanted", r.DiskWanted, maxAmount},
 	} {
 		if f.value < 0 || f.value > f.limit {
 			return fault.New(fault.InvalidInput, "%s %d: must be 0 to %d", f.name, f.value, f.limit)

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/moves"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -48,14 +49,14 @@ func (r *resumer) move(ctx context.Context) error {
 		r.meet(sandbox.NoObstacle, nil)
 	case errors.Is(err, fault.QuotaExceeded):
 		r.meet(sandbox.QuotaIsFull, err)
-	case s.Evicted() && (errors.Is(err, fault.InsufficientCapacity) || errors.Is(err, fault.TemplateCacheFull)): // which the scheduler could not see
-		r.NoTarget = true
-		r.meet(sandbox.HostIsFull, fault.Wrap(fault.NoCapacity, err, "no host has room for the evicted sandbox %s", s.ID))
-	case !placement.IsNoFit(err):
+	case !placement.IsNoFit(err) && !room.IsLack(err):
 		return explainOutage(s, err)
 	default:
+		if !placement.IsNoFit(err) { // The target has refused for a lack that the scheduler could not see.
+			err = fault.Wrap(fault.NoCapacity, err, "no host has room for sandbox %s", s.ID)
+		}
 		obstacle := sandbox.RestoreFailed
-		if errors.Is(err, fault.NoCapacity) {
+		if room.IsLack(err) {
 			obstacle = sandbox.HostIsFull
 		}
 		if r.NoTarget = true; before != nil {

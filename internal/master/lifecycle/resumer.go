@@ -76,8 +76,8 @@ func (r *resumer) run(ctx context.Context) error {
 			err = r.discard(ctx)
 		case sandbox.StepMove:
 			err = r.move(ctx)
-		case sandbox.StepReclaim:
-			err = r.reclaim(ctx)
+		case sandbox.StepAwaitReports:
+			err = r.awaitReports(ctx)
 		case sandbox.StepStart:
 			err = r.start(ctx)
 		case sandbox.StepRetry:

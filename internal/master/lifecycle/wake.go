@@ -166,23 +166,18 @@ func (svc *Service) resumeNeeds(ctx context.Context, s sandbox.Sandbox, call san
 	need := scheduler.Request{Sandbox: s.ID, Template: s.TemplateID, Labels: s.Metadata, Resources: s.Resources, Direct: s.HostID, Wake: true}
 	f, _ := view.Host(s.HostID) // it has no wake room if its paused sandboxes keep their disks
 	need.Resources.DiskBytes = max(0, min(s.Resources.DiskBytes-s.Lifecycle.SavedBytes, f.Sleepers.WakeRoom))
+	need.SavedOnHost = s.Lifecycle.SavedBytes
 	return need, nil
 }
 
-// reclaim lets a resume that does not wait try again, if evictions give it the room that it lacks.
-func (r *resumer) reclaim(ctx context.Context) error {
+// awaitReports lets the resume of an evicted sandbox look for a host again, until reportDelay has passed.
+func (r *resumer) awaitReports(ctx context.Context) error {
 	r.releaseRoom()
-	r.Reclaimed = true
-	fits := r.svc.Backlog.Reclaim(ctx, func() (backlog.Request, bool) {
-		request, err := r.svc.wakeRequest(ctx, r.row, r.call)
-		return request, err == nil
-	})
 	if r.reportsDue.IsZero() {
 		r.reportsDue = time.Now().Add(reportDelay)
 	}
-	if r.row.Evicted() && time.Now().Before(r.reportsDue) && r.delays.Wait(ctx) == nil {
-		r.Reclaimed = false
-	} else if !fits {
+	if time.Now().After(r.reportsDue) || r.delays.Wait(ctx) != nil {
+		r.ReportsAwaited = true
 		return nil
 	}
 	r.Known, r.Moves, r.NoTarget = false, 0, false

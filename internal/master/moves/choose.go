@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -31,7 +32,10 @@ func (svc *Service) choose(ctx context.Context, sub copies.Subject, m move) (c p
 	if m.FilesOnly {
 		needs = needs.FilesOnly()
 	}
-	if r.Wake = m.Run; !m.Run {
+	r.Wake = m.Run
+	if disk := sub.Sandbox.Resources.DiskBytes; m.Run && !m.FilesOnly {
+		r.Resources.DiskBytes += room.Need(disk, sub.Sandbox.Lifecycle.SavedBytes) - disk
+	} else if !m.Run {
 		if mode, err := svc.PausedDisk.Get(ctx); err != nil {
 			return c, err
 		} else if mode == host.ReserveSaved { // otherwise the host reserves the whole disk

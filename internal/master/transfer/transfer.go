@@ -106,7 +106,15 @@ type Install struct {
 }
 
 // Install puts a copy on a host, which must have its artifact. A sandbox is then paused there. It is idempotent.
-func (s *Service) Install(ctx context.Context, to host.Record, i Install) (truth *hostpb.HostTruth, _ error) {
+func (s *Service) Install(ctx context.Context, to host.Record, i Install) (truth *hostpb.HostTruth, err error) {
+	err = s.cfg.Hosts.RetryAfterEvictions(ctx, to.ID, "", func() (err error) {
+		truth, err = s.installOnce(ctx, to, i)
+		return err
+	})
+	return truth, err
+}
+
+func (s *Service) installOnce(ctx context.Context, to host.Record, i Install) (truth *hostpb.HostTruth, _ error) {
 	v, err := s.vault(ctx, i.Tenant)
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package cubelet
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"os"
 	"reflect"
@@ -13,12 +14,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
 // admit performs admission for a create: it checks capacity and reserves resources for e in one
 // critical section, or joins an identical create that was admitted earlier. If owner is true, the
 // caller must start the create.
-func (c *Cubelet) admit(e journal.Entry) (s *Runner, owner bool, err error) {
+func (c *Cubelet) admit(e journal.Entry, space *diskClaim) (s *Runner, owner bool, err error) {
 	c.ledger.Lock()
 	defer c.ledger.Unlock()
 	c.images.Use(e.ArtifactID)
@@ -45,9 +47,11 @@ func (c *Cubelet) admit(e journal.Entry) (s *Runner, owner bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
-	withVolumes := e
-	withVolumes.Resources.DiskBytes += newBytes
-	if err := c.ledger.checkAdmissionLocked(withVolumes, host.Resources{}, c.ledger.leftByCreateLocked(e.Resources.DiskBytes)); err != nil {
+	if err := c.ledger.checkAdmissionLocked(e); err != nil {
+		return nil, false, err
+	}
+	disk := room.Claim{Kind: room.Create, Bytes: e.Resources.DiskBytes + newBytes, Disk: e.Resources.DiskBytes}
+	if err := space.checkLocked(diskNeed{Claim: disk, what: "sandbox " + e.ID, artifact: e.ArtifactID, versions: e.ReadOnlyVolumes}); err != nil {
 		return nil, false, err
 	}
 	if _, err := os.Stat(c.images.Path(e.ArtifactID)); err != nil {
@@ -98,8 +102,8 @@ func sameRequest(a, b journal.Entry) bool {
 }
 
 // admitNextLocked admits the next generation of s, which has saved state, and returns its new
-// runner with a full reservation. The status of s does not change.
-func (c *Cubelet) admitNextLocked(s *Runner, phase journal.Phase, generation int64, filesOnly, hostGuest bool) (*Runner, error) {
+// runner with a full reservation. The status of s does not change. A rollback has its disk already, and passes no claim.
+func (c *Cubelet) admitNextLocked(s *Runner, space *diskClaim, phase journal.Phase, generation int64, filesOnly, hostGuest bool) (*Runner, error) {
 	if err := s.checkReleasedLocked(); err != nil {
 		return nil, err
 	}
@@ -107,14 +111,13 @@ func (c *Cubelet) admitNextLocked(s *Runner, phase journal.Phase, generation int
 	if err := cmp.Or(c.checkDriver(e), c.rulesFault()); err != nil {
 		return nil, err
 	}
-	if err := c.ledger.checkAdmissionLocked(e, s.reservation(), 0); err != nil {
-		if s.state == paused && c.ledger.diskProblem() != "" { // that says more than a lack of capacity
-			err = cmp.Or(c.ledger.checkResumeSpace(s), err)
-		}
+	if err := c.ledger.checkAdmissionLocked(e); err != nil {
 		return nil, err
 	}
 	if s.state == paused {
-		if err := c.ledger.checkResumeSpace(s); err != nil {
+		// A disk that is really full says more than a lack of capacity.
+		lack := space.checkLocked(s.restOfDiskLocked())
+		if err := cmp.Or(c.ledger.checkResumeSpace(s), lack); err != nil {
 			return nil, err
 		}
 	}
@@ -123,7 +126,8 @@ func (c *Cubelet) admitNextLocked(s *Runner, phase journal.Phase, generation int
 		w = c.warm.takeForResumeLocked(e)
 	}
 	var err error
-	if e.Runtime = ""; w != nil {
+	e.Runtime = ""
+	if w != nil {
 		e.Runtime, e.Network, e.Guest = w.id, w.status.Network, w.status.Guest
 	} else if e.Network, err = c.reserveNetworkLocked(e.ID); err != nil {
 		return nil, err
@@ -138,6 +142,36 @@ func (c *Cubelet) admitNextLocked(s *Runner, phase journal.Phase, generation int
 	c.ledger.replaceLocked(s, n)
 	c.warm.evictForCapacityLocked(time.Now())
 	return n, nil
+}
+
+// restOfDiskLocked returns the disk space that the paused sandbox s needs to run again.
+func (s *Runner) restOfDiskLocked() diskNeed {
+	return diskNeed{Claim: room.Claim{Kind: room.Resume, Bytes: s.size().DiskBytes - s.reservation().DiskBytes}, what: "sandbox " + s.id}
+}
+
+// admitTransition runs admitLocked as a claim for the resume or rollback t, which s has begun in the state from. If that
+// fails, it cancels t. While the claim waits, retries of the request join t. It clears s.awaited, which the caller has set.
+func (l *ledger) admitTransition(ctx context.Context, s *Runner, t *transition, from state, admitLocked func(*diskClaim) error) error {
+	try := func(space *diskClaim) error {
+		l.Lock()
+		defer l.Unlock()
+		if s.state != from {
+			return fault.New(fault.SandboxGone, "sandbox %s is %s: %s", s.id, s.state, s.reason)
+		}
+		l.abortUploadsLocked(s.id)
+		return admitLocked(space)
+	}
+	var err error
+	for again := true; again; {
+		again, err = awaitEviction(ctx, l.claim(ctx, try)) // A warm sandbox may have the last free address.
+	}
+	l.Lock()
+	defer l.Unlock()
+	s.awaited = ""
+	if err != nil {
+		l.cancelTransitionLocked(s, t, err)
+	}
+	return err
 }
 
 // reserveNetworkLocked reserves a network address. If none is free, it evicts a warm sandbox and

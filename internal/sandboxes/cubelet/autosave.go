@@ -5,6 +5,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
 // autosave replaces the autosave of s. It skips a sandbox that is busy or whose driver cannot save.
@@ -22,7 +23,7 @@ func (c *Cubelet) autosave(ctx context.Context, s *Runner) error {
 // writeAutosave also calls whileFrozen, after the files are read. The caller holds s.opMu.
 func (c *Cubelet) writeAutosave(ctx context.Context, s *Runner, whileFrozen func() error) error {
 	if growth := s.measure() - c.saved.AutosaveBytes(s.boxID); growth > 0 {
-		if err := c.cache.makeSpare(ctx, s, whileAwake, growth); err != nil {
+		if err := c.ledger.claimBytes(ctx, copyOf(s, room.Autosave, growth)); err != nil {
 			return err
 		}
 	}

@@ -29,7 +29,10 @@ func (c *Cubelet) initComponents() {
 		terminateLocked: (*Runner).terminateLocked,
 	}
 	c.cache = diskCache{env: &c.environment, ledger: c.ledger, warm: &c.warm, checkpoints: c.checkpoints}
-	c.ledger.cache, c.bootedLocked = &c.cache, c.warm.refillSoonLocked
+	c.ledger.cache = &c.cache
+	c.ledger.heartbeatSoon = c.heartbeatSoon
+	c.bootedLocked = c.warm.refillSoonLocked
+	c.cache.monitor = &jobs.DiskMonitor{Dir: c.dir, Measure: c.cache.measureAndTrim, Reserved: c.ledger.reservedDisk}
 }
 
 // runJobs starts the background jobs and sends heartbeats until ctx ends.
@@ -37,7 +40,7 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 	cfg := c.cfg.Cubelet
 	start := func(run func(context.Context)) { c.wg.Go(func() { run(ctx) }) }
 	start(jobs.Housekeeper{Log: c.log, Sandboxes: c.jobSandboxes, ReserveRevisions: func() error { return c.ledger.revision.extend(c.ledger) }}.Run)
-	start(jobs.DiskMonitor{Dir: c.dir, Measure: c.cache.measureAndTrim, Reserved: c.ledger.reservedDisk}.Run)
+	start(c.cache.monitor.Run)
 	start(func(ctx context.Context) { periodic.Run(ctx, unstallInterval, c.unstall) })
 	start(jobs.CacheTrimmer{Exceeded: c.cache.exceeded, EvictOne: func(ctx context.Context) bool { return c.cache.reclaim(ctx, 0) }}.Run)
 	start(jobs.Autosaver{Interval: cfg.AutosaveInterval, Log: c.log, Sandboxes: c.jobSandboxes}.Run)

@@ -18,10 +18,15 @@ import (
 // Create is idempotent: a repeated request returns the same sandbox, and a different request with
 // the same ID fails with fault.AlreadyExists. A failed create is cleaned up before Create returns, or in
 // the background if ctx ends first. A create is aborted when its last caller leaves. See
-// checkAdmissionLocked for the admission errors.
+// checkAdmissionLocked and ledger.claim for the admission errors.
 func (c *Cubelet) Create(ctx context.Context, e journal.Entry) (*Runner, error) {
 	for {
-		s, owner, err := c.admit(e)
+		var s *Runner
+		var owner bool
+		err := c.ledger.claim(ctx, func(space *diskClaim) (err error) {
+			s, owner, err = c.admit(e, space)
+			return err
+		})
 		if pending := (*evictionPending)(nil); errors.As(err, &pending) {
 			// A warm sandbox holds the last free address; wait for its eviction.
 			if err := waitFor(ctx, pending.evicted.removed); err != nil {

@@ -39,6 +39,9 @@ func (s *Runner) Describe() *hostpb.Sandbox {
 		Resources: protoResources(s.size()), CreatedAt: timestamppb.New(s.spec.CreatedAt), Generation: s.status.Generation, Warm: s.status.Box != "",
 		NetworkRevision: s.status.NetworkRevision, Driver: s.spec.Driver,
 	}
+	if s.state == paused && s.awaited != "" { // The master must not conclude that the transition has failed.
+		m.State = protoStates[s.awaited]
+	}
 	for _, v := range s.spec.Volumes {
 		m.VolumeIds = append(m.VolumeIds, v.ID)
 	}

@@ -102,7 +102,7 @@ func (s *Runner) checkSavedMemory(k savedstate.State) error {
 		return nil
 	}
 	s.env.measureDisk()
-	if s.ledger.diskNow(s).PauseRoom()+s.writtenBytes() < 0 {
+	if s.ledger.diskNow(s).LeftForMemory()+s.writtenBytes() < 0 {
 		return &fault.Error{
 			Code:    fault.DiskFull,
 			Message: fmt.Sprintf("sandbox %s: with memory, its saved state of %d MiB would take space in %s that is reserved for other sandboxes", s.id, k.Bytes>>20, s.env.dir),

@@ -1,7 +1,6 @@
 package cubelet
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -12,9 +11,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/diskspace"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/images"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/jobs"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
 // maxCachedArtifacts keeps heartbeats small when a large cache fills with small images.
@@ -26,6 +27,7 @@ type diskCache struct {
 	ledger      *ledger
 	warm        *warmPool
 	checkpoints *statestore.Checkpoints
+	monitor     *jobs.DiskMonitor
 }
 
 // measureAndTrim keeps prepared images from crowding out sandboxes and snapshots.
@@ -34,55 +36,56 @@ func (d *diskCache) measureAndTrim() {
 	d.env.measureDisk()
 	d.ledger.Lock()
 	defer d.ledger.Unlock()
-	d.env.prepared.Trim(d.ledger.diskLocked(nil).Spare(), time.Now())
+	d.env.prepared.Trim(d.ledger.diskLocked(nil).Left(room.Claim{Kind: room.Cache}), time.Now())
 	d.checkpoints.ForgetEvictedLocked()
 }
 
-// evictToward evicts an unused template, volume version or else a prepared image, unless all of them are smaller than bytes.
-func (d *diskCache) evictToward(ctx context.Context, bytes int64) (again bool) {
-	d.ledger.Lock()
-	_, templates := d.env.images.Evictable(d.ledger.neededArtifactsLocked())
+// droppableLocked returns the disk space of all that dropOne could remove.
+func (d *diskCache) droppableLocked() int64 {
 	_, versions := d.ledger.idleVersionsLocked()
-	d.ledger.Unlock()
-	if short := bytes - templates - versions - d.env.prepared.EvictableBytes(); short > 0 {
-		d.ledger.Lock()
-		defer d.ledger.Unlock()
-		d.askForEvictionLocked(short)
-		return false
-	}
+	return d.unneededTemplatesLocked() + versions + d.env.prepared.EvictableBytes()
+}
+
+// dropOne removes an unused template, volume version or else a prepared image. It returns false if there is none.
+// It waits for the removal of warm sandboxes, so those must not call it.
+func (d *diskCache) dropOne(ctx context.Context) bool {
 	return d.reclaim(ctx, 0) || d.evictIdleVersion() || d.env.prepared.EvictOne()
 }
 
-func (d *diskCache) idleLocked(keep string) (next string, bytes int64) {
-	version, versions := d.ledger.idleVersionsLocked()
-	if d.env.images.CacheUsage().Artifacts == 0 {
-		return version, versions
-	}
-	busy := d.ledger.busyArtifactsLocked()
-	busy[keep] = true
-	next, bytes = d.env.images.Evictable(busy)
-	return cmp.Or(next, version), bytes + versions
-}
-
-func (d *diskCache) sleepersLocked() int64 {
+// unneededTemplatesLocked returns the size of the cached artifacts that nothing needs.
+func (d *diskCache) unneededTemplatesLocked() int64 {
 	if d.env.images.CacheUsage().Artifacts == 0 {
 		return 0
 	}
-	_, idle := d.env.images.Evictable(d.ledger.neededArtifactsLocked())
-	_, all := d.env.images.Evictable(d.ledger.artifactsLocked(func(s *Runner) bool { return !s.asleepLocked() }))
-	return max(0, all-idle)
+	_, bytes := d.env.images.Evictable(d.ledger.neededArtifactsLocked())
+	return bytes
 }
 
-// askForEvictionLocked has the master evict paused sandboxes for the next attempt of what lacked bytes, if that helps.
-func (d *diskCache) askForEvictionLocked(bytes int64) {
-	if d.ledger.noteShortageLocked(bytes, time.Now()) {
-		d.env.heartbeatSoon()
+// sleeperTemplatesLocked returns the size of the cached artifacts that only paused sandboxes need.
+func (d *diskCache) sleeperTemplatesLocked() int64 {
+	if d.env.images.CacheUsage().Artifacts == 0 {
+		return 0
 	}
+	_, all := d.env.images.Evictable(d.ledger.artifactsLocked(func(s *Runner) bool { return !s.asleepLocked() }))
+	return max(0, all-d.unneededTemplatesLocked())
+}
+
+// claimDisk implements images.Cache.ClaimDisk.
+func (d *diskCache) claimDisk(ctx context.Context, bytes int64) error {
+	defer d.monitor.Publish() // The download reads its free space from there, and an eviction also frees the wake room.
+	need := room.Claim{Kind: room.Cache, Bytes: d.ledger.diskLeft(room.Cache) + bytes}
+	return d.ledger.claimBytes(ctx, diskNeed{Claim: need, what: "the download"})
+}
+
+// claimCache implements images.Cache.ClaimCache.
+func (d *diskCache) claimCache(ctx context.Context, bytes int64) bool {
+	need := diskNeed{Claim: room.Claim{Kind: room.Cache, Bytes: bytes}, inTemplateCache: true}
+	return d.ledger.claimBytes(ctx, need) == nil && d.reclaim(ctx, bytes)
 }
 
 // settings configures the cache of on-demand templates.
 func (d *diskCache) settings() (images.Cache, error) {
-	cache := images.Cache{Limit: int64(d.env.cfg.Cubelet.TemplateCacheMiB) << 20, Reclaim: d.reclaim, ReclaimDisk: d.evictToward}
+	cache := images.Cache{Limit: int64(d.env.cfg.Cubelet.TemplateCacheMiB) << 20, Reclaim: d.reclaim, ClaimDisk: d.claimDisk, ClaimCache: d.claimCache}
 	if cache.Limit == 0 {
 		size, err := diskspace.Size(d.env.dir)
 		if err != nil {
@@ -99,9 +102,6 @@ func (d *diskCache) reclaim(ctx context.Context, bytes int64) (again bool) {
 	d.ledger.Lock()
 	id, evictable := d.env.images.Evictable(d.ledger.neededArtifactsLocked())
 	if id == "" || evictable < bytes {
-		if short := bytes - evictable; short > 0 && short <= d.sleepersLocked() {
-			d.askForEvictionLocked(short)
-		}
 		d.ledger.Unlock()
 		return false
 	}
@@ -143,7 +143,7 @@ func (d *diskCache) evictArtifactLocked(id string) bool {
 // exceeded reports whether the cache is over its limits or the disk is running low.
 func (d *diskCache) exceeded() bool {
 	u := d.env.images.CacheUsage()
-	return u.Artifacts > 0 && (u.Bytes > u.Limit || u.Artifacts > maxCachedArtifacts || d.ledger.diskNow(nil).UnderPressure(u.Bytes))
+	return u.Artifacts > 0 && (u.Bytes > u.Limit || u.Artifacts > maxCachedArtifacts || d.ledger.diskNow(nil).ShouldTrimCache(u.Bytes))
 }
 
 // dropPreparedLocked removes the checkpoints and booted templates of an artifact, and stops the refills of its warm pools.
@@ -151,13 +151,4 @@ func (d *diskCache) dropPreparedLocked(id string) {
 	d.checkpoints.RemoveArtifactLocked(id)
 	d.env.prepared.Forget(d.env.images.Path(id))
 	maps.DeleteFunc(d.warm.demand, func(s shape, _ demand) bool { return s.artifact == id })
-}
-
-// makeSpare is checkSpare after the eviction of what is cached. s must not be a warm sandbox.
-func (d *diskCache) makeSpare(ctx context.Context, s *Runner, kind lifetime, need int64) error {
-	for {
-		if short := need - d.ledger.diskFor(kind).Spare(); short <= 0 || ctx.Err() != nil || !d.evictToward(ctx, short) {
-			return d.ledger.checkSpare(s, kind, need)
-		}
-	}
 }

@@ -9,13 +9,13 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/oci"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
 // driverKind is one row of driverKinds.
@@ -62,7 +62,7 @@ func openRunsc(env *environment, dir string) (runtime.Driver, error) {
 		return nil, err
 	}
 	d.Platform = env.cfg.Cubelet.RunscPlatform
-	if err := d.UseStore(runtimeStore(env.dir), diskbudget.MinFree); err != nil {
+	if err := d.UseStore(runtimeStore(env.dir), room.MinFree); err != nil {
 		env.log.Warn("failed to keep a copy of runsc, which saved memory needs after an upgrade; the next start retries", slog.String("error", err.Error()))
 	}
 	if err := requireOldRuntime(env.cfg, d); err != nil {

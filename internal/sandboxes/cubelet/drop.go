@@ -13,7 +13,7 @@ func (c *Cubelet) DropState(ctx context.Context, id string, generation int64) er
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var isVolume bool
-	end, err := c.beginTransfer(ctx, &transfer{ids: []string{id}, writes: true, abort: cancel}, func() (bool, error) {
+	end, err := c.beginTransfer(ctx, &transfer{ids: []string{id}, writes: true, abort: cancel}, func(*diskClaim) (bool, error) {
 		if _, isVolume = c.ledger.volumeSizes[id]; !isVolume {
 			return c.ledger.sandboxes[id] != nil, c.ledger.checkGenerationLocked(id, generation)
 		}

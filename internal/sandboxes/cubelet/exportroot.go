@@ -11,10 +11,10 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/packs"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
 // ExportRoot writes the root file system of a sandbox or snapshot as a tar archive: the template
@@ -53,7 +53,7 @@ func (c *Cubelet) ExportRoot(ctx context.Context, sandboxID, snapshotID string, 
 
 // deriveLayer writes the intact files of an area to path, and reports the others.
 func (c *Cubelet) deriveLayer(ctx context.Context, sandboxID, snapshotID, area, path string) error {
-	damage, err := packs.WriteLayer(ctx, area, path, diskbudget.HostReserve)
+	damage, err := packs.WriteLayer(ctx, area, path, room.HostReserve)
 	if err == nil && len(damage.Files) > 0 {
 		c.reportDamage(ctx, cmp.Or(snapshotID, sandboxID), c.sourceLog(sandboxID, snapshotID), damage)
 	}

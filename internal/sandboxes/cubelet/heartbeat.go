@@ -19,6 +19,7 @@ func (c *Cubelet) applyHeartbeat(ctx context.Context, sent roleapi.HostStatusReq
 	c.applyMark(ctx, response.HostMarkAnswer)
 	c.applyWarmPolicy(ctx, response.Warm, sent.Artifacts)
 	c.applyPausedDisk(ctx, response.PausedDisk)
+	c.ledger.applyEvictionAnswer(response)
 	c.warm.dropTemplates(response.DeletedTemplates)
 	if response.Quota != nil {
 		c.updateQuota(ctx, *response.Quota)
@@ -67,12 +68,13 @@ func (c *Cubelet) heartbeatRequest() (roleapi.HostStatusRequest, error) {
 	c.ledger.Lock()
 	defer c.ledger.Unlock()
 	c.ledger.bumpRevisionLocked() // lets the master order heartbeats
-	c.ledger.refreshDiskLocked()
+	request.Sleepers, request.DiskWanted = c.ledger.refreshDiskLocked()
+	c.ledger.markReportedLocked()
 	allocatable := c.ledger.allocatable
 	request.Revision, request.Allocated, request.Allocatable, request.QuotaRevision = c.ledger.revision.next, c.ledger.usedLocked(), &allocatable, c.ledger.quota.Revision
 	request.Creating, request.CreateLimit, request.MaxSandboxes = c.ledger.creatingLocked(), c.ledger.createLimit, allocatable.Slots
 	request.Secrets, request.HostOrigin = c.ledger.heldSecretsLocked(), c.originLocked(artifacts)
-	request.Idle, request.Sleepers, request.Disk = c.ledger.reportIdleLocked(), c.ledger.sleepersLocked(), c.disk
+	request.Idle, request.Disk = c.ledger.reportIdleLocked(), c.disk
 	request.Warm, request.KeepWarm = c.warm.countLocked(), c.cfg.Cubelet.Warm.Names()
 	for _, s := range c.ledger.sandboxes {
 		if s.reserved {

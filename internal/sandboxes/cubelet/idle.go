@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
@@ -144,7 +145,7 @@ func (s *Runner) keepLastPause() {
 	if s.spec.IdlePause <= 0 || len(s.spec.Volumes) > 0 || s.filesOnly || s.env.saved.HasOwnOrigin(s.boxID) {
 		return
 	}
-	if s.ledger.checkSpare(s, whileAwake, s.status.Saved.Bytes) == nil {
+	if s.ledger.diskLeft(room.Autosave) >= s.status.Saved.Bytes {
 		_ = s.env.saved.LinkLastPause(s.boxID, s.status.Saved, s.status.Kernel) // a backup reports that it is missing
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
@@ -18,7 +17,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statefiles"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
-	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
 )
 
@@ -97,13 +95,14 @@ func (in *install) related() (dirs []string) {
 }
 
 // admitLocked reserves disk space, unless the host has the state already.
-func (in *install) admitLocked() (work bool, _ error) {
+func (in *install) admitLocked(space *diskClaim) (work bool, _ error) {
 	c, id, node := in.c, in.state.GetId(), in.c.cfg.Cubelet.NodeID
+	in.bytes = 0 // An earlier attempt may have lacked space.
 	if i := slices.IndexFunc(in.ids, c.ledger.tombstones.has); i >= 0 {
 		return false, fault.New(fault.StateConflict, "%s was deleted from host %s", in.ids[i], node)
 	}
 	if in.request.GetRepair() {
-		return in.admitRepairLocked()
+		return in.admitRepairLocked(space)
 	}
 	if snap, ok := c.ledger.snapshots.GetLocked(id); ok && snap.ReadyLocked() {
 		return false, nil
@@ -113,27 +112,20 @@ func (in *install) admitLocked() (work bool, _ error) {
 	if err := c.ledger.checkGenerationLocked(id, in.request.GetGeneration()); err != nil || in.repeatsLocked() {
 		return false, err
 	}
-	if err := in.planLocked(); err != nil || len(in.paths) == 0 {
+	present, err := in.planLocked()
+	if err != nil || len(present) == len(in.paths) {
 		return false, err
 	}
 	if err := cmp.Or(in.checkArtifact(), c.ledger.useVersionsLocked(in.versions)); err != nil {
 		return false, err
 	}
-	return true, c.ledger.admitTransferLocked(&in.transfer)
-}
-
-// admitTransferLocked makes room on the disk for what t installs.
-func (l *ledger) admitTransferLocked(t *transfer) error {
-	used := l.usedLocked().DiskBytes
-	if sandbox.CheckID(t.ids[0]) != nil { // a sandbox may be about to resume, which only the scheduler knows
-		used += l.diskLocked(nil).WakeRoom
+	if err := space.checkLocked(in.diskNeed()); err != nil {
+		return false, err
 	}
-	l.reclaimDiskLocked(used+t.bytes, t.artifact)
-	if free := l.allocatable.DiskBytes - used; t.bytes > free {
-		l.noteShortageLocked(t.bytes-free, time.Now())
-		return l.withUsageLocked(fault.New(fault.InsufficientCapacity, "%s needs %d MiB of disk; host %s has %d MiB free", t.ids[0], t.bytes>>20, l.nodeID, max(free, 0)>>20))
+	for _, f := range present {
+		delete(in.paths, f)
 	}
-	return nil
+	return true, nil
 }
 
 // repeatsLocked reports whether an earlier call has installed the same sandbox.
@@ -148,8 +140,8 @@ func (in *install) repeatsLocked() bool {
 		s.status.Installed == in.request.GetName() && (s.status.Saved.WithMemory || !in.withMemory)
 }
 
-// planLocked skips the volumes that the host has, and adds up the disk space of the rest.
-func (in *install) planLocked() error {
+// planLocked returns the files of the volumes that the host has, and adds up the disk space of the rest.
+func (in *install) planLocked() (present []*hostpb.StateFile, _ error) {
 	var saved int64
 	for f, index := range in.state.EachFile() {
 		id := f.GetVolumeId()
@@ -162,13 +154,13 @@ func (in *install) planLocked() error {
 		}
 		same, err := in.c.compareVolumeLocked(id, in.request.GetVolumeGenerations()[id])
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if holder := in.c.ledger.volumeHolderLocked(id); holder != "" && holder != in.state.GetId() && (!same || in.sandbox != nil) {
-			return in.c.ledger.checkVolumeFreeLocked(id)
+			return nil, in.c.ledger.checkVolumeFreeLocked(id)
 		}
 		if same { // it may have newer writes
-			delete(in.paths, f)
+			present = append(present, f)
 		} else {
 			in.bytes += max(data, size-in.c.ledger.volumeSizes[id])
 		}
@@ -177,7 +169,7 @@ func (in *install) planLocked() error {
 		saved = max(saved, in.sandbox.Resources.DiskBytes)
 	}
 	in.bytes += saved
-	return nil
+	return present, nil
 }
 
 // spaceFor returns the disk space of a file of saved state. An area also stores its zeros.

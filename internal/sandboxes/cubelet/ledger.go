@@ -1,11 +1,11 @@
 package cubelet
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -27,7 +27,9 @@ type ledger struct {
 	nodeID      string
 	dir         string
 	concurrency int64 // the configured limit of concurrent creates
-	cache       evictor
+	cache       droppable
+
+	heartbeatSoon func()
 
 	minFreePercent int64 // of the disk
 
@@ -43,8 +45,8 @@ type ledger struct {
 	tombstones     tombstones
 	rescheduled    tombstones // sandboxes whose create went to another host
 
-	reservesSaved bool // a paused sandbox reserves only its saved state
-	shortage      shortage
+	reservesSaved bool         // a paused sandbox reserves only its saved state
+	claims        []*diskClaim // that lack disk space, the oldest first
 
 	defaultAllocatable host.Resources // from the machine and the configuration
 	quota              host.Quota     // the operator's override
@@ -54,13 +56,12 @@ type ledger struct {
 	closing            bool
 }
 
-// evictor has disk space that admission may take.
-type evictor interface {
-	// idleLocked returns the next artifact or volume version to evict, other than keep, and the size of all that could be.
-	idleLocked(keep string) (next string, bytes int64)
-	evictArtifactLocked(id string) bool
-	// sleepersLocked returns the size of the cached artifacts that only paused sandboxes need.
-	sleepersLocked() int64
+// droppable is the host's caches, whose space a claim may take. See diskCache.
+type droppable interface {
+	droppableLocked() int64
+	unneededTemplatesLocked() int64
+	sleeperTemplatesLocked() int64
+	dropOne(context.Context) bool
 }
 
 func newLedger(cfg config.Cubelet, dir string) *ledger {
@@ -73,26 +74,21 @@ func newLedger(cfg config.Cubelet, dir string) *ledger {
 // freeLocked returns the capacity that admitted sandboxes leave.
 func (l *ledger) freeLocked() host.Resources { return l.allocatable.Sub(l.usedLocked()) }
 
-// checkAdmissionLocked decides whether the host can start e, counting the resources that the
-// sandbox already holds as free, and leaving some bytes of the disk. It returns fault.InsufficientCapacity without
-// enough capacity and fault.HostBusy if creates are throttled by the concurrency limit; both carry the host's usage.
-func (l *ledger) checkAdmissionLocked(e journal.Entry, held host.Resources, leave int64) error {
+// checkAdmissionLocked decides whether the host has the CPU, the memory and a slot to start e, which has no reservation
+// of those yet. The caller claims the disk. It returns fault.InsufficientCapacity without enough capacity, and
+// fault.HostBusy if creates are throttled by the concurrency limit. Both carry the host's usage.
+func (l *ledger) checkAdmissionLocked(e journal.Entry) error {
 	if l.closing {
 		return fault.New(fault.HostUnreachable, "host %s is shutting down", l.nodeID)
 	}
 	if l.revision.exhausted() {
 		return fault.New(fault.DataDirUnusable, "host %s cannot write its revision counter to %s", l.nodeID, l.revision.path)
 	}
-	used := l.usedLocked()
-	l.reclaimDiskLocked(used.DiskBytes-held.DiskBytes+e.Resources.DiskBytes+leave, e.ArtifactID)
-	free := l.allocatable.Sub(used).Add(held)
-	free.DiskBytes = max(free.DiskBytes-leave, held.DiskBytes) // a paused sandbox keeps its disk when the capacity falls
-	if !e.Resources.Fits(free) {
-		if lacking := e.Resources.DiskBytes - free.DiskBytes; lacking <= l.hiddenLocked(e, held, leave) && e.Resources.Sub(host.Resources{DiskBytes: lacking}).Fits(free) {
-			l.noteShortageLocked(lacking, time.Now())
-		}
-		return l.withUsageLocked(fault.New(fault.InsufficientCapacity, "sandbox %s requests %s; host %s has %s free of %s%s",
-			e.ID, formatResources(e.Resources), l.nodeID, formatResources(free), formatResources(l.allocatable), wakeRoomNote(leave)))
+	need, free := e.Resources, l.freeLocked()
+	need.DiskBytes, free.DiskBytes = 0, max(0, free.DiskBytes)
+	if !need.Fits(free) {
+		return l.withUsageLocked(fault.New(fault.InsufficientCapacity, "sandbox %s requests %s; host %s has %s free of %s",
+			e.ID, formatResources(e.Resources), l.nodeID, formatResources(free), formatResources(l.allocatable)))
 	}
 	if limit := l.createLimit; limit > 0 && l.creatingLocked() >= limit {
 		return l.withUsageLocked(fault.New(fault.HostBusy, "sandbox %s: host %s has reached its limit of %d concurrent creates", e.ID, l.nodeID, limit))
@@ -141,15 +137,16 @@ func (l *ledger) bootingLocked() bool {
 func (l *ledger) bumpRevisionLocked() { l.revision.next++ }
 
 func (l *ledger) usageLocked() *hostpb.HostTruth {
-	l.refreshDiskLocked()
+	sleepers, wanted := l.refreshDiskLocked()
 	t := &hostpb.HostTruth{Revision: l.revision.next, Allocated: protoResources(l.usedLocked()), Allocatable: protoResources(l.allocatable), Creating: int32(l.creatingLocked())}
 	for _, s := range l.sandboxes {
 		if s.reserved {
 			t.Sandboxes++
 		}
 	}
-	if s := l.sleepersLocked(); s != (host.Sleepers{}) {
-		t.Sleepers = &hostpb.Sleepers{WakeRoom: s.WakeRoom, Bytes: s.Bytes, Excess: s.Excess}
+	t.DiskWanted, t.AwaitsEvictions = wanted, true
+	if sleepers != (host.Sleepers{}) {
+		t.Sleepers = &hostpb.Sleepers{WakeRoom: sleepers.WakeRoom, Bytes: sleepers.Bytes, Excess: sleepers.Excess, Margin: sleepers.Margin}
 	}
 	return t
 }

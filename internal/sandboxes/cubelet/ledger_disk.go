@@ -6,48 +6,79 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/diskspace"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
+
+// asleepLocked reports whether s is paused, has only disk space, and is not about to resume.
+func (s *Runner) asleepLocked() bool {
+	return s.state == paused && !s.reserved && s.status.Saved != nil && s.awaited == ""
+}
 
 // diskLocked combines the current free space with the last measurements. It leaves out the future
 // needs of the sandbox without, which may be nil.
-func (l *ledger) diskLocked(without *Runner) (a diskbudget.Account) {
-	a.Free, _ = diskspace.Available(l.dir) // the heartbeat reports a failure
-	a.Floor, a.Quota = l.diskFloor(), l.quota.DiskBytes
-	a.Free -= a.Floor
-	var transient int64
+func (l *ledger) diskLocked(without *Runner) room.Account {
+	free, _ := diskspace.Available(l.dir) // The heartbeat reports a failure.
+	floor := l.diskFloor()
+	a := room.Account{Free: free - floor, Floor: floor, Quota: l.quota.DiskBytes}
 	for _, s := range l.sandboxes {
-		held, written := s.reservation().DiskBytes, s.disk.files
-		if s.status.Saved != nil {
+		reserved, written := s.reservation().DiskBytes, s.disk.files
+		if s.removingLocked() {
+			written = 0 // Its files may be gone already.
+		} else if s.status.Saved != nil {
 			written = s.savedBytesLocked()
 		}
-		if written = min(written, held); s.removingLocked() {
-			written = 0 // its files may be gone already
-		}
-		a.Written += written
-		if s == without {
-			continue
-		}
-		a.Unwritten += held - written
-		if s.asleepLocked() {
-			a.WakeRoom = max(a.WakeRoom, s.size().DiskBytes-held)
-		}
-		if s.reserved && !s.removingLocked() {
-			// A pause frees the writable layer only when the saved state is complete.
-			a.Pauses += max(0, s.disk.saved-held)
-			transient = max(transient, s.disk.files+s.disk.saved-max(held, s.disk.saved))
-			a.Largest, a.WorstPause = max(a.Largest, held), max(a.WorstPause, 2*held+s.size().MemBytes)
+		switch {
+		case s == without:
+			a.Add(room.Sandboxes, min(reserved, written), written)
+		case s.reserved:
+			a.Add(room.Sandboxes, reserved, written)
+			if !s.removingLocked() {
+				a.AddPauseRoom(reserved, s.disk.files, s.disk.saved)
+			}
+		case l.reservesSaved && s.asleepLocked():
+			var volumes int64
+			for _, m := range s.spec.Volumes {
+				volumes += l.volumeSizes[m.ID]
+			}
+			a.AddSleeper(s.size().DiskBytes, reserved, volumes)
+		default:
+			a.Add(room.Paused, reserved, written)
 		}
 	}
-	a.Pauses += transient
-	a.Unwritten += l.incomingLocked()
-	a.Written += l.snapshots.BytesLocked()
 	var volumes int64
 	for _, size := range l.volumeSizes {
 		volumes += size
 	}
-	written := min(volumes, l.volumesWritten)
-	a.Written, a.Unwritten = a.Written+written, a.Unwritten+volumes-written
+	snapshots := l.snapshots.BytesLocked()
+	a.Add(room.Volumes, volumes, l.volumesWritten)
+	a.Add(room.Snapshots, snapshots, snapshots)
+	a.Add(room.Transfers, l.incomingLocked(), 0)
 	return a
+}
+
+// obtainableDiskLocked is diskLocked with the space of the caches, which takes longer to count.
+func (l *ledger) obtainableDiskLocked() room.Account {
+	a := l.diskLocked(nil)
+	a.Cached = l.cache.droppableLocked()
+	if l.reservesSaved {
+		a.SleeperTemplates = l.cache.sleeperTemplatesLocked()
+	}
+	return a
+}
+
+// refreshDiskLocked brings the allocatable disk space up to date. It returns the rest of the host's report on its disk:
+// the paused sandboxes, and the bytes of them that waiting claims need.
+func (l *ledger) refreshDiskLocked() (sleepers host.Sleepers, wanted int64) {
+	a := l.obtainableDiskLocked()
+	offer := a.Offer()
+	l.allocatable.DiskBytes = offer.Allocatable
+	if !l.reservesSaved {
+		return host.Sleepers{}, 0
+	}
+	sleepers, wanted = offer.Sleepers, l.wantedLocked(a)
+	sleepers.Excess = max(sleepers.Excess, wanted) // A master of 0.5.0 reads only this.
+	return sleepers, wanted
 }
 
 // diskFloor returns the bytes of cubelet.min_free_disk_percent. The file system may have grown.
@@ -59,76 +90,31 @@ func (l *ledger) diskFloor() int64 {
 	return size / 100 * l.minFreePercent
 }
 
-// reservedDisk returns the free space that other roles must leave.
+// reservedDisk returns the free space that templates, and the other roles of this machine, must leave.
 func (l *ledger) reservedDisk() int64 {
 	a := l.diskNow(nil)
-	return a.Floor + a.Reserved()
+	return a.Floor + a.Free - a.Left(room.Claim{Kind: room.Cache})
 }
 
 // diskProblem returns why the host's disk can take no more sandboxes, or "".
 func (l *ledger) diskProblem() string {
 	floor := l.diskFloor()
-	problem := diskbudget.Problem(l.dir, floor+diskbudget.MinFree)
+	problem := diskbudget.Problem(l.dir, floor+room.MinFree)
 	if problem != "" && floor > 0 {
 		problem += fmt.Sprintf("; cubelet.min_free_disk_percent keeps %d MiB free", floor>>20)
 	}
 	return problem
 }
 
-func (l *ledger) diskNow(without *Runner) diskbudget.Account {
+func (l *ledger) diskNow(without *Runner) room.Account {
 	l.Lock()
 	defer l.Unlock()
 	return l.diskLocked(without)
 }
 
-// lifetime is how long a copy of a sandbox's state stays on the disk.
-type lifetime bool
-
-const (
-	lasting    lifetime = false
-	whileAwake lifetime = true // see diskbudget.Account.WhileAwake
-)
-
-func (l *ledger) diskFor(kind lifetime) diskbudget.Account {
-	if kind == whileAwake {
-		return l.diskNow(nil).WhileAwake()
-	}
-	return l.diskNow(nil)
-}
-
-// checkSpare returns fault.DiskFull if need more bytes for a copy of s would take reserved space.
-func (l *ledger) checkSpare(s *Runner, kind lifetime, need int64) error {
-	if a := l.diskFor(kind); a.Spare() < need {
-		return &fault.Error{
-			Code: fault.DiskFull,
-			Message: fmt.Sprintf("a copy of sandbox %s needs %d MiB more in %s, where %d MiB are reserved for sandboxes and their pauses and resumes",
-				s.id, (need-a.Spare())>>20+1, l.dir, (a.Free-a.Spare())>>20),
-			Remedy: "pause or delete sandboxes of this host, delete snapshots, or add disk space",
-		}
-	}
-	return nil
-}
-
-// refreshDiskLocked brings the allocatable disk space up to date.
-func (l *ledger) refreshDiskLocked() { l.reclaimDiskLocked(0, "") }
-
-// reclaimDiskLocked updates the allocatable disk space, which includes the space of idle cached
-// artifacts other than keep. If the host can allocate need bytes in all only with that space, it evicts them.
-func (l *ledger) reclaimDiskLocked(need int64, keep string) {
-	for {
-		a := l.diskLocked(nil)
-		l.allocatable.DiskBytes = a.Allocatable(l.quota.DiskBytes)
-		id, idle := l.cache.idleLocked(keep)
-		a.Free += idle
-		if most := a.Allocatable(l.quota.DiskBytes); need <= l.allocatable.DiskBytes || need > most {
-			l.allocatable.DiskBytes = most
-			return
-		}
-		if !l.cache.evictArtifactLocked(id) {
-			return
-		}
-	}
-}
+// diskLeft returns the bytes that a claim of this kind could take without dropping or evicting anything. Work that
+// only saves time later uses it in place of a claim.
+func (l *ledger) diskLeft(kind room.Kind) int64 { return l.diskNow(nil).Left(room.Claim{Kind: kind}) }
 
 // incomingLocked returns the disk space that installs have reserved.
 func (l *ledger) incomingLocked() (bytes int64) {
@@ -141,7 +127,7 @@ func (l *ledger) incomingLocked() (bytes int64) {
 // checkResumeSpace returns fault.DiskFull unless the disk can hold the saved files of s once more.
 // Their space is reserved, but other programs may have taken it.
 func (l *ledger) checkResumeSpace(s *Runner) error {
-	if problem := diskbudget.Problem(l.dir, diskbudget.HostReserve/2+min(s.status.Saved.Bytes, s.spec.Writable)); problem != "" {
+	if problem := diskbudget.Problem(l.dir, room.HostReserve/2+min(s.status.Saved.Bytes, s.spec.Writable)); problem != "" {
 		return fault.New(fault.DiskFull, "sandbox %s cannot resume: %s", s.id, problem)
 	}
 	return nil

@@ -107,6 +107,9 @@ func (l *ledger) artifactsLocked(counts func(*Runner) bool) map[string]bool {
 	for _, t := range l.transfers {
 		needed[t.artifact] = true
 	}
+	for _, c := range l.claims {
+		needed[c.artifact] = true
+	}
 	l.snapshots.MarkArtifactsLocked(needed)
 	return needed
 }

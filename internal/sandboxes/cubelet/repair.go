@@ -15,7 +15,7 @@ import (
 // no capacity but disk space, and the damaged state stays until the copy has arrived.
 
 // admitRepairLocked finds the state to repair, and reserves disk space.
-func (in *install) admitRepairLocked() (work bool, _ error) {
+func (in *install) admitRepairLocked(space *diskClaim) (work bool, _ error) {
 	c, id := in.c, in.state.GetId()
 	if snap, ok := c.ledger.snapshots.GetLocked(id); ok && in.snapshot != nil && snap.ReadyLocked() {
 		in.damaged = snap.Source()
@@ -29,7 +29,7 @@ func (in *install) admitRepairLocked() (work bool, _ error) {
 			in.bytes += spaceFor(f, index)
 		}
 	}
-	return true, c.ledger.admitTransferLocked(&in.transfer)
+	return true, space.checkLocked(in.diskNeed())
 }
 
 // pausedLocked returns the sandbox to repair, if it is still paused with the state of the copy.

@@ -18,32 +18,33 @@ import (
 // after success.
 func (c *Cubelet) Resume(ctx context.Context, id string, generation int64, filesOnly, hostGuest bool) error {
 	c.ledger.awaitFinishing(ctx, id, generation)
-	for {
-		c.ledger.Lock()
-		s, t, owner, err := c.ledger.requestTransitionLocked(id, journal.Resuming, generation, paused)
+	c.ledger.Lock()
+	s, t, owner, err := c.ledger.requestTransitionLocked(id, journal.Resuming, generation, paused)
+	wakes := err == nil && owner && s.state == paused
+	if wakes {
+		s.awaited = resuming
+	}
+	c.ledger.Unlock()
+	switch {
+	case err != nil:
+		return err
+	case wakes:
 		var n *Runner
-		if err == nil && owner && s.state == paused {
-			if n, err = c.admitNextLocked(s, journal.Resuming, generation, filesOnly, hostGuest); err != nil {
-				c.ledger.cancelTransitionLocked(s, t)
-			}
-		}
-		c.ledger.Unlock()
-		if again, err := awaitEviction(ctx, err); again {
-			continue
-		} else if err != nil {
+		err := c.ledger.admitTransition(ctx, s, t, paused, func(space *diskClaim) (err error) {
+			n, err = c.admitNextLocked(s, space, journal.Resuming, generation, filesOnly, hostGuest)
+			return err
+		})
+		if err != nil {
 			return err
 		}
-		switch {
-		case n != nil:
-			c.runTransition(ctx, n, t, c.cfg.Cubelet.StartTimeout+n.spec.Probe.Limit()+n.transferTime(), func(ctx context.Context) error {
-				defer c.verifyOrigin(n)
-				return s.resume(ctx, n, fault.ResumeFailed)
-			})
-		case owner:
-			c.runTransition(ctx, s, t, saveTimeout, func(context.Context) error { return s.recordGeneration() })
-		}
-		return t.wait(ctx)
+		c.runTransition(ctx, n, t, c.cfg.Cubelet.StartTimeout+n.spec.Probe.Limit()+n.transferTime(), func(ctx context.Context) error {
+			defer c.verifyOrigin(n)
+			return s.resume(ctx, n, fault.ResumeFailed)
+		})
+	case owner:
+		c.runTransition(ctx, s, t, saveTimeout, func(context.Context) error { return s.recordGeneration() })
 	}
+	return t.wait(ctx)
 }
 
 // resume starts n from the saved state of s. If that fails, the sandbox stays paused.

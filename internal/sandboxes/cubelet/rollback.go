@@ -16,19 +16,24 @@ func (c *Cubelet) Rollback(ctx context.Context, id, snapshotID string, generatio
 	c.ledger.awaitFinishing(ctx, id, generation)
 	c.ledger.Lock()
 	s, t, owner, err := c.ledger.requestTransitionLocked(id, journal.RollingBack, generation, running, paused)
-	var snap *statestore.Snapshot
-	previous := running
+	var previous state
 	if err == nil && owner {
 		previous = s.state
-		if snap, err = s.prepareRollbackLocked(snapshotID); err != nil {
-			c.ledger.cancelTransitionLocked(s, t)
-		}
+		s.awaited = rollingBack
 	}
 	c.ledger.Unlock()
 	if err != nil {
 		return err
 	}
 	if owner {
+		var snap *statestore.Snapshot
+		err := c.ledger.admitTransition(ctx, s, t, previous, func(space *diskClaim) (err error) {
+			snap, err = s.prepareRollbackLocked(snapshotID, space)
+			return err
+		})
+		if err != nil {
+			return err
+		}
 		limit := saveTimeout + s.transferTime() + c.cfg.Cubelet.StartTimeout + s.spec.Probe.Limit()
 		c.runTransition(ctx, s, t, limit, func(ctx context.Context) error { return c.rollBack(ctx, s, snap, previous, hostGuest) })
 	}
@@ -37,7 +42,7 @@ func (c *Cubelet) Rollback(ctx context.Context, id, snapshotID string, generatio
 
 // prepareRollbackLocked validates a rollback, marks s as rolling back and takes a reference to the
 // snapshot.
-func (s *Runner) prepareRollbackLocked(snapshotID string) (*statestore.Snapshot, error) {
+func (s *Runner) prepareRollbackLocked(snapshotID string, space *diskClaim) (*statestore.Snapshot, error) {
 	if snapshotID == "" {
 		return nil, fault.New(fault.InvalidInput, "sandbox %s: a snapshot ID is required", s.id)
 	}
@@ -53,6 +58,9 @@ func (s *Runner) prepareRollbackLocked(snapshotID string) (*statestore.Snapshot,
 		return nil, snap.CheckLayer()
 	}
 	if err := s.checkReleasedLocked(); err != nil {
+		return nil, err
+	}
+	if err := space.checkLocked(s.restOfDiskLocked()); err != nil {
 		return nil, err
 	}
 	s.stepLocked(onRollback)
@@ -87,7 +95,7 @@ func (c *Cubelet) rollBack(ctx context.Context, s *Runner, snap *statestore.Snap
 	var n *Runner
 	s.reserved = false
 	if err == nil {
-		n, err = c.admitNextLocked(s, journal.RollingBack, s.status.Generation, false, hostGuest)
+		n, err = c.admitNextLocked(s, nil, journal.RollingBack, s.status.Generation, false, hostGuest)
 	}
 	if err != nil {
 		err = fault.Wrap(fault.RollbackFailed, err, "sandbox %s is paused with the state of snapshot %s", s.id, snap.ID)

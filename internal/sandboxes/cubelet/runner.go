@@ -71,6 +71,7 @@ type immutable struct {
 type guarded struct {
 	status     journal.Status
 	state      state
+	awaited    state // resuming or rollingBack while such a transition waits for its admission
 	reason     string
 	abort      context.CancelCauseFunc // aborts the create or transition in progress
 	createErr  error

@@ -8,13 +8,14 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
 // mayShare reports whether s may use the pages of its memory image without copying them. Shared
 // pages are a timing channel, so they stay within a tenant. A resume keeps its image only if that serves the
 // next save too, and takes no disk space that is reserved.
 func (s *Runner) mayShare(packed bool) bool {
-	if s.status.Phase == journal.Resuming && (!packed || s.ledger.checkSpare(s, whileAwake, s.status.Saved.Bytes) != nil) {
+	if s.status.Phase == journal.Resuming && (!packed || s.ledger.diskLeft(room.Autosave) < s.status.Saved.Bytes) {
 		return false
 	}
 	return s.env.cfg.Cubelet.ShareMemory && s.source.BelongsTo(s.spec.Tenant)

@@ -14,12 +14,12 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
 // The states of a Runtime.
@@ -130,7 +130,7 @@ func requireOldRuntime(cfg config.Config, d *runsc.Driver) error {
 
 // InstallRuntime stores a version of runsc that a master sends.
 func (c *Cubelet) InstallRuntime(version, sha256 string, size int64, from io.Reader) error {
-	return transferError(runtimeStore(c.dir).Add(version, sha256, size, diskbudget.HostReserve, from), "runtime "+version)
+	return transferError(runtimeStore(c.dir).Add(version, sha256, size, room.HostReserve, from), "runtime "+version)
 }
 
 // RetireRuntime stops this machine's use of a version, and returns the state that needed it.

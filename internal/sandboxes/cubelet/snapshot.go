@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
 // Snapshot saves a copy of a sandbox's state. A running sandbox is frozen while it is read. A
@@ -98,19 +99,37 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Runner, snap *statestore
 	}
 	ctx, cancel := s.WithLifetime(ctx)
 	defer cancel()
-	saved, err = snap.Save(func(draft string) (savedstate.State, error) {
-		writer, need := s.incrementalWriter(ctx), s.measure()
-		if writer.Packing != nil {
-			need, writer.Packing.Room = 0, func(bytes int64) error { return c.cache.makeSpare(ctx, s, lasting, bytes) }
+	for attempt := 1; ; attempt++ {
+		frozen := frozenCopy{s: s, kind: room.Snapshot}
+		saved, err = c.saveSnapshot(ctx, s, snap, &frozen)
+		if err == nil || !frozen.lacked || attempt == maxSnapshotAttempts {
+			return saved, err
 		}
-		if err := c.cache.makeSpare(ctx, s, lasting, need); err != nil {
+		if err := frozen.claimForRetry(ctx); err != nil {
+			return saved, err
+		}
+	}
+}
+
+// maxSnapshotAttempts lets a snapshot lack space for its list of files, its memory and its files in turn.
+const maxSnapshotAttempts = 4
+
+// saveSnapshot makes one attempt to save the running sandbox s as snap.
+func (c *Cubelet) saveSnapshot(ctx context.Context, s *Runner, snap *statestore.Snapshot, frozen *frozenCopy) (savedstate.State, error) {
+	saved, err := snap.Save(func(draft string) (savedstate.State, error) {
+		writer, need := s.incrementalWriter(ctx), s.measure()
+		if writer.Packing != nil { // It writes only what has changed, and finds that out during the freeze.
+			need = 0
+			writer.Packing.Room = func(bytes int64) error { return frozen.claim(ctx, bytes) }
+		}
+		if err := c.ledger.claimBytes(ctx, copyOf(s, room.Snapshot, need)); err != nil {
 			return savedstate.State{}, err
 		}
 		writer.SkipLayer = snap.NoLayer
 		writer.Captured = func() error { return s.unfreeze(ctx) }
 		written, err := writer.Save(ctx, c.dir, draft, snap.WithMemory)
 		if err == nil {
-			err = c.cache.makeSpare(ctx, s, lasting, 0) // only now is its size known
+			err = c.ledger.claimBytes(ctx, copyOf(s, room.Snapshot, 0)) // Only now is its size known, and the sandbox runs again.
 		}
 		if err == nil {
 			err = point(ctx, "cubelet.snapshot.kept")

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"log/slog"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
 // recordStart passes the result of a create to the checkpoint cache, and takes a checkpoint if the
@@ -79,14 +81,22 @@ func (s *Runner) checkpointStart(ctx context.Context, path string, prepare func(
 	}
 	writer := s.stateWriter()
 	writer.SkipLayer = true
-	if err := s.ledger.checkSpare(s, lasting, writer.FileBytes()+writer.MemoryBytes()); err != nil {
+	if err := s.checkCheckpointSpace(writer.FileBytes() + writer.MemoryBytes()); err != nil {
 		return saved, err
 	}
 	saved, err = writer.Save(ctx, s.env.dir, path, true)
 	if err != nil {
 		return saved, err
 	}
-	return saved, s.ledger.checkSpare(s, lasting, 0)
+	return saved, s.checkCheckpointSpace(0)
+}
+
+// checkCheckpointSpace makes no claim, because a startup checkpoint is not worth an eviction.
+func (s *Runner) checkCheckpointSpace(bytes int64) error {
+	if left := s.ledger.diskLeft(room.Cache); left < bytes {
+		return fault.New(fault.DiskFull, "a startup checkpoint needs %d MiB more than is unreserved in %s", (bytes-left)>>20+1, s.env.dir)
+	}
+	return nil
 }
 
 // needsProbe reports whether the start of s waits for its probe. Restored programs are ready, except

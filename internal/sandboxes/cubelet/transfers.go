@@ -10,6 +10,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
 // transfer is an upload, install or drop of saved state in progress. The ledger's lock guards it.
@@ -23,9 +25,26 @@ type transfer struct {
 	done     chan struct{}
 }
 
+// diskNeed returns the disk space that t installs.
+func (t *transfer) diskNeed() diskNeed {
+	kind := room.Install
+	if sandbox.CheckID(t.ids[0]) == nil {
+		kind = room.Resume // The sandbox may be about to resume, which only the scheduler knows.
+	}
+	return diskNeed{Claim: room.Claim{Kind: kind, Bytes: t.bytes}, what: t.ids[0], artifact: t.artifact, versions: t.versions}
+}
+
 // beginTransfer waits until no transfer writes the objects of t, and registers t if admitLocked then
 // reports that there is work. Unless end is nil, the caller must call it.
-func (c *Cubelet) beginTransfer(ctx context.Context, t *transfer, admitLocked func() (work bool, err error)) (end func(), _ error) {
+func (c *Cubelet) beginTransfer(ctx context.Context, t *transfer, admitLocked func(*diskClaim) (work bool, err error)) (end func(), err error) {
+	err = c.ledger.claim(ctx, func(space *diskClaim) (err error) {
+		end, err = c.tryTransfer(ctx, t, func() (bool, error) { return admitLocked(space) })
+		return err
+	})
+	return end, err
+}
+
+func (c *Cubelet) tryTransfer(ctx context.Context, t *transfer, admitLocked func() (work bool, err error)) (end func(), _ error) {
 	c.ledger.Lock()
 	for other := c.ledger.writerLocked(t.ids...); other != nil; other = c.ledger.writerLocked(t.ids...) {
 		c.ledger.Unlock()
@@ -47,7 +66,8 @@ func (c *Cubelet) beginTransfer(ctx context.Context, t *transfer, admitLocked fu
 			c.ledger.abortUploadsLocked(id)
 		}
 	}
-	t.done, c.ledger.transfers = make(chan struct{}), append(c.ledger.transfers, t)
+	t.done = make(chan struct{})
+	c.ledger.transfers = append(c.ledger.transfers, t)
 	c.ledger.bumpRevisionLocked()
 	c.wg.Go(func() {
 		if waitFor(c.baseCtx, t.done) != nil {

@@ -158,8 +158,9 @@ func transitionError(ctx context.Context, code *fault.Code, s *Runner, err error
 
 // cancelTransitionLocked undoes beginTransitionLocked before any work was done, so the same
 // generation can be requested again.
-func (l *ledger) cancelTransitionLocked(s *Runner, t *transition) {
+func (l *ledger) cancelTransitionLocked(s *Runner, t *transition, cause error) {
 	delete(l.transitions, s.id)
 	s.status.Generation, s.status.Failed = t.prevGeneration, t.prevFailure
+	t.err = cause
 	close(t.done)
 }

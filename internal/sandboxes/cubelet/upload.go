@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
 )
 
@@ -35,7 +36,7 @@ func (c *Cubelet) Upload(ctx context.Context, link *statelink.Link, r *hostpb.St
 	u.State = &hostpb.SavedState{Kind: r.GetKind(), Id: r.GetId(), SavedAt: timestamppb.Now()}
 	u.Export, u.Scratch, u.Store = r, c.ledger.snapshots.Dir, c.images.StoreClient()
 	var open func() error
-	end, err := c.beginTransfer(ctx, &transfer{ids: []string{r.GetId()}, abort: link.Abort}, func() (_ bool, err error) {
+	end, err := c.beginTransfer(ctx, &transfer{ids: []string{r.GetId()}, abort: link.Abort}, func(*diskClaim) (_ bool, err error) {
 		open, err = u.selectLocked(ctx, r)
 		return true, err
 	})
@@ -161,7 +162,9 @@ func (u *upload) addAutosave(ctx context.Context, s *Runner, e journal.Entry) er
 	}
 	if len(e.Volumes) > 0 {
 		// An interrupted runtime command could leave the sandbox frozen, so only the copy follows ctx.
-		if err := c.writeAutosave(c.baseCtx, s, func() error { return u.addAttachedVolumes(ctx, s) }); err != nil {
+		frozen := frozenCopy{s: s, kind: room.Autosave}
+		if err := c.writeAutosave(c.baseCtx, s, func() error { return u.addAttachedVolumes(ctx, s, &frozen) }); err != nil {
+			_ = frozen.claimForRetry(ctx) // The master repeats the upload, and err already says what is lacking.
 			return err
 		}
 	}
@@ -176,18 +179,19 @@ func (u *upload) addAutosave(ctx context.Context, s *Runner, e journal.Entry) er
 	return u.describeSandbox(e, nil)
 }
 
-func (u *upload) addAttachedVolumes(ctx context.Context, s *Runner) error {
+func (u *upload) addAttachedVolumes(ctx context.Context, s *Runner, frozen *frozenCopy) error {
 	c := u.c
 	for _, m := range s.spec.Volumes {
 		draft, at := c.volumes.DraftPath(), c.roots.VolumePath(s.box.ID, m.ID)
 		if s.can.Machine {
 			at = "" // the host has not mounted it
 		}
-		err := c.volumes.CopyAttached(ctx, m.ID, at, draft, func(bytes int64) error { return c.cache.makeSpare(ctx, s, whileAwake, bytes) })
+		err := c.volumes.CopyAttached(ctx, m.ID, at, draft, func(bytes int64) error { return frozen.claim(ctx, bytes) })
 		if err == nil {
 			err = u.addImage(m.ID, draft)
 		}
-		if removeDraft(draft); err != nil {
+		removeDraft(draft)
+		if err != nil {
 			return err
 		}
 	}

@@ -31,11 +31,11 @@ func (c *Cubelet) installVersion(ctx context.Context, link *statelink.Link, stat
 	t := &transfer{ids: []string{m.File()}, writes: true, abort: link.Abort}
 	_, t.bytes = state.Index.Size()
 	damage := c.ledger.versions.Verify(ctx, m, true)
-	end, err := c.beginTransfer(ctx, t, func() (bool, error) {
+	end, err := c.beginTransfer(ctx, t, func(space *diskClaim) (bool, error) {
 		if c.ledger.versions.Use(m.File(), time.Now()) && damage == nil {
 			return false, nil
 		}
-		return true, c.ledger.admitTransferLocked(t)
+		return true, space.checkLocked(t.diskNeed())
 	})
 	if end == nil {
 		return transferError(err, m.ID)
@@ -80,6 +80,9 @@ func (l *ledger) neededVersionsLocked() map[string]bool {
 	}
 	for _, t := range l.transfers {
 		mounts = append(mounts, t.versions...)
+	}
+	for _, c := range l.claims {
+		mounts = append(mounts, c.versions...)
 	}
 	for _, m := range mounts {
 		needed[m.File()] = true

@@ -2534,9 +2534,13 @@ type HostTruth struct {
 	// The number of creates in progress.
 	Creating int32 `protobuf:"varint,5,opt,name=creating,proto3" json:"creating,omitempty"`
 	// Absent unless paused sandboxes reserve only what they saved.
-	Sleepers      *Sleepers `protobuf:"bytes,6,opt,name=sleepers,proto3" json:"sleepers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Sleepers *Sleepers `protobuf:"bytes,6,opt,name=sleepers,proto3" json:"sleepers,omitempty"`
+	// The disk space that operations wait for, and that the eviction of paused sandboxes would free.
+	DiskWanted int64 `protobuf:"varint,7,opt,name=disk_wanted,json=diskWanted,proto3" json:"disk_wanted,omitempty"`
+	// The host waits for evictions before it refuses a call for lack of disk. A host of 0.5.0 refuses at once.
+	AwaitsEvictions bool `protobuf:"varint,8,opt,name=awaits_evictions,json=awaitsEvictions,proto3" json:"awaits_evictions,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *HostTruth) Reset() {
@@ -2611,6 +2615,20 @@ func (x *HostTruth) GetSleepers() *Sleepers {
 	return nil
 }
 
+func (x *HostTruth) GetDiskWanted() int64 {
+	if x != nil {
+		return x.DiskWanted
+	}
+	return 0
+}
+
+func (x *HostTruth) GetAwaitsEvictions() bool {
+	if x != nil {
+		return x.AwaitsEvictions
+	}
+	return false
+}
+
 // The disk space of a host's paused sandboxes.
 type Sleepers struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2619,7 +2637,9 @@ type Sleepers struct {
 	// What their eviction would free, with their volumes and cached templates.
 	Bytes int64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// The part of bytes that the host needs back.
-	Excess        int64 `protobuf:"varint,3,opt,name=excess,proto3" json:"excess,omitempty"`
+	Excess int64 `protobuf:"varint,3,opt,name=excess,proto3" json:"excess,omitempty"`
+	// The disk space beyond allocatable that resumes may take, but creates may not.
+	Margin        int64 `protobuf:"varint,4,opt,name=margin,proto3" json:"margin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2675,6 +2695,93 @@ func (x *Sleepers) GetExcess() int64 {
 	return 0
 }
 
+func (x *Sleepers) GetMargin() int64 {
+	if x != nil {
+		return x.Margin
+	}
+	return 0
+}
+
+type GetUsageRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetUsageRequest) Reset() {
+	*x = GetUsageRequest{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetUsageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetUsageRequest) ProtoMessage() {}
+
+func (x *GetUsageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetUsageRequest.ProtoReflect.Descriptor instead.
+func (*GetUsageRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{33}
+}
+
+type GetUsageResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Truth         *HostTruth             `protobuf:"bytes,1,opt,name=truth,proto3" json:"truth,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetUsageResponse) Reset() {
+	*x = GetUsageResponse{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetUsageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetUsageResponse) ProtoMessage() {}
+
+func (x *GetUsageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetUsageResponse.ProtoReflect.Descriptor instead.
+func (*GetUsageResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *GetUsageResponse) GetTruth() *HostTruth {
+	if x != nil {
+		return x.Truth
+	}
+	return nil
+}
+
 type DeleteSandboxRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
@@ -2687,7 +2794,7 @@ type DeleteSandboxRequest struct {
 
 func (x *DeleteSandboxRequest) Reset() {
 	*x = DeleteSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2699,7 +2806,7 @@ func (x *DeleteSandboxRequest) String() string {
 func (*DeleteSandboxRequest) ProtoMessage() {}
 
 func (x *DeleteSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2712,7 +2819,7 @@ func (x *DeleteSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSandboxRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{33}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DeleteSandboxRequest) GetSandboxId() string {
@@ -2748,7 +2855,7 @@ type DeleteSandboxResponse struct {
 
 func (x *DeleteSandboxResponse) Reset() {
 	*x = DeleteSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2867,7 @@ func (x *DeleteSandboxResponse) String() string {
 func (*DeleteSandboxResponse) ProtoMessage() {}
 
 func (x *DeleteSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2880,7 @@ func (x *DeleteSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSandboxResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{34}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteSandboxResponse) GetExisted() bool {
@@ -2799,7 +2906,7 @@ type GetSandboxRequest struct {
 
 func (x *GetSandboxRequest) Reset() {
 	*x = GetSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2811,7 +2918,7 @@ func (x *GetSandboxRequest) String() string {
 func (*GetSandboxRequest) ProtoMessage() {}
 
 func (x *GetSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2824,7 +2931,7 @@ func (x *GetSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSandboxRequest.ProtoReflect.Descriptor instead.
 func (*GetSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{35}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetSandboxRequest) GetSandboxId() string {
@@ -2843,7 +2950,7 @@ type GetSandboxResponse struct {
 
 func (x *GetSandboxResponse) Reset() {
 	*x = GetSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2855,7 +2962,7 @@ func (x *GetSandboxResponse) String() string {
 func (*GetSandboxResponse) ProtoMessage() {}
 
 func (x *GetSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2868,7 +2975,7 @@ func (x *GetSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSandboxResponse.ProtoReflect.Descriptor instead.
 func (*GetSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{36}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GetSandboxResponse) GetSandbox() *Sandbox {
@@ -2888,7 +2995,7 @@ type ListSandboxesRequest struct {
 
 func (x *ListSandboxesRequest) Reset() {
 	*x = ListSandboxesRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2900,7 +3007,7 @@ func (x *ListSandboxesRequest) String() string {
 func (*ListSandboxesRequest) ProtoMessage() {}
 
 func (x *ListSandboxesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2913,7 +3020,7 @@ func (x *ListSandboxesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxesRequest.ProtoReflect.Descriptor instead.
 func (*ListSandboxesRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{37}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListSandboxesRequest) GetFilter() *SandboxFilter {
@@ -2936,7 +3043,7 @@ type SandboxFilter struct {
 
 func (x *SandboxFilter) Reset() {
 	*x = SandboxFilter{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2948,7 +3055,7 @@ func (x *SandboxFilter) String() string {
 func (*SandboxFilter) ProtoMessage() {}
 
 func (x *SandboxFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2961,7 +3068,7 @@ func (x *SandboxFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SandboxFilter.ProtoReflect.Descriptor instead.
 func (*SandboxFilter) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{38}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SandboxFilter) GetSandboxIds() []string {
@@ -2995,7 +3102,7 @@ type ListChangesRequest struct {
 
 func (x *ListChangesRequest) Reset() {
 	*x = ListChangesRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3007,7 +3114,7 @@ func (x *ListChangesRequest) String() string {
 func (*ListChangesRequest) ProtoMessage() {}
 
 func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3020,7 +3127,7 @@ func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListChangesRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{39}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListChangesRequest) GetCursor() string {
@@ -3045,7 +3152,7 @@ type ListChangesResponse struct {
 
 func (x *ListChangesResponse) Reset() {
 	*x = ListChangesResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3057,7 +3164,7 @@ func (x *ListChangesResponse) String() string {
 func (*ListChangesResponse) ProtoMessage() {}
 
 func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3070,7 +3177,7 @@ func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListChangesResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{40}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListChangesResponse) GetSandboxIds() []string {
@@ -3114,7 +3221,7 @@ type ListSandboxesResponse struct {
 
 func (x *ListSandboxesResponse) Reset() {
 	*x = ListSandboxesResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3126,7 +3233,7 @@ func (x *ListSandboxesResponse) String() string {
 func (*ListSandboxesResponse) ProtoMessage() {}
 
 func (x *ListSandboxesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3139,7 +3246,7 @@ func (x *ListSandboxesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxesResponse.ProtoReflect.Descriptor instead.
 func (*ListSandboxesResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{41}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListSandboxesResponse) GetSandboxes() []*Sandbox {
@@ -3176,7 +3283,7 @@ type VolumeList struct {
 
 func (x *VolumeList) Reset() {
 	*x = VolumeList{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3188,7 +3295,7 @@ func (x *VolumeList) String() string {
 func (*VolumeList) ProtoMessage() {}
 
 func (x *VolumeList) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3201,7 +3308,7 @@ func (x *VolumeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeList.ProtoReflect.Descriptor instead.
 func (*VolumeList) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{42}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *VolumeList) GetSizes() map[string]int64 {
@@ -3228,7 +3335,7 @@ type GetRecordRequest struct {
 
 func (x *GetRecordRequest) Reset() {
 	*x = GetRecordRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3240,7 +3347,7 @@ func (x *GetRecordRequest) String() string {
 func (*GetRecordRequest) ProtoMessage() {}
 
 func (x *GetRecordRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3253,7 +3360,7 @@ func (x *GetRecordRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRecordRequest.ProtoReflect.Descriptor instead.
 func (*GetRecordRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{43}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetRecordRequest) GetId() string {
@@ -3277,7 +3384,7 @@ type GetRecordResponse struct {
 
 func (x *GetRecordResponse) Reset() {
 	*x = GetRecordResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3289,7 +3396,7 @@ func (x *GetRecordResponse) String() string {
 func (*GetRecordResponse) ProtoMessage() {}
 
 func (x *GetRecordResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3302,7 +3409,7 @@ func (x *GetRecordResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRecordResponse.ProtoReflect.Descriptor instead.
 func (*GetRecordResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{44}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetRecordResponse) GetRecord() []byte {
@@ -3372,7 +3479,7 @@ type Sandbox struct {
 
 func (x *Sandbox) Reset() {
 	*x = Sandbox{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3384,7 +3491,7 @@ func (x *Sandbox) String() string {
 func (*Sandbox) ProtoMessage() {}
 
 func (x *Sandbox) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3397,7 +3504,7 @@ func (x *Sandbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sandbox.ProtoReflect.Descriptor instead.
 func (*Sandbox) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{45}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Sandbox) GetSandboxId() string {
@@ -3546,7 +3653,7 @@ type StartExit struct {
 
 func (x *StartExit) Reset() {
 	*x = StartExit{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3558,7 +3665,7 @@ func (x *StartExit) String() string {
 func (*StartExit) ProtoMessage() {}
 
 func (x *StartExit) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3571,7 +3678,7 @@ func (x *StartExit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartExit.ProtoReflect.Descriptor instead.
 func (*StartExit) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{46}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StartExit) GetExitCode() int32 {
@@ -3605,7 +3712,7 @@ type StatSandboxesRequest struct {
 
 func (x *StatSandboxesRequest) Reset() {
 	*x = StatSandboxesRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3617,7 +3724,7 @@ func (x *StatSandboxesRequest) String() string {
 func (*StatSandboxesRequest) ProtoMessage() {}
 
 func (x *StatSandboxesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3630,7 +3737,7 @@ func (x *StatSandboxesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatSandboxesRequest.ProtoReflect.Descriptor instead.
 func (*StatSandboxesRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{47}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *StatSandboxesRequest) GetSandboxIds() []string {
@@ -3649,7 +3756,7 @@ type StatSandboxesResponse struct {
 
 func (x *StatSandboxesResponse) Reset() {
 	*x = StatSandboxesResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3661,7 +3768,7 @@ func (x *StatSandboxesResponse) String() string {
 func (*StatSandboxesResponse) ProtoMessage() {}
 
 func (x *StatSandboxesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3674,7 +3781,7 @@ func (x *StatSandboxesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatSandboxesResponse.ProtoReflect.Descriptor instead.
 func (*StatSandboxesResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{48}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *StatSandboxesResponse) GetSandboxes() []*SandboxStats {
@@ -3705,7 +3812,7 @@ type SandboxStats struct {
 
 func (x *SandboxStats) Reset() {
 	*x = SandboxStats{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3717,7 +3824,7 @@ func (x *SandboxStats) String() string {
 func (*SandboxStats) ProtoMessage() {}
 
 func (x *SandboxStats) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3730,7 +3837,7 @@ func (x *SandboxStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SandboxStats.ProtoReflect.Descriptor instead.
 func (*SandboxStats) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{49}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SandboxStats) GetSandboxId() string {
@@ -3832,7 +3939,7 @@ type PauseSandboxRequest struct {
 
 func (x *PauseSandboxRequest) Reset() {
 	*x = PauseSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3844,7 +3951,7 @@ func (x *PauseSandboxRequest) String() string {
 func (*PauseSandboxRequest) ProtoMessage() {}
 
 func (x *PauseSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3857,7 +3964,7 @@ func (x *PauseSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSandboxRequest.ProtoReflect.Descriptor instead.
 func (*PauseSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{50}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PauseSandboxRequest) GetSandboxId() string {
@@ -3897,7 +4004,7 @@ type HoldSandboxRequest struct {
 
 func (x *HoldSandboxRequest) Reset() {
 	*x = HoldSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3909,7 +4016,7 @@ func (x *HoldSandboxRequest) String() string {
 func (*HoldSandboxRequest) ProtoMessage() {}
 
 func (x *HoldSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3922,7 +4029,7 @@ func (x *HoldSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldSandboxRequest.ProtoReflect.Descriptor instead.
 func (*HoldSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{51}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *HoldSandboxRequest) GetSandboxId() string {
@@ -3940,7 +4047,7 @@ type HoldSandboxResponse struct {
 
 func (x *HoldSandboxResponse) Reset() {
 	*x = HoldSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3952,7 +4059,7 @@ func (x *HoldSandboxResponse) String() string {
 func (*HoldSandboxResponse) ProtoMessage() {}
 
 func (x *HoldSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3965,7 +4072,7 @@ func (x *HoldSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldSandboxResponse.ProtoReflect.Descriptor instead.
 func (*HoldSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{52}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{54}
 }
 
 type PauseSandboxResponse struct {
@@ -3978,7 +4085,7 @@ type PauseSandboxResponse struct {
 
 func (x *PauseSandboxResponse) Reset() {
 	*x = PauseSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3990,7 +4097,7 @@ func (x *PauseSandboxResponse) String() string {
 func (*PauseSandboxResponse) ProtoMessage() {}
 
 func (x *PauseSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4003,7 +4110,7 @@ func (x *PauseSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSandboxResponse.ProtoReflect.Descriptor instead.
 func (*PauseSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{53}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PauseSandboxResponse) GetSandbox() *Sandbox {
@@ -4036,7 +4143,7 @@ type ResumeSandboxRequest struct {
 
 func (x *ResumeSandboxRequest) Reset() {
 	*x = ResumeSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4048,7 +4155,7 @@ func (x *ResumeSandboxRequest) String() string {
 func (*ResumeSandboxRequest) ProtoMessage() {}
 
 func (x *ResumeSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4061,7 +4168,7 @@ func (x *ResumeSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeSandboxRequest.ProtoReflect.Descriptor instead.
 func (*ResumeSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{54}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ResumeSandboxRequest) GetSandboxId() string {
@@ -4109,7 +4216,7 @@ type ResumeSandboxResponse struct {
 
 func (x *ResumeSandboxResponse) Reset() {
 	*x = ResumeSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4121,7 +4228,7 @@ func (x *ResumeSandboxResponse) String() string {
 func (*ResumeSandboxResponse) ProtoMessage() {}
 
 func (x *ResumeSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4134,7 +4241,7 @@ func (x *ResumeSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeSandboxResponse.ProtoReflect.Descriptor instead.
 func (*ResumeSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{55}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ResumeSandboxResponse) GetSandbox() *Sandbox {
@@ -4169,7 +4276,7 @@ type UpdateSandboxRequest struct {
 
 func (x *UpdateSandboxRequest) Reset() {
 	*x = UpdateSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4181,7 +4288,7 @@ func (x *UpdateSandboxRequest) String() string {
 func (*UpdateSandboxRequest) ProtoMessage() {}
 
 func (x *UpdateSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4194,7 +4301,7 @@ func (x *UpdateSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSandboxRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{56}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *UpdateSandboxRequest) GetSandboxId() string {
@@ -4250,7 +4357,7 @@ type UpdateSandboxResponse struct {
 
 func (x *UpdateSandboxResponse) Reset() {
 	*x = UpdateSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4262,7 +4369,7 @@ func (x *UpdateSandboxResponse) String() string {
 func (*UpdateSandboxResponse) ProtoMessage() {}
 
 func (x *UpdateSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4275,7 +4382,7 @@ func (x *UpdateSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSandboxResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{57}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *UpdateSandboxResponse) GetSandbox() *Sandbox {
@@ -4304,7 +4411,7 @@ type ResizeSandboxRequest struct {
 
 func (x *ResizeSandboxRequest) Reset() {
 	*x = ResizeSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4316,7 +4423,7 @@ func (x *ResizeSandboxRequest) String() string {
 func (*ResizeSandboxRequest) ProtoMessage() {}
 
 func (x *ResizeSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4329,7 +4436,7 @@ func (x *ResizeSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeSandboxRequest.ProtoReflect.Descriptor instead.
 func (*ResizeSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{58}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ResizeSandboxRequest) GetSandboxId() string {
@@ -4363,7 +4470,7 @@ type ResizeSandboxResponse struct {
 
 func (x *ResizeSandboxResponse) Reset() {
 	*x = ResizeSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4375,7 +4482,7 @@ func (x *ResizeSandboxResponse) String() string {
 func (*ResizeSandboxResponse) ProtoMessage() {}
 
 func (x *ResizeSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4388,7 +4495,7 @@ func (x *ResizeSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeSandboxResponse.ProtoReflect.Descriptor instead.
 func (*ResizeSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{59}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ResizeSandboxResponse) GetSandbox() *Sandbox {
@@ -4421,7 +4528,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4433,7 +4540,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4446,7 +4553,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{60}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CreateSnapshotRequest) GetSnapshotId() string {
@@ -4494,7 +4601,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4506,7 +4613,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4519,7 +4626,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{61}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CreateSnapshotResponse) GetSnapshot() *Snapshot {
@@ -4556,7 +4663,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4568,7 +4675,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4581,7 +4688,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{62}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Snapshot) GetSnapshotId() string {
@@ -4663,7 +4770,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4675,7 +4782,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4688,7 +4795,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{63}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeleteSnapshotRequest) GetSnapshotId() string {
@@ -4708,7 +4815,7 @@ type DeleteSnapshotResponse struct {
 
 func (x *DeleteSnapshotResponse) Reset() {
 	*x = DeleteSnapshotResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4720,7 +4827,7 @@ func (x *DeleteSnapshotResponse) String() string {
 func (*DeleteSnapshotResponse) ProtoMessage() {}
 
 func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4733,7 +4840,7 @@ func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{64}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeleteSnapshotResponse) GetExisted() bool {
@@ -4758,7 +4865,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4770,7 +4877,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4783,7 +4890,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{65}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{67}
 }
 
 type ListSnapshotsResponse struct {
@@ -4795,7 +4902,7 @@ type ListSnapshotsResponse struct {
 
 func (x *ListSnapshotsResponse) Reset() {
 	*x = ListSnapshotsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4807,7 +4914,7 @@ func (x *ListSnapshotsResponse) String() string {
 func (*ListSnapshotsResponse) ProtoMessage() {}
 
 func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4820,7 +4927,7 @@ func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{66}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListSnapshotsResponse) GetSnapshots() []*Snapshot {
@@ -4843,7 +4950,7 @@ type RollbackSandboxRequest struct {
 
 func (x *RollbackSandboxRequest) Reset() {
 	*x = RollbackSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4855,7 +4962,7 @@ func (x *RollbackSandboxRequest) String() string {
 func (*RollbackSandboxRequest) ProtoMessage() {}
 
 func (x *RollbackSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4868,7 +4975,7 @@ func (x *RollbackSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackSandboxRequest.ProtoReflect.Descriptor instead.
 func (*RollbackSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{67}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RollbackSandboxRequest) GetSandboxId() string {
@@ -4909,7 +5016,7 @@ type RollbackSandboxResponse struct {
 
 func (x *RollbackSandboxResponse) Reset() {
 	*x = RollbackSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4921,7 +5028,7 @@ func (x *RollbackSandboxResponse) String() string {
 func (*RollbackSandboxResponse) ProtoMessage() {}
 
 func (x *RollbackSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4934,7 +5041,7 @@ func (x *RollbackSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackSandboxResponse.ProtoReflect.Descriptor instead.
 func (*RollbackSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{68}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RollbackSandboxResponse) GetSandbox() *Sandbox {
@@ -4977,7 +5084,7 @@ type StateFrame struct {
 
 func (x *StateFrame) Reset() {
 	*x = StateFrame{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4989,7 +5096,7 @@ func (x *StateFrame) String() string {
 func (*StateFrame) ProtoMessage() {}
 
 func (x *StateFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5002,7 +5109,7 @@ func (x *StateFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateFrame.ProtoReflect.Descriptor instead.
 func (*StateFrame) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{69}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *StateFrame) GetMessage() isStateFrame_Message {
@@ -5216,7 +5323,7 @@ type StatePack struct {
 
 func (x *StatePack) Reset() {
 	*x = StatePack{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5228,7 +5335,7 @@ func (x *StatePack) String() string {
 func (*StatePack) ProtoMessage() {}
 
 func (x *StatePack) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5241,7 +5348,7 @@ func (x *StatePack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatePack.ProtoReflect.Descriptor instead.
 func (*StatePack) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{70}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *StatePack) GetNumber() uint32 {
@@ -5319,7 +5426,7 @@ type StoreFailure struct {
 
 func (x *StoreFailure) Reset() {
 	*x = StoreFailure{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5331,7 +5438,7 @@ func (x *StoreFailure) String() string {
 func (*StoreFailure) ProtoMessage() {}
 
 func (x *StoreFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5344,7 +5451,7 @@ func (x *StoreFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreFailure.ProtoReflect.Descriptor instead.
 func (*StoreFailure) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{71}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *StoreFailure) GetCause() string {
@@ -5381,7 +5488,7 @@ type StateExport struct {
 
 func (x *StateExport) Reset() {
 	*x = StateExport{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5393,7 +5500,7 @@ func (x *StateExport) String() string {
 func (*StateExport) ProtoMessage() {}
 
 func (x *StateExport) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5406,7 +5513,7 @@ func (x *StateExport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateExport.ProtoReflect.Descriptor instead.
 func (*StateExport) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{72}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *StateExport) GetKind() StateKind {
@@ -5483,7 +5590,7 @@ type StateInstall struct {
 
 func (x *StateInstall) Reset() {
 	*x = StateInstall{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5495,7 +5602,7 @@ func (x *StateInstall) String() string {
 func (*StateInstall) ProtoMessage() {}
 
 func (x *StateInstall) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5508,7 +5615,7 @@ func (x *StateInstall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateInstall.ProtoReflect.Descriptor instead.
 func (*StateInstall) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{73}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *StateInstall) GetName() string {
@@ -5590,7 +5697,7 @@ type SavedState struct {
 
 func (x *SavedState) Reset() {
 	*x = SavedState{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5602,7 +5709,7 @@ func (x *SavedState) String() string {
 func (*SavedState) ProtoMessage() {}
 
 func (x *SavedState) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5615,7 +5722,7 @@ func (x *SavedState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedState.ProtoReflect.Descriptor instead.
 func (*SavedState) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SavedState) GetKind() StateKind {
@@ -5756,7 +5863,7 @@ type StateFile struct {
 
 func (x *StateFile) Reset() {
 	*x = StateFile{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5768,7 +5875,7 @@ func (x *StateFile) String() string {
 func (*StateFile) ProtoMessage() {}
 
 func (x *StateFile) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5781,7 +5888,7 @@ func (x *StateFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateFile.ProtoReflect.Descriptor instead.
 func (*StateFile) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *StateFile) GetPath() string {
@@ -5837,7 +5944,7 @@ type StateChunk struct {
 
 func (x *StateChunk) Reset() {
 	*x = StateChunk{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5849,7 +5956,7 @@ func (x *StateChunk) String() string {
 func (*StateChunk) ProtoMessage() {}
 
 func (x *StateChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5862,7 +5969,7 @@ func (x *StateChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateChunk.ProtoReflect.Descriptor instead.
 func (*StateChunk) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *StateChunk) GetPosition() uint32 {
@@ -5891,7 +5998,7 @@ type StateDone struct {
 
 func (x *StateDone) Reset() {
 	*x = StateDone{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5903,7 +6010,7 @@ func (x *StateDone) String() string {
 func (*StateDone) ProtoMessage() {}
 
 func (x *StateDone) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5916,7 +6023,7 @@ func (x *StateDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateDone.ProtoReflect.Descriptor instead.
 func (*StateDone) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *StateDone) GetTruth() *HostTruth {
@@ -5947,7 +6054,7 @@ type InstallRuntimeRequest struct {
 
 func (x *InstallRuntimeRequest) Reset() {
 	*x = InstallRuntimeRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5959,7 +6066,7 @@ func (x *InstallRuntimeRequest) String() string {
 func (*InstallRuntimeRequest) ProtoMessage() {}
 
 func (x *InstallRuntimeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5972,7 +6079,7 @@ func (x *InstallRuntimeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallRuntimeRequest.ProtoReflect.Descriptor instead.
 func (*InstallRuntimeRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *InstallRuntimeRequest) GetVersion() string {
@@ -6011,7 +6118,7 @@ type InstallRuntimeResponse struct {
 
 func (x *InstallRuntimeResponse) Reset() {
 	*x = InstallRuntimeResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6023,7 +6130,7 @@ func (x *InstallRuntimeResponse) String() string {
 func (*InstallRuntimeResponse) ProtoMessage() {}
 
 func (x *InstallRuntimeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6036,7 +6143,7 @@ func (x *InstallRuntimeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallRuntimeResponse.ProtoReflect.Descriptor instead.
 func (*InstallRuntimeResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{79}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{81}
 }
 
 type DropStateRequest struct {
@@ -6052,7 +6159,7 @@ type DropStateRequest struct {
 
 func (x *DropStateRequest) Reset() {
 	*x = DropStateRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6064,7 +6171,7 @@ func (x *DropStateRequest) String() string {
 func (*DropStateRequest) ProtoMessage() {}
 
 func (x *DropStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6077,7 +6184,7 @@ func (x *DropStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropStateRequest.ProtoReflect.Descriptor instead.
 func (*DropStateRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{80}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DropStateRequest) GetId() string {
@@ -6110,7 +6217,7 @@ type DropStateResponse struct {
 
 func (x *DropStateResponse) Reset() {
 	*x = DropStateResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6122,7 +6229,7 @@ func (x *DropStateResponse) String() string {
 func (*DropStateResponse) ProtoMessage() {}
 
 func (x *DropStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6135,7 +6242,7 @@ func (x *DropStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropStateResponse.ProtoReflect.Descriptor instead.
 func (*DropStateResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{81}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *DropStateResponse) GetTruth() *HostTruth {
@@ -6157,7 +6264,7 @@ type VerifyStateRequest struct {
 
 func (x *VerifyStateRequest) Reset() {
 	*x = VerifyStateRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6169,7 +6276,7 @@ func (x *VerifyStateRequest) String() string {
 func (*VerifyStateRequest) ProtoMessage() {}
 
 func (x *VerifyStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6182,7 +6289,7 @@ func (x *VerifyStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyStateRequest.ProtoReflect.Descriptor instead.
 func (*VerifyStateRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *VerifyStateRequest) GetId() string {
@@ -6212,7 +6319,7 @@ type VerifyStateResponse struct {
 
 func (x *VerifyStateResponse) Reset() {
 	*x = VerifyStateResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6224,7 +6331,7 @@ func (x *VerifyStateResponse) String() string {
 func (*VerifyStateResponse) ProtoMessage() {}
 
 func (x *VerifyStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6237,7 +6344,7 @@ func (x *VerifyStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyStateResponse.ProtoReflect.Descriptor instead.
 func (*VerifyStateResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *VerifyStateResponse) GetDamage() string {
@@ -6265,7 +6372,7 @@ type ExportRootRequest struct {
 
 func (x *ExportRootRequest) Reset() {
 	*x = ExportRootRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6277,7 +6384,7 @@ func (x *ExportRootRequest) String() string {
 func (*ExportRootRequest) ProtoMessage() {}
 
 func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6290,7 +6397,7 @@ func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootRequest.ProtoReflect.Descriptor instead.
 func (*ExportRootRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ExportRootRequest) GetSandboxId() string {
@@ -6316,7 +6423,7 @@ type ExportRootResponse struct {
 
 func (x *ExportRootResponse) Reset() {
 	*x = ExportRootResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6328,7 +6435,7 @@ func (x *ExportRootResponse) String() string {
 func (*ExportRootResponse) ProtoMessage() {}
 
 func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6341,7 +6448,7 @@ func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootResponse.ProtoReflect.Descriptor instead.
 func (*ExportRootResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ExportRootResponse) GetData() []byte {
@@ -6364,7 +6471,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6376,7 +6483,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6389,7 +6496,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{86}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ReadLogsRequest) GetSandboxId() string {
@@ -6422,7 +6529,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6434,7 +6541,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6447,7 +6554,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{87}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ReadLogsResponse) GetData() []byte {
@@ -6475,7 +6582,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6487,7 +6594,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6500,7 +6607,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{88}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ExecRequest) GetMessage() isExecRequest_Message {
@@ -6638,7 +6745,7 @@ type ExecAttach struct {
 
 func (x *ExecAttach) Reset() {
 	*x = ExecAttach{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6650,7 +6757,7 @@ func (x *ExecAttach) String() string {
 func (*ExecAttach) ProtoMessage() {}
 
 func (x *ExecAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6663,7 +6770,7 @@ func (x *ExecAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecAttach.ProtoReflect.Descriptor instead.
 func (*ExecAttach) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{89}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ExecAttach) GetSandboxId() string {
@@ -6710,7 +6817,7 @@ type ExecAttached struct {
 
 func (x *ExecAttached) Reset() {
 	*x = ExecAttached{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6722,7 +6829,7 @@ func (x *ExecAttached) String() string {
 func (*ExecAttached) ProtoMessage() {}
 
 func (x *ExecAttached) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6735,7 +6842,7 @@ func (x *ExecAttached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecAttached.ProtoReflect.Descriptor instead.
 func (*ExecAttached) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{90}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ExecAttached) GetCommandId() string {
@@ -6783,7 +6890,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6795,7 +6902,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6808,7 +6915,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{91}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *TerminalSize) GetColumns() uint32 {
@@ -6848,7 +6955,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6860,7 +6967,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6873,7 +6980,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{92}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ExecStart) GetSandboxId() string {
@@ -6956,7 +7063,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6968,7 +7075,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6981,7 +7088,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{93}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ExecResponse) GetMessage() isExecResponse_Message {
@@ -7096,7 +7203,7 @@ type ExecStarted struct {
 
 func (x *ExecStarted) Reset() {
 	*x = ExecStarted{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7108,7 +7215,7 @@ func (x *ExecStarted) String() string {
 func (*ExecStarted) ProtoMessage() {}
 
 func (x *ExecStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7121,7 +7228,7 @@ func (x *ExecStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStarted.ProtoReflect.Descriptor instead.
 func (*ExecStarted) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{94}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ExecStarted) GetPid() uint32 {
@@ -7147,7 +7254,7 @@ type ExecExited struct {
 
 func (x *ExecExited) Reset() {
 	*x = ExecExited{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7159,7 +7266,7 @@ func (x *ExecExited) String() string {
 func (*ExecExited) ProtoMessage() {}
 
 func (x *ExecExited) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7172,7 +7279,7 @@ func (x *ExecExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecExited.ProtoReflect.Descriptor instead.
 func (*ExecExited) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{95}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ExecExited) GetExitCode() int32 {
@@ -7219,7 +7326,7 @@ type ListCommandsRequest struct {
 
 func (x *ListCommandsRequest) Reset() {
 	*x = ListCommandsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7231,7 +7338,7 @@ func (x *ListCommandsRequest) String() string {
 func (*ListCommandsRequest) ProtoMessage() {}
 
 func (x *ListCommandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7244,7 +7351,7 @@ func (x *ListCommandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCommandsRequest.ProtoReflect.Descriptor instead.
 func (*ListCommandsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{96}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListCommandsRequest) GetSandboxId() string {
@@ -7263,7 +7370,7 @@ type ListCommandsResponse struct {
 
 func (x *ListCommandsResponse) Reset() {
 	*x = ListCommandsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7275,7 +7382,7 @@ func (x *ListCommandsResponse) String() string {
 func (*ListCommandsResponse) ProtoMessage() {}
 
 func (x *ListCommandsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7288,7 +7395,7 @@ func (x *ListCommandsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCommandsResponse.ProtoReflect.Descriptor instead.
 func (*ListCommandsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{97}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListCommandsResponse) GetCommands() []*CommandInfo {
@@ -7312,7 +7419,7 @@ type CommandInfo struct {
 
 func (x *CommandInfo) Reset() {
 	*x = CommandInfo{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7324,7 +7431,7 @@ func (x *CommandInfo) String() string {
 func (*CommandInfo) ProtoMessage() {}
 
 func (x *CommandInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7337,7 +7444,7 @@ func (x *CommandInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommandInfo.ProtoReflect.Descriptor instead.
 func (*CommandInfo) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{98}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CommandInfo) GetPid() uint32 {
@@ -7380,7 +7487,7 @@ type WatchCommandRequest struct {
 
 func (x *WatchCommandRequest) Reset() {
 	*x = WatchCommandRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7392,7 +7499,7 @@ func (x *WatchCommandRequest) String() string {
 func (*WatchCommandRequest) ProtoMessage() {}
 
 func (x *WatchCommandRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7405,7 +7512,7 @@ func (x *WatchCommandRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchCommandRequest.ProtoReflect.Descriptor instead.
 func (*WatchCommandRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{99}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *WatchCommandRequest) GetSandboxId() string {
@@ -7442,7 +7549,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7454,7 +7561,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7467,7 +7574,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{100}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *SignalRequest) GetSandboxId() string {
@@ -7499,7 +7606,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7511,7 +7618,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7524,7 +7631,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{101}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{103}
 }
 
 type ResizeTerminalRequest struct {
@@ -7539,7 +7646,7 @@ type ResizeTerminalRequest struct {
 
 func (x *ResizeTerminalRequest) Reset() {
 	*x = ResizeTerminalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7551,7 +7658,7 @@ func (x *ResizeTerminalRequest) String() string {
 func (*ResizeTerminalRequest) ProtoMessage() {}
 
 func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7564,7 +7671,7 @@ func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalRequest.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{102}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ResizeTerminalRequest) GetSandboxId() string {
@@ -7596,7 +7703,7 @@ type ResizeTerminalResponse struct {
 
 func (x *ResizeTerminalResponse) Reset() {
 	*x = ResizeTerminalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7608,7 +7715,7 @@ func (x *ResizeTerminalResponse) String() string {
 func (*ResizeTerminalResponse) ProtoMessage() {}
 
 func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7621,7 +7728,7 @@ func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalResponse.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{103}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{105}
 }
 
 type ReadFileRequest struct {
@@ -7637,7 +7744,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7649,7 +7756,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7662,7 +7769,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{104}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ReadFileRequest) GetSandboxId() string {
@@ -7706,7 +7813,7 @@ type ReadFileResponse struct {
 
 func (x *ReadFileResponse) Reset() {
 	*x = ReadFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7718,7 +7825,7 @@ func (x *ReadFileResponse) String() string {
 func (*ReadFileResponse) ProtoMessage() {}
 
 func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7731,7 +7838,7 @@ func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileResponse.ProtoReflect.Descriptor instead.
 func (*ReadFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{105}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ReadFileResponse) GetData() []byte {
@@ -7769,7 +7876,7 @@ type ListDirectoryRequest struct {
 
 func (x *ListDirectoryRequest) Reset() {
 	*x = ListDirectoryRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7781,7 +7888,7 @@ func (x *ListDirectoryRequest) String() string {
 func (*ListDirectoryRequest) ProtoMessage() {}
 
 func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7794,7 +7901,7 @@ func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryRequest.ProtoReflect.Descriptor instead.
 func (*ListDirectoryRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{106}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ListDirectoryRequest) GetSandboxId() string {
@@ -7843,7 +7950,7 @@ type ListDirectoryResponse struct {
 
 func (x *ListDirectoryResponse) Reset() {
 	*x = ListDirectoryResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7855,7 +7962,7 @@ func (x *ListDirectoryResponse) String() string {
 func (*ListDirectoryResponse) ProtoMessage() {}
 
 func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7868,7 +7975,7 @@ func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryResponse.ProtoReflect.Descriptor instead.
 func (*ListDirectoryResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{107}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ListDirectoryResponse) GetEntries() []*DirectoryEntry {
@@ -7903,7 +8010,7 @@ type DirectoryEntry struct {
 
 func (x *DirectoryEntry) Reset() {
 	*x = DirectoryEntry{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7915,7 +8022,7 @@ func (x *DirectoryEntry) String() string {
 func (*DirectoryEntry) ProtoMessage() {}
 
 func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7928,7 +8035,7 @@ func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryEntry.ProtoReflect.Descriptor instead.
 func (*DirectoryEntry) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{108}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *DirectoryEntry) GetName() string {
@@ -7991,7 +8098,7 @@ type StatFileRequest struct {
 
 func (x *StatFileRequest) Reset() {
 	*x = StatFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8003,7 +8110,7 @@ func (x *StatFileRequest) String() string {
 func (*StatFileRequest) ProtoMessage() {}
 
 func (x *StatFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8016,7 +8123,7 @@ func (x *StatFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatFileRequest.ProtoReflect.Descriptor instead.
 func (*StatFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{109}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *StatFileRequest) GetSandboxId() string {
@@ -8049,7 +8156,7 @@ type StatFileResponse struct {
 
 func (x *StatFileResponse) Reset() {
 	*x = StatFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8061,7 +8168,7 @@ func (x *StatFileResponse) String() string {
 func (*StatFileResponse) ProtoMessage() {}
 
 func (x *StatFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8074,7 +8181,7 @@ func (x *StatFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatFileResponse.ProtoReflect.Descriptor instead.
 func (*StatFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{110}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *StatFileResponse) GetEntry() *DirectoryEntry {
@@ -8097,7 +8204,7 @@ type RemoveFileRequest struct {
 
 func (x *RemoveFileRequest) Reset() {
 	*x = RemoveFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[111]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8109,7 +8216,7 @@ func (x *RemoveFileRequest) String() string {
 func (*RemoveFileRequest) ProtoMessage() {}
 
 func (x *RemoveFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[111]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8122,7 +8229,7 @@ func (x *RemoveFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveFileRequest.ProtoReflect.Descriptor instead.
 func (*RemoveFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{111}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RemoveFileRequest) GetSandboxId() string {
@@ -8161,7 +8268,7 @@ type RemoveFileResponse struct {
 
 func (x *RemoveFileResponse) Reset() {
 	*x = RemoveFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[112]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8173,7 +8280,7 @@ func (x *RemoveFileResponse) String() string {
 func (*RemoveFileResponse) ProtoMessage() {}
 
 func (x *RemoveFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[112]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8186,7 +8293,7 @@ func (x *RemoveFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveFileResponse.ProtoReflect.Descriptor instead.
 func (*RemoveFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{112}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{114}
 }
 
 type MakeDirectoryRequest struct {
@@ -8200,7 +8307,7 @@ type MakeDirectoryRequest struct {
 
 func (x *MakeDirectoryRequest) Reset() {
 	*x = MakeDirectoryRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[113]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8212,7 +8319,7 @@ func (x *MakeDirectoryRequest) String() string {
 func (*MakeDirectoryRequest) ProtoMessage() {}
 
 func (x *MakeDirectoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[113]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8225,7 +8332,7 @@ func (x *MakeDirectoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeDirectoryRequest.ProtoReflect.Descriptor instead.
 func (*MakeDirectoryRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{113}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *MakeDirectoryRequest) GetSandboxId() string {
@@ -8257,7 +8364,7 @@ type MakeDirectoryResponse struct {
 
 func (x *MakeDirectoryResponse) Reset() {
 	*x = MakeDirectoryResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[114]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8269,7 +8376,7 @@ func (x *MakeDirectoryResponse) String() string {
 func (*MakeDirectoryResponse) ProtoMessage() {}
 
 func (x *MakeDirectoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[114]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8282,7 +8389,7 @@ func (x *MakeDirectoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeDirectoryResponse.ProtoReflect.Descriptor instead.
 func (*MakeDirectoryResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{114}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{116}
 }
 
 type GetPathsRequest struct {
@@ -8295,7 +8402,7 @@ type GetPathsRequest struct {
 
 func (x *GetPathsRequest) Reset() {
 	*x = GetPathsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[115]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8307,7 +8414,7 @@ func (x *GetPathsRequest) String() string {
 func (*GetPathsRequest) ProtoMessage() {}
 
 func (x *GetPathsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[115]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8320,7 +8427,7 @@ func (x *GetPathsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPathsRequest.ProtoReflect.Descriptor instead.
 func (*GetPathsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{115}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *GetPathsRequest) GetSandboxId() string {
@@ -8349,7 +8456,7 @@ type GetPathsResponse struct {
 
 func (x *GetPathsResponse) Reset() {
 	*x = GetPathsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[116]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8361,7 +8468,7 @@ func (x *GetPathsResponse) String() string {
 func (*GetPathsResponse) ProtoMessage() {}
 
 func (x *GetPathsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[116]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8374,7 +8481,7 @@ func (x *GetPathsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPathsResponse.ProtoReflect.Descriptor instead.
 func (*GetPathsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{116}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *GetPathsResponse) GetHome() string {
@@ -8404,7 +8511,7 @@ type WriteFileRequest struct {
 
 func (x *WriteFileRequest) Reset() {
 	*x = WriteFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[117]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8416,7 +8523,7 @@ func (x *WriteFileRequest) String() string {
 func (*WriteFileRequest) ProtoMessage() {}
 
 func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[117]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8429,7 +8536,7 @@ func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{117}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *WriteFileRequest) GetMessage() isWriteFileRequest_Message {
@@ -8490,7 +8597,7 @@ type WriteFileTarget struct {
 
 func (x *WriteFileTarget) Reset() {
 	*x = WriteFileTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[118]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8502,7 +8609,7 @@ func (x *WriteFileTarget) String() string {
 func (*WriteFileTarget) ProtoMessage() {}
 
 func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[118]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8515,7 +8622,7 @@ func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileTarget.ProtoReflect.Descriptor instead.
 func (*WriteFileTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{118}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *WriteFileTarget) GetSandboxId() string {
@@ -8573,7 +8680,7 @@ type WriteFileResponse struct {
 
 func (x *WriteFileResponse) Reset() {
 	*x = WriteFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[119]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8585,7 +8692,7 @@ func (x *WriteFileResponse) String() string {
 func (*WriteFileResponse) ProtoMessage() {}
 
 func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[119]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8598,7 +8705,7 @@ func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{119}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *WriteFileResponse) GetWrittenBytes() int64 {
@@ -8635,7 +8742,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[120]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8647,7 +8754,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[120]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8660,7 +8767,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{120}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ForwardRequest) GetMessage() isForwardRequest_Message {
@@ -8719,7 +8826,7 @@ type ForwardTarget struct {
 
 func (x *ForwardTarget) Reset() {
 	*x = ForwardTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[121]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8731,7 +8838,7 @@ func (x *ForwardTarget) String() string {
 func (*ForwardTarget) ProtoMessage() {}
 
 func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[121]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8744,7 +8851,7 @@ func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardTarget.ProtoReflect.Descriptor instead.
 func (*ForwardTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{121}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ForwardTarget) GetSandboxId() string {
@@ -8789,7 +8896,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[122]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8801,7 +8908,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[122]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8814,7 +8921,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{122}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ForwardResponse) GetMessage() isForwardResponse_Message {
@@ -8882,7 +8989,7 @@ type ForwardOpened struct {
 
 func (x *ForwardOpened) Reset() {
 	*x = ForwardOpened{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[123]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8894,7 +9001,7 @@ func (x *ForwardOpened) String() string {
 func (*ForwardOpened) ProtoMessage() {}
 
 func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[123]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8907,7 +9014,7 @@ func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardOpened.ProtoReflect.Descriptor instead.
 func (*ForwardOpened) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{123}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{125}
 }
 
 var File_paddock_host_v1_host_proto protoreflect.FileDescriptor
@@ -9133,18 +9240,25 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\acommand\x18\x01 \x03(\tR\acommand\"}\n" +
 	"\x15CreateSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x120\n" +
-	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\x90\x02\n" +
+	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xdc\x02\n" +
 	"\tHostTruth\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x128\n" +
 	"\tallocated\x18\x02 \x01(\v2\x1a.paddock.host.v1.ResourcesR\tallocated\x12<\n" +
 	"\vallocatable\x18\x03 \x01(\v2\x1a.paddock.host.v1.ResourcesR\vallocatable\x12\x1c\n" +
 	"\tsandboxes\x18\x04 \x01(\x05R\tsandboxes\x12\x1a\n" +
 	"\bcreating\x18\x05 \x01(\x05R\bcreating\x125\n" +
-	"\bsleepers\x18\x06 \x01(\v2\x19.paddock.host.v1.SleepersR\bsleepers\"U\n" +
+	"\bsleepers\x18\x06 \x01(\v2\x19.paddock.host.v1.SleepersR\bsleepers\x12\x1f\n" +
+	"\vdisk_wanted\x18\a \x01(\x03R\n" +
+	"diskWanted\x12)\n" +
+	"\x10awaits_evictions\x18\b \x01(\bR\x0fawaitsEvictions\"m\n" +
 	"\bSleepers\x12\x1b\n" +
 	"\twake_room\x18\x01 \x01(\x03R\bwakeRoom\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x16\n" +
-	"\x06excess\x18\x03 \x01(\x03R\x06excess\"c\n" +
+	"\x06excess\x18\x03 \x01(\x03R\x06excess\x12\x16\n" +
+	"\x06margin\x18\x04 \x01(\x03R\x06margin\"\x11\n" +
+	"\x0fGetUsageRequest\"D\n" +
+	"\x10GetUsageResponse\x120\n" +
+	"\x05truth\x18\x01 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"c\n" +
 	"\x14DeleteSandboxRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x16\n" +
@@ -9695,13 +9809,14 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x12STATE_KIND_SANDBOX\x10\x01\x12\x17\n" +
 	"\x13STATE_KIND_AUTOSAVE\x10\x02\x12\x17\n" +
 	"\x13STATE_KIND_SNAPSHOT\x10\x03\x12\x15\n" +
-	"\x11STATE_KIND_VOLUME\x10\x042\xde\x1d\n" +
+	"\x11STATE_KIND_VOLUME\x10\x042\xaf\x1e\n" +
 	"\vHostService\x12a\n" +
 	"\x0eEnsureArtifact\x12&.paddock.host.v1.EnsureArtifactRequest\x1a'.paddock.host.v1.EnsureArtifactResponse\x12]\n" +
 	"\fReadArtifact\x12$.paddock.host.v1.ReadArtifactRequest\x1a%.paddock.host.v1.ReadArtifactResponse0\x01\x12a\n" +
 	"\x0eRemoveArtifact\x12&.paddock.host.v1.RemoveArtifactRequest\x1a'.paddock.host.v1.RemoveArtifactResponse\x12^\n" +
 	"\rCreateSandbox\x12%.paddock.host.v1.CreateSandboxRequest\x1a&.paddock.host.v1.CreateSandboxResponse\x12^\n" +
-	"\rDeleteSandbox\x12%.paddock.host.v1.DeleteSandboxRequest\x1a&.paddock.host.v1.DeleteSandboxResponse\x12U\n" +
+	"\rDeleteSandbox\x12%.paddock.host.v1.DeleteSandboxRequest\x1a&.paddock.host.v1.DeleteSandboxResponse\x12O\n" +
+	"\bGetUsage\x12 .paddock.host.v1.GetUsageRequest\x1a!.paddock.host.v1.GetUsageResponse\x12U\n" +
 	"\n" +
 	"GetSandbox\x12\".paddock.host.v1.GetSandboxRequest\x1a#.paddock.host.v1.GetSandboxResponse\x12^\n" +
 	"\rListSandboxes\x12%.paddock.host.v1.ListSandboxesRequest\x1a&.paddock.host.v1.ListSandboxesResponse\x12X\n" +
@@ -9756,7 +9871,7 @@ func file_paddock_host_v1_host_proto_rawDescGZIP() []byte {
 }
 
 var file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 134)
+var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 136)
 var file_paddock_host_v1_host_proto_goTypes = []any{
 	(SandboxState)(0),               // 0: paddock.host.v1.SandboxState
 	(StateKind)(0),                  // 1: paddock.host.v1.StateKind
@@ -9793,113 +9908,115 @@ var file_paddock_host_v1_host_proto_goTypes = []any{
 	(*CreateSandboxResponse)(nil),   // 32: paddock.host.v1.CreateSandboxResponse
 	(*HostTruth)(nil),               // 33: paddock.host.v1.HostTruth
 	(*Sleepers)(nil),                // 34: paddock.host.v1.Sleepers
-	(*DeleteSandboxRequest)(nil),    // 35: paddock.host.v1.DeleteSandboxRequest
-	(*DeleteSandboxResponse)(nil),   // 36: paddock.host.v1.DeleteSandboxResponse
-	(*GetSandboxRequest)(nil),       // 37: paddock.host.v1.GetSandboxRequest
-	(*GetSandboxResponse)(nil),      // 38: paddock.host.v1.GetSandboxResponse
-	(*ListSandboxesRequest)(nil),    // 39: paddock.host.v1.ListSandboxesRequest
-	(*SandboxFilter)(nil),           // 40: paddock.host.v1.SandboxFilter
-	(*ListChangesRequest)(nil),      // 41: paddock.host.v1.ListChangesRequest
-	(*ListChangesResponse)(nil),     // 42: paddock.host.v1.ListChangesResponse
-	(*ListSandboxesResponse)(nil),   // 43: paddock.host.v1.ListSandboxesResponse
-	(*VolumeList)(nil),              // 44: paddock.host.v1.VolumeList
-	(*GetRecordRequest)(nil),        // 45: paddock.host.v1.GetRecordRequest
-	(*GetRecordResponse)(nil),       // 46: paddock.host.v1.GetRecordResponse
-	(*Sandbox)(nil),                 // 47: paddock.host.v1.Sandbox
-	(*StartExit)(nil),               // 48: paddock.host.v1.StartExit
-	(*StatSandboxesRequest)(nil),    // 49: paddock.host.v1.StatSandboxesRequest
-	(*StatSandboxesResponse)(nil),   // 50: paddock.host.v1.StatSandboxesResponse
-	(*SandboxStats)(nil),            // 51: paddock.host.v1.SandboxStats
-	(*PauseSandboxRequest)(nil),     // 52: paddock.host.v1.PauseSandboxRequest
-	(*HoldSandboxRequest)(nil),      // 53: paddock.host.v1.HoldSandboxRequest
-	(*HoldSandboxResponse)(nil),     // 54: paddock.host.v1.HoldSandboxResponse
-	(*PauseSandboxResponse)(nil),    // 55: paddock.host.v1.PauseSandboxResponse
-	(*ResumeSandboxRequest)(nil),    // 56: paddock.host.v1.ResumeSandboxRequest
-	(*ResumeSandboxResponse)(nil),   // 57: paddock.host.v1.ResumeSandboxResponse
-	(*UpdateSandboxRequest)(nil),    // 58: paddock.host.v1.UpdateSandboxRequest
-	(*UpdateSandboxResponse)(nil),   // 59: paddock.host.v1.UpdateSandboxResponse
-	(*ResizeSandboxRequest)(nil),    // 60: paddock.host.v1.ResizeSandboxRequest
-	(*ResizeSandboxResponse)(nil),   // 61: paddock.host.v1.ResizeSandboxResponse
-	(*CreateSnapshotRequest)(nil),   // 62: paddock.host.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),  // 63: paddock.host.v1.CreateSnapshotResponse
-	(*Snapshot)(nil),                // 64: paddock.host.v1.Snapshot
-	(*DeleteSnapshotRequest)(nil),   // 65: paddock.host.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),  // 66: paddock.host.v1.DeleteSnapshotResponse
-	(*ListSnapshotsRequest)(nil),    // 67: paddock.host.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),   // 68: paddock.host.v1.ListSnapshotsResponse
-	(*RollbackSandboxRequest)(nil),  // 69: paddock.host.v1.RollbackSandboxRequest
-	(*RollbackSandboxResponse)(nil), // 70: paddock.host.v1.RollbackSandboxResponse
-	(*StateFrame)(nil),              // 71: paddock.host.v1.StateFrame
-	(*StatePack)(nil),               // 72: paddock.host.v1.StatePack
-	(*StoreFailure)(nil),            // 73: paddock.host.v1.StoreFailure
-	(*StateExport)(nil),             // 74: paddock.host.v1.StateExport
-	(*StateInstall)(nil),            // 75: paddock.host.v1.StateInstall
-	(*SavedState)(nil),              // 76: paddock.host.v1.SavedState
-	(*StateFile)(nil),               // 77: paddock.host.v1.StateFile
-	(*StateChunk)(nil),              // 78: paddock.host.v1.StateChunk
-	(*StateDone)(nil),               // 79: paddock.host.v1.StateDone
-	(*InstallRuntimeRequest)(nil),   // 80: paddock.host.v1.InstallRuntimeRequest
-	(*InstallRuntimeResponse)(nil),  // 81: paddock.host.v1.InstallRuntimeResponse
-	(*DropStateRequest)(nil),        // 82: paddock.host.v1.DropStateRequest
-	(*DropStateResponse)(nil),       // 83: paddock.host.v1.DropStateResponse
-	(*VerifyStateRequest)(nil),      // 84: paddock.host.v1.VerifyStateRequest
-	(*VerifyStateResponse)(nil),     // 85: paddock.host.v1.VerifyStateResponse
-	(*ExportRootRequest)(nil),       // 86: paddock.host.v1.ExportRootRequest
-	(*ExportRootResponse)(nil),      // 87: paddock.host.v1.ExportRootResponse
-	(*ReadLogsRequest)(nil),         // 88: paddock.host.v1.ReadLogsRequest
-	(*ReadLogsResponse)(nil),        // 89: paddock.host.v1.ReadLogsResponse
-	(*ExecRequest)(nil),             // 90: paddock.host.v1.ExecRequest
-	(*ExecAttach)(nil),              // 91: paddock.host.v1.ExecAttach
-	(*ExecAttached)(nil),            // 92: paddock.host.v1.ExecAttached
-	(*TerminalSize)(nil),            // 93: paddock.host.v1.TerminalSize
-	(*ExecStart)(nil),               // 94: paddock.host.v1.ExecStart
-	(*ExecResponse)(nil),            // 95: paddock.host.v1.ExecResponse
-	(*ExecStarted)(nil),             // 96: paddock.host.v1.ExecStarted
-	(*ExecExited)(nil),              // 97: paddock.host.v1.ExecExited
-	(*ListCommandsRequest)(nil),     // 98: paddock.host.v1.ListCommandsRequest
-	(*ListCommandsResponse)(nil),    // 99: paddock.host.v1.ListCommandsResponse
-	(*CommandInfo)(nil),             // 100: paddock.host.v1.CommandInfo
-	(*WatchCommandRequest)(nil),     // 101: paddock.host.v1.WatchCommandRequest
-	(*SignalRequest)(nil),           // 102: paddock.host.v1.SignalRequest
-	(*SignalResponse)(nil),          // 103: paddock.host.v1.SignalResponse
-	(*ResizeTerminalRequest)(nil),   // 104: paddock.host.v1.ResizeTerminalRequest
-	(*ResizeTerminalResponse)(nil),  // 105: paddock.host.v1.ResizeTerminalResponse
-	(*ReadFileRequest)(nil),         // 106: paddock.host.v1.ReadFileRequest
-	(*ReadFileResponse)(nil),        // 107: paddock.host.v1.ReadFileResponse
-	(*ListDirectoryRequest)(nil),    // 108: paddock.host.v1.ListDirectoryRequest
-	(*ListDirectoryResponse)(nil),   // 109: paddock.host.v1.ListDirectoryResponse
-	(*DirectoryEntry)(nil),          // 110: paddock.host.v1.DirectoryEntry
-	(*StatFileRequest)(nil),         // 111: paddock.host.v1.StatFileRequest
-	(*StatFileResponse)(nil),        // 112: paddock.host.v1.StatFileResponse
-	(*RemoveFileRequest)(nil),       // 113: paddock.host.v1.RemoveFileRequest
-	(*RemoveFileResponse)(nil),      // 114: paddock.host.v1.RemoveFileResponse
-	(*MakeDirectoryRequest)(nil),    // 115: paddock.host.v1.MakeDirectoryRequest
-	(*MakeDirectoryResponse)(nil),   // 116: paddock.host.v1.MakeDirectoryResponse
-	(*GetPathsRequest)(nil),         // 117: paddock.host.v1.GetPathsRequest
-	(*GetPathsResponse)(nil),        // 118: paddock.host.v1.GetPathsResponse
-	(*WriteFileRequest)(nil),        // 119: paddock.host.v1.WriteFileRequest
-	(*WriteFileTarget)(nil),         // 120: paddock.host.v1.WriteFileTarget
-	(*WriteFileResponse)(nil),       // 121: paddock.host.v1.WriteFileResponse
-	(*ForwardRequest)(nil),          // 122: paddock.host.v1.ForwardRequest
-	(*ForwardTarget)(nil),           // 123: paddock.host.v1.ForwardTarget
-	(*ForwardResponse)(nil),         // 124: paddock.host.v1.ForwardResponse
-	(*ForwardOpened)(nil),           // 125: paddock.host.v1.ForwardOpened
-	nil,                             // 126: paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	nil,                             // 127: paddock.host.v1.CreateSandboxRequest.MetadataEntry
-	nil,                             // 128: paddock.host.v1.EgressSecrets.ValuesEntry
-	nil,                             // 129: paddock.host.v1.VolumeList.SizesEntry
-	nil,                             // 130: paddock.host.v1.VolumeList.VersionsEntry
-	nil,                             // 131: paddock.host.v1.GetRecordResponse.MetadataEntry
-	nil,                             // 132: paddock.host.v1.Sandbox.StepUsEntry
-	nil,                             // 133: paddock.host.v1.StateExport.VolumeNamingKeysEntry
-	nil,                             // 134: paddock.host.v1.StateInstall.VolumeGenerationsEntry
-	nil,                             // 135: paddock.host.v1.ExecStart.EnvsEntry
-	(*timestamppb.Timestamp)(nil),   // 136: google.protobuf.Timestamp
+	(*GetUsageRequest)(nil),         // 35: paddock.host.v1.GetUsageRequest
+	(*GetUsageResponse)(nil),        // 36: paddock.host.v1.GetUsageResponse
+	(*DeleteSandboxRequest)(nil),    // 37: paddock.host.v1.DeleteSandboxRequest
+	(*DeleteSandboxResponse)(nil),   // 38: paddock.host.v1.DeleteSandboxResponse
+	(*GetSandboxRequest)(nil),       // 39: paddock.host.v1.GetSandboxRequest
+	(*GetSandboxResponse)(nil),      // 40: paddock.host.v1.GetSandboxResponse
+	(*ListSandboxesRequest)(nil),    // 41: paddock.host.v1.ListSandboxesRequest
+	(*SandboxFilter)(nil),           // 42: paddock.host.v1.SandboxFilter
+	(*ListChangesRequest)(nil),      // 43: paddock.host.v1.ListChangesRequest
+	(*ListChangesResponse)(nil),     // 44: paddock.host.v1.ListChangesResponse
+	(*ListSandboxesResponse)(nil),   // 45: paddock.host.v1.ListSandboxesResponse
+	(*VolumeList)(nil),              // 46: paddock.host.v1.VolumeList
+	(*GetRecordRequest)(nil),        // 47: paddock.host.v1.GetRecordRequest
+	(*GetRecordResponse)(nil),       // 48: paddock.host.v1.GetRecordResponse
+	(*Sandbox)(nil),                 // 49: paddock.host.v1.Sandbox
+	(*StartExit)(nil),               // 50: paddock.host.v1.StartExit
+	(*StatSandboxesRequest)(nil),    // 51: paddock.host.v1.StatSandboxesRequest
+	(*StatSandboxesResponse)(nil),   // 52: paddock.host.v1.StatSandboxesResponse
+	(*SandboxStats)(nil),            // 53: paddock.host.v1.SandboxStats
+	(*PauseSandboxRequest)(nil),     // 54: paddock.host.v1.PauseSandboxRequest
+	(*HoldSandboxRequest)(nil),      // 55: paddock.host.v1.HoldSandboxRequest
+	(*HoldSandboxResponse)(nil),     // 56: paddock.host.v1.HoldSandboxResponse
+	(*PauseSandboxResponse)(nil),    // 57: paddock.host.v1.PauseSandboxResponse
+	(*ResumeSandboxRequest)(nil),    // 58: paddock.host.v1.ResumeSandboxRequest
+	(*ResumeSandboxResponse)(nil),   // 59: paddock.host.v1.ResumeSandboxResponse
+	(*UpdateSandboxRequest)(nil),    // 60: paddock.host.v1.UpdateSandboxRequest
+	(*UpdateSandboxResponse)(nil),   // 61: paddock.host.v1.UpdateSandboxResponse
+	(*ResizeSandboxRequest)(nil),    // 62: paddock.host.v1.ResizeSandboxRequest
+	(*ResizeSandboxResponse)(nil),   // 63: paddock.host.v1.ResizeSandboxResponse
+	(*CreateSnapshotRequest)(nil),   // 64: paddock.host.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),  // 65: paddock.host.v1.CreateSnapshotResponse
+	(*Snapshot)(nil),                // 66: paddock.host.v1.Snapshot
+	(*DeleteSnapshotRequest)(nil),   // 67: paddock.host.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),  // 68: paddock.host.v1.DeleteSnapshotResponse
+	(*ListSnapshotsRequest)(nil),    // 69: paddock.host.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),   // 70: paddock.host.v1.ListSnapshotsResponse
+	(*RollbackSandboxRequest)(nil),  // 71: paddock.host.v1.RollbackSandboxRequest
+	(*RollbackSandboxResponse)(nil), // 72: paddock.host.v1.RollbackSandboxResponse
+	(*StateFrame)(nil),              // 73: paddock.host.v1.StateFrame
+	(*StatePack)(nil),               // 74: paddock.host.v1.StatePack
+	(*StoreFailure)(nil),            // 75: paddock.host.v1.StoreFailure
+	(*StateExport)(nil),             // 76: paddock.host.v1.StateExport
+	(*StateInstall)(nil),            // 77: paddock.host.v1.StateInstall
+	(*SavedState)(nil),              // 78: paddock.host.v1.SavedState
+	(*StateFile)(nil),               // 79: paddock.host.v1.StateFile
+	(*StateChunk)(nil),              // 80: paddock.host.v1.StateChunk
+	(*StateDone)(nil),               // 81: paddock.host.v1.StateDone
+	(*InstallRuntimeRequest)(nil),   // 82: paddock.host.v1.InstallRuntimeRequest
+	(*InstallRuntimeResponse)(nil),  // 83: paddock.host.v1.InstallRuntimeResponse
+	(*DropStateRequest)(nil),        // 84: paddock.host.v1.DropStateRequest
+	(*DropStateResponse)(nil),       // 85: paddock.host.v1.DropStateResponse
+	(*VerifyStateRequest)(nil),      // 86: paddock.host.v1.VerifyStateRequest
+	(*VerifyStateResponse)(nil),     // 87: paddock.host.v1.VerifyStateResponse
+	(*ExportRootRequest)(nil),       // 88: paddock.host.v1.ExportRootRequest
+	(*ExportRootResponse)(nil),      // 89: paddock.host.v1.ExportRootResponse
+	(*ReadLogsRequest)(nil),         // 90: paddock.host.v1.ReadLogsRequest
+	(*ReadLogsResponse)(nil),        // 91: paddock.host.v1.ReadLogsResponse
+	(*ExecRequest)(nil),             // 92: paddock.host.v1.ExecRequest
+	(*ExecAttach)(nil),              // 93: paddock.host.v1.ExecAttach
+	(*ExecAttached)(nil),            // 94: paddock.host.v1.ExecAttached
+	(*TerminalSize)(nil),            // 95: paddock.host.v1.TerminalSize
+	(*ExecStart)(nil),               // 96: paddock.host.v1.ExecStart
+	(*ExecResponse)(nil),            // 97: paddock.host.v1.ExecResponse
+	(*ExecStarted)(nil),             // 98: paddock.host.v1.ExecStarted
+	(*ExecExited)(nil),              // 99: paddock.host.v1.ExecExited
+	(*ListCommandsRequest)(nil),     // 100: paddock.host.v1.ListCommandsRequest
+	(*ListCommandsResponse)(nil),    // 101: paddock.host.v1.ListCommandsResponse
+	(*CommandInfo)(nil),             // 102: paddock.host.v1.CommandInfo
+	(*WatchCommandRequest)(nil),     // 103: paddock.host.v1.WatchCommandRequest
+	(*SignalRequest)(nil),           // 104: paddock.host.v1.SignalRequest
+	(*SignalResponse)(nil),          // 105: paddock.host.v1.SignalResponse
+	(*ResizeTerminalRequest)(nil),   // 106: paddock.host.v1.ResizeTerminalRequest
+	(*ResizeTerminalResponse)(nil),  // 107: paddock.host.v1.ResizeTerminalResponse
+	(*ReadFileRequest)(nil),         // 108: paddock.host.v1.ReadFileRequest
+	(*ReadFileResponse)(nil),        // 109: paddock.host.v1.ReadFileResponse
+	(*ListDirectoryRequest)(nil),    // 110: paddock.host.v1.ListDirectoryRequest
+	(*ListDirectoryResponse)(nil),   // 111: paddock.host.v1.ListDirectoryResponse
+	(*DirectoryEntry)(nil),          // 112: paddock.host.v1.DirectoryEntry
+	(*StatFileRequest)(nil),         // 113: paddock.host.v1.StatFileRequest
+	(*StatFileResponse)(nil),        // 114: paddock.host.v1.StatFileResponse
+	(*RemoveFileRequest)(nil),       // 115: paddock.host.v1.RemoveFileRequest
+	(*RemoveFileResponse)(nil),      // 116: paddock.host.v1.RemoveFileResponse
+	(*MakeDirectoryRequest)(nil),    // 117: paddock.host.v1.MakeDirectoryRequest
+	(*MakeDirectoryResponse)(nil),   // 118: paddock.host.v1.MakeDirectoryResponse
+	(*GetPathsRequest)(nil),         // 119: paddock.host.v1.GetPathsRequest
+	(*GetPathsResponse)(nil),        // 120: paddock.host.v1.GetPathsResponse
+	(*WriteFileRequest)(nil),        // 121: paddock.host.v1.WriteFileRequest
+	(*WriteFileTarget)(nil),         // 122: paddock.host.v1.WriteFileTarget
+	(*WriteFileResponse)(nil),       // 123: paddock.host.v1.WriteFileResponse
+	(*ForwardRequest)(nil),          // 124: paddock.host.v1.ForwardRequest
+	(*ForwardTarget)(nil),           // 125: paddock.host.v1.ForwardTarget
+	(*ForwardResponse)(nil),         // 126: paddock.host.v1.ForwardResponse
+	(*ForwardOpened)(nil),           // 127: paddock.host.v1.ForwardOpened
+	nil,                             // 128: paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	nil,                             // 129: paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	nil,                             // 130: paddock.host.v1.EgressSecrets.ValuesEntry
+	nil,                             // 131: paddock.host.v1.VolumeList.SizesEntry
+	nil,                             // 132: paddock.host.v1.VolumeList.VersionsEntry
+	nil,                             // 133: paddock.host.v1.GetRecordResponse.MetadataEntry
+	nil,                             // 134: paddock.host.v1.Sandbox.StepUsEntry
+	nil,                             // 135: paddock.host.v1.StateExport.VolumeNamingKeysEntry
+	nil,                             // 136: paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	nil,                             // 137: paddock.host.v1.ExecStart.EnvsEntry
+	(*timestamppb.Timestamp)(nil),   // 138: google.protobuf.Timestamp
 }
 var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	3,   // 0: paddock.host.v1.CreateSandboxRequest.resources:type_name -> paddock.host.v1.Resources
-	126, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	127, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	128, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	129, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
 	20,  // 3: paddock.host.v1.CreateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
 	26,  // 4: paddock.host.v1.CreateSandboxRequest.resolver:type_name -> paddock.host.v1.Resolver
 	27,  // 5: paddock.host.v1.CreateSandboxRequest.probe:type_name -> paddock.host.v1.Probe
@@ -9911,179 +10028,182 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	13,  // 11: paddock.host.v1.CreateSandboxRequest.checkpoint_terms:type_name -> paddock.host.v1.CheckpointTerms
 	33,  // 12: paddock.host.v1.DeleteVolumeResponse.truth:type_name -> paddock.host.v1.HostTruth
 	21,  // 13: paddock.host.v1.Egress.inject:type_name -> paddock.host.v1.InjectRule
-	128, // 14: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
+	130, // 14: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
 	25,  // 15: paddock.host.v1.GetEgressLogResponse.entries:type_name -> paddock.host.v1.EgressLogEntry
-	136, // 16: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
-	136, // 17: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
+	138, // 16: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
+	138, // 17: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
 	28,  // 18: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
 	30,  // 19: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
 	31,  // 20: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
 	29,  // 21: paddock.host.v1.HttpGetProbe.headers:type_name -> paddock.host.v1.HttpHeader
-	47,  // 22: paddock.host.v1.CreateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	49,  // 22: paddock.host.v1.CreateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
 	33,  // 23: paddock.host.v1.CreateSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
 	3,   // 24: paddock.host.v1.HostTruth.allocated:type_name -> paddock.host.v1.Resources
 	3,   // 25: paddock.host.v1.HostTruth.allocatable:type_name -> paddock.host.v1.Resources
 	34,  // 26: paddock.host.v1.HostTruth.sleepers:type_name -> paddock.host.v1.Sleepers
-	33,  // 27: paddock.host.v1.DeleteSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	47,  // 28: paddock.host.v1.GetSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	40,  // 29: paddock.host.v1.ListSandboxesRequest.filter:type_name -> paddock.host.v1.SandboxFilter
-	47,  // 30: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
-	44,  // 31: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
-	129, // 32: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
-	130, // 33: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
-	131, // 34: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
-	0,   // 35: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
-	3,   // 36: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
-	136, // 37: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
-	132, // 38: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
-	48,  // 39: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
-	136, // 40: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
-	136, // 41: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
-	51,  // 42: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
-	136, // 43: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
-	47,  // 44: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	33,  // 45: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	22,  // 46: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
-	47,  // 47: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	33,  // 48: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	20,  // 49: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
-	22,  // 50: paddock.host.v1.UpdateSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
-	47,  // 51: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	47,  // 52: paddock.host.v1.ResizeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	33,  // 53: paddock.host.v1.ResizeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	64,  // 54: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
-	33,  // 55: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	136, // 56: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	3,   // 57: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
-	33,  // 58: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	64,  // 59: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
-	47,  // 60: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	33,  // 61: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	74,  // 62: paddock.host.v1.StateFrame.export:type_name -> paddock.host.v1.StateExport
-	75,  // 63: paddock.host.v1.StateFrame.install:type_name -> paddock.host.v1.StateInstall
-	76,  // 64: paddock.host.v1.StateFrame.state:type_name -> paddock.host.v1.SavedState
-	78,  // 65: paddock.host.v1.StateFrame.chunk:type_name -> paddock.host.v1.StateChunk
-	79,  // 66: paddock.host.v1.StateFrame.done:type_name -> paddock.host.v1.StateDone
-	72,  // 67: paddock.host.v1.StateFrame.pack:type_name -> paddock.host.v1.StatePack
-	72,  // 68: paddock.host.v1.StateFrame.ask:type_name -> paddock.host.v1.StatePack
-	72,  // 69: paddock.host.v1.StateFrame.answer:type_name -> paddock.host.v1.StatePack
-	73,  // 70: paddock.host.v1.StatePack.failure:type_name -> paddock.host.v1.StoreFailure
-	1,   // 71: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
-	133, // 72: paddock.host.v1.StateExport.volume_naming_keys:type_name -> paddock.host.v1.StateExport.VolumeNamingKeysEntry
-	134, // 73: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
-	1,   // 74: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
-	136, // 75: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
-	77,  // 76: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
-	136, // 77: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
-	33,  // 78: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
-	73,  // 79: paddock.host.v1.StateDone.failure:type_name -> paddock.host.v1.StoreFailure
-	33,  // 80: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
-	15,  // 81: paddock.host.v1.VerifyStateResponse.damaged_versions:type_name -> paddock.host.v1.ReadOnlyVolume
-	94,  // 82: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
-	91,  // 83: paddock.host.v1.ExecRequest.attach:type_name -> paddock.host.v1.ExecAttach
-	135, // 84: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
-	93,  // 85: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
-	96,  // 86: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
-	97,  // 87: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
-	92,  // 88: paddock.host.v1.ExecResponse.attached:type_name -> paddock.host.v1.ExecAttached
-	100, // 89: paddock.host.v1.ListCommandsResponse.commands:type_name -> paddock.host.v1.CommandInfo
-	97,  // 90: paddock.host.v1.CommandInfo.exit:type_name -> paddock.host.v1.ExecExited
-	93,  // 91: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
-	110, // 92: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
-	136, // 93: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
-	110, // 94: paddock.host.v1.StatFileResponse.entry:type_name -> paddock.host.v1.DirectoryEntry
-	120, // 95: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
-	123, // 96: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
-	125, // 97: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
-	4,   // 98: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
-	6,   // 99: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
-	8,   // 100: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
-	10,  // 101: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
-	35,  // 102: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
-	37,  // 103: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
-	39,  // 104: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
-	41,  // 105: paddock.host.v1.HostService.ListChanges:input_type -> paddock.host.v1.ListChangesRequest
-	49,  // 106: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
-	52,  // 107: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
-	56,  // 108: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
-	58,  // 109: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
-	60,  // 110: paddock.host.v1.HostService.ResizeSandbox:input_type -> paddock.host.v1.ResizeSandboxRequest
-	23,  // 111: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
-	62,  // 112: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
-	65,  // 113: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
-	67,  // 114: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
-	45,  // 115: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
-	16,  // 116: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
-	69,  // 117: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
-	71,  // 118: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
-	82,  // 119: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
-	80,  // 120: paddock.host.v1.HostService.InstallRuntime:input_type -> paddock.host.v1.InstallRuntimeRequest
-	84,  // 121: paddock.host.v1.HostService.VerifyState:input_type -> paddock.host.v1.VerifyStateRequest
-	86,  // 122: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
-	88,  // 123: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
-	90,  // 124: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
-	90,  // 125: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
-	98,  // 126: paddock.host.v1.HostService.ListCommands:input_type -> paddock.host.v1.ListCommandsRequest
-	101, // 127: paddock.host.v1.HostService.WatchCommand:input_type -> paddock.host.v1.WatchCommandRequest
-	102, // 128: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
-	104, // 129: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
-	11,  // 130: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
-	106, // 131: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
-	119, // 132: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
-	108, // 133: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
-	111, // 134: paddock.host.v1.HostService.StatFile:input_type -> paddock.host.v1.StatFileRequest
-	113, // 135: paddock.host.v1.HostService.RemoveFile:input_type -> paddock.host.v1.RemoveFileRequest
-	115, // 136: paddock.host.v1.HostService.MakeDirectory:input_type -> paddock.host.v1.MakeDirectoryRequest
-	117, // 137: paddock.host.v1.HostService.GetPaths:input_type -> paddock.host.v1.GetPathsRequest
-	122, // 138: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
-	53,  // 139: paddock.host.v1.HostService.HoldSandbox:input_type -> paddock.host.v1.HoldSandboxRequest
-	5,   // 140: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
-	7,   // 141: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
-	9,   // 142: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
-	32,  // 143: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
-	36,  // 144: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
-	38,  // 145: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
-	43,  // 146: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
-	42,  // 147: paddock.host.v1.HostService.ListChanges:output_type -> paddock.host.v1.ListChangesResponse
-	50,  // 148: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
-	55,  // 149: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
-	57,  // 150: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
-	59,  // 151: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
-	61,  // 152: paddock.host.v1.HostService.ResizeSandbox:output_type -> paddock.host.v1.ResizeSandboxResponse
-	24,  // 153: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
-	63,  // 154: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
-	66,  // 155: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
-	68,  // 156: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
-	46,  // 157: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
-	17,  // 158: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
-	70,  // 159: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
-	71,  // 160: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
-	83,  // 161: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
-	81,  // 162: paddock.host.v1.HostService.InstallRuntime:output_type -> paddock.host.v1.InstallRuntimeResponse
-	85,  // 163: paddock.host.v1.HostService.VerifyState:output_type -> paddock.host.v1.VerifyStateResponse
-	87,  // 164: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
-	89,  // 165: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
-	95,  // 166: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
-	95,  // 167: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
-	99,  // 168: paddock.host.v1.HostService.ListCommands:output_type -> paddock.host.v1.ListCommandsResponse
-	95,  // 169: paddock.host.v1.HostService.WatchCommand:output_type -> paddock.host.v1.ExecResponse
-	103, // 170: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
-	105, // 171: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
-	12,  // 172: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
-	107, // 173: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
-	121, // 174: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
-	109, // 175: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
-	112, // 176: paddock.host.v1.HostService.StatFile:output_type -> paddock.host.v1.StatFileResponse
-	114, // 177: paddock.host.v1.HostService.RemoveFile:output_type -> paddock.host.v1.RemoveFileResponse
-	116, // 178: paddock.host.v1.HostService.MakeDirectory:output_type -> paddock.host.v1.MakeDirectoryResponse
-	118, // 179: paddock.host.v1.HostService.GetPaths:output_type -> paddock.host.v1.GetPathsResponse
-	124, // 180: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
-	54,  // 181: paddock.host.v1.HostService.HoldSandbox:output_type -> paddock.host.v1.HoldSandboxResponse
-	140, // [140:182] is the sub-list for method output_type
-	98,  // [98:140] is the sub-list for method input_type
-	98,  // [98:98] is the sub-list for extension type_name
-	98,  // [98:98] is the sub-list for extension extendee
-	0,   // [0:98] is the sub-list for field type_name
+	33,  // 27: paddock.host.v1.GetUsageResponse.truth:type_name -> paddock.host.v1.HostTruth
+	33,  // 28: paddock.host.v1.DeleteSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	49,  // 29: paddock.host.v1.GetSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	42,  // 30: paddock.host.v1.ListSandboxesRequest.filter:type_name -> paddock.host.v1.SandboxFilter
+	49,  // 31: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
+	46,  // 32: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
+	131, // 33: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
+	132, // 34: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
+	133, // 35: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
+	0,   // 36: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
+	3,   // 37: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
+	138, // 38: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
+	134, // 39: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
+	50,  // 40: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
+	138, // 41: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
+	138, // 42: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
+	53,  // 43: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
+	138, // 44: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
+	49,  // 45: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	33,  // 46: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	22,  // 47: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
+	49,  // 48: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	33,  // 49: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	20,  // 50: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
+	22,  // 51: paddock.host.v1.UpdateSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
+	49,  // 52: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	49,  // 53: paddock.host.v1.ResizeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	33,  // 54: paddock.host.v1.ResizeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	66,  // 55: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
+	33,  // 56: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	138, // 57: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	3,   // 58: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
+	33,  // 59: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	66,  // 60: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
+	49,  // 61: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	33,  // 62: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	76,  // 63: paddock.host.v1.StateFrame.export:type_name -> paddock.host.v1.StateExport
+	77,  // 64: paddock.host.v1.StateFrame.install:type_name -> paddock.host.v1.StateInstall
+	78,  // 65: paddock.host.v1.StateFrame.state:type_name -> paddock.host.v1.SavedState
+	80,  // 66: paddock.host.v1.StateFrame.chunk:type_name -> paddock.host.v1.StateChunk
+	81,  // 67: paddock.host.v1.StateFrame.done:type_name -> paddock.host.v1.StateDone
+	74,  // 68: paddock.host.v1.StateFrame.pack:type_name -> paddock.host.v1.StatePack
+	74,  // 69: paddock.host.v1.StateFrame.ask:type_name -> paddock.host.v1.StatePack
+	74,  // 70: paddock.host.v1.StateFrame.answer:type_name -> paddock.host.v1.StatePack
+	75,  // 71: paddock.host.v1.StatePack.failure:type_name -> paddock.host.v1.StoreFailure
+	1,   // 72: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
+	135, // 73: paddock.host.v1.StateExport.volume_naming_keys:type_name -> paddock.host.v1.StateExport.VolumeNamingKeysEntry
+	136, // 74: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	1,   // 75: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
+	138, // 76: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
+	79,  // 77: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
+	138, // 78: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
+	33,  // 79: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
+	75,  // 80: paddock.host.v1.StateDone.failure:type_name -> paddock.host.v1.StoreFailure
+	33,  // 81: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
+	15,  // 82: paddock.host.v1.VerifyStateResponse.damaged_versions:type_name -> paddock.host.v1.ReadOnlyVolume
+	96,  // 83: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
+	93,  // 84: paddock.host.v1.ExecRequest.attach:type_name -> paddock.host.v1.ExecAttach
+	137, // 85: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
+	95,  // 86: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
+	98,  // 87: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
+	99,  // 88: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
+	94,  // 89: paddock.host.v1.ExecResponse.attached:type_name -> paddock.host.v1.ExecAttached
+	102, // 90: paddock.host.v1.ListCommandsResponse.commands:type_name -> paddock.host.v1.CommandInfo
+	99,  // 91: paddock.host.v1.CommandInfo.exit:type_name -> paddock.host.v1.ExecExited
+	95,  // 92: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
+	112, // 93: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
+	138, // 94: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
+	112, // 95: paddock.host.v1.StatFileResponse.entry:type_name -> paddock.host.v1.DirectoryEntry
+	122, // 96: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
+	125, // 97: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
+	127, // 98: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
+	4,   // 99: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
+	6,   // 100: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
+	8,   // 101: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
+	10,  // 102: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
+	37,  // 103: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
+	35,  // 104: paddock.host.v1.HostService.GetUsage:input_type -> paddock.host.v1.GetUsageRequest
+	39,  // 105: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
+	41,  // 106: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
+	43,  // 107: paddock.host.v1.HostService.ListChanges:input_type -> paddock.host.v1.ListChangesRequest
+	51,  // 108: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
+	54,  // 109: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
+	58,  // 110: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
+	60,  // 111: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
+	62,  // 112: paddock.host.v1.HostService.ResizeSandbox:input_type -> paddock.host.v1.ResizeSandboxRequest
+	23,  // 113: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
+	64,  // 114: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
+	67,  // 115: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
+	69,  // 116: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
+	47,  // 117: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
+	16,  // 118: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
+	71,  // 119: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
+	73,  // 120: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
+	84,  // 121: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
+	82,  // 122: paddock.host.v1.HostService.InstallRuntime:input_type -> paddock.host.v1.InstallRuntimeRequest
+	86,  // 123: paddock.host.v1.HostService.VerifyState:input_type -> paddock.host.v1.VerifyStateRequest
+	88,  // 124: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
+	90,  // 125: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
+	92,  // 126: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
+	92,  // 127: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
+	100, // 128: paddock.host.v1.HostService.ListCommands:input_type -> paddock.host.v1.ListCommandsRequest
+	103, // 129: paddock.host.v1.HostService.WatchCommand:input_type -> paddock.host.v1.WatchCommandRequest
+	104, // 130: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
+	106, // 131: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
+	11,  // 132: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
+	108, // 133: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
+	121, // 134: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
+	110, // 135: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
+	113, // 136: paddock.host.v1.HostService.StatFile:input_type -> paddock.host.v1.StatFileRequest
+	115, // 137: paddock.host.v1.HostService.RemoveFile:input_type -> paddock.host.v1.RemoveFileRequest
+	117, // 138: paddock.host.v1.HostService.MakeDirectory:input_type -> paddock.host.v1.MakeDirectoryRequest
+	119, // 139: paddock.host.v1.HostService.GetPaths:input_type -> paddock.host.v1.GetPathsRequest
+	124, // 140: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
+	55,  // 141: paddock.host.v1.HostService.HoldSandbox:input_type -> paddock.host.v1.HoldSandboxRequest
+	5,   // 142: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
+	7,   // 143: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
+	9,   // 144: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
+	32,  // 145: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
+	38,  // 146: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
+	36,  // 147: paddock.host.v1.HostService.GetUsage:output_type -> paddock.host.v1.GetUsageResponse
+	40,  // 148: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
+	45,  // 149: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
+	44,  // 150: paddock.host.v1.HostService.ListChanges:output_type -> paddock.host.v1.ListChangesResponse
+	52,  // 151: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
+	57,  // 152: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
+	59,  // 153: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
+	61,  // 154: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
+	63,  // 155: paddock.host.v1.HostService.ResizeSandbox:output_type -> paddock.host.v1.ResizeSandboxResponse
+	24,  // 156: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
+	65,  // 157: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
+	68,  // 158: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
+	70,  // 159: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
+	48,  // 160: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
+	17,  // 161: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
+	72,  // 162: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
+	73,  // 163: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
+	85,  // 164: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
+	83,  // 165: paddock.host.v1.HostService.InstallRuntime:output_type -> paddock.host.v1.InstallRuntimeResponse
+	87,  // 166: paddock.host.v1.HostService.VerifyState:output_type -> paddock.host.v1.VerifyStateResponse
+	89,  // 167: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
+	91,  // 168: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
+	97,  // 169: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
+	97,  // 170: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
+	101, // 171: paddock.host.v1.HostService.ListCommands:output_type -> paddock.host.v1.ListCommandsResponse
+	97,  // 172: paddock.host.v1.HostService.WatchCommand:output_type -> paddock.host.v1.ExecResponse
+	105, // 173: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
+	107, // 174: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
+	12,  // 175: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
+	109, // 176: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
+	123, // 177: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
+	111, // 178: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
+	114, // 179: paddock.host.v1.HostService.StatFile:output_type -> paddock.host.v1.StatFileResponse
+	116, // 180: paddock.host.v1.HostService.RemoveFile:output_type -> paddock.host.v1.RemoveFileResponse
+	118, // 181: paddock.host.v1.HostService.MakeDirectory:output_type -> paddock.host.v1.MakeDirectoryResponse
+	120, // 182: paddock.host.v1.HostService.GetPaths:output_type -> paddock.host.v1.GetPathsResponse
+	126, // 183: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
+	56,  // 184: paddock.host.v1.HostService.HoldSandbox:output_type -> paddock.host.v1.HoldSandboxResponse
+	142, // [142:185] is the sub-list for method output_type
+	99,  // [99:142] is the sub-list for method input_type
+	99,  // [99:99] is the sub-list for extension type_name
+	99,  // [99:99] is the sub-list for extension extendee
+	0,   // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_paddock_host_v1_host_proto_init() }
@@ -10096,7 +10216,7 @@ func file_paddock_host_v1_host_proto_init() {
 		(*Probe_TcpSocket)(nil),
 		(*Probe_Exec)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[69].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[71].OneofWrappers = []any{
 		(*StateFrame_Export)(nil),
 		(*StateFrame_Install)(nil),
 		(*StateFrame_Index)(nil),
@@ -10109,7 +10229,7 @@ func file_paddock_host_v1_host_proto_init() {
 		(*StateFrame_Ask)(nil),
 		(*StateFrame_Answer)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[88].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[90].OneofWrappers = []any{
 		(*ExecRequest_Start)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_CloseStdin)(nil),
@@ -10118,7 +10238,7 @@ func file_paddock_host_v1_host_proto_init() {
 		(*ExecRequest_Ack)(nil),
 		(*ExecRequest_HangUp)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[93].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[95].OneofWrappers = []any{
 		(*ExecResponse_Started)(nil),
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
@@ -10126,17 +10246,17 @@ func file_paddock_host_v1_host_proto_init() {
 		(*ExecResponse_Attached)(nil),
 		(*ExecResponse_InputAck)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[105].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[117].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[107].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[119].OneofWrappers = []any{
 		(*WriteFileRequest_Target)(nil),
 		(*WriteFileRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[118].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[120].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[120].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[122].OneofWrappers = []any{
 		(*ForwardRequest_Target)(nil),
 		(*ForwardRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[122].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[124].OneofWrappers = []any{
 		(*ForwardResponse_Opened)(nil),
 		(*ForwardResponse_Data)(nil),
 		(*ForwardResponse_Closed)(nil),
@@ -10147,7 +10267,7 @@ func file_paddock_host_v1_host_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_host_v1_host_proto_rawDesc), len(file_paddock_host_v1_host_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   134,
+			NumMessages:   136,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

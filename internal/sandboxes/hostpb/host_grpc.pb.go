@@ -26,6 +26,7 @@ const (
 	HostService_RemoveArtifact_FullMethodName  = "/paddock.host.v1.HostService/RemoveArtifact"
 	HostService_CreateSandbox_FullMethodName   = "/paddock.host.v1.HostService/CreateSandbox"
 	HostService_DeleteSandbox_FullMethodName   = "/paddock.host.v1.HostService/DeleteSandbox"
+	HostService_GetUsage_FullMethodName        = "/paddock.host.v1.HostService/GetUsage"
 	HostService_GetSandbox_FullMethodName      = "/paddock.host.v1.HostService/GetSandbox"
 	HostService_ListSandboxes_FullMethodName   = "/paddock.host.v1.HostService/ListSandboxes"
 	HostService_ListChanges_FullMethodName     = "/paddock.host.v1.HostService/ListChanges"
@@ -90,6 +91,9 @@ type HostServiceClient interface {
 	// DeleteSandbox terminates a sandbox and releases its resources. It succeeds if the
 	// sandbox does not exist.
 	DeleteSandbox(ctx context.Context, in *DeleteSandboxRequest, opts ...grpc.CallOption) (*DeleteSandboxResponse, error)
+	// GetUsage returns the host's current usage. The master asks for it before each eviction that an
+	// operation waits for.
+	GetUsage(ctx context.Context, in *GetUsageRequest, opts ...grpc.CallOption) (*GetUsageResponse, error)
 	// GetSandbox returns the host's view of one sandbox.
 	GetSandbox(ctx context.Context, in *GetSandboxRequest, opts ...grpc.CallOption) (*GetSandboxResponse, error)
 	// ListSandboxes returns all sandboxes on the host. The master's reconciler compares
@@ -274,6 +278,16 @@ func (c *hostServiceClient) DeleteSandbox(ctx context.Context, in *DeleteSandbox
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeleteSandboxResponse)
 	err := c.cc.Invoke(ctx, HostService_DeleteSandbox_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *hostServiceClient) GetUsage(ctx context.Context, in *GetUsageRequest, opts ...grpc.CallOption) (*GetUsageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetUsageResponse)
+	err := c.cc.Invoke(ctx, HostService_GetUsage_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -741,6 +755,9 @@ type HostServiceServer interface {
 	// DeleteSandbox terminates a sandbox and releases its resources. It succeeds if the
 	// sandbox does not exist.
 	DeleteSandbox(context.Context, *DeleteSandboxRequest) (*DeleteSandboxResponse, error)
+	// GetUsage returns the host's current usage. The master asks for it before each eviction that an
+	// operation waits for.
+	GetUsage(context.Context, *GetUsageRequest) (*GetUsageResponse, error)
 	// GetSandbox returns the host's view of one sandbox.
 	GetSandbox(context.Context, *GetSandboxRequest) (*GetSandboxResponse, error)
 	// ListSandboxes returns all sandboxes on the host. The master's reconciler compares
@@ -886,6 +903,9 @@ func (UnimplementedHostServiceServer) CreateSandbox(context.Context, *CreateSand
 }
 func (UnimplementedHostServiceServer) DeleteSandbox(context.Context, *DeleteSandboxRequest) (*DeleteSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteSandbox not implemented")
+}
+func (UnimplementedHostServiceServer) GetUsage(context.Context, *GetUsageRequest) (*GetUsageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetUsage not implemented")
 }
 func (UnimplementedHostServiceServer) GetSandbox(context.Context, *GetSandboxRequest) (*GetSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetSandbox not implemented")
@@ -1098,6 +1118,24 @@ func _HostService_DeleteSandbox_Handler(srv interface{}, ctx context.Context, de
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(HostServiceServer).DeleteSandbox(ctx, req.(*DeleteSandboxRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _HostService_GetUsage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetUsageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).GetUsage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_GetUsage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).GetUsage(ctx, req.(*GetUsageRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1678,6 +1716,10 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeleteSandbox",
 			Handler:    _HostService_DeleteSandbox_Handler,
+		},
+		{
+			MethodName: "GetUsage",
+			Handler:    _HostService_GetUsage_Handler,
 		},
 		{
 			MethodName: "GetSandbox",

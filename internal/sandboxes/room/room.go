@@ -15,6 +15,7 @@ package room
 
 import (
 	"errors"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 )
@@ -52,6 +53,15 @@ const (
 	FitsWithoutCaches
 	FitsAfterEvictions
 	DoesNotFit
+)
+
+// EvictionWait is how long a request waits for evictions, even if it does not wait for room.
+const EvictionWait = 20 * time.Second
+
+// The reasons for no eviction that a host finds by itself. Each completes the words "they are not evicted, because".
+const (
+	StayTooSlow         = "that takes too long; try again"
+	StayByConfiguration = "master.paused_disk is not saved"
 )
 
 // Need returns the disk space that a host must have to install and resume a sandbox. A saved state with memory can be

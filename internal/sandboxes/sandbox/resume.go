@@ -46,20 +46,20 @@ type Location struct {
 // Progress is what a call has done and learned so far.
 type Progress struct {
 	Location
-	Obstacle   Obstacle
-	Authorized bool
-	Leads      bool // other calls of this master wait for this one
-	HasRoom    bool // the queue has let it go ahead
-	Moves      int
-	NoTarget   bool // no other host can take the sandbox
-	Reclaimed  bool // StepReclaim was taken
-	Verified   bool // StepRepair was taken
-	Intact     bool // and left no damage
-	Discarded  bool // it has tried to replace damaged state
-	Resumed    bool // it has ended an ordinary pause
-	Confirmed  bool // there is no need to ask the host whether the sandbox really runs
-	Held       bool
-	Used       bool // StepUse has had its result
+	Obstacle       Obstacle
+	Authorized     bool
+	Leads          bool // other calls of this master wait for this one
+	HasRoom        bool // the queue has let it go ahead
+	Moves          int
+	NoTarget       bool // no other host can take the sandbox
+	ReportsAwaited bool // StepAwaitReports has run out of time
+	Verified       bool // StepRepair was taken
+	Intact         bool // and left no damage
+	Discarded      bool // it has tried to replace damaged state
+	Resumed        bool // it has ended an ordinary pause
+	Confirmed      bool // there is no need to ask the host whether the sandbox really runs
+	Held           bool
+	Used           bool // StepUse has had its result
 }
 
 // maxMoves limits the moves of one resume, whose new host may turn out to be full.
@@ -70,23 +70,23 @@ type Step string
 
 // The steps.
 const (
-	StepDone      Step = "done"
-	StepRefuse    Step = "refuse"    // the phase does not allow the call
-	StepFail      Step = "fail"      // nothing overcomes the obstacle
-	StepWait      Step = "wait"      // for a transition or a drain's move
-	StepAuthorize Step = "authorize" // check the call before it has any effect
-	StepLead      Step = "lead"      // become the call that resumes it, or wait for that one
-	StepLocate    Step = "locate"
-	StepQueue     Step = "queue"   // for capacity and quota
-	StepRepair    Step = "repair"  // verify its state on its host, and repair that from current copies
-	StepDiscard   Step = "discard" // give up damaged state for the durable copy
-	StepMove      Step = "move"
-	StepReclaim   Step = "reclaim" // evict other paused sandboxes, if it lacks only their disk space
-	StepStart     Step = "start"
-	StepRetry     Step = "retry"   // call a busy host again
-	StepConfirm   Step = "confirm" // ask the host whether it has stopped the sandbox
-	StepHold      Step = "hold"
-	StepUse       Step = "use" // do the caller's work, which an eviction may interrupt
+	StepDone         Step = "done"
+	StepRefuse       Step = "refuse"    // the phase does not allow the call
+	StepFail         Step = "fail"      // nothing overcomes the obstacle
+	StepWait         Step = "wait"      // for a transition or a drain's move
+	StepAuthorize    Step = "authorize" // check the call before it has any effect
+	StepLead         Step = "lead"      // become the call that resumes it, or wait for that one
+	StepLocate       Step = "locate"
+	StepQueue        Step = "queue"   // for capacity and quota
+	StepRepair       Step = "repair"  // verify its state on its host, and repair that from current copies
+	StepDiscard      Step = "discard" // give up damaged state for the durable copy
+	StepMove         Step = "move"
+	StepAwaitReports Step = "await_reports" // look for a host again, because the last reports of hosts may be outdated
+	StepStart        Step = "start"
+	StepRetry        Step = "retry"   // call a busy host again
+	StepConfirm      Step = "confirm" // ask the host whether it has stopped the sandbox
+	StepHold         Step = "hold"
+	StepUse          Step = "use" // do the caller's work, which an eviction may interrupt
 )
 
 // isResume reports whether the call's whole job is to resume the sandbox.
@@ -211,8 +211,8 @@ func (c Call) afterObstacle(s Sandbox, p Progress) Step {
 		return StepMove
 	case !failed && c.Wakes(s):
 		return StepQueue
-	case p.Obstacle == HostIsFull && !p.Reclaimed:
-		return StepReclaim
+	case p.Obstacle == HostIsFull && s.Evicted() && !p.ReportsAwaited:
+		return StepAwaitReports
 	}
 	return StepFail
 }

@@ -27,8 +27,8 @@ func walk(s sandbox.Sandbox, c sandbox.Call, durable bool, obstacle sandbox.Obst
 			}
 		case sandbox.StepRepair:
 			p.Verified = true
-		case sandbox.StepReclaim:
-			p.Reclaimed = true
+		case sandbox.StepAwaitReports:
+			p.ReportsAwaited = true
 		case sandbox.StepDiscard:
 			p.Discarded, p.Stranded, p.Obstacle = true, true, sandbox.NoObstacle
 		case sandbox.StepMove:

@@ -22,6 +22,7 @@ type cycle struct {
 	now       int64
 	requested [dims]int64
 	degraded  bool
+	evicting  bool // the disk space of paused sandboxes counts as free
 
 	// The current page: its index, hosts and reservations.
 	k int
@@ -80,12 +81,14 @@ func (w bitset) fill(n int, x uint64) bitset {
 func (c *cycle) begin(s *Scheduler, v *View, l *Ledger, r *Request, now time.Time) error {
 	c.s, c.view, c.ledger, c.req, c.now, c.seed = s, v, l, r, now.UnixNano(), mix(r.Seed+0x9e3779b97f4a7c15)
 	c.prof = s.profileOf(r)
+	c.evicting = false
 	for d, n := range amounts(r.Resources) {
 		c.requested[d] = min(n, maxAmount+1) // more than any host has
 	}
 	c.holders, _ = v.tags.get(tag{kind: tagArtifact, value: string(r.Artifact)})
 	c.instanceType, _ = v.tags.get(tag{kind: tagType, value: r.InstanceType})
-	switch c.driver = nil; {
+	c.driver = nil
+	switch {
 	case r.ReadOnly:
 		c.driver, _ = v.tags.get(tag{kind: tagReaders, value: r.Driver})
 	case r.Volumes:
@@ -215,7 +218,8 @@ func (c *cycle) prepareAffinity(a *Affinity) error {
 		}
 	}
 	c.prepareScarce(a.Terms)
-	if c.selected = c.selected[:0]; len(a.Terms) > 0 {
+	c.selected = c.selected[:0]
+	if len(a.Terms) > 0 {
 		c.selected = c.selected.fill(len(c.view.pages), 0)
 		for _, t := range a.Terms {
 			c.term = c.matchTerm(t, c.term)
@@ -410,11 +414,14 @@ func (c *cycle) setCutoffs() {
 	l := &c.s.limits
 	c.degraded, c.allFresh = false, true
 	for i, limit := range [4]time.Duration{c.s.stale, l.MetricStale, l.LocalStale, l.MetadataStale} {
-		if c.cutoff[i] = math.MinInt64; limit == 0 {
+		if limit == 0 {
+			c.cutoff[i] = math.MinInt64
 			continue
 		}
-		if c.cutoff[i] = c.now - int64(limit); c.view.oldest[i] < c.cutoff[i] {
-			c.cutoff[i], c.allFresh = c.staleCutoff(i, int64(limit)), false
+		c.cutoff[i] = c.now - int64(limit)
+		if c.view.oldest[i] < c.cutoff[i] {
+			c.cutoff[i] = c.staleCutoff(i, int64(limit))
+			c.allFresh = false
 		}
 	}
 }
@@ -427,7 +434,8 @@ func (c *cycle) staleCutoff(kind int, limit int64) int64 {
 			col := p.times(kind)
 			for m := p.live & p.ready; m != 0; m &= m - 1 {
 				if at := col[bits.TrailingZeros64(m)]; at < cutoff {
-					if stale++; stale == 1 || at > newest {
+					stale++
+					if stale == 1 || at > newest {
 						newest = at
 					}
 				}

@@ -86,7 +86,8 @@ func (c *cycle) parts(n int32) []Part {
 	c.setPage(int(n / lanes))
 	var parts []Part
 	for k, score := range c.prof.scores {
-		if c.total = [lanes]float64{}; c.prof.inapplicable[k] != nil && c.prof.inapplicable[k](c) {
+		c.total = [lanes]float64{}
+		if c.prof.inapplicable[k] != nil && c.prof.inapplicable[k](c) {
 			c.total[n%lanes] = 100
 		} else {
 			score(c, 1<<(n%lanes), 1, &c.total)
@@ -143,10 +144,18 @@ func (c *cycle) placementError(d *Decision) error {
 	if len(parts) > 0 {
 		reasons = "dropped by " + strings.Join(parts, ", ")
 	}
+	var remedy string
 	if code == fault.NoCapacity {
-		if d.Nearest = c.nearest(); d.Nearest != nil {
-			reasons += "; it " + d.Nearest.String()
-		}
+		d.Nearest = c.nearest()
+	}
+	if d.Nearest != nil {
+		reasons += "; it " + d.Nearest.String()
+	}
+	if d.Nearest != nil && d.Nearest.Short.DiskBytes > 0 {
+		h, _ := c.view.Host(d.Nearest.Host)
+		var cause string
+		cause, remedy = offerOf(&h).Explain()
+		reasons += ": " + cause
 	}
 	if c.req.Pin != "" {
 		reasons += "; its volumes are on host " + string(c.req.Pin)
@@ -156,7 +165,8 @@ func (c *cycle) placementError(d *Decision) error {
 	if d.Considered == 1 {
 		hosts = "host"
 	}
-	return fault.New(code, "place sandbox %s: %d %s considered, %s", c.req.Sandbox, d.Considered, hosts, reasons)
+	message := fmt.Sprintf("place sandbox %s: %d %s considered, %s", c.req.Sandbox, d.Considered, hosts, reasons)
+	return &fault.Error{Code: code, Message: message, Remedy: remedy}
 }
 
 // droppedFor counts the hosts that reached the filter called plugin and were dropped for that cause.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
 // filter is a plugin that drops hosts. pass returns the subset of mask m that passes on the current page.
@@ -317,7 +318,7 @@ func createsBelow(c *cycle, m uint64) uint64 {
 // fits returns the hosts in m that have at least the requested amount free in one dimension.
 func (c *cycle) fits(dim int, m uint64) uint64 {
 	p, h, requested := c.p, c.h, c.requested[dim]
-	if c.degraded && c.s.limits.DegradedReserve > 0 || dim == dimDisk && c.req.concernsWakeRoom() {
+	if c.degraded && c.s.limits.DegradedReserve > 0 || dim == dimDisk && (c.evicting || !c.req.isCreate()) {
 		return filterLanes(m, func(i int) bool { return requested <= c.available(dim, i) })
 	}
 	switch {
@@ -345,21 +346,32 @@ func (c *cycle) fits(dim int, m uint64) uint64 {
 // available returns host i's reported free amount of a dimension, minus reservations and the degraded-mode
 // reserve.
 func (c *cycle) available(dim, i int) int64 {
-	n := c.p.free[dim][i] - c.h.amount[dim][i]
+	n := c.p.free[dim][i]
+	if dim == dimDisk && c.evicting {
+		n = offerOf(c.p.hosts[i]).Obtainable(c.req.claim())
+	} else if dim == dimDisk && !c.req.isCreate() {
+		n = offerOf(c.p.hosts[i]).Left(c.req.claim())
+	}
+	n -= c.h.amount[dim][i]
 	if c.degraded {
 		n -= int64(float64(c.p.allocatable[dim][i]) * c.s.limits.DegradedReserve)
-	}
-	if dim == dimDisk && c.req.concernsWakeRoom() {
-		room := clampAmount(c.p.hosts[i].Sleepers.WakeRoom) // which free excludes
-		if n += room; !c.req.Wake {
-			n -= max(room, clampAmount(c.req.WakeBytes))
-		}
 	}
 	return n
 }
 
-// concernsWakeRoom reports whether r has another claim to a host's disk than a create.
-func (r *Request) concernsWakeRoom() bool { return r.Wake || r.WakeBytes > 0 }
+// claim returns what r needs of a host's disk.
+func (r *Request) claim() room.Claim {
+	c := room.Claim{Kind: room.Create, Bytes: r.Resources.DiskBytes}
+	if r.Wake {
+		c.Kind, c.Own = room.Resume, clampAmount(r.SavedOnHost)
+	} else if r.WakeBytes > 0 {
+		c.Kind, c.Disk = room.Install, clampAmount(r.WakeBytes)
+	}
+	return c
+}
+
+// isCreate reports whether r has the claim of a create, for which pages have precomputed the free disk space.
+func (r *Request) isCreate() bool { return !r.Wake && r.WakeBytes <= 0 }
 
 func resourceFilter(dim int, name, unit string) filter {
 	return filter{

@@ -151,7 +151,8 @@ func (l *Ledger) add(e entry, t hostTotals) {
 	}
 	if e.template != "" && t.creating != 0 {
 		k := pressureKey{e.template, e.host}
-		if l.pressure[k] += t.creating; l.pressure[k] == 0 {
+		l.pressure[k] += t.creating
+		if l.pressure[k] == 0 {
 			delete(l.pressure, k)
 		}
 	}
@@ -259,6 +260,13 @@ func (l *Ledger) Reserved(id host.ID) host.Resources {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.byHost[id].resources
+}
+
+// ReservedFor returns the resources of a sandbox's reservation, which are zero if it has none.
+func (l *Ledger) ReservedFor(id sandbox.ID) host.Resources {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.open[id].resources
 }
 
 // Has reports whether a sandbox has a reservation.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
 // lanes is the number of hosts in a page, one per bit of a word.
@@ -65,6 +66,15 @@ func amounts(r host.Resources) [dims]int64 {
 
 func clampAmount(n int64) int64 { return min(maxAmount, max(0, n)) }
 
+// offerOf returns what h reports about its disk, within limits that keep sums from overflowing.
+func offerOf(h *host.Record) room.Offer {
+	o := room.OfferOf(h)
+	o.Allocatable, o.Allocated = clampAmount(o.Allocatable), clampAmount(o.Allocated)
+	s := &o.Sleepers
+	s.WakeRoom, s.Bytes, s.Margin = clampAmount(s.WakeRoom), clampAmount(s.Bytes), clampAmount(s.Margin)
+	return o
+}
+
 // percent clamps a measurement to 0..100. NaN counts as 100, the worst case.
 func percent(x float64) float64 {
 	if math.IsNaN(x) {
@@ -90,7 +100,6 @@ func (p *page) put(i int, h *host.Record) {
 	p.local[i] = orHeartbeat(h.Usage.LocalMetricAt, p.heartbeat[i])
 	p.meta[i] = orHeartbeat(h.Usage.MetadataAt, p.heartbeat[i])
 	allocatable, used := amounts(h.Allocatable), amounts(h.Allocated)
-	used[dimDisk] = clampAmount(used[dimDisk]) + clampAmount(h.Sleepers.WakeRoom)
 	for d := range dims {
 		all := clampAmount(allocatable[d])
 		p.allocatable[d][i], p.free[d][i], p.reciprocal[d][i] = all, all-clampAmount(used[d]), 0
@@ -98,7 +107,9 @@ func (p *page) put(i int, h *host.Record) {
 			p.reciprocal[d][i] = 1 / float64(all)
 		}
 	}
-	if p.mem[i] = maxAmount; h.Capacity.MemBytes > 0 && h.Usage.MemUsedBytes > 0 { // otherwise it was not measured
+	p.free[dimDisk][i] = offerOf(h).Left(room.Claim{Kind: room.Create})
+	p.mem[i] = maxAmount
+	if h.Capacity.MemBytes > 0 && h.Usage.MemUsedBytes > 0 { // otherwise it was not measured
 		p.mem[i] = clampAmount(h.Capacity.MemBytes) - clampAmount(h.Usage.MemUsedBytes)
 	}
 	p.cpus[i] = float64(clampAmount(h.Capacity.MilliCPU)) / 1000

@@ -45,8 +45,10 @@ type Request struct {
 	Pin          host.ID   // the host that has the volumes' data; unlike Direct, all filters apply
 	Exclude      []host.ID // hosts where this request already failed
 	Breakers     *Breakers // may be nil
-	// Wake lets a resume use the disk space that creates leave free; see host.Sleepers.
+	// Wake lets a resume use the disk space that creates leave free; see the package room.
 	Wake bool `json:",omitempty"`
+	// SavedOnHost is the size of the saved state that a resume already has on its Direct host. It is not obtainable.
+	SavedOnHost int64 `json:",omitempty"`
 	// WakeBytes is the disk space that a sandbox which stays paused will need to resume. It must be free, but the
 	// paused sandboxes of a host share it, so it is not reserved.
 	WakeBytes int64 `json:",omitempty"`
@@ -185,7 +187,8 @@ func (s *Scheduler) decide(d *Decision, v *View, l *Ledger, r *Request, now time
 	if r.Resources.MilliCPU < 0 || r.Resources.MemBytes < 0 || r.Resources.DiskBytes < 0 || r.Resources.Slots < 0 {
 		return fault.New(fault.InvalidInput, "place sandbox %s: resources must not be negative", r.Sandbox)
 	}
-	if l.bind(v); r.Replaces != "" {
+	l.bind(v)
+	if r.Replaces != "" {
 		l.release(r.Replaces)
 	}
 	c := &l.cycle
@@ -193,16 +196,30 @@ func (s *Scheduler) decide(d *Decision, v *View, l *Ledger, r *Request, now time
 		return err
 	}
 	defer c.end()
-	for skip := 0; ; skip++ {
-		*d = Decision{Considered: v.Len(), Profile: c.prof.name, Degraded: c.degraded, DropCounts: d.DropCounts[:0], Relaxed: c.prof.relax[:skip]}
-		if c.run(d, c.prof.relax[:skip]); d.Feasible > 0 {
+	if c.runRelaxing(d) {
+		return nil
+	}
+	// An eviction costs an upload and a slower wake-up, so paused sandboxes count only if no host has room without.
+	if slices.ContainsFunc(d.DropCounts, func(n Count) bool { return n.Plugin == "disk" }) {
+		c.evicting = true
+		if c.runRelaxing(d) {
 			return nil
 		}
-		if skip == len(c.prof.relax) {
-			d.Relaxed = nil
-			return c.placementError(d)
+	}
+	d.Relaxed = nil
+	return c.placementError(d)
+}
+
+// runRelaxing runs the pipeline with ever fewer soft filters, and reports whether that has found a host.
+func (c *cycle) runRelaxing(d *Decision) bool {
+	for skip := range len(c.prof.relax) + 1 {
+		*d = Decision{Considered: c.view.Len(), Profile: c.prof.name, Degraded: c.degraded, DropCounts: d.DropCounts[:0], Relaxed: c.prof.relax[:skip]}
+		c.run(d, c.prof.relax[:skip])
+		if d.Feasible > 0 {
+			return true
 		}
 	}
+	return false
 }
 
 // ranked is the lane and score of a feasible host.
@@ -221,7 +238,8 @@ func (c *cycle) run(d *Decision, relaxed []string) {
 		c.explanation = d
 	}
 	m, sum := c.cache(len(relaxed)), &c.sum
-	if *sum = (tally{}); m != nil {
+	*sum = tally{}
+	if m != nil {
 		sum = &m.sum
 	}
 	for k := range c.view.pages {

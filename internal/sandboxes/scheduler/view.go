@@ -195,6 +195,7 @@ func (b *builder) put(h *host.Record) {
 		h.Status, h.HeartbeatAt = old.Status, old.HeartbeatAt
 		h.Allocatable.DiskBytes = old.Allocatable.DiskBytes // it varies with the usage
 		h.Artifacts, h.Ready, h.Reason = row.Artifacts, row.Ready, row.Reason
+		h.Sleepers.Stay = row.Sleepers.Stay // A master decides this, not the host.
 	}
 	b.retag(n, old, h)
 	p.put(int(n%lanes), h)

@@ -1,9 +1,14 @@
 package scheduler_test
 
 import (
+	"errors"
+	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 )
 
@@ -22,6 +27,33 @@ func TestOnlyResumesUseTheWakeRoom(t *testing.T) {
 				t.Errorf("%+v, %d bytes: %v", c, bytes, err)
 			}
 		}
+	}
+}
+
+func TestPausedSandboxesAreObtainable(t *testing.T) {
+	crowded, roomy := newHost("crowded"), newHost("roomy")
+	crowded.Allocatable.DiskBytes, crowded.Allocated.DiskBytes, crowded.Sleepers = 1000, 510, host.Sleepers{Bytes: 10, WakeRoom: 480}
+	roomy.Allocatable.DiskBytes, roomy.Allocated.DiskBytes = 1000, 900
+	s := newScheduler(t)
+	choose := func(ledger *scheduler.Ledger, bytes int64) (host.ID, error) {
+		r := newRequest()
+		r.Sandbox, r.Resources.DiskBytes = sandbox.ID(fmt.Sprint("sandbox", ledger.Len())), bytes
+		d, err := s.Choose(scheduler.NewView([]host.Record{crowded, roomy}, roomy.HeartbeatAt), ledger, r, roomy.HeartbeatAt)
+		return d.Host, err
+	}
+	ledger := scheduler.NewLedger()
+	for _, c := range []struct {
+		bytes int64
+		want  host.ID
+	}{{60, "roomy"}, {60, "crowded"}, {441, ""}, {440, "crowded"}} {
+		if got, err := choose(ledger, c.bytes); got != c.want {
+			t.Errorf("%d bytes go to %q, want %q: %v", c.bytes, got, c.want, err)
+		}
+	}
+	crowded.Sleepers.Stay, roomy.Cordoned = "the store is down", true
+	_, err := choose(scheduler.NewLedger(), 60)
+	if !errors.Is(err, fault.NoCapacity) || !strings.Contains(err.Error(), "for the room to resume a paused sandbox; its paused sandboxes are not evicted, because the store is down") {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -53,6 +53,11 @@ func (s *Server) GetSandbox(ctx context.Context, r *hostpb.GetSandboxRequest) (*
 	return &hostpb.GetSandboxResponse{Sandbox: i.Inspect(ctx)}, nil
 }
 
+// GetUsage returns the host's current usage.
+func (s *Server) GetUsage(context.Context, *hostpb.GetUsageRequest) (*hostpb.GetUsageResponse, error) {
+	return &hostpb.GetUsageResponse{Truth: s.c.Usage()}, nil
+}
+
 // GetRecord returns what a master needs to recover a sandbox or snapshot.
 func (s *Server) GetRecord(_ context.Context, r *hostpb.GetRecordRequest) (*hostpb.GetRecordResponse, error) {
 	record, err := s.c.Record(r.GetId())

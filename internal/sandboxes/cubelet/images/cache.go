@@ -2,6 +2,8 @@ package images
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"time"
 
@@ -26,8 +28,11 @@ type Cache struct {
 	// Reclaim evicts an artifact, if evictions could free that many bytes in all, and reports
 	// whether the caller should check the space again. It may be nil.
 	Reclaim func(ctx context.Context, bytes int64) bool
-	// ReclaimDisk is like Reclaim, but may also evict from the host's other caches.
-	ReclaimDisk func(ctx context.Context, bytes int64) bool
+	// ClaimDisk frees that many bytes of the disk, from any cache or from paused sandboxes. Otherwise its error says
+	// what takes the space. It may be nil.
+	ClaimDisk func(ctx context.Context, bytes int64) error
+	// ClaimCache is like Reclaim, but first has the paused sandboxes evicted that need the artifacts. It may be nil.
+	ClaimCache func(ctx context.Context, bytes int64) bool
 }
 
 // cacheEntry describes a cached artifact.
@@ -208,9 +213,19 @@ func (s *Store) reserve(ctx context.Context, id string, want metadata, need int6
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case s.cache.Reclaim != nil && s.cache.Reclaim(ctx, short):
-		case free < need && s.cache.ReclaimDisk != nil && s.cache.ReclaimDisk(ctx, need-free):
+			continue
+		}
+		var lack error
+		if free < need && s.cache.ClaimDisk != nil {
+			lack = s.cache.ClaimDisk(ctx, need-free)
+			if lack == nil {
+				continue
+			}
+		}
+		switch {
 		case want.Cached && (u.fetching+u.held > 0 || s.CacheUsage() != u):
 			_ = backoff.Sleep(ctx, spacePollInterval) // the next round checks ctx
+		case free >= need && s.cache.ClaimCache != nil && s.cache.ClaimCache(ctx, short):
 		case free >= need:
 			return fault.New(fault.InsufficientCapacity, "artifact %s needs %d MiB, but sandboxes, snapshots and warm pools use too much of the cache, which holds %d of %d MiB", id, mib(need), mib(u.Bytes), u.Limit>>20)
 		default:
@@ -218,7 +233,12 @@ func (s *Store) reserve(ctx context.Context, id string, want metadata, need int6
 			if want.Cached {
 				code = fault.TemplateCacheFull
 			}
-			return fault.New(code, "artifact %s needs %d bytes in %s, but only %d are free%s", id, need, s.dir, free, diskspace.Note(s.dir))
+			err := &fault.Error{Code: code, Message: fmt.Sprintf("artifact %s needs %d bytes in %s, but only %d are free%s", id, need, s.dir, free, diskspace.Note(s.dir))}
+			if why := (*fault.Error)(nil); errors.As(lack, &why) {
+				err.Message += "; " + why.Message
+				err.Remedy = why.Remedy
+			}
+			return err
 		}
 	}
 }

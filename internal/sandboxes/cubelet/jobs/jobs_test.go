@@ -73,7 +73,7 @@ func TestDiskMonitorPublishesBetweenSlowMeasurements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		var seconds []float64
-		m := DiskMonitor{
+		m := &DiskMonitor{
 			Dir: t.TempDir(),
 			Measure: func() {
 				seconds = append(seconds, time.Since(began).Seconds())
