@@ -276,6 +276,9 @@ provide_oldest_python() {
 	cp "$pins" "$dir/installed"
 }
 
+# provide_provider_sdks puts the SDKs of OpenAI, Anthropic and Google into .tools/provider-sdks, where a test reads their stop reasons.
+provide_provider_sdks() { python_packages internal/workspaces/controller/gateway/testdata/provider-sdks.txt provider-sdks "the model providers' SDKs"; }
+
 provide_cube_sdk() { python_packages test/e2b/cube/requirements.txt cubesandbox "CubeSandbox's Python SDK"; }
 
 # provide_desktop provides E2B's desktop SDKs, Playwright and the desktop starter's packages.
@@ -375,12 +378,8 @@ provide_llama() {
 # provide_kubernetes puts the programs of a one-node cluster below .tools. They stay
 # out of PATH, and the machine's own containerd, if any, is not used.
 provide_kubernetes() {
-	provide_kubernetes_programs
-	provide_containerd
-}
-
-provide_kubernetes_programs() {
 	from_conda kubernetes kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16 coredns=1.8.4
+	provide_containerd
 }
 
 provide_containerd() {

@@ -20,7 +20,7 @@
 #   linux: run, with runc and the image of test/linux
 #   desktop: ui, with the desktop starter's packages and E2B's desktop SDKs
 #   forge: run, with Gitea and Squid; llama: llama.cpp and a small model
-#   kubernetes: chart, with the programs of Kubernetes
+#   kubernetes: chart, with the programs of Kubernetes and containerd
 #   package: run, with nfpm and buildah; deploy: test, package, docker and chart, with Kubernetes
 #   docker: Debian 13's Docker, and stand-ins for the Dockerfile's base images; arm64: an emulated arm64 machine
 . "$(dirname "$0")/lib.sh"
@@ -49,7 +49,7 @@ run | microvm) programs=$level level=run ;;
 test | bench | check) programs=test ;;
 docs) provide_site_generator; exit ;;
 chart) provide_chart_tools; exit ;;
-kubernetes) provide_chart_tools; provide_kubernetes_programs; exit ;;
+kubernetes) provide_chart_tools; provide_kubernetes; exit ;;
 package) programs=run ;;
 docker) quiet "Docker" "$ROOT/scripts/docker-engine.sh"; exit ;;
 arm64)
@@ -206,6 +206,7 @@ fi
 [ "$level" = run ] || provide_sdk_packages
 [[ $level != test && $level != check ]] || python_packages examples/openapi/requirements.txt openapi-python openapi-python-client
 [ "$level" = run ] || provide_node22
+[ "$level" != test ] || provide_provider_sdks
 [ "$level" != test ] || provide_chart_tools
 [[ $level != test && $level != bench ]] || provide_traefik
 [ "$level" = run ] || modules test/control control

@@ -163,7 +163,7 @@ func (g *Gateway) account(c *modelCall, reserved int64) {
 	if !c.meter.billable {
 		return
 	}
-	if failure := c.meter.ending.failure(c.what()); failure != nil {
+	if failure := c.incomplete(); failure != nil {
 		c.conclude(failure)
 	}
 	e, estimated := c.exec, c.meter.estimated(len(c.body.json))
@@ -245,6 +245,8 @@ func (g *Gateway) forward(c *modelCall) error {
 		}
 	} else if err := c.relayWhole(resp); err != nil {
 		return g.modelFailed(c, c.connectError(err))
+	} else {
+		c.meter.ending.ended = true // with or without a reason
 	}
 	if c.meter.failure != "" {
 		failure := c.eventError(c.meter.failure)

@@ -20,9 +20,10 @@ import (
 )
 
 const (
-	modelKey  = "sk-secret/0123456789"
-	modelRoot = nodelink.GatewayModel + executionID + "/"
-	chatUsage = `{"usage":{"prompt_tokens":10,"completion_tokens":5}}`
+	modelKey   = "sk-secret/0123456789"
+	modelRoot  = nodelink.GatewayModel + executionID + "/"
+	chatUsage  = `{"usage":{"prompt_tokens":10,"completion_tokens":5}}`
+	chatAnswer = `{"choices":[{"finish_reason":"stop"}],"usage":{"prompt_tokens":10,"completion_tokens":5}}`
 )
 
 func sessionInput(spec *controlpb.AgentSessionSpec) *controlpb.ExecutionInput {
@@ -151,15 +152,15 @@ func TestTokenCounts(t *testing.T) {
 		cut            bool
 		want           string
 	}{
-		"chat":                {pathChat, chatUsage, false, "10/5"},
-		"chat without usage":  {pathChat, `{"choices":[{"message":{"role":"assistant","content":"` + text + `"}}]}`, false, "5/5"},
-		"chat stream":         {pathChat, events(`{"choices":[{"delta":{"content":"`+text+`"}}],"usage":null}`, chatUsage, "[DONE]"), false, "10/5"},
+		"chat":                {pathChat, chatAnswer, false, "10/5"},
+		"chat without usage":  {pathChat, `{"choices":[{"message":{"role":"assistant","content":"` + text + `"},"finish_reason":"stop"}]}`, false, "5/5"},
+		"chat stream":         {pathChat, events(`{"choices":[{"delta":{"content":"`+text+`"},"finish_reason":"stop"}],"usage":null}`, chatUsage, "[DONE]"), false, "10/5"},
 		"chat stream cut":     {pathChat, events(`{"choices":[{"delta":{"content":"` + text + text + `"}}]}`), true, "5/10"},
-		"negative counts":     {pathChat, `{"usage":{"prompt_tokens":-9,"completion_tokens":-9}}`, false, "5/0"},
-		"responses":           {pathResponses, `{"error":null,"usage":{"input_tokens":7,"output_tokens":2}}`, false, "7/2"},
-		"responses stream":    {pathResponses, events(`{"delta":"`+text+`"}`, `{"response":{"usage":{"input_tokens":7,"output_tokens":2}}}`), false, "7/2"},
+		"negative counts":     {pathChat, `{"choices":[{"finish_reason":"stop"}],"usage":{"prompt_tokens":-9,"completion_tokens":-9}}`, false, "5/0"},
+		"responses":           {pathResponses, `{"status":"completed","error":null,"usage":{"input_tokens":7,"output_tokens":2}}`, false, "7/2"},
+		"responses stream":    {pathResponses, events(`{"delta":"`+text+`"}`, `{"response":{"status":"completed","usage":{"input_tokens":7,"output_tokens":2}}}`), false, "7/2"},
 		"responses cut":       {pathResponses, events(`{"delta":"` + text + `"}`), true, "5/5"},
-		"messages":            {pathMessages, `{"content":[{"text":"` + text + `"}],"usage":{"input_tokens":3,"cache_read_input_tokens":4,"output_tokens":2}}`, false, "7/2"},
+		"messages":            {pathMessages, `{"content":[{"text":"` + text + `"}],"stop_reason":"end_turn","usage":{"input_tokens":3,"cache_read_input_tokens":4,"output_tokens":2}}`, false, "7/2"},
 		"messages stream":     {pathMessages, events(start, `{"delta":{"text":"`+text+`"}}`, `{"delta":{"stop_reason":"end_turn"},"usage":{"output_tokens":9}}`), false, "12/9"},
 		"messages stream cut": {pathMessages, events(start, `{"delta":{"type":"text_delta","text":"`+text+`"}}`), true, "12/6"},
 	} {
@@ -267,7 +268,9 @@ func TestRunFailsIfModelNeverResponded(t *testing.T) {
 		r := modelRig(t, pathChat, func(w http.ResponseWriter, _ *http.Request) {
 			if int(requests.Add(1)) > successes {
 				w.WriteHeader(http.StatusUnauthorized)
+				return
 			}
+			_, _ = io.WriteString(w, chatAnswer)
 		})
 		r.chat()
 		r.chat()
@@ -306,7 +309,7 @@ func TestSilentModel(t *testing.T) {
 
 func TestBudget(t *testing.T) {
 	t.Parallel()
-	r := modelRig(t, pathMessages, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, chatUsage) },
+	r := modelRig(t, pathMessages, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, chatAnswer) },
 		func(_ *Options, m *supportpb.GetModelResponse) { m.TokenBudget, m.TokensUsed = 140, 100 })
 	// Requests that start together must not all pass the check.
 	var all sync.WaitGroup
@@ -331,12 +334,12 @@ func TestBudget(t *testing.T) {
 
 func TestCloudOutage(t *testing.T) {
 	t.Parallel()
-	r := modelRig(t, pathChat, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, chatUsage) })
+	r := modelRig(t, pathChat, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, chatAnswer) })
 	r.cloud.failNext(1)
 	r.chat().wantError(t, 503, fault.PeerUnavailable)
 	r.do("GET", nodelink.GatewayModel+executionID, "")
 	r.cloud.failNext(1)
-	r.chat().wantOK(t, chatUsage)
+	r.chat().wantOK(t, chatAnswer)
 	r.wantFailure(nil)
 	if calls := received[*supportpb.RecordModelUsageRequest](r.cloud); len(calls) != 2 || calls[0].GetSubmissionId() != calls[1].GetSubmissionId() {
 		t.Errorf("want one record and its retry, got %v", calls)

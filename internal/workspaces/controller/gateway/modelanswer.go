@@ -3,15 +3,54 @@ package gateway
 import (
 	"errors"
 	"strings"
+	"sync"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
+// verdict is what a stop reason says about an answer.
+type verdict int
+
+const (
+	unknownReason verdict = iota
+	answerComplete
+	answerCut
+	answerRefused
+	answerPending // the value stands for the lack of a reason
+)
+
+// verdicts has the stop reasons of all protocols, in lower case. A test compares it with the providers' SDKs.
+var verdicts = sync.OnceValue(func() map[string]verdict {
+	all := map[string]verdict{}
+	for v, reasons := range map[verdict]string{
+		// Some servers with OpenAI's protocol say eos or eos_token instead of stop.
+		answerComplete: `stop tool_calls function_call completed end_turn stop_sequence tool_use eos eos_token`,
+		// After pause_turn, compaction and continuation, the answer goes on only if the agent sends another request.
+		answerCut: `length model_length error abort incomplete failed cancelled max_output_tokens max_messages reasoning_deadline_exceeded steered
+			max_tokens model_context_window_exceeded schema_enforcement_failed server_timeout pause_turn compaction
+			continuation other image_other no_image malformed_response malformed_function_call function_call_filter
+			unexpected_tool_call too_many_tool_calls missing_thought_signature`,
+		answerRefused: `refusal content_filter safety recitation language blocklist prohibited_content spii escalation model_armor
+			pup_limited_disabled image_safety image_prohibited_content image_recitation`,
+		answerPending: `null in_progress queued finish_reason_unspecified`,
+	} {
+		for reason := range strings.FieldsSeq(reasons) {
+			all[reason] = v
+		}
+	}
+	return all
+})
+
+func verdictOf(reason string) verdict {
+	kind, _, _ := strings.Cut(reason, ":") // Gemini appends a detail
+	return verdicts()[kind]
+}
+
 // ending describes how a response ended. Agents do not report this reliably: some end their turn normally
 // after a truncated answer.
 type ending struct {
-	ended   bool // the response signaled its end
-	reason  string
+	ended   bool   // the response signaled its end
+	reason  string // the first that is not a complete answer's, or else the last
 	refused bool
 }
 
@@ -22,17 +61,28 @@ func (n *ending) observe(e *event) {
 		n.stop(choice.FinishReason)
 		n.refused = n.refused || stringField(choice.Delta, "refusal") != "" || stringField(choice.Message, "refusal") != ""
 	}
-	if e.Status == "incomplete" || e.Type == "response.incomplete" {
-		n.stop("incomplete")
+	for _, candidate := range e.Candidates {
+		n.stop(candidate.FinishReason)
 	}
 	n.stop(e.Incomplete.Reason)
-	n.ended = n.ended || e.Status == "completed" || e.Type == "response.completed" || e.Type == "message_stop"
+	if e.Object == "response" || e.Status == "completed" || e.Status == "incomplete" {
+		n.stop(e.Status)
+	}
+	if e.Type == "response.completed" || e.Type == "response.incomplete" || e.Type == "response.failed" {
+		n.stop(strings.TrimPrefix(e.Type, "response."))
+	}
+	n.ended = n.ended || e.Type == "message_stop"
 	n.refused = n.refused || strings.HasPrefix(e.Type, "response.refusal.") || hasRefusal(e.Output) || hasRefusal(e.Item)
 }
 
 func (n *ending) stop(reason string) {
-	if reason != "" {
-		n.ended, n.reason = true, strings.ToLower(fault.Clip(reason, 64))
+	reason = strings.ToLower(fault.Clip(reason, 64))
+	if reason == "" || verdictOf(reason) == answerPending {
+		return
+	}
+	n.ended = true
+	if n.reason == "" || verdictOf(n.reason) == answerComplete {
+		n.reason = reason
 	}
 }
 
@@ -57,17 +107,32 @@ func hasRefusal(value any) bool {
 	return false
 }
 
-// failure returns an error if the model refused or stopped early.
+// failure returns an error if the response has ended, but not in a way that is known to mean a complete answer.
 func (n *ending) failure(what string) error {
-	switch kind, _, _ := strings.Cut(n.reason, ":"); kind { // Gemini appends a detail
-	case "refusal", "content_filter", "safety", "recitation", "blocklist", "prohibited_content", "spii", "image_safety":
+	switch v := verdictOf(n.reason); {
+	case v == answerRefused:
 		return fault.New(fault.ModelRefused, "%s: the answer stopped with the reason %q", what, n.reason)
-	case "length", "max_tokens", "max_output_tokens", "model_length", "model_context_window_exceeded",
-		"incomplete", "error", "abort", "malformed_function_call", "function_call_filter", "unexpected_tool_call", "too_many_tool_calls":
+	case v == answerCut:
 		return fault.New(fault.ModelAnswerCut, "%s: the answer was cut short with the reason %q", what, n.reason)
-	}
-	if n.refused {
+	case n.refused:
 		return fault.New(fault.ModelRefused, "%s: the answer is a refusal", what)
+	case v == answerComplete, !n.ended:
+		return nil
+	case n.reason == "":
+		return fault.New(fault.ModelAnswerCut, "%s: the answer ended without a stop reason, so it may be incomplete", what)
+	}
+	return fault.New(fault.ModelAnswerCut, "%s: the answer ended with the unknown reason %q, so it may be incomplete", what, n.reason)
+}
+
+// incomplete returns why the call's response was not a complete answer. An error in the response says more than a
+// missing reason or the status "failed", and counts as in unanswered.
+func (c *modelCall) incomplete() error {
+	m := &c.meter
+	switch {
+	case m.failure == "" || m.ending.reason != "" && m.ending.reason != "failed":
+		return m.ending.failure(c.what())
+	case c.body.tools:
+		return c.eventError(m.failure)
 	}
 	return nil
 }

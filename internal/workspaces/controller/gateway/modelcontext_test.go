@@ -31,7 +31,7 @@ func refusing(status int, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch request, _ := io.ReadAll(r.Body); {
 		case !strings.Contains(string(request), "long"):
-			_, _ = io.WriteString(w, chatUsage)
+			_, _ = io.WriteString(w, chatAnswer)
 		case status == http.StatusOK:
 			startStream(w, r, events(body))
 		default:
@@ -66,7 +66,7 @@ func TestFutileCompactionEndsTheRun(t *testing.T) {
 			if got := r.turn("long"); got.status != status || !strings.Contains(got.body, strings.Trim(body, "[]")) {
 				t.Errorf("%s: the agent needs the server's own error to compact, but got %+v", body, got)
 			}
-			r.chat().wantOK(t, chatUsage)
+			r.chat().wantOK(t, chatAnswer)
 		}
 		if got := r.endedBy(); got != fault.ModelContextExceeded.Name {
 			t.Errorf("%s: the run ended with %q", body, got)
@@ -81,7 +81,7 @@ func TestCompactionThatHelpsContinues(t *testing.T) {
 		for size := 6000; size > 0; size -= 1000 {
 			r.turn("long" + strings.Repeat("a", size))
 		}
-		r.turn("short").wantOK(t, chatUsage)
+		r.turn("short").wantOK(t, chatAnswer)
 	}
 	if r.wantFailure(nil); r.endedBy() != "" {
 		t.Errorf("the run ended with %s", r.endedBy())
@@ -110,9 +110,9 @@ func TestContextSizeBelowTheAgentsPrompt(t *testing.T) {
 func TestEstimatesAreMarked(t *testing.T) {
 	t.Parallel()
 	for answer, want := range map[string]int64{
-		chatUsage: 0,
-		`{"choices":[{"message":{"content":"12345678"}}],"usage":{"prompt_tokens":10}}`: 2,
-		`{"choices":[{"message":{"content":"12345678"}}]}`:                              7,
+		chatAnswer: 0,
+		`{"choices":[{"message":{"content":"12345678"},"finish_reason":"stop"}],"usage":{"prompt_tokens":10}}`: 2,
+		`{"choices":[{"message":{"content":"12345678"},"finish_reason":"stop"}]}`:                              7,
 	} {
 		r := modelRig(t, pathChat, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, answer) })
 		r.chat()

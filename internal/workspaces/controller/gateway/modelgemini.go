@@ -161,14 +161,14 @@ type geminiEvent struct {
 	} `json:"usageMetadata"`
 }
 
-// fromGemini moves an event's content, ending and usage to where the other APIs have them.
+// fromGemini moves an event's content, blocked prompt and usage to where the other APIs have them.
 func (e *event) fromGemini() {
 	for _, candidate := range e.Candidates {
 		content, _ := e.Content.([]any)
 		for _, part := range candidate.Content.Parts {
 			content = append(content, part["text"], part["functionCall"])
 		}
-		e.Content, e.StopReason = content, cmp.Or(candidate.FinishReason, e.StopReason)
+		e.Content = content
 	}
 	if reason := e.PromptFeedback.BlockReason; reason != "" {
 		e.StopReason = "refusal: " + reason

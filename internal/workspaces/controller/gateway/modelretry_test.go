@@ -22,7 +22,7 @@ func TestGatewayWaitsOutFailures(t *testing.T) {
 		r := modelRig(t, pathChat, func(w http.ResponseWriter, r *http.Request) {
 			switch n := requests.Add(1); {
 			case n > 2:
-				_, _ = io.WriteString(w, chatUsage)
+				_, _ = io.WriteString(w, chatAnswer)
 			case status == 200:
 				startStream(w, r, "event: error\n"+events(`{"type":"error","error":{"type":"overloaded_error"}}`))
 			case status == 0 && n == 1:
@@ -33,7 +33,7 @@ func TestGatewayWaitsOutFailures(t *testing.T) {
 				w.WriteHeader(status)
 			}
 		}, retryFor(20*time.Second))
-		r.chat().wantOK(t, chatUsage)
+		r.chat().wantOK(t, chatAnswer)
 		r.wantFailure(nil)
 		r.wantUsage("10/5")
 		if reports := received[*supportpb.ReportFailureRequest](r.cloud); len(reports) != 2 || reports[1].GetPermanent() {

@@ -82,6 +82,10 @@ func TryModel(ctx context.Context, o Options, model *supportpb.GetModelResponse)
 		return none, fault.New(fault.ModelTimeout, "%s: the server sent only keepalives for %s", u.what(), timeout)
 	case !m.ending.ended && (whole || t.OutputTokens == 0):
 		return none, fault.New(fault.ModelRejected, "%s: the response is not a whole answer of the %s API", u.what(), model.GetApi())
+	case m.ending.ended && m.ending.reason == "":
+		t.Warning = "the answer ended without a stop reason, and a run whose last answer has none fails: check the server's version"
+	case m.ending.ended && verdictOf(m.ending.reason) == unknownReason:
+		t.Warning = fmt.Sprintf("the answer ended with the unknown reason %q, and a run whose last answer has that reason fails", m.ending.reason)
 	case t.ToolCalled:
 	case !m.ending.ended:
 		t.Warning = "the model was still answering when the test ended, and had not called the tool"

@@ -32,6 +32,7 @@ type usage struct {
 type event struct {
 	geminiEvent
 	Type       string `json:"type"`
+	Object     string `json:"object"`
 	Status     string `json:"status"`
 	StopReason string `json:"stop_reason"`
 	Incomplete struct {
@@ -84,7 +85,7 @@ func (m *meter) observe(data []byte) observation {
 	if e.Type == "error" && e.Error == nil { // the Responses API has the message at the top
 		m.failure = "the response has an error" + quoteError(data)
 	}
-	for _, part := range []*event{&e, e.Message, e.Response} {
+	for _, part := range []*event{e.Response, e.Message, &e} { // the inner reason is the more exact one
 		if part == nil {
 			continue
 		}
