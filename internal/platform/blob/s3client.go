@@ -45,14 +45,14 @@ func newS3(c config.S3, ns Namespace, transport *http.Transport) (*S3, error) {
 		lookup = minio.BucketLookupPath
 	}
 	client, err := minio.New(host, &minio.Options{
-		Creds: creds, Secure: secure, Region: region, BucketLookup: lookup, MaxRetries: maxTries, Transport: routed,
+		Creds: creds, Secure: secure, Region: region, BucketLookup: lookup, MaxRetries: maxTries, Transport: confirming{routed},
 	})
 	if err != nil {
 		return nil, fault.Wrap(fault.BadConfig, err, "artifact_store.s3")
 	}
 	// The library would otherwise replace every AWS endpoint with its dual-stack twin.
 	client.SetS3EnableDualstack(strings.Contains(host, ".dualstack."))
-	return &S3{client: client, transport: routed, bucket: c.Bucket, prefix: c.Prefix, ns: ns}, nil
+	return &S3{client: client, transport: confirming{routed}, bucket: c.Bucket, prefix: c.Prefix, ns: ns}, nil
 }
 
 // regionOf returns the default region of an endpoint. If it is empty, the library asks for the

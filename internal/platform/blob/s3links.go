@@ -32,7 +32,7 @@ func (s *S3) ChecksSignedPuts(ctx context.Context) (bool, error) {
 	var accepted [2]bool
 	for i, body := range [][]byte{wrong, right} {
 		_, err := scratch.useSigned(ctx, http.MethodPut, probeKey, exactHeaders(int64(len(right)), md5Of(right)), body)
-		if _, refused := errors.AsType[minio.ErrorResponse](err); err != nil && (!refused || isBusy(err)) {
+		if e, _ := errors.AsType[minio.ErrorResponse](err); err != nil && (e.StatusCode < http.StatusMultipleChoices || isBusy(err)) {
 			return false, scratch.wrapError(err, probeKey)
 		}
 		accepted[i] = err == nil
