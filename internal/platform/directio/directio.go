@@ -15,7 +15,7 @@ const LargeImage = 256 << 20
 
 // Writer writes to a file with O_DIRECT where the file system and the alignment allow that, and
 // otherwise normally. It is safe for concurrent use. Nothing may read the file meanwhile, and the
-// file must still be synced.
+// file must still be synced. A buffer must not change during its write, or Btrfs may store a wrong checksum.
 type Writer struct {
 	plain  *os.File
 	direct *os.File // may be nil

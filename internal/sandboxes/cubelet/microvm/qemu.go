@@ -83,6 +83,7 @@ func (c *commandLine) path(f *os.File) string { return fmt.Sprint("/proc/self/fd
 
 // addDisks adds the template, the writable disk and the volumes, with placeholders for those that are absent.
 // A write that the host has no room for stops the machine, because its kernel would discard the data.
+// No disk has cache.direct: a guest can change a page during its write, and Btrfs may then store a wrong checksum.
 func (c *commandLine) addDisks(r record, volumes []runtime.Disk) {
 	c.add("-blockdev", "file,node-name=template,filename=%s,locking=off,read-only=on", c.set(c.own(os.Open(r.Template))))
 	c.add("-device", "virtio-blk-pci,drive=template,addr=1,num-queues=1")

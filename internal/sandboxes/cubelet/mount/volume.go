@@ -57,9 +57,11 @@ func AttachVolume(f *os.File, target string) (err error) {
 	if err := os.MkdirAll(target, 0o700); err != nil {
 		return err
 	}
-	// Direct I/O keeps the host from caching the data twice. The kernel ignores the flag if the
-	// host's file system lacks it.
-	device, err := attachLoop(f, image, unix.LO_FLAGS_DIRECT_IO)
+	var flags uint32
+	if allowsDirectWrites(f) {
+		flags = unix.LO_FLAGS_DIRECT_IO // so that the host does not cache the data twice
+	}
+	device, err := attachLoop(f, image, flags)
 	if err != nil {
 		return err
 	}
@@ -69,6 +71,14 @@ func AttachVolume(f *os.File, target string) (err error) {
 		return fmt.Errorf("mount %s: %w", image, err)
 	}
 	return unix.Mount("", target, "", unix.MS_PRIVATE, "")
+}
+
+// allowsDirectWrites reports whether a loop device may write to image with direct I/O. A page of the mounted file
+// system can change while it is being written. If the host's file system keeps checksums of data, as Btrfs does, it may
+// then store a wrong one, and the block becomes unreadable. Only ext4 and XFS are known to keep none.
+func allowsDirectWrites(image *os.File) bool {
+	var disk unix.Statfs_t
+	return unix.Fstatfs(int(image.Fd()), &disk) == nil && (disk.Type == unix.EXT4_SUPER_MAGIC || disk.Type == unix.XFS_SUPER_MAGIC)
 }
 
 // allocate gives an image all of its blocks. A write to a hole fails when the host's disk is full,
