@@ -12604,6 +12604,9 @@ components:
         key_status:
           description: "`ACTIVE`, `EXPIRED` or `REVOKED`; the webhook outlasts its key."
           type: string
+        operator:
+          description: Whether that is known to be an operator key.
+          type: boolean
     WebhookResponse:
       description: Contains one webhook.
       type: object

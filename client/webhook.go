@@ -33,6 +33,7 @@ type WebhookMaker struct {
 	Name      string `json:"name,omitempty"`       // the person of a single sign-on, or "auth.api_key" for the configured key
 	KeyID     string `json:"key_id,omitempty"`     // the key's ID; empty for the configured key
 	KeyStatus string `json:"key_status,omitempty"` // KeyActive, KeyExpired or KeyRevoked; the webhook outlasts its key
+	Operator  bool   `json:"operator,omitempty"`   // whether that is known to be an operator key
 }
 
 // WebhookSettings creates or changes a webhook. An absent field keeps its value.

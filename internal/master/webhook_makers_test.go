@@ -47,7 +47,7 @@ func TestWebhooksStopWhileTheirMakerIsDisabled(t *testing.T) {
 			t.Fatal("a disabled user got an event")
 		}
 		list, err := acme.ListWebhooks(ctx)
-		maker := client.WebhookMaker{User: "ann", KeyID: key.ID, KeyStatus: client.KeyRevoked}
+		maker := client.WebhookMaker{User: "ann", KeyID: key.ID, KeyStatus: client.KeyRevoked, Operator: true}
 		if len(list) != 2 || list[0].CreatedBy != nil || list[0].Suspended || !list[1].Suspended || *list[1].CreatedBy != maker {
 			t.Errorf("listed %+v, %v", list, err)
 		}

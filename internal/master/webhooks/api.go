@@ -223,7 +223,7 @@ func (svc *Service) checkRoom(ctx context.Context, tx *store.Tx, owner string) e
 
 // change runs do in a transaction that has locked the request's webhook.
 func (svc *Service) change(r *http.Request, do func(context.Context, *store.Tx, eventdb.Webhook) error) error {
-	return svc.db.Update(r.Context(), func(tx *store.Tx) error {
+	return svc.db.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
 		h, err := find(r, tx)
 		if err != nil {
 			return err

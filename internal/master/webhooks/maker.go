@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/eventdb"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
+	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
 // callerAsMaker identifies the caller. It copies the user, because the expired keys of single sign-on are deleted.
@@ -37,9 +38,12 @@ func viewMaker(ctx context.Context, tx *store.Tx, m eventdb.Maker) (*client.Webh
 	}
 	v := &client.WebhookMaker{User: string(m.User), Name: m.Name, KeyID: m.KeyID}
 	if m.KeyID == "" {
+		v.Operator = true
 		return v, nil
 	}
-	switch k, err := tenantdb.GetKey(ctx, tx, m.KeyID); {
+	k, err := tenantdb.GetKey(ctx, tx, m.KeyID)
+	v.Operator = k.Role == tenant.RoleOperator
+	switch {
 	case !k.RevokedAt.IsZero():
 		v.KeyStatus = client.KeyRevoked
 	case errors.Is(err, fault.KeyNotFound), k.Expired(tx.Now):

@@ -2,7 +2,9 @@ package webhooks
 
 import (
 	"context"
+	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -10,9 +12,30 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/eventdb"
 )
+
+// A tenant can start testBurst tests at once, and regains one in each testInterval. The database counts them for all
+// masters. A test ends after requestTimeout, so these also limit a tenant to 12 open tests.
+const (
+	testBurst    = 10
+	testInterval = 6 * time.Second
+)
+
+// countTest charges a test to the caller's tenant, so that a webhook's owner cannot use up the operator's tests.
+func countTest(ctx context.Context, tx *store.Tx) error {
+	wait, err := eventdb.CountWebhookTest(ctx, tx, auth.PrincipalOf(ctx).Tenant, testBurst, testInterval)
+	if err != nil || wait == 0 {
+		return err
+	}
+	return &fault.Error{
+		Code:    fault.TooManyRequests,
+		Message: fmt.Sprintf("a tenant can test its webhooks %d times at once, and then once every %s", testBurst, testInterval),
+		Remedy:  "try again in " + (wait.Truncate(time.Second) + time.Second).String(),
+	}
+}
 
 // serveTest sends one event that is not in the log, as a delivery would. It changes nothing of the webhook.
 func (svc *Service) serveTest(r *http.Request) (resp client.WebhookTestResponse, _ error) {
@@ -22,6 +45,9 @@ func (svc *Service) serveTest(r *http.Request) (resp client.WebhookTestResponse,
 			return err
 		} else if stopped {
 			return &fault.Error{Code: fault.StateConflict, Message: "webhook " + h.ID + " is suspended", Remedy: "take it over with `paddock webhook set " + h.ID + " --url URL`"}
+		}
+		if err := countTest(ctx, tx); err != nil {
+			return err
 		}
 		e := eventdb.Event{Cursor: eventdb.Cursor{ID: uuid.NewString()}, At: tx.Now, Owner: h.Owner, Type: client.EventWebhookTest, Subject: h.ID}
 		if hasE2BPayload(h) { // whose subject is a sandbox

@@ -141,7 +141,10 @@ var neverConnected = []string{"ERR_CONNECT_FAIL", "ERR_DNS_FAIL", "connection_re
 // refusalError describes the proxy's answer to a request for the server at target, or to a CONNECT if tunnel is set.
 func refusalError(proxy *url.URL, refusal *proxywire.Refusal, target string, tunnel bool) error {
 	text := strings.TrimSpace(fmt.Sprintf("the proxy at %s answered %d %s", proxy.Host, refusal.Status, http.StatusText(refusal.Status)))
-	if refusal.Detail != "" {
+	// The client's user owns this password, so hiding the text reveals nothing, and keeps it out of logs.
+	password, _ := proxy.User.Password()
+	quotesPassword := password != "" && strings.Contains(refusal.Detail, password)
+	if refusal.Detail != "" && !quotesPassword {
 		text += " (" + refusal.Detail + ")"
 	}
 	e := &apicall.RouteError{Code: fault.PeerUnavailable, Err: errors.New(text)}

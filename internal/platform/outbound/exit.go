@@ -113,20 +113,6 @@ func Route(base *http.Transport) *Routed {
 	return &Routed{Transport: base, resolvesNames: ProxyResolvesNames()}
 }
 
-// RoundTrip implements http.RoundTripper.
-func (t *Routed) RoundTrip(r *http.Request) (*http.Response, error) {
-	response, err := t.Transport.RoundTrip(r)
-	if err != nil || t.Proxy == nil || !proxywire.FromProxy(response.StatusCode, response.Header) {
-		return response, err
-	}
-	proxy, _ := t.Proxy(r) // an error would have failed the request
-	if proxy == nil {
-		return response, nil
-	}
-	defer response.Body.Close()
-	return nil, proxywire.ReadRefusal(response, proxy.User)
-}
-
 // Client is http.DefaultClient with the process's proxy and the company's CA.
 func Client() *http.Client {
 	r := current.Load()

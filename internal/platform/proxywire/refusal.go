@@ -2,7 +2,6 @@ package proxywire
 
 import (
 	"cmp"
-	"encoding/base64"
 	"fmt"
 	"io"
 	"net/http"
@@ -26,6 +25,20 @@ var (
 	statusError = lazyregexp.New(`;\s*error=([a-z_]{1,40})`) // RFC 9209
 	squidError  = lazyregexp.New(`^\w{1,40}`)
 )
+
+// knownErrors has the names that Squid and RFC 9209 give to the errors of a proxy that forwards HTTP.
+var knownErrors = []string{
+	"ERR_ACCESS_DENIED", "ERR_CACHE_ACCESS_DENIED", "ERR_FORWARDING_DENIED", "ERR_NO_RELAY", "ERR_CANNOT_FORWARD", "ERR_READ_TIMEOUT",
+	"ERR_LIFETIME_EXP", "ERR_READ_ERROR", "ERR_WRITE_ERROR", "ERR_CONNECT_FAIL", "ERR_SECURE_CONNECT_FAIL", "ERR_SOCKET_FAILURE",
+	"ERR_DNS_FAIL", "ERR_TOO_BIG", "ERR_INVALID_RESP", "ERR_UNSUP_HTTPVERSION", "ERR_INVALID_REQ", "ERR_UNSUP_REQ", "ERR_INVALID_URL",
+	"ERR_ZERO_SIZE_OBJECT", "ERR_CONFLICT_HOST", "ERR_ICAP_FAILURE", "ERR_SHUTTING_DOWN",
+
+	"dns_timeout", "dns_error", "destination_not_found", "destination_unavailable", "destination_ip_prohibited", "destination_ip_unroutable",
+	"connection_refused", "connection_terminated", "connection_timeout", "connection_read_timeout", "connection_write_timeout",
+	"connection_limit_reached", "tls_protocol_error", "tls_certificate_error", "tls_alert_received", "http_request_error", "http_request_denied",
+	"http_response_incomplete", "http_response_timeout", "http_upgrade_failed", "http_protocol_error", "proxy_internal_error",
+	"proxy_configuration_error", "proxy_loop_detected",
+}
 
 // Refusal is an answer with which an HTTP proxy declines or fails a request. It holds no credential.
 type Refusal struct {
@@ -60,9 +73,27 @@ func errorName(header http.Header) string {
 	return ""
 }
 
-// ReadRefusal finds the reason in a proxy's response. It may leave a read of the body pending, until the
-// caller closes the connection.
+// RefusalOf describes a response that the requested server may have written, as may any response but that to a CONNECT.
+// It keeps only the status and a well-known name of the error, so that no user can put words into the proxy's mouth.
+func RefusalOf(status int, header http.Header) *Refusal {
+	if name := errorName(header); slices.Contains(knownErrors, name) {
+		return &Refusal{Status: status, Detail: name}
+	}
+	return &Refusal{Status: status}
+}
+
+// ReadRefusal finds the reason in a response that only the proxy can have written, such as that to a CONNECT.
+// It may leave a read of the body pending, until the caller closes the connection.
+//
+// The result must not depend on the password. A proxy often repeats the requested name, so a user could otherwise test guesses.
 func ReadRefusal(response *http.Response, user *url.Userinfo) *Refusal {
+	known := RefusalOf(response.StatusCode, response.Header)
+	if known.Detail != "" {
+		return known
+	}
+	if _, hasPassword := user.Password(); user != nil && (!hasPassword || response.StatusCode == http.StatusProxyAuthRequired) {
+		return known // A name without a password is itself the secret, and a page about a failed login may quote any part of it.
+	}
 	phrase := strings.TrimSpace(strings.TrimPrefix(response.Status, strconv.Itoa(response.StatusCode)))
 	if strings.EqualFold(phrase, http.StatusText(response.StatusCode)) {
 		phrase = ""
@@ -71,8 +102,8 @@ func ReadRefusal(response *http.Response, user *url.Userinfo) *Refusal {
 	if detail == "" {
 		detail = headline(response)
 	}
-	if reveals(detail, user) {
-		detail = ""
+	if user != nil && mentionsLogin(detail, user) {
+		return known
 	}
 	detail = strings.Join(strings.FieldsFunc(detail, func(r rune) bool { return r <= ' ' || r > '~' }), " ")
 	return &Refusal{Status: response.StatusCode, Detail: detail[:min(len(detail), maxDetail)]}
@@ -99,33 +130,4 @@ func headline(response *http.Response) string {
 	case <-time.After(pageTimeout):
 	}
 	return ""
-}
-
-// Authorization returns the value of the Proxy-Authorization header for user.
-func Authorization(user *url.Userinfo) string {
-	password, _ := user.Password()
-	return "Basic " + base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+password))
-}
-
-// QuotesAuthorization reports whether text seems to quote the header that Authorization fills. The password has no
-// influence, so the result may be shown to the author of text.
-func QuotesAuthorization(text string, user *url.Userinfo) bool {
-	start := strings.TrimPrefix(Authorization(url.User(user.Username())), "Basic ")
-	start = start[:min(4, (len(user.Username())+1)*4/3)] // the part that the name alone decides
-	text = strings.ToLower(text)
-	return slices.ContainsFunc([]string{"Proxy-Authorization", "Basic " + start, "Basic%20" + start, "Basic+" + start}, func(form string) bool {
-		return strings.Contains(text, strings.ToLower(form))
-	})
-}
-
-// reveals reports whether text seems to quote the credentials of user, who may be nil.
-func reveals(text string, user *url.Userinfo) bool {
-	if user == nil {
-		return false
-	}
-	password, _ := user.Password()
-	token := strings.TrimRight(strings.TrimPrefix(Authorization(user), "Basic "), "=")
-	forms := []string{token, url.QueryEscape(token), "proxy-authorization", cmp.Or(password, user.Username())}
-	text = strings.ToLower(text)
-	return slices.ContainsFunc(forms, func(form string) bool { return strings.Contains(text, strings.ToLower(form)) })
 }

@@ -50,6 +50,8 @@ type finding struct {
 	Needed bool   `json:"needed"` // false: Paddock runs without it
 	Detail string `json:"detail"`
 	Remedy string `json:"remedy,omitempty"`
+	// Tenant names the tenant that added the service, unless an operator did.
+	Tenant string `json:"tenant,omitempty"`
 	// TimedOut means that the check did not finish, so the feature may well be there.
 	TimedOut bool `json:"timed_out,omitempty"`
 	// Commands are the shell commands in Remedy, one by one.

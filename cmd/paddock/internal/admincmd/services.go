@@ -20,16 +20,16 @@ func checkServices(ctx context.Context, a *cli.App) []finding {
 	if err != nil { // without the proxy and the CA, other results would mislead
 		return list
 	}
-	registered, unlisted := registeredServices(ctx, a, l.Controller)
+	registered, unlisted := registeredServices(ctx, a, l.Config)
 	for _, r := range servicecheck.Run(ctx, slices.Concat(servicecheck.Configured(l.Config), servicecheck.Defaults(l.Config), registered)) {
 		ok := r.Remedy == ""
-		list = append(list, finding{Check: r.Name, OK: ok, Needed: ok || !r.Optional, Detail: r.Detail, Remedy: r.Remedy})
+		list = append(list, finding{Check: r.Name, OK: ok, Needed: ok || r.Needed(), Tenant: r.Tenant, Detail: r.Detail, Remedy: r.Remedy})
 	}
 	return append(list, unlisted...)
 }
 
 // registeredServices asks the server. It returns a note for each kind that it could not list.
-func registeredServices(ctx context.Context, a *cli.App, c config.Controller) (checks []servicecheck.Check, notes []finding) {
+func registeredServices(ctx context.Context, a *cli.App, c config.Config) (checks []servicecheck.Check, notes []finding) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	var ofWebhooks []servicecheck.Check
@@ -39,7 +39,7 @@ func registeredServices(ctx context.Context, a *cli.App, c config.Controller) (c
 		}
 	}
 	note("webhooks", a.WithClient(func(api *client.Client) (err error) {
-		ofWebhooks, err = servicecheck.OfWebhooks(ctx, api, c)
+		ofWebhooks, err = servicecheck.OfWebhooks(ctx, api, c.Controller)
 		return err
 	}))
 	note("models and git", a.WithWorkspaces(func(api *workspaces.Client) (err error) {

@@ -92,3 +92,37 @@ func TestDoctorNamesTheSettingOfEachService(t *testing.T) {
 		t.Error("it succeeded")
 	}
 }
+
+func TestDoctorChecksTheDenyRulesOfEachProxyThatResolvesUsersNames(t *testing.T) {
+	proxy := func(plain, tunnel int) string {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodConnect {
+				w.WriteHeader(tunnel)
+			} else {
+				w.WriteHeader(plain)
+			}
+		}))
+		t.Cleanup(s.Close)
+		return s.URL
+	}
+	strict, lax, laxTunnels := proxy(403, 403), proxy(503, 503), proxy(403, 503)
+	passed, failed := [2]string{"ok"}, [2]string{"FAILED", "have it refuse private"}
+	for name, c := range map[string]struct {
+		env  []string
+		want map[string][2]string
+	}{
+		"with rules":    {[]string{"PADDOCK_OUTBOUND_PROXY=" + strict}, map[string][2]string{"proxy's deny rules": passed}},
+		"without rules": {[]string{"PADDOCK_OUTBOUND_PROXY=" + lax}, map[string][2]string{"proxy's deny rules": failed}},
+		"open tunnels":  {[]string{"PADDOCK_OUTBOUND_PROXY=" + laxTunnels}, map[string][2]string{"proxy's deny rules": failed}},
+		"another proxy for sandboxes": {
+			[]string{"PADDOCK_OUTBOUND_PROXY=" + lax, "PADDOCK_EGRESS_UPSTREAM_PROXY=" + strict, "PADDOCK_OUTBOUND_PROXY_RESOLVES_NAMES=true"},
+			map[string][2]string{"proxy's deny rules": failed, "sandboxes' proxy": passed},
+		},
+		"variables": {[]string{"HTTP_PROXY=" + strict, "HTTPS_PROXY=" + lax}, map[string][2]string{"HTTP_PROXY's deny rules": passed, "HTTPS_PROXY's deny rules": failed}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			found, _ := doctorServices(t, c.env...)
+			wantFindings(t, found, c.want)
+		})
+	}
+}

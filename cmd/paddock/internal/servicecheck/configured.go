@@ -105,7 +105,7 @@ func Defaults(c config.Config) []Check {
 		}
 		return "the mirror has Debian " + debian.Suite, inSetting("DEBIAN_MIRROR", err)
 	}}}
-	return append(list, sandboxProxy(c, "deb.debian.org")...)
+	return slices.Concat(list, denyRules(c.Outbound), sandboxProxy(c, "deb.debian.org"))
 }
 
 // inSetting makes a setting the remedy of err, which may be nil.

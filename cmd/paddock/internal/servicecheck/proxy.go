@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"net/url"
 
+	"golang.org/x/net/http/httpproxy"
+
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/outbound"
@@ -31,7 +33,7 @@ func sandboxProxy(c config.Config, site string) []Check {
 			return "", inSetting(setting, err)
 		}
 		if c.Outbound.ProxyResolvesNames {
-			return "it refuses its own loopback address; other private destinations were not tried", refusesLoopback(ctx, proxy, setting)
+			return refusesLoopback(ctx, proxy, setting, "http", "https")
 		}
 		return "this machine resolves public names, and the proxy accepts addresses", acceptsAddresses(ctx, proxy, setting, site)
 	}}}
@@ -49,15 +51,47 @@ func sandboxProxy(c config.Config, site string) []Check {
 	}})
 }
 
-func refusesLoopback(ctx context.Context, proxy *url.URL, setting string) error {
-	refusal, err := ask(ctx, proxy, setting, "http://localhost/")
-	if err != nil || refusal != nil && refusal.Status == http.StatusForbidden {
-		return err
+// denyRules returns a check of each proxy that gets the names in users' webhooks, models, repositories and builds.
+// Whatever the settings, such a proxy resolves the name itself, and may get another address than Paddock has checked.
+func denyRules(c config.Outbound) (list []Check) {
+	add := func(name, setting, address string, schemes ...string) {
+		if address == "" {
+			return
+		}
+		list = append(list, Check{Name: name, Direct: true, Try: func(ctx context.Context) (string, error) {
+			proxy, err := proxywire.ParseProxy(address)
+			if err != nil {
+				return "", inSetting(setting, err)
+			}
+			return refusesLoopback(ctx, proxy, setting, schemes...)
+		}})
 	}
-	return &fault.Error{
-		Code: fault.BadConfig, Message: "the proxy does not forbid localhost",
-		Remedy: "have it refuse private, loopback and link-local destinations, or turn off outbound.proxy_resolves_names (docs/guides/company-network.md)",
+	if c.Proxy != "" {
+		add("proxy's deny rules", "outbound.proxy", c.Proxy.Reveal(), "http", "https")
+		return list
 	}
+	variables := httpproxy.FromEnvironment()
+	add("HTTP_PROXY's deny rules", "HTTP_PROXY", variables.HTTPProxy, "http")
+	add("HTTPS_PROXY's deny rules", "HTTPS_PROXY", variables.HTTPSProxy, "https")
+	return list
+}
+
+// refusesLoopback asks for localhost with each scheme, because a proxy can have other rules for tunnels than for plain requests.
+func refusesLoopback(ctx context.Context, proxy *url.URL, setting string, schemes ...string) (detail string, _ error) {
+	for _, scheme := range schemes {
+		target := scheme + "://localhost/"
+		refusal, err := ask(ctx, proxy, setting, target)
+		if err != nil {
+			return "", err
+		}
+		if refusal == nil || refusal.Status != http.StatusForbidden {
+			return "", &fault.Error{
+				Code: fault.BadConfig, Message: "the proxy in " + setting + " does not forbid " + target + ", so users' names can lead it into your network",
+				Remedy: "have it refuse private, loopback and link-local destinations (docs/guides/company-network.md)",
+			}
+		}
+	}
+	return "it refuses its own loopback address; other private destinations were not tried", nil
 }
 
 func acceptsAddresses(ctx context.Context, proxy *url.URL, setting, site string) error {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -17,7 +18,7 @@ import (
 )
 
 const (
-	timeout     = time.Minute // of one check
+	timeout     = time.Minute // of one check, and of all checks of tenants' services together
 	maxParallel = 8
 )
 
@@ -34,7 +35,15 @@ type Check struct {
 	CASetting string
 	// Direct means that neither outbound.proxy nor outbound.ca_file applies.
 	Direct bool
+	// Tenant names the tenant that chose the service's address, unless an operator did. A failure is then that tenant's
+	// matter: it fails nothing, repeats nothing that the service said, and suggests no change of the operator's settings.
+	Tenant string
+	// TenantRemedy is what that tenant can do about a failure.
+	TenantRemedy string
 }
+
+// Needed reports whether a failure of the check is a fault of the installation.
+func (c Check) Needed() bool { return !c.Optional && c.Tenant == "" }
 
 // Result is the outcome of a Check. Remedy is empty if it passed.
 type Result struct {
@@ -45,21 +54,62 @@ type Result struct {
 // Run tries several services at a time, and returns their results in order.
 func Run(ctx context.Context, checks []Check) []Result {
 	results := make([]Result, len(checks))
-	var g errgroup.Group
-	g.SetLimit(maxParallel)
-	for i, c := range checks {
-		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, timeout)
-			defer cancel()
-			detail, err := c.Try(ctx)
-			if results[i] = (Result{Check: c, Detail: detail}); err != nil {
-				results[i].Detail, results[i].Remedy = err.Error(), c.remedy(err)
+	runAll := func(ctx context.Context, ofTenants bool) {
+		var g errgroup.Group
+		g.SetLimit(maxParallel)
+		for i, c := range checks {
+			if (c.Tenant != "") == ofTenants {
+				g.Go(func() error {
+					results[i] = c.run(ctx)
+					return nil
+				})
 			}
-			return nil
-		})
+		}
+		_ = g.Wait() // errors are results
 	}
-	_ = g.Wait() // errors are results
+	// Tenants' checks share one timeout, so that no number of silent servers can hold up the operator.
+	shared, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var tenants sync.WaitGroup
+	tenants.Go(func() { runAll(shared, true) })
+	runAll(ctx, false)
+	tenants.Wait()
 	return results
+}
+
+func (c Check) run(ctx context.Context) Result {
+	if c.Tenant != "" && ctx.Err() != nil {
+		return Result{c, "tenant " + c.Tenant + " added it; not checked, because other tenants' services took too long", c.TenantRemedy}
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	detail, err := c.Try(ctx)
+	switch {
+	case c.Tenant != "" && err != nil:
+		return Result{c, "tenant " + c.Tenant + " added it, and " + failureKind(err), c.TenantRemedy}
+	case c.Tenant != "":
+		return Result{c, "tenant " + c.Tenant + " added it, and it answers", ""}
+	case err != nil:
+		return Result{c, err.Error(), c.remedy(err)}
+	}
+	return Result{c, detail, ""}
+}
+
+// failureKind describes an error in fixed words, because its text may come from a tenant's server.
+func failureKind(err error) string {
+	switch {
+	case errors.Is(err, fault.AddressForbidden):
+		return "it leads to a loopback or private address"
+	case errors.As(err, new(*proxywire.Refusal)):
+		return "the request was refused at the proxy or behind it"
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return "its certificate is not trusted"
+	case errors.As(err, new(*net.DNSError)):
+		return "its name does not resolve"
+	case errors.Is(err, context.DeadlineExceeded):
+		return "it did not answer in time"
+	}
+	return "the request failed"
 }
 
 // remedy prefers an obstacle on the way to the service, which the service's own error may only call an outage.
@@ -85,7 +135,7 @@ func (c Check) remedy(err error) string {
 	case unresolved:
 		return "check " + cmp.Or(c.Setting, "the name") + "; a name that only a proxy resolves needs outbound.proxy and outbound.proxy_resolves_names, and must not be in outbound.no_proxy"
 	case errors.Is(err, fault.AddressForbidden):
-		return "list the address in controller.allowed_addresses"
+		return "list the address in controller.allowed_addresses, if every tenant may reach it"
 	case noConnection && dial.Op == "dial", errors.Is(err, context.DeadlineExceeded):
 		return "check " + cmp.Or(c.Setting, "the address") + " and the firewall; outbound.proxy and outbound.no_proxy decide whether a proxy is used"
 	}

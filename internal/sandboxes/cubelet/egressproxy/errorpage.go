@@ -3,7 +3,6 @@ package egressproxy
 import (
 	"bufio"
 	"bytes"
-	"compress/gzip"
 	"io"
 	"net/http"
 	"net/http/httputil"
@@ -13,8 +12,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/proxywire"
 )
 
-const maxErrorPage = 256 << 10
-
 // screenError keeps the upstream proxy's error pages from the sandbox, because they can quote a request with
 // the proxy's password or an injected secret. It returns the body to send and its size, or the proxy's refusal.
 func (c *serverConn) screenError(r *response, body *bufio.Reader, size int64) (*bufio.Reader, int64, error) {
@@ -22,21 +19,17 @@ func (c *serverConn) screenError(r *response, body *bufio.Reader, size int64) (*
 	for name, value := range r.header.all() {
 		header.Add(name, value)
 	}
-	refusal := func() error {
-		// Without the status text, with which a sandbox's own server could test guesses of the password.
-		return proxywire.ReadRefusal(&http.Response{StatusCode: r.status, Header: header}, c.via.User)
-	}
 	if proxywire.FromProxy(r.status, header) {
-		return nil, 0, refusal()
+		return nil, 0, proxywire.RefusalOf(r.status, header)
 	}
 	if c.origin == "" || c.via.User == nil { // the request had no password
 		return body, size, nil
 	}
 	// Not every proxy marks its pages.
 	page, whole := readPage(body, size)
-	text, readable := decodePage(page, header.Get("Content-Encoding"))
+	text, readable := proxywire.DecodePage(page, header.Get("Content-Encoding"))
 	if proxywire.QuotesAuthorization(r.line+strings.Join(r.header, "\n")+string(text), c.via.User) {
-		return nil, 0, refusal()
+		return nil, 0, proxywire.RefusalOf(r.status, header)
 	}
 	if size == 0 {
 		return body, 0, nil
@@ -54,7 +47,7 @@ func (c *serverConn) screenError(r *response, body *bufio.Reader, size int64) (*
 	return bufio.NewReader(bytes.NewReader(page)), int64(len(page)), nil
 }
 
-// readPage reads a body of at most maxErrorPage bytes.
+// readPage reads a body of at most proxywire.MaxErrorPage bytes.
 func readPage(from *bufio.Reader, size int64) (page []byte, whole bool) {
 	body := io.Reader(from)
 	if size == chunked {
@@ -62,24 +55,12 @@ func readPage(from *bufio.Reader, size int64) (page []byte, whole bool) {
 	} else if size != untilClose {
 		body = io.LimitReader(from, size)
 	}
-	page, err := io.ReadAll(io.LimitReader(body, maxErrorPage+1))
-	if err != nil || len(page) > maxErrorPage || int64(len(page)) < size {
+	page, err := io.ReadAll(io.LimitReader(body, proxywire.MaxErrorPage+1))
+	if err != nil || len(page) > proxywire.MaxErrorPage || int64(len(page)) < size {
 		return page, false
 	}
 	if size == chunked {
 		_, err = (&lineReader{r: from}).fields()
 	}
 	return page, err == nil
-}
-
-func decodePage(page []byte, encoding string) (text []byte, ok bool) {
-	if encoding == "" {
-		return page, true
-	}
-	unzipped, err := gzip.NewReader(bytes.NewReader(page))
-	if err != nil {
-		return nil, false
-	}
-	text, err = io.ReadAll(io.LimitReader(unzipped, maxErrorPage+1))
-	return text, err == nil && len(text) <= maxErrorPage
 }

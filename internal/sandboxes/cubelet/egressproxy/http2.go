@@ -64,8 +64,8 @@ func (x *http2Stream) forward(w http.ResponseWriter, r *http.Request) {
 			if response.StatusCode == http.StatusSwitchingProtocols {
 				return errResponse
 			}
-			if proxy := c.sandbox.server.proxy; proxy.serves(x.to) && proxywire.FromProxy(response.StatusCode, response.Header) {
-				return proxywire.ReadRefusal(response, proxy.url.User) // its page may quote the request
+			if c.sandbox.server.proxy.serves(x.to) && proxywire.FromProxy(response.StatusCode, response.Header) {
+				return proxywire.RefusalOf(response.StatusCode, response.Header) // its page may quote the request
 			}
 			for _, name := range []string{"Content-Type", "Content-Length", "Date"} {
 				w.Header()[name] = nil // so that net/http does not add it

@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/proxywire"
@@ -129,7 +128,7 @@ func (r *request) addressTo(c *serverConn) error {
 	if r.header.remove("Proxy-Authorization"); c.via.User == nil {
 		return nil
 	}
-	if strings.EqualFold(r.method, http.MethodTrace) || strings.EqualFold(r.method, "TRACK") {
+	if proxywire.EchoesRequest(r.method) {
 		return errEcho
 	}
 	r.header.set("Proxy-Authorization", proxywire.Authorization(c.via.User))

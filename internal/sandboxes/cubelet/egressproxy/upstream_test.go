@@ -35,8 +35,13 @@ func strictProxy(t *testing.T, exit outbound.Exit) (func(*Options), chan string)
 			_ = zipped.Close()
 		case r.URL.Path == "/guess":
 			http.Error(w, "is it hunter2?", http.StatusNotFound)
+		case r.URL.Path == "/marked":
+			w.Header().Set("X-Squid-Error", r.URL.RawQuery)
+			w.WriteHeader(http.StatusForbidden)
+		case strings.HasPrefix(r.RequestURI, "named."):
+			http.Error(w, "blocked: "+r.RequestURI, http.StatusForbidden)
 		case r.URL.Path == "/long":
-			http.Error(w, strings.Repeat(" ", 2*maxErrorPage)+login[0], http.StatusNotFound)
+			http.Error(w, strings.Repeat(" ", 2*proxywire.MaxErrorPage)+login[0], http.StatusNotFound)
 		case r.URL.Path == "/chunked":
 			w.WriteHeader(http.StatusNotFound)
 			_ = http.NewResponseController(w).Flush()
@@ -116,6 +121,11 @@ func TestTheUpstreamProxysPasswordStaysOutside(t *testing.T) {
 	b.want("GET http://cdn.test/quote", "the upstream proxy answered 403 Forbidden")
 	b.want("GET http://cdn.test/zipped", "the upstream proxy answered 502 Bad Gateway")
 	b.want("GET http://cdn.test/guess", "404 is it hunter2?") // a right guess changes nothing
+	b.want("GET https://named.hunter2.api.test/", "(blocked: named.hunter2.api.test:443)")
+	b.want("GET http://cdn.test/marked?ERR_DNS_FAIL", "403 Forbidden (ERR_DNS_FAIL)")
+	if right, wrong := fetch(b.http1, "GET http://cdn.test/marked?hunter2"), fetch(b.http1, "GET http://cdn.test/marked?hunter3"); right != wrong {
+		t.Errorf("a right guess in a header gives %q, and a wrong one %q", right, wrong)
+	}
 	b.want("GET http://cdn.test/long", "404")
 	b.want("GET http://cdn.test/chunked", "404 the server's own page")
 	b.want("HEAD http://cdn.test/chunked", "404")
