@@ -3206,6 +3206,30 @@ paths:
         - apiKey: []
         - apiKey2: []
   /cube/uploads:
+    delete:
+      operationId: deleteCubeUploads
+      tags:
+        - templates
+      summary: Removes the cached build steps and the uploads of the caller's tenant, except those that an unfinished build may need.
+      parameters:
+        - name: dry_run
+          in: query
+          description: "true: only count them"
+          required: false
+          schema:
+            type: boolean
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/PruneUploadsResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
     get:
       operationId: getCubeUploads
       tags:
@@ -8952,6 +8976,53 @@ components:
         - id
         - role
         - version
+    PruneUploadsResponse:
+      description: Contains the result of removing a tenant's uploads.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        pruned:
+          description: What was removed.
+          $ref: "#/components/schemas/PrunedUploads"
+      required:
+        - requestID
+        - ret
+        - pruned
+    PrunedUploads:
+      description: Says what a prune has removed, or would remove in a dry run.
+      type: object
+      properties:
+        steps:
+          description: The number of cached build steps and base layers.
+          type: integer
+        uploads:
+          description: The number of build contexts, image layers and other uploads.
+          type: integer
+        freed_bytes:
+          description: Their total size.
+          type: integer
+          format: int64
+        kept:
+          description: The number of uploads that remain because a build may need them.
+          type: integer
+      required:
+        - steps
+        - uploads
+        - freed_bytes
+        - kept
     Quantity:
       description: Requests resources as quantities with units.
       type: object

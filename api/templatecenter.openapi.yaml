@@ -458,6 +458,36 @@ paths:
           $ref: "#/components/responses/Refusal"
       security:
         - roleToken: []
+  /tc/api/v1/upload/prune:
+    post:
+      operationId: postTcApiV1UploadPrune
+      tags:
+        - artifacts
+      summary: Remove the uploads and cached steps of a tenant that no build needs.
+      parameters:
+        - name: tenant
+          in: query
+          description: "the owner's ID; empty: the operator's tenant"
+          required: false
+          schema:
+            type: string
+        - name: dry_run
+          in: query
+          description: "true: only count them"
+          required: false
+          schema:
+            type: boolean
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/PrunedUploads"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - roleToken: []
 components:
   schemas:
     BuildSpec:
@@ -1111,6 +1141,28 @@ components:
         exec:
           description: Run a command.
           $ref: "#/components/schemas/ExecProbe"
+    PrunedUploads:
+      description: Says what a prune has removed, or would remove in a dry run.
+      type: object
+      properties:
+        steps:
+          description: The number of cached build steps and base layers.
+          type: integer
+        uploads:
+          description: The number of build contexts, image layers and other uploads.
+          type: integer
+        freed_bytes:
+          description: Their total size.
+          type: integer
+          format: int64
+        kept:
+          description: The number of uploads that remain because a build may need them.
+          type: integer
+      required:
+        - steps
+        - uploads
+        - freed_bytes
+        - kept
     Quantity:
       description: Requests resources as quantities with units.
       type: object

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strconv"
 )
 
 // Upload describes data that the server keeps for the builds of one tenant.
@@ -62,4 +63,25 @@ type UploadLimitsResponse struct {
 func (c *Client) UploadLimits(ctx context.Context) (UploadLimits, error) {
 	resp, err := callFor[UploadLimitsResponse](ctx, c, http.MethodGet, "/cube/uploads", nil)
 	return resp.Limits, err
+}
+
+// PrunedUploads says what a prune has removed, or would remove in a dry run.
+type PrunedUploads struct {
+	Steps      int   `json:"steps"`       // the number of cached build steps and base layers
+	Uploads    int   `json:"uploads"`     // the number of build contexts, image layers and other uploads
+	FreedBytes int64 `json:"freed_bytes"` // their total size
+	Kept       int   `json:"kept"`        // the number of uploads that remain because a build may need them
+}
+
+// PruneUploadsResponse contains the result of removing a tenant's uploads.
+type PruneUploadsResponse struct {
+	Envelope
+	Pruned PrunedUploads `json:"pruned"` // what was removed
+}
+
+// PruneUploads removes the cached build steps and the uploads of the caller's tenant, except those
+// that a queued or running build may need. Templates do not depend on them.
+func (c *Client) PruneUploads(ctx context.Context, dryRun bool) (PrunedUploads, error) {
+	resp, err := callFor[PruneUploadsResponse](ctx, c, http.MethodDelete, "/cube/uploads?dry_run="+strconv.FormatBool(dryRun), nil)
+	return resp.Pruned, err
 }

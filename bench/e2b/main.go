@@ -55,7 +55,9 @@ func run(ctx context.Context) error {
 		err = cluster.Standalone(ctx, func(tb cluster.TB) { figures = append(figures, newServer(tb, o).pythonVersusE2B()) })
 	}
 	if (o.only == "" || o.only == "compose") && err == nil {
-		err = cluster.Standalone(ctx, func(tb cluster.TB) { figures = append(figures, composeWarmVersusCold(tb)) })
+		var compose []bench.Figure
+		compose, err = measureCompose(ctx)
+		figures = append(figures, compose...)
 	}
 	if (o.only == "" || o.only == "paired") && err == nil {
 		err = cluster.Standalone(ctx, func(tb cluster.TB) { figures = append(figures, measurePaired(tb, o)...) })

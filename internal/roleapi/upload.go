@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strconv"
 
 	"github.com/paddock-dev/paddock/client"
 )
@@ -17,6 +18,7 @@ const (
 	PathTCExport       = "/tc/api/v1/export"
 	PathTCUploadLimits = "/tc/api/v1/upload/limits"
 	PathTCUpload       = "/tc/api/v1/upload"
+	PathTCUploadPrune  = "/tc/api/v1/upload/prune"
 )
 
 func uploadQuery(tenant, ref string) string {
@@ -39,6 +41,13 @@ func (c *CenterClient) PutUpload(ctx context.Context, tenant, ref string, data i
 func (c *CenterClient) UploadLimits(ctx context.Context, tenant string) (l client.UploadLimits, err error) {
 	err = c.Call(ctx, http.MethodGet, PathTCUploadLimits+"?tenant="+url.QueryEscape(tenant), nil, &l)
 	return l, err
+}
+
+// PruneUploads removes the uploads and cached steps of a tenant that no build needs.
+func (c *CenterClient) PruneUploads(ctx context.Context, tenant string, dryRun bool) (pruned client.PrunedUploads, err error) {
+	query := url.Values{"tenant": {tenant}, "dry_run": {strconv.FormatBool(dryRun)}}
+	err = c.Call(ctx, http.MethodPost, PathTCUploadPrune+"?"+query.Encode(), nil, &pruned)
+	return pruned, err
 }
 
 // Export opens a template as an image archive, which the caller must close.

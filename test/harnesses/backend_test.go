@@ -96,7 +96,7 @@ func (b backend) startDocker(t *testing.T) launcher {
 func checkTypes(t *testing.T, venv, module string) {
 	cmd := exec.CommandContext(t.Context(), service.Tool("python", "bin", "mypy"), "--config-file=", "--strict", "--follow-untyped-imports", "--untyped-calls-exclude=yaml",
 		"--cache-dir", t.TempDir(),
-		"--python-executable", service.Tool("harnesses", venv, "bin", "python"), "--python-version", "3.13", "-m", "paddock_sandbox."+module)
+		"--python-executable", programOf(venv, "python"), "--python-version", "3.13", "-m", "paddock_sandbox."+module)
 	cmd.Dir = service.Tool("..", "sdk", "python", "src")
 	check(t, cmd)
 }

@@ -74,9 +74,18 @@ func (s server) run(t *testing.T, dir, venv, program string, args ...string) {
 	s.For(t).Check(err)
 }
 
+// programOf returns the path of a program in a virtual environment. For scripts/test-latest-harbor.sh,
+// TEST_HARBOR_VENV replaces the one that has Harbor.
+func programOf(venv, program string) string {
+	if dir := os.Getenv("TEST_HARBOR_VENV"); dir != "" && venv == "common" {
+		return filepath.Join(dir, "bin", program)
+	}
+	return service.Tool("harnesses", venv, "bin", program)
+}
+
 // isolated returns a program of a virtual environment, with its telemetry and other downloads off.
 func isolated(t *testing.T, dir, venv, program string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(t.Context(), service.Tool("harnesses", venv, "bin", program), args...)
+	cmd := exec.CommandContext(t.Context(), programOf(venv, program), args...)
 	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "PATH=/usr/bin:/bin", "HARBOR_TELEMETRY=off", "OPENAI_AGENTS_DISABLE_TRACING=1", "LITELLM_LOCAL_MODEL_COST_MAP=True"}
 	return cmd
 }

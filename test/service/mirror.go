@@ -43,7 +43,7 @@ const OutsideAddress = "203.0.113.2"
 const OutsideSecondPort = "8443"
 
 // ServeOutside serves HTTP at [OutsideAddress]. The process needs a network namespace of its own,
-// and can have one such server.
+// and can have one such server at a time.
 func ServeOutside(tb testing.TB, handler http.Handler) {
 	tb.Helper()
 	server := &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}
@@ -81,6 +81,9 @@ func listenOutside(tb testing.TB) []net.Listener {
 	}()
 	must(tb, <-done)
 	defer there.Close()
+	if earlier, err := netlink.LinkByName("mirror"); err == nil {
+		_ = netlink.LinkDel(earlier) // The kernel may be removing it already, with the namespace of an earlier server.
+	}
 	must(tb, netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "mirror"}, PeerName: "mirror", PeerNamespace: netlink.NsFd(there)}))
 	outside, err := netlink.NewHandleAt(there)
 	must(tb, err)

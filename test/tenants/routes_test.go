@@ -142,6 +142,7 @@ var masterRoutes = map[string]probe{
 	"GET /cube/template/{template_id}/export": {write, ""},
 	"GET /cube/endpoints":                     {list, ""},
 	"GET /cube/uploads":                       {list, ""},
+	"DELETE /cube/uploads":                    {writeOwn, ""},
 	"GET /cube/uploads/{ref}":                 {write, ""},
 	"PUT /cube/uploads/{ref}":                 {writeOwn, "other content"}, // must not give the other tenant that upload
 

@@ -38,6 +38,7 @@ const (
 	ActionTagSet              = "tag.set"
 	ActionTagRemove           = "tag.remove"
 	ActionAliasClear          = "alias.clear"
+	ActionUploadPrune         = "upload.prune"
 	ActionArtifactGC          = "artifact.gc"
 	ActionArtifactDiscard     = "artifact.discard"
 	ActionHostRemove          = "host.remove"

@@ -28,6 +28,8 @@ func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 			httpapi.Write.Route("GET", roleapi.PathUpload, "Describes an upload and restarts its time to live.", httpapi.NoBody(svc.serveGetUpload)),
 			httpapi.Read.Route("GET", roleapi.PathUploadLimits, "Returns the limits of the caller's uploads, and the platform that images must be for.",
 				httpapi.NoBody(svc.serveUploadLimits)),
+			httpapi.Write.Route("DELETE", roleapi.PathUploadLimits, "Removes the cached build steps and the uploads of the caller's tenant, except those that an unfinished build may need.",
+				httpapi.NoBody(svc.servePruneUploads), httpapi.Boolean("dry_run", "true: only count them")),
 			httpapi.Write.Route("GET", roleapi.PathExport, "Streams a template as a tar archive that is both an OCI layout and the output of docker save.",
 				httpapi.Download("application/x-tar", svc.serveExport),
 				httpapi.Query("name", "the image's name in the archive, as REPOSITORY[:TAG] or :TAG; the defaults are the alias or ID, and latest")),

@@ -7,6 +7,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -58,6 +59,24 @@ func (svc *Service) serveUploadLimits(r *http.Request) (client.UploadLimitsRespo
 	defer cancel()
 	limits, err := svc.Center.UploadLimits(ctx, callerTenant(ctx))
 	return client.UploadLimitsResponse{Envelope: httpapi.OK(r, ""), Limits: limits}, err
+}
+
+func (svc *Service) servePruneUploads(r *http.Request) (resp client.PruneUploadsResponse, err error) {
+	dryRun, err := httpapi.ParseBool(r.URL.Query(), "dry_run")
+	if err != nil {
+		return resp, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), centerCallTimeout)
+	defer cancel()
+	tenant := callerTenant(ctx)
+	if !dryRun { // The entry comes first, so that nothing is removed without one.
+		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return audit.Record(ctx, tx, audit.ActionUploadPrune, tenant) })
+		if err != nil {
+			return resp, err
+		}
+	}
+	pruned, err := svc.Center.PruneUploads(ctx, tenant, dryRun)
+	return client.PruneUploadsResponse{Envelope: httpapi.OK(r, ""), Pruned: pruned}, err
 }
 
 var uploadedImageForm = lazyregexp.New(`^` + client.UploadRefPrefix + `[\w./:-]{1,200}@(sha256:[0-9a-f]{64})$`)

@@ -38,6 +38,7 @@ var contract = map[string]string{
 	"GET /tc/api/v1/upload":                "roleToken",
 	"PUT /tc/api/v1/upload":                "roleToken",
 	"GET /tc/api/v1/upload/limits":         "roleToken",
+	"POST /tc/api/v1/upload/prune":         "roleToken",
 	"GET /tc/api/v1/export":                "roleToken",
 	"POST /tc/api/v1/build":                "roleToken",
 }

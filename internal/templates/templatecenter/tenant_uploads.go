@@ -40,6 +40,8 @@ const (
 	uploadHeartbeat = 20 * time.Second
 	abandonedAfter  = 3 * time.Minute
 	quotaLockWait   = 30 * time.Second
+	// pruneTime is how long a prune removes data before it responds and leaves the rest to the sweep.
+	pruneTime = 15 * time.Second
 )
 
 var uploadKeyPattern = regexp.MustCompile(`^` + uploadKeyPrefix + `[a-z2-7]{26,}$`)

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/http"
 	"strings"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -81,4 +84,69 @@ func (c *Center) expireUploads(ctx context.Context, inst installdb.Installation)
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func (c *Center) servePruneUploads(w http.ResponseWriter, r *http.Request) {
+	query := r.URL.Query()
+	pruned, err := c.pruneUploads(r.Context(), query.Get("tenant"), query.Get("dry_run") == "true")
+	serve.Reply(w, r, pruned, err)
+}
+
+// pruneUploads removes what a tenant keeps for its builds. It retires all rows in one transaction, so
+// that the sweep removes the remaining data if this call is interrupted.
+func (c *Center) pruneUploads(ctx context.Context, tenant string, dryRun bool) (pruned client.PrunedUploads, err error) {
+	if _, err := c.readyStore(); err != nil {
+		return pruned, err
+	}
+	if err := c.guard.CheckDelete(ctx); err != nil {
+		return pruned, err
+	}
+	var retired []template.Upload
+	err = c.db.Update(ctx, func(tx *store.Tx) error {
+		pruned, retired = client.PrunedUploads{}, nil
+		all, err := templatedb.TenantUploads(ctx, tx, tenant)
+		if err != nil {
+			return err
+		}
+		oldestJob, err := templatedb.OldestActiveJob(ctx, tx, tenant)
+		if err != nil {
+			return err
+		}
+		building := !oldestJob.Equal(tx.Now)
+		for _, u := range all {
+			isStep := strings.HasPrefix(u.Ref, template.StepPrefix)
+			neededSince := oldestJob
+			if !isStep {
+				neededSince = oldestJob.Add(-uploadGrace) // A client uploads before it submits its job.
+			}
+			goes := u.Ref != "" && (!building || u.UsedAt.Before(neededSince))
+			if goes && !dryRun {
+				if goes, err = retireUpload(ctx, tx, u, ""); err != nil {
+					return err
+				}
+			}
+			switch {
+			case !goes:
+				pruned.Kept++
+				continue
+			case isStep:
+				pruned.Steps++
+			default:
+				pruned.Uploads++
+			}
+			pruned.FreedBytes += u.Size
+			retired = append(retired, u)
+		}
+		return nil
+	})
+	if err != nil || dryRun {
+		return pruned, err
+	}
+	deadline := time.Now().Add(pruneTime)
+	for _, u := range retired {
+		if ctx.Err() == nil && time.Now().Before(deadline) {
+			c.dropUpload(ctx, u, "")
+		}
+	}
+	return pruned, nil
 }

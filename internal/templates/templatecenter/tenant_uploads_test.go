@@ -58,7 +58,7 @@ func TestTenantUploads(t *testing.T) {
 		first, second := newRig(t, db, configure), newRig(t, db, configure)
 		for tenant, test := range map[string]func(uploadRig, *testing.T){
 			"shared by centers": uploadRig.sharedByCenters, "rejected": uploadRig.rejected, "interrupted": uploadRig.interrupted, "eviction": uploadRig.eviction,
-			"exact quota": uploadRig.exactQuota, "expiry": uploadRig.expiry, "lost data": uploadRig.lostData, "image": uploadRig.uploadedImage,
+			"exact quota": uploadRig.exactQuota, "expiry": uploadRig.expiry, "prune": uploadRig.prune, "lost data": uploadRig.lostData, "image": uploadRig.uploadedImage,
 		} {
 			t.Run(tenant, func(t *testing.T) {
 				r := uploadRig{first, second, dir, tenant}
@@ -279,6 +279,34 @@ func (r uploadRig) expiry(t *testing.T) {
 		t.Errorf("an upload that would evict those of a queued job: %v", err)
 	}
 	r.wantRefs(t, "large used")
+}
+
+func (r uploadRig) prune(t *testing.T) {
+	prune := func(tenant string, dryRun bool, want client.PrunedUploads) {
+		t.Helper()
+		if got, err := r.client.PruneUploads(t.Context(), tenant, dryRun); err != nil || got != want {
+			t.Errorf("pruned %+v (%v), want %+v", got, err, want)
+		}
+	}
+	succeed(t, r.put(t, "context", "12"))
+	succeed(t, r.put(t, "layer", "345"))
+	r.exec(t, `UPDATE template_upload SET ref = 'step-layer' WHERE ref = 'layer'`)
+	all := client.PrunedUploads{Steps: 1, Uploads: 1, FreedBytes: 5}
+	prune("another", false, client.PrunedUploads{})
+	prune(r.tenant, true, all)
+	r.wantRefs(t, "context step-layer")
+	prune(r.tenant, false, all)
+	if n := r.traces(t); n != 0 {
+		t.Errorf("%d rows and files are left", n)
+	}
+
+	// A job with credentials stays queued until the master hands them over.
+	succeed(t, r.put(t, "old", "x"))
+	r.age(t, 2*time.Hour)
+	succeed(t, r.put(t, "needed", "x"))
+	r.jobOf(r.tenant, "127.0.0.1:1/none:1", func(q *client.FromImageRequest) { q.RegistryUsername = "u" })
+	prune(r.tenant, false, client.PrunedUploads{Uploads: 1, FreedBytes: 1, Kept: 1})
+	r.wantRefs(t, "needed")
 }
 
 func (r uploadRig) lostData(t *testing.T) {

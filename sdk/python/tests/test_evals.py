@@ -10,7 +10,7 @@ from paddock_sandbox import AsyncClient, BuildError, CapacityError, CommandTimeo
 from paddock_sandbox._evals import single, templates
 from paddock_sandbox._evals.container import Exec, NotStartedError
 from paddock_sandbox._evals.lease import Size, policy
-from paddock_sandbox._evals.once import once
+from paddock_sandbox._evals.once import Name, once
 from paddock_sandbox._evals.service import DOCKER, Service, ServiceStoppedError
 from paddock_sandbox._evals.tree import Tree
 
@@ -23,16 +23,19 @@ async def test_an_environment_is_built_once(tmp_path: Path) -> None:
     (tmp_path / ".dockerignore").write_text("ignored\n")
     (tmp_path / "tool").write_text("one")
 
-    async def provide() -> str:
-        return await templates.of_dockerfile(templates.Dockerfile(Tree(tmp_path, lambda path: path.name == "logs")), memory="128Mi", disk="64Mi")
+    async def provide(task: str = "publisher/First_Task") -> str:
+        source = templates.Dockerfile(Tree(tmp_path, lambda path: path.name == "logs"))
+        return await templates.of_dockerfile(source, memory="128Mi", disk="64Mi", task=task)
 
     (first,) = set(await asyncio.gather(provide(), provide(), provide()))
     (tmp_path / "logs").mkdir()
     (tmp_path / "logs/run.eval").write_text("written meanwhile")
     (tmp_path / "ignored").write_text("two")
-    assert await provide() == first
+    assert await provide() == await provide("another task with this environment") == first
+    async with AsyncClient() as client:
+        assert (await client.template(first)).alias.endswith("-first-task")
     (tmp_path / "tool").chmod(0o755)
-    assert await provide() != first
+    assert await provide("é, and a name that is too long for an alias " * 2) != first
 
 
 @pytest.mark.anyio
@@ -49,7 +52,7 @@ async def test_waiters_share_an_attempt_until_the_last_one_leaves() -> None:
 
     for leaving in 3, 1:
         began.clear()
-        waiters = [asyncio.create_task(once("eval-test-shared", make)) for _ in range(3)]
+        waiters = [asyncio.create_task(once(Name("eval-test-shared"), make)) for _ in range(3)]
         await began.wait()
         for waiter in waiters[:leaving]:
             waiter.cancel()
@@ -58,7 +61,7 @@ async def test_waiters_share_an_attempt_until_the_last_one_leaves() -> None:
             proceed.set()
     assert [type(result) for result in await asyncio.gather(*waiters[1:], return_exceptions=True)] == [BuildError, BuildError]
     assert ended == [False, True]
-    await asyncio.gather(*(once("eval-test-shared", make, source=source) for source in "aba"), return_exceptions=True)
+    await asyncio.gather(*(once(Name("eval-test-shared"), make, source=source) for source in "aba"), return_exceptions=True)
     assert len(ended) == 4
 
 
@@ -80,7 +83,7 @@ async def test_builds_without_room_take_turns(fits_alone: bool, code: str) -> No
             finally:
                 running.discard(task)
 
-        return await once(f"eval-test-{fits_alone}-{len(code)}-{task}".lower(), make)
+        return await once(Name(f"eval-test-{fits_alone}-{len(code)}-{task}".lower()), make)
 
     results = await asyncio.gather(*map(provide, range(3)), return_exceptions=True)
     assert [type(result) for result in results] == [str if fits_alone else BuildError] * 3

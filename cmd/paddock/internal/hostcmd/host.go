@@ -17,7 +17,8 @@ func Command(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "host", Short: "Inspect and manage hosts"}
 	list := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List hosts and their health", Args: cli.Args(0, 0), Annotations: map[string]string{cli.WideAnnotation: "true"},
-		Long: `List hosts, their health, and the reason why any is unavailable. -o wide adds the zone, measured
+		Long: `List hosts, their health, and the reason why any is unavailable. CPU, MEMORY_MIB and DISK_MIB show
+how much the sandboxes have reserved, and how much the host offers. -o wide adds the zone, measured
 usage, quota and labels.`,
 		Example: "  paddock host list -o wide",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
@@ -51,14 +52,14 @@ usage, quota and labels.`,
 }
 
 func printHosts(a *cli.App, w io.Writer, all []client.Host) {
-	head := "NODE_ID\tIP\tTYPE\tHEALTH\tCPU\tMEMORY_MIB\tSANDBOXES\tCREATING\tTEMPLATES"
+	head := "NODE_ID\tIP\tTYPE\tHEALTH\tCPU\tMEMORY_MIB\tDISK_MIB\tSANDBOXES\tCREATING\tTEMPLATES"
 	if a.Wide {
 		head += "\tZONE\tLOAD\tDISK\tQUOTA\tLABELS"
 	}
 	_, _ = io.WriteString(w, head+"\tREASON\n") // w is an in-memory buffer
 	for _, h := range all {
-		cli.Printf(w, "%s\t%s\t%s\t%s\t%d/%dm\t%d/%d\t%d/%d\t%s\t%d", h.NodeID, h.HostIP, h.InstanceType, h.Health, h.Allocated.MilliCPU, h.Allocatable.MilliCPU,
-			h.Allocated.MemBytes>>20, h.Allocatable.MemBytes>>20, h.Sandboxes, h.Allocatable.Slots, formatCreating(h.Usage), len(h.Artifacts))
+		cli.Printf(w, "%s\t%s\t%s\t%s\t%d/%dm\t%d/%d\t%d/%d\t%d/%d\t%s\t%d", h.NodeID, h.HostIP, h.InstanceType, h.Health, h.Allocated.MilliCPU, h.Allocatable.MilliCPU,
+			h.Allocated.MemBytes>>20, h.Allocatable.MemBytes>>20, h.Allocated.DiskBytes>>20, h.Allocatable.DiskBytes>>20, h.Sandboxes, h.Allocatable.Slots, formatCreating(h.Usage), len(h.Artifacts))
 		if a.Wide {
 			cli.Printf(w, "\t%s\t%.1f\t%.0f%%\t%s\t%s", h.Zone, h.Usage.CPULoad, h.Usage.StorageDisk, formatQuotaRevision(h.Quota), cli.FormatLabels(h.Labels))
 		}

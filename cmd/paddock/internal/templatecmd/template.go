@@ -26,7 +26,7 @@ func Command(a *cli.App) *cobra.Command {
 			return a.ShowResult(t, err, func(w io.Writer) { printTemplate(w, t) })
 		}),
 	}
-	c.AddCommand(buildCommand(a), fromImageCommand(a), starterCommand(a), createCommand(a), renderCommand(a), jobCommand(a, "status", "Show a job's status", false), jobCommand(a, "watch", "Follow a job until it finishes", true), listCommand(a), infoCommand(a), receiptCommand(a), exportCommand(a), redoCommand(a), mergeCommand(a), deleteCommand(a), gcCommand(a), compatCommand(a), alias, logsCommand(a), cancelCommand(a), CommitCommand(a),
+	c.AddCommand(buildCommand(a), fromImageCommand(a), starterCommand(a), createCommand(a), renderCommand(a), jobCommand(a, "status", "Show a job's status", false), jobCommand(a, "watch", "Follow a job until it finishes", true), listCommand(a), infoCommand(a), receiptCommand(a), exportCommand(a), redoCommand(a), mergeCommand(a), deleteCommand(a), pruneCommand(a), gcCommand(a), compatCommand(a), alias, logsCommand(a), cancelCommand(a), CommitCommand(a),
 		shareCommand(a, "share", "Let every tenant use a template", true), shareCommand(a, "unshare", "Stop sharing a template; its sandboxes keep running", false),
 		buildStatusCommand(a, "build-status", "Show a build's status in E2B's format", false), buildStatusCommand(a, "build-watch", "Follow a build until it finishes, in E2B's format", true))
 	return c

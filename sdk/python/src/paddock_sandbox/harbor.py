@@ -171,12 +171,12 @@ class PaddockEnvironment(BaseEnvironment):
         self._record.download_limit += max(size.disk, size.defaults.disk) << 20
         self._check_task()
         if self._uses_compose:
-            self._lease, project = await compose.start(self._client, self._project(image, size), size, labels, force_build)
+            self._lease, project = await compose.start(self._client, self._project(image, size), size, labels, force_build, self.environment_name)
             self._containers.update(await project.up(network))
         else:
             source, env = image or Dockerfile(Tree(self.environment_dir)), self._startup_env()
             self._lease, self._containers[MAIN_SERVICE_NAME] = await single.start(
-                self._client, source, size, args=_IDLE, env=env, network=network, labels=labels, rebuild=force_build
+                self._client, source, size, args=_IDLE, env=env, network=network, labels=labels, rebuild=force_build, task=self.environment_name
             )
         await self._upload_environment_dir_after_start()
         await self.ensure_dirs(self._mount_targets(writable_only=True))

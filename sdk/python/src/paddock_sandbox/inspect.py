@@ -155,10 +155,19 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
                 progress.warn(project.warnings() + plain.ignored(project, one))
                 network = policy(internet=one.online)
                 sample.lease, containers[one.name] = await single.start(
-                    sample.client, one.source, one.size, args=one.args, env=one.env, network=network, labels=_LABELS, cwd=one.cwd, shm=one.shm
+                    sample.client,
+                    one.source,
+                    one.size,
+                    args=one.args,
+                    env=one.env,
+                    network=network,
+                    labels=_LABELS,
+                    cwd=one.cwd,
+                    shm=one.shm,
+                    task=task_name,
                 )
             else:
-                sample.lease, loaded = await compose.start(sample.client, project, plain.total_size(project), _LABELS)
+                sample.lease, loaded = await compose.start(sample.client, project, plain.total_size(project), _LABELS, task=task_name)
                 containers.update(await loaded.up(policy(internet=_online(loaded.config)), allow_exits=True))
             environments: dict[str, SandboxEnvironment] = {}
             for name in dict.fromkeys([default, *containers]):

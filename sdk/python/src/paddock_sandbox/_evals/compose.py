@@ -16,7 +16,7 @@ from .._output import Line, Result
 from .._sandbox import AsyncSandbox
 from . import access, logins, progress, templates
 from .lease import GIB, Lease, Size, policy
-from .once import alias_for, find, once
+from .once import Name, find, find_shared, once
 from .project import Project
 from .service import DOCKER, Service
 from .sources import DIRECTORY as DIRECTORY
@@ -214,11 +214,13 @@ def _within(path: str, *directories: str) -> bool:
     return any(map(PurePosixPath(posixpath.normpath(path)).is_relative_to, directories))
 
 
-async def start(client: AsyncClient, project: Project, size: Size, labels: Mapping[str, str], rebuild: bool = False) -> tuple[Lease, Compose]:
+async def start(
+    client: AsyncClient, project: Project, size: Size, labels: Mapping[str, str], rebuild: bool = False, task: str = ""
+) -> tuple[Lease, Compose]:
     """Returns a sandbox that is ready for `Compose.up`. It has room for Docker and for services without a size, beyond `size`."""
     await asyncio.to_thread(lambda: project.sources)  # This refuses what the task may not have, before any sandbox exists.
     try:
-        template = await _provide(client, project, size, labels, rebuild)
+        template = await _provide(client, project, size, labels, rebuild, task)
         cpu, memory, driver = size.cpu + 1, size.memory + 2 * GIB, size.defaults.driver
         lease = await Lease.create(client, template, cpu=cpu, memory=memory, disk=size.disk, network=policy(), labels=labels, driver=driver)
     except AuthError as error:
@@ -234,37 +236,39 @@ async def start(client: AsyncClient, project: Project, size: Size, labels: Mappi
     return lease, compose
 
 
-async def _provide(client: AsyncClient, project: Project, size: Size, labels: Mapping[str, str], rebuild: bool) -> str:
+async def _provide(client: AsyncClient, project: Project, size: Size, labels: Mapping[str, str], rebuild: bool, task: str) -> str:
     docker = await find(client, "docker")
     if not docker:
         remedy = "run `paddock tpl starter docker`, and `paddock tpl share docker` for other tenants; docs/guides/docker.md has the hosts' setting"
         raise NotFoundError("template_not_found", "a task with services needs the template docker", remedy)
 
     async def resizable(client: AsyncClient) -> str:
-        return await templates.complete(await client.build(text=f"FROM template://{docker}", alias=base_alias, max_cpu=1024, max_memory="1024Gi"))
+        return await templates.complete(
+            await client.build(text=f"FROM template://{docker}", alias=base_name.alias, max_cpu=1024, max_memory="1024Gi")
+        )
 
     async def commit(client: AsyncClient) -> str:
         while True:
             try:  # the name keeps other processes from doing the same work
                 memory, disk, online = max(size.memory, 2 * GIB) + GIB, max(size.disk, 10 * GIB), policy(internet=True)
-                builder = await Lease.create(client, base, builds=alias, cpu=2, memory=memory, disk=disk, network=online, labels=labels)
+                builder = await Lease.create(client, base, builds=name.prefix, cpu=2, memory=memory, disk=disk, network=online, labels=labels)
                 break
             except ConflictError as error:
                 if error.code != "already_exists":
                     raise
                 await asyncio.sleep(2)
         try:
-            if not rebuild and (found := await find(client, alias)):
+            if not rebuild and (found := await templates.join_running_build(client, name)):
                 return found
             compose = Compose(builder.box, project)
             await compose.load(to_build=True)
             await compose.fetch_images()
-            return await templates.complete(await builder.box.commit(alias=alias))
+            return await templates.complete(await builder.box.commit(alias=name.alias))
         finally:
             await builder.end()
 
-    base_alias, alias = alias_for("docker", docker), alias_for("compose", docker, await asyncio.to_thread(project.images))
-    if not rebuild and (found := await find(client, alias)):
+    base_name, name = Name.of("docker", "", docker), Name.of("compose", task, docker, await asyncio.to_thread(project.images))
+    if not rebuild and (found := await find(client, name.alias) or await find_shared(client, name)):
         return found
-    base = await once(base_alias, resizable)
-    return await once(alias, commit, rebuild, source=project)  # another project with these images may be at fault
+    base = await once(base_name, resizable)
+    return await once(name, commit, rebuild, source=project)  # another project with these images may be at fault

@@ -1,9 +1,10 @@
-"""Builds each distinct environment once. Its template has an alias that is derived from its content."""
+"""Builds each distinct environment once. Its template's alias begins with a digest of its content, and ends with the name of a task."""
 
 import asyncio
 import hashlib
 import json
 import random
+import re
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from weakref import WeakKeyDictionary
@@ -31,8 +32,21 @@ _built: set[str] = set()
 _NO_ROOM = ("quota_exceeded", "no_capacity", "insufficient_capacity", "disk_full", "template_cache_full")
 
 
-def alias_for(kind: str, *content: object) -> str:
-    return f"eval-{kind}-{hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()[:32]}"
+@dataclass(frozen=True)
+class Name:
+    """The name of an environment. Tasks with the same `prefix` share one template, which has the `alias` of the first of them."""
+
+    prefix: str
+    task: str = ""
+
+    @classmethod
+    def of(cls, kind: str, task: str, *content: object) -> "Name":
+        return cls(f"eval-{kind}-{hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()[:20]}", task)
+
+    @property
+    def alias(self) -> str:
+        words = re.findall("[a-z0-9]+", self.task.rpartition("/")[2].lower())  # A published task's name begins with its publisher.
+        return "-".join([self.prefix, *words])[:64].rstrip("-")
 
 
 async def find(client: AsyncClient, alias: str) -> str | None:
@@ -43,16 +57,24 @@ async def find(client: AsyncClient, alias: str) -> str | None:
     return template.template_id if template.status in ("READY", "PARTIALLY_READY") else None
 
 
-async def once(alias: str, make: Make, rebuild: bool = False, source: object = None) -> str:
-    """Returns the ID of the template with the alias, which `make` builds if there is none. A process rebuilds it at most once.
+async def find_shared(client: AsyncClient, name: Name) -> str | None:
+    """Returns the newest template of an environment, whichever task has built it."""
+    for listed in await client._http.pages("/cube/template", alias=name.prefix, status="READY,PARTIALLY_READY"):
+        if await find(client, listed["alias"]) == listed["template_id"]:  # An operator's list also has the templates of other tenants.
+            return str(listed["template_id"])
+    return None
+
+
+async def once(name: Name, make: Make, rebuild: bool = False, source: object = None) -> str:
+    """Returns the ID of the environment's template, which `make` builds if there is none. A process rebuilds it at most once.
 
     Concurrent callers share one attempt, and those with the same `source` also its failure. The last one that is cancelled cancels it.
     """
     current = _work.setdefault(asyncio.get_running_loop(), {})
-    if not (work := current.get(alias)):
+    if not (work := current.get(name.prefix)):
         shared = progress.Progress()
         with shared.as_current():
-            work = current[alias] = _Work(background(_provide(alias, make, rebuild)), source, shared)
+            work = current[name.prefix] = _Work(background(_provide(name, make, rebuild)), source, shared)
     work.waiters += 1
     try:
         with work.progress.followed_by(progress.current()):
@@ -62,33 +84,35 @@ async def once(alias: str, make: Make, rebuild: bool = False, source: object = N
             raise
     finally:
         work.waiters -= 1
-        if (work.task.done() or not work.waiters) and current.get(alias) is work:
-            del current[alias]
+        if (work.task.done() or not work.waiters) and current.get(name.prefix) is work:
+            del current[name.prefix]
             if work.task.cancel():
                 await finish(lambda: asyncio.wait([work.task]))
-    return await once(alias, make, rebuild, source)
+    return await once(name, make, rebuild, source)
 
 
-async def _provide(alias: str, make: Make, rebuild: bool) -> str:
+async def _provide(name: Name, make: Make, rebuild: bool) -> str:
     """A build does not wait long for room. One that competed with this process's other work is repeated when some of that has ended."""
     restarts = 0
     async with connect() as client:
-        if (not rebuild or alias in _built) and (found := await find(client, alias)):
+        if not rebuild and (found := await find(client, name.alias)):  # This is quicker than the search below.
+            return found
+        if (not rebuild or name.prefix in _built) and (found := await find_shared(client, name)):
             return found
         while True:
             before, alone = _finished(), not _busy()
-            _building.add(alias)
+            _building.add(name.prefix)
             try:
                 made = await make(client)
-                _built.add(alias)
+                _built.add(name.prefix)
                 return made
             except PaddockError as error:
                 failure = error
             finally:
-                _building.discard(alias)
+                _building.discard(name.prefix)
             restarts += failure.code == "credentials_needed"  # a restart of the server has lost them
             if failure.code in _NO_ROOM and (not alone or _busy() or _finished() != before):
-                progress.current().wait_for(f"other trials or builds to end, because the build of {alias} lacked room: {failure}")
+                progress.current().wait_for(f"other trials or builds to end, because the build of {name.alias} lacked room: {failure}")
                 while _busy() and _finished() == before:  # noqa: ASYNC110
                     await asyncio.sleep(random.uniform(0.5, 2))
             elif failure.code != "credentials_needed" or restarts > 3:

@@ -53,14 +53,15 @@ async def start(
     cwd: str | None = None,
     shm: str | None = None,
     rebuild: bool = False,
+    task: str = "",
 ) -> tuple[Lease, Single]:
     """`args` replace the image's CMD, and follow its ENTRYPOINT."""
     if isinstance(source, str):
-        template = await templates.of_image(source, rebuild)
+        template = await templates.of_image(source, rebuild, task)
         await templates.report_ignored(client, template)
     else:
         template = await templates.of_dockerfile(
-            source, memory=f"{max(size.memory, 2 * GIB)}Mi", disk=f"{max(size.disk, 8 * GIB)}Mi", rebuild=rebuild
+            source, memory=f"{max(size.memory, 2 * GIB)}Mi", disk=f"{max(size.disk, 8 * GIB)}Mi", rebuild=rebuild, task=task
         )
     planned = await _plan(client, template, args)
     lease = await Lease.create(

@@ -17,7 +17,7 @@ from .._errors import BuildError, NotFoundError
 from .._http import Json, Repeat
 from .._login import read_text
 from . import logins, progress
-from .once import alias_for, find, once
+from .once import Name, find_shared, once
 from .tree import Tree
 
 _IGNORED = re.compile(r"^[ \t]*(?:VOLUME|STOPSIGNAL)[ \t].*", re.IGNORECASE | re.MULTILINE)
@@ -39,28 +39,24 @@ async def complete(build: AsyncBuild) -> str:
     return await build.wait()
 
 
-async def _join_running_build(client: AsyncClient, alias: str) -> str | None:
-    """Waits for the tenant's running build of this alias, which an earlier attempt or another process has started.
-
-    The server does not show the alias of an unfinished template, so the ID of the build's request begins with it.
-    """
-    unfinished = await client._http.pages("/cube/template", status="CREATING")
+async def join_running_build(client: AsyncClient, name: Name) -> str | None:
+    """Waits for the tenant's running build of an environment, which an earlier attempt or another process has started."""
+    unfinished = await client._http.pages("/cube/template", alias=name.prefix, status="CREATING")
     tenant = (await client._http.get("/cube/whoami"))["caller"].get("tenant", "") if unfinished else ""
     for template in unfinished:
         if template.get("tenant", "") not in ("", tenant) or not template.get("job_id"):  # The operator's tenant has no name here.
             continue
         try:
             build = AsyncBuild(client._http, await client._http.get("/cube/template/from-image", job_id=template["job_id"]))
-            if build.info.request_id.startswith(f"{alias}-"):
-                progress.current().note(f"Joining the build {build.info.job_id}, which is still running")
-                await complete(build)
-                break
+            progress.current().note(f"Joining the build {build.info.job_id}, which is still running")
+            await complete(build)
+            break
         except NotFoundError:
             continue  # The template has just been deleted.
         except BuildError as error:
             if error.code == "build_step_failed":
                 raise
-    return await find(client, alias)  # The build may also have ended just before the listing.
+    return await find_shared(client, name)  # The build may also have ended just before the listing.
 
 
 async def report_ignored(client: AsyncClient, template: str) -> None:
@@ -82,16 +78,18 @@ class Dockerfile:
     args: Mapping[str, str] = field(default_factory=dict)
 
 
-async def of_image(image: str, rebuild: bool = False) -> str:
+async def of_image(image: str, rebuild: bool = False, task: str = "") -> str:
     async def convert(client: AsyncClient) -> str:
+        if not rebuild and (joined := await join_running_build(client, name)):
+            return joined
         login = next(iter((await asyncio.to_thread(logins.find, [image])).values()), None)
-        return await complete(await client.build(image=image, alias=alias, registry_auth=login))
+        return await complete(await client.build(image=image, alias=name.alias, registry_auth=login))
 
-    alias = alias_for("image", image)
-    return await once(alias, convert, rebuild)
+    name = Name.of("image", task, image)
+    return await once(name, convert, rebuild)
 
 
-async def of_dockerfile(source: Dockerfile, *, memory: str, disk: str, rebuild: bool = False) -> str:
+async def of_dockerfile(source: Dockerfile, *, memory: str, disk: str, rebuild: bool = False, task: str = "") -> str:
     """`memory` and `disk` are for the build's steps."""
     tree, target, args = source.context, source.target, dict(source.args)
     text = read_text(tree.root / source.file)
@@ -99,7 +97,7 @@ async def of_dockerfile(source: Dockerfile, *, memory: str, disk: str, rebuild: 
         progress.current().note(f"The instruction `{instruction.strip()}` of {source.file} has no effect", logging.WARNING)
 
     async def build(client: AsyncClient) -> str:
-        if not rebuild and (joined := await _join_running_build(client, alias)):
+        if not rebuild and (joined := await join_running_build(client, name)):
             return joined
         registry, login = next(iter((await asyncio.to_thread(logins.find, logins.base_images(text, args))).items()), (None, None))
         with tempfile.TemporaryDirectory() as directory:
@@ -109,13 +107,13 @@ async def of_dockerfile(source: Dockerfile, *, memory: str, disk: str, rebuild: 
                 await asyncio.to_thread(Path(directory, ".dockerignore").unlink, missing_ok=True)
             context = await _context.prepare(client._http, Path(directory), None, text, times=True)  # `Client.build` sends no times.
         spec = _wire.encode({"target": target, "args": args, "memory": memory, "disk": disk, "registry": registry}) | context
-        body: Json = {"requestID": f"{alias}-{_wire.request_id()[-16:]}", "alias": alias, "distribution": "auto", "build": spec}
+        body: Json = {"requestID": _wire.request_id(), "alias": name.alias, "distribution": "auto", "build": spec}
         started = await client._http.post("/cube/template/build", body | _wire.registry_login(login), Repeat.ALWAYS)
         return await complete(AsyncBuild(client._http, started))
 
     names = await asyncio.to_thread(lambda: tree.among(_context.select(tree.root, _context.read_rules(tree.root, tree.root / source.file))))
-    alias = alias_for("build", text, await asyncio.to_thread(tree.digest, names, source.file), target, args)
-    return await once(alias, build, rebuild)
+    name = Name.of("build", task, text, await asyncio.to_thread(tree.digest, names, source.file), target, args)
+    return await once(name, build, rebuild)
 
 
 def _copy_times(source: Path, names: list[str], target: Path) -> None:
