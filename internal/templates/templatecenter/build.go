@@ -249,7 +249,7 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 		}
 	}
 	im, err := rootfs.Resolve(ctx, rootfs.Request{
-		Reference: cmp.Or(local, req.SourceImageRef), Local: local != "", Verified: req.Build != nil, Blobs: c.uploadedBlobs(j.job.Tenant, req.SourceImageRef),
+		Reference: cmp.Or(local, req.SourceImageRef), Local: local != "", Verified: local != "", Blobs: c.uploadedBlobs(j.job.Tenant, req.SourceImageRef),
 		// Hosts usually have a build's base, and fetch only a few chunks.
 		Uncached: req.Build != nil && c.artifacts.Backend() == "dir" && !c.artifacts.Chunked, KnownChunks: &c.chunks,
 		Auth:               rootfs.Auth{Username: req.RegistryUsername, Password: req.RegistryPassword},

@@ -35,6 +35,14 @@ cat >"$DOCKER_CONFIG/config.json"
 [ ! -e services.json ] || {DOCKER} compose --ansi=never --file=services.json pull --quiet --policy=missing
 [ ! -e bases.json ] || {DOCKER} compose --ansi=never --file=bases.json pull --quiet --policy=missing --ignore-pull-failures || true
 """
+
+# Each task's template is a copy of this one with the task's images, so it leaves out what Docker and its wrappers do not use.
+# Node.js alone is more than half of the starter's files.
+_BASE = """FROM template://{docker}
+USER root
+RUN cd /usr && rm -rf share/nodejs share/doc include lib/file lib/*/libnode.so* lib/*/*.a \\
+    bin/node bin/ctr bin/containerd-shim bin/containerd-shim-runc-v1
+"""
 _LIMITS = ("cpus", "cpu_quota", "cpu_shares", "cpuset", "mem_limit", "memswap_limit", "pids_limit")
 _LOGGED_LINES = 5000
 _LONGEST_START = 3600
@@ -242,10 +250,12 @@ async def _provide(client: AsyncClient, project: Project, size: Size, labels: Ma
         remedy = "run `paddock tpl starter docker`, and `paddock tpl share docker` for other tenants; docs/guides/docker.md has the hosts' setting"
         raise NotFoundError("template_not_found", "a task with services needs the template docker", remedy)
 
-    async def resizable(client: AsyncClient) -> str:
-        return await templates.complete(
-            await client.build(text=f"FROM template://{docker}", alias=base_name.alias, max_cpu=1024, max_memory="1024Gi")
-        )
+    async def build_base(client: AsyncClient) -> str:
+        if joined := await templates.join_running_build(client, base_name):
+            return joined
+        text = _BASE.format(docker=docker)
+        build = await client.build(text=text, alias=base_name.alias, build_memory="1Gi", build_disk="256Mi", max_cpu=1024, max_memory="1024Gi")
+        return await templates.complete(build)
 
     async def commit(client: AsyncClient) -> str:
         while True:
@@ -267,8 +277,8 @@ async def _provide(client: AsyncClient, project: Project, size: Size, labels: Ma
         finally:
             await builder.end()
 
-    base_name, name = Name.of("docker", "", docker), Name.of("compose", task, docker, await asyncio.to_thread(project.images))
+    base_name, name = Name.of("docker", "", docker, _BASE), Name.of("compose", task, docker, await asyncio.to_thread(project.images))
     if not rebuild and (found := await find(client, name.alias) or await find_shared(client, name)):
         return found
-    base = await once(base_name, resizable)
+    base = await once(base_name, build_base)
     return await once(name, commit, rebuild, source=project)  # another project with these images may be at fault
