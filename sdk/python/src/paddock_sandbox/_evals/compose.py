@@ -43,6 +43,7 @@ USER root
 RUN cd /usr && rm -rf share/nodejs share/doc include lib/file lib/*/libnode.so* lib/*/*.a \\
     bin/node bin/ctr bin/containerd-shim bin/containerd-shim-runc-v1
 """
+_BUILD_TOOLS = "/usr/libexec/docker/cli-plugins/docker-buildx /usr/lib/git-core /usr/bin/git-lfs"  # Trials build nothing.
 _LIMITS = ("cpus", "cpu_quota", "cpu_shares", "cpuset", "mem_limit", "memswap_limit", "pids_limit")
 _LOGGED_LINES = 5000
 _LONGEST_START = 3600
@@ -126,7 +127,8 @@ class Compose:
             raise BuildError("build_step_failed", f"{_failure('build', build)}\n{pull.stderr[-1000:]}".strip(), remedy)
         if unused := {_tagged(image) for image, _ in bases} - {_tagged(image) for image in [*built, *(image for image, _ in pulled)]}:
             await self.box.run([DOCKER, "rmi", "--", *unused], user="root")
-        await self.box.run(f"docker builder prune --all --force && rm -rf {DIRECTORY} {_MIRROR} {_FILES}", user="root", cwd="/", check=True)
+        clean_up = f"docker builder prune --all --force && rm -rf {DIRECTORY} {_MIRROR} {_FILES} {_BUILD_TOOLS}"
+        await self.box.run(clean_up, user="root", cwd="/", check=True)
 
     async def _base_images(self, build: Mapping[str, Any]) -> list[str]:
         file = posixpath.join(build["context"], build.get("dockerfile", "Dockerfile"))
