@@ -220,6 +220,7 @@ var centerRoutes = map[string]probe{
 	"POST /tc/api/v1/artifact/upload":      {tokenOnly, ""},
 	"GET /tc/api/v1/export":                {tokenOnly, "?template_id=TEMPLATE"},
 	"GET /tc/api/v1/upload/limits":         {tokenOnly, ""},
+	"POST /tc/api/v1/upload/prune":         {tokenOnly, ""},
 	"GET /tc/api/v1/upload":                {tokenOnly, "?ref=UPLOAD"},
 	"PUT /tc/api/v1/upload":                {tokenOnly, "?ref=UPLOAD"},
 	"GET /tc/api/v1/artifact/stat":         {tokenOnly, "?artifact_id=ARTIFACT"},
