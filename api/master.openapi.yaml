@@ -11222,6 +11222,9 @@ components:
             $ref: "#/components/schemas/Replica"
         create_request:
           description: Its stored settings; only with include_request.
+        requested_alias:
+          description: The alias that a running or failed build has asked for. A template gets its alias only when it is ready.
+          type: string
         resources:
           description: The size of each of its sandboxes.
           $ref: "#/components/schemas/TemplateResources"
@@ -11306,6 +11309,9 @@ components:
             $ref: "#/components/schemas/Replica"
         create_request:
           description: Its stored settings; only with include_request.
+        requested_alias:
+          description: The alias that a running or failed build has asked for. A template gets its alias only when it is ready.
+          type: string
         resources:
           description: The size of each of its sandboxes.
           $ref: "#/components/schemas/TemplateResources"

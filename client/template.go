@@ -30,6 +30,9 @@ type Template struct {
 	Replicas      []Replica     `json:"replicas,omitempty"`        // its copies on hosts
 	CreateRequest any           `json:"create_request,omitempty"`  // its stored settings; only with include_request
 
+	// RequestedAlias is the alias that a running or failed build has asked for. A template gets its alias only when it is ready.
+	RequestedAlias string `json:"requested_alias,omitempty"`
+
 	Resources *TemplateResources `json:"resources,omitempty"`    // the size of each of its sandboxes
 	Image     *TemplateImage     `json:"image_config,omitempty"` // its image's accounts; only with include_request
 }

@@ -29,6 +29,10 @@ func TestPrune(t *testing.T) {
 	r.Eventually("the abandoned build's step", func() bool { return strings.Contains(r.log(abandoned), "running in sandbox") })
 	user := strings.TrimSpace(r.Must("sandbox", "create", "eval-used"))
 
+	if list := r.Must("tpl", "list"); !strings.Contains(list, "(eval-failed)") || !strings.Contains(list, "(eval-abandoned)") {
+		t.Errorf("the list does not name the failed and the running build:\n%s", list)
+	}
+
 	expect := func(what string, r rig, templates int, cached bool) {
 		t.Helper()
 		list, err := r.api.ListTemplates(t.Context(), client.TemplateQuery{})

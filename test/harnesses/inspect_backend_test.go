@@ -30,6 +30,11 @@ func TestInspectBackend(t *testing.T) {
 		b.For(t).Check(err)
 		check(t, b.onPaddock(t, t.TempDir(), "suite-inspect", "python", script, rig.Registry))
 	})
+	t.Run("faults", func(t *testing.T) {
+		script, err := filepath.Abs("with_inspect_faults.py")
+		b.For(t).Check(err)
+		check(t, b.onPaddock(t, t.TempDir(), "suite-inspect", "python", script, rig.Registry))
+	})
 	t.Run("cleanup", b.checkCleanupKeepsToItsTenant)
 	t.Run("self-check", func(t *testing.T) {
 		const one = "services:\n  default:\n    image: " + rig.Registry + "/redis:latest\n    command: tail -f /dev/null\n    init: true\n    network_mode: none\n"

@@ -10,9 +10,10 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from harbor_trials import Relay, run_trial, write_task
+from harbor_trials import run_trial, write_task
 from paddock_sandbox import AsyncClient, PaddockError, harbor
 from paddock_sandbox._evals import lease
+from relay import Relay
 
 CALLS = ["start", "exec", "upload_file", "download_file", "download_dir", "stop"]  # All other calls lead to these.
 FAULTS = ["lost sandbox", "lost server", "long restart", "full disk", "killed process"]

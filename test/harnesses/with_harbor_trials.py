@@ -8,10 +8,11 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-from harbor_trials import BACKEND, Relay, run_trial, write_task
+from harbor_trials import BACKEND, run_trial, write_task
 from paddock_sandbox import AsyncClient, harbor
 from paddock_sandbox._evals import lease
 from paddock_sandbox._http import Repeat
+from relay import Relay
 
 IMAGE = sys.argv[1]
 PLAIN = {"environment/Dockerfile": f"FROM {IMAGE}"}
@@ -124,11 +125,22 @@ class Interrupted(harbor.PaddockEnvironment):
         return await super().exec(command, *args, **kwargs)
 
 
+class InterruptedEarlier(Interrupted):
+    """Has its server back when the agent's time runs out, which happens between two calls to the sandbox."""
+
+    async def exec(self, command: str, *args: object, **kwargs: object) -> object:
+        result = await super().exec(command, *args, **kwargs)
+        if "oracle.txt" in command:
+            await asyncio.sleep(600)
+        return result
+
+
 async def agent_timeouts() -> None:
     task = write_task("slow-agent", "[agent]\ntimeout_sec = 7", PLAIN | {"solution/solve.sh": "sleep 600"})
     result = await run_trial(task, "own-timeout")
     assert result.exception_info.exception_type == "AgentTimeoutError" and result.verifier_result, result.exception_info
     await expect(task, "ran out of time", backend="__main__:Interrupted")
+    await expect(write_task("thinking", "[agent]\ntimeout_sec = 20", PLAIN), "ran out of time", backend="__main__:InterruptedEarlier")
 
 
 async def driver() -> None:

@@ -7,7 +7,7 @@ import inspect_ai
 from inspect_ai.dataset import Sample
 from inspect_ai.scorer import match
 from inspect_ai.solver import solver
-from inspect_ai.util import ComposeConfig, ComposeService, SandboxEnvironmentSpec, sandbox
+from inspect_ai.util import ComposeBuild, ComposeConfig, ComposeService, SandboxEnvironmentSpec, sandbox
 
 registry, outside = sys.argv[1:]
 image = f"{registry}/redis:latest"
@@ -61,11 +61,14 @@ networks:
 """,
 )
 in_code = SandboxEnvironmentSpec("paddock", ComposeConfig(services={"default": ComposeService(image=image, working_dir="/etc")}))
+built_in_code = SandboxEnvironmentSpec("paddock", ComposeConfig(services={"default": ComposeService(build=ComposeBuild(context=str(Path.cwd())))}))
+keys = "ls -A /context | grep -x -e Dockerfile -e .env -e logs"
 walls = f"echo $WHO; {reach('near', 6379)}; {reach('172.29.0.2', 6379)}; {reach(outside, 80)}"
 samples = [
     Sample(id="files", input="cat words origin", files={"words": "a\n"}, target="a\nbuilt\n"),
     Sample(id="setup", input="cat /tmp/ready", setup="#!/bin/bash\necho ready >/tmp/ready\n", target="ready\n"),
-    Sample(id="keys", input="ls -A /context | grep -x -e Dockerfile -e .env -e logs", target="Dockerfile\n"),
+    Sample(id="keys", input=keys, target="Dockerfile\n"),
+    Sample(id="keys-in-code", input=keys, target="Dockerfile\n", sandbox=built_in_code),
     Sample(id="offline", input=reach(outside, 80), target="closed\n"),
     Sample(id="online", input=reach(outside, 80), target="open\n", sandbox=one),
     Sample(id="metadata", input="echo $WHO $PRICE $PWD", metadata={"who": "sample"}, target="sample $1 /\n", sandbox=one),
@@ -86,3 +89,8 @@ task = inspect_ai.Task(dataset=samples, solver=run_input(), scorer=match(), sand
 assert log.status == "success" and len(log.samples) == len(samples), log.error
 wrong = {sample.id: sample.error or sample.output.completion for sample in log.samples if sample.output.completion != sample.target}
 assert not wrong, wrong
+
+(offline,) = (sample for sample in log.samples if sample.id == "offline")
+start, end = (event.data for event in offline.events if event.event == "info" and event.source == "paddock")
+assert any(end["sandbox_id"] in line and end["template_id"] in line for line in start["start"]), start
+assert [(blocked["name"], blocked["port"]) for blocked in end["blocked_connections"]] == [(outside, 80)], end

@@ -60,6 +60,14 @@ async def main():
     await refused("task/compose.yaml", "outside the task's directory")
     await refused("task/memory.yaml", "needs /dev/shm")
     os.environ["PADDOCK_EVAL_DIRECTORIES"] = "shared"
+    # A start that is given up leaves its builder running, and the next start joins it.
+    async with AsyncClient() as client:
+        given_up = asyncio.create_task(Backend.sample_init("task", "task/compose.yaml", {}))
+        while not (builders := await client.sandboxes(labels={"harness": "inspect"}, states=["RUNNING"])):  # noqa: ASYNC110
+            await asyncio.sleep(0.1)
+        given_up.cancel()
+        await asyncio.wait([given_up])
+        assert (await builders[0].refresh()).status == "RUNNING"
     services = await Backend.sample_init("task", "task/compose.yaml", {})
     try:
         assert set(services) == {"default", "extra"}, services

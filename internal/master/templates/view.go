@@ -85,7 +85,9 @@ func unpublishedView(j template.Job) client.Template {
 	if k, err := spec.DecodeTemplate(j.Request); err == nil {
 		d.InstanceType, d.Request = k.InstanceType, j.Request
 	}
-	return templateView(d)
+	t := templateView(d)
+	t.RequestedAlias = j.Alias
+	return t
 }
 
 // jobResponse is the response to a call that submitted or changed a job, or failed with err.

@@ -7,6 +7,7 @@ import pytest
 from support import IMAGE
 
 from paddock_sandbox import AsyncClient, BuildError, CapacityError, CommandTimeoutError, UnavailableError
+from paddock_sandbox._evals import once as once_module
 from paddock_sandbox._evals import single, templates
 from paddock_sandbox._evals.container import Exec, NotStartedError
 from paddock_sandbox._evals.lease import Size, policy
@@ -23,9 +24,9 @@ async def test_an_environment_is_built_once(tmp_path: Path) -> None:
     (tmp_path / ".dockerignore").write_text("ignored\n")
     (tmp_path / "tool").write_text("one")
 
-    async def provide(task: str = "publisher/First_Task") -> str:
+    async def provide(task: str = "publisher/First_Task", rebuild: bool = False) -> str:
         source = templates.Dockerfile(Tree(tmp_path, lambda path: path.name == "logs"))
-        return await templates.of_dockerfile(source, memory="128Mi", disk="64Mi", task=task)
+        return await templates.of_dockerfile(source, memory="128Mi", disk="64Mi", task=task, rebuild=rebuild)
 
     (first,) = set(await asyncio.gather(provide(), provide(), provide()))
     (tmp_path / "logs").mkdir()
@@ -33,13 +34,16 @@ async def test_an_environment_is_built_once(tmp_path: Path) -> None:
     (tmp_path / "ignored").write_text("two")
     assert await provide() == await provide("another task with this environment") == first
     async with AsyncClient() as client:
+        for task in "another", "publisher/First_Task":
+            once_module._built.clear()  # A new process starts without this memory.
+            assert first != await provide(task, rebuild=True) == await provide()
         assert (await client.template(first)).alias.endswith("-first-task")
     (tmp_path / "tool").chmod(0o755)
     assert await provide("é, and a name that is too long for an alias " * 2) != first
 
 
 @pytest.mark.anyio
-async def test_waiters_share_an_attempt_until_the_last_one_leaves() -> None:
+async def test_waiters_share_an_attempt_that_outlives_them_for_a_while(monkeypatch: pytest.MonkeyPatch) -> None:
     began, proceed, ended = asyncio.Event(), asyncio.Event(), []
 
     async def make(client: AsyncClient) -> str:
@@ -50,16 +54,23 @@ async def test_waiters_share_an_attempt_until_the_last_one_leaves() -> None:
         finally:
             ended.append(proceed.is_set())
 
-    for leaving in 3, 1:
+    async def give_up() -> None:
         began.clear()
-        waiters = [asyncio.create_task(once(Name("eval-test-shared"), make)) for _ in range(3)]
+        waiter = asyncio.create_task(once(Name("eval-test-shared"), make))
         await began.wait()
-        for waiter in waiters[:leaving]:
-            waiter.cancel()
-        await asyncio.wait(waiters[:leaving])
-        if leaving == 1:
-            proceed.set()
-    assert [type(result) for result in await asyncio.gather(*waiters[1:], return_exceptions=True)] == [BuildError, BuildError]
+        waiter.cancel()
+        await asyncio.wait([waiter])
+
+    with monkeypatch.context() as patch:
+        patch.setattr(once_module, "_UNATTENDED", 0)
+        await give_up()
+        while not ended:  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+    await give_up()
+    retries = asyncio.gather(*(once(Name("eval-test-shared"), make) for _ in range(2)), return_exceptions=True)
+    await asyncio.sleep(0)
+    proceed.set()
+    assert [type(result) for result in await retries] == [BuildError, BuildError]
     assert ended == [False, True]
     await asyncio.gather(*(once(Name("eval-test-shared"), make, source=source) for source in "aba"), return_exceptions=True)
     assert len(ended) == 4

@@ -1,6 +1,7 @@
 package templatecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -31,7 +32,8 @@ func pruneCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "prune", Short: "Remove your cached build steps and uploads, and optionally templates", Args: cli.Args(0, 0),
 		Long: `Remove your tenant's cached build steps, base layers and uploaded build contexts. Existing
-templates keep working, and later builds are slower until the cache has filled again.
+templates keep working, and later builds are slower until the cache has filled again. A build
+that has uploaded its files but has not yet been submitted fails, and must be started again.
 
 With --alias-prefix, first delete your tenant's templates whose alias starts with that prefix,
 including failed and unfinished builds. A template that a sandbox or a snapshot uses is kept, and
@@ -83,7 +85,7 @@ func (r *pruneResult) deleteTemplates(ctx context.Context, api *client.Client, p
 		case resp.BlockedBy != "":
 			errs = append(errs, fault.New(fault.TemplateInUse, "template %s would be kept, because it is used by: %s", t.TemplateID, cli.JoinOrDash(resp.Users)))
 		default:
-			r.Templates = append(r.Templates, prunedTemplate{t.TemplateID, t.Alias, resp.FreedBytes})
+			r.Templates = append(r.Templates, prunedTemplate{t.TemplateID, cmp.Or(t.Alias, t.RequestedAlias), resp.FreedBytes})
 		}
 	}
 	return errors.Join(errs...)

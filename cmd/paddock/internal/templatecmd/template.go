@@ -93,18 +93,26 @@ func listCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
+// shownAlias returns a template's alias, or in parentheses the one that its running or failed build has asked for.
+func shownAlias(t client.Template) string {
+	if t.RequestedAlias != "" {
+		return "(" + t.RequestedAlias + ")"
+	}
+	return t.Alias
+}
+
 func printTemplates(a *cli.App, w io.Writer, all []client.Template) {
 	if !a.Wide {
 		created, when := a.CreatedColumn()
 		fmt.Fprintln(w, "TEMPLATE_ID\tALIAS\tSTATUS\t"+created+"\tIMAGE_INFO")
 		for _, t := range all {
-			cli.Printf(w, "%s\t%s\t%s\t%s\t%s\n", t.TemplateID, t.Alias, t.Status, when(t.CreatedAt), t.ImageInfo)
+			cli.Printf(w, "%s\t%s\t%s\t%s\t%s\n", t.TemplateID, shownAlias(t), t.Status, when(t.CreatedAt), t.ImageInfo)
 		}
 		return
 	}
 	fmt.Fprintln(w, "TEMPLATE_ID\tALIAS\tINSTANCE_TYPE\tVERSION\tSTATUS\tCREATED_AT\tARTIFACT_ID\tBACKEND\tJOB_ID\tIMAGE_INFO\tLAST_ERROR")
 	for _, t := range all {
-		cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.TemplateID, t.Alias, t.InstanceType, t.Version, t.Status, t.CreatedAt, t.ArtifactID, t.Backend, t.JobID, t.ImageInfo, cli.OneLine(t.LastError))
+		cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.TemplateID, shownAlias(t), t.InstanceType, t.Version, t.Status, t.CreatedAt, t.ArtifactID, t.Backend, t.JobID, t.ImageInfo, cli.OneLine(t.LastError))
 	}
 }
 

@@ -4,7 +4,7 @@ import asyncio
 import json
 import shutil
 import time
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Generator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from dataclasses import replace
@@ -46,7 +46,6 @@ __all__ = ["PaddockEnvironment"]
 _IDLE = ["sh", "-c", "sleep infinity"]  # as under Harbor's Docker backend
 _MAX_OUTPUT = 256 << 20
 _PROBE_TIME = 5  # A server that takes more seconds than this for a simple question is not working.
-_HARMLESS_OUTAGE = 5  # An outage of fewer seconds is not blamed for a timeout.
 
 # While Harbor copies a directory through a compressed archive, this is the directory's name in the sandbox.
 _packed_directory: ContextVar[str | None] = ContextVar("packed_directory", default=None)
@@ -336,13 +335,26 @@ class PaddockEnvironment(BaseEnvironment):
         except asyncio.CancelledError:
             if (transport := self._transport) and self._containers:
                 try:
-                    if transport.lost > _HARMLESS_OUTAGE:
-                        raise unavailable(f"the trial ran out of time after Paddock had not answered for {transport.lost:.0f} seconds")
+                    transport.check_timeout()
                     await asyncio.wait_for(self._container().usage(), _PROBE_TIME)
                 except TimeoutError:
                     raise self._record.fail(unavailable("the trial ran out of time while Paddock did not answer")) from None
                 except PaddockError as error:
                     raise self._record.fail(error) from error
+            raise
+
+    @contextmanager
+    def with_default_user(self, user: str | int | None) -> Generator[None, None, None]:
+        """Harbor runs the agent in this context. It therefore also sees a timeout between the agent's calls, as during a model's answer."""
+        try:
+            with super().with_default_user(user):
+                yield
+        except TimeoutError:
+            try:
+                if transport := self._transport:
+                    transport.check_timeout()
+            except PaddockError as error:
+                raise self._record.fail(error) from error
             raise
 
     @contextmanager

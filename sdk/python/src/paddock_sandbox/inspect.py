@@ -1,15 +1,19 @@
 """A backend for Inspect AI: `sandbox="paddock"`. Inspect finds it through the package's entry point."""
 
+import asyncio
 import errno
 import json
+import math
 import os
 import posixpath
 import shlex
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from typing import Any, Literal, overload
 
+from inspect_ai.log import transcript
 from inspect_ai.util import (
     ComposeConfig,
     ExecResult,
@@ -22,21 +26,24 @@ from inspect_ai.util import (
     SandboxUnavailableError,
     SandboxUserUnsupportedError,
     is_dockerfile,
+    sample_limits,
     sandboxenv,
 )
 
 from ._client import AsyncClient
-from ._errors import CommandTimeoutError, invalid
+from ._errors import CommandTimeoutError, InvalidError, PaddockError, invalid, unavailable
 from ._evals import access, compose, plain, progress, single
 from ._evals.container import Container, Exec, NotStartedError
 from ._evals.lease import Lease, connect, policy
+from ._evals.outages import WatchedTransport
 from ._evals.project import Project
+from ._evals.record import blocked_connections
 from ._evals.service import Service, ServiceStoppedError
 from ._evals.tree import Tree
 from ._login import read_text
 from ._output import Result
 from ._sandbox import AsyncSandbox
-from ._tasks import finish
+from ._tasks import finish, log
 
 __all__ = ["PaddockSandboxEnvironment"]
 
@@ -44,6 +51,7 @@ _DIGESTS: dict[tuple[Path, str], str] = {}  # of one run, so that a file which g
 _LABELS = {"harness": "inspect"}
 _DEFAULT = {"command": "tail -f /dev/null", "network_mode": "none"}  # as under Inspect's Docker backend
 _DEFAULT_IMAGE = "python:3.12-bookworm"
+_PROBE_TIME = 15  # A server that takes more seconds than this for a simple question is not working.
 
 # Files are read and written by commands, because the guest's file calls have root's permissions. The image's PATH is not trusted.
 _PROLOGUE = "export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin\n"
@@ -61,7 +69,24 @@ class _Sample:
     def __init__(self) -> None:
         self.client: AsyncClient = connect()
         self.lease: Lease | None = None
+        self.failure: PaddockError | None = None  # It is kept, because a solver or a scorer may catch it.
         self.live.add(self)
+
+    async def conclude(self, box: AsyncSandbox) -> None:
+        """Adds the blocked connections to the transcript. If Paddock has failed the sample, it voids the scores and raises that failure."""
+        blocked, out_of_time = None, _out_of_time()
+        try:
+            if out_of_time and isinstance(self.client._http, WatchedTransport):
+                self.client._http.check_timeout()
+            blocked, _ = await asyncio.wait_for(blocked_connections(box), _PROBE_TIME)
+        except (PaddockError, asyncio.TimeoutError) as error:
+            if out_of_time and not self.failure:
+                self.failure = error if isinstance(error, PaddockError) else unavailable("the sample ran out of time while Paddock did not answer")
+        report: dict[str, Any] = {"sandbox_id": box.id, "template_id": box.info.template_id, "blocked_connections": blocked}
+        transcript().info(report, source="paddock")
+        if self.failure:
+            _void_scores()
+            raise self.failure
 
     async def end(self, keep: bool = False) -> None:
         self.live.discard(self)
@@ -72,6 +97,24 @@ class _Sample:
                     print(f"The sandbox {self.lease.box.id} remains. Remove it with: inspect sandbox cleanup paddock {self.lease.box.id}")
         finally:
             await finish(self.client.close)
+
+
+def _out_of_time() -> bool:
+    try:
+        limits = sample_limits()
+    except RuntimeError:  # The backend is used outside an evaluation.
+        return False
+    return any(limit.remaining is not None and limit.remaining <= 0 for limit in (limits.time, limits.working))
+
+
+def _void_scores() -> None:
+    """Marks the sample as unscored. Inspect's metrics also count the scores of a sample with an error, unless they are NaN."""
+    with suppress(ImportError):  # This function is not public, and the sample gets its error without it.
+        from inspect_ai.solver._task_state import sample_state
+
+        state = sample_state()
+        for score in (state.scores or {}).values() if state else ():
+            score.value = math.nan
 
 
 @cache  # so that the samples' projects are equal
@@ -146,12 +189,23 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
     async def sample_init(
         cls, task_name: str, config: SandboxEnvironmentConfigType | None, metadata: dict[str, str]
     ) -> dict[str, SandboxEnvironment]:
-        project = _project(config, metadata)
+        start = progress.Progress(log)
+        try:
+            with start.as_current():
+                return await cls._start(task_name, _project(config, metadata))
+        except asyncio.CancelledError:
+            start.note(f"The start was stopped while it was waiting for {start.waits_for}")
+            raise
+        finally:
+            transcript().info({"start": [*start.recent_lines]}, source="paddock")
+
+    @classmethod
+    async def _start(cls, task_name: str, project: Project) -> dict[str, SandboxEnvironment]:
         default = _default_service(project)
         sample = _Sample()
         containers: dict[str, Container] = {}
         try:
-            if one := plain.recognize(project):
+            if one := plain.recognize(project, Tree(Path.cwd(), _own_files(Path.cwd()), _DIGESTS)):
                 progress.warn(project.warnings() + plain.ignored(project, one))
                 network = policy(internet=one.online)
                 sample.lease, containers[one.name] = await single.start(
@@ -189,7 +243,12 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
     async def sample_cleanup(
         cls, task_name: str, config: SandboxEnvironmentConfigType | None, environments: dict[str, SandboxEnvironment], interrupted: bool
     ) -> None:
-        await next(iter(environments.values())).as_type(cls)._sample.end()
+        environment = next(iter(environments.values())).as_type(cls)
+        try:
+            if not interrupted:
+                await environment._sample.conclude(environment._container.box)
+        finally:
+            await environment._sample.end()
 
     @classmethod
     async def task_cleanup(cls, task_name: str, config: SandboxEnvironmentConfigType | None, cleanup: bool) -> None:
@@ -208,6 +267,8 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
         return posixpath.join(self._directory, path)
 
     async def _run(self, command: Exec, max_output: int) -> Result:
+        if self._sample.failure:
+            raise self._sample.failure
         try:
             return await self._container.run(command, max_output)
         except CommandTimeoutError as error:
@@ -221,6 +282,10 @@ class PaddockSandboxEnvironment(SandboxEnvironment):
             if error.denied:
                 raise PermissionError(str(error)) from error
             return Result(exit_code=error.status, stdout_bytes=b"", stderr_bytes=str(error).encode())
+        except PaddockError as error:
+            if not isinstance(error, InvalidError):  # An invalid command is the agent's own mistake.
+                self._sample.failure = self._sample.failure or error
+            raise
 
     async def exec(
         self,

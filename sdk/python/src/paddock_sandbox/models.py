@@ -891,6 +891,8 @@ class Template:
     """Its copies on hosts. """
     create_request: Any = None
     """Its stored settings; only with include_request. """
+    requested_alias: str = ""
+    """The alias that a running or failed build has asked for. A template gets its alias only when it is ready. """
     resources: TemplateResources | None = None
     """The size of each of its sandboxes. """
     image_config: TemplateImage | None = None

@@ -6,6 +6,7 @@ import json
 import posixpath
 import re
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -231,8 +232,8 @@ async def start(
     await asyncio.to_thread(lambda: project.sources)  # This refuses what the task may not have, before any sandbox exists.
     try:
         template = await _provide(client, project, size, labels, rebuild, task)
-        cpu, memory, driver = size.cpu + 1, size.memory + 2 * GIB, size.defaults.driver
-        lease = await Lease.create(client, template, cpu=cpu, memory=memory, disk=size.disk, network=policy(), labels=labels, driver=driver)
+        cpu, memory = size.cpu + 1, size.memory + 2 * GIB
+        lease = await Lease.create(client, template, cpu=cpu, memory=memory, disk=size.disk, network=policy(), labels=labels)
     except AuthError as error:
         error.message = f"a task with services needs Docker in its sandbox: {error.message}"
         raise
@@ -256,31 +257,42 @@ async def _provide(client: AsyncClient, project: Project, size: Size, labels: Ma
         if joined := await templates.join_running_build(client, base_name):
             return joined
         text = _BASE.format(docker=docker)
-        build = await client.build(text=text, alias=base_name.alias, build_memory="1Gi", build_disk="256Mi", max_cpu=1024, max_memory="1024Gi")
+        build = await client.build(text=text, alias=base_name.alias(), build_memory="1Gi", build_disk="256Mi", max_cpu=1024, max_memory="1024Gi")
         return await templates.complete(build)
 
     async def commit(client: AsyncClient) -> str:
         while True:
-            try:  # the name keeps other processes from doing the same work
+            if not rebuild and (joined := await templates.join_running_build(client, name)):
+                return joined
+            try:  # The sandbox's name keeps other processes from doing the same work.
                 memory, disk, online = max(size.memory, 2 * GIB) + GIB, max(size.disk, 10 * GIB), policy(internet=True)
                 builder = await Lease.create(client, base, builds=name.prefix, cpu=2, memory=memory, disk=disk, network=online, labels=labels)
                 break
             except ConflictError as error:
                 if error.code != "already_exists":
                     raise
-                await asyncio.sleep(2)
+                await _wait_for_builder(client, name.prefix)
         try:
-            if not rebuild and (found := await templates.join_running_build(client, name)):
-                return found
+            if not rebuild and (joined := await templates.join_running_build(client, name)):  # Another builder has only just ended.
+                return joined
             compose = Compose(builder.box, project)
             await compose.load(to_build=True)
             await compose.fetch_images()
-            return await templates.complete(await builder.box.commit(alias=name.alias))
+            build = await builder.box.commit(alias=name.alias(rebuild))
         finally:
-            await builder.end()
+            await builder.end()  # The commit has a snapshot of its own.
+        return await templates.complete(build)
 
     base_name, name = Name.of("docker", "", docker, _BASE), Name.of("compose", task, docker, await asyncio.to_thread(project.images))
-    if not rebuild and (found := await find(client, name.alias) or await find_shared(client, name)):
+    if not rebuild and (found := await find_shared(client, name)):
         return found
     base = await once(base_name, build_base)
     return await once(name, commit, rebuild, source=project)  # another project with these images may be at fault
+
+
+async def _wait_for_builder(client: AsyncClient, name: str) -> None:
+    progress.current().wait_for(f"another process, which builds these images in the sandbox {name}; delete that sandbox if the process was killed")
+    with suppress(NotFoundError):
+        while True:
+            await asyncio.sleep(2)
+            await client.get(name, keep=True)

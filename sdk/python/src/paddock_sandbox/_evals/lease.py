@@ -80,7 +80,10 @@ class Size:
 
 
 class Lease:
-    """A sandbox whose timeout is renewed until `end`. A trial's has no idle pause, which would stop its servers."""
+    """A sandbox whose timeout is renewed until `end`.
+
+    It has no idle pause, which would stop a trial's servers, and would save the registry logins in a builder's memory.
+    """
 
     running = ended = 0  # the trials of this process
 
@@ -107,7 +110,7 @@ class Lease:
         shm: str | None = None,
         driver: str | None = None,
     ) -> "Lease":
-        """A sandbox that `builds` a template has that name, and frees its room while its commit is converted."""
+        """A sandbox that `builds` a template has that name."""
         wanted = f"a sandbox of the template {template} with {cpu:g} CPUs, {memory} MiB of memory and {disk} MiB of disk"
         progress.current().wait_for(wanted)
         explainer = background(_explain_wait(client, template, wanted))
@@ -121,7 +124,7 @@ class Lease:
                 disk=f"{disk}Mi",
                 shm=shm,
                 timeout=_TIMEOUT,
-                idle_pause=10 if builds else math.inf,
+                idle_pause=math.inf,
                 env=env,
                 labels=labels,
                 network=replace(network, allow_public_traffic=False),

@@ -5,13 +5,14 @@ import hashlib
 import json
 import random
 import re
+import secrets
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from weakref import WeakKeyDictionary
 
 from .._client import AsyncClient
 from .._errors import NotFoundError, PaddockError
-from .._tasks import background, finish
+from .._tasks import background
 from . import progress
 from .lease import Lease, connect
 
@@ -24,11 +25,13 @@ class _Work:
     source: object
     progress: progress.Progress
     waiters: int = 0
+    expiry: asyncio.TimerHandle | None = None
 
 
 _work: WeakKeyDictionary[asyncio.AbstractEventLoop, dict[str, _Work]] = WeakKeyDictionary()
 _building: set[str] = set()
 _built: set[str] = set()
+_UNATTENDED = 600  # A build that nobody waits for continues for this many seconds, so that a trial's retry can join it.
 _NO_ROOM = ("quota_exceeded", "no_capacity", "insufficient_capacity", "disk_full", "template_cache_full")
 
 
@@ -43,10 +46,10 @@ class Name:
     def of(cls, kind: str, task: str, *content: object) -> "Name":
         return cls(f"eval-{kind}-{hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()[:20]}", task)
 
-    @property
-    def alias(self) -> str:
+    def alias(self, rebuild: bool = False) -> str:
+        """A rebuild gets an alias of its own, because the template that it replaces could not be found for cleanup without one."""
         words = re.findall("[a-z0-9]+", self.task.rpartition("/")[2].lower())  # A published task's name begins with its publisher.
-        return "-".join([self.prefix, *words])[:64].rstrip("-")
+        return "-".join([self.prefix + (secrets.token_hex(2) if rebuild else ""), *words])[:64].rstrip("-")
 
 
 async def find(client: AsyncClient, alias: str) -> str | None:
@@ -68,13 +71,22 @@ async def find_shared(client: AsyncClient, name: Name) -> str | None:
 async def once(name: Name, make: Make, rebuild: bool = False, source: object = None) -> str:
     """Returns the ID of the environment's template, which `make` builds if there is none. A process rebuilds it at most once.
 
-    Concurrent callers share one attempt, and those with the same `source` also its failure. The last one that is cancelled cancels it.
+    Concurrent callers share one attempt, and those with the same `source` also its failure. The attempt outlives callers that are cancelled.
     """
     current = _work.setdefault(asyncio.get_running_loop(), {})
-    if not (work := current.get(name.prefix)):
+    if not (work := current.get(name.prefix)) or work.task.done():
         shared = progress.Progress()
         with shared.as_current():
             work = current[name.prefix] = _Work(background(_provide(name, make, rebuild)), source, shared)
+        work.task.add_done_callback(lambda task: task.cancelled() or task.exception())  # Nobody may be left to read its error.
+
+    def forget() -> None:
+        work.task.cancel()
+        if current.get(name.prefix) is work:
+            del current[name.prefix]
+
+    if work.expiry:
+        work.expiry.cancel()
     work.waiters += 1
     try:
         with work.progress.followed_by(progress.current()):
@@ -84,10 +96,10 @@ async def once(name: Name, make: Make, rebuild: bool = False, source: object = N
             raise
     finally:
         work.waiters -= 1
-        if (work.task.done() or not work.waiters) and current.get(name.prefix) is work:
-            del current[name.prefix]
-            if work.task.cancel():
-                await finish(lambda: asyncio.wait([work.task]))
+        if work.task.done():
+            forget()
+        elif not work.waiters:
+            work.expiry = asyncio.get_running_loop().call_later(_UNATTENDED, forget)
     return await once(name, make, rebuild, source)
 
 
@@ -95,8 +107,6 @@ async def _provide(name: Name, make: Make, rebuild: bool) -> str:
     """A build does not wait long for room. One that competed with this process's other work is repeated when some of that has ended."""
     restarts = 0
     async with connect() as client:
-        if not rebuild and (found := await find(client, name.alias)):  # This is quicker than the search below.
-            return found
         if (not rebuild or name.prefix in _built) and (found := await find_shared(client, name)):
             return found
         while True:
@@ -112,7 +122,7 @@ async def _provide(name: Name, make: Make, rebuild: bool) -> str:
                 _building.discard(name.prefix)
             restarts += failure.code == "credentials_needed"  # a restart of the server has lost them
             if failure.code in _NO_ROOM and (not alone or _busy() or _finished() != before):
-                progress.current().wait_for(f"other trials or builds to end, because the build of {name.alias} lacked room: {failure}")
+                progress.current().wait_for(f"other trials or builds to end, because the build of {name.alias()} lacked room: {failure}")
                 while _busy() and _finished() == before:  # noqa: ASYNC110
                     await asyncio.sleep(random.uniform(0.5, 2))
             elif failure.code != "credentials_needed" or restarts > 3:

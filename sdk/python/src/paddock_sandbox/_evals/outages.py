@@ -3,9 +3,10 @@
 import math
 import time
 
-from .._errors import PaddockError
+from .._errors import PaddockError, unavailable
 from .._http import Interrupted, Repeat, Transport
 
+_HARMLESS = 5  # Outages of fewer seconds in all are not blamed for a timeout.
 _LONGEST_PAUSE = 3  # Failures that are at most this many seconds apart belong to one outage.
 
 
@@ -18,6 +19,11 @@ class WatchedTransport(Transport):
     @property
     def in_outage(self) -> bool:
         return time.monotonic() - self._failed_at < _LONGEST_PAUSE
+
+    def check_timeout(self) -> None:
+        """Raises an error if outages may be the reason why a trial has run out of time."""
+        if self.lost > _HARMLESS:
+            raise unavailable(f"the trial ran out of time after Paddock had not answered for {self.lost:.0f} seconds")
 
     def patience(self, failure: Interrupted | PaddockError, repeat: Repeat, host_outage: bool = False) -> float:
         patience = super().patience(failure, repeat, host_outage)

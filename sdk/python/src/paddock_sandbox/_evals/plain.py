@@ -30,8 +30,11 @@ class Plain:
     online: bool
 
 
-def recognize(project: Project) -> Plain | None:
-    """Returns None for whatever only Docker Compose reads correctly, which then also reports the file's mistakes."""
+def recognize(project: Project, here: Tree | None = None) -> Plain | None:
+    """Returns None for whatever only Docker Compose reads correctly, which then also reports the file's mistakes.
+
+    `here` is the directory in which a project that was defined in code looks for its build context.
+    """
     tree, variables = project.tree, project.environment
     try:
         (document,) = project.documents
@@ -44,10 +47,10 @@ def recognize(project: Project) -> Plain | None:
             return None
         if not all(isinstance(service.get(key, ""), str) for key in ("image", "working_dir")):
             return None
-        shm = service.get("shm_size")
+        shm, base = service.get("shm_size"), tree or here or Tree(Path())
         return Plain(
             name,
-            _dockerfile(tree or Tree(Path()), service["build"], variables) if "build" in service else str(service["image"]),
+            _dockerfile(base, service["build"], variables, confined=bool(tree)) if "build" in service else str(service["image"]),
             size_of(service),
             _words(service.get("command")),
             _pairs(service.get("environment"), variables),
@@ -106,14 +109,15 @@ def _mebibytes(size: object) -> int:
     return math.ceil(float(match[1]) * (1 << 10 * " kmgt".index(match[2] or " ")) / (1 << 20))
 
 
-def _dockerfile(tree: Tree, build: Any, variables: Mapping[str, str]) -> Dockerfile:
+def _dockerfile(tree: Tree, build: Any, variables: Mapping[str, str], confined: bool) -> Dockerfile:
     build = {"context": build} if isinstance(build, str) else build
     _only(build, {"context", "dockerfile", "target", "args"})
     if not (context := tree.root / build.get("context", ".")).is_dir():
         raise ValueError
     file = build.get("dockerfile", "Dockerfile")
-    for path in context, context / file:
-        access.check_inside("the build", path, tree.root)
+    if confined:  # Code that defines a project can read any file anyway.
+        access.check_inside("the build", context, tree.root)
+        access.check_inside("the build", context / file, tree.root)
     return Dockerfile(Tree(context, tree.omits, tree.digests), file, build.get("target"), _pairs(build.get("args"), variables))
 
 

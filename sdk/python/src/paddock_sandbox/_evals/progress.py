@@ -31,6 +31,10 @@ class Progress:
         for follower in self._followers:
             follower.note(text, level)
 
+    @property
+    def recent_lines(self) -> list[str]:
+        return [text for _, text in self._recent]
+
     def wait_for(self, subject: str, *, quietly: bool = False) -> None:
         if subject != self.waits_for and not quietly:
             self.note(f"Waiting for {subject}")

@@ -83,7 +83,7 @@ async def of_image(image: str, rebuild: bool = False, task: str = "") -> str:
         if not rebuild and (joined := await join_running_build(client, name)):
             return joined
         login = next(iter((await asyncio.to_thread(logins.find, [image])).values()), None)
-        return await complete(await client.build(image=image, alias=name.alias, registry_auth=login))
+        return await complete(await client.build(image=image, alias=name.alias(rebuild), registry_auth=login))
 
     name = Name.of("image", task, image)
     return await once(name, convert, rebuild)
@@ -107,12 +107,13 @@ async def of_dockerfile(source: Dockerfile, *, memory: str, disk: str, rebuild: 
                 await asyncio.to_thread(Path(directory, ".dockerignore").unlink, missing_ok=True)
             context = await _context.prepare(client._http, Path(directory), None, text, times=True)  # `Client.build` sends no times.
         spec = _wire.encode({"target": target, "args": args, "memory": memory, "disk": disk, "registry": registry}) | context
-        body: Json = {"requestID": _wire.request_id(), "alias": name.alias, "distribution": "auto", "build": spec}
+        body: Json = {"requestID": _wire.request_id(), "alias": name.alias(rebuild), "distribution": "auto", "build": spec}
         started = await client._http.post("/cube/template/build", body | _wire.registry_login(login), Repeat.ALWAYS)
         return await complete(AsyncBuild(client._http, started))
 
     names = await asyncio.to_thread(lambda: tree.among(_context.select(tree.root, _context.read_rules(tree.root, tree.root / source.file))))
-    name = Name.of("build", task, text, await asyncio.to_thread(tree.digest, names, source.file), target, args)
+    digest = await asyncio.to_thread(tree.digest, names, source.file)
+    name = Name.of("build", task, text, digest, target, args, "with times")  # The templates of release 0.5.0 lack their files' times.
     return await once(name, build, rebuild)
 
 
