@@ -22,6 +22,7 @@ var phaseRules = []struct {
 	{`strings\.(Contains|Has|Cut|Index|Equal)\w*\([^,]*([rR]eason|\.Error\b|\.Damage\b)`, `strings.HasPrefix(reason, "lost")`, "", "use a fault code, Sandbox.Cause or Sandbox.Loss"},
 	{reasonText + ` [!=]= ("[^"]|[^"])|switch ` + reasonText + ` \{`, `row.Reason == sandbox.ReasonRequest`, "", "use Sandbox.Cause or Sandbox.Loss"},
 	{`INSTR\((\w+\.)?wish|wish LIKE`, `INSTR(s.wish, ?)`, "store/sandboxdb/phase.go", "add a condition to sandboxdb/phase.go"},
+	{`INSTR\((\w+\.)?request|request LIKE|bytes\.(Contains|Index)\([\w.]*[rR]equest,`, `INSTR(request, ?)`, "", "use Sandbox.Options, or in SQL Tx.HasField"},
 	{`sandbox\.NextStep\(`, `sandbox.NextStep(s, c, p)`, "master/lifecycle/resumer.go", "use lifecycle's resumer"},
 	{`Transition\(.*OnResumeRequested`, `svc.requestTransition(ctx, id, sandbox.OnResumeRequested, f)`, "master/lifecycle/resume.go", "use lifecycle's resumer"},
 	{`Moves\.Relocate\(`, `svc.Moves.Relocate(ctx, o, "", opts)`, "master/lifecycle/relocate.go", "use lifecycle's resumer, as Service.WithHost does"},

@@ -78,3 +78,10 @@ func (s *Search) Or(condition string, args ...any) *Search {
 
 // Where returns the condition and its arguments.
 func (s *Search) Where() (string, []any) { return "(" + strings.Join(s.terms, " OR ") + ")", s.args }
+
+// HasField returns the condition that the JSON object in a column has a field, whose path is such as "a.b". It is false if
+// the column has no JSON. The path must be a constant.
+func (tx *Tx) HasField(column, path string) string {
+	object, at := fmt.Sprintf(tx.d.text, column), fmt.Sprintf(tx.d.text, "'$."+path+"'")
+	return "(CASE WHEN JSON_VALID(" + object + ") THEN JSON_EXTRACT(" + object + ", " + at + ") IS NOT NULL ELSE 0 END)"
+}

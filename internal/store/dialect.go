@@ -24,6 +24,7 @@ type dialect struct {
 	upsert           string        // follows an INSERT's values, and precedes the assignments for an existing row
 	inserted         string        // format string of a column's inserted value in those assignments
 	now              string        // the database's time in Unix microseconds; empty for the local clock
+	text             string        // format string that reads bytes as UTF-8 text
 	lower            string        // format string that lowercases text or bytes
 	maxConns         int
 	singleWriter     bool             // the database allows one writer at a time
@@ -42,6 +43,7 @@ var sqliteDialect = dialect{
 	orderedJoin:      " CROSS JOIN ",
 	upsert:           " ON CONFLICT DO UPDATE SET ",
 	inserted:         "excluded.%s",
+	text:             "CAST(%s AS TEXT)",
 	lower:            "LOWER(CAST(%s AS TEXT))",
 	maxConns:         8,
 	singleWriter:     true,
@@ -78,6 +80,7 @@ var mysqlDialect = dialect{
 	upsert:          " ON DUPLICATE KEY UPDATE ",
 	inserted:        "VALUES(%s)",
 	now:             "CAST(UNIX_TIMESTAMP(NOW(6)) * 1000000 AS SIGNED)",
+	text:            "CONVERT(%s USING utf8mb4)",
 	lower:           "CAST(LOWER(CONVERT(%s USING utf8mb4)) AS BINARY)",
 	maxConns:        32,
 	isDuplicate:     mysqlError(1062),

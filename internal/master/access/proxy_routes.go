@@ -55,7 +55,7 @@ func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route roleapi
 			SandboxID: string(s.ID), Status: roleapi.SandboxStatus.WireName(s.State), Reason: s.Reason, Generation: int64(s.Lifecycle.Generation), HostID: string(s.HostID), SandboxIP: s.IP,
 			AutoResume: s.Lifecycle.AutoResume || s.Moving() || s.WakesOnUse(), // the proxy then holds requests until the sandbox runs
 		}
-		if route.IdlePause = spec.IdlePauseMS(s) > 0; route.IdlePause && s.State == sandbox.Running {
+		if route.IdlePause = s.Options.IdlePauseMS > 0; route.IdlePause && s.State == sandbox.Running {
 			route.AutoResume = true
 		}
 		for _, p := range n.Ports {

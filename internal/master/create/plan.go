@@ -226,7 +226,8 @@ func (p *plan) merge() error {
 	if err != nil {
 		return err
 	}
-	p.row = sandbox.Sandbox{ID: sandbox.ID(id.New(sandbox.IDPrefix)), Tenant: p.owner, Name: p.req.Name, TemplateID: p.template.ID, Resources: p.spec.Resources, Metadata: p.spec.Labels, Request: stored}
+	p.row = sandbox.Sandbox{ID: sandbox.ID(id.New(sandbox.IDPrefix)), Tenant: p.owner, Name: p.req.Name, TemplateID: p.template.ID, Resources: p.spec.Resources, Metadata: p.spec.Labels}
+	p.row.SetRequest(stored)
 	return p.setLifecycle()
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/copies"
-	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/transfer"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -90,7 +89,7 @@ func (svc *Service) CacheSnapshot(ctx context.Context, o sandbox.Object, to host
 
 // ProvideVersions returns when a host has the versions that a sandbox mounts.
 func (svc *Service) ProvideVersions(ctx context.Context, s sandbox.Sandbox, to host.ID) error {
-	for _, m := range spec.NamedVolumes(s) {
+	for _, m := range s.Options.Volumes {
 		if !m.ReadOnly {
 			continue
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/copies"
 	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/placement"
-	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -151,7 +150,7 @@ func (fi *Finder) demands(ctx context.Context, tx *store.Tx, list []sandbox.Sand
 			all[i].immovable = fault.New(fault.DurableCopyMissing, "sandbox %s has no durable copy", s.ID)
 			continue
 		}
-		if len(spec.NamedVolumes(s)) > 0 {
+		if len(s.Options.Volumes) > 0 {
 			if sub, err = copies.Load(ctx, tx, s.Object()); err != nil {
 				return nil, err
 			}

@@ -14,7 +14,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
-	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -235,8 +234,7 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 		s.BeginPause(sandbox.CauseTimeout, false, tx.Now)
 		// The last attempt drops the memory to save the files. The first attempt never does.
 		last := s.Lifecycle.Pending.Failures > 0 && ex.Lifecycle.pauseAttemptsExhausted(s.Lifecycle.Pending.Failures+1)
-		e2b := spec.E2B(s)
-		s.ExpiresAt, s.Lifecycle.WithMemory = time.Time{}, !last && (e2b == nil || !e2b.PauseFilesOnly)
+		s.ExpiresAt, s.Lifecycle.WithMemory = time.Time{}, !last && !s.Options.PausesFilesOnly()
 		_, err = ex.Lifecycle.beginTransition(ctx, tx, s, sandbox.OnPauseRequested, 0)
 		return err
 	})

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/master/copies"
-	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
@@ -55,7 +54,7 @@ func (ex *Expirer) postponeUnwakeable(ctx context.Context, rows []sandbox.Sandbo
 				_, err := sandboxdb.ApplyReturn(ctx, tx, first, s)
 				return err
 			})
-		case spec.HasDeadline(s):
+		case s.Options.HasDeadline():
 			waitingDeadlines++
 		default:
 			restarts = append(restarts, func(tx *store.Tx) error { return sandboxdb.ExtendExpiry(ctx, tx, s.ID, tx.Now) })

@@ -7,7 +7,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
-	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -32,7 +31,7 @@ func (svc *Service) pauseIdle(ctx context.Context, on host.ID, id sandbox.ID, ge
 	s, raced, err := svc.requestTransition(ctx, id, sandbox.OnPauseRequested, func(tx *store.Tx, s *sandbox.Sandbox) error {
 		l := &s.Lifecycle
 		// A sandbox that fails to pause on its timeout must keep its count of attempts.
-		if s.HostID != on || l.Generation != generation || spec.IdlePauseMS(*s) == 0 || l.Pending.TimedOut(s.ExpiresAt).Failures > 0 {
+		if s.HostID != on || l.Generation != generation || s.Options.IdlePauseMS == 0 || l.Pending.TimedOut(s.ExpiresAt).Failures > 0 {
 			return fault.StateConflict
 		}
 		if s.Overdue(tx.Now) && s.Wanted(tx.Now) { // each further wake-up would hold off its expiry again
@@ -58,7 +57,7 @@ func (svc *Service) Hold(ctx context.Context, id sandbox.ID, purpose sandbox.Pur
 
 // hold keeps idle pauses away from a running sandbox.
 func (r *resumer) hold(ctx context.Context) error {
-	if r.Held = true; spec.IdlePauseMS(r.row) == 0 {
+	if r.Held = true; r.row.Options.IdlePauseMS == 0 {
 		return nil
 	}
 	release, err := r.svc.holdOnHost(ctx, r.row)

@@ -101,7 +101,7 @@ func (r *resumer) prepare(ctx context.Context, tx *store.Tx, s *sandbox.Sandbox)
 		return nil // it is not audited, and leaves the timeout alone
 	}
 	timeout := r.timeout
-	if cause == sandbox.CauseTraffic && timeout == nil && s.Lifecycle.Timeout > 0 && s.Lifecycle.Timeout < minWakeSeconds*time.Second && spec.HasDeadline(*s) {
+	if cause == sandbox.CauseTraffic && timeout == nil && s.Lifecycle.Timeout > 0 && s.Lifecycle.Timeout < minWakeSeconds*time.Second && s.Options.HasDeadline() {
 		timeout = new(int64(minWakeSeconds))
 	}
 	if timeout != nil {

@@ -3,7 +3,6 @@ package lifecycle
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
 
@@ -51,7 +50,7 @@ func (svc *Service) rollbackTarget(ctx context.Context, id sandbox.ID, ref strin
 		if len(named) > 0 {
 			return masterdb.OnlySnapshot(ctx, ref, named)
 		}
-		origin, err := sandboxdb.GetSnapshot(ctx, tx, originOf(s))
+		origin, err := sandboxdb.GetSnapshot(ctx, tx, s.Options.Origin)
 		if err := ignore.Error(err, fault.SnapshotNotFound); err != nil {
 			return "", err
 		}
@@ -134,17 +133,7 @@ func checkRollback(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, to sand
 }
 
 func mayRollBack(s sandbox.Sandbox, n sandbox.Snapshot) bool {
-	return n.SandboxID == s.ID || s.Lifecycle.Snapshot == n.ID || originOf(s) == n.ID
-}
-
-// originOf returns the snapshot that a sandbox was created from, or "". Each rollback replaces Lifecycle.Snapshot,
-// so only the stored request still names it.
-func originOf(s sandbox.Sandbox) sandbox.SnapshotID {
-	var created client.SandboxCreateRequest
-	if json.Unmarshal(s.Request, &created) != nil {
-		return ""
-	}
-	return sandbox.SnapshotID(created.SnapshotID)
+	return n.SandboxID == s.ID || s.Lifecycle.Snapshot == n.ID || s.Options.Origin == n.ID
 }
 
 // provideSnapshot brings the snapshot of a valid rollback to the sandbox's host.

@@ -50,7 +50,7 @@ func sandboxView(s sandbox.Sandbox, tenant string) client.Sandbox {
 		MilliCPU: s.Resources.MilliCPU, MemBytes: s.Resources.MemBytes, DiskBytes: s.Resources.DiskBytes, Labels: s.Metadata, Reason: s.Reason, CreatedAt: httpapi.Timestamp(s.CreatedAt),
 	}
 	view.Name, view.NamedVolumes, view.Moving = s.Name, spec.NamedVolumes(s), s.Moving()
-	view.IdlePauseMS, view.Idle, view.Phase, view.Evicted = spec.IdlePauseMS(s), s.Idle(), string(s.Phase()), s.Evicted()
+	view.IdlePauseMS, view.Idle, view.Phase, view.Evicted = s.Options.IdlePauseMS, s.Idle(), string(s.Phase()), s.Evicted()
 	if l.Timeout > 0 {
 		view.Timeout = int64(l.Timeout / time.Second)
 	}

@@ -3,11 +3,9 @@ package lifecycle
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"time"
 
-	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/backlog"
 	"github.com/paddock-dev/paddock/internal/master/quota"
@@ -63,7 +61,7 @@ func (svc *Service) want(ctx context.Context, id sandbox.ID) error {
 	var s sandbox.Sandbox
 	isDue := func(tx *store.Tx) (_ bool, err error) {
 		s, err = sandboxdb.GetSandbox(ctx, tx, id)
-		renew := !s.Wanted(tx.Now.Add(sandbox.WantedFor*2/3)) || s.Overdue(tx.Now.Add(3*wakePoll)) && !spec.HasDeadline(s)
+		renew := !s.Wanted(tx.Now.Add(sandbox.WantedFor*2/3)) || s.Overdue(tx.Now.Add(3*wakePoll)) && !s.Options.HasDeadline()
 		return err == nil && s.Idle() && !s.ExpiresAt.IsZero() && renew, err
 	}
 	if due, err := store.ReadShared(store.WillRead(ctx, id), svc.DB, isDue); !due {
@@ -146,9 +144,7 @@ func (svc *Service) wakeRequest(ctx context.Context, s sandbox.Sandbox, call san
 		r.Queue, r.Quota = svc.DB.TenantNamer(ctx)(s.Tenant), quota.ForResume(s.Resources)
 		return r, err
 	}
-	var created client.SandboxCreateRequest
-	_ = json.Unmarshal(s.Request, &created) // without a namespace, it takes the default's turns
-	r.Queue = cmp.Or(s.Metadata[spec.LabelCaller], created.Namespace, "default")
+	r.Queue = cmp.Or(s.Metadata[spec.LabelCaller], s.Options.Namespace, "default")
 	return r, err
 }
 

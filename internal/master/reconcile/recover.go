@@ -169,9 +169,11 @@ func (rc *Reconciler) recoverSandbox(ctx context.Context, tx *store.Tx, q quaran
 	if s.State != sandbox.Running && s.State != sandbox.Paused {
 		return nil, fault.New(fault.SandboxNotReady, "sandbox %s is %s", s.ID, s.State)
 	}
-	if s.Request, err = from.request(b.GetTemplateId(), size); err != nil {
+	request, err := from.request(b.GetTemplateId(), size)
+	if err != nil {
 		return nil, err
 	}
+	s.SetRequest(request)
 	if !from.Public && s.Lifecycle.TrafficToken == "" {
 		s.Lifecycle.TrafficToken = id.Secret("", 32)
 	}

@@ -21,19 +21,13 @@ func CheckE2B(o *client.E2BOptions) error {
 	return nil
 }
 
-// E2B returns the E2B options that a sandbox was created with, or nil.
+// E2B returns all of the E2B options that a sandbox was created with, or nil.
 func E2B(s sandbox.Sandbox) *client.E2BOptions {
 	var r struct {
 		E2B *client.E2BOptions `json:"e2b"`
 	}
-	if json.Unmarshal(s.Request, &r) != nil {
+	if s.Options.E2B == nil || json.Unmarshal(s.Request, &r) != nil {
 		return nil
 	}
 	return r.E2B
-}
-
-// HasDeadline reports whether a sandbox's timeout is a deadline, which use does not postpone.
-func HasDeadline(s sandbox.Sandbox) bool {
-	o := E2B(s)
-	return o != nil && !o.CubeSandbox
 }

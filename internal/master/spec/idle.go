@@ -1,9 +1,6 @@
 package spec
 
 import (
-	"bytes"
-	"encoding/json"
-
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
@@ -20,15 +17,4 @@ func CheckIdlePause(r client.SandboxCreateRequest) error {
 		return fault.New(fault.InvalidInput, "an idle pause saves memory, so it cannot be combined with autoPauseMemory: false")
 	}
 	return nil
-}
-
-// IdlePauseMS returns the idle pause that a sandbox was created with, or 0.
-func IdlePauseMS(s sandbox.Sandbox) int64 {
-	var r struct {
-		MS int64 `json:"idle_pause_ms"`
-	}
-	if !bytes.Contains(s.Request, []byte(`"idle_pause_ms"`)) || json.Unmarshal(s.Request, &r) != nil {
-		return 0
-	}
-	return max(r.MS, 0)
 }

@@ -1,8 +1,6 @@
 package spec
 
 import (
-	"bytes"
-	"encoding/json"
 	"path"
 	"slices"
 
@@ -38,16 +36,12 @@ func checkNamedVolumes(list []client.NamedVolumeMount, hostMounts []*hostpb.Host
 	return nil
 }
 
-// NamedVolumes returns the volumes that a sandbox was created with.
-func NamedVolumes(s sandbox.Sandbox) []client.NamedVolumeMount {
-	var r struct {
-		List []client.NamedVolumeMount `json:"named_volumes"`
+// NamedVolumes returns the volumes that a sandbox was created with, in the form of the API.
+func NamedVolumes(s sandbox.Sandbox) (list []client.NamedVolumeMount) {
+	for _, m := range s.Options.Volumes {
+		list = append(list, client.NamedVolumeMount(m))
 	}
-	// Lists call this for every row, and most requests need no decoding.
-	if !bytes.Contains(s.Request, []byte(`"named_volumes"`)) || json.Unmarshal(s.Request, &r) != nil {
-		return nil
-	}
-	return r.List
+	return list
 }
 
 // Writable returns the mounts that make a sandbox the holder of their volumes.

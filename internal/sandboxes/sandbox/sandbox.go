@@ -118,7 +118,8 @@ type Sandbox struct {
 	IP         string         // its address on its host; empty until running
 	Metadata   map[string]string
 	Lifecycle  Lifecycle
-	Request    []byte    // the expanded request as JSON
+	Request    []byte    // the expanded request as JSON; see SetRequest
+	Options    Options   `json:"-"` // decoded from Request
 	Reason     string    // for people: why it ended, or what failed last; decisions use Cause and Loss
 	ExpiresAt  time.Time // when the timeout expires; zero: never
 	CreatedAt  time.Time

@@ -39,6 +39,6 @@ func LoadSince(ctx context.Context, tx *store.Tx, since time.Time) ([]HostLoad, 
 		err = r.Scan(&l.Host, &l.Slots, &l.MilliCPU, &l.MemBytes, &l.DiskBytes)
 		return l, err
 	}, `SELECT host_id, COUNT(*), SUM(milli_cpu), SUM(mem_bytes), SUM(CASE WHEN created_us > ? THEN disk_bytes ELSE 0 END) FROM sandbox`+tx.ByIndex("sandbox_changed")+`
-		WHERE state IN (?, ?, ?) AND changed_us > ? AND (created_us > ? OR running_since_us > ? AND INSTR(request, ?) > 0) GROUP BY host_id`,
-		since.UnixMicro(), string(sandbox.Starting), string(sandbox.Running), string(sandbox.Terminating), since.UnixMicro(), since.UnixMicro(), since.UnixMicro(), []byte(`"idle_pause_ms":`))
+		WHERE state IN (?, ?, ?) AND changed_us > ? AND (created_us > ? OR running_since_us > ? AND `+tx.HasField("request", "idle_pause_ms")+`) GROUP BY host_id`,
+		since.UnixMicro(), string(sandbox.Starting), string(sandbox.Running), string(sandbox.Terminating), since.UnixMicro(), since.UnixMicro(), since.UnixMicro())
 }

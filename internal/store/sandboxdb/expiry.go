@@ -12,12 +12,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
-// hasDeadline matches the stored request of a sandbox whose timeout is a fixed deadline. No text
-// of a user can match it: quotes in strings are escaped, and the values of maps are strings.
-const hasDeadline = `(INSTR(request, ?) > 0 AND INSTR(request, ?) = 0)`
-
-// The arguments of hasDeadline.
-var e2bOptions, cubeOption = []byte(`"e2b":{`), []byte(`"cube_sandbox":true`)
+// hasDeadline returns the condition for sandbox.Options.HasDeadline. A stored request omits the fields that are false.
+func hasDeadline(tx *store.Tx) string {
+	return "(" + tx.HasField("request", "e2b") + " AND NOT " + tx.HasField("request", "e2b.cube_sandbox") + ")"
+}
 
 // TakeExpired clears the expiry of a sandbox in the given state if it has passed, and reports whether it
 // had; recent activity may have extended it. The caller must act in the same transaction. The version is
@@ -41,8 +39,8 @@ func extendExpiries[ID ~string](ctx context.Context, tx *store.Tx, ids []ID, use
 	for batch := range slices.Chunk(ids, maxIDs) {
 		in, args := store.In(store.Strings(batch))
 		n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET expires_us = ? + timeout_us WHERE id`+in+` AND (state = ? OR `+isIdle+`)
-			AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us AND NOT `+hasDeadline+and,
-			slices.Concat([]any{used.UnixMicro()}, args, []any{string(sandbox.Running), used.UnixMicro(), e2bOptions, cubeOption}, andArgs)...)
+			AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us AND NOT `+hasDeadline(tx)+and,
+			slices.Concat([]any{used.UnixMicro()}, args, []any{string(sandbox.Running), used.UnixMicro()}, andArgs)...)
 		if extended += n; err != nil {
 			return extended, err
 		}
@@ -80,8 +78,8 @@ func ListExpired(ctx context.Context, tx *store.Tx, f ExpiryFilter) ([]sandbox.S
 		w.And("(state IN (?, ?) AND on_timeout = ? OR "+exempt+")", append([]any{string(sandbox.Running), string(sandbox.Paused), string(sandbox.Pause)}, args...)...)
 	}
 	w.And("expires_us >= ? AND expires_us <= ?", since, tx.Now.UnixMicro())
-	w.AndIf(f.DeadlinesOnly, hasDeadline, e2bOptions, cubeOption)
-	w.AndIf(f.SkipEvictedDeadlines, "(state <> 'paused' OR LENGTH(host_id) > 0 OR NOT "+hasDeadline+")", e2bOptions, cubeOption)
+	w.AndIf(f.DeadlinesOnly, hasDeadline(tx))
+	w.AndIf(f.SkipEvictedDeadlines, "(state <> 'paused' OR LENGTH(host_id) > 0 OR NOT "+hasDeadline(tx)+")")
 	w.And("(state <> ? OR "+isIdle+")", string(sandbox.Paused))
 	w.And("(state NOT IN (?, ?) OR host_id NOT IN (SELECT id FROM host WHERE heard_us < ?))", string(sandbox.Running), string(sandbox.Paused), f.StaleBefore.UnixMicro())
 	list, err := store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox`+tx.ByIndex("sandbox_due")+w.SQL()+` LIMIT ?`, append(w.Args, f.Limit)...)

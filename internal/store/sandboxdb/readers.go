@@ -1,9 +1,7 @@
 package sandboxdb
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -18,15 +16,7 @@ const LiveReaders = `SELECT r.reader_id FROM volume_reader r LEFT JOIN sandbox r
 
 // VersionsRead returns the versions of volumes that the stored request of a sandbox or snapshot mounts.
 func VersionsRead(request []byte) (versions []string) {
-	var r struct {
-		Mounts []struct {
-			Version string `json:"version"`
-		} `json:"named_volumes"`
-	}
-	if !bytes.Contains(request, []byte(`"named_volumes"`)) || json.Unmarshal(request, &r) != nil {
-		return nil
-	}
-	for _, m := range r.Mounts {
+	for _, m := range sandbox.ReadOptions(request).Volumes {
 		if sandbox.CheckVolumeVersion(m.Version) == nil && !slices.Contains(versions, m.Version) {
 			versions = append(versions, m.Version)
 		}

@@ -50,7 +50,7 @@ func insertSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbo
 	if err != nil {
 		return s, err
 	}
-	s.Request = store.NotNull(s.Request)
+	s.SetRequest(store.NotNull(s.Request))
 	s.Lifecycle.Network = store.NotNull(s.Lifecycle.Network)
 	s.Lifecycle.OnTimeout = cmp.Or(s.Lifecycle.OnTimeout, sandbox.Kill)
 	pending, err := marshalPending(s)
@@ -84,15 +84,16 @@ func micros(t time.Time) int64 {
 }
 
 func scanSandbox(r store.Scanner) (s sandbox.Sandbox, err error) {
-	var metadata, pending []byte
+	var metadata, request, pending []byte
 	var expires, created, changedAt, timeout, running int64
 	l := &s.Lifecycle
-	err = r.Scan(&s.ID, &s.TemplateID, &s.HostID, &s.State, &s.Version, &s.Resources.MilliCPU, &s.Resources.MemBytes, &s.Resources.DiskBytes, &s.IP, &metadata, &s.Request, &s.Reason, &expires, &created, &changedAt,
+	err = r.Scan(&s.ID, &s.TemplateID, &s.HostID, &s.State, &s.Version, &s.Resources.MilliCPU, &s.Resources.MemBytes, &s.Resources.DiskBytes, &s.IP, &metadata, &request, &s.Reason, &expires, &created, &changedAt,
 		&l.Generation, &timeout, &l.OnTimeout, &l.AutoResume, &l.Driver, &l.Snapshot, &l.WithMemory, &l.SavedBytes, &l.Network, &l.Revision, &l.AccessToken, &l.TrafficToken, &pending, &s.Tenant, &running,
 		&s.Stored.EndedPaused, &s.Stored.Unconfirmed, &s.Name)
 	if err != nil {
 		return s, err
 	}
+	s.SetRequest(request)
 	l.Timeout = time.Duration(timeout) * time.Microsecond
 	s.Resources.Slots, s.CreatedAt, s.ChangedAt = 1, time.UnixMicro(created), time.UnixMicro(changedAt)
 	if expires > 0 {

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,5 +86,39 @@ func deadlinesAreFixed(t *testing.T, fresh Fresh) {
 		due, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{States: []sandbox.State{sandbox.Running}, ExpiredBy: tx.Now})
 		wantIDs(t, "expired after use", idsOf(due), testSandbox(0).ID)
 		return err
+	})
+}
+
+// SQL and sandbox.Options must agree on which timeouts are deadlines, whatever else a request contains.
+func deadlinesMatchOptions(t *testing.T, fresh Fresh) {
+	requests := []string{
+		`{"e2b":{}}`, `{"e2b": {"pause_files_only": true}}`, `{"e2b":{"cube_sandbox":true}}`, `{}`, ``, `{"e2b":{`,
+		`{"envs":{"A":"\u0000\u2028\ufffd 中文 🐎 \\"},"e2b":{}}`, `{"containers":[{"e2b":{}}]}`, `{"network":{"cube_sandbox":true},"e2b":{}}`,
+		`{"envs":{"A":"` + strings.Repeat("x", 200_000) + `"},"e2b":{}}`,
+	}
+	s := open(t, fresh(t))
+	update(t, s, func(ctx context.Context, tx *store.Tx) error {
+		for i, request := range requests {
+			b := testSandbox(i)
+			b.HostID = "host"
+			b.ExpiresAt, b.Lifecycle.Timeout, b.Request = time.UnixMicro(1), time.Hour, []byte(request)
+			b, err := sandboxdb.AddSandbox(ctx, tx, b)
+			if err != nil {
+				return err
+			}
+			if _, err := tx.Exec(ctx, `UPDATE sandbox SET state = 'running' WHERE id = ?`, string(b.ID)); err != nil {
+				return err
+			}
+			if err := sandboxdb.ExtendExpiry(ctx, tx, b.ID, tx.Now); err != nil {
+				return err
+			}
+			if b, err = sandboxdb.GetSandbox(ctx, tx, b.ID); err != nil {
+				return err
+			}
+			if extended := b.ExpiresAt.After(tx.Now); extended == b.Options.HasDeadline() {
+				t.Errorf("%.80s: extended: %t; options: %+v", request, extended, b.Options)
+			}
+		}
+		return nil
 	})
 }

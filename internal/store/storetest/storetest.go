@@ -44,6 +44,7 @@ func Run(t *testing.T, fresh, migrated Fresh) {
 		{"UsageAndQuotaFollowState", usageAndQuotaFollowState},
 		{"UsageSumsMatchIntervals", usageSumsMatchIntervals},
 		{"DeadlinesAreFixed", deadlinesAreFixed},
+		{"DeadlinesMatchOptions", deadlinesMatchOptions},
 		{"ReferencesAreCounted", referencesAreCounted},
 		{"RemovedRowsAreGone", removedRowsAreGone},
 		{"PinsHoldATemplate", pinsHoldATemplate},
