@@ -185,8 +185,8 @@ func New(d Deps) (m *Master, err error) {
 	m.egress = &egress.Service{DB: m.db, Log: d.Log, Keys: m.keys, Tasks: m.tasks, Hosts: m.hostConns, CheckNames: c.Master.DomainFilter == client.DomainFilterNames}
 
 	fetcher := &templates.Fetcher{Tasks: m.tasks} // completed below: trials need creates, and creates need fetches
-	uptime := lifecycle.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
-	onHosts := deletion.Guard{HeardSince: uptime.HeardSince}
+	uptime := deletion.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
+	onHosts := deletion.Guard{Uptime: uptime}
 	pausedDisk := &masterdb.PausedDisk{DB: m.db, Setting: c.Master.PausedDisk}
 	m.verifier = &templates.Verifier{
 		DB: m.db, Log: d.Log, Center: center, Tasks: m.tasks, Heal: c.Master.HealRebuild,
@@ -233,7 +233,7 @@ func New(d Deps) (m *Master, err error) {
 	})
 	m.keys.Archive, m.rotation = m.copies.Transfer, rotation.New(m.keys, m.egress, d.Log)
 	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Copies: m.copies, Deletion: onHosts})
-	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Uptime: uptime, Deletion: onHosts, Copies: m.copies, Homes: finder}
+	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Deletion: onHosts, Copies: m.copies, Homes: finder}
 	m.create = create.New(create.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns,
 		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Egress: m.egress, Lifecycle: m.lifecycle,

@@ -12,10 +12,22 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
+// Uptime tells an outage from idleness. A host that has no recent heartbeat, or none since this master
+// started, was out of its users' reach. Its sandboxes do not expire, and its next heartbeat restarts
+// their idle timers.
+type Uptime struct {
+	Started        time.Time // of this master, by its own clock
+	HostStaleAfter time.Duration
+}
+
+// HeardSince returns the time of the oldest heartbeat that rules out an outage at the database's time now.
+func (u Uptime) HeardSince(now time.Time) time.Time {
+	return now.Add(-min(u.HostStaleAfter, time.Since(u.Started)))
+}
+
 // Guard covers the time until a host's heartbeat has shown whether the database is its latest.
 type Guard struct {
-	// HeardSince returns the time of the oldest heartbeat that cannot come from a backup.
-	HeardSince func(now time.Time) time.Time
+	Uptime // A heartbeat from before this master's start may come from a backup.
 }
 
 // Verdict is what is known about the database's view of one host.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/master/copies"
+	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/egress"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/holders"
@@ -54,7 +55,7 @@ type Service struct {
 	MasterURL string
 
 	HostStaleAfter time.Duration
-	Uptime         lifecycle.Uptime
+	Uptime         deletion.Uptime
 
 	suspended        sync.Map // host.ID to the installdb.Problem that was last logged
 	strandedSearches sync.Map // host.ID to strandedSearch

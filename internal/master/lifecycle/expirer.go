@@ -35,7 +35,6 @@ type Expirer struct {
 		reconcileState(ctx context.Context, row sandbox.Sandbox, reported *hostpb.Sandbox) error
 	}
 	Hosts    *hostconn.Pool
-	Uptime   Uptime
 	Deletion deletion.Guard
 	Copies   *copies.Service
 	Homes    *homes.Finder
@@ -43,19 +42,6 @@ type Expirer struct {
 	swept     expiryCursor
 	storeDown recently // The store of saved state has failed a check.
 	crowded   recently // The deadlines that wait for a home have filled much of a list.
-}
-
-// Uptime tells an outage from idleness. A host that has no recent heartbeat, or none since this master
-// started, was out of its users' reach. Its sandboxes do not expire, and its next heartbeat restarts
-// their idle timers.
-type Uptime struct {
-	Started        time.Time // of this master, by its own clock
-	HostStaleAfter time.Duration
-}
-
-// HeardSince returns the time of the oldest heartbeat that rules out an outage at the database's time now.
-func (u Uptime) HeardSince(now time.Time) time.Time {
-	return now.Add(-min(u.HostStaleAfter, time.Since(u.Started)))
 }
 
 func (ex *Expirer) SweepSteps() []sweep.Step {
@@ -105,7 +91,7 @@ func (ex *Expirer) sweepExpired(ctx context.Context) error {
 func (ex *Expirer) list(ctx context.Context, cursor *expiryCursor, deadlinesOnly bool) ([]sandbox.Sandbox, error) {
 	return store.Read(ctx, ex.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
 		list, err := sandboxdb.ListExpired(ctx, tx, sandboxdb.ExpiryFilter{
-			StaleBefore: ex.Uptime.HeardSince(tx.Now), DeadlinesOnly: deadlinesOnly, SuspendedSince: cursor.get(), Limit: maxExpired,
+			StaleBefore: ex.Deletion.HeardSince(tx.Now), DeadlinesOnly: deadlinesOnly, SuspendedSince: cursor.get(), Limit: maxExpired,
 			SkipEvictedDeadlines: ex.storeDown.happened() || ex.crowded.happened(),
 		})
 		if err == nil && len(list) < maxExpired {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/deletion"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
@@ -31,7 +31,7 @@ const firstReporting = "0.4.0"
 // Versions knows which version each running role and host has.
 type Versions struct {
 	DB            *masterdb.DB
-	Uptime        lifecycle.Uptime
+	Uptime        deletion.Uptime
 	SweepInterval time.Duration
 }
 
