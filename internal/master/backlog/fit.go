@@ -13,7 +13,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
-	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 )
 
@@ -137,11 +136,7 @@ func (b *Backlog) fitVacant(v *scheduler.View, r Request) error {
 		hosts := v.Hosts()
 		f.unreported = slices.ContainsFunc(hosts, func(h host.Record) bool { return h.Reason == host.ReasonUnreported })
 		for i := range hosts {
-			h := &hosts[i]
-			h.Allocatable.DiskBytes = room.Vacant(h)
-			h.Cordoned = false
-			h.HeartbeatAt = now
-			h.Status = host.Status{Ready: true, Artifacts: h.Artifacts, Usage: host.Usage{CPUType: h.Usage.CPUType, CreateLimit: h.Usage.CreateLimit, MaxSandboxes: h.Usage.MaxSandboxes}}
+			hosts[i] = scheduler.Emptied(hosts[i], now)
 		}
 		f.view, f.ledger = scheduler.NewView(hosts, now), scheduler.NewLedger()
 	}

@@ -72,6 +72,15 @@ func (sub Subject) Reload(ctx context.Context, tx *store.Tx) (Subject, error) {
 
 func (sub Subject) Generation() sandbox.Generation { return sub.Sandbox.Lifecycle.Generation }
 
+// InstalledBytes returns the disk space that a sandbox's saved state would take on a host that installs it. On its
+// own host it may take less, because it shares pages with a snapshot there.
+func (sub Subject) InstalledBytes() int64 {
+	if sub.Stored.Current {
+		return max(sub.Sandbox.Lifecycle.SavedBytes, sub.Stored.Bytes)
+	}
+	return sub.Sandbox.Lifecycle.SavedBytes
+}
+
 // Family returns the ID of a sandbox or volume, or of a snapshot's source.
 func (sub Subject) Family() string { return cmp.Or(string(sub.Snapshot.SandboxID), sub.ID) }
 

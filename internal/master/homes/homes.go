@@ -127,13 +127,8 @@ func (fi *Finder) demand(ctx context.Context, tx *store.Tx, sub copies.Subject) 
 	}
 	d.request = placement.Requiring(d.request, needs)
 	d.diskAndVolumes = d.request.Resources.DiskBytes
-
-	// On its own host, the saved state may share pages with a snapshot, and so be smaller than its copy.
-	disk, saved := sub.Sandbox.Resources.DiskBytes, sub.Sandbox.Lifecycle.SavedBytes
-	if sub.Stored.Current {
-		saved = max(saved, sub.Stored.Bytes)
-	}
-	d.request.Resources.DiskBytes += room.Need(disk, saved) - disk
+	disk := sub.Sandbox.Resources.DiskBytes
+	d.request.Resources.DiskBytes += room.Need(disk, sub.InstalledBytes()) - disk
 	return d, err
 }
 

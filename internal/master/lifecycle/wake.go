@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -160,8 +161,8 @@ func (svc *Service) resumeNeeds(ctx context.Context, s sandbox.Sandbox, call san
 		return scheduler.Request{}, err
 	}
 	need := scheduler.Request{Sandbox: s.ID, Template: s.TemplateID, Labels: s.Metadata, Resources: s.Resources, Direct: s.HostID, Wake: true}
-	f, _ := view.Host(s.HostID) // it has no wake room if its paused sandboxes keep their disks
-	need.Resources.DiskBytes = max(0, min(s.Resources.DiskBytes-s.Lifecycle.SavedBytes, f.Sleepers.WakeRoom))
+	f, _ := view.Host(s.HostID)
+	need.Resources.DiskBytes = room.OfferOf(&f).ToResume(s.Resources.DiskBytes, s.Lifecycle.SavedBytes)
 	need.SavedOnHost = s.Lifecycle.SavedBytes
 	return need, nil
 }

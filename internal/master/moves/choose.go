@@ -34,7 +34,7 @@ func (svc *Service) choose(ctx context.Context, sub copies.Subject, m move) (c p
 	}
 	r.Wake = m.Run
 	if disk := sub.Sandbox.Resources.DiskBytes; m.Run && !m.FilesOnly {
-		r.Resources.DiskBytes += room.Need(disk, sub.Sandbox.Lifecycle.SavedBytes) - disk
+		r.Resources.DiskBytes += room.Need(disk, sub.InstalledBytes()) - disk
 	} else if !m.Run {
 		if mode, err := svc.PausedDisk.Get(ctx); err != nil {
 			return c, err

@@ -27,6 +27,10 @@ func (o Offer) Left(c Claim) int64 {
 	}
 }
 
+// ToResume returns the bytes that a paused sandbox on this host must claim to run again. The wake room is what the
+// neediest one lacks, so it is zero on a host whose paused sandboxes keep their whole disks.
+func (o Offer) ToResume(disk, saved int64) int64 { return max(0, min(disk-saved, o.Sleepers.WakeRoom)) }
+
 // Evictable reports whether the host has paused sandboxes that the master may evict.
 func (o Offer) Evictable() bool { return o.Sleepers.Bytes > 0 && o.Sleepers.Stay == "" }
 

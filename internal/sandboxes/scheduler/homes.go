@@ -39,13 +39,7 @@ func NewEmptyFleet(hosts []host.Record, heardSince, now time.Time) *EmptyFleet {
 	var available, all []host.Record
 	for _, h := range hosts {
 		isAvailable := h.Ready && !h.Cordoned && !h.HeartbeatAt.Before(heardSince)
-		h.Allocatable.DiskBytes = room.Vacant(&h)
-		h.Cordoned, h.HeartbeatAt = false, now
-		h.Status = host.Status{
-			Ready: true, Artifacts: h.Artifacts,
-			Usage:    host.Usage{CPUType: h.Usage.CPUType},
-			Sleepers: host.Sleepers{Margin: h.Sleepers.Margin},
-		}
+		h = Emptied(h, now)
 		all = append(all, h)
 		if isAvailable {
 			available = append(available, h)
@@ -55,6 +49,19 @@ func NewEmptyFleet(hosts []host.Record, heardSince, now time.Time) *EmptyFleet {
 		available: emptyView{NewView(available, now), NewLedger()},
 		all:       emptyView{NewView(all, now), NewLedger()},
 	}
+}
+
+// Emptied returns h as it would be at the time now if it were healthy, took creates and had no sandbox.
+func Emptied(h host.Record, now time.Time) host.Record {
+	h.Allocatable.DiskBytes = room.Vacant(&h)
+	h.Cordoned = false
+	h.HeartbeatAt = now
+	h.Status = host.Status{
+		Ready: true, Artifacts: h.Artifacts,
+		Usage:    host.Usage{CPUType: h.Usage.CPUType, CreateLimit: h.Usage.CreateLimit, MaxSandboxes: h.Usage.MaxSandboxes},
+		Sleepers: host.Sleepers{Margin: h.Sleepers.Margin},
+	}
+	return h
 }
 
 // Homes says where a sandbox could resume after it has left its host. It applies the same filters as the placement of
