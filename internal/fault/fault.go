@@ -178,6 +178,15 @@ type Detail struct {
 	Retryable bool   `json:"retryable"` // the same request may succeed later
 }
 
+// OwnRemedy returns the remedy that err has in place of the usual one of its code, or "". An error that gives err
+// another code can pass it on.
+func OwnRemedy(err error) string {
+	if remedy := Describe(err).Remedy; remedy != Of(err).Remedy {
+		return remedy
+	}
+	return ""
+}
+
 // Describe returns err, which must not be nil, as a Detail. The text of an
 // internal error is not shown: it may carry what a caller must not see. Of a
 // failure that another process described, cause and remedy are as it said.

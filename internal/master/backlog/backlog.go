@@ -22,6 +22,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/wake"
+	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 )
 
@@ -148,7 +149,11 @@ func Expired(cause error) error {
 	if code := fault.Of(cause); code == fault.NoHost || code == fault.StoreUnavailable {
 		return cause
 	}
-	return fault.New(fault.WaitExpired, "there was no room in time: %s", describe(cause))
+	expired := &fault.Error{Code: fault.WaitExpired, Message: "there was no room in time: " + describe(cause)}
+	if remedy := fault.OwnRemedy(cause); remedy != "" && room.IsLack(cause) {
+		expired.Remedy = "wait longer; otherwise " + remedy
+	}
+	return expired
 }
 
 func (b *Backlog) enqueue(r Request, lost *Room) (*ticket, error) {

@@ -244,7 +244,8 @@ func (t *attempts) explain(err error) error {
 	case errors.Is(t.last, fault.TemplateCacheFull), errors.Is(t.last, fault.TemplateFetchFailed):
 		return &unplaced{fmt.Errorf("%w; no other host can take the sandbox", t.last), u.decision}
 	case t.full > 0 && errors.Is(err, fault.NoHost):
-		return &unplaced{fault.Wrap(fault.NoCapacity, t.last, "%d of the hosts tried reported insufficient capacity; %s", t.full, err), u.decision}
+		message := fmt.Sprintf("%d of the hosts tried reported insufficient capacity; %s", t.full, err)
+		return &unplaced{&fault.Error{Code: fault.NoCapacity, Message: message, Cause: t.last, Remedy: fault.OwnRemedy(t.last)}, u.decision}
 	}
 	return fmt.Errorf("%w; last attempt: %w", err, t.last)
 }

@@ -93,7 +93,19 @@ func (svc *Service) checkBeforeRemoval(ctx context.Context, id host.ID, force bo
 
 // removeHost deregisters and revokes a host, and gives up what is not durable. If the host registers
 // again, its lost volumes are usable and its lost sandboxes and snapshots are quarantined.
-func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool, endIdentity func(context.Context, *store.Tx, host.ID) error) (kept, lost []client.HostItem, err error) {
+func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool, endIdentity identityEnder) (kept, lost []client.HostItem, err error) {
+	// Removals take turns. Otherwise the last two homes of an evicted sandbox could both go, each counting on the other.
+	err = svc.Copies.WithLock(ctx, "paddock_host_removal", func(ctx context.Context) (err error) {
+		kept, lost, err = svc.removeInTurn(ctx, id, force, endIdentity)
+		return err
+	})
+	return kept, lost, err
+}
+
+// identityEnder revokes or deletes the identity of a host, in the transaction that removes the host.
+type identityEnder func(context.Context, *store.Tx, host.ID) error
+
+func (svc *Service) removeInTurn(ctx context.Context, id host.ID, force bool, endIdentity identityEnder) (kept, lost []client.HostItem, err error) {
 	stranded, err := svc.checkBeforeRemoval(ctx, id, force)
 	if err != nil {
 		return nil, nil, err

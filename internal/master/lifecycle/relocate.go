@@ -53,7 +53,7 @@ func (r *resumer) move(ctx context.Context) error {
 		return explainOutage(s, err)
 	default:
 		if !placement.IsNoFit(err) { // The target has refused for a lack that the scheduler could not see.
-			err = fault.Wrap(fault.NoCapacity, err, "no host has room for sandbox %s", s.ID)
+			err = &fault.Error{Code: fault.NoCapacity, Message: "no host has room for sandbox " + string(s.ID), Cause: err, Remedy: fault.OwnRemedy(err)}
 		}
 		obstacle := sandbox.RestoreFailed
 		if room.IsLack(err) {

@@ -205,5 +205,6 @@ func (r *resumer) admit(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) er
 
 // capacityError reports a full host as no_capacity, as a create does.
 func capacityError(s sandbox.Sandbox, err error) error {
-	return &fault.Error{Code: fault.NoCapacity, Message: "sandbox " + string(s.ID) + " is paused on host " + string(s.HostID) + ", which has insufficient capacity", Cause: err, Remedy: "delete or pause other sandboxes on that host, or try again later; the sandbox stays paused"}
+	remedy := cmp.Or(fault.OwnRemedy(err), "delete or pause other sandboxes on that host, or try again later")
+	return &fault.Error{Code: fault.NoCapacity, Message: "sandbox " + string(s.ID) + " is paused on host " + string(s.HostID) + ", which has insufficient capacity", Cause: err, Remedy: remedy + "; the sandbox stays paused"}
 }
