@@ -23,9 +23,11 @@ func endpointRoutes(c config.Config) []httpapi.Route {
 func findEndpoints(c config.Config) (e client.Endpoints) {
 	e.E2BOnProxy = c.E2B.OnProxy
 	if proxy, err := clientfile.Proxy.Read(c.DataDir); err == nil {
-		e.ProxyURL, e.E2BOnProxy = proxy.ProxyURL(), !proxy.NoAPI
+		e.ProxyURL = proxy.ProxyURL()
+		e.E2BOnProxy = !proxy.NoAPI
 		if api, err := clientfile.E2B.Read(c.DataDir); err == nil {
-			e.LocalE2BURL, e.LocalProxyURL = api.Address, proxy.Address
+			e.LocalE2BURL = api.Address
+			e.LocalProxyURL = proxy.Address
 		}
 	}
 	if scheme, rest, ok := strings.Cut(c.Console.PortURL, "://{port}-{sandbox_id}."); ok {

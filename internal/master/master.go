@@ -153,11 +153,13 @@ func New(d Deps) (m *Master, err error) {
 	pulls := d.Progress
 	if pulls == nil && c.Redis.Enabled() {
 		r := progress.NewRedis(c.Redis)
-		pulls, m.progress = r, r
+		pulls = r
+		m.progress = r
 	}
 
 	m.db = &masterdb.DB{Store: d.Store, Operator: tenant.Operator(c.WorkspaceAPI.Tenant)}
-	if m.keys = (&masterkey.Keys{DB: m.db, Ring: d.Keys}); d.Keys == nil {
+	m.keys = &masterkey.Keys{DB: m.db, Ring: d.Keys}
+	if d.Keys == nil {
 		if m.keys.Ring, err = keyring.New(c.WorkspaceAPI.EncryptionKey, c.WorkspaceAPI.PreviousEncryptionKey); err != nil {
 			return nil, err
 		}
@@ -231,7 +233,8 @@ func New(d Deps) (m *Master, err error) {
 		TransitionTimeout: c.Master.TransitionTimeout, PauseAttempts: c.Master.PauseAttempts, Backlog: m.backlog, Deletion: onHosts,
 		Copies: m.copies, Holders: m.holders, Integrity: m.integrity, Moves: m.moves,
 	})
-	m.keys.Archive, m.rotation = m.copies.Transfer, rotation.New(m.keys, m.egress, d.Log)
+	m.keys.Archive = m.copies.Transfer
+	m.rotation = rotation.New(m.keys, m.egress, d.Log)
 	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Copies: m.copies, Deletion: onHosts})
 	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Deletion: onHosts, Copies: m.copies, Homes: finder}
 	m.create = create.New(create.Config{
@@ -268,7 +271,8 @@ func New(d Deps) (m *Master, err error) {
 		DistributeTimeout: c.Master.DistributeTimeout, DownloadBaseURL: c.Master.DownloadBaseURL, FetchTimeout: c.Master.FetchTimeout,
 		CallbackToken: c.Auth.CallbackToken,
 	})
-	fetcher.Distributor, fetcher.Verifier = m.distributor, m.verifier
+	fetcher.Distributor = m.distributor
+	fetcher.Verifier = m.verifier
 	m.verifier.Distributor = m.distributor
 	m.cleaner = templates.NewCleaner(templates.CleanerConfig{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet,

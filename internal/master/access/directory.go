@@ -20,7 +20,8 @@ func (svc *Service) serveDirectory(r *http.Request) (resp client.DirectoryRespon
 	resp = client.DirectoryResponse{Envelope: httpapi.OK(r, ""), Data: []client.DirectoryEntry{}}
 	for _, e := range page.GetEntries() {
 		entry := directoryEntry(e)
-		if resp.Data = append(resp.Data, entry); page.GetMore() {
+		resp.Data = append(resp.Data, entry)
+		if page.GetMore() {
 			resp.Next = entry.Name
 		}
 	}

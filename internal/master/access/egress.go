@@ -20,7 +20,9 @@ func (svc *Service) serveEgress(r *http.Request) (resp client.EgressLogResponse,
 	ctx, cancel := context.WithTimeout(r.Context(), hostconn.CallTimeout)
 	defer cancel()
 	log, err := host.GetEgressLog(ctx, &hostpb.GetEgressLogRequest{SandboxId: id})
-	resp.Envelope, resp.Entries, resp.Dropped = httpapi.OK(r, ""), []client.EgressEntry{}, log.GetDropped()
+	resp.Envelope = httpapi.OK(r, "")
+	resp.Entries = []client.EgressEntry{}
+	resp.Dropped = log.GetDropped()
 	for _, e := range log.GetEntries() {
 		entry := client.EgressEntry{
 			Name: e.GetName(), Port: e.GetPort(), Protocol: e.GetProtocol(), Verdict: e.GetVerdict(), Reason: e.GetReason(),

@@ -82,7 +82,8 @@ func (svc *Service) servePaths(r *http.Request) (client.PathsResponse, error) {
 	}
 	err := svc.callHost(r.Context(), q.Get("sandbox_id"), queryTimeout, func(ctx context.Context, host hostpb.HostServiceClient, s sandbox.Sandbox) error {
 		paths, err := host.GetPaths(ctx, &hostpb.GetPathsRequest{SandboxId: string(s.ID), User: q.Get("user")})
-		resp.Home, resp.WorkingDir = paths.GetHome(), paths.GetWorkingDir()
+		resp.Home = paths.GetHome()
+		resp.WorkingDir = paths.GetWorkingDir()
 		return err
 	})
 	return resp, err

@@ -53,11 +53,13 @@ func (svc *Service) serveExec(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	release, err := svc.awaitHold(r.Context(), c.SandboxID, c.ExecRequest)
-	if c.release(); err != nil {
+	c.release()
+	if err != nil {
 		return err
 	}
 	hostClient, s, done, err := svc.use(r.Context(), c.SandboxID) // a wake-up does not count toward the timeout
-	if release(); err != nil {
+	release()
+	if err != nil {
 		return err
 	}
 	defer done()
@@ -130,7 +132,9 @@ func readExec(r *http.Request) (c command, err error) {
 		return c, fault.New(fault.InvalidInput, "detach: a detached command cannot have input")
 	}
 	counted.Keep(c.ExecRequest)
-	c.input, c.live, c.release = body, true, counted.Release
+	c.input = body
+	c.live = true
+	c.release = counted.Release
 	return c, nil
 }
 

@@ -160,7 +160,8 @@ func (c *socketCommand) attach(a *hostpb.ExecAttach) error {
 		return execFault(ctx, err, c.sandbox.HostID)
 	}
 	at := first.GetAttached()
-	if c.pid = at.GetPid(); at == nil {
+	c.pid = at.GetPid()
+	if at == nil {
 		return fault.New(fault.RuntimeFailed, "the guest of sandbox %s did not identify the command", c.sandbox.ID)
 	}
 	if a.GetCommandId() != "" {
@@ -173,7 +174,8 @@ func (c *socketCommand) attach(a *hostpb.ExecAttach) error {
 		}
 	}()
 	ready := &client.StreamReady{CommandID: at.GetCommandId(), Ticket: at.GetTicket(), PID: c.pid, Offset: at.GetOffset(), InputOffset: at.GetInputOffset()}
-	if c.ready = true; c.Send(client.StreamMessage{Ready: ready}) != nil {
+	c.ready = true
+	if c.Send(client.StreamMessage{Ready: ready}) != nil {
 		return errDisconnected
 	}
 	ended, started := make(chan struct{}), c.pid != 0
@@ -259,7 +261,8 @@ func hostRequests(m message) (list []*hostpb.ExecRequest) {
 // relay sends a host's message to the client.
 func (c *socketCommand) relay(e *hostpb.ExecResponse) error {
 	event := execEvent(e)
-	c.pid, c.exited = cmp.Or(c.pid, event.PID), c.exited || event.Exit != nil
+	c.pid = cmp.Or(c.pid, event.PID)
+	c.exited = c.exited || event.Exit != nil
 	switch timeout := e.GetExited().GetTimedOutMs(); {
 	case timeout > 0:
 		detail := fault.DetailOf(timeoutError(time.Duration(timeout) * time.Millisecond))
@@ -303,7 +306,8 @@ func (c *socketCommand) runOnce() error {
 		for _, request := range hostRequests(m) {
 			_ = stream.Send(request) // after the process exits, further input is dropped
 		}
-		if taken += int64(len(m.input)); len(m.input) > 0 {
+		taken += int64(len(m.input))
+		if len(m.input) > 0 {
 			_ = c.Send(client.StreamMessage{Ack: taken}) // receive notices a disconnect
 		}
 		return nil

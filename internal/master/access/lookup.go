@@ -47,7 +47,10 @@ func (svc *Service) useIf(ctx context.Context, id string, check wakeCheck) (_ ho
 		return nil, s, nil, err
 	}
 	stop := svc.Lifecycle.KeepAlive(ctx, s)
-	return client, s, func() { stop(); release() }, nil
+	return client, s, func() {
+		stop()
+		release()
+	}, nil
 }
 
 // queryTimeout bounds a call that a guest answers at once.

@@ -55,7 +55,8 @@ func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route roleapi
 			SandboxID: string(s.ID), Status: roleapi.SandboxStatus.WireName(s.State), Reason: s.Reason, Generation: int64(s.Lifecycle.Generation), HostID: string(s.HostID), SandboxIP: s.IP,
 			AutoResume: s.Lifecycle.AutoResume || s.Moving() || s.WakesOnUse(), // the proxy then holds requests until the sandbox runs
 		}
-		if route.IdlePause = s.Options.IdlePauseMS > 0; route.IdlePause && s.State == sandbox.Running {
+		route.IdlePause = s.Options.IdlePauseMS > 0
+		if route.IdlePause && s.State == sandbox.Running {
 			route.AutoResume = true
 		}
 		for _, p := range n.Ports {
@@ -63,10 +64,12 @@ func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route roleapi
 				route.Ports = append(route.Ports, p)
 			}
 		}
-		route.TokenSHA256, route.AccessSHA256 = tokenHash(s.Lifecycle.TrafficToken), tokenHash(s.Lifecycle.AccessToken)
+		route.TokenSHA256 = tokenHash(s.Lifecycle.TrafficToken)
+		route.AccessSHA256 = tokenHash(s.Lifecycle.AccessToken)
 		route.GuestNeedsKey = s.Lifecycle.AccessToken == "" && !svc.GuestsOpen && !optedOutOfToken(s)
 		if o := spec.E2B(s); o != nil {
-			route.E2B, route.HTTPSPorts = true, o.HTTPSPorts
+			route.E2B = true
+			route.HTTPSPorts = o.HTTPSPorts
 		}
 		if n.Config != nil {
 			route.MaskHost = n.Config.MaskRequestHost
@@ -75,7 +78,8 @@ func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route roleapi
 		if errors.Is(err, fault.HostUnknown) {
 			return nil
 		}
-		route.HostIP, route.HostPort = f.IP, f.GRPCPort
+		route.HostIP = f.IP
+		route.HostPort = f.GRPCPort
 		if err != nil || s.State == sandbox.Terminated {
 			return err
 		}

@@ -61,7 +61,8 @@ func (r *Reaper) watch(ctx context.Context, id sandbox.ID, at *hostpb.ExecAttach
 func (r *Reaper) forget(key string, match func(unattended) bool) []unattended {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.byKey[key] = slices.DeleteFunc(r.byKey[key], match); len(r.byKey[key]) == 0 {
+	r.byKey[key] = slices.DeleteFunc(r.byKey[key], match)
+	if len(r.byKey[key]) == 0 {
 		delete(r.byKey, key)
 	}
 	return slices.Clone(r.byKey[key])

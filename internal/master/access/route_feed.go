@@ -86,12 +86,14 @@ func (f *changeFeed) since(after int64) (list []sandbox.ID, next int64, cursor f
 func (f *changeFeed) add(list []sandbox.ID, all, busy bool, cursor feedCursor) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.cursor, f.busy = cursor, busy
+	f.cursor = cursor
+	f.busy = busy
 	f.events = append(f.events, list...)
 	f.next += int64(len(list))
 	if all {
 		f.next++
-		f.reset, f.events = f.next, nil
+		f.reset = f.next
+		f.events = nil
 	}
 	f.events = f.events[max(0, len(f.events)-feedRetention):]
 	f.polls = slices.DeleteFunc(f.polls, func(p feedPoll) bool { return p.at > cursor.at || p.at < cursor.at-maxCursorAge.Microseconds() })
@@ -138,7 +140,10 @@ func (svc *Service) pollChanges(ctx context.Context) error {
 		}
 	}
 	f.add(fresh, idle || len(list) == feedMaxRows || revoked != f.revoked, len(list) >= feedPageSize, newCursor(now, revoked, list))
-	f.at, f.from, f.revoked, f.rows = time.Now(), now, revoked, len(list)
+	f.at = time.Now()
+	f.from = now
+	f.revoked = revoked
+	f.rows = len(list)
 	return nil
 }
 
@@ -185,16 +190,21 @@ func (svc *Service) advance(ctx context.Context, a *roleapi.RouteEvents) error {
 	if complete && known {
 		// A page keeps the old cursor, from which another master sends all at once.
 		if len(list) > feedPageSize && feedID == svc.feed.id {
-			list, next, cursor = list[:feedPageSize], after+feedPageSize, from
+			list = list[:feedPageSize]
+			next = after + feedPageSize
+			cursor = from
 		}
 		for _, id := range list {
 			a.SandboxIDs = append(a.SandboxIDs, string(id))
 		}
-		a.Feed, a.Next = cursor.name(svc.feed.id), next
+		a.Feed = cursor.name(svc.feed.id)
+		a.Next = next
 		return nil
 	}
-	a.Feed, a.Next = cursor.name(svc.feed.id), next
+	a.Feed = cursor.name(svc.feed.id)
+	a.Next = next
 	ids, complete, err := svc.changedSince(ctx, from)
-	a.SandboxIDs, a.Reset = append(a.SandboxIDs, ids...), !complete
+	a.SandboxIDs = append(a.SandboxIDs, ids...)
+	a.Reset = !complete
 	return err
 }

@@ -80,8 +80,10 @@ func (svc *Service) usage(ctx context.Context, ids []string) (all []client.Sandb
 		list, err := svc.usageOn(ctx, at, byHost[at])
 		mu.Lock()
 		defer mu.Unlock()
-		if all = append(all, list...); err != nil {
-			partial, last = append(partial, string(at)), err
+		all = append(all, list...)
+		if err != nil {
+			partial = append(partial, string(at))
+			last = err
 		}
 	})
 	if len(partial) == len(byHost) && last != nil {

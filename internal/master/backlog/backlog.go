@@ -173,20 +173,26 @@ func (b *Backlog) enqueue(r Request, lost *Room) (*ticket, error) {
 	case b.waiting > 0 && b.waiting+n > limits.Total:
 		return nil, b.Placer.Admission.Shed(scheduler.ShedTotal, "%d creates already wait for room", b.waiting)
 	}
-	if t.line = f.lines[shape]; t.line == nil {
+	t.line = f.lines[shape]
+	if t.line == nil {
 		t.line = &line{flow: f, shape: shape}
 	}
-	b.flows[key], f.lines[shape] = f, t.line
+	b.flows[key] = f
+	f.lines[shape] = t.line
 	b.waiting += len(r.Sandboxes)
 	f.waiting += len(r.Sandboxes)
 	if lost == nil {
 		b.tickets++
-		t.number, t.element = b.tickets, t.line.tickets.PushBack(t)
+		t.number = b.tickets
+		t.element = t.line.tickets.PushBack(t)
 		return t, nil
 	}
 	// Those behind it would probably fail in the same way.
-	t.line.cause, t.line.paused = lost.cause, lost.retryAt
-	t.number, t.since, t.element = lost.ticket.number, lost.ticket.since, t.line.tickets.PushFront(t)
+	t.line.cause = lost.cause
+	t.line.paused = lost.retryAt
+	t.number = lost.ticket.number
+	t.since = lost.ticket.since
+	t.element = t.line.tickets.PushFront(t)
 	t.hold = hold{Since: lost.ticket.hold.Since, Size: t.size()} // the create that took its room has overtaken it
 	for e := t.element.Next(); e != nil && e.Value.(*ticket).number < t.number; e = t.element.Next() {
 		t.line.tickets.MoveAfter(t.element, e)
@@ -200,7 +206,8 @@ func (b *Backlog) remove(t *ticket) bool {
 		return false
 	}
 	l, f := t.line, t.line.flow
-	if l.tickets.Remove(t.element); l.tickets.Len() == 0 {
+	l.tickets.Remove(t.element)
+	if l.tickets.Len() == 0 {
 		delete(f.lines, l.shape)
 	}
 	t.element = nil

@@ -78,7 +78,9 @@ func (b *Backlog) try(ctx context.Context, t *ticket) bool {
 	l, f, now := t.line, t.line.flow, time.Now()
 	at, _ := b.Fleet.Now() // a view was loaded before t was enqueued
 	b.mu.Lock()
-	overQuota, lackedQuota, paused := f.stoppedByQuota(t, at), f.blockFor(t).first == t, now.Before(l.paused)
+	overQuota := f.stoppedByQuota(t, at)
+	lackedQuota := f.blockFor(t).first == t
+	paused := now.Before(l.paused)
 	l.cause = cmp.Or(overQuota, l.cause)
 	room := &Room{backlog: b, ticket: t, held: b.heldAgainst(t, at)}
 	b.mu.Unlock()
@@ -99,7 +101,8 @@ func (b *Backlog) try(ctx context.Context, t *ticket) bool {
 	f.blockFor(t).update(t, block)
 	switch {
 	case err != nil && !errors.Is(err, errIneligible):
-		if l.cause = err; errors.Is(err, fault.NoCapacity) {
+		l.cause = err
+		if errors.Is(err, fault.NoCapacity) {
 			offerHolder(t, at)
 		}
 		return false
@@ -165,7 +168,8 @@ func (b *Backlog) checkQuota(ctx context.Context, r Request) (err error) {
 		return nil
 	}
 	if time.Since(b.accountsAt) > ampleTime {
-		b.accounts, b.accountsAt = map[string]*quota.Account{}, time.Now()
+		b.accounts = map[string]*quota.Account{}
+		b.accountsAt = time.Now()
 	}
 	if a := b.accounts[r.Owner]; a != nil && new(*a).Take(quota.Demand{}.Add(r.Quota, ampleRequests)) == nil {
 		return a.Take(r.Quota)

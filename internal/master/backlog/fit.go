@@ -76,7 +76,8 @@ func (p packing) reserve(r Request) (hosts []host.ID, _ error) {
 		id, err := p.reserveOne(s.Request)
 		if err != nil && s.Elsewhere != nil {
 			if other, failed := p.reserveOne(*s.Elsewhere); failed == nil || errors.Is(failed, fault.NoCapacity) {
-				id, err = other, failed
+				id = other
+				err = failed
 			}
 		}
 		if err != nil {
@@ -90,7 +91,8 @@ func (p packing) reserve(r Request) (hosts []host.ID, _ error) {
 
 // reserveOne does not use Scheduler.Choose, which would take the create's probe of a half-open circuit breaker.
 func (p packing) reserveOne(q scheduler.Request) (host.ID, error) {
-	q.Breakers, q.Breakdown = p.breakers, false
+	q.Breakers = p.breakers
+	q.Breakdown = false
 	d, err := p.scheduler.Decide(p.view, p.ledger, q, p.now)
 	if err != nil {
 		return "", err
@@ -138,7 +140,8 @@ func (b *Backlog) fitVacant(v *scheduler.View, r Request) error {
 		for i := range hosts {
 			hosts[i] = scheduler.Emptied(hosts[i], now)
 		}
-		f.view, f.ledger = scheduler.NewView(hosts, now), scheduler.NewLedger()
+		f.view = scheduler.NewView(hosts, now)
+		f.ledger = scheduler.NewLedger()
 	}
 	if f.unreported {
 		r = r.withoutArtifacts()

@@ -35,7 +35,8 @@ const firstHoldTime = 5 * time.Minute
 // update sets the hosts. When a hold lapses, the sandboxes that overtook count as having been there first. The next
 // hold lasts twice as long, so that jobs of any length end within one.
 func (h *hold) update(hosts []host.ID, now time.Time) {
-	switch h.Hosts = hosts; {
+	h.Hosts = hosts
+	switch {
 	case len(hosts) == 0:
 	case h.began.IsZero():
 		h.began = now
@@ -78,7 +79,8 @@ func offerHolder(t *ticket, now time.Time) {
 	if h := f.holder; h != nil && h.element != nil && h.number <= t.number {
 		return
 	}
-	if f.holder = t; t.hold.Since.IsZero() {
+	f.holder = t
+	if t.hold.Since.IsZero() {
 		t.hold = hold{Since: now, Size: t.size()}
 	}
 }
@@ -130,8 +132,10 @@ func (b *Backlog) hostsToHold(ctx context.Context, t *ticket) ([]host.ID, error)
 	var relieved []host.Record
 	for _, load := range later {
 		if h, ok := v.Host(load.Host); ok {
-			h.Allocated, h.Sandboxes = h.Allocated.Sub(load.Resources), h.Sandboxes-int(load.Slots)
-			h.Usage.MemUsedBytes, h.Usage.Creating = h.Usage.MemUsedBytes-load.MemBytes, 0
+			h.Allocated = h.Allocated.Sub(load.Resources)
+			h.Sandboxes -= int(load.Slots)
+			h.Usage.MemUsedBytes -= load.MemBytes
+			h.Usage.Creating = 0
 			relieved = append(relieved, h)
 		}
 	}

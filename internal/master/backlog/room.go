@@ -24,7 +24,8 @@ type Room struct {
 // Apply lets the request of the create's sandbox i use the room.
 func (r *Room) Apply(i int, q *scheduler.Request) {
 	if r != nil {
-		q.Replaces, q.Exclude = r.ticket.Sandboxes[i].Sandbox, append(q.Exclude, r.held...)
+		q.Replaces = r.ticket.Sandboxes[i].Sandbox
+		q.Exclude = append(q.Exclude, r.held...)
 	}
 }
 
@@ -37,7 +38,8 @@ func (r *Room) Stored() {
 		b, owner := r.backlog, r.ticket.Owner
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if b.granted[owner] = b.granted[owner].Add(r.ticket.Quota, -1); b.granted[owner] == (quota.Demand{}) {
+		b.granted[owner] = b.granted[owner].Add(r.ticket.Quota, -1)
+		if b.granted[owner] == (quota.Demand{}) {
 			delete(b.granted, owner)
 		}
 	})
@@ -55,6 +57,7 @@ func (r *Room) Release() {
 // Lose records that another create was faster, and when to try again.
 func (r *Room) Lose(cause error, delay time.Duration) {
 	if r != nil {
-		r.cause, r.retryAt = cause, time.Now().Add(delay)
+		r.cause = cause
+		r.retryAt = time.Now().Add(delay)
 	}
 }

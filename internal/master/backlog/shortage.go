@@ -54,7 +54,8 @@ func (b *Backlog) Shortage(ctx context.Context, minAge time.Duration) (Shortage,
 			for _, id := range g.Hosts {
 				s.Hosts[id] = s.Hosts[id] || n > 0
 			}
-			if r := g.Resources; len(g.Hosts) == 0 {
+			r := g.Resources
+			if len(g.Hosts) == 0 {
 				s.Resources = s.Resources.Add(host.Resources{MilliCPU: n * r.MilliCPU, MemBytes: n * r.MemBytes, DiskBytes: n * r.DiskBytes, Slots: n * r.Slots})
 			}
 		}

@@ -55,7 +55,8 @@ func (b *Backlog) summarize() (s summary) {
 	defer b.mu.Unlock()
 	for _, f := range b.flows {
 		for _, l := range f.lines {
-			if t := l.first(); l.cause != nil {
+			t := l.first()
+			if l.cause != nil {
 				s.Groups = append(s.Groups, group{Owner: f.owner, Oldest: t.since, Quota: t.Quota, Hosts: t.namedHosts(), WaitingCreates: client.WaitingCreates{
 					Caller: f.queue, TemplateID: string(t.Sandboxes[0].Template), Count: l.tickets.Len(), Resources: client.Resources(t.size()),
 					Code: fault.Of(l.cause).Name, Reason: fault.Clip(describe(l.cause), maxReason), HeldHosts: len(t.hold.Hosts),
@@ -87,12 +88,14 @@ func (b *Backlog) refreshForeign(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	others, _ := b.readOthers(ctx) // holds only order creates, and each of those reports an outage itself
-	b.foreign, b.foreignAt = others.Holds, time.Now()
+	b.foreign = others.Holds
+	b.foreignAt = time.Now()
 }
 
 func (b *Backlog) publish(ctx context.Context) error {
 	s := b.summarize()
-	if s.Groups = oldestGroups(s.Groups); len(s.Groups) == 0 && !b.shared {
+	s.Groups = oldestGroups(s.Groups)
+	if len(s.Groups) == 0 && !b.shared {
 		return nil
 	}
 	b.shared = len(s.Groups) > 0
@@ -112,7 +115,8 @@ func (b *Backlog) readOthers(ctx context.Context) (all summary, _ error) {
 		if err := json.Unmarshal(text, &s); err != nil {
 			return all, fault.Wrap(fault.Internal, err, "another master's summary of waiting creates")
 		}
-		all.Groups, all.Holds = append(all.Groups, s.Groups...), append(all.Holds, s.Holds...)
+		all.Groups = append(all.Groups, s.Groups...)
+		all.Holds = append(all.Holds, s.Holds...)
 	}
 	return all, err
 }
@@ -129,7 +133,8 @@ func (b *Backlog) serveList(r *http.Request) (client.WaitingCreatesResponse, err
 	visible := slices.DeleteFunc(append(others.Groups, b.summarize().Groups...), func(g group) bool { return !caller.Sees(g.Owner) })
 	resp := client.WaitingCreatesResponse{Envelope: httpapi.OK(r, ""), Data: []client.WaitingCreates{}}
 	for _, g := range oldestGroups(visible) {
-		g.Tenant, g.Since = nameOf(g.Owner), httpapi.Timestamp(g.Oldest)
+		g.Tenant = nameOf(g.Owner)
+		g.Since = httpapi.Timestamp(g.Oldest)
 		resp.Data = append(resp.Data, g.WaitingCreates)
 	}
 	return resp, err

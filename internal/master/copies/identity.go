@@ -142,7 +142,8 @@ func (svc *Service) AdvanceStore(ctx context.Context) {
 	if err == nil {
 		err = s.Advance(ctx)
 	}
-	if svc.advanced.Store(err == nil); err != nil {
+	svc.advanced.Store(err == nil)
+	if err != nil {
 		svc.Log.WarnContext(ctx, "failed to update the mark of the store of saved state; will retry", slog.String("error", err.Error()))
 	}
 }

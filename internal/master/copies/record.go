@@ -113,7 +113,8 @@ func (svc *Service) readRecord(ctx context.Context, s GuardedStore, name string)
 			continue
 		}
 		r = Record{At: c.SavedAt, Object: sandbox.Object{Kind: sandbox.Kind(c.Kind), ID: c.ID, Tenant: string(owner)}, Copy: c}
-		if r.Autosave = c.Kind == transfer.Autosave; r.Autosave {
+		r.Autosave = c.Kind == transfer.Autosave
+		if r.Autosave {
 			r.Object.Kind = sandbox.KindSandbox
 		}
 		break
@@ -124,7 +125,11 @@ func (svc *Service) readRecord(ctx context.Context, s GuardedStore, name string)
 
 // Describing completes the row of a copy with what its manifest says.
 func Describing(c sandbox.Copy, part transfer.Copy) (_ sandbox.Copy, err error) {
-	c.Manifest, c.AsOf, c.Bytes, c.WithMemory, c.ArtifactID = part.Name, part.SavedAt, part.Bytes, part.WithMemory, template.ArtifactID(part.ArtifactID)
+	c.Manifest = part.Name
+	c.AsOf = part.SavedAt
+	c.Bytes = part.Bytes
+	c.WithMemory = part.WithMemory
+	c.ArtifactID = template.ArtifactID(part.ArtifactID)
 	c.HostGeneration = sandbox.Generation(part.Generation)
 	c.Needs, err = json.Marshal(part.Needs)
 	return c, err

@@ -38,7 +38,8 @@ func (svc *Service) KeepRuntimesRegularly(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, svc.Timeout)
 		defer cancel()
 		err := svc.keepRuntimes(ctx)
-		if next = time.Now().Add(AuditIntervals * svc.Interval); err != nil && !errors.Is(ctx.Err(), context.Canceled) {
+		next = time.Now().Add(AuditIntervals * svc.Interval)
+		if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 			next = time.Now().Add(ChunkIntervals * svc.Interval)
 			svc.Log.WarnContext(ctx, "failed to keep runsc in the object store; will retry", slog.String("error", err.Error()))
 		}

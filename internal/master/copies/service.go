@@ -78,6 +78,7 @@ type Service struct {
 // New returns a Service.
 func New(c Config) *Service {
 	svc := &Service{Config: c, uploadResults: newUploadCounter()}
-	svc.uploads, svc.installs = newSlots(svc.Transfers), newSlots(svc.Transfers)
+	svc.uploads = newSlots(svc.Transfers)
+	svc.installs = newSlots(svc.Transfers)
 	return svc
 }

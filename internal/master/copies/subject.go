@@ -34,17 +34,21 @@ func Load(ctx context.Context, tx *store.Tx, o sandbox.Object) (sub Subject, err
 		if sub.Sandbox, err = sandboxdb.GetSandbox(ctx, tx, sandbox.ID(o.ID)); err != nil {
 			return sub, err
 		}
-		sub.Object, sub.Holder = sub.Sandbox.Object(), sub.Sandbox.HostID
+		sub.Object = sub.Sandbox.Object()
+		sub.Holder = sub.Sandbox.HostID
 		sub.Volumes, err = sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{Owners: sandboxdb.OwnedBy(sub.Tenant), Holder: sub.Sandbox.ID})
 	case sandbox.KindSnapshot:
 		sub.Snapshot, err = masterdb.ReadySnapshot(ctx, tx, sandbox.SnapshotID(o.ID))
-		sub.Object, sub.Holder = sub.Snapshot.Object(), sub.Snapshot.HostID
+		sub.Object = sub.Snapshot.Object()
+		sub.Holder = sub.Snapshot.HostID
 	default:
 		var v sandbox.Volume
 		if v, err = sandboxdb.GetVolume(ctx, tx, o.Tenant, o.Name); err == nil && string(v.ID) != o.ID {
 			err = fault.New(fault.VolumeNotFound, "%s was deleted", o)
 		}
-		sub.Object, sub.Holder, sub.Volumes = o, v.HostID, []sandbox.Volume{v}
+		sub.Object = o
+		sub.Holder = v.HostID
+		sub.Volumes = []sandbox.Volume{v}
 	}
 	if err == nil {
 		sub.Stored, err = durabledb.Get(ctx, tx, o.ID)
@@ -117,7 +121,8 @@ func (svc *Service) Constraints(ctx context.Context, sub Subject) (scheduler.Req
 
 // Constraints is like Service.Constraints, inside a transaction.
 func (sub Subject) Constraints(ctx context.Context, tx *store.Tx, rules *placement.Rules) (r scheduler.Request, err error) {
-	switch n := sub.Snapshot; sub.Kind {
+	n := sub.Snapshot
+	switch sub.Kind {
 	case sandbox.KindSandbox:
 		r, err = rules.Constraints(ctx, tx, sub.Sandbox)
 	case sandbox.KindSnapshot:
@@ -125,9 +130,11 @@ func (sub Subject) Constraints(ctx context.Context, tx *store.Tx, rules *placeme
 		r.Resources = host.Resources{DiskBytes: max(n.Bytes, sub.Stored.Bytes)} // on its own host, it may share pages
 	}
 	for _, v := range sub.Volumes {
-		r.Volumes, r.Resources.DiskBytes = true, r.Resources.DiskBytes+v.Bytes
+		r.Volumes = true
+		r.Resources.DiskBytes += v.Bytes
 	}
-	r.Sandbox, r.Artifact = sandbox.ID(sub.ID), cmp.Or(sub.Stored.ArtifactID, r.Artifact)
+	r.Sandbox = sandbox.ID(sub.ID)
+	r.Artifact = cmp.Or(sub.Stored.ArtifactID, r.Artifact)
 	return r, err
 }
 

@@ -34,7 +34,8 @@ func (u *unsaved) stopped(ctx context.Context, tx *store.Tx, on host.ID, full bo
 	if !u.readAt.IsZero() && u.readAt.Before(since) {
 		since = u.readAt
 	}
-	if since = since.Add(-LookBack); full {
+	since = since.Add(-LookBack)
+	if full {
 		since = time.Time{}
 	}
 	for _, p := range u.pending {
@@ -46,8 +47,10 @@ func (u *unsaved) stopped(ctx context.Context, tx *store.Tx, on host.ID, full bo
 	if err != nil {
 		return nil, err
 	}
-	if u.readAt = tx.Now; full || u.pending == nil {
-		u.pending, u.autosaves = map[string]durabledb.Pending{}, nil
+	u.readAt = tx.Now
+	if full || u.pending == nil {
+		u.pending = map[string]durabledb.Pending{}
+		u.autosaves = nil
 	}
 	for _, o := range again {
 		delete(u.pending, o.ID)
@@ -58,7 +61,8 @@ func (u *unsaved) stopped(ctx context.Context, tx *store.Tx, on host.ID, full bo
 	taken := map[sandbox.Kind]int{}
 	for _, p := range slices.SortedFunc(maps.Values(u.pending), durabledb.Pending.Compare) {
 		if !p.DueAt.After(tx.Now) && taken[p.Kind] < turn {
-			due, taken[p.Kind] = append(due, p.Object), taken[p.Kind]+1
+			due = append(due, p.Object)
+			taken[p.Kind] = taken[p.Kind] + 1
 		}
 	}
 	return due, nil

@@ -58,11 +58,13 @@ func (svc *Service) Upload(ctx context.Context, o sandbox.Object, u UploadOption
 	}
 	err = svc.withSlot(ctx, svc.uploads, UploadLock(o.ID), func(ctx context.Context) (err error) {
 		sub, needed, err = svc.planUpload(ctx, o, u)
-		if c = sub.Stored; !needed {
+		c = sub.Stored
+		if !needed {
 			return err
 		}
 		c, err = svc.send(ctx, sub, u)
-		if svc.countUpload(ctx, err); err != nil {
+		svc.countUpload(ctx, err)
+		if err != nil {
 			return svc.uploadFailed(ctx, sub, err)
 		}
 		return nil

@@ -40,14 +40,16 @@ func (u *Uploader) Run(ctx context.Context) {
 	var states map[host.ID]*unsaved
 	periodic.Run(ctx, u.Service.Interval, func(ctx context.Context) {
 		hosts, err := u.hosts(ctx)
-		if u.Service.LogFailedUpload(ctx, err); err != nil {
+		u.Service.LogFailedUpload(ctx, err)
+		if err != nil {
 			return
 		}
 		full, earlier := u.rota.Next(hosts), states
 		states = map[host.ID]*unsaved{}
 		for _, f := range hosts {
 			state := cmp.Or(earlier[f.ID], &unsaved{})
-			if states[f.ID] = state; full[f.ID] {
+			states[f.ID] = state
+			if full[f.ID] {
 				state.wantFull.Store(true)
 			}
 			if _, busy := u.busy.LoadOrStore(f.ID, true); busy {

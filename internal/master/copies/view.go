@@ -21,7 +21,8 @@ func View(c sandbox.Copy) *client.Durability {
 	case c.ID == "":
 		return nil
 	case c.Durable():
-		d.Status, d.Reason = client.DurableStored, ""
+		d.Status = client.DurableStored
+		d.Reason = ""
 	case c.Outdated() && c.Damage == "":
 		d.Status = client.DurableOutdated
 	case d.Reason == "":

@@ -68,7 +68,8 @@ func (u *unplaced) view() roleapi.PlacementFailure {
 // place chooses hosts until one creates the sandbox, none is left, or the deadline passes.
 func (svc *Service) place(ctx context.Context, p *plan) (host.Record, *hostpb.CreateSandboxResponse, error) {
 	t := &attempts{rules: p.rules, request: p.request}
-	t.request.Sandbox, t.request.Seed = p.row.ID, rand.Uint64()
+	t.request.Sandbox = p.row.ID
+	t.request.Seed = rand.Uint64()
 	if err := svc.resolveConstraints(ctx, p, &t.request); err != nil {
 		return host.Record{}, nil, err
 	}
@@ -77,7 +78,8 @@ func (svc *Service) place(ctx context.Context, p *plan) (host.Record, *hostpb.Cr
 	assign := func(ctx context.Context) error {
 		_, end := telemetry.Step(ctx, "create.schedule", p.attributes()...)
 		one.host, one.err = svc.reserve(ctx, p, t)
-		if end(one.err); one.err != nil {
+		end(one.err)
+		if one.err != nil {
 			return t.explain(one.err)
 		}
 		return svc.Failpoint("master.create.after_charge")
@@ -110,9 +112,11 @@ func (svc *Service) reserve(ctx context.Context, p *plan, t *attempts) (host.Rec
 		c := placement.Choice{Attempt: t.chosen, PreviousErr: t.last, Tenant: p.queue}
 		var err error
 		c.Decision, c.At, err = svc.choose(ctx, p, t)
-		if c.Request = t.request; err != nil {
+		c.Request = t.request
+		if err != nil {
 			if placement.IsNoFit(err) {
-				c.Rejection, p.rejected = err, &c
+				c.Rejection = err
+				p.rejected = &c
 			}
 			return host.Record{}, &unplaced{err, c.Decision}
 		}
@@ -201,7 +205,8 @@ func (svc *Service) createOnHost(ctx context.Context, p *plan, f host.Record, t 
 		t.fetchTime = svc.fetchTime(p)
 		v := t.after(ctx, err)
 		if v.Retry && t.oneHost() {
-			v.SameHost, v.Retry = true, tries < directTries
+			v.SameHost = true
+			v.Retry = tries < directTries
 			v.Reason = fmt.Sprintf("a named host is tried at most %d times", directTries)
 		}
 		svc.retries.WithLabelValues(string(v.Class), map[bool]string{true: "tried again", false: "given up"}[v.Retry]).Inc()

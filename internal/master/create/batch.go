@@ -115,8 +115,12 @@ func batchResponse(mode string, members []*member) client.SandboxBatchResponse {
 			one.Error = (*client.ErrorDetail)(&d)
 			a.Failed++
 		} else {
-			one.SandboxID, one.SandboxIP, one.HostID, one.HostIP = string(p.row.ID), p.row.IP, string(p.host.ID), p.host.IP
-			one.AccessToken, one.TrafficToken = p.row.Lifecycle.AccessToken, p.row.Lifecycle.TrafficToken
+			one.SandboxID = string(p.row.ID)
+			one.SandboxIP = p.row.IP
+			one.HostID = string(p.host.ID)
+			one.HostIP = p.host.IP
+			one.AccessToken = p.row.Lifecycle.AccessToken
+			one.TrafficToken = p.row.Lifecycle.TrafficToken
 			a.Created++
 		}
 		a.Data = append(a.Data, one)
@@ -227,7 +231,8 @@ func (svc *Service) admitBatch(parent context.Context, queue string, req *client
 	b.room.Stored()
 	var fetchTime time.Duration
 	for _, p := range b.members {
-		p.leaveQueue, fetchTime = leave, max(fetchTime, svc.fetchTime(p.plan))
+		p.leaveQueue = leave
+		fetchTime = max(fetchTime, svc.fetchTime(p.plan))
 	}
 	limit += b.probeTime() + fetchTime
 	longer, done := context.WithTimeout(parent, limit)
@@ -262,7 +267,10 @@ func (svc *Service) mergeBatch(ctx context.Context, b *batch) (earlier []string,
 			}
 			// Equal requests share what is large, so that count does not multiply it.
 			if first := b.members[0]; i > 0 && bytes.Equal(p.row.Request, first.row.Request) {
-				p.spec.Envs, p.spec.Command, p.spec.CheckpointTerms, p.row.Request = first.spec.Envs, first.spec.Command, first.spec.CheckpointTerms, first.row.Request
+				p.spec.Envs = first.spec.Envs
+				p.spec.Command = first.spec.Command
+				p.spec.CheckpointTerms = first.spec.CheckpointTerms
+				p.row.Request = first.row.Request
 			} else if err := p.checkGrants(ctx, tx); err != nil {
 				return fmt.Errorf("requests[%d]: %w", i, err)
 			}
@@ -278,7 +286,10 @@ type source struct{ template, snapshot string }
 func (b *batch) mergeOne(ctx context.Context, tx *store.Tx, p *member, known map[source]*plan) (err error) {
 	name := source{p.templateName(), p.req.SnapshotID}
 	if one := known[name]; one != nil {
-		p.template, p.artifact, p.from, p.portable = one.template, one.artifact, one.from, one.portable
+		p.template = one.template
+		p.artifact = one.artifact
+		p.from = one.from
+		p.portable = one.portable
 		if p.from.ID != "" {
 			p.req.SnapshotID = one.req.SnapshotID // the ID, if the request gave a name
 			if err := p.inherit(); err != nil {
@@ -327,7 +338,8 @@ const rejectedMark = "!"
 func (b *batch) entries() ([]byte, error) {
 	list := make([]string, len(b.members))
 	for i, p := range b.members {
-		if list[i] = string(p.row.ID); p.err != nil {
+		list[i] = string(p.row.ID)
+		if p.err != nil {
 			list[i] = rejectedMark + fault.Of(p.err).Name
 		}
 	}
@@ -443,7 +455,8 @@ func (b *batch) recheckHosts(ctx context.Context, tx *store.Tx, members []*membe
 			if err != nil {
 				return nil, err
 			}
-			if facts[id] = f; cause != "" && !p.request.Force {
+			facts[id] = f
+			if cause != "" && !p.request.Force {
 				unschedulable[id] = cause
 			}
 		}
@@ -462,7 +475,8 @@ func (b *batch) checkStored(r client.SandboxCreateRequest, copies, of int) error
 	if err != nil {
 		return err
 	}
-	if b.stored += copies * len(text); b.stored > maxBatchStored {
+	b.stored += copies * len(text)
+	if b.stored > maxBatchStored {
 		return fault.New(fault.InvalidInput, "the first %d of %d requests have %d bytes; the limit of a batch is %d", len(b.members)+copies, of, b.stored, maxBatchStored)
 	}
 	return nil

@@ -35,7 +35,9 @@ func (b *batch) takeQuota(ctx context.Context, tx *store.Tx) error {
 			admitted = admitted || p.err == nil
 		}
 		if errors.Is(p.err, fault.QuotaExceeded) {
-			rejection, p.row.Version = cmp.Or(rejection, p.err), 0 // it has no row, whatever that try stored
+			// it has no row, whatever that try stored
+			rejection = cmp.Or(rejection, p.err)
+			p.row.Version = 0
 		}
 	}
 	if admitted {

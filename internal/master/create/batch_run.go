@@ -31,9 +31,11 @@ func (svc *Service) beginBatch(ctx context.Context, b *batch) (earlier []string,
 		return earlier, err
 	}
 	for i, p := range b.members {
-		p.err, p.created = nil, nil
+		p.err = nil
+		p.created = nil
 		p.attempts = &attempts{rules: b.rules, request: p.request}
-		p.attempts.request.Seed, p.rejected = rand.Uint64(), nil
+		p.attempts.request.Seed = rand.Uint64()
+		p.rejected = nil
 		b.room.Apply(i, &p.attempts.request)
 		b.rules.Budget.Credit()
 	}
@@ -50,7 +52,8 @@ func (svc *Service) beginBatch(ctx context.Context, b *batch) (earlier []string,
 		}
 		var unschedulable map[host.ID]string
 		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-			unschedulable, earlier = nil, nil
+			unschedulable = nil
+			earlier = nil
 			if b.sub.ID == "" {
 				unschedulable, err = svc.storeBatch(ctx, tx, b)
 				return err
@@ -96,7 +99,8 @@ func (svc *Service) scoreBatch(ctx context.Context, b *batch) error {
 			if err := svc.Placer.Score(ctx, b.rules, q); err != nil {
 				return err
 			}
-			scores, requested[s] = q.External, q.External
+			scores = q.External
+			requested[s] = q.External
 		}
 		q.External = scores
 	}
@@ -132,11 +136,13 @@ func (svc *Service) resolveBatchConstraints(ctx context.Context, b *batch) error
 	for _, p := range b.members {
 		if last != nil && last.req.InsIP == p.req.InsIP && last.req.Affinity == p.req.Affinity && p.req.Affinity != nil {
 			svc.Placer.FindShares(ctx, &p.attempts.request)
-			p.attempts.request.Affinity, p.attempts.request.Direct = last.attempts.request.Affinity, last.attempts.request.Direct
+			p.attempts.request.Affinity = last.attempts.request.Affinity
+			p.attempts.request.Direct = last.attempts.request.Direct
 		} else if err := svc.resolveConstraints(ctx, p.plan, &p.attempts.request); err != nil {
 			return err
 		}
-		last, p.baseAffinity = p, p.attempts.request.Affinity
+		last = p
+		p.baseAffinity = p.attempts.request.Affinity
 	}
 	return nil
 }
@@ -174,7 +180,8 @@ func (svc *Service) chooseBatch(ctx context.Context, b *batch, members []*member
 			continue
 		}
 		if placement.IsNoFit(errs[i]) {
-			p.choice.Rejection, p.rejected = errs[i], &p.choice
+			p.choice.Rejection = errs[i]
+			p.rejected = &p.choice
 		}
 		p.err = p.attempts.explain(&unplaced{errs[i], decisions[i]})
 		if u := new(unplaced); rejection == nil || errors.As(p.err, &u) && u.decision.Considered > 0 {
@@ -192,7 +199,8 @@ func hasSpread(a *scheduler.Affinity) bool { return a != nil && len(a.Spread) > 
 // chooseSpread places members one at a time, so that spread constraints count the earlier ones, and
 // forks fill the host of their snapshot before they use others.
 func (svc *Service) chooseSpread(v *scheduler.View, b *batch, members []*member, now time.Time) (decisions []scheduler.Decision, errs []error) {
-	decisions, errs = make([]scheduler.Decision, len(members)), make([]error, len(members))
+	decisions = make([]scheduler.Decision, len(members))
+	errs = make([]error, len(members))
 	at := map[*member]host.ID{} // hosts of the members placed so far
 	for _, p := range b.members {
 		if p.err == nil && p.row.HostID != "" && !slices.Contains(members, p) {
@@ -303,14 +311,16 @@ func (svc *Service) moveMembers(ctx context.Context, b *batch, members []*member
 				if err != nil {
 					return err
 				}
-				if results[i] = p.err; p.err != nil {
+				results[i] = p.err
+				if p.err != nil {
 					continue
 				}
 				if rows[i], err = unassignTx(ctx, tx, p.row); err == nil {
 					rows[i], err = assignHost(ctx, tx, rows[i], p.choice)
 				}
 				if errors.Is(err, fault.VersionConflict) && !b.allOrNothing {
-					results[i], err = deletedError(err, p.row.ID), nil
+					results[i] = deletedError(err, p.row.ID)
+					err = nil
 				}
 			}
 			return err
@@ -323,7 +333,8 @@ func (svc *Service) moveMembers(ctx context.Context, b *batch, members []*member
 			return deletedError(err, members[0].row.ID)
 		}
 		for i, p := range members {
-			if p.err = results[i]; p.err == nil {
+			p.err = results[i]
+			if p.err == nil {
 				p.row = rows[i]
 			}
 		}
@@ -343,7 +354,8 @@ func (svc *Service) finishBatch(ctx context.Context, b *batch, cause error) ([]*
 	rows, results := make([]sandbox.Sandbox, len(b.members)), make([]error, len(b.members))
 	err := svc.DB.UpdateWithRetry(fresh, func(tx *store.Tx) error {
 		for i, p := range b.members {
-			rows[i], results[i] = p.row, p.err
+			rows[i] = p.row
+			results[i] = p.err
 			if p.err != nil || cause != nil {
 				continue
 			}
@@ -379,7 +391,9 @@ func (svc *Service) finishBatch(ctx context.Context, b *batch, cause error) ([]*
 		svc.Log.ErrorContext(ctx, "failed to clean up a failed batch; the sweep will retry", slog.String("error", err.Error()))
 	}
 	for i, p := range b.members {
-		if p.row, p.err = rows[i], errors.Join(results[i], cause); p.err != nil {
+		p.row = rows[i]
+		p.err = errors.Join(results[i], cause)
+		if p.err != nil {
 			svc.Fleet.Ledger.Release(p.row.ID)
 		} else {
 			svc.Fleet.Confirm(p.row.ID, p.host.ID, p.row.ChangedAt, p.created.GetTruth())

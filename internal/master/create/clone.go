@@ -34,7 +34,8 @@ func (svc *Service) serveClone(w http.ResponseWriter, r *http.Request) {
 	if err == nil && (req.Count < 0 || req.Count > client.MaxBatch) {
 		err = fault.New(fault.InvalidInput, "count %d: must be 1 to %d", req.Count, client.MaxBatch)
 	}
-	if req.Mode = cmp.Or(req.Mode, client.BatchAll); err == nil && req.Mode != client.BatchAll && req.Mode != client.BatchBestEffort {
+	req.Mode = cmp.Or(req.Mode, client.BatchAll)
+	if err == nil && req.Mode != client.BatchAll && req.Mode != client.BatchBestEffort {
 		err = fault.New(fault.InvalidInput, "mode %.64q: must be %s or %s", req.Mode, client.BatchAll, client.BatchBestEffort)
 	}
 	if err == nil {
@@ -69,7 +70,8 @@ func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, 
 	}
 	taken := client.SnapshotRequest{SandboxID: req.SandboxID, Memory: req.Memory, Name: "clone"}
 	if req.RequestID != "" {
-		taken.RequestID, batch.RequestID = "clone:"+req.RequestID, req.RequestID
+		taken.RequestID = "clone:" + req.RequestID
+		batch.RequestID = req.RequestID
 		if err := spec.CheckRequestID(taken.RequestID); err != nil {
 			return nil, err
 		}
@@ -98,7 +100,8 @@ func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, 
 func cloneSettings(req client.CloneRequest) client.SandboxCreateRequest {
 	r := client.SandboxCreateRequest{Timeout: req.Timeout, OnTimeout: req.OnTimeout, IdlePauseMS: req.IdlePauseMS}
 	if req.AutoResume != nil {
-		r.AutoResume, r.NoInherit = *req.AutoResume, []string{client.SettingAutoResume}
+		r.AutoResume = *req.AutoResume
+		r.NoInherit = []string{client.SettingAutoResume}
 	}
 	return r
 }

@@ -49,10 +49,12 @@ func (p *plan) schedulerRequest() (scheduler.Request, error) {
 	if err != nil {
 		return r, err
 	}
-	r.Artifact, r.ImageBytes = p.artifactID(), p.artifact.SizeBytes
+	r.Artifact = p.artifactID()
+	r.ImageBytes = p.artifact.SizeBytes
 	r.Pause = r.Pause || p.from.ID != ""
 	if t := p.onDemand; t != nil {
-		r.OnDemand, r.FetchScope = len(t.DistributionScope) > 0 || r.InstanceType == t.InstanceType, t.DistributionScope
+		r.OnDemand = len(t.DistributionScope) > 0 || r.InstanceType == t.InstanceType
+		r.FetchScope = t.DistributionScope
 	}
 	debug := strings.EqualFold(p.spec.Annotations[client.AnnotationDebug], "true")
 	if (p.req.InsID != "" || p.req.InsIP != "") && !debug {

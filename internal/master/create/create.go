@@ -117,13 +117,15 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 	}
 	_, end := telemetry.Step(ctx, "create.admit")
 	leave, err := svc.Placer.Admit(ctx, queue, queueType(req), 1)
-	if end(err); err != nil {
+	end(err)
+	if err != nil {
 		return sandbox.Sandbox{}, host.Record{}, nil, wrapTimeout(ctx, svc.CreateTimeout, err)
 	}
 	defer leave()
 	_, end = telemetry.Step(ctx, "create.record")
 	p, err := svc.begin(ctx, req, writable)
-	if end(err); err == nil {
+	end(err)
+	if err == nil {
 		defer func() { telemetry.Annotate(parent, p.attributes()...) }()
 	}
 	if err == nil && p.repeated {
@@ -162,7 +164,9 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 	if err := svc.Failpoint("master.create.after_row"); err != nil {
 		return p.row, host.Record{}, nil, err
 	}
-	p.queue, p.leaveQueue, p.waits = queue, leave, room != nil
+	p.queue = queue
+	p.leaveQueue = leave
+	p.waits = room != nil
 	room.Stored()
 	room.Apply(0, &p.request)
 	f, created, err := svc.place(ctx, p)

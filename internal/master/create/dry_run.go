@@ -46,7 +46,8 @@ func (svc *Service) dryPlan(ctx context.Context, req client.SandboxCreateRequest
 		if err := p.merge(); err != nil {
 			return err
 		}
-		p.row.Lifecycle.AccessToken, p.row.Lifecycle.TrafficToken = "", ""
+		p.row.Lifecycle.AccessToken = ""
+		p.row.Lifecycle.TrafficToken = ""
 		if p.request, err = p.schedulerRequest(); err != nil { // rejects what a create would reject
 			return err
 		}
@@ -89,14 +90,17 @@ func (svc *Service) dryRun(r *http.Request, req client.SandboxCreateRequest, see
 	if err := svc.resolveConstraints(ctx, p, &d.request); err != nil {
 		return d, err
 	}
-	d.request.Sandbox, d.request.Seed, d.request.Explain = dryRunID, seed, true
+	d.request.Sandbox = dryRunID
+	d.request.Seed = seed
+	d.request.Explain = true
 	if err := svc.Placer.Score(ctx, p.rules, &d.request); err != nil {
 		return d, err
 	}
 	err = svc.Fleet.Decide(ctx, func() (scheduler.Decision, error) {
 		svc.Fleet.WithView(func(v *scheduler.View, now time.Time) {
 			start := time.Now()
-			d.view, d.at = v, now
+			d.view = v
+			d.at = now
 			d.decision, d.rejection = p.rules.Scheduler.Decide(v, svc.Fleet.Ledger, d.request, now)
 			if wide, ok := p.elsewhere(d.request, d.rejection); ok {
 				d.decision, d.rejection = p.rules.Scheduler.Decide(v, svc.Fleet.Ledger, wide, now)
@@ -149,7 +153,8 @@ func (d *dryRun) response(limit int, only []string) client.ScheduleResponse {
 		Fits: d.rejection == nil, HostIP: d.host.IP, Decision: placement.DecisionView(&d.decision, d.rejection), Parts: placement.PartsView(d.decision.Parts), RunnerUpParts: placement.PartsView(d.decision.RunnerUpParts),
 		Hosts: []client.ScoredHost{}, Rejected: []client.DroppedHost{},
 	}
-	a.Decision.At, a.Decision.Request = httpapi.Timestamp(d.at), placement.RequestView(&d.request, d.queue)
+	a.Decision.At = httpapi.Timestamp(d.at)
+	a.Decision.Request = placement.RequestView(&d.request, d.queue)
 	listed := func(n int, id host.ID) bool {
 		return len(only) == 0 && n < limit || len(only) > 0 && slices.Contains(only, string(id))
 	}

@@ -40,7 +40,8 @@ func (svc *Service) fetchAndCreate(ctx context.Context, p *plan, f host.Record) 
 		fetch, end := telemetry.Step(ctx, "create.fetch", p.attributes()...)
 		err = svc.Fetcher.Fetch(fetch, *p.onDemand, p.artifact, f)
 		end(err)
-		if p.fetched += time.Since(start); err != nil {
+		p.fetched += time.Since(start)
+		if err != nil {
 			return nil, err
 		}
 	}

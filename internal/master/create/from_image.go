@@ -46,7 +46,8 @@ type (
 // content as those of any other create.
 func withImageTemplate(ctx context.Context, r client.SandboxCreateRequest) client.SandboxCreateRequest {
 	if ids, ok := ctx.Value(templatesKey{}).(imageTemplates); ok && r.Image != "" {
-		r.TemplateID, r.Image = string(ids[imageKey{r.Image, r.InstanceType}]), ""
+		r.TemplateID = string(ids[imageKey{r.Image, r.InstanceType}])
+		r.Image = ""
 	}
 	return r
 }
@@ -67,7 +68,9 @@ func (w *waitable) takeImage(r *client.SandboxCreateRequest) error {
 		return err
 	}
 	image := spec.Image{Reference: r.Image, InstanceType: r.InstanceType, Username: r.RegistryUsername, Password: r.RegistryPassword}
-	if r.RegistryUsername, r.RegistryPassword = "", ""; !slices.Contains(w.images, image) {
+	r.RegistryUsername = ""
+	r.RegistryPassword = ""
+	if !slices.Contains(w.images, image) {
 		w.images = append(w.images, image)
 	}
 	return nil
@@ -96,13 +99,15 @@ func (p *plan) pendingImage(ctx context.Context, tx *store.Tx) error {
 		}
 	}
 	// The template of an image sets nothing that needs a grant, and no size but that of the disk.
-	trial, blank := *p, spec.StoredTemplate{FromImageRequest: client.FromImageRequest{WritableLayerSize: "1Gi"}}
+	trial := *p
+	blank := spec.StoredTemplate{FromImageRequest: client.FromImageRequest{WritableLayerSize: "1Gi"}}
 	trial.template = template.Definition{Tenant: p.owner, Request: []byte("{}")}
 	var err error
 	if trial.spec, err = spec.Resolve(template.ImageConfig{}, blank, p.req); err != nil {
 		return err
 	}
-	if p.row.Resources = trial.spec.Resources; p.req.WritableLayerSize == "" {
+	p.row.Resources = trial.spec.Resources
+	if p.req.WritableLayerSize == "" {
 		p.row.Resources.DiskBytes = 0
 	}
 	return cmp.Or(trial.checkGrants(ctx, tx), fault.Wrap(fault.Unsupported, errImagePending, "image"))
@@ -113,7 +118,8 @@ func (w *waitable) checkLimits(ctx context.Context, plans []*plan) error {
 	var sum quota.Demand
 	for _, p := range plans {
 		one := quota.ForCreate(p.row.Resources)
-		if sum = sum.Add(one, 1); w.bestEffort && quota.CheckLimits(ctx, one) == nil {
+		sum = sum.Add(one, 1)
+		if w.bestEffort && quota.CheckLimits(ctx, one) == nil {
 			return nil
 		}
 	}
@@ -156,7 +162,8 @@ func (svc *Service) buildAndCreate(r *http.Request, w *waitable, start time.Time
 	var tried imageTemplates
 	for {
 		ids, err := svc.awaitImages(ctx, w, cmp.Or(wait, svc.FetchTimeout)-apicall.Elapsed(r.Header)-time.Since(start))
-		if w.waited = time.Since(start); err != nil {
+		w.waited = time.Since(start)
+		if err != nil {
 			return err
 		}
 		if maps.Equal(ids, tried) { // the failure is about another template of the batch
@@ -171,7 +178,8 @@ func (svc *Service) buildAndCreate(r *http.Request, w *waitable, start time.Time
 			}
 			ctx = auth.WithPrincipal(r.Context(), caller)
 		}
-		tried, failure = ids, svc.createWhenRoom(r.WithContext(context.WithValue(ctx, templatesKey{}, ids)), w)
+		tried = ids
+		failure = svc.createWhenRoom(r.WithContext(context.WithValue(ctx, templatesKey{}, ids)), w)
 		if !errors.Is(failure, fault.TemplateNotFound) && !errors.Is(failure, fault.TemplateNotReady) {
 			return failure
 		}
@@ -219,7 +227,9 @@ func (svc *Service) awaitImage(ctx context.Context, image spec.Image, mayWait bo
 		id, err := svc.ImageTemplate(ctx, image)
 		if mayWait && errors.Is(err, fault.RegistryRateLimited) {
 			delay := delays.Next()
-			if limited, err = err, backoff.Sleep(ctx, delay/2+rand.N(delay/2)); err == nil {
+			limited = err
+			err = backoff.Sleep(ctx, delay/2+rand.N(delay/2))
+			if err == nil {
 				continue
 			}
 		}
@@ -261,7 +271,8 @@ func (svc *Service) admitImages(queue string, n int) (leave func(), _ error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.total -= n
-		if c.byQueue[queue] -= n; c.byQueue[queue] == 0 {
+		c.byQueue[queue] -= n
+		if c.byQueue[queue] == 0 {
 			delete(c.byQueue, queue)
 		}
 	}, nil

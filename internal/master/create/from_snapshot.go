@@ -33,7 +33,8 @@ func (p *plan) readSnapshot(ctx context.Context, tx *store.Tx) (err error) {
 	if err != nil {
 		return err
 	}
-	if p.portable = nil; needs != nil {
+	p.portable = nil
+	if needs != nil {
 		p.portable = &portable{needs: *needs, stored: stored}
 	}
 	return p.inherit()
@@ -56,7 +57,8 @@ func (p *plan) inherit() error {
 		was.DropInjections()
 	}
 	was.Clear(p.req.NoInherit)
-	p.sizeFrom, p.networkFrom.current = was.Size, was.Current
+	p.sizeFrom = was.Size
+	p.networkFrom.current = was.Current
 	r := &p.req
 	if len(r.Containers) == 0 {
 		r.Containers = was.Containers
@@ -73,14 +75,18 @@ func (p *plan) inherit() error {
 	}
 	p.inheritLifecycle(was)
 	p.inheritPolicy(was)
-	if p.scopeFrom = was.Scope; was.Affinity != nil && len(was.Affinity.Required) > 0 {
+	p.scopeFrom = was.Scope
+	if was.Affinity != nil && len(was.Affinity.Required) > 0 {
 		p.affinityFrom = &client.Affinity{Required: was.Affinity.Required}
 	}
 	if len(r.NamedVolumes) == 0 {
 		r.NamedVolumes = was.NamedVolumes // all are read-only
 	}
-	r.Driver, r.InstanceType, r.Secure = cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType), cmp.Or(r.Secure, was.Secure)
-	r.Envs, r.Annotations = spec.Overlay(was.Envs, r.Envs), spec.Overlay(was.Annotations, r.Annotations)
+	r.Driver = cmp.Or(r.Driver, p.from.Driver)
+	r.InstanceType = cmp.Or(r.InstanceType, was.InstanceType)
+	r.Secure = cmp.Or(r.Secure, was.Secure)
+	r.Envs = spec.Overlay(was.Envs, r.Envs)
+	r.Annotations = spec.Overlay(was.Annotations, r.Annotations)
 	delete(r.Annotations, client.AnnotationTemplate)
 	p.inherited = true
 	return nil
@@ -91,7 +97,8 @@ func (p *plan) inherit() error {
 func (p *plan) inheritLifecycle(was spec.StoredSnapshot) {
 	r := &p.req
 	if r.E2B != nil && r.E2B.PauseFilesOnly {
-		was.IdlePauseMS, was.AutoResume = 0, false
+		was.IdlePauseMS = 0
+		was.AutoResume = false
 	}
 	switch {
 	case was.E2B == nil:
@@ -102,8 +109,10 @@ func (p *plan) inheritLifecycle(was spec.StoredSnapshot) {
 		r.E2B = new(*r.E2B) // the members of a batch share it
 		r.E2B.HTTPSPorts = was.E2B.HTTPSPorts
 	}
-	r.Timeout, r.OnTimeout = cmp.Or(r.Timeout, was.Timeout), cmp.Or(r.OnTimeout, was.OnTimeout)
-	r.IdlePauseMS, r.AutoResume = cmp.Or(r.IdlePauseMS, was.IdlePauseMS), r.AutoResume || was.AutoResume
+	r.Timeout = cmp.Or(r.Timeout, was.Timeout)
+	r.OnTimeout = cmp.Or(r.OnTimeout, was.OnTimeout)
+	r.IdlePauseMS = cmp.Or(r.IdlePauseMS, was.IdlePauseMS)
+	r.AutoResume = r.AutoResume || was.AutoResume
 }
 
 // inheritContainer fills in what c leaves unset.
@@ -119,7 +128,9 @@ func inheritContainer(c, was client.Container) client.Container {
 		named[e.Key] = true
 	}
 	c.Envs = append(slices.DeleteFunc(slices.Clone(was.Envs), func(e client.KeyValue) bool { return named[e.Key] }), c.Envs...)
-	c.WorkingDir, c.DNS, c.RLimit = cmp.Or(c.WorkingDir, was.WorkingDir), cmp.Or(c.DNS, was.DNS), cmp.Or(c.RLimit, was.RLimit)
+	c.WorkingDir = cmp.Or(c.WorkingDir, was.WorkingDir)
+	c.DNS = cmp.Or(c.DNS, was.DNS)
+	c.RLimit = cmp.Or(c.RLimit, was.RLimit)
 	if len(c.VolumeMounts) == 0 {
 		c.VolumeMounts = was.VolumeMounts
 	}
@@ -139,10 +150,13 @@ func inheritSecurity(own, was *client.SecurityContext) *client.SecurityContext {
 		return cmp.Or(own, was)
 	}
 	c := *own
-	c.NoNewPrivs, c.ReadonlyRootfs = c.NoNewPrivs || was.NoNewPrivs, c.ReadonlyRootfs || was.ReadonlyRootfs
+	c.NoNewPrivs = c.NoNewPrivs || was.NoNewPrivs
+	c.ReadonlyRootfs = c.ReadonlyRootfs || was.ReadonlyRootfs
 	c.Capabilities = cmp.Or(c.Capabilities, was.Capabilities)
 	if c.RunAsUser == nil && c.RunAsUsername == "" {
-		c.RunAsUser, c.RunAsUsername, c.RunAsGroup = was.RunAsUser, was.RunAsUsername, cmp.Or(c.RunAsGroup, was.RunAsGroup)
+		c.RunAsUser = was.RunAsUser
+		c.RunAsUsername = was.RunAsUsername
+		c.RunAsGroup = cmp.Or(c.RunAsGroup, was.RunAsGroup)
 	}
 	return &c
 }

@@ -27,7 +27,8 @@ func (svc *Service) startHeartbeat(ids ...sandbox.ID) (stop func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.stop == nil {
-		p.started, p.stop = map[sandbox.ID]time.Time{}, periodic.Start(context.Background(), svc.Heartbeat, svc.heartbeat)
+		p.started = map[sandbox.ID]time.Time{}
+		p.stop = periodic.Start(context.Background(), svc.Heartbeat, svc.heartbeat)
 	}
 	for _, id := range ids {
 		p.started[id] = time.Now()
@@ -42,8 +43,10 @@ func (p *inProgress) finish(ids []sandbox.ID) (rest func()) {
 	for _, id := range ids {
 		delete(p.started, id)
 	}
-	if rest = func() {}; len(p.started) == 0 && p.stop != nil {
-		rest, p.stop = p.stop, nil
+	rest = func() {}
+	if len(p.started) == 0 && p.stop != nil {
+		rest = p.stop
+		p.stop = nil
 	}
 	return rest
 }

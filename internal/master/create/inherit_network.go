@@ -24,7 +24,8 @@ type networkSource struct {
 func (p *plan) inheritPorts(was spec.StoredSnapshot) (err error) {
 	r, n := &p.req, &p.networkFrom
 	_, annotated := r.Annotations[client.AnnotationPorts]
-	if n.ownPorts = annotated || len(r.Ports) > 0; !n.ownPorts {
+	n.ownPorts = annotated || len(r.Ports) > 0
+	if !n.ownPorts {
 		r.Ports = was.Ports
 		return nil
 	}
@@ -42,9 +43,11 @@ func (p *plan) inheritPolicy(was spec.StoredSnapshot) {
 		r.Network = was.Network
 		return
 	}
-	own, from := cmp.Or(r.Network, &client.NetworkConfig{}), *cmp.Or(was.Policy(), &client.NetworkConfig{})
+	own := cmp.Or(r.Network, &client.NetworkConfig{})
+	from := *cmp.Or(was.Policy(), &client.NetworkConfig{})
 	amends := cleared || len(own.Inject) > 0 || own.AllowPublicTraffic != nil || own.MaskRequestHost != ""
-	if n.ownRules = !amends || own.AllowInternetAccess != nil || len(own.AllowOut)+len(own.DenyOut) > 0; n.ownRules {
+	n.ownRules = !amends || own.AllowInternetAccess != nil || len(own.AllowOut)+len(own.DenyOut) > 0
+	if n.ownRules {
 		if r.E2B != nil { // E2B's default would otherwise open the internet to the copy of a restricted sandbox
 			own = netpolicy.InheritEgress(&from, own)
 		}
@@ -70,7 +73,8 @@ func (n networkSource) restrict(template *client.NetworkConfig) *client.NetworkC
 	}
 	policy, now := *template, n.current.Config
 	policy.AllowOut = slices.DeleteFunc(slices.Clone(policy.AllowOut), func(entry string) bool { return !slices.Contains(now.AllowOut, entry) })
-	if policy.MaskRequestHost = now.MaskRequestHost; !netpolicy.HasInternet(now) {
+	policy.MaskRequestHost = now.MaskRequestHost
+	if !netpolicy.HasInternet(now) {
 		policy.AllowInternetAccess = new(false)
 	}
 	return &policy
@@ -90,10 +94,12 @@ func (n networkSource) apply(r *spec.Resolved) (err error) {
 	}
 	switch {
 	case n.amended != nil:
-		r.Network, r.Egress = n.amended, netpolicy.ToProto(n.amended)
+		r.Network = n.amended
+		r.Egress = netpolicy.ToProto(n.amended)
 	case !n.ownRules:
 		r.Network = n.current.Config
-		if r.Egress, err = n.current.DecodeEgress(); r.Egress != nil && len(netpolicy.Injections(r.Network)) == 0 { // see DropInjections
+		r.Egress, err = n.current.DecodeEgress()
+		if r.Egress != nil && len(netpolicy.Injections(r.Network)) == 0 { // see DropInjections
 			r.Egress.Inject = nil
 		}
 	}

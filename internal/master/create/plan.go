@@ -80,10 +80,18 @@ func (svc *Service) newPlan(ctx context.Context, req client.SandboxCreateRequest
 // hostRequest returns the call that creates the sandbox on a host.
 func (p *plan) hostRequest() *hostpb.CreateSandboxRequest {
 	r, l := p.spec.HostRequest(), p.row.Lifecycle
-	r.SandboxId, r.Tenant, r.Record = string(p.row.ID), cmp.Or(p.owner, "operator"), spec.SandboxRecord(p.row).Encode()
-	r.TemplateId, r.ArtifactId, r.SnapshotId, r.Volumes = string(p.template.ID), string(p.artifact.ID), string(p.from.ID), p.volumeMounts
-	r.AccessToken, r.Generation, r.NetworkRevision = l.AccessToken, int64(l.Generation), l.Revision
-	r.ReadOnlyVolumes, r.IdlePauseMs = p.readOnlyVolumes(), max(p.req.IdlePauseMS, 0)
+	r.SandboxId = string(p.row.ID)
+	r.Tenant = cmp.Or(p.owner, "operator")
+	r.Record = spec.SandboxRecord(p.row).Encode()
+	r.TemplateId = string(p.template.ID)
+	r.ArtifactId = string(p.artifact.ID)
+	r.SnapshotId = string(p.from.ID)
+	r.Volumes = p.volumeMounts
+	r.AccessToken = l.AccessToken
+	r.Generation = int64(l.Generation)
+	r.NetworkRevision = l.Revision
+	r.ReadOnlyVolumes = p.readOnlyVolumes()
+	r.IdlePauseMs = max(p.req.IdlePauseMS, 0)
 	return r
 }
 
@@ -192,7 +200,9 @@ func checkCreate(r *client.SandboxCreateRequest) (err error) {
 	}
 	var command, args []string
 	for _, c := range r.Containers {
-		command, args, all = c.Command, c.Args, append(all, c.Envs...)
+		command = c.Command
+		args = c.Args
+		all = append(all, c.Envs...)
 	}
 	return spec.CheckProgram(command, args, all)
 }
@@ -208,7 +218,8 @@ func (p *plan) merge() error {
 		image = template.ImageConfig{}
 	}
 	p.templateScope = t.DistributionScope
-	if p.onDemand = nil; spec.OnDemand(t.FromImageRequest) {
+	p.onDemand = nil
+	if spec.OnDemand(t.FromImageRequest) {
 		p.onDemand = new(t.FromImageRequest)
 	}
 	t.Network = p.networkFrom.restrict(t.Network)
@@ -234,7 +245,11 @@ func (p *plan) merge() error {
 // setLifecycle fills in the row's timeout, network policy and tokens.
 func (p *plan) setLifecycle() (err error) {
 	l := &p.row.Lifecycle
-	l.Generation, l.OnTimeout, l.AutoResume, l.Snapshot, l.Revision = 1, sandbox.OnTimeout(cmp.Or(p.req.OnTimeout, client.OnTimeoutKill)), p.req.AutoResume, p.from.ID, 1
+	l.Generation = 1
+	l.OnTimeout = sandbox.OnTimeout(cmp.Or(p.req.OnTimeout, client.OnTimeoutKill))
+	l.AutoResume = p.req.AutoResume
+	l.Snapshot = p.from.ID
+	l.Revision = 1
 	if p.req.Timeout != nil {
 		l.Timeout = spec.Timeout(*p.req.Timeout)
 	}

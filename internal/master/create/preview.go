@@ -35,8 +35,12 @@ func (svc *Service) servePreview(r *http.Request, req client.SandboxCreateReques
 // merged returns the request with its template's values filled in.
 func (p *plan) merged() *client.SandboxCreateRequest {
 	r := p.req
-	r.TemplateID, r.InstanceType, r.Labels, r.Envs = string(p.template.ID), p.instanceType(), p.row.Metadata, nil
-	r.Annotations, r.Driver = p.spec.Annotations, p.spec.Driver
+	r.TemplateID = string(p.template.ID)
+	r.InstanceType = p.instanceType()
+	r.Labels = p.row.Metadata
+	r.Envs = nil
+	r.Annotations = p.spec.Annotations
+	r.Driver = p.spec.Driver
 	c := client.Container{
 		Command: p.spec.Command, WorkingDir: p.spec.WorkingDir,
 		Resources: &client.ResourceSpec{CPU: fmt.Sprintf("%dm", p.row.Resources.MilliCPU), Mem: fmt.Sprintf("%dB", p.row.Resources.MemBytes)},

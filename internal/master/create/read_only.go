@@ -29,7 +29,8 @@ func (w *waitable) readVolumes(requests ...client.SandboxCreateRequest) {
 	for _, r := range requests {
 		for i := range r.NamedVolumes {
 			if m := &r.NamedVolumes[i]; m.ReadOnly {
-				if m.Name = strings.TrimSuffix(m.Name, ":ro"); m.Version == "" && !slices.Contains(w.readOnly, m.Name) {
+				m.Name = strings.TrimSuffix(m.Name, ":ro")
+				if m.Version == "" && !slices.Contains(w.readOnly, m.Name) {
 					w.readOnly = append(w.readOnly, m.Name)
 				}
 			}
@@ -64,7 +65,8 @@ func (svc *Service) storeVersions(ctx context.Context, names []string) error {
 // resolveVersions puts the versions of the read-only mounts into the request, which merge then stores. known has
 // the earlier results in tx, and may be nil.
 func (p *plan) resolveVersions(ctx context.Context, tx *store.Tx, known map[client.NamedVolumeMount]volumes.Version) (err error) {
-	p.readOnly, p.req.NamedVolumes = nil, slices.Clone(p.req.NamedVolumes)
+	p.readOnly = nil
+	p.req.NamedVolumes = slices.Clone(p.req.NamedVolumes)
 	for i, m := range p.req.NamedVolumes {
 		if !m.ReadOnly {
 			continue
@@ -81,7 +83,8 @@ func (p *plan) resolveVersions(ctx context.Context, tx *store.Tx, known map[clie
 		if known != nil {
 			known[m] = v
 		}
-		p.req.NamedVolumes[i].Version, p.readOnly = v.Name, append(p.readOnly, readOnlyMount{v, path.Clean(m.Path)})
+		p.req.NamedVolumes[i].Version = v.Name
+		p.readOnly = append(p.readOnly, readOnlyMount{v, path.Clean(m.Path)})
 	}
 	return nil
 }
@@ -124,7 +127,8 @@ func (svc *Service) createWithVersions(ctx context.Context, p *plan, f host.Reco
 		}
 		start := time.Now()
 		err = svc.Holders.ProvideVersions(ctx, p.row, f.ID)
-		if p.fetched += time.Since(start); err != nil {
+		p.fetched += time.Since(start)
+		if err != nil {
 			return nil, err
 		}
 	}

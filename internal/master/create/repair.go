@@ -25,7 +25,8 @@ func (svc *Service) createOrRepair(ctx context.Context, p *plan, f host.Record) 
 	} else {
 		err = svc.Holders.ProvideVersions(ctx, p.row, f.ID)
 	}
-	if p.fetched += time.Since(start); err != nil {
+	p.fetched += time.Since(start)
+	if err != nil {
 		return nil, err
 	}
 	return svc.createWithVersions(ctx, p, f)

@@ -51,7 +51,8 @@ func (svc *Service) createMembers(ctx context.Context, members []*member, r resc
 			switch p := members[i]; {
 			case p.err == nil:
 			case v.Retry && ctx.Err() == nil && round < r.maxRounds:
-				failed, delay = append(failed, p), max(delay, v.Wait)
+				failed = append(failed, p)
+				delay = max(delay, v.Wait)
 			case r.allOrNothing:
 				return p.err
 			}
@@ -79,8 +80,10 @@ func (svc *Service) createMembers(ctx context.Context, members []*member, r resc
 func (svc *Service) callHosts(ctx context.Context, members []*member) []scheduler.Verdict {
 	verdicts := make([]scheduler.Verdict, len(members))
 	call := func(i int, p *member) {
-		if p.created, verdicts[i], p.err = svc.createOnHost(ctx, p.plan, p.host, p.attempts); p.err == nil {
-			p.row.IP, p.row.Lifecycle.Driver = p.created.GetSandbox().GetIp(), p.created.GetSandbox().GetDriver()
+		p.created, verdicts[i], p.err = svc.createOnHost(ctx, p.plan, p.host, p.attempts)
+		if p.err == nil {
+			p.row.IP = p.created.GetSandbox().GetIp()
+			p.row.Lifecycle.Driver = p.created.GetSandbox().GetDriver()
 		}
 	}
 	if len(members) == 1 { // saves most creates a goroutine

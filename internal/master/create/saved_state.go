@@ -26,9 +26,13 @@ type portable struct {
 
 // anyHost returns r without its tie to the host of the saved state.
 func (p *plan) anyHost(r scheduler.Request) scheduler.Request {
-	r.Pin, r.Resources.DiskBytes = "", r.Resources.DiskBytes+p.portable.bytes
+	r.Pin = ""
+	r.Resources.DiskBytes += p.portable.bytes
 	if p.from.ID != "" {
-		r.Direct, r.OnDemand, r.FetchScope, r.Unfit = "", true, p.templateScope, placement.SameIsolation(p.from.Driver)
+		r.Direct = ""
+		r.OnDemand = true
+		r.FetchScope = p.templateScope
+		r.Unfit = placement.SameIsolation(p.from.Driver)
 	}
 	return placement.Requiring(r, p.portable.needs)
 }
@@ -83,7 +87,8 @@ func (svc *Service) leaveHost(ctx context.Context, p *plan, t *attempts, cause e
 	others := wide
 	others.Exclude = append(slices.Clone(wide.Exclude), p.row.HostID)
 	if ok = svc.Placer.Fits(ctx, others) == nil; ok {
-		t.request, t.last = wide, cause
+		t.request = wide
+		t.last = cause
 	}
 	return ok
 }
@@ -104,23 +109,27 @@ func (svc *Service) provide(ctx context.Context, p *plan, t *attempts) error {
 	}
 	err := svc.Moves.ProvideVolumes(ctx, p.row, p.portable.volumes)
 	if err == nil {
-		t.request.Pin, p.portable = to, &portable{fixed: true}
+		t.request.Pin = to
+		p.portable = &portable{fixed: true}
 	}
 	return err
 }
 
 // require adds what the sandbox's volumes need to the scheduler's request.
 func (p *plan) require(n volumes.Needs) {
-	if p.request.Volumes = hasVolumes(p.req); !p.request.Volumes {
+	p.request.Volumes = hasVolumes(p.req)
+	if !p.request.Volumes {
 		return
 	}
-	p.request.Pin, p.portable = n.Host, nil
+	p.request.Pin = n.Host
+	p.portable = nil
 	p.request.Resources.DiskBytes += n.NewBytes
 	if len(n.Durable) > 0 {
 		p.portable = &portable{stored: true, volumes: n.Durable, fixed: n.Host != ""}
 	}
 	for _, v := range n.Durable {
-		if p.request.Pin = cmp.Or(p.request.Pin, v.HostID); v.HostID != "" && v.HostID == p.request.Pin {
+		p.request.Pin = cmp.Or(p.request.Pin, v.HostID)
+		if v.HostID != "" && v.HostID == p.request.Pin {
 			p.portable.bytes += v.Bytes
 		} else {
 			p.request.Resources.DiskBytes += v.Bytes

@@ -47,7 +47,8 @@ func (svc *Service) terminateAbandoned(ctx context.Context, id sandbox.ID, lostA
 		}
 		cause, reason := sandbox.CauseFailed, sandbox.ReasonAbandoned
 		if !verdict.TrustsCreate(s.CreatedAt) { // the create may have succeeded, so its sandbox is left to the quarantine
-			cause, reason = sandbox.CauseLost, sandbox.ReasonRestored
+			cause = sandbox.CauseLost
+			reason = sandbox.ReasonRestored
 			if err := (volumes.Mounts{Tenant: s.Tenant, List: spec.Writable(spec.NamedVolumes(s))}).Confirm(ctx, tx, id); err != nil {
 				return err
 			}

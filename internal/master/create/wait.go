@@ -42,7 +42,8 @@ func (w *waitable) read(r *http.Request, req *client.SandboxCreateRequest) (err 
 	if req.Wait < 0 || req.Wait > client.MaxWait {
 		return fault.New(fault.InvalidInput, "wait %d: must be 0 to %d seconds", req.Wait, client.MaxWait)
 	}
-	w.wait, req.Wait = time.Duration(req.Wait)*time.Second, 0
+	w.wait = time.Duration(req.Wait) * time.Second
+	req.Wait = 0
 	w.readVolumes(*req)
 	w.queue, err = queueOf(r, req)
 	return cmp.Or(err, w.takeImage(req))
@@ -143,7 +144,8 @@ func (w *waitable) needs(ctx context.Context) (request backlog.Request, valid bo
 		if wide, ok := p.elsewhere(p.request, fault.NoCapacity); ok {
 			s.Elsewhere = &wide
 		}
-		if request.Sandboxes = append(request.Sandboxes, s); caller.Quota != (tenant.Quota{}) {
+		request.Sandboxes = append(request.Sandboxes, s)
+		if caller.Quota != (tenant.Quota{}) {
 			request.Quota = request.Quota.Add(quota.ForCreate(p.row.Resources), 1)
 		}
 	}

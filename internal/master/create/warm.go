@@ -35,9 +35,13 @@ func (svc *Service) ResolveWarmTemplates(ctx context.Context, names []string) (l
 				return nil, err
 			}
 			o := p.hostRequest()
-			t.TemplateID, t.ArtifactID, t.Driver = o.GetTemplateId(), o.GetArtifactId(), o.GetDriver()
-			t.WritableBytes, t.OpenFiles = o.GetWritableBytes(), o.GetOpenFiles()
-			t.MemBytes, t.MilliCPU = o.GetResources().GetMemBytes(), o.GetResources().GetMilliCpu()
+			t.TemplateID = o.GetTemplateId()
+			t.ArtifactID = o.GetArtifactId()
+			t.Driver = o.GetDriver()
+			t.WritableBytes = o.GetWritableBytes()
+			t.OpenFiles = o.GetOpenFiles()
+			t.MemBytes = o.GetResources().GetMemBytes()
+			t.MilliCPU = o.GetResources().GetMilliCpu()
 		}
 		list = append(list, t)
 	}

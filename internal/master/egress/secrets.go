@@ -105,7 +105,8 @@ func nextVersion(ctx context.Context, tx *store.Tx, owner string, req client.Sec
 	s, err = secretdb.Get(ctx, tx, owner, req.Name)
 	switch {
 	case errors.Is(err, fault.SecretNotFound) && (req.Exists == nil || !*req.Exists):
-		s, err = tenant.Secret{Owner: owner, ID: id.New(tenant.SecretIDPrefix), Name: req.Name, CreatedAt: now}, checkNew(ctx, tx, owner, req.Name)
+		s = tenant.Secret{Owner: owner, ID: id.New(tenant.SecretIDPrefix), Name: req.Name, CreatedAt: now}
+		err = checkNew(ctx, tx, owner, req.Name)
 	case err != nil:
 	case req.Exists != nil && !*req.Exists:
 		err = fault.New(fault.AlreadyExists, "secret %s already exists", s.Name)
@@ -125,7 +126,11 @@ func nextVersion(ctx context.Context, tx *store.Tx, owner string, req client.Sec
 	if len(req.Domains) > 0 && len(req.Headers) == 0 {
 		req.Headers = defaultHeaders
 	}
-	if s.Version, s.Domains, s.Headers, s.UpdatedAt = s.Version+1, req.Domains, req.Headers, now; req.Metadata != nil {
+	s.Version += 1
+	s.Domains = req.Domains
+	s.Headers = req.Headers
+	s.UpdatedAt = now
+	if req.Metadata != nil {
 		s.Metadata = *req.Metadata
 	}
 	return s, err

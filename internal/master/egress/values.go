@@ -57,7 +57,8 @@ func (svc *Service) SecretsFor(ctx context.Context, s sandbox.Sandbox) (*hostpb.
 		room := maxValueBytes
 		for _, r := range rules {
 			if value, ok := opened.render(r); ok && len(value) <= room {
-				out.Values[netpolicy.Rule(r).Key()], room = value, room-len(value)
+				out.Values[netpolicy.Rule(r).Key()] = value
+				room -= len(value)
 			}
 		}
 		if opened.skipped > 0 {
@@ -85,7 +86,9 @@ func openSecrets(ctx context.Context, tx *store.Tx, keys masterkey.Set, owner st
 			return o, err
 		}
 		if value, ok := keys.Open(sealed, secretBinding(s)); ok && len(value) <= room {
-			o.values[s.Name], o.bindings[s.Name], room = value, s, room-len(value)
+			o.values[s.Name] = value
+			o.bindings[s.Name] = s
+			room -= len(value)
 		} else {
 			o.skipped++
 		}

@@ -200,7 +200,10 @@ func (f *Cache) apply(hosts []host.Record, now time.Time, wanted uint64, from ti
 		gone = append(gone, restarted...)
 		f.view = f.view.With(now, hosts)
 	}
-	f.refreshedAt, f.startedAt, f.included, f.missedHeartbeat = time.Now(), from, wanted, false
+	f.refreshedAt = time.Now()
+	f.startedAt = from
+	f.included = wanted
+	f.missedHeartbeat = false
 	f.Ledger.Observe(f.view)
 	for id, ready := range f.reported.Range {
 		if f.isOutdated(id.(host.ID), ready.(bool)) { // ObserveHeartbeat stores these types
@@ -334,8 +337,10 @@ func (f *Cache) applyUsage(id host.ID, t *hostpb.HostTruth) bool {
 	if h.Usage.Revision >= t.GetRevision() {
 		return true
 	}
-	h.Usage.Revision, h.Usage.Creating = t.GetRevision(), int64(t.GetCreating())
-	h.Allocated, h.Sandboxes = resourcesFromProto(t.GetAllocated()), int(t.GetSandboxes())
+	h.Usage.Revision = t.GetRevision()
+	h.Usage.Creating = int64(t.GetCreating())
+	h.Allocated = resourcesFromProto(t.GetAllocated())
+	h.Sandboxes = int(t.GetSandboxes())
 	s := t.GetSleepers()
 	h.Sleepers = host.Sleepers{WakeRoom: s.GetWakeRoom(), Bytes: s.GetBytes(), Excess: s.GetExcess(), Margin: s.GetMargin(), Stay: h.Sleepers.Stay}
 	if t.GetAllocatable() != nil {

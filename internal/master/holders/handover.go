@@ -64,7 +64,8 @@ func (svc *Service) HandOver(ctx context.Context, sub copies.Subject, c placemen
 	}
 	for {
 		there := h.Sandbox
-		if there.HostID = h.to; h.Kind == sandbox.KindSandbox {
+		there.HostID = h.to
+		if h.Kind == sandbox.KindSandbox {
 			if err := svc.Egress.SendNetwork(ctx, there); err != nil {
 				return err
 			}
@@ -88,7 +89,8 @@ func (h *handover) begin(ctx context.Context, tx *store.Tx, sub copies.Subject) 
 	if err := CheckCopy(h.Subject, h.opts); err != nil {
 		return err
 	}
-	h.epoch, h.spares = tx.Now.UnixMicro(), nil
+	h.epoch = tx.Now.UnixMicro()
+	h.spares = nil
 	expect := func(o sandbox.Object, generation int64) {
 		h.spares = append(h.spares, sandbox.Spare{Kind: o.Kind, ID: o.ID, HostID: h.to, Generation: generation, Lock: copies.MoveLock(h.ID)})
 	}
@@ -129,7 +131,8 @@ func (svc *Service) commit(ctx context.Context, tx *store.Tx, h *handover, revis
 	if err != nil {
 		return err
 	}
-	if h.Sandbox = now.Sandbox; now.Sandbox.Lifecycle.Revision != revision {
+	h.Sandbox = now.Sandbox
+	if now.Sandbox.Lifecycle.Revision != revision {
 		return errPolicyChanged
 	}
 	if err := CheckCopy(now, h.opts); err != nil {
@@ -178,7 +181,8 @@ func (svc *Service) moveSandbox(ctx context.Context, tx *store.Tx, h *handover) 
 		return err
 	}
 	s.Reinstalled()
-	s.HostID, s.Lifecycle.WithMemory = h.to, h.Stored.WithMemory && !h.opts.FilesOnly
+	s.HostID = h.to
+	s.Lifecycle.WithMemory = h.Stored.WithMemory && !h.opts.FilesOnly
 	if _, err := sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnMoved); err != nil {
 		return err
 	}
@@ -194,7 +198,8 @@ func (svc *Service) moveSandbox(ctx context.Context, tx *store.Tx, h *handover) 
 	if err != nil {
 		return err
 	}
-	if h.choice.Attempt = 1; len(earlier) > 0 {
+	h.choice.Attempt = 1
+	if len(earlier) > 0 {
 		h.choice.Attempt += earlier[len(earlier)-1].Attempt
 	}
 	if err := placement.RecordChoice(ctx, tx, h.choice); err != nil {

@@ -20,13 +20,16 @@ import (
 
 // Install puts a copy, its template and its runtime on a host, and records whether the copy was readable.
 func (svc *Service) Install(ctx context.Context, c sandbox.Copy, to host.ID, req transfer.Install) error {
-	if req.Tenant, req.Name = c.Tenant, c.Manifest; copies.IsCorrupt(c) {
+	req.Tenant = c.Tenant
+	req.Name = c.Manifest
+	if copies.IsCorrupt(c) {
 		req.Family = "" // so that the host reads all of it
 	}
 	err := svc.Copies.WhileRegistered(ctx, to, func(ctx context.Context, f host.Record) error {
 		for fetched, supplied := false, false; ; {
 			usage, err := svc.Copies.Transfer.Install(ctx, f, req)
-			if svc.Fleet.ObserveUsage(to, usage); !supplied && errors.Is(err, fault.MemoryIncompatible) {
+			svc.Fleet.ObserveUsage(to, usage)
+			if !supplied && errors.Is(err, fault.MemoryIncompatible) {
 				var failed error
 				if supplied, failed = svc.supplyRuntime(ctx, c, f); !supplied || failed != nil {
 					return cmp.Or(failed, err)

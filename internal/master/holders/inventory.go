@@ -170,7 +170,8 @@ func checkFound(ctx context.Context, tx *store.Tx, sub copies.Subject, on host.I
 	}
 	latest, fence := int64(sub.Generation()), found.Version
 	if sub.Kind == sandbox.KindVolume {
-		latest, fence = int64(sub.Stored.HostGeneration), tx.Now.UnixMicro()
+		latest = int64(sub.Stored.HostGeneration)
+		fence = tx.Now.UnixMicro()
 	}
 	switch {
 	case found.Version > latest:

@@ -21,7 +21,10 @@ import (
 func (svc *Service) ReleaseHost(ctx context.Context, tx *store.Tx, id host.ID) (kept []client.HostItem, _ error) {
 	keep := func(c sandbox.Copy, item client.HostItem) {
 		if c.Manifest != "" {
-			item.Kind, item.ID, item.Tenant, item.Durable = string(c.Kind), c.ID, c.Tenant, copies.View(c)
+			item.Kind = string(c.Kind)
+			item.ID = c.ID
+			item.Tenant = c.Tenant
+			item.Durable = copies.View(c)
 			kept = append(kept, item)
 		}
 	}

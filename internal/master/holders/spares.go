@@ -50,7 +50,8 @@ func (svc *Service) DropSpares(ctx context.Context, on host.ID) error {
 	spares, err := svc.unneeded(ctx, f)
 	for _, p := range spares {
 		failure := svc.dropSpare(ctx, f, p)
-		if err = errors.Join(err, failure); errors.Is(failure, fault.HostUnreachable) {
+		err = errors.Join(err, failure)
+		if errors.Is(failure, fault.HostUnreachable) {
 			break
 		}
 	}

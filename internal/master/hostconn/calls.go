@@ -50,7 +50,10 @@ func Each[T any](items []T, limit int, do func(i int, item T)) {
 	var group errgroup.Group
 	group.SetLimit(limit)
 	for i, item := range items {
-		group.Go(func() error { do(i, item); return nil })
+		group.Go(func() error {
+			do(i, item)
+			return nil
+		})
 	}
 	_ = group.Wait() // never fails
 }

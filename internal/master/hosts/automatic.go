@@ -49,7 +49,9 @@ func (svc *Service) StartDrain(ctx context.Context, seen host.Record, cause host
 			return err
 		}
 		d := host.Drain{RequestedAt: tx.Now, Move: move, Cause: cause, WasCordoned: f.Settings.Drain.WasCordoned || f.Cordoned && !f.Settings.Drain.Requested()}
-		f.Cordoned, f.Settings.Drain, f.Settings.Moves = true, d, host.MoveReport{Total: len(items)}
+		f.Cordoned = true
+		f.Settings.Drain = d
+		f.Settings.Moves = host.MoveReport{Total: len(items)}
 		return audit.Record(ctx, tx, audit.ActionHostDrain, string(f.ID), "move", strconv.FormatBool(move), "cause", string(cause))
 	})
 }
@@ -57,7 +59,9 @@ func (svc *Service) StartDrain(ctx context.Context, seen host.Record, cause host
 // CancelDrain undoes StartDrain, unless the host's settings have changed since seen was read.
 func (svc *Service) CancelDrain(ctx context.Context, seen host.Record) error {
 	return svc.updateUnchanged(ctx, seen, func(tx *store.Tx, f *host.Record) error {
-		f.Cordoned, f.Settings.Drain, f.Settings.Moves = f.Settings.Drain.WasCordoned, host.Drain{}, host.MoveReport{}
+		f.Cordoned = f.Settings.Drain.WasCordoned
+		f.Settings.Drain = host.Drain{}
+		f.Settings.Moves = host.MoveReport{}
 		if f.Cordoned {
 			return audit.Record(ctx, tx, audit.ActionHostCordon, string(f.ID))
 		}

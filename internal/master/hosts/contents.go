@@ -56,7 +56,8 @@ func (svc *Service) drainView(ctx context.Context, tx *store.Tx, f host.Record) 
 		case client.HostItemVolume:
 			view.Volumes++
 		default:
-			if view.Remaining++; view.Remaining <= drainListed {
+			view.Remaining++
+			if view.Remaining <= drainListed {
 				view.Sandboxes = append(view.Sandboxes, item.ID)
 			}
 		}
@@ -64,7 +65,8 @@ func (svc *Service) drainView(ctx context.Context, tx *store.Tx, f host.Record) 
 	var stranded []client.HostItem
 	if err == nil && d.Requested() {
 		stranded, err = svc.strandedByDrain(ctx, tx, f)
-		view.Stranded, view.StrandedSandboxes = len(stranded), stranded[:min(len(stranded), drainListed)]
+		view.Stranded = len(stranded)
+		view.StrandedSandboxes = stranded[:min(len(stranded), drainListed)]
 	}
 	left := len(items) + view.Quarantined + view.Stranded
 	if err == nil && d.Move {

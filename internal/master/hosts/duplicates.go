@@ -70,7 +70,8 @@ func (svc *Service) judgeClaim(ctx context.Context, tx *store.Tx, c claim) (refu
 	if !sameMachine(holder, c.probed) {
 		return refusal, nil // it registered a moment ago
 	}
-	d, list := host.Duplicate{Machine: c.Machine, Address: address, FirstAt: tx.Now}, &holder.Settings.Duplicates
+	d := host.Duplicate{Machine: c.Machine, Address: address, FirstAt: tx.Now}
+	list := &holder.Settings.Duplicates
 	known := slices.IndexFunc(*list, func(d host.Duplicate) bool { return d.Matches(c.Machine, address) })
 	if known >= 0 {
 		d = (*list)[known]
@@ -86,7 +87,10 @@ func (svc *Service) judgeClaim(ctx context.Context, tx *store.Tx, c claim) (refu
 		return refusal, nil
 	}
 	svc.Log.WarnContext(ctx, "refused a second machine with a host's ID", slog.String("host_id", string(c.ID)), logs.Err(refusal))
-	d.Machine, d.Address, d.LastAt, d.Confirmed = c.Machine, address, tx.Now, confirmed
+	d.Machine = c.Machine
+	d.Address = address
+	d.LastAt = tx.Now
+	d.Confirmed = confirmed
 	*list = append((*list)[max(0, len(*list)+1-maxDuplicates):], d)
 	return refusal, sandboxdb.PutHostSettings(ctx, tx, holder)
 }

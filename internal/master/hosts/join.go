@@ -136,7 +136,8 @@ func joinTx(ctx context.Context, tx *store.Tx, csr mtls.HostRequest, token strin
 	if _, err := forgetDuplicates(ctx, tx, i.ID); err != nil { // the key now decides
 		return err
 	}
-	i.JoinedKey, i.Revoked = csr.KeySHA256, false
+	i.JoinedKey = csr.KeySHA256
+	i.Revoked = false
 	if err := sandboxdb.PutIdentity(ctx, tx, i); err != nil {
 		return err
 	}

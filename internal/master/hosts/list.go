@@ -28,7 +28,8 @@ func parseHostFilter(r *http.Request) (f hostFilter, err error) {
 	if f.text, err = httpapi.ParseText(q, "q"); err != nil {
 		return f, err
 	}
-	f.text, f.after = strings.ToLower(f.text), q.Get("cursor")
+	f.text = strings.ToLower(f.text)
+	f.after = q.Get("cursor")
 	f.health = strings.FieldsFunc(q.Get("health"), func(r rune) bool { return r == ',' })
 	for _, word := range f.health {
 		if !slices.Contains([]host.Health{host.Healthy, host.NotReady, host.Cordoned, host.Unknown}, host.Health(word)) {

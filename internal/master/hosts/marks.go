@@ -46,7 +46,8 @@ func (svc *Service) compareMark(ctx context.Context, tx *store.Tx, id host.ID, f
 		svc.suspended.Delete(id)
 		answer.Mark = host.Mark(next)
 		own, err := installdb.Get(ctx, tx)
-		answer.Finalized, answer.Without040 = own.Format >= installdb.Format4, own.FinalizedStep >= installdb.StepCounters
+		answer.Finalized = own.Format >= installdb.Format4
+		answer.Without040 = own.FinalizedStep >= installdb.StepCounters
 		return answer, err
 	}
 	if logged, _ := svc.suspended.Swap(id, problem); logged != problem {

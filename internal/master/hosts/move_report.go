@@ -55,7 +55,8 @@ func (mv *Mover) reportBlocked(ctx context.Context, moves []*move) error {
 			}
 		}
 		changed := !maps.Equal(r.Blocked, blocked) || r.Unlisted != unlisted
-		r.Blocked, r.Unlisted = blocked, unlisted
+		r.Blocked = blocked
+		r.Unlisted = unlisted
 		return changed
 	})
 }

@@ -116,7 +116,8 @@ func (mv *Mover) round(ctx context.Context) error {
 	mv.moves = map[moveKey]*move{}
 	byHost := map[host.ID][]*move{}
 	for _, m := range moves {
-		mv.moves[m.moveKey], byHost[m.from] = m, append(byHost[m.from], m)
+		mv.moves[m.moveKey] = m
+		byHost[m.from] = append(byHost[m.from], m)
 	}
 	if len(moves) == 0 {
 		return nil
@@ -186,7 +187,8 @@ func (mv *Mover) plan(ctx context.Context, tx *store.Tx) (moves []*move, _ error
 		if m == nil {
 			m = &move{moveKey: key, item: item, family: cmp.Or(sources[item.ID], item.ID)}
 		}
-		moves, skip[item.ID] = append(moves, m), true
+		moves = append(moves, m)
+		skip[item.ID] = true
 	}
 	for _, s := range marked {
 		add(s.MovingFrom(), sandboxItem(s))
@@ -232,7 +234,8 @@ func (mv *Mover) advance(ctx context.Context, m *move) error {
 		return err
 	}
 	if f.Settings.Drain.Move && !time.Now().Before(m.retryAt) {
-		if m.err = mv.attempt(ctx, m, silent); m.err == nil {
+		m.err = mv.attempt(ctx, m, silent)
+		if m.err == nil {
 			m.failures = 0
 		} else {
 			m.failures++

@@ -169,7 +169,8 @@ func (svc *Service) storeHeartbeat(r *http.Request, tx *store.Tx, id host.ID, re
 	if h.ArtifactsDigest, err = sandboxdb.RecordHeartbeat(ctx, tx, h.Reporter, status, same); err != nil {
 		return h, err
 	}
-	if h.artifacts = req.Artifacts; same && len(req.KeepWarm) > 0 {
+	h.artifacts = req.Artifacts
+	if same && len(req.KeepWarm) > 0 {
 		if h.artifacts, err = sandboxdb.ArtifactsOf(ctx, tx, id, h.ArtifactsDigest); err != nil {
 			return h, err
 		}

@@ -67,9 +67,11 @@ func (svc *Service) serveCordon(cordoned bool) func(*http.Request) (client.HostR
 	return func(r *http.Request) (client.HostResponse, error) {
 		return svc.updateSettings(r, action, func(f *host.Record, _ *store.Tx) ([]string, error) {
 			// The master must not undo an operator's cordon.
-			switch f.Cordoned = cordoned; {
+			f.Cordoned = cordoned
+			switch {
 			case !cordoned:
-				f.Settings.Drain, f.Settings.Moves = host.Drain{}, host.MoveReport{}
+				f.Settings.Drain = host.Drain{}
+				f.Settings.Moves = host.MoveReport{}
 			case f.Settings.Drain.Cause == host.DrainNodeCordoned: // the master must still start or cancel its moves
 				f.Settings.Drain.WasCordoned = true
 			default:
@@ -220,7 +222,8 @@ func (svc *Service) serveHostDrain(r *http.Request, req client.HostDrainRequest)
 			}
 			deletes = slices.DeleteFunc(items, func(item client.HostItem) bool { return item.Kind != client.HostItemSandbox })
 		}
-		f.Cordoned, f.Settings.Drain = true, d
+		f.Cordoned = true
+		f.Settings.Drain = d
 		return []string{"deadline_seconds", strconv.FormatInt(req.DeadlineSeconds, 10), "force", strconv.FormatBool(req.Force), "move", strconv.FormatBool(req.Move)}, nil
 	})
 	if err != nil {

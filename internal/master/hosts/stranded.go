@@ -28,7 +28,8 @@ func (svc *Service) strandedBy(ctx context.Context, tx *store.Tx, f host.Record,
 	var items []client.HostItem
 	for _, s := range stranded {
 		item := sandboxItem(s.Sandbox)
-		item.Name, item.Reason = s.Name, strandedReason(s.Cause)
+		item.Name = s.Name
+		item.Reason = strandedReason(s.Cause)
 		items = append(items, item)
 	}
 	return items, err
@@ -96,7 +97,8 @@ func (svc *Service) adviseHomeless(ctx context.Context, tx *store.Tx, kept []cli
 		if err != nil {
 			return err
 		}
-		rows, items = append(rows, s), append(items, &kept[i])
+		rows = append(rows, s)
+		items = append(items, &kept[i])
 	}
 	found, err := svc.Homes.Of(ctx, tx, rows...)
 	for i, home := range found {

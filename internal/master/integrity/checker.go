@@ -67,7 +67,8 @@ func (ck *Checker) start(ctx context.Context, tx *store.Tx) error {
 	if err != nil {
 		return err
 	}
-	if ck.pass = 1; n > copies.PageSize {
+	ck.pass = 1
+	if n > copies.PageSize {
 		ck.pass = 0
 		ck.after, err = durabledb.IDAt(ctx, tx, rand.IntN(n))
 	}
@@ -109,8 +110,10 @@ func (ck *Checker) round(ctx context.Context) (failure error) {
 		c := ck.checks[due.Manifest]
 		c.at = time.Now()
 		err := in.checkID(ctx, due.ID)
-		if c.failures++; err == nil {
-			c.failures, c.took = 0, time.Since(c.at)
+		c.failures++
+		if err == nil {
+			c.failures = 0
+			c.took = time.Since(c.at)
 		} else if !copies.IsDamage(err) {
 			failure = err
 		}
@@ -120,7 +123,8 @@ func (ck *Checker) round(ctx context.Context) (failure error) {
 		return failure
 	}
 	maps.DeleteFunc(ck.checks, func(_ string, c *lastCheck) bool { return c.pass < ck.pass })
-	ck.after, ck.pass = "", ck.pass+1
+	ck.after = ""
+	ck.pass += 1
 	return failure
 }
 
@@ -135,13 +139,16 @@ func (ck *Checker) due(page []durabledb.Condition, now time.Time) (due []durable
 	for _, c := range page {
 		last, image := ck.checks[c.Manifest], unique.Make(c.ImageState+c.ImageSHA256).Value()
 		if last == nil {
-			if last = (&lastCheck{image: image}); ck.pass > 1 && c.ImageState != string(template.ArtifactFailed) {
+			last = &lastCheck{image: image}
+			if ck.pass > 1 && c.ImageState != string(template.ArtifactFailed) {
 				last.at = now // its upload has just checked it
 			}
 			ck.checks[c.Manifest] = last
 		}
-		if last.pass = ck.pass; last.image != image {
-			last.image, last.at = image, time.Time{}
+		last.pass = ck.pass
+		if last.image != image {
+			last.image = image
+			last.at = time.Time{}
 		}
 		wait := period
 		if c.Damaged { // its check may read the data

@@ -67,7 +67,8 @@ func (svc *Service) VerifyLocal(ctx context.Context, o sandbox.Object, on host.I
 		cause := strings.ReplaceAll(found.GetDamage(), ": "+fault.MemoryImageDamaged.Name, "") // the new error names the code
 		v.Problem = fault.New(fault.MemoryImageDamaged, "%s is damaged on host %s (%s)", o, on, cause)
 		if !hasIntactCopy(sub) {
-			v.Problem, v.Remedy = fmt.Errorf("%w; it has no current, intact durable copy", v.Problem), recoveryAdvice(sub)
+			v.Problem = fmt.Errorf("%w; it has no current, intact durable copy", v.Problem)
+			v.Remedy = recoveryAdvice(sub)
 		} else if err := svc.repairLocal(ctx, sub, on); errors.Is(err, fault.StateConflict) {
 			return v, err
 		} else {
@@ -157,7 +158,9 @@ func recoveryAdvice(sub copies.Subject) string {
 func (svc *Service) repairLocal(ctx context.Context, sub copies.Subject, on host.ID) error {
 	req, lock := transfer.Install{Repair: true}, copies.CacheLock(sub.ID, on)
 	if sub.Kind == sandbox.KindSandbox {
-		req.Generation, req.FilesOnly, lock = int64(sub.Generation()), !sub.Sandbox.Lifecycle.WithMemory, copies.MoveLock(sub.ID)
+		req.Generation = int64(sub.Generation())
+		req.FilesOnly = !sub.Sandbox.Lifecycle.WithMemory
+		lock = copies.MoveLock(sub.ID)
 	}
 	return svc.Copies.WithInstallLock(ctx, lock, func(ctx context.Context) error { return svc.Holders.Install(ctx, sub.Stored, on, req) })
 }
@@ -190,7 +193,8 @@ func (svc *Service) reportRepair(ctx context.Context, v *Verdict, failure error)
 		svc.Log.WarnContext(ctx, "repaired saved state from its durable copy; check the host's disk", slog.String("error", v.Problem.Error()))
 		return
 	}
-	v.Problem, v.Remedy = fmt.Errorf("%w; the repair failed: %w", v.Problem, failure), "fix the cause of the failed repair, and try again"
+	v.Problem = fmt.Errorf("%w; the repair failed: %w", v.Problem, failure)
+	v.Remedy = "fix the cause of the failed repair, and try again"
 	svc.Log.ErrorContext(ctx, "failed to repair saved state", slog.String("error", v.Problem.Error()))
 }
 

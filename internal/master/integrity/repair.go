@@ -99,19 +99,22 @@ func (in *Verifier) Verify(ctx context.Context, id string) (Verdict, error) {
 		return v, err
 	}
 	if c.Manifest != "" {
-		if v.Problem = in.inspection.Check(ctx, c); v.Problem != nil && !copies.IsDamage(v.Problem) {
+		v.Problem = in.inspection.Check(ctx, c)
+		if v.Problem != nil && !copies.IsDamage(v.Problem) {
 			return v, v.Problem
 		}
 	}
 	if v.Problem == nil {
 		if err := in.checkRestorable(ctx, c); errors.Is(err, fault.MemoryIncompatible) {
-			v.Problem, v.Remedy = err, fault.Describe(err).Remedy
+			v.Problem = err
+			v.Remedy = fault.Describe(err).Remedy
 			return v, nil
 		} else if err != nil {
 			return v, err
 		}
 		if cause, err := in.svc.whyHomeless(ctx, sub); cause != nil || err != nil {
-			v.Problem, v.Remedy = cause, "its copy is intact: add a host that suits it, raise a host's quota, or delete the sandbox"
+			v.Problem = cause
+			v.Remedy = "its copy is intact: add a host that suits it, raise a host's quota, or delete the sandbox"
 			return v, err
 		}
 		if c.Current || c.Error == "" || !in.svc.mayUpload(ctx, sub) {

@@ -24,7 +24,10 @@ func (svc *Service) KeepAlive(ctx context.Context, s sandbox.Sandbox) (done func
 	record := func(ctx context.Context) { svc.recordActivity(ctx, s.ID) }
 	record(ctx)
 	stop := periodic.Start(ctx, min(activityInterval, s.Lifecycle.Timeout/3+time.Millisecond), record)
-	return func() { stop(); record(ctx) }
+	return func() {
+		stop()
+		record(ctx)
+	}
 }
 
 // recordActivity restarts a sandbox's idle timer. A failure is only logged, since the next call may

@@ -15,7 +15,8 @@ import (
 // repair restores the sandbox's saved state and read-only volumes on its host. If it cannot, the obstacle remains.
 func (r *resumer) repair(ctx context.Context) error {
 	r.Verified = true
-	if r.Intact = r.svc.Integrity.RepairLocal(ctx, r.row.Object(), r.row.HostID, fault.MemoryImageDamaged) == nil; r.Intact {
+	r.Intact = r.svc.Integrity.RepairLocal(ctx, r.row.Object(), r.row.HostID, fault.MemoryImageDamaged) == nil
+	if r.Intact {
 		r.meet(sandbox.NoObstacle, nil)
 	}
 	return r.read(ctx)
@@ -24,7 +25,8 @@ func (r *resumer) repair(ctx context.Context) error {
 // discard takes a sandbox from the host on which its state is damaged, so that its durable copy replaces that. The host
 // may still have intact files, so it first reads the whole copy.
 func (r *resumer) discard(ctx context.Context) error {
-	r.Discarded, r.Known = true, false
+	r.Discarded = true
+	r.Known = false
 	c, err := store.Read(ctx, r.svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(ctx, tx, r.id) })
 	if err != nil || c.Manifest == "" || c.Damage != "" || !c.Current && !r.call.AllowOutdated {
 		return err

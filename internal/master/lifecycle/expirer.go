@@ -115,7 +115,8 @@ func (ex *Expirer) expireAll(ctx context.Context, list []sandbox.Sandbox) (int64
 			n, err = sandboxdb.ApplyReturn(ctx, tx, rows[0].HostID, rows...)
 			return err
 		})
-		if extended.Add(n); errs[i] == nil && n < int64(len(rows)) {
+		extended.Add(n)
+		if errs[i] == nil && n < int64(len(rows)) {
 			errs[i] = ex.expireOnHost(ctx, rows)
 			ex.Outbox.Notify(outbox.TopicSandboxDelete, outbox.TopicTransition, outbox.TopicRoute)
 		}
@@ -210,7 +211,8 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 		if s.Lifecycle.OnTimeout != sandbox.Pause || s.State != sandbox.Running {
 			// A restored database lacks the latest use, so the timeout starts again with the recovery.
 			restored := (s.ExpiresAt.Before(verdict.RecoveredAt) || s.ChangedAt.Before(verdict.RecoveredAt)) && !verdict.Exempts(s.CreatedAt)
-			if s.ExpiresAt = verdict.RecoveredAt.Add(s.Lifecycle.Timeout); restored && s.ExpiresAt.After(tx.Now) {
+			s.ExpiresAt = verdict.RecoveredAt.Add(s.Lifecycle.Timeout)
+			if restored && s.ExpiresAt.After(tx.Now) {
 				_, err = sandboxdb.SetTimeout(ctx, tx, s)
 				return err
 			}
@@ -220,7 +222,8 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 		s.BeginPause(sandbox.CauseTimeout, false, tx.Now)
 		// The last attempt drops the memory to save the files. The first attempt never does.
 		last := s.Lifecycle.Pending.Failures > 0 && ex.Lifecycle.pauseAttemptsExhausted(s.Lifecycle.Pending.Failures+1)
-		s.ExpiresAt, s.Lifecycle.WithMemory = time.Time{}, !last && !s.Options.PausesFilesOnly()
+		s.ExpiresAt = time.Time{}
+		s.Lifecycle.WithMemory = !last && !s.Options.PausesFilesOnly()
 		_, err = ex.Lifecycle.beginTransition(ctx, tx, s, sandbox.OnPauseRequested, 0)
 		return err
 	})

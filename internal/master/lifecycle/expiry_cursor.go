@@ -41,6 +41,7 @@ func (c *expiryCursor) restartEvery(interval time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.restarted) >= interval {
-		c.at, c.restarted = time.Time{}, time.Now()
+		c.at = time.Time{}
+		c.restarted = time.Now()
 	}
 }

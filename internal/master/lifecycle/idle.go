@@ -57,7 +57,8 @@ func (svc *Service) Hold(ctx context.Context, id sandbox.ID, purpose sandbox.Pur
 
 // hold keeps idle pauses away from a running sandbox.
 func (r *resumer) hold(ctx context.Context) error {
-	if r.Held = true; r.row.Options.IdlePauseMS == 0 {
+	r.Held = true
+	if r.row.Options.IdlePauseMS == 0 {
 		return nil
 	}
 	release, err := r.svc.holdOnHost(ctx, r.row)

@@ -61,7 +61,8 @@ func (svc *Service) serveInfo(r *http.Request) (resp client.SandboxResponse, err
 	if tokens && auth.PrincipalOf(ctx).CanWrite() && CheckNotBuilding(ctx, s) == nil {
 		view = ViewWithTokens(s, tenant)
 	}
-	view.ShmBytes, view.E2B = shm, spec.E2B(s)
+	view.ShmBytes = shm
+	view.E2B = spec.E2B(s)
 	if err := svc.addStatus(ctx, &view, s); err != nil {
 		return resp, err
 	}

@@ -81,7 +81,8 @@ func parseFilter(r *http.Request) (f sandboxdb.Filter, name string, err error) {
 // parseOrder reads the direction of a list and its earliest creation time.
 func parseOrder(q url.Values, f *sandboxdb.Filter) (err error) {
 	order := q.Get("order")
-	if f.Ascending = order == "asc"; order != "" && order != "asc" && order != "desc" {
+	f.Ascending = order == "asc"
+	if order != "" && order != "asc" && order != "desc" {
 		return fault.New(fault.InvalidInput, "order %.20q: must be asc or desc", order)
 	}
 	f.CreatedSince, err = httpapi.ParseTime(q, "created_since")

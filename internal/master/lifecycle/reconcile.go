@@ -68,7 +68,8 @@ func (svc *Service) ReconcileSandbox(ctx context.Context, row sandbox.Sandbox, r
 		next, err = svc.endOrRelease(ctx, tx, s, reported, reason)
 		return err
 	})
-	if message := "sandbox terminated unexpectedly"; next.ID != "" {
+	message := "sandbox terminated unexpectedly"
+	if next.ID != "" {
 		if next.State == sandbox.Paused {
 			message = "a host lost a sandbox; its durable copy remains"
 		}
@@ -88,7 +89,8 @@ func (svc *Service) adoptGeneration(ctx context.Context, row sandbox.Sandbox, re
 		if err != nil || s.Version != row.Version {
 			return err
 		}
-		s.Lifecycle.Generation, s.IP = sandbox.Generation(reported.GetGeneration()), reported.GetIp()
+		s.Lifecycle.Generation = sandbox.Generation(reported.GetGeneration())
+		s.IP = reported.GetIp()
 		if err := sandboxdb.SetGeneration(ctx, tx, s); err != nil {
 			return err
 		}
@@ -110,7 +112,8 @@ func (svc *Service) adoptRevision(ctx context.Context, row sandbox.Sandbox, revi
 			return err // nil: an update began after the row was read
 		}
 		svc.Log.WarnContext(ctx, "the database lacks a sandbox's latest network change; denying its egress until a policy is set", slog.String("sandbox_id", string(s.ID)))
-		s.Lifecycle.Revision, s.Lifecycle.AccessToken = revision, onHost.GetAccessToken()
+		s.Lifecycle.Revision = revision
+		s.Lifecycle.AccessToken = onHost.GetAccessToken()
 		if s.Lifecycle.TrafficToken != "" {
 			s.Lifecycle.TrafficToken = id.Secret("", 32)
 		}

@@ -59,7 +59,8 @@ func (r *resumer) move(ctx context.Context) error {
 		if room.IsLack(err) {
 			obstacle = sandbox.HostIsFull
 		}
-		if r.NoTarget = true; before != nil {
+		r.NoTarget = true
+		if before != nil {
 			err = fmt.Errorf("%w; no other host can take it: %w", before, err)
 		}
 		r.meet(cmp.Or(r.Obstacle, obstacle), err)

@@ -97,7 +97,8 @@ func (r *resumer) prepare(ctx context.Context, tx *store.Tx, s *sandbox.Sandbox)
 		return err
 	}
 	cause := r.call.Cause(*s)
-	if s.BeginResume(cause, r.call.FilesOnly); cause == sandbox.CauseIdle {
+	s.BeginResume(cause, r.call.FilesOnly)
+	if cause == sandbox.CauseIdle {
 		return nil // it is not audited, and leaves the timeout alone
 	}
 	timeout := r.timeout
@@ -123,7 +124,8 @@ func (r *resumer) finish(ctx context.Context) error {
 	defer cancel()
 	wasIdle := r.row.Idle()
 	s, err := r.svc.awaitTransition(ctx, r.row, sandbox.Running)
-	if r.see(s); s.State == sandbox.Resuming && errors.Is(err, fault.HostBusy) {
+	r.see(s)
+	if s.State == sandbox.Resuming && errors.Is(err, fault.HostBusy) {
 		r.meet(sandbox.HostIsBusy, err)
 		return nil
 	}
@@ -131,7 +133,8 @@ func (r *resumer) finish(ctx context.Context) error {
 	switch {
 	case err == nil:
 		r.meet(sandbox.NoObstacle, nil)
-		if r.Resumed = !wasIdle; s.Loss() == sandbox.LossSalvaged {
+		r.Resumed = !wasIdle
+		if s.Loss() == sandbox.LossSalvaged {
 			r.warnings = append(r.warnings, s.Reason)
 		}
 	case errors.Is(err, fault.InsufficientCapacity):

@@ -44,7 +44,8 @@ type resumer struct {
 
 // run takes the steps that sandbox.NextStep chooses, until one ends the call.
 func (r *resumer) run(ctx context.Context) error {
-	r.release, r.delays = func() {}, backoff.New(50*time.Millisecond, 2*time.Second)
+	r.release = func() {}
+	r.delays = backoff.New(50*time.Millisecond, 2*time.Second)
 	defer r.end(ctx)
 	err := r.read(ctx)
 	r.Confirmed = r.row.State != sandbox.Running
@@ -81,11 +82,13 @@ func (r *resumer) run(ctx context.Context) error {
 		case sandbox.StepStart:
 			err = r.start(ctx)
 		case sandbox.StepRetry:
-			if err = r.failure; r.sleep(ctx) == nil {
+			err = r.failure
+			if r.sleep(ctx) == nil {
 				err = r.finish(ctx)
 			}
 		case sandbox.StepConfirm:
-			if r.Confirmed = true; r.svc.noticeStop(ctx, r.row) {
+			r.Confirmed = true
+			if r.svc.noticeStop(ctx, r.row) {
 				err = r.read(ctx)
 			}
 		case sandbox.StepHold:
@@ -101,10 +104,12 @@ func (r *resumer) run(ctx context.Context) error {
 }
 
 func (r *resumer) end(ctx context.Context) {
-	if r.yield(); !r.Authorized {
+	r.yield()
+	if !r.Authorized {
 		return
 	}
-	if r.stopWanting(); r.row.Lifecycle.Timeout > 0 {
+	r.stopWanting()
+	if r.row.Lifecycle.Timeout > 0 {
 		r.svc.recordActivity(context.WithoutCancel(ctx), r.id)
 	}
 }
@@ -131,7 +136,10 @@ func sameSituation(a, b sandbox.Sandbox) bool {
 		a.WakesOnUse() == b.WakesOnUse() && a.Lifecycle.AutoResume == b.Lifecycle.AutoResume
 }
 
-func (r *resumer) meet(o sandbox.Obstacle, failure error) { r.Obstacle, r.failure = o, failure }
+func (r *resumer) meet(o sandbox.Obstacle, failure error) {
+	r.Obstacle = o
+	r.failure = failure
+}
 
 func (r *resumer) refusal() error {
 	switch {
@@ -157,7 +165,8 @@ func (r *resumer) wait(ctx context.Context) error {
 // sleep backs off. Successive sleeps end with an error after TransitionTimeout.
 func (r *resumer) sleep(ctx context.Context) error {
 	if r.waitingSince.IsZero() {
-		r.waitingSince, r.polls = time.Now(), backoff.New(masterdb.MinPollInterval, maxTransitionPoll)
+		r.waitingSince = time.Now()
+		r.polls = backoff.New(masterdb.MinPollInterval, maxTransitionPoll)
 	}
 	if time.Since(r.waitingSince) > r.svc.TransitionTimeout {
 		return context.DeadlineExceeded
@@ -178,7 +187,11 @@ func (r *resumer) lead(ctx context.Context) error {
 	key, done := leadKey{r.id, r.call.Wakes(r.row), r.call.Patient}, make(chan struct{})
 	other, busy := r.svc.resuming.LoadOrStore(key, done)
 	if !busy {
-		r.Leads, r.endLead = true, func() { r.svc.resuming.Delete(key); close(done) }
+		r.Leads = true
+		r.endLead = func() {
+			r.svc.resuming.Delete(key)
+			close(done)
+		}
 		return r.read(ctx) // another call may have just finished
 	}
 	var expired <-chan time.Time
@@ -197,7 +210,8 @@ func (r *resumer) lead(ctx context.Context) error {
 
 // yield gives up the call's room and its lead.
 func (r *resumer) yield() {
-	if r.releaseRoom(); r.Leads {
+	r.releaseRoom()
+	if r.Leads {
 		r.endLead()
 	}
 	r.Leads = false

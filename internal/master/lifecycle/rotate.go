@@ -46,7 +46,8 @@ func (svc *Service) serveRotate(r *http.Request, req client.RotateTokensRequest)
 		return resp, fmt.Errorf("sandbox %s has new tokens, but its guest may accept the old one until a retry succeeds: %w", s.ID, err)
 	}
 	if resp, err = svc.sandboxResponse(r, req.RequestID, s, backoff.Sleep(ctx, proxyDelay)); err == nil {
-		resp.Sandbox.AccessToken, resp.Sandbox.TrafficToken = s.Lifecycle.AccessToken, s.Lifecycle.TrafficToken
+		resp.Sandbox.AccessToken = s.Lifecycle.AccessToken
+		resp.Sandbox.TrafficToken = s.Lifecycle.TrafficToken
 	}
 	return resp, err
 }

@@ -87,11 +87,13 @@ func (svc *Service) finishSnapshot(ctx context.Context, n sandbox.Snapshot, made
 			return err
 		}
 		if made == nil {
-			next.Error, next.Bytes = cause.Error(), 0
+			next.Error = cause.Error()
+			next.Bytes = 0
 			next, err = sandboxdb.MoveSnapshot(ctx, tx, next, sandbox.OnSnapFailed)
 			return err
 		}
-		next.Bytes, next.WithMemory = made.GetSizeBytes(), made.GetWithMemory()
+		next.Bytes = made.GetSizeBytes()
+		next.WithMemory = made.GetWithMemory()
 		next.Driver = cmp.Or(made.GetDriver(), next.Driver)
 		if next.Request, err = spec.WithSize(next.Request, made.GetResources()); err != nil {
 			return err

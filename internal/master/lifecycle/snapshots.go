@@ -243,7 +243,8 @@ func (svc *Service) serveSnapshots(r *http.Request) (client.SnapshotListResponse
 	if f.After != "" && !sandbox.IsSnapshotID(string(f.After)) {
 		return resp, httpapi.ErrCursor
 	}
-	f.Owners, f.Limit = svc.DB.ListedOwners(r.Context(), q), limit+1
+	f.Owners = svc.DB.ListedOwners(r.Context(), q)
+	f.Limit = limit + 1
 	var stored map[string]sandbox.Copy
 	list, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (list []sandbox.Snapshot, err error) {
 		if list, err = sandboxdb.ListSnapshots(r.Context(), tx, f); err == nil {

@@ -104,7 +104,8 @@ func (svc *Service) setTimeout(ctx context.Context, id sandbox.ID, req client.Ti
 			s.Lifecycle.Timeout = spec.Timeout(req.Timeout)
 		}
 		if s.Expires() {
-			if s.ExpiresAt = spec.ExpiresAt(tx.Now, s.Lifecycle.Timeout); req.Timeout == 0 {
+			s.ExpiresAt = spec.ExpiresAt(tx.Now, s.Lifecycle.Timeout)
+			if req.Timeout == 0 {
 				s.ExpiresAt = tx.Now
 			}
 		}
@@ -128,7 +129,8 @@ func (svc *Service) extendTimeout(ctx context.Context, id sandbox.ID, seconds in
 		end := s.ExpiresAt
 		s.Lifecycle.Timeout = spec.Timeout(seconds)
 		if s.Expires() {
-			if s.ExpiresAt = spec.ExpiresAt(tx.Now, s.Lifecycle.Timeout); end.IsZero() || !s.ExpiresAt.IsZero() && end.After(s.ExpiresAt) {
+			s.ExpiresAt = spec.ExpiresAt(tx.Now, s.Lifecycle.Timeout)
+			if end.IsZero() || !s.ExpiresAt.IsZero() && end.After(s.ExpiresAt) {
 				s.ExpiresAt = end
 			}
 		}

@@ -108,7 +108,10 @@ func (svc *Service) finishTransitionTx(ctx context.Context, tx *store.Tx, s sand
 		return s, err
 	}
 	// The driver cannot save memory and the caller did not require it: pause with files only.
-	s.Lifecycle.WithMemory, s.Lifecycle.Pending, s.Reason, s.ExpiresAt = false, pending, "", time.Time{}
+	s.Lifecycle.WithMemory = false
+	s.Lifecycle.Pending = pending
+	s.Reason = ""
+	s.ExpiresAt = time.Time{}
 	return svc.beginTransition(ctx, tx, s, sandbox.OnPauseRequested, outboxDelay)
 }
 
@@ -124,7 +127,8 @@ func exitReason(reported *hostpb.Sandbox, cause error) string {
 
 // resultEvent returns the event that ends transitional state s, given the state on the host.
 func resultEvent(s sandbox.State, reported hostpb.SandboxState, cause error) (on sandbox.Event, ok bool) {
-	running, paused := reported == hostpb.SandboxState_SANDBOX_STATE_RUNNING, reported == hostpb.SandboxState_SANDBOX_STATE_PAUSED
+	running := reported == hostpb.SandboxState_SANDBOX_STATE_RUNNING
+	paused := reported == hostpb.SandboxState_SANDBOX_STATE_PAUSED
 	switch {
 	case s == sandbox.Pausing && paused:
 		return sandbox.OnPaused, true
@@ -156,11 +160,13 @@ func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, was sandbox.S
 		On: on, Err: cause, Note: sandbox.HostNote(httpapi.Clip(reported.GetReason())), Generation: sandbox.Generation(reported.GetGeneration()),
 		Driver: reported.GetDriver(), IP: reported.GetIp(), SavedBytes: reported.GetKeptBytes(), WithMemory: reported.GetWithMemory(),
 	}, tx.Now)
-	if l, pending := &s.Lifecycle, was.Lifecycle.Pending; on == sandbox.OnPauseFailed && was.Cause() == sandbox.CauseTimeout {
+	l, pending := &s.Lifecycle, was.Lifecycle.Pending
+	if on == sandbox.OnPauseFailed && was.Cause() == sandbox.CauseTimeout {
 		// The timeout still applies: retry the failed pause with exponential backoff.
 		l.Pending.Failures = pending.Failures + 1
 		s.ExpiresAt = tx.Now.Add(backoff.Delay(svc.Timings.PauseMinBackoff, svc.Timings.PauseMaxBackoff, pending.Failures))
-		l.Pending.CountedFailures, l.Pending.RetryUS = pending.CountedFailures, s.ExpiresAt.UnixMicro()
+		l.Pending.CountedFailures = pending.CountedFailures
+		l.Pending.RetryUS = s.ExpiresAt.UnixMicro()
 		// An operator can fix a full or failed disk without data loss, and a lost response may have
 		// reported one. Nested networks do not prevent the last attempt, which saves only the files.
 		if isDefinitive(cause) && !errors.Is(cause, fault.DiskFull) && !errors.Is(cause, fault.DiskFailed) && !errors.Is(cause, fault.NestedNetworks) {

@@ -84,7 +84,8 @@ func (svc *Service) update(ctx context.Context, id sandbox.ID, fn func(tx *store
 // decide again.
 func (svc *Service) requestTransition(ctx context.Context, id sandbox.ID, on sandbox.Event, prepare func(tx *store.Tx, s *sandbox.Sandbox) error) (s sandbox.Sandbox, raced bool, err error) {
 	err = svc.update(ctx, id, func(tx *store.Tx, row sandbox.Sandbox) (err error) {
-		s, raced = row, false
+		s = row
+		raced = false
 		if err := CheckNotBuilding(ctx, s); err != nil {
 			return err
 		}

@@ -110,7 +110,8 @@ func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client
 				return err
 			}
 		}
-		if before = s.Lifecycle.Network; networkChanged {
+		before = s.Lifecycle.Network
+		if networkChanged {
 			if err := svc.changeNetwork(&s, req); err != nil {
 				return err
 			}
@@ -122,7 +123,8 @@ func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client
 		}
 		if req.Labels != nil {
 			caller := s.Metadata[spec.LabelCaller]
-			if s.Metadata = maps.Clone(*req.Labels); caller != "" { // the caller label survives
+			s.Metadata = maps.Clone(*req.Labels)
+			if caller != "" { // the caller label survives
 				if s.Metadata == nil {
 					s.Metadata = map[string]string{}
 				}
@@ -191,7 +193,8 @@ func (svc *Service) changeNetwork(s *sandbox.Sandbox, req client.SandboxUpdateRe
 		if n.Config != nil {
 			public = n.Config.AllowPublicTraffic
 		}
-		n.Config, e = req.Network, egress.WithFilter(netpolicy.ToProto(req.Network), svc.Egress.CheckNames)
+		n.Config = req.Network
+		e = egress.WithFilter(netpolicy.ToProto(req.Network), svc.Egress.CheckNames)
 		n.Config.AllowPublicTraffic = public
 	}
 	s.Lifecycle.Revision++
@@ -206,7 +209,8 @@ func (svc *Service) revertNetwork(ctx context.Context, s sandbox.Sandbox, before
 		if err != nil || now.Lifecycle.Revision != s.Lifecycle.Revision {
 			return err
 		}
-		now.Lifecycle.Network, now.Lifecycle.Revision = before, now.Lifecycle.Revision+1
+		now.Lifecycle.Network = before
+		now.Lifecycle.Revision += 1
 		return svc.saveUpdate(ctx, tx, &now, true, 0)
 	})
 	svc.Outbox.Notify(outbox.TopicNetwork)

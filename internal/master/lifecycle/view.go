@@ -49,13 +49,19 @@ func sandboxView(s sandbox.Sandbox, tenant string) client.Sandbox {
 		EndAt: httpapi.OptionalTimestamp(s.ExpiresAt), SandboxID: string(s.ID), Tenant: tenant, Status: roleapi.SandboxStatus.WireName(s.State), HostID: string(s.HostID), TemplateID: string(s.TemplateID), SandboxIP: s.IP,
 		MilliCPU: s.Resources.MilliCPU, MemBytes: s.Resources.MemBytes, DiskBytes: s.Resources.DiskBytes, Labels: s.Metadata, Reason: s.Reason, CreatedAt: httpapi.Timestamp(s.CreatedAt),
 	}
-	view.Name, view.NamedVolumes, view.Moving = s.Name, spec.NamedVolumes(s), s.Moving()
-	view.IdlePauseMS, view.Idle, view.Phase, view.Evicted = s.Options.IdlePauseMS, s.Idle(), string(s.Phase()), s.Evicted()
+	view.Name = s.Name
+	view.NamedVolumes = spec.NamedVolumes(s)
+	view.Moving = s.Moving()
+	view.IdlePauseMS = s.Options.IdlePauseMS
+	view.Idle = s.Idle()
+	view.Phase = string(s.Phase())
+	view.Evicted = s.Evicted()
 	if l.Timeout > 0 {
 		view.Timeout = int64(l.Timeout / time.Second)
 	}
 	if n, err := spec.DecodeNetwork(s); err == nil { // omit a policy that cannot be decoded
-		view.Network, view.Ports = n.Config, n.Ports
+		view.Network = n.Config
+		view.Ports = n.Ports
 	}
 	return view
 }
@@ -63,6 +69,7 @@ func sandboxView(s sandbox.Sandbox, tenant string) client.Sandbox {
 // ViewWithTokens returns the API view of a sandbox, including its tokens.
 func ViewWithTokens(s sandbox.Sandbox, tenant string) client.Sandbox {
 	view := sandboxView(s, tenant)
-	view.AccessToken, view.TrafficToken = s.Lifecycle.AccessToken, s.Lifecycle.TrafficToken
+	view.AccessToken = s.Lifecycle.AccessToken
+	view.TrafficToken = s.Lifecycle.TrafficToken
 	return view
 }

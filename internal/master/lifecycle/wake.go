@@ -48,7 +48,8 @@ func (r *resumer) authorize(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.Authorized = true; !r.call.Patient {
+	r.Authorized = true
+	if !r.call.Patient {
 		r.deadline = time.Now().Add(r.svc.TransitionTimeout)
 	}
 	r.stopWanting = periodic.Start(ctx, wakePoll, func(ctx context.Context) {
@@ -99,7 +100,11 @@ func (r *resumer) queue(ctx context.Context) error {
 		return err
 	}
 	r.Known = false // its copy may have become current, or its host may have gone
-	r.room, r.HasRoom, r.unqueued, r.Moves, r.NoTarget = room, err == nil, err == nil && room == nil, 0, false
+	r.room = room
+	r.HasRoom = err == nil
+	r.unqueued = err == nil && room == nil
+	r.Moves = 0
+	r.NoTarget = false
 	r.meet(sandbox.NoObstacle, nil)
 	return r.read(ctx)
 }
@@ -112,7 +117,8 @@ func (r *resumer) releaseRoom() {
 	if r.reserved {
 		r.svc.ReleaseReservation(r.id)
 	}
-	r.HasRoom, r.reserved = false, false
+	r.HasRoom = false
+	r.reserved = false
 }
 
 // awaitRoom is Backlog.Wait for a wake-up.
@@ -142,7 +148,8 @@ func (svc *Service) wakeRequest(ctx context.Context, s sandbox.Sandbox, call san
 	need, err := svc.resumeNeeds(ctx, s, call)
 	r := backlog.Request{Owner: s.Tenant, Sandboxes: []backlog.Sandbox{{Request: need}}, Wake: true}
 	if s.Tenant != tenant.OperatorOwner {
-		r.Queue, r.Quota = svc.DB.TenantNamer(ctx)(s.Tenant), quota.ForResume(s.Resources)
+		r.Queue = svc.DB.TenantNamer(ctx)(s.Tenant)
+		r.Quota = quota.ForResume(s.Resources)
 		return r, err
 	}
 	r.Queue = cmp.Or(s.Metadata[spec.LabelCaller], s.Options.Namespace, "default")
@@ -177,7 +184,9 @@ func (r *resumer) awaitReports(ctx context.Context) error {
 		r.ReportsAwaited = true
 		return nil
 	}
-	r.Known, r.Moves, r.NoTarget = false, 0, false
+	r.Known = false
+	r.Moves = 0
+	r.NoTarget = false
 	r.meet(sandbox.NoObstacle, nil)
 	return r.read(ctx)
 }

@@ -33,7 +33,8 @@ func (svc *Service) choose(ctx context.Context, sub copies.Subject, m move) (c p
 		needs = needs.FilesOnly()
 	}
 	r.Wake = m.Run
-	if disk := sub.Sandbox.Resources.DiskBytes; m.Run && !m.FilesOnly {
+	disk := sub.Sandbox.Resources.DiskBytes
+	if m.Run && !m.FilesOnly {
 		r.Resources.DiskBytes += room.Need(disk, sub.InstalledBytes()) - disk
 	} else if !m.Run {
 		if mode, err := svc.PausedDisk.Get(ctx); err != nil {
@@ -43,12 +44,15 @@ func (svc *Service) choose(ctx context.Context, sub copies.Subject, m move) (c p
 		}
 		r.Resources = host.Resources{DiskBytes: r.Resources.DiskBytes - r.WakeBytes + sub.Sandbox.Lifecycle.SavedBytes}
 	}
-	if r.Seed, r.Exclude = rand.Uint64(), m.failed; sub.Holder != "" {
+	r.Seed = rand.Uint64()
+	r.Exclude = m.failed
+	if sub.Holder != "" {
 		r.Exclude = append(slices.Clone(m.failed), sub.Holder)
 	}
 	c.Request = placement.Requiring(r, needs)
 	svc.Fleet.Invalidate() // a fresh view costs little next to a transfer
-	if rules := svc.Placer.Rules.Load(); m.dryRun {
+	rules := svc.Placer.Rules.Load()
+	if m.dryRun {
 		c.Decision, err = svc.Placer.Decide(ctx, c.Request)
 	} else if err = svc.Placer.Score(ctx, rules, &c.Request); err == nil {
 		near := c.Request

@@ -22,7 +22,8 @@ func (svc *Service) prepareMove(ctx context.Context, sub copies.Subject, c place
 	}
 	for m := (move{Options: Options{Run: true}, dryRun: true}); ; {
 		cause := svc.prepareTarget(ctx, sub, c)
-		if m.failed = append(m.failed, c.Decision.Host); cause == nil || len(m.failed) == maxTargets {
+		m.failed = append(m.failed, c.Decision.Host)
+		if cause == nil || len(m.failed) == maxTargets {
 			return cause
 		}
 		var err error

@@ -154,7 +154,8 @@ func (g *AdmissionQueue) enqueue(ctx context.Context, tenant, kind string, n, pl
 	}
 	t = &waiter{n: places, kind: kind, result: make(chan error, 1)}
 	g.waiters[ticket.ID] = t
-	if g.waiting[kind]++; g.waiting[kind] == 1 {
+	g.waiting[kind]++
+	if g.waiting[kind] == 1 {
 		g.kinds = append(g.kinds, kind)
 	}
 	return ticket.ID, t, nil
@@ -179,7 +180,8 @@ func (g *AdmissionQueue) cancel(ctx context.Context, id string, t *waiter, tenan
 
 func (g *AdmissionQueue) remove(id string, t *waiter) {
 	delete(g.waiters, id)
-	if g.waiting[t.kind]--; g.waiting[t.kind] == 0 {
+	g.waiting[t.kind]--
+	if g.waiting[t.kind] == 0 {
 		delete(g.waiting, t.kind)
 		g.kinds = slices.DeleteFunc(g.kinds, func(k string) bool { return k == t.kind })
 	}

@@ -47,7 +47,8 @@ func RecordChoice(ctx context.Context, tx *store.Tx, c Choice) error {
 	}
 	stored := sandboxdb.Decision{SandboxID: c.Request.Sandbox, Attempt: c.Attempt, At: c.At, Kind: sandboxdb.DecisionPlaced, HostID: c.Decision.Host, Body: body}
 	if c.Rejection != nil {
-		stored.Kind, stored.HostID = sandboxdb.DecisionRefused, ""
+		stored.Kind = sandboxdb.DecisionRefused
+		stored.HostID = ""
 	}
 	return sandboxdb.AddDecision(ctx, tx, stored)
 }
@@ -78,8 +79,12 @@ func EncodeDecision(d *client.Decision) ([]byte, error) {
 
 func choiceView(c Choice) client.Decision {
 	d := DecisionView(&c.Decision, c.Rejection)
-	d.SandboxID, d.Attempt, d.At, d.Request = string(c.Request.Sandbox), c.Attempt, httpapi.Timestamp(c.At), RequestView(&c.Request, c.Tenant)
-	d.Parts, d.RunnerUpParts = PartsView(c.Decision.Parts), PartsView(c.Decision.RunnerUpParts)
+	d.SandboxID = string(c.Request.Sandbox)
+	d.Attempt = c.Attempt
+	d.At = httpapi.Timestamp(c.At)
+	d.Request = RequestView(&c.Request, c.Tenant)
+	d.Parts = PartsView(c.Decision.Parts)
+	d.RunnerUpParts = PartsView(c.Decision.RunnerUpParts)
 	if c.PreviousErr != nil {
 		d.PreviousFailure = fault.Clip(c.PreviousErr.Error(), maxReason)
 	}
@@ -108,7 +113,10 @@ func DecisionView(d *scheduler.Decision, rejection error) client.Decision {
 		out.Nearest = &client.NearestFit{HostID: string(n.Host), Shortfall: client.Resources(n.Short), Text: n.String()}
 	}
 	if rejection != nil {
-		out.Kind, out.HostID, out.Code, out.Reason = client.DecisionRejected, "", fault.Of(rejection).Name, fault.Clip(rejection.Error(), maxReason)
+		out.Kind = client.DecisionRejected
+		out.HostID = ""
+		out.Code = fault.Of(rejection).Name
+		out.Reason = fault.Clip(rejection.Error(), maxReason)
 	}
 	return out
 }
@@ -156,7 +164,8 @@ func affinityView(a *scheduler.Affinity) *client.AffinityTerms {
 // hideSharedImage removes the part of a score that tells what other tenants' images contain.
 func hideSharedImage(score *float64, parts *[]client.ScorePart) {
 	before := len(*parts)
-	if *parts = slices.DeleteFunc(*parts, func(p client.ScorePart) bool { return p.Plugin == scheduler.PartSharedImage }); len(*parts) == before {
+	*parts = slices.DeleteFunc(*parts, func(p client.ScorePart) bool { return p.Plugin == scheduler.PartSharedImage })
+	if len(*parts) == before {
 		return
 	}
 	*score = 0
@@ -179,7 +188,8 @@ func (pl *Placer) serveDecisions(r *http.Request) (resp client.DecisionsResponse
 	list := make([]client.Decision, len(stored))
 	for i, k := range stored {
 		err = errors.Join(err, json.Unmarshal(k.Body, &list[i]))
-		if d := &list[i]; httpapi.TenantFilter(ctx) != nil {
+		d := &list[i]
+		if httpapi.TenantFilter(ctx) != nil {
 			hideSharedImage(&d.Score, &d.Parts)
 			hideSharedImage(&d.RunnerUpScore, &d.RunnerUpParts)
 		}

@@ -78,7 +78,8 @@ func (pl *Placer) loadRules() error {
 	if pl.Admission, err = NewAdmissionQueue(r.document.Queue); err != nil {
 		return err
 	}
-	f.last, f.handled = hash, hash
+	f.last = hash
+	f.handled = hash
 	f.good.Set(1)
 	pl.logWarnings(r)
 	pl.Rules.Store(r)
@@ -94,7 +95,9 @@ func (pl *Placer) parseRules(text []byte, hash string, older *Rules) (*Rules, er
 	if err != nil {
 		return nil, err
 	}
-	r.hash, r.warnings, r.since = hash, warnings, time.Now()
+	r.hash = hash
+	r.warnings = warnings
+	r.since = time.Now()
 	return r, nil
 }
 
@@ -141,7 +144,8 @@ func (pl *Placer) Reload(now bool) {
 		err = pl.Admission.Reconfigure(r.document.Queue)
 	}
 	if err != nil {
-		f.failed, f.failedAt = err, time.Now()
+		f.failed = err
+		f.failedAt = time.Now()
 		f.good.Set(0)
 		f.reloads.WithLabelValues("bad").Inc()
 		pl.Log.Error("rejected the scheduler rules; the last valid ones stay in effect", slog.String("file", f.path), slog.String("error", err.Error()))
@@ -158,7 +162,8 @@ func (pl *Placer) Reload(now bool) {
 
 // markValid records that the file's content is in effect.
 func (f *ruleFile) markValid(outcome string) {
-	f.failed, f.failedAt = nil, time.Time{}
+	f.failed = nil
+	f.failedAt = time.Time{}
 	f.good.Set(1)
 	if outcome != "" {
 		f.reloads.WithLabelValues(outcome).Inc()
@@ -171,7 +176,9 @@ func (pl *Placer) serveSchedulerConfig(r *http.Request) (client.SchedulerConfigR
 	c := client.SchedulerConfig{Path: f.path, Hash: now.hash, Since: now.since.UTC().Format(time.RFC3339), Valid: true, Warnings: now.warnings, Rules: string(text)}
 	f.mu.Lock()
 	if f.failed != nil {
-		c.Valid, c.Error, c.ErrorAt = false, f.failed.Error(), f.failedAt.UTC().Format(time.RFC3339)
+		c.Valid = false
+		c.Error = f.failed.Error()
+		c.ErrorAt = f.failedAt.UTC().Format(time.RFC3339)
 	}
 	f.mu.Unlock()
 	return client.SchedulerConfigResponse{Envelope: httpapi.OK(r, ""), Config: c}, err

@@ -81,8 +81,10 @@ func (r *Rules) Constraints(ctx context.Context, tx *store.Tx, s sandbox.Sandbox
 	}
 	s.Resources = cmp.Or(s.Resources, resolved.Resources)
 	q, err = r.Request(&s, &t, &create, &resolved)
-	q.Driver, q.Pause = s.Lifecycle.Driver, true
-	q.OnDemand, q.FetchScope = true, stored.DistributionScope
+	q.Driver = s.Lifecycle.Driver
+	q.Pause = true
+	q.OnDemand = true
+	q.FetchScope = stored.DistributionScope
 	if resolved.Driver == "" {
 		q.Unfit = SameIsolation(q.Driver)
 	}

@@ -59,7 +59,8 @@ func newRules(staleAfter time.Duration, d *scheduler.Rules, older *Rules, seen f
 		r.Budget = &RetryBudget{RetryBudget: r.Retry.Budget()}
 	} else {
 		older.Breakers.Reconfigure(r.Breakers)
-		r.Breakers, r.Budget = older.Breakers, older.Budget
+		r.Breakers = older.Breakers
+		r.Budget = older.Budget
 		r.Budget.mu.Lock()
 		r.Budget.Reconfigure(r.Retry)
 		r.Budget.mu.Unlock()
@@ -77,7 +78,8 @@ func newRules(staleAfter time.Duration, d *scheduler.Rules, older *Rules, seen f
 // Score calls the external scorers, if any, about the best hosts for q. The scores are stored in q,
 // so that the decision can be recorded and replayed. The fleet is not locked during the calls.
 func (pl *Placer) Score(ctx context.Context, r *Rules, q *scheduler.Request) error {
-	if q.External = nil; r.external == nil || q.Direct != "" {
+	q.External = nil
+	if r.external == nil || q.Direct != "" {
 		return nil
 	}
 	if _, _, err := pl.Fleet.View(ctx); err != nil {

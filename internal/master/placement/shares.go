@@ -80,7 +80,8 @@ func (pl *Placer) updateSketches(ctx context.Context, hosts []host.Record) error
 	x, next, listed := &pl.sketches, map[host.ID]hostSketch{}, 0
 	for _, h := range hosts {
 		known := x.hosts[h.ID]
-		if listed += min(len(h.Artifacts), maxSketched); !slices.Equal(known.artifacts, h.Artifacts) {
+		listed += min(len(h.Artifacts), maxSketched)
+		if !slices.Equal(known.artifacts, h.Artifacts) {
 			sample := h.Artifacts[:min(len(h.Artifacts), maxSketched)]
 			if err := pl.readSketches(ctx, sample); err != nil {
 				return err
@@ -92,7 +93,8 @@ func (pl *Placer) updateSketches(ctx context.Context, hosts []host.Record) error
 		}
 		next[h.ID] = known
 	}
-	if x.hosts = next; len(x.artifacts) > 2*listed+sketchesPerRead {
+	x.hosts = next
+	if len(x.artifacts) > 2*listed+sketchesPerRead {
 		x.artifacts = nil // hosts that change read theirs again
 	}
 	return nil

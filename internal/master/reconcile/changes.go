@@ -41,7 +41,8 @@ type round struct {
 }
 
 func (rc *Reconciler) readRound(ctx context.Context, tx *store.Tx) (r round, err error) {
-	r.now, r.changed = tx.Now, map[host.ID][]string{}
+	r.now = tx.Now
+	r.changed = map[host.ID][]string{}
 	if r.hosts, err = sandboxdb.ListHosts(ctx, tx); err != nil {
 		return r, err
 	}
@@ -54,7 +55,8 @@ func (rc *Reconciler) readRound(ctx context.Context, tx *store.Tx) (r round, err
 		return r, err
 	}
 	r.history = fmt.Sprint(inst.ID, inst.RecoveredAt, inst.DiscardBefore, len(problems))
-	if r.missed = rc.last.now.IsZero() || rc.last.now.After(r.now); r.missed {
+	r.missed = rc.last.now.IsZero() || rc.last.now.After(r.now)
+	if r.missed {
 		return r, nil
 	}
 	changes, err := sandboxdb.ChangedSince(ctx, tx, rc.last.now.Add(-sandboxdb.CommitDelay), maxChanges)
@@ -83,14 +85,16 @@ func (rc *Reconciler) reconcileHosts(ctx context.Context) error {
 	list := slices.DeleteFunc(slices.Clone(r.hosts), func(f host.Record) bool { return host.HealthOf(f, r.now, rc.HostStaleAfter) == host.Unknown })
 	watches := make(map[host.ID]*watch, len(list))
 	for _, f := range list {
-		if watches[f.ID] = rc.watches[f.ID]; watches[f.ID] == nil {
+		watches[f.ID] = rc.watches[f.ID]
+		if watches[f.ID] == nil {
 			watches[f.ID] = &watch{}
 		}
 		if r.missed || r.history != rc.last.history {
 			rc.rota.Urge(f.ID)
 		}
 	}
-	rc.watches, rc.last = watches, round{now: r.now, history: r.history}
+	rc.watches = watches
+	rc.last = round{now: r.now, history: r.history}
 	full := rc.rota.Next(list)
 	orphans, failures := make([][]orphan, len(list)), make([]error, len(list))
 	hostconn.Each(list, hostconn.MaxParallelCalls, func(i int, f host.Record) {
@@ -135,7 +139,8 @@ func (rc *Reconciler) visit(ctx context.Context, f host.Record, w *watch, change
 		return nil, nil
 	}
 	rows := 0
-	if err = nil; s.storage || len(s.sandboxes) > 0 {
+	err = nil
+	if s.storage || len(s.sandboxes) > 0 {
 		orphans, rows, err = rc.compare(ctx, f, s)
 	}
 	if err != nil && s.all && !old && len(changed) > 0 { // its whole list may be too long
@@ -145,7 +150,8 @@ func (rc *Reconciler) visit(ctx context.Context, f host.Record, w *watch, change
 	settled := f.Artifacts
 	if full || !slices.Equal(f.Artifacts, w.artifacts) {
 		failure := rc.ReconcileArtifacts(ctx, f)
-		if err = errors.Join(err, ignore.Error(failure, fault.TemplateInUse)); failure != nil { // in use by an orphan
+		err = errors.Join(err, ignore.Error(failure, fault.TemplateInUse))
+		if failure != nil { // in use by an orphan
 			settled = nil
 		}
 	}

@@ -89,7 +89,8 @@ func listedHosts(ctx context.Context, tx *store.Tx, o orphan) (map[host.ID]bool,
 		if ignore.Error(err, fault.SandboxNotFound) != nil {
 			return nil, err
 		}
-		if volumes = o.sandbox.GetVolumeIds(); s.State != sandbox.Terminated {
+		volumes = o.sandbox.GetVolumeIds()
+		if s.State != sandbox.Terminated {
 			hosts[s.HostID] = true
 		}
 	}

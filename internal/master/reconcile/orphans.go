@@ -76,7 +76,8 @@ func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []
 				if ignore.Error(err, fault.SandboxNotFound) != nil {
 					return nil, err
 				}
-				known, o.disposable = row.HostID == f.ID && row.State != sandbox.Terminated, isDisposable(o.sandbox, f.ID, row)
+				known = row.HostID == f.ID && row.State != sandbox.Terminated
+				o.disposable = isDisposable(o.sandbox, f.ID, row)
 				o.superseded = row.Detached()
 				known = known || o.superseded && o.disposable // left alone until its row has a host
 			case client.HostItemSnapshot:
@@ -85,7 +86,8 @@ func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []
 					return nil, err
 				}
 				ended := row.State == sandbox.SnapFailed || row.State == sandbox.SnapGone
-				known, o.disposable = row.HostID == f.ID && !ended, ended && sandbox.ReadEnding(row.Error) != sandbox.CauseLost && (row.HostID == f.ID || row.Error == "")
+				known = row.HostID == f.ID && !ended
+				o.disposable = ended && sandbox.ReadEnding(row.Error) != sandbox.CauseLost && (row.HostID == f.ID || row.Error == "")
 			default:
 				known = slices.ContainsFunc(volumes, func(v sandbox.Volume) bool { return string(v.ID) == o.ID })
 			}

@@ -51,7 +51,8 @@ func (rc *Reconciler) serveList(r *http.Request) (client.HostItemsResponse, erro
 	name := rc.DB.TenantNamer(r.Context())
 	for _, o := range q.orphans {
 		if from, err := rc.originOf(r.Context(), q.host, o); err == nil && o.Kind != client.HostItemVolume { // a recovery reports the error
-			o.Tenant, o.Name = name(from.Tenant), from.Name
+			o.Tenant = name(from.Tenant)
+			o.Name = from.Name
 		}
 		resp.Data = append(resp.Data, o.HostItem)
 	}

@@ -46,10 +46,12 @@ func (rc *Reconciler) originOf(ctx context.Context, f host.Record, o orphan) (fr
 		from.Record = spec.Record{}
 	}
 	from.DropInjections() // a host does not decide which secrets it gets
-	from.row.Metadata, from.ports = stored.GetMetadata(), stored.GetExposedPorts()
+	from.row.Metadata = stored.GetMetadata()
+	from.ports = stored.GetExposedPorts()
 	err = rc.DB.View(ctx, func(tx *store.Tx) error {
 		if s, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(o.ID)); err == nil {
-			from.Record, from.row = spec.SandboxRecord(s), s
+			from.Record = spec.SandboxRecord(s)
+			from.row = s
 		} else if !errors.Is(err, fault.SandboxNotFound) {
 			return err
 		}
@@ -63,7 +65,8 @@ func (rc *Reconciler) originOf(ctx context.Context, f host.Record, o orphan) (fr
 		}
 		t, err := tenantdb.OfOwner(ctx, tx, from.Tenant)
 		if t.Deleted || errors.Is(err, fault.TenantNotFound) {
-			from.Tenant, err = tenant.OperatorOwner, nil
+			from.Tenant = tenant.OperatorOwner
+			err = nil
 			from.DropInjections()
 			if o.Kind == client.HostItemSandbox {
 				from.Name = "" // it must not take one of the operator's names
@@ -92,7 +95,8 @@ func (rc *Reconciler) recoverOrphan(ctx context.Context, q quarantine, o orphan)
 	if err != nil {
 		return nil, err
 	}
-	o.Tenant, o.Name = from.Tenant, from.Name
+	o.Tenant = from.Tenant
+	o.Name = from.Name
 	err = rc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if err := checkNotOlder(ctx, tx, o); err != nil {
 			return err
@@ -116,7 +120,8 @@ func (rc *Reconciler) recoverOrphan(ctx context.Context, q quarantine, o orphan)
 			var v sandbox.Volume
 			items[0].Name = o.ID
 			v, err = recoverVolume(ctx, tx, q.host.ID, items[0])
-			items[0].Name, items[0].Tenant = v.Name, v.Tenant
+			items[0].Name = v.Name
+			items[0].Tenant = v.Tenant
 		}
 		if err != nil {
 			return err
@@ -210,7 +215,9 @@ func holdVolumes(ctx context.Context, tx *store.Tx, q quarantine, s sandbox.Sand
 		if missing != nil || slices.ContainsFunc(rows, func(v sandbox.Volume) bool { return string(v.ID) == volumeID }) {
 			continue
 		}
-		if o.Tenant, o.Name = s.Tenant, o.ID; i < len(mounts) {
+		o.Tenant = s.Tenant
+		o.Name = o.ID
+		if i < len(mounts) {
 			o.Name = mounts[i].Name
 		}
 		v, err := recoverVolume(ctx, tx, s.HostID, o.HostItem)
@@ -218,7 +225,8 @@ func holdVolumes(ctx context.Context, tx *store.Tx, q quarantine, s sandbox.Sand
 			return nil, err
 		}
 		o.Name = v.Name
-		rows, recovered = append(rows, v), append(recovered, o.HostItem)
+		rows = append(rows, v)
+		recovered = append(recovered, o.HostItem)
 	}
 	for _, v := range rows {
 		if slices.Contains(ids, string(v.ID)) {
@@ -240,7 +248,8 @@ func recoverVolume(ctx context.Context, tx *store.Tx, at host.ID, item client.Ho
 	case ignore.Error(err, fault.VolumeNotFound) != nil:
 		return v, err
 	case named.State == sandbox.VolumeUnplaced && named.Holder == "" && named.Bytes == v.Bytes: // the database is from before its first mount
-		named.ID, named.HostID = v.ID, at
+		named.ID = v.ID
+		named.HostID = at
 		v = named
 	default:
 		if err == nil {

@@ -104,7 +104,8 @@ func (rc *Reconciler) compare(ctx context.Context, f host.Record, s scope) (_ []
 		var snapshots int
 		ofSnapshots, snapshots, snapshotsErr = rc.reconcileSnapshots(ctx, f)
 		ofVolumes, volumesErr = rc.reconcileVolumes(ctx, volumes, stored, resp.GetVolumes())
-		orphans, read = slices.Concat(orphans, ofSnapshots, ofVolumes), read+snapshots
+		orphans = slices.Concat(orphans, ofSnapshots, ofVolumes)
+		read += snapshots
 	}
 	// classify reads the spares again, but would miss those that were removed after the host's list.
 	orphans, err = rc.classify(ctx, f, slices.DeleteFunc(orphans, func(o orphan) bool { return spares[o.ID] }))

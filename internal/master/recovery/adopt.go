@@ -61,7 +61,8 @@ func (a *adoption) holder(r copies.Record, likely ...host.ID) (best host.ID, ver
 	version = r.Copy.Generation
 	for _, id := range slices.Concat(likely, slices.Sorted(maps.Keys(a.hosts))) {
 		if held, ok := a.hosts[id][r.Object.ID]; ok && !held.Ended && (held.Version > version || best == "" && (held.Version == version || held.Kind == sandbox.KindSnapshot)) {
-			best, version = id, max(version, held.Version)
+			best = id
+			version = max(version, held.Version)
 		}
 	}
 	for _, id := range likely {
@@ -133,7 +134,8 @@ func (a *adoption) adoptSandbox(ctx context.Context, r copies.Record) error {
 func (a *adoption) noteName(ctx context.Context, s sandbox.Sandbox) error {
 	row, err := sandboxdb.GetSandbox(ctx, a.tx, s.ID)
 	last := &a.done[len(a.done)-1]
-	if last.Object.Name = row.Name; row.Name != s.Name {
+	last.Object.Name = row.Name
+	if row.Name != s.Name {
 		last.note = strings.TrimPrefix(last.note+"; a later sandbox has its name, "+s.Name, "; ")
 	}
 	return err
@@ -146,9 +148,16 @@ func restoredSandbox(r copies.Record, row sandbox.Sandbox, on host.ID, version i
 	if s.ID == "" || row.Lifecycle.Revision > s.Lifecycle.Revision {
 		s = row
 	}
-	s.State, s.Version, s.HostID, s.IP, s.Reason, s.ExpiresAt = sandbox.Paused, max(s.Version, row.Version), on, "", "", time.Time{}
+	s.State = sandbox.Paused
+	s.Version = max(s.Version, row.Version)
+	s.HostID = on
+	s.IP = ""
+	s.Reason = ""
+	s.ExpiresAt = time.Time{}
 	l := &s.Lifecycle
-	l.Pending, l.WithMemory, l.SavedBytes = sandbox.Transition{}, r.Copy.WithMemory, r.Copy.Bytes
+	l.Pending = sandbox.Transition{}
+	l.WithMemory = r.Copy.WithMemory
+	l.SavedBytes = r.Copy.Bytes
 	l.Generation = max(l.Generation, sandbox.Generation(version))
 	return s
 }
@@ -244,7 +253,8 @@ func (a *adoption) volumeRow(ctx context.Context, r copies.Record) (sandbox.Volu
 	case err != nil:
 		return v, err
 	case named.State == sandbox.VolumeUnplaced, a.req.DryRun && a.deleted(string(named.ID)):
-		named.ID, named.Bytes = v.ID, v.Bytes
+		named.ID = v.ID
+		named.Bytes = v.Bytes
 		return named, nil
 	default:
 		v.Name = string(v.ID)
@@ -253,7 +263,9 @@ func (a *adoption) volumeRow(ctx context.Context, r copies.Record) (sandbox.Volu
 }
 
 func (a *adoption) placeVolume(ctx context.Context, r copies.Record, v sandbox.Volume, c sandbox.Copy, on host.ID) error {
-	if v.HostID, v.State = on, sandbox.VolumeReady; on == "" && c.Generation == sandbox.NoGeneration {
+	v.HostID = on
+	v.State = sandbox.VolumeReady
+	if on == "" && c.Generation == sandbox.NoGeneration {
 		v.State = sandbox.VolumeLost
 	}
 	if err := sandboxdb.ReplaceVolume(ctx, a.tx, v, c.Writer); err != nil {
@@ -283,7 +295,8 @@ func (a *adoption) publish(ctx context.Context, r copies.Record, c sandbox.Copy,
 	}
 	note := ""
 	if c.Generation == sandbox.NoGeneration {
-		if note = "it changed after this copy, which is OUTDATED"; on != "" {
+		note = "it changed after this copy, which is OUTDATED"
+		if on != "" {
 			note = "it continues from its state on host " + string(on)
 		}
 	}

@@ -119,7 +119,8 @@ func (rc *run) recoverStore(ctx context.Context) error {
 	if copies.IsOtherStore(err) && rc.req.TakeOver {
 		rc.resp.Warnings = append(rc.resp.Warnings, "this master's store replaces the recorded one; copies that it lacks become FAILED")
 		if rc.req.DryRun {
-			ctx, err = copies.WithAnyStore(ctx), nil
+			ctx = copies.WithAnyStore(ctx)
+			err = nil
 		} else if err = rc.update(ctx, func(tx *store.Tx) error { return durabledb.UnpinStore(ctx, tx) }); err == nil {
 			l, err = rc.Copies.CompareStore(ctx)
 		}
@@ -156,7 +157,8 @@ func (rc *run) finish(ctx context.Context, tx *store.Tx) error {
 	if err != nil {
 		return err
 	}
-	rc.resp.Ended, rc.resp.Remaining = nil, nil
+	rc.resp.Ended = nil
+	rc.resp.Remaining = nil
 	for _, l := range problems {
 		if l.Problem == installdb.Foreign && rc.isUnused(l, tx.Now) {
 			if err := installdb.Forget(ctx, tx, l.Name); err != nil {

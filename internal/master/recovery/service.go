@@ -45,7 +45,8 @@ func (svc *Service) serveGet(r *http.Request) (client.InstallationResponse, erro
 		if err != nil {
 			return resp, err
 		}
-		resp.Envelope, resp.Installation = httpapi.OK(r, ""), client.Installation{ID: own.ID, Format: own.Format, LatestFormat: installdb.Latest, Finalized: own.Current()}
+		resp.Envelope = httpapi.OK(r, "")
+		resp.Installation = client.Installation{ID: own.ID, Format: own.Format, LatestFormat: installdb.Latest, Finalized: own.Current()}
 		running, err := svc.Versions.running(ctx, tx)
 		if err != nil {
 			return resp, err

@@ -81,7 +81,8 @@ func (rc *run) deleteVolume(ctx context.Context, tx *store.Tx, o sandbox.Object)
 		return ignore.Error(err, fault.VolumeNotFound)
 	}
 	err = rc.checkFree(ctx, tx, v)
-	if rc.blocked[o.ID] = err != nil; err != nil {
+	rc.blocked[o.ID] = err != nil
+	if err != nil {
 		return err
 	}
 	// The row goes at once, because a later volume may have its name.

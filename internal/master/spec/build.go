@@ -36,7 +36,8 @@ const (
 func CheckBuildSpec(b *client.BuildSpec, secrets map[string][]byte) (err error) {
 	total := 0
 	for name, value := range secrets {
-		if total += len(name) + len(value); len(value) > maxSecretBytes || total > maxSecretsBytes {
+		total += len(name) + len(value)
+		if len(value) > maxSecretBytes || total > maxSecretsBytes {
 			return fault.New(fault.InvalidInput, "secret %.64q: a secret may have %d bytes, and all together %d", name, maxSecretBytes, maxSecretsBytes)
 		}
 	}

@@ -23,8 +23,14 @@ func CheckProbe(o *client.ContainerOverride) error {
 		return fault.Wrap(fault.InvalidInput, err, "container_overrides.probe")
 	}
 	q := o.Probe
-	q.InitialDelayMS, q.TimeoutMS, q.PeriodMS, q.ProbeTimeoutMS = p.InitialDelay.Milliseconds(), p.Timeout.Milliseconds(), p.Period.Milliseconds(), p.AttemptTimeout.Milliseconds()
-	q.InitialDelaySeconds, q.TimeoutSeconds, q.SuccessThreshold, q.FailureThreshold = 0, 0, p.Successes, p.Failures
+	q.InitialDelayMS = p.InitialDelay.Milliseconds()
+	q.TimeoutMS = p.Timeout.Milliseconds()
+	q.PeriodMS = p.Period.Milliseconds()
+	q.ProbeTimeoutMS = p.AttemptTimeout.Milliseconds()
+	q.InitialDelaySeconds = 0
+	q.TimeoutSeconds = 0
+	q.SuccessThreshold = p.Successes
+	q.FailureThreshold = p.Failures
 	if p.HTTP != nil {
 		q.Handler.HTTPGet.Path = p.HTTP.Path
 	}

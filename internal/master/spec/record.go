@@ -40,7 +40,8 @@ func (r *Record) DropInjections() {
 	}
 	var n StoredNetwork
 	if len(r.Network) > 0 && (json.Unmarshal(r.Network, &n) != nil || len(netpolicy.Injections(n.Config)) > 0) {
-		r.Network, r.Revision = nil, 0
+		r.Network = nil
+		r.Revision = 0
 	}
 }
 

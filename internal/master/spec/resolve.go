@@ -58,7 +58,8 @@ func Resolve(image template.ImageConfig, t StoredTemplate, req client.SandboxCre
 	}
 	r.Egress = netpolicy.ToProto(r.Network)
 	if o := t.Overrides; o != nil {
-		r.Probe, r.Annotations = Probe(o.Probe), MergeAnnotations(req.Annotations, o.Annotations)
+		r.Probe = Probe(o.Probe)
+		r.Annotations = MergeAnnotations(req.Annotations, o.Annotations)
 	}
 	r.setProgram(image, t.Overrides, req.Containers)
 	added := r.setEnvs(image, t.Overrides, req)
@@ -118,12 +119,16 @@ func (p program) with(command, args []string) program {
 func (r *Resolved) setProgram(image template.ImageConfig, t *client.ContainerOverride, requested []client.Container) {
 	run, dir := program{image.Entrypoint, image.Cmd}, image.WorkingDir
 	if t != nil {
-		run, dir = run.with(t.Command, t.Args), cmp.Or(t.WorkingDir, dir)
+		run = run.with(t.Command, t.Args)
+		dir = cmp.Or(t.WorkingDir, dir)
 	}
 	for _, c := range requested {
-		run, dir = run.with(c.Command, c.Args), cmp.Or(c.WorkingDir, dir)
+		run = run.with(c.Command, c.Args)
+		dir = cmp.Or(c.WorkingDir, dir)
 	}
-	if r.Command, r.WorkingDir = run.args, dir; len(run.entrypoint) > 0 {
+	r.Command = run.args
+	r.WorkingDir = dir
+	if len(run.entrypoint) > 0 {
 		r.Command = slices.Concat(run.entrypoint, run.args)
 	}
 }
@@ -168,7 +173,8 @@ func (r *Resolved) setSecurity(image template.ImageConfig, t StoredTemplate, req
 	if err != nil {
 		return err
 	}
-	if r.User = cmp.Or(user, image.User); user == "" && req.E2B != nil {
+	r.User = cmp.Or(user, image.User)
+	if user == "" && req.E2B != nil {
 		r.PreferredUser = e2bUser
 		if req.E2B.CubeSandbox {
 			r.PreferredUser = "root"

@@ -48,7 +48,8 @@ func Privileges(c *client.SecurityContext) (*hostpb.Privileges, error) {
 		if err != nil {
 			return nil, err
 		}
-		p.Capabilities, p.SetCapabilities = list, true
+		p.Capabilities = list
+		p.SetCapabilities = true
 	}
 	if !p.GetNoNewPrivs() && !p.GetReadOnlyRoot() && !p.GetSetCapabilities() {
 		return nil, nil

@@ -50,7 +50,8 @@ func ReportedSize(r *hostpb.Resources) Size {
 
 // Over returns r with the fields that s sets.
 func (s Size) Over(r host.Resources) host.Resources {
-	r.MilliCPU, r.MemBytes = cmp.Or(s.MilliCPU, r.MilliCPU), cmp.Or(s.MemBytes, r.MemBytes)
+	r.MilliCPU = cmp.Or(s.MilliCPU, r.MilliCPU)
+	r.MemBytes = cmp.Or(s.MemBytes, r.MemBytes)
 	return r
 }
 
@@ -75,7 +76,8 @@ func CheckMaximum(t *client.ContainerOverride, size host.Resources) error {
 	}
 	got, most := sandbox.FormatCPU(size.MilliCPU), sandbox.FormatCPU(limit.MilliCPU)
 	if size.MemBytes > limit.MemBytes {
-		got, most = sandbox.FormatBytes(size.MemBytes)+" of memory", sandbox.FormatBytes(limit.MemBytes)
+		got = sandbox.FormatBytes(size.MemBytes) + " of memory"
+		most = sandbox.FormatBytes(limit.MemBytes)
 	}
 	return &fault.Error{
 		Code: fault.InvalidInput, Message: "a size of " + got + " exceeds the template's maximum of " + most,
@@ -133,7 +135,8 @@ func WithSize(stored []byte, reported *hostpb.Resources) ([]byte, error) {
 	if old := s.Containers[0].Resources; old != nil {
 		requested.Shm = old.Shm
 	}
-	s.Size, s.Containers[0].Resources = size, requested
+	s.Size = size
+	s.Containers[0].Resources = requested
 	return json.Marshal(s)
 }
 

@@ -99,7 +99,9 @@ func EncodeSnapshot(s sandbox.Sandbox) ([]byte, error) {
 	if err != nil {
 		return nil, fault.Wrap(fault.Internal, err, "stored request of sandbox %s", s.ID)
 	}
-	r.Timeout, r.OnTimeout, r.AutoResume = nil, string(l.OnTimeout), l.AutoResume
+	r.Timeout = nil
+	r.OnTimeout = string(l.OnTimeout)
+	r.AutoResume = l.AutoResume
 	if l.Timeout > 0 {
 		r.Timeout = new(client.Seconds(l.Timeout))
 	}

@@ -65,7 +65,9 @@ func CheckBuildFields(r *client.FromImageRequest) error {
 	if err != nil {
 		return err
 	}
-	r.Alias, r.DisplayName, r.Wait = name, "", false
+	r.Alias = name
+	r.DisplayName = ""
+	r.Wait = false
 	switch {
 	case r.TemplateID != "":
 		return fault.New(fault.Unsupported, "template_id %.64q: the server assigns template ids; use alias to choose a name", r.TemplateID)
@@ -76,7 +78,8 @@ func CheckBuildFields(r *client.FromImageRequest) error {
 	case r.EnableIvshmem != nil && *r.EnableIvshmem:
 		return fault.New(fault.Unsupported, "enable_ivshmem: shared memory with the host is not supported")
 	}
-	r.Backend, r.EnableIvshmem = "", nil
+	r.Backend = ""
+	r.EnableIvshmem = nil
 	if r.Network, r.LegacyNetwork, err = NormalizeNetwork(r.Network, r.LegacyNetwork); err != nil {
 		return err
 	}

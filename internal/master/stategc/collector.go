@@ -98,7 +98,9 @@ func (gc *Collector) cleanHosts(ctx context.Context) error {
 		err = copies.InBatches(ctx, gc.DB, ended, func(tx *store.Tx, c sandbox.Copy) error { return release(ctx, tx, c) })
 	}
 	if err == nil {
-		if gc.endedAt, gc.after = now, ""; len(page) == copies.PageSize {
+		gc.endedAt = now
+		gc.after = ""
+		if len(page) == copies.PageSize {
 			gc.after = page[copies.PageSize-1]
 		}
 	}
@@ -187,7 +189,8 @@ func (gc *Collector) collect(ctx context.Context) error {
 		gc.Log.WarnContext(ctx, "failed to search the object store for the remains of removed copies; will retry", slog.String("error", err.Error()))
 	}
 	_, err = gc.Copies.Transfer.Collect(ctx)
-	if gc.collectedAt = time.Now(); err != nil {
+	gc.collectedAt = time.Now()
+	if err != nil {
 		return err
 	}
 	return copies.InBatches(ctx, gc.DB, deleted, func(tx *store.Tx, name string) error { return durabledb.ForgetManifest(ctx, tx, name) })

@@ -62,7 +62,8 @@ func describe(name string, s statelink.State) Copy {
 	_, c.Bytes = s.Index.Size()
 	for _, v := range volumesOf(s) {
 		volume := describe(name+"-"+v.GetId(), v.State)
-		c.Volumes, c.Bytes = append(c.Volumes, volume), c.Bytes-volume.Bytes
+		c.Volumes = append(c.Volumes, volume)
+		c.Bytes -= volume.Bytes
 	}
 	return c
 }

@@ -109,7 +109,8 @@ func (d *direct) putter(link *statelink.Link) func(context.Context, chunks.Outgo
 		}
 		var size int64
 		for i, n := range sealed.GetSizes()[:min(len(sealed.GetSizes()), len(sealed.GetChecksums()))] {
-			slots, size = append(slots, chunks.Ref{Size: n, CRC: sealed.GetChecksums()[i]}), size+int64(n)
+			slots = append(slots, chunks.Ref{Size: n, CRC: sealed.GetChecksums()[i]})
+			size += int64(n)
 		}
 		if len(slots) != len(p.Positions) || size > p.MaxBytes || len(sealed.GetMd5()) != md5.Size {
 			return nil, fault.New(fault.InvalidInput, "host %s described another pack than it was asked for", d.host.ID)
@@ -119,7 +120,8 @@ func (d *direct) putter(link *statelink.Link) func(context.Context, chunks.Outgo
 			return nil, err
 		}
 		result, err := link.Ask(ctx, &hostpb.StatePack{Number: ask.GetNumber(), Url: url})
-		if d.note(result.GetFailure()); err != nil || result.GetFailure() != nil {
+		d.note(result.GetFailure())
+		if err != nil || result.GetFailure() != nil {
 			return nil, err
 		}
 		return slots, nil

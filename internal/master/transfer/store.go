@@ -95,7 +95,8 @@ func (s *Service) connect(ctx context.Context) (blob.Store, error) {
 		if err != nil {
 			return nil, fault.Wrap(fault.StoreUnavailable, err, "the store of saved state")
 		}
-		s.blobs, s.store = blobs, chunks.New(blobs, chunks.Faults{Missing: fault.DurableCopyMissing, Corrupt: fault.DurableCopyDamaged, Unavailable: fault.StoreUnavailable})
+		s.blobs = blobs
+		s.store = chunks.New(blobs, chunks.Faults{Missing: fault.DurableCopyMissing, Corrupt: fault.DurableCopyDamaged, Unavailable: fault.StoreUnavailable})
 	}
 	return s.blobs, nil
 }

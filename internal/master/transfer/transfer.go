@@ -86,7 +86,9 @@ func (s *Service) export(ctx context.Context, u Upload, byFamily bool) (*hostpb.
 	}
 	export := &hostpb.StateExport{Kind: protoKinds[u.Kind], Id: u.ID, Generation: u.Generation, MinVersion: u.MinVersion, NamingKey: names.tenant.Reveal()}
 	if byFamily {
-		export.Areas, export.NamingKey, export.VolumeNamingKeys = !u.Flat, names.of(cmp.Or(u.Family, u.ID)), map[string]string{}
+		export.Areas = !u.Flat
+		export.NamingKey = names.of(cmp.Or(u.Family, u.ID))
+		export.VolumeNamingKeys = map[string]string{}
 		for _, id := range u.Volumes {
 			export.VolumeNamingKeys[id] = names.of(id)
 		}
@@ -148,7 +150,8 @@ func (s *Service) installOnce(ctx context.Context, to host.Record, i Install) (t
 			state.Packs, sender.Answer = direct.offer(ctx, reader.Incoming())
 		}
 		done, err := link.Offer(state, sender)
-		if truth = done.GetTruth(); err == nil {
+		truth = done.GetTruth()
+		if err == nil {
 			direct.note(done.GetFailure())
 			direct.succeeded(ctx)
 		}

@@ -48,12 +48,14 @@ func (svc Service) hosts(read bool) verification.Section {
 func (svc Service) nextHost(ctx context.Context, at *hostPosition, read bool) ([]verification.Check, error) {
 	all, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]host.Record, error) { return sandboxdb.ListHosts(ctx, tx) })
 	i := slices.IndexFunc(all, func(f host.Record) bool { return f.ID > at.Host })
-	if *at = (hostPosition{}); i < 0 {
+	*at = hostPosition{}
+	if i < 0 {
 		return nil, err
 	}
 	on := all[i].ID
 	refusal := svc.Integrity.CanVerify(ctx, on)
-	if at.Host = on; refusal == nil {
+	at.Host = on
+	if refusal == nil {
 		at.Kind = sandbox.KindSnapshot
 	}
 	return []verification.Check{func(ctx context.Context) *client.VerifyFinding {

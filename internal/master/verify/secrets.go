@@ -29,7 +29,9 @@ func (svc Service) secrets() verification.Section {
 			if err = cmp.Or(errKeys, err); err != nil || len(owners) == 0 {
 				return err
 			}
-			if checks, next = nil, ""; len(owners) > 1 {
+			checks = nil
+			next = ""
+			if len(owners) > 1 {
 				next = from + owners[1]
 			}
 			list, err := secretdb.Ciphertexts(ctx, tx, owners[0])
@@ -59,9 +61,11 @@ func (svc Service) checkSecret(ctx context.Context, keys keyring.State, s tenant
 	if egress.Opens(keys.Known, s) {
 		return nil
 	}
-	f, otherwise := client.VerifyFinding{Kind: "secret", ID: s.Name, Tenant: svc.DB.TenantNamer(ctx)(s.Owner)}, "set the secret again"
+	f := client.VerifyFinding{Kind: "secret", ID: s.Name, Tenant: svc.DB.TenantNamer(ctx)(s.Owner)}
+	otherwise := "set the secret again"
 	if s.Name == "" {
-		f.Kind, otherwise = "certificate authority", "restore the database"
+		f.Kind = "certificate authority"
+		otherwise = "restore the database"
 	}
 	return verification.Found(f, client.VerifyAtRisk, errors.New("this master's encryption key does not open it"), "check `paddock encryption-key status`; if the key is right, "+otherwise)
 }

@@ -42,7 +42,8 @@ func (svc *Service) Routes() []httpapi.Route {
 func view(v sandbox.Volume, tenant string) client.NamedVolume {
 	out := client.NamedVolume{Name: v.Name, Tenant: tenant, Status: client.VolumeAvailable, SizeBytes: v.Bytes, SandboxID: string(v.Holder), CreatedAt: httpapi.Timestamp(v.CreatedAt)}
 	if v.State != sandbox.VolumeCreating { // that placement may still be abandoned
-		out.VolumeID, out.HostID = string(v.ID), string(v.HostID)
+		out.VolumeID = string(v.ID)
+		out.HostID = string(v.HostID)
 	}
 	switch {
 	case v.State == sandbox.VolumeLost:
@@ -61,7 +62,8 @@ func (svc *Service) response(r *http.Request, requestID string, v sandbox.Volume
 	if err == nil && v.Placed() {
 		var c sandbox.Copy
 		c, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(r.Context(), tx, v.ID) })
-		out.Durable, out.Version = copies.View(c), c.Manifest
+		out.Durable = copies.View(c)
+		out.Version = c.Manifest
 	}
 	return client.VolumeResponse{Envelope: httpapi.OK(r, requestID), Volume: &out}, err
 }
@@ -122,7 +124,8 @@ func (svc *Service) serveList(r *http.Request) (client.VolumeListResponse, error
 	limit, err := httpapi.ParseLimit(r)
 	cursor := r.URL.Query().Get("cursor")
 	f := sandboxdb.VolumeFilter{Owners: svc.DB.ListedOwners(r.Context(), r.URL.Query()), Named: true, Limit: limit + 1}
-	if f.AfterTenant, f.AfterName = splitKey(cursor); cursor != "" && sandbox.CheckVolumeName(f.AfterName) != nil {
+	f.AfterTenant, f.AfterName = splitKey(cursor)
+	if cursor != "" && sandbox.CheckVolumeName(f.AfterName) != nil {
 		err = httpapi.ErrCursor
 	}
 	if err != nil {
@@ -142,7 +145,8 @@ func (svc *Service) serveList(r *http.Request) (client.VolumeListResponse, error
 	for _, v := range list {
 		out := view(v, nameOf(v.Tenant))
 		c := stored[string(v.ID)]
-		out.Durable, out.Version = copies.View(c), c.Manifest
+		out.Durable = copies.View(c)
+		out.Version = c.Manifest
 		resp.Data = append(resp.Data, out)
 	}
 	return resp, err

@@ -88,7 +88,8 @@ func (ms Mounts) Place(ctx context.Context, tx *store.Tx, at host.ID) (list []*h
 			v, err = abandon(ctx, tx, v)
 		}
 		if err == nil && v.State == sandbox.VolumeUnplaced {
-			v.ID, v.HostID = sandbox.VolumeID(id.New(sandbox.VolumePrefix)), at
+			v.ID = sandbox.VolumeID(id.New(sandbox.VolumePrefix))
+			v.HostID = at
 			v, err = sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumePlaced)
 		}
 		if err != nil {
@@ -140,7 +141,8 @@ func abandonEarlier(ctx context.Context, tx *store.Tx, v sandbox.Volume, verdict
 }
 
 func unplace(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox.Volume, error) {
-	v.ID, v.HostID = "", ""
+	v.ID = ""
+	v.HostID = ""
 	return sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeAbandoned)
 }
 

@@ -38,7 +38,8 @@ func CheckLabels(labels map[string]string) error {
 func CheckLabel(key, value string) error {
 	prefix, name, found := strings.Cut(key, "/")
 	if !found {
-		prefix, name = "", key
+		prefix = ""
+		name = key
 	}
 	switch {
 	case found && (len(prefix) > maxLabelPrefix || !isDomainName(prefix)):

@@ -7,16 +7,20 @@ import "time"
 // BeginPause prepares the row for a pause. With requireMemory, the pause fails if memory cannot be saved.
 func (s *Sandbox) BeginPause(cause Cause, requireMemory bool, now time.Time) {
 	var t Transition
-	switch before := s.Lifecycle.Pending; cause {
+	before := s.Lifecycle.Pending
+	switch cause {
 	case CauseIdle:
-		t.Idle, t.UsageUS = true, before.UsageUS
+		t.Idle = true
+		t.UsageUS = before.UsageUS
 	case CauseTimeout:
 		t = before.TimedOut(s.ExpiresAt)
 	case CauseDrain:
 		t.Move = s.moveAt(now)
 	default:
 	}
-	t.Cause, t.PausedBy, t.Memory = cause, cause, requireMemory
+	t.Cause = cause
+	t.PausedBy = cause
+	t.Memory = requireMemory
 	s.Lifecycle.Pending = t
 }
 
@@ -24,27 +28,34 @@ func (s *Sandbox) BeginPause(cause Cause, requireMemory bool, now time.Time) {
 func (s *Sandbox) BeginResume(cause Cause, filesOnly bool) {
 	t := &s.Lifecycle.Pending
 	t.Loss = s.Loss()
-	t.Cause, t.Idle, t.FilesOnly = cause, cause == CauseIdle, filesOnly
+	t.Cause = cause
+	t.Idle = cause == CauseIdle
+	t.FilesOnly = filesOnly
 }
 
 // FollowHost prepares the row for a pause or a resume that its host has already made.
 func (s *Sandbox) FollowHost() {
-	s.Lifecycle.Pending.Cause, s.Lifecycle.Pending.ByHost = CauseHost, true
+	s.Lifecycle.Pending.Cause = CauseHost
+	s.Lifecycle.Pending.ByHost = true
 }
 
 // End prepares the row for its termination.
 func (s *Sandbox) End(cause Cause, reason string) {
-	s.Lifecycle.Pending.Cause, s.Reason = cause, reason
+	s.Lifecycle.Pending.Cause = cause
+	s.Reason = reason
 }
 
 // StayPaused makes an ordinary pause of a paused sandbox, as if cause had paused it.
 func (s *Sandbox) StayPaused(cause Cause) {
-	s.Lifecycle.Pending, s.ExpiresAt = Transition{Cause: cause, PausedBy: cause, Loss: s.Loss(), Evicted: s.Evicted()}, time.Time{}
+	s.Lifecycle.Pending = Transition{Cause: cause, PausedBy: cause, Loss: s.Loss(), Evicted: s.Evicted()}
+	s.ExpiresAt = time.Time{}
 }
 
 // MarkDamaged records damage that a check has found in a sleeping sandbox. Its timeout must not delete what is intact.
 func (s *Sandbox) MarkDamaged(reason string) {
-	s.Reason, s.Lifecycle.Pending.Cause, s.Lifecycle.Pending.Loss = reason, CauseIdle, LossDamage
+	s.Reason = reason
+	s.Lifecycle.Pending.Cause = CauseIdle
+	s.Lifecycle.Pending.Loss = LossDamage
 }
 
 // wasSavedWhole reports whether the sandbox's pause is known to have lost nothing.
@@ -83,10 +94,16 @@ func (s *Sandbox) Detach(c Copy) {
 	case s.Idle(): // with a drain's mark, it would resume outside its quota
 		t.PausedBy = CauseIdle
 	default:
-		t.PausedBy, t.Move = l.Pending.PausedBy, l.Pending.Move
+		t.PausedBy = l.Pending.PausedBy
+		t.Move = l.Pending.Move
 	}
-	s.HostID, s.IP, s.Reason, s.ExpiresAt = "", "", reason, time.Time{}
-	l.Pending, l.WithMemory, l.SavedBytes = t, c.WithMemory, c.Bytes
+	s.HostID = ""
+	s.IP = ""
+	s.Reason = reason
+	s.ExpiresAt = time.Time{}
+	l.Pending = t
+	l.WithMemory = c.WithMemory
+	l.SavedBytes = c.Bytes
 }
 
 // Evictable reports whether the sandbox may leave its host for its durable copy. A loss keeps it there: the host may
@@ -98,12 +115,15 @@ func (s Sandbox) Evictable() bool {
 // Evict takes an Evictable sandbox from its host. Unlike Detach, it changes neither what wakes it nor its expiry.
 func (s *Sandbox) Evict() {
 	s.Reason = "evicted from host " + string(s.HostID) + " to the object store"
-	s.HostID, s.Lifecycle.Pending.Evicted = "", true
+	s.HostID = ""
+	s.Lifecycle.Pending.Evicted = true
 }
 
 // Reinstalled records that a host has installed the sandbox's durable copy, which has none of its earlier damage.
 func (s *Sandbox) Reinstalled() {
-	s.Reason, s.Lifecycle.Pending.Loss, s.Lifecycle.Pending.Evicted = "", LossNone, false
+	s.Reason = ""
+	s.Lifecycle.Pending.Loss = LossNone
+	s.Lifecycle.Pending.Evicted = false
 }
 
 // WantedFor is how long a call that waits for a wake-up holds off the sandbox's expiry, unless it renews that. It is

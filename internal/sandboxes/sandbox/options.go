@@ -36,7 +36,10 @@ func ReadOptions(request []byte) (o Options) {
 }
 
 // SetRequest sets the sandbox's stored request, and the options that it contains.
-func (s *Sandbox) SetRequest(request []byte) { s.Request, s.Options = request, ReadOptions(request) }
+func (s *Sandbox) SetRequest(request []byte) {
+	s.Request = request
+	s.Options = ReadOptions(request)
+}
 
 // HasDeadline reports whether the sandbox's timeout is a deadline, which its use does not postpone.
 func (o Options) HasDeadline() bool { return o.E2B != nil && !o.E2B.CubeSandbox }

@@ -58,7 +58,9 @@ func (s Sandbox) Apply(r Result, now time.Time) Sandbox {
 	l := &s.Lifecycle
 	t, next := l.Pending, Transition{Cause: l.Pending.Why()}
 	s.Reason, next.Loss = r.explain(t)
-	l.Pending, l.Generation, l.Driver = next, max(l.Generation, r.Generation), cmp.Or(r.Driver, l.Driver)
+	l.Pending = next
+	l.Generation = max(l.Generation, r.Generation)
+	l.Driver = cmp.Or(r.Driver, l.Driver)
 	if r.On == OnRolledBack || r.On == OnRollbackPaused {
 		l.Snapshot = t.Snapshot
 	}
@@ -72,15 +74,20 @@ func (s Sandbox) Apply(r Result, now time.Time) Sandbox {
 
 func (s *Sandbox) applyPaused(r Result, t Transition) {
 	l, next := &s.Lifecycle, &s.Lifecycle.Pending
-	s.IP, l.SavedBytes, l.WithMemory = "", r.SavedBytes, r.WithMemory
-	next.Move, next.PausedBy = t.Move, t.PausedBy
+	s.IP = ""
+	l.SavedBytes = r.SavedBytes
+	l.WithMemory = r.WithMemory
+	next.Move = t.Move
+	next.PausedBy = t.PausedBy
 	switch {
 	case r.On == OnPaused && next.Loss != LossNone, t.Idle && !r.WithMemory:
 		next.PausedBy = CauseHost // it has lost state, which a wake-up would hide from its user
 	case t.Idle && next.Loss.IsDamage():
 		next.PausedBy = CauseIdle // its timeout must not delete the intact files and the durable copy
 	case t.Idle:
-		next.Idle, next.UsageUS, next.WantedUS = true, t.UsageUS, t.WantedUS
+		next.Idle = true
+		next.UsageUS = t.UsageUS
+		next.WantedUS = t.WantedUS
 		return
 	case r.On == OnPaused:
 		next.PausedBy = t.Why()
@@ -90,9 +97,12 @@ func (s *Sandbox) applyPaused(r Result, t Transition) {
 
 func (s *Sandbox) applyRunning(r Result, t Transition, now time.Time) {
 	l := &s.Lifecycle
-	s.IP, l.SavedBytes, l.WithMemory = r.IP, 0, false
+	s.IP = r.IP
+	l.SavedBytes = 0
+	l.WithMemory = false
 	if t.Idle { // neither an idle pause nor a wake-up moves the expiry
-		if l.Pending.UsageUS = t.UsageUS; t.WantedUS != 0 && s.Overdue(now) {
+		l.Pending.UsageUS = t.UsageUS
+		if t.WantedUS != 0 && s.Overdue(now) {
 			s.Want(now)
 		}
 		return
@@ -101,7 +111,8 @@ func (s *Sandbox) applyRunning(r Result, t Transition, now time.Time) {
 	if t.Move.From != "" {
 		remaining = t.Move.Remaining
 	}
-	if s.ExpiresAt = (time.Time{}); remaining > 0 {
+	s.ExpiresAt = time.Time{}
+	if remaining > 0 {
 		s.ExpiresAt = now.Add(remaining)
 	}
 }

@@ -98,7 +98,8 @@ func countingVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, write f
 // storedOf returns s.Stored for a row that is written with the state and the marks of s.
 func storedOf(s sandbox.Sandbox) sandbox.Stored {
 	stored := s.Stored
-	stored.Idle, stored.Moving = s.Idle(), s.Moving()
+	stored.Idle = s.Idle()
+	stored.Moving = s.Moving()
 	return stored
 }
 
@@ -113,7 +114,8 @@ func count(tx *store.Tx, s sandbox.Sandbox, n int64) {
 		}
 		a.DiskBytes = s.Resources.DiskBytes
 		if onlySpace := s.State == sandbox.Paused && (s.Stored.Idle || !s.Stored.Moving); !onlySpace && !s.Stored.EndedPaused {
-			a.MilliCPU, a.MemBytes = s.Resources.MilliCPU, s.Resources.MemBytes
+			a.MilliCPU = s.Resources.MilliCPU
+			a.MemBytes = s.Resources.MemBytes
 		}
 	}
 	tx.Count(store.Counter{Tenant: s.Tenant, Name: name}, a, n)

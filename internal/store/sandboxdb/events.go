@@ -61,12 +61,15 @@ func addMoveEvent(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandb
 		e2b = "paused"
 	}
 	e := sandboxEvent(s, string(to), e2b, cmp.Or(s.Reason, reason))
-	if e.From = string(s.State); e.Reason != reason {
+	e.From = string(s.State)
+	if e.Reason != reason {
 		e.Detail["cause"] = reason
 	}
 	if !s.RunningSince.IsZero() && (to == sandbox.Paused || to == sandbox.Terminating) {
-		e.Detail["running_since"], e.Detail["running_ms"] = s.RunningSince.UTC().Format(time.RFC3339Nano), strconv.FormatInt(max(0, tx.Now.Sub(s.RunningSince).Milliseconds()), 10)
-		e.Detail["milli_cpu"], e.Detail["mem_bytes"] = strconv.FormatInt(s.Resources.MilliCPU, 10), strconv.FormatInt(s.Resources.MemBytes, 10)
+		e.Detail["running_since"] = s.RunningSince.UTC().Format(time.RFC3339Nano)
+		e.Detail["running_ms"] = strconv.FormatInt(max(0, tx.Now.Sub(s.RunningSince).Milliseconds()), 10)
+		e.Detail["milli_cpu"] = strconv.FormatInt(s.Resources.MilliCPU, 10)
+		e.Detail["mem_bytes"] = strconv.FormatInt(s.Resources.MemBytes, 10)
 	}
 	return eventdb.Add(ctx, tx, e)
 }

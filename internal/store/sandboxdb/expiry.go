@@ -41,7 +41,8 @@ func extendExpiries[ID ~string](ctx context.Context, tx *store.Tx, ids []ID, use
 		n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET expires_us = ? + timeout_us WHERE id`+in+` AND (state = ? OR `+isIdle+`)
 			AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us AND NOT `+hasDeadline(tx)+and,
 			slices.Concat([]any{used.UnixMicro()}, args, []any{string(sandbox.Running), used.UnixMicro()}, andArgs)...)
-		if extended += n; err != nil {
+		extended += n
+		if err != nil {
 			return extended, err
 		}
 	}
@@ -92,10 +93,12 @@ func exemptFrom(s installdb.Suspension) (condition string, args []any) {
 	if s.Rewound && s.ExemptAfter.IsZero() {
 		return "1 = 0", nil
 	}
-	condition, args = "created_us > ?", []any{s.ExemptAfter.UnixMicro()}
+	condition = "created_us > ?"
+	args = []any{s.ExemptAfter.UnixMicro()}
 	if len(s.ForeignHosts) > 0 {
 		in, hosts := store.In(store.Bytes(s.ForeignHosts))
-		condition, args = condition+" AND host_id NOT"+in, append(args, hosts...)
+		condition = condition + " AND host_id NOT" + in
+		args = append(args, hosts...)
 	}
 	return condition, args
 }
@@ -126,7 +129,8 @@ func RestartIdleTimers(ctx context.Context, tx *store.Tx, id host.ID) error {
 func ApplyReturn(ctx context.Context, tx *store.Tx, on host.ID, rows ...sandbox.Sandbox) (extended int64, _ error) {
 	which, args := `WHERE id = ?`, []any{[]byte(on)}
 	if on == "" {
-		which, args = `ORDER BY heard_us DESC LIMIT 1`, nil
+		which = `ORDER BY heard_us DESC LIMIT 1`
+		args = nil
 	}
 	us, _, err := store.First(ctx, tx, store.ScanValue[int64], `SELECT returned_us FROM host `+which, args...)
 	if err != nil {

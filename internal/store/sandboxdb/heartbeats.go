@@ -36,7 +36,9 @@ func scanReporter(r store.Scanner) (h Reporter, err error) {
 	if err = json.Unmarshal(registration, &f.Registration); err == nil && settings != nil {
 		err = json.Unmarshal(settings, &f.Settings)
 	}
-	h.Machine, h.Quota, h.HeartbeatAt = f.Machine, f.Settings.Quota, time.UnixMicro(heard)
+	h.Machine = f.Machine
+	h.Quota = f.Settings.Quota
+	h.HeartbeatAt = time.UnixMicro(heard)
 	h.TooOld = f.TooOld()
 	return h, err
 }
@@ -63,12 +65,14 @@ func RecordHeartbeat(ctx context.Context, tx *store.Tx, h Reporter, s host.Statu
 		_, err := tx.UpdateRow(ctx, u)
 		return h.ArtifactsDigest, err
 	}
-	if digest = h.ArtifactsDigest; !sameArtifacts {
+	digest = h.ArtifactsDigest
+	if !sameArtifacts {
 		if digest, err = putArtifacts(ctx, tx, h, s.Artifacts); err != nil {
 			return "", err
 		}
 	}
-	if s.Usage.LocalMetricAt = tx.Now; digest != "" {
+	s.Usage.LocalMetricAt = tx.Now
+	if digest != "" {
 		s.Artifacts = nil
 	}
 	status, err := json.Marshal(s)

@@ -63,7 +63,8 @@ func readHosts(ctx context.Context, tx *store.Tx, selection string, args ...any)
 	}
 	list := make([]host.Record, len(rows))
 	for i, f := range rows {
-		if f.Usage.MetadataAt = tx.Now; f.digest != "" {
+		f.Usage.MetadataAt = tx.Now
+		if f.digest != "" {
 			if f.Artifacts, err = ArtifactsOf(ctx, tx, f.ID, f.digest); err != nil {
 				return nil, err
 			}
@@ -81,7 +82,8 @@ func scanHost(r store.Scanner) (f hostRow, err error) {
 	if err := r.Scan(&registration, &status, &cordoned, &heartbeat, &registered, &settings, &f.Settings.Version, &f.digest); err != nil {
 		return f, err
 	}
-	f.Cordoned, f.HeartbeatAt = cordoned == 1, time.UnixMicro(heartbeat)
+	f.Cordoned = cordoned == 1
+	f.HeartbeatAt = time.UnixMicro(heartbeat)
 	if registered > 0 {
 		f.RegisteredAt = time.UnixMicro(registered)
 	}

@@ -26,7 +26,8 @@ func identity(ctx context.Context, tx *store.Tx, id host.ID, lock string) (host.
 		return store.CollectByKey(ctx, tx, func(r store.Scanner) (i host.Identity, err error) {
 			var revoked int64
 			err = r.Scan(&i.ID, &i.JoinedKey, &revoked)
-			i.Known, i.Revoked = true, revoked > 0
+			i.Known = true
+			i.Revoked = revoked > 0
 			return i, err
 		}, func(i host.Identity) host.ID { return i.ID }, `SELECT host_id, key_sha256, revoked_us FROM host_identity`+tx.ByKey("host_identity")+` WHERE host_id`+in+lock, args...)
 	})
@@ -63,7 +64,8 @@ func Revocations(ctx context.Context, tx *store.Tx) (mark int64, err error) {
 
 // MarkNotReady replaces the readiness that a host reported, until its next heartbeat.
 func MarkNotReady(ctx context.Context, tx *store.Tx, f host.Record, reason string) error {
-	f.Ready, f.Reason = false, reason
+	f.Ready = false
+	f.Reason = reason
 	status, err := json.Marshal(f.Status)
 	if err == nil {
 		_, err = tx.Exec(ctx, `UPDATE host SET status = ? WHERE id = ?`, status, []byte(f.ID))

@@ -104,7 +104,8 @@ func IndexLabels(ctx context.Context, tx *store.Tx, after sandbox.ID, limit int)
 	var ids []sandbox.ID
 	page, err := store.Collect(ctx, tx, func(r store.Scanner) (id sandbox.ID, err error) {
 		var state sandbox.State
-		if err = r.Scan(&id, &state); state != sandbox.Terminated {
+		err = r.Scan(&id, &state)
+		if state != sandbox.Terminated {
 			ids = append(ids, id)
 		}
 		return id, err
@@ -135,7 +136,8 @@ func IndexLabels(ctx context.Context, tx *store.Tx, after sandbox.ID, limit int)
 func PruneLabels(ctx context.Context, tx *store.Tx, after string, limit int) (last string, _ error) {
 	var ended []string
 	_, err := store.Collect(ctx, tx, func(r store.Scanner) (state sandbox.State, err error) {
-		if err = r.Scan(&last, &state); state == sandbox.Terminated {
+		err = r.Scan(&last, &state)
+		if state == sandbox.Terminated {
 			ended = append(ended, last)
 		}
 		return state, err

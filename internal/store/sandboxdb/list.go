@@ -72,12 +72,14 @@ func (f Filter) query(ctx context.Context, tx *store.Tx) (q query, err error) {
 		q.And("id LIKE ?", "%"+f.IDEnd)
 		digests = append(digests, idEndDigest(f.IDEnd))
 	}
-	if q.label, err = f.bestLabel(ctx, tx, digests); q.label != "" {
+	q.label, err = f.bestLabel(ctx, tx, digests)
+	if q.label != "" {
 		q.from = byLabel(tx)
 		q.And("entry > ? AND entry < ?", entryAt(q.label, Cursor{At: f.CreatedSince}), afterEntries(q.label))
 		return q, err
 	}
-	switch q.from = "sandbox"; {
+	q.from = "sandbox"
+	switch {
 	case f.HostID != "":
 		q.from += tx.ByIndex("sandbox_host_state")
 	case f.TemplateID != "" && !f.byState:
@@ -119,7 +121,8 @@ func (f Filter) bestLabel(ctx context.Context, tx *store.Tx, digests []string) (
 			return "", err
 		}
 		if n <= least {
-			best, least = d, n
+			best = d
+			least = n
 		}
 	}
 	return best, nil
@@ -153,14 +156,21 @@ func ListSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandb
 func (f Filter) list(ctx context.Context, tx *store.Tx, q query) ([]sandbox.Sandbox, error) {
 	// The first comparison of after lets the database seek in an index.
 	at := f.After.At.UnixMicro()
-	order, after, args := "created_us DESC, id DESC", "created_us <= ? AND (created_us < ? OR id < ?)", []any{at, at, string(f.After.ID)}
+	order := "created_us DESC, id DESC"
+	after := "created_us <= ? AND (created_us < ? OR id < ?)"
+	args := []any{at, at, string(f.After.ID)}
 	switch {
 	case q.label != "" && f.Ascending:
-		order, after, args = "entry", "entry > ?", []any{entryAt(q.label, f.After)}
+		order = "entry"
+		after = "entry > ?"
+		args = []any{entryAt(q.label, f.After)}
 	case q.label != "":
-		order, after, args = "entry DESC", "entry < ?", []any{entryAt(q.label, f.After)}
+		order = "entry DESC"
+		after = "entry < ?"
+		args = []any{entryAt(q.label, f.After)}
 	case f.Ascending:
-		order, after = "created_us, id", "created_us >= ? AND (created_us > ? OR id > ?)"
+		order = "created_us, id"
+		after = "created_us >= ? AND (created_us > ? OR id > ?)"
 	}
 	q.AndIf(f.After.ID != "", after, args...)
 	if f.OldestFirst {
@@ -215,7 +225,8 @@ func PageSandboxes(ctx context.Context, tx *store.Tx, f Filter) (page []sandbox.
 // listState lists a result of split. No index tells idle sandboxes from paused ones, so it stops when it has all
 // that the counters know.
 func (f Filter) listState(ctx context.Context, tx *store.Tx) ([]sandbox.Sandbox, error) {
-	if f.byState = true; f.idle != nil && f.States[0] == sandbox.Paused {
+	f.byState = true
+	if f.idle != nil && f.States[0] == sandbox.Paused {
 		n, counted, err := f.counted(ctx, tx)
 		if err != nil || counted && n <= 0 {
 			return nil, err
@@ -260,7 +271,8 @@ func (f Filter) split() (parts []Filter) {
 			wantIdle = slices.Contains(f.states(), sandbox.Running)
 		}
 		one := f
-		one.States, one.IdleAsRunning = []sandbox.State{state}, false
+		one.States = []sandbox.State{state}
+		one.IdleAsRunning = false
 		if wantIdle != wantOrdinary {
 			one.idle = &wantIdle
 		}
@@ -289,7 +301,8 @@ func CountSandboxes(ctx context.Context, tx *store.Tx, f Filter) (n int64, _ err
 func search(ctx context.Context, tx *store.Tx, text string) (string, []any) {
 	aliases, args := tx.Search(text).In("d.alias").Where()
 	if p := auth.PrincipalOf(ctx); !p.IsOperator() {
-		aliases, args = aliases+" AND (d.shared = 1 OR d.tenant = ?)", append(args, []byte(p.Tenant))
+		aliases = aliases + " AND (d.shared = 1 OR d.tenant = ?)"
+		args = append(args, []byte(p.Tenant))
 	}
 	return tx.Search(text).In("id", "given_name", "template_id", "host_id").InMap("metadata").
 		Or("template_id IN (SELECT d.id FROM definition d WHERE "+aliases+")", args...).Where()
@@ -305,7 +318,8 @@ func CountByHost(ctx context.Context, tx *store.Tx, tenant string, labels map[st
 	byHost := map[host.ID]int{}
 	_, err = store.Collect(ctx, tx, func(r store.Scanner) (n int, err error) {
 		var id host.ID
-		if err = r.Scan(&id, &n); id != "" {
+		err = r.Scan(&id, &n)
+		if id != "" {
 			byHost[id] = n
 		}
 		return n, err

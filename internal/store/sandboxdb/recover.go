@@ -48,7 +48,8 @@ func replaceSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, replac
 	if err != nil {
 		return err
 	}
-	added.State, added.CreatedAt = s.State, s.CreatedAt
+	added.State = s.State
+	added.CreatedAt = s.CreatedAt
 	added.Stored = storedOf(added)
 	count(tx, added, 1)
 	return reindex(ctx, tx, old, added)

@@ -45,7 +45,11 @@ func AddSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.S
 }
 
 func insertSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
-	s.State, s.Version, s.CreatedAt, s.ChangedAt, s.Stored = sandbox.Machine.Initial(), 1, tx.Now, tx.Now, sandbox.Stored{}
+	s.State = sandbox.Machine.Initial()
+	s.Version = 1
+	s.CreatedAt = tx.Now
+	s.ChangedAt = tx.Now
+	s.Stored = sandbox.Stored{}
 	metadata, err := json.Marshal(s.Metadata)
 	if err != nil {
 		return s, err
@@ -95,7 +99,9 @@ func scanSandbox(r store.Scanner) (s sandbox.Sandbox, err error) {
 	}
 	s.SetRequest(request)
 	l.Timeout = time.Duration(timeout) * time.Microsecond
-	s.Resources.Slots, s.CreatedAt, s.ChangedAt = 1, time.UnixMicro(created), time.UnixMicro(changedAt)
+	s.Resources.Slots = 1
+	s.CreatedAt = time.UnixMicro(created)
+	s.ChangedAt = time.UnixMicro(changedAt)
 	if expires > 0 {
 		s.ExpiresAt = time.UnixMicro(expires)
 	}
@@ -215,7 +221,10 @@ func FinishTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on s
 		return s, err
 	}
 	since, next := runningSinceAfter(tx, s, to), s
-	next.State, next.Version, next.ChangedAt, next.RunningSince = to, s.Version+1, tx.Now, since
+	next.State = to
+	next.Version = s.Version + 1
+	next.ChangedAt = tx.Now
+	next.RunningSince = since
 	next.Stored = storedOf(next)
 	u := store.RowUpdate{
 		Table: "sandbox", ID: string(s.ID),
@@ -316,6 +325,7 @@ func updateSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, set str
 	if err != nil {
 		return s, fmt.Errorf("sandbox %s: %w", s.ID, err)
 	}
-	s.Version, s.ChangedAt = s.Version+1, tx.Now
+	s.Version += 1
+	s.ChangedAt = tx.Now
 	return s, nil
 }

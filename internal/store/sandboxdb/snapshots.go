@@ -17,7 +17,10 @@ const snapshotColumns = `id, name, sandbox_id, template_id, artifact_id, host_id
 
 // AddSnapshot stores a new snapshot in its initial state.
 func AddSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot) (sandbox.Snapshot, error) {
-	s.State, s.Version, s.CreatedAt, s.ChangedAt = sandbox.SnapshotMachine.Initial(), 1, tx.Now, tx.Now
+	s.State = sandbox.SnapshotMachine.Initial()
+	s.Version = 1
+	s.CreatedAt = tx.Now
+	s.ChangedAt = tx.Now
 	s.Request = store.NotNull(s.Request)
 	if err := addReader(ctx, tx, string(s.ID), s.Request); err != nil {
 		return s, err
@@ -32,7 +35,8 @@ func AddSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot) (sandbox
 func scanSnapshot(r store.Scanner) (s sandbox.Snapshot, err error) {
 	var expires, created, changed int64
 	err = r.Scan(&s.ID, &s.Name, &s.SandboxID, &s.TemplateID, &s.ArtifactID, &s.HostID, &s.State, &s.Version, &s.Driver, &s.WithMemory, &s.Bytes, &s.Request, &s.Error, &expires, &created, &changed, &s.Tenant)
-	s.CreatedAt, s.ChangedAt = time.UnixMicro(created), time.UnixMicro(changed)
+	s.CreatedAt = time.UnixMicro(created)
+	s.ChangedAt = time.UnixMicro(changed)
 	if expires > 0 {
 		s.ExpiresAt = time.UnixMicro(expires)
 	}
@@ -116,7 +120,9 @@ func moveSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, on sand
 		return s, fmt.Errorf("snapshot %s: %s: %w", s.ID, on, err)
 	}
 	tx.LogTransition("snapshot", string(s.ID), string(on), string(s.State), string(to))
-	s.State, s.Version, s.ChangedAt = to, s.Version+1, tx.Now
+	s.State = to
+	s.Version += 1
+	s.ChangedAt = tx.Now
 	return s, nil
 }
 

@@ -46,7 +46,8 @@ func (reasons FailureReasons) where() (string, []any) {
 	var terms []string
 	var args []any
 	for _, prefix := range reasons {
-		terms, args = append(terms, "INSTR(reason, ?) = 1"), append(args, []byte(prefix))
+		terms = append(terms, "INSTR(reason, ?) = 1")
+		args = append(args, []byte(prefix))
 	}
 	return "(create_took_us = 0 AND (" + strings.Join(terms, " OR ") + "))", args
 }
@@ -66,7 +67,8 @@ func CountCreates(ctx context.Context, tx *store.Tx, since time.Time, step time.
 	return store.Collect(ctx, tx, func(r store.Scanner) (c CreateCount, err error) {
 		var start, took int64
 		err = r.Scan(&start, &took, &c.Failed, &c.Count)
-		c.Step, c.Took = time.UnixMicro(start), time.Duration(took)*time.Microsecond
+		c.Step = time.UnixMicro(start)
+		c.Took = time.Duration(took) * time.Microsecond
 		return c, err
 	}, `SELECT created_us - created_us % `+strconv.FormatInt(step.Microseconds(), 10)+`, create_took_us + 999 - (create_took_us + 999) % 1000, `+failed+`, COUNT(*)
 		FROM `+from+` AND created_us >= ? GROUP BY 1, 2, 3`, append(append(args, more...), since.UnixMicro())...)

@@ -35,7 +35,10 @@ func scanVolume(r store.Scanner) (v sandbox.Volume, err error) {
 // AddVolume stores a new volume in its initial state. If the name is taken, it returns
 // store.ErrLostRace, so the caller looks the name up first.
 func AddVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox.Volume, error) {
-	v.State, v.Version, v.Holder, v.CreatedAt = sandbox.VolumeMachine.Initial(), 1, "", tx.Now
+	v.State = sandbox.VolumeMachine.Initial()
+	v.Version = 1
+	v.Holder = ""
+	v.CreatedAt = tx.Now
 	return v, countingVolume(ctx, tx, v, func() error {
 		return tx.Insert(ctx, store.ErrLostRace,
 			`INSERT INTO volume (tenant, name, id, host_id, size_bytes, state, version, sandbox_id, created_us) VALUES (?, ?, ?, ?, ?, ?, ?, '', ?)`,
@@ -97,7 +100,8 @@ func MoveVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, on sandbox.
 		return v, err
 	}
 	tx.LogTransition("volume", v.Name, string(on), string(v.State), string(to))
-	v.State, v.Version = to, v.Version+1
+	v.State = to
+	v.Version += 1
 	return v, nil
 }
 
