@@ -13,10 +13,11 @@ import (
 
 // endpointRoutes lets a client that knows only the master find the proxy.
 func endpointRoutes(c config.Config) []httpapi.Route {
-	return httpapi.Tagged("overview", httpapi.Read.Route("GET", roleapi.PathEndpoints, "Returns the address at which clients reach the proxy.",
-		httpapi.NoBody(func(r *http.Request) (client.EndpointsResponse, error) {
-			return client.EndpointsResponse{Envelope: httpapi.OK(r, ""), Endpoints: findEndpoints(c)}, nil
-		})))
+	return httpapi.Tagged("overview",
+		httpapi.Read.Route("GET", roleapi.PathEndpoints, "Returns the address at which clients reach the proxy.",
+			httpapi.NoBody(func(r *http.Request) (client.EndpointsResponse, error) {
+				return client.EndpointsResponse{Envelope: httpapi.OK(r, ""), Endpoints: findEndpoints(c)}, nil
+			})))
 }
 
 // findEndpoints uses console.port_url, or else what a proxy with the same data directory has saved.

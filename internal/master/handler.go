@@ -26,17 +26,26 @@ import (
 func (m *Master) routes(c config.Config, center *url.URL, metrics http.Handler) []httpapi.Route {
 	own := httpapi.Tagged("health",
 		httpapi.Public.Route("GET", roleapi.PathMasterHealth, "Liveness check.", httpapi.NoBody(serveHealth)),
-		httpapi.Public.Route("GET", roleapi.PathReady, "Readiness check. It fails while this master cannot reach the database, and once it has begun to stop.",
+		httpapi.Public.Route("GET", roleapi.PathReady,
+			"Readiness check. It fails while this master cannot reach the database, and once it has begun to stop.",
 			httpapi.Handler{Serve: m.readiness.ServeHTTP, Out: openapi.JSON(serve.ReadyResponse{})}),
-		httpapi.Public.Route("GET", roleapi.PathMetrics, "Metrics in the Prometheus text format.", httpapi.Handler{Serve: metrics.ServeHTTP, Out: openapi.Bytes("text/plain")}),
-		httpapi.Public.Route("GET", roleapi.PathOpenAPI, "This document.", httpapi.Handler{Serve: openapi.Handler(api.Master).ServeHTTP, Out: openapi.Bytes("application/yaml")}),
+		httpapi.Public.Route("GET", roleapi.PathMetrics, "Metrics in the Prometheus text format.", httpapi.Handler{
+			Serve: metrics.ServeHTTP, Out: openapi.Bytes("text/plain"),
+		}),
+		httpapi.Public.Route("GET", roleapi.PathOpenAPI, "This document.", httpapi.Handler{
+			Serve: openapi.Handler(api.Master).ServeHTTP, Out: openapi.Bytes("application/yaml"),
+		}),
 	)
 	own = append(verify.Service{DB: m.db, Integrity: m.integrity, Images: m.verifier, Keys: m.keys}.Routes(), own...)
 	return slices.Concat(
-		m.templates.Routes(center), m.templates.TagRoutes(), m.builds.Routes(), m.gc.Routes(), m.create.Routes(), m.lifecycle.Routes(), m.access.Routes(),
-		m.volumes.Routes(), m.placer.Routes(), m.backlog.Routes(), m.hosts.Routes(), m.reconciler.Routes(), m.tenants.Routes(), quota.Reporter{DB: m.db}.Routes(), m.audit.Routes(), m.overview.Routes(),
+		m.templates.Routes(center), m.templates.TagRoutes(), m.builds.Routes(),
+		m.gc.Routes(), m.create.Routes(), m.lifecycle.Routes(), m.access.Routes(),
+		m.volumes.Routes(), m.placer.Routes(), m.backlog.Routes(), m.hosts.Routes(), m.reconciler.Routes(),
+		m.tenants.Routes(), quota.Reporter{DB: m.db}.Routes(), m.audit.Routes(), m.overview.Routes(),
 		m.events.Routes(), m.webhooks.Routes(),
-		(&recovery.Service{DB: m.db, Keys: m.keys, Copies: m.copies, Holders: m.holders, Lifecycle: m.lifecycle, Versions: m.versions}).Routes(),
+		(&recovery.Service{
+			DB: m.db, Keys: m.keys, Copies: m.copies, Holders: m.holders, Lifecycle: m.lifecycle, Versions: m.versions,
+		}).Routes(),
 		m.egress.Routes(), m.rotation.Routes(), m.signOn.Routes(), endpointRoutes(c), own,
 	)
 }
@@ -44,13 +53,29 @@ func (m *Master) routes(c config.Config, center *url.URL, metrics http.Handler) 
 // document describes the API. A test renders it into [api.Master].
 func document(table []httpapi.Route) openapi.Document {
 	d := openapi.Document{
-		Title: "Paddock master", Description: "The control plane of templates, sandboxes and hosts. Times are RFC 3339 in UTC.", ErrorBody: client.Envelope{},
+		Title: "Paddock master", Description: "The control plane of templates, sandboxes and hosts. Times are RFC 3339 in UTC.",
+		ErrorBody: client.Envelope{},
 		Schemes: map[string]openapi.Scheme{
-			httpapi.AuthAPIKey:        {Headers: []string{roleapi.HeaderAPIKey, "Authorization"}, Description: "The operator's configured key, or a key of a tenant. With the header X-Paddock-Tenant, an operator key acts as a member of that tenant."},
-			httpapi.AuthJobToken:      {Headers: []string{roleapi.HeaderCallbackToken}, Description: "A short-lived token for one job, or the token shared by the master and the template center."},
-			httpapi.AuthRoleToken:     {Headers: []string{roleapi.HeaderCallbackToken}, Description: "The token shared by the master and the template center."},
-			httpapi.AuthHostToken:     {Headers: []string{roleapi.HeaderHostToken}, Description: "The token shared by masters, proxies and cubelets. With TLS, a cubelet shows its certificate instead, and a proxy shows both."},
-			httpapi.AuthArtifactToken: {Headers: []string{roleapi.HeaderArtifactToken}, Description: "A short-lived token for downloading one artifact."},
+			httpapi.AuthAPIKey: {
+				Headers: []string{roleapi.HeaderAPIKey, "Authorization"},
+				Description: "The operator's configured key, or a key of a tenant. " +
+					"With the header X-Paddock-Tenant, an operator key acts as a member of that tenant.",
+			},
+			httpapi.AuthJobToken: {
+				Headers:     []string{roleapi.HeaderCallbackToken},
+				Description: "A short-lived token for one job, or the token shared by the master and the template center.",
+			},
+			httpapi.AuthRoleToken: {
+				Headers: []string{roleapi.HeaderCallbackToken}, Description: "The token shared by the master and the template center.",
+			},
+			httpapi.AuthHostToken: {
+				Headers: []string{roleapi.HeaderHostToken},
+				Description: "The token shared by masters, proxies and cubelets. With TLS, " +
+					"a cubelet shows its certificate instead, and a proxy shows both.",
+			},
+			httpapi.AuthArtifactToken: {
+				Headers: []string{roleapi.HeaderArtifactToken}, Description: "A short-lived token for downloading one artifact.",
+			},
 		},
 	}
 	for _, r := range table {
@@ -68,7 +93,8 @@ func (m *Master) newHandler(d Deps) (http.Handler, error) {
 	table := m.routes(d.Config, center, telemetry.Handler(d.Metrics))
 	a := d.Config.Auth
 	gates := map[string]func(http.Handler) http.Handler{
-		httpapi.AuthRoleToken:     auth.RequireToken(roleapi.HeaderCallbackToken, a.CallbackToken, a.InsecureOpen, a.AlternateCallbackToken),
+		httpapi.AuthRoleToken: auth.RequireToken(roleapi.HeaderCallbackToken,
+			a.CallbackToken, a.InsecureOpen, a.AlternateCallbackToken),
 		httpapi.AuthJobToken:      m.templates.RequireJobToken,
 		httpapi.AuthHostToken:     auth.RequireToken(roleapi.HeaderHostToken, a.HostToken, a.InsecureOpen, a.AlternateHostToken),
 		httpapi.AuthArtifactToken: func(h http.Handler) http.Handler { return h },
@@ -106,7 +132,8 @@ func requireCertificate(keys *mtls.Keyring, route httpapi.Route, withToken http.
 		switch p := mtls.PeerOf(r.TLS); {
 		case !keys.StillTrusts(r.TLS):
 			w.Header().Set("Connection", "close") // a role that has a new certificate shows it on its next connection
-			serve.WriteError(w, r, fault.New(fault.PeerUnavailable, "this connection was opened with a certificate of a CA that is no longer trusted"))
+			serve.WriteError(w, r,
+				fault.New(fault.PeerUnavailable, "this connection was opened with a certificate of a CA that is no longer trusted"))
 		case report && p.HostID != "":
 			route.Handler(w, r) // it checks which host
 		case !report && p.Control:

@@ -184,7 +184,10 @@ func New(d Deps) (m *Master, err error) {
 		return nil, err
 	}
 	m.routing = routing.New(m.db, m.outbox, c.Redis)
-	m.egress = &egress.Service{DB: m.db, Log: d.Log, Keys: m.keys, Tasks: m.tasks, Hosts: m.hostConns, CheckNames: c.Master.DomainFilter == client.DomainFilterNames}
+	m.egress = &egress.Service{
+		DB: m.db, Log: d.Log, Keys: m.keys, Tasks: m.tasks, Hosts: m.hostConns,
+		CheckNames: c.Master.DomainFilter == client.DomainFilterNames,
+	}
 
 	fetcher := &templates.Fetcher{Tasks: m.tasks} // completed below: trials need creates, and creates need fetches
 	uptime := deletion.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
@@ -235,8 +238,12 @@ func New(d Deps) (m *Master, err error) {
 	})
 	m.keys.Archive = m.copies.Transfer
 	m.rotation = rotation.New(m.keys, m.egress, d.Log)
-	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Copies: m.copies, Deletion: onHosts})
-	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Deletion: onHosts, Copies: m.copies, Homes: finder}
+	m.volumes = volumes.New(volumes.Config{
+		DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Copies: m.copies, Deletion: onHosts,
+	})
+	m.expirer = &lifecycle.Expirer{
+		DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Deletion: onHosts, Copies: m.copies, Homes: finder,
+	}
 	m.create = create.New(create.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns,
 		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Egress: m.egress, Lifecycle: m.lifecycle,
@@ -256,7 +263,8 @@ func New(d Deps) (m *Master, err error) {
 	m.hosts = &hosts.Service{
 		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing,
 		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates, Prefetch: fetcher.Prefetch, Egress: m.egress,
-		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr, Uptime: uptime, StartMoves: m.mover.Wake.Fire, Homes: finder, Copies: m.copies, Holders: m.holders,
+		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr, Uptime: uptime,
+		StartMoves: m.mover.Wake.Fire, Homes: finder, Copies: m.copies, Holders: m.holders,
 		HostStaleAfter: c.Master.HostStaleAfter, PausedDisk: pausedDisk, WhySleepersStay: evictor.WhyStay, EvictExcess: evictor.EvictExcess,
 	}
 	m.drainer = &hosts.Drainer{DB: m.db, Log: d.Log, Outbox: m.outbox, Lifecycle: m.lifecycle, Deletion: onHosts}
@@ -286,10 +294,13 @@ func New(d Deps) (m *Master, err error) {
 		SweepInterval: c.Master.SweepInterval, RunningStaleAfter: c.TemplateCenter.RunningStaleAfter,
 		CenterReconcileInterval: c.TemplateCenter.ReconcileInterval,
 		PendingStaleAfter:       c.TemplateCenter.PendingStaleAfter, MaxEnvdMiB: c.TemplateCenter.MaxEnvdMiB,
-		LocalArtifactDir: c.ArtifactStore.Dir, CallbackToken: c.Auth.CallbackToken, AlternateCallbackToken: c.Auth.AlternateCallbackToken, InsecureOpen: c.Auth.InsecureOpen,
+		LocalArtifactDir: c.ArtifactStore.Dir, CallbackToken: c.Auth.CallbackToken,
+		AlternateCallbackToken: c.Auth.AlternateCallbackToken, InsecureOpen: c.Auth.InsecureOpen,
 	})
 	m.create.ImageTemplate = m.templates.ImageTemplate
-	m.builds = &builds.Service{DB: m.db, Failpoint: failpoint, Templates: m.templates, Create: m.create, Lifecycle: m.lifecycle, Access: m.access}
+	m.builds = &builds.Service{
+		DB: m.db, Failpoint: failpoint, Templates: m.templates, Create: m.create, Lifecycle: m.lifecycle, Access: m.access,
+	}
 	m.overview = overview.Service{DB: m.db, HostStaleAfter: c.Master.HostStaleAfter}
 	m.gc = templates.NewCollector(templates.CollectorConfig{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Sweeper: m.sweeper, Cleaner: m.cleaner,

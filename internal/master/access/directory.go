@@ -53,7 +53,8 @@ func (svc *Service) listDirectory(r *http.Request) (*hostpb.ListDirectoryRespons
 		return nil, err
 	}
 	defer done()
-	svc.Audit.RecordAccess(audit.For(r.Context(), s.Tenant), audit.ActionFileRead, q.Get("sandbox_id"), "path", q.Get("path"), "user", q.Get("user"))
+	svc.Audit.RecordAccess(audit.For(r.Context(), s.Tenant), audit.ActionFileRead,
+		q.Get("sandbox_id"), "path", q.Get("path"), "user", q.Get("user"))
 	ctx, cancel := context.WithTimeout(r.Context(), queryTimeout)
 	defer cancel()
 	page, err := host.ListDirectory(ctx, &hostpb.ListDirectoryRequest{

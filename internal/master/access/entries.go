@@ -23,12 +23,13 @@ func (svc *Service) serveFileInfo(r *http.Request) (client.FileInfoResponse, err
 	if err := checkFileQuery(q); err != nil {
 		return resp, err
 	}
-	err := svc.callHost(r.Context(), q.Get("sandbox_id"), queryTimeout, func(ctx context.Context, host hostpb.HostServiceClient, s sandbox.Sandbox) error {
-		svc.auditPath(ctx, s, audit.ActionFileRead, q, "operation", "info")
-		found, err := host.StatFile(ctx, &hostpb.StatFileRequest{SandboxId: string(s.ID), Path: q.Get("path"), User: q.Get("user")})
-		resp.Entry = directoryEntry(found.GetEntry())
-		return err
-	})
+	err := svc.callHost(r.Context(), q.Get("sandbox_id"), queryTimeout,
+		func(ctx context.Context, host hostpb.HostServiceClient, s sandbox.Sandbox) error {
+			svc.auditPath(ctx, s, audit.ActionFileRead, q, "operation", "info")
+			found, err := host.StatFile(ctx, &hostpb.StatFileRequest{SandboxId: string(s.ID), Path: q.Get("path"), User: q.Get("user")})
+			resp.Entry = directoryEntry(found.GetEntry())
+			return err
+		})
 	return resp, err
 }
 
@@ -52,11 +53,14 @@ func (svc *Service) serveRemove(r *http.Request) (client.Envelope, error) {
 	if recursive {
 		operation = "remove_tree"
 	}
-	return resp, svc.callHost(r.Context(), q.Get("sandbox_id"), removeTimeout, func(ctx context.Context, host hostpb.HostServiceClient, s sandbox.Sandbox) error {
-		svc.auditPath(ctx, s, audit.ActionFileWrite, q, "operation", operation)
-		_, err := host.RemoveFile(ctx, &hostpb.RemoveFileRequest{SandboxId: string(s.ID), Path: q.Get("path"), User: q.Get("user"), Recursive: recursive})
-		return err
-	})
+	return resp, svc.callHost(r.Context(), q.Get("sandbox_id"), removeTimeout,
+		func(ctx context.Context, host hostpb.HostServiceClient, s sandbox.Sandbox) error {
+			svc.auditPath(ctx, s, audit.ActionFileWrite, q, "operation", operation)
+			_, err := host.RemoveFile(ctx, &hostpb.RemoveFileRequest{
+				SandboxId: string(s.ID), Path: q.Get("path"), User: q.Get("user"), Recursive: recursive,
+			})
+			return err
+		})
 }
 
 func (svc *Service) serveMakeDirectory(r *http.Request) (client.Envelope, error) {
@@ -64,11 +68,14 @@ func (svc *Service) serveMakeDirectory(r *http.Request) (client.Envelope, error)
 	if err := checkFileQuery(q); err != nil {
 		return resp, err
 	}
-	return resp, svc.callHost(r.Context(), q.Get("sandbox_id"), queryTimeout, func(ctx context.Context, host hostpb.HostServiceClient, s sandbox.Sandbox) error {
-		svc.auditPath(ctx, s, audit.ActionFileWrite, q, "operation", "mkdir")
-		_, err := host.MakeDirectory(ctx, &hostpb.MakeDirectoryRequest{SandboxId: string(s.ID), Path: q.Get("path"), User: q.Get("user")})
-		return err
-	})
+	return resp, svc.callHost(r.Context(), q.Get("sandbox_id"), queryTimeout,
+		func(ctx context.Context, host hostpb.HostServiceClient, s sandbox.Sandbox) error {
+			svc.auditPath(ctx, s, audit.ActionFileWrite, q, "operation", "mkdir")
+			_, err := host.MakeDirectory(ctx, &hostpb.MakeDirectoryRequest{
+				SandboxId: string(s.ID), Path: q.Get("path"), User: q.Get("user"),
+			})
+			return err
+		})
 }
 
 func (svc *Service) auditPath(ctx context.Context, s sandbox.Sandbox, action string, q url.Values, detail ...string) {
@@ -80,11 +87,12 @@ func (svc *Service) servePaths(r *http.Request) (client.PathsResponse, error) {
 	if err := checkText(q, "user"); err != nil {
 		return resp, err
 	}
-	err := svc.callHost(r.Context(), q.Get("sandbox_id"), queryTimeout, func(ctx context.Context, host hostpb.HostServiceClient, s sandbox.Sandbox) error {
-		paths, err := host.GetPaths(ctx, &hostpb.GetPathsRequest{SandboxId: string(s.ID), User: q.Get("user")})
-		resp.Home = paths.GetHome()
-		resp.WorkingDir = paths.GetWorkingDir()
-		return err
-	})
+	err := svc.callHost(r.Context(), q.Get("sandbox_id"), queryTimeout,
+		func(ctx context.Context, host hostpb.HostServiceClient, s sandbox.Sandbox) error {
+			paths, err := host.GetPaths(ctx, &hostpb.GetPathsRequest{SandboxId: string(s.ID), User: q.Get("user")})
+			resp.Home = paths.GetHome()
+			resp.WorkingDir = paths.GetWorkingDir()
+			return err
+		})
 	return resp, err
 }

@@ -202,7 +202,9 @@ func terminalToProto(t *client.TerminalSize) *hostpb.TerminalSize {
 }
 
 // exec runs a command. An error means that nothing was sent to w yet.
-func (svc *Service) exec(ctx context.Context, w http.ResponseWriter, r *http.Request, c command, hostClient hostpb.HostServiceClient, s sandbox.Sandbox) error {
+func (svc *Service) exec(
+	ctx context.Context, w http.ResponseWriter, r *http.Request, c command, hostClient hostpb.HostServiceClient, s sandbox.Sandbox,
+) error {
 	id := s.HostID
 	svc.auditExec(ctx, s, c)
 	ctx, cancel := context.WithCancel(ctx)
@@ -258,7 +260,8 @@ func (svc *Service) exec(ctx context.Context, w http.ResponseWriter, r *http.Req
 
 // auditExec records only the program, because arguments and variables often hold secrets.
 func (svc *Service) auditExec(ctx context.Context, s sandbox.Sandbox, c command) {
-	svc.Audit.RecordAccess(audit.For(ctx, s.Tenant), audit.ActionSandboxExec, c.SandboxID, "program", c.Command[0], "user", c.User, "cwd", c.Cwd)
+	svc.Audit.RecordAccess(audit.For(ctx, s.Tenant), audit.ActionSandboxExec,
+		c.SandboxID, "program", c.Command[0], "user", c.User, "cwd", c.Cwd)
 }
 
 // keepOpen serializes the writes to a response of JSON lines. Until stop is called, it also sends
@@ -283,7 +286,8 @@ func keepOpen(ctx context.Context, w http.ResponseWriter) (send func(client.Exec
 func kill(ctx context.Context, hostClient hostpb.HostServiceClient, sandboxID string, pid uint32) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), signalTimeout)
 	defer cancel()
-	_, _ = hostClient.Signal(ctx, &hostpb.SignalRequest{SandboxId: sandboxID, Pid: pid, Signal: int32(syscall.SIGKILL)}) // it may have exited
+	// it may have exited
+	_, _ = hostClient.Signal(ctx, &hostpb.SignalRequest{SandboxId: sandboxID, Pid: pid, Signal: int32(syscall.SIGKILL)})
 }
 
 // end waits for the input goroutine. A client that has seen the response gets lingerTime to stop

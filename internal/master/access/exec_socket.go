@@ -79,7 +79,8 @@ func (svc *Service) serveExecSocket(w http.ResponseWriter, r *http.Request) erro
 // sandbox is in use until done is called.
 func (c *socketCommand) useSandbox(id string) (done func(), err error) {
 	defer periodic.Start(c.ctx, time.Second, func(ctx context.Context) {
-		if row, err := c.svc.DB.Sandbox(ctx, sandbox.ID(id)); err == nil && row.WakesOnUse() && c.Send(client.StreamMessage{Waking: true}) != nil {
+		row, err := c.svc.DB.Sandbox(ctx, sandbox.ID(id))
+		if err == nil && row.WakesOnUse() && c.Send(client.StreamMessage{Waking: true}) != nil {
 			c.cancel(errDisconnected)
 		}
 	})()
@@ -138,7 +139,8 @@ func (c *socketCommand) classify(err error) error {
 		}
 		// A host cannot tell a move from a user's pause.
 		now, failed := c.svc.DB.Sandbox(c.ctx, c.sandbox.ID)
-		if errors.Is(failed, fault.StoreUnavailable) || failed == nil && (now.Moving() || now.State == sandbox.Running && now.Lifecycle.Generation != c.sandbox.Lifecycle.Generation) {
+		if errors.Is(failed, fault.StoreUnavailable) || failed == nil &&
+			(now.Moving() || now.State == sandbox.Running && now.Lifecycle.Generation != c.sandbox.Lifecycle.Generation) {
 			return interruption{err}
 		}
 	}
@@ -173,7 +175,9 @@ func (c *socketCommand) attach(a *hostpb.ExecAttach) error {
 			c.svc.Reaper.watch(ctx, c.sandbox.ID, at)
 		}
 	}()
-	ready := &client.StreamReady{CommandID: at.GetCommandId(), Ticket: at.GetTicket(), PID: c.pid, Offset: at.GetOffset(), InputOffset: at.GetInputOffset()}
+	ready := &client.StreamReady{
+		CommandID: at.GetCommandId(), Ticket: at.GetTicket(), PID: c.pid, Offset: at.GetOffset(), InputOffset: at.GetInputOffset(),
+	}
 	c.ready = true
 	if c.Send(client.StreamMessage{Ready: ready}) != nil {
 		return errDisconnected

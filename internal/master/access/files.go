@@ -35,8 +35,11 @@ func (svc *Service) read(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer done()
-	svc.Audit.RecordAccess(audit.For(ctx, s.Tenant), audit.ActionFileRead, q.Get("sandbox_id"), "path", q.Get("path"), "user", q.Get("user"))
-	stream, err := client.ReadFile(ctx, &hostpb.ReadFileRequest{SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), Archive: q.Get("archive") == "true"})
+	svc.Audit.RecordAccess(audit.For(ctx, s.Tenant), audit.ActionFileRead,
+		q.Get("sandbox_id"), "path", q.Get("path"), "user", q.Get("user"))
+	stream, err := client.ReadFile(ctx, &hostpb.ReadFileRequest{
+		SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), Archive: q.Get("archive") == "true",
+	})
 	if err != nil {
 		return hostconn.Error(ctx, err, s.HostID)
 	}
@@ -82,7 +85,9 @@ func writeTarget(q url.Values) (*hostpb.WriteFileTarget, error) {
 	if err := checkFileQuery(q); err != nil {
 		return nil, err
 	}
-	t := &hostpb.WriteFileTarget{SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), Archive: q.Get("archive") == "true", Name: q.Get("name")}
+	t := &hostpb.WriteFileTarget{
+		SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), Archive: q.Get("archive") == "true", Name: q.Get("name"),
+	}
 	if name := t.GetName(); name == "." || name == ".." || strings.Contains(name, "/") {
 		return nil, fault.New(fault.InvalidInput, "name %.100q: give a file name without a directory", name)
 	}
@@ -114,7 +119,8 @@ func (svc *Service) write(ctx context.Context, target *hostpb.WriteFileTarget, d
 		return nil, err
 	}
 	defer done()
-	svc.Audit.RecordAccess(audit.For(ctx, s.Tenant), audit.ActionFileWrite, target.GetSandboxId(), "path", target.GetPath(), "name", target.GetName(), "user", target.GetUser())
+	svc.Audit.RecordAccess(audit.For(ctx, s.Tenant), audit.ActionFileWrite, target.GetSandboxId(),
+		"path", target.GetPath(), "name", target.GetName(), "user", target.GetUser())
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // an interrupted upload must not look complete
 	stream, err := client.WriteFile(ctx)

@@ -83,7 +83,9 @@ func (svc *Service) Forward(w http.ResponseWriter, r *http.Request, sandboxID st
 }
 
 // openPort connects to a sandbox's port until ctx ends. The sandbox is in use until done is called.
-func (svc *Service) openPort(ctx context.Context, sandboxID string, port int32) (_ hostpb.HostService_ForwardClient, _ host.ID, done func(), _ error) {
+func (svc *Service) openPort(
+	ctx context.Context, sandboxID string, port int32,
+) (_ hostpb.HostService_ForwardClient, _ host.ID, done func(), _ error) {
 	hostClient, s, done, err := svc.useIf(ctx, sandboxID, func(_ *store.Tx, s sandbox.Sandbox) error { return checkExposed(s, port) })
 	if err != nil {
 		return nil, "", nil, err

@@ -17,7 +17,9 @@ import (
 
 // runningHost returns the host client and the row of a running sandbox, which it wakes if need be. No idle
 // pause begins until release is called.
-func (svc *Service) runningHost(ctx context.Context, id string, check wakeCheck) (client hostpb.HostServiceClient, s sandbox.Sandbox, release func(), err error) {
+func (svc *Service) runningHost(
+	ctx context.Context, id string, check wakeCheck,
+) (client hostpb.HostServiceClient, s sandbox.Sandbox, release func(), err error) {
 	if err := spec.CheckSandboxID(id); err != nil {
 		return nil, s, nil, err
 	}
@@ -41,7 +43,9 @@ func (svc *Service) use(ctx context.Context, id string) (_ hostpb.HostServiceCli
 // wakeCheck can refuse a call before it wakes a sandbox.
 type wakeCheck = func(*store.Tx, sandbox.Sandbox) error
 
-func (svc *Service) useIf(ctx context.Context, id string, check wakeCheck) (_ hostpb.HostServiceClient, _ sandbox.Sandbox, done func(), _ error) {
+func (svc *Service) useIf(
+	ctx context.Context, id string, check wakeCheck,
+) (_ hostpb.HostServiceClient, _ sandbox.Sandbox, done func(), _ error) {
 	client, s, release, err := svc.runningHost(ctx, id, check)
 	if err != nil {
 		return nil, s, nil, err
@@ -58,7 +62,9 @@ const queryTimeout = 30 * time.Second
 
 // callHost wakes a sandbox if need be, and then gives call the time limit for a request to its host.
 // call returns that request's error as it is.
-func (svc *Service) callHost(ctx context.Context, id string, limit time.Duration, call func(context.Context, hostpb.HostServiceClient, sandbox.Sandbox) error) error {
+func (svc *Service) callHost(
+	ctx context.Context, id string, limit time.Duration, call func(context.Context, hostpb.HostServiceClient, sandbox.Sandbox) error,
+) error {
 	client, s, done, err := svc.use(ctx, id)
 	if err == nil {
 		defer done()
@@ -75,8 +81,9 @@ func refuseOldHost(err error, s sandbox.Sandbox) error {
 		return err
 	}
 	return &fault.Error{
-		Code: fault.Unsupported, Message: "host " + string(s.HostID) + " of sandbox " + string(s.ID) + " runs a release that does not have this call",
-		Remedy: "upgrade the host",
+		Code:    fault.Unsupported,
+		Message: "host " + string(s.HostID) + " of sandbox " + string(s.ID) + " runs a release that does not have this call",
+		Remedy:  "upgrade the host",
 	}
 }
 

@@ -20,7 +20,9 @@ func (svc *Service) serveCommands(r *http.Request) (client.CommandsResponse, err
 	err := svc.callHost(r.Context(), id, queryTimeout, func(ctx context.Context, host hostpb.HostServiceClient, _ sandbox.Sandbox) error {
 		list, err := host.ListCommands(ctx, &hostpb.ListCommandsRequest{SandboxId: id})
 		for _, c := range list.GetCommands() {
-			resp.Data = append(resp.Data, client.CommandInfo{PID: c.GetPid(), Command: c.GetCommand(), Cwd: c.GetCwd(), Exit: execExit(c.GetExit())})
+			resp.Data = append(resp.Data, client.CommandInfo{
+				PID: c.GetPid(), Command: c.GetCommand(), Cwd: c.GetCwd(), Exit: execExit(c.GetExit()),
+			})
 		}
 		return err
 	})
@@ -78,7 +80,8 @@ func (c *socketCommand) watch(request *hostpb.WatchCommandRequest) error {
 		switch position := e.GetAttached(); {
 		case position != nil:
 			if !c.ready {
-				c.svc.Audit.RecordAccess(audit.For(c.ctx, c.sandbox.Tenant), audit.ActionSandboxWatch, request.GetSandboxId(), "pid", strconv.Itoa(int(request.GetPid())))
+				c.svc.Audit.RecordAccess(audit.For(c.ctx, c.sandbox.Tenant), audit.ActionSandboxWatch,
+					request.GetSandboxId(), "pid", strconv.Itoa(int(request.GetPid())))
 			}
 			c.ready = true
 			err = c.Send(client.StreamMessage{Ready: &client.StreamReady{PID: request.GetPid(), Offset: position.GetOffset()}})

@@ -26,7 +26,9 @@ func (svc *Service) serveRoute(r *http.Request) (resp roleapi.RouteAnswer, err e
 	route, err := svc.viewRoute(r.Context(), sandbox.ID(given))
 	// A caller without the header, such as a proxy of 0.3.0, bypasses the host, which would pause the sandbox during a request.
 	if err == nil && route.IdlePause && r.Header.Get(roleapi.HeaderIdlePause) == "" {
-		return resp, &fault.Error{Code: fault.Unsupported, Message: "the proxy is too old for the idle pause of sandbox " + given, Remedy: "upgrade the proxy"}
+		return resp, &fault.Error{
+			Code: fault.Unsupported, Message: "the proxy is too old for the idle pause of sandbox " + given, Remedy: "upgrade the proxy",
+		}
 	}
 	return roleapi.RouteAnswer{Envelope: httpapi.OK(r, ""), Route: &route}, err
 }
@@ -37,7 +39,9 @@ func (svc *Service) serveKnown(r *http.Request, req roleapi.KnownRequest) (resp 
 			return resp, err
 		}
 	}
-	ids, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]string, error) { return sandboxdb.Known(r.Context(), tx, req.SandboxIDs) })
+	ids, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]string, error) {
+		return sandboxdb.Known(r.Context(), tx, req.SandboxIDs)
+	})
 	return roleapi.KnownResponse{Envelope: httpapi.OK(r, ""), SandboxIDs: ids}, err
 }
 
@@ -52,7 +56,8 @@ func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route roleapi
 			return err
 		}
 		route = roleapi.Route{
-			SandboxID: string(s.ID), Status: roleapi.SandboxStatus.WireName(s.State), Reason: s.Reason, Generation: int64(s.Lifecycle.Generation), HostID: string(s.HostID), SandboxIP: s.IP,
+			SandboxID: string(s.ID), Status: roleapi.SandboxStatus.WireName(s.State), Reason: s.Reason,
+			Generation: int64(s.Lifecycle.Generation), HostID: string(s.HostID), SandboxIP: s.IP,
 			AutoResume: s.Lifecycle.AutoResume || s.Moving() || s.WakesOnUse(), // the proxy then holds requests until the sandbox runs
 		}
 		route.IdlePause = s.Options.IdlePauseMS > 0
@@ -113,7 +118,8 @@ func (svc *Service) serveWake(r *http.Request, req roleapi.WakeRequest) (resp ro
 	if err := spec.CheckSandboxID(req.SandboxID); err != nil {
 		return resp, err
 	}
-	if _, _, err := svc.Lifecycle.Resume(r.Context(), client.ResumeRequest{SandboxID: req.SandboxID, Reason: roleapi.ReasonTraffic}); err != nil {
+	if _, _, err := svc.Lifecycle.Resume(r.Context(),
+		client.ResumeRequest{SandboxID: req.SandboxID, Reason: roleapi.ReasonTraffic}); err != nil {
 		return resp, err
 	}
 	route, err := svc.viewRoute(r.Context(), sandbox.ID(req.SandboxID))

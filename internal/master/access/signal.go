@@ -22,7 +22,8 @@ func (svc *Service) serveSignal(r *http.Request, req client.ExecSignalRequest) (
 	defer release()
 	ctx, cancel := context.WithTimeout(r.Context(), signalTimeout)
 	defer cancel()
-	_, err = hostClient.Signal(ctx, &hostpb.SignalRequest{SandboxId: req.SandboxID, Pid: req.PID, Signal: int32(req.Signal)}) // it was checked
+	// it was checked
+	_, err = hostClient.Signal(ctx, &hostpb.SignalRequest{SandboxId: req.SandboxID, Pid: req.PID, Signal: int32(req.Signal)})
 	return httpapi.OK(r, req.RequestID), hostconn.Error(ctx, err, s.HostID)
 }
 
@@ -37,6 +38,8 @@ func (svc *Service) serveResize(r *http.Request, req client.ExecResizeRequest) (
 	defer release()
 	ctx, cancel := context.WithTimeout(r.Context(), signalTimeout)
 	defer cancel()
-	_, err = hostClient.ResizeTerminal(ctx, &hostpb.ResizeTerminalRequest{SandboxId: req.SandboxID, Pid: req.PID, Terminal: terminalToProto(&req.Terminal)})
+	_, err = hostClient.ResizeTerminal(ctx, &hostpb.ResizeTerminalRequest{
+		SandboxId: req.SandboxID, Pid: req.PID, Terminal: terminalToProto(&req.Terminal),
+	})
 	return httpapi.OK(r, req.RequestID), hostconn.Error(ctx, err, s.HostID)
 }

@@ -35,7 +35,9 @@ var (
 
 // Socket returns the handler of a route that needs a WebSocket.
 func Socket(f func(http.ResponseWriter, *http.Request) error) httpapi.Handler {
-	return httpapi.Handler{Serve: httpapi.OrError(f), Out: openapi.JSON(client.StreamMessage{}), Status: []int{http.StatusSwitchingProtocols}}
+	return httpapi.Handler{
+		Serve: httpapi.OrError(f), Out: openapi.JSON(client.StreamMessage{}), Status: []int{http.StatusSwitchingProtocols},
+	}
 }
 
 // socket is the WebSocket of a command, a port or a log.
@@ -69,7 +71,10 @@ func (svc *Service) serveSocket(w http.ResponseWriter, r *http.Request, sandboxI
 		if _, err := svc.DB.Sandbox(r.Context(), sandbox.ID(sandboxID)); err != nil {
 			return err
 		}
-		return &fault.Error{Code: fault.Unsupported, Message: r.Pattern + " needs a WebSocket", Remedy: "use POST, or make the reverse proxy pass on the Upgrade and Connection headers"}
+		return &fault.Error{
+			Code: fault.Unsupported, Message: r.Pattern + " needs a WebSocket",
+			Remedy: "use POST, or make the reverse proxy pass on the Upgrade and Connection headers",
+		}
 	}
 	stopping, done := serve.Hijacking(r.Context())
 	defer done()

@@ -93,11 +93,14 @@ func (svc *Service) usage(ctx context.Context, ids []string) (all []client.Sandb
 }
 
 func (svc *Service) usageOn(ctx context.Context, at host.ID, ids []string) (list []client.SandboxUsage, err error) {
-	resp, err := hostconn.CallByID(ctx, svc.Hosts, at, hostpb.HostServiceClient.StatSandboxes, &hostpb.StatSandboxesRequest{SandboxIds: ids})
+	resp, err := hostconn.CallByID(ctx, svc.Hosts, at,
+		hostpb.HostServiceClient.StatSandboxes, &hostpb.StatSandboxesRequest{SandboxIds: ids})
 	for _, u := range resp.GetSandboxes() {
 		list = append(list, client.SandboxUsage{
-			SandboxID: u.GetSandboxId(), At: httpapi.Timestamp(u.GetAt().AsTime()), CPUMicros: u.GetCpuUs(), MilliCPULimit: u.GetMilliCpuLimit(), MemBytes: u.GetMemBytes(), MemLimitBytes: u.GetMemLimitBytes(),
-			DiskBytes: u.GetDiskBytes(), DiskLimitBytes: u.GetDiskLimitBytes(), RxBytes: u.GetRxBytes(), TxBytes: u.GetTxBytes(), Processes: u.GetProcesses(), OOMKills: u.GetOomKills(),
+			SandboxID: u.GetSandboxId(), At: httpapi.Timestamp(u.GetAt().AsTime()), CPUMicros: u.GetCpuUs(),
+			MilliCPULimit: u.GetMilliCpuLimit(), MemBytes: u.GetMemBytes(), MemLimitBytes: u.GetMemLimitBytes(),
+			DiskBytes: u.GetDiskBytes(), DiskLimitBytes: u.GetDiskLimitBytes(), RxBytes: u.GetRxBytes(),
+			TxBytes: u.GetTxBytes(), Processes: u.GetProcesses(), OOMKills: u.GetOomKills(),
 		})
 	}
 	return list, err

@@ -47,7 +47,8 @@ func (r Request) shape() string {
 		size.DiskBytes = int64(bits.Len64(uint64(size.DiskBytes)))
 	}
 	text, _ := json.Marshal([]any{ // these types cannot fail
-		len(r.Sandboxes), size, s.Template, s.Artifact, s.InstanceType, s.Driver, s.Affinity, s.Scope, s.Pin, s.Direct, s.EgressProxy, s.Volumes, s.ReadOnly, s.Pause, s.IdlePause, r.Wake,
+		len(r.Sandboxes), size, s.Template, s.Artifact, s.InstanceType, s.Driver, s.Affinity, s.Scope,
+		s.Pin, s.Direct, s.EgressProxy, s.Volumes, s.ReadOnly, s.Pause, s.IdlePause, r.Wake,
 	})
 	return string(text)
 }

@@ -121,7 +121,9 @@ func (b *Backlog) hostsToHold(ctx context.Context, t *ticket) ([]host.ID, error)
 	if _, err := b.readQuota(ctx, t.Request); err != nil {
 		return nil, err
 	}
-	later, err := store.Read(ctx, b.DB, func(tx *store.Tx) ([]sandboxdb.HostLoad, error) { return sandboxdb.LoadSince(ctx, tx, t.hold.Since) })
+	later, err := store.Read(ctx, b.DB, func(tx *store.Tx) ([]sandboxdb.HostLoad, error) {
+		return sandboxdb.LoadSince(ctx, tx, t.hold.Since)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +142,8 @@ func (b *Backlog) hostsToHold(ctx context.Context, t *ticket) ([]host.ID, error)
 		}
 	}
 	rules := b.Placer.Rules.Load()
-	hosts, _ := packing{rules.Scheduler, v.With(now, relieved), scheduler.NewLedger(), rules.Breakers, now, nil}.reserve(t.Request) // none if it does not fit
+	// none if it does not fit
+	hosts, _ := packing{rules.Scheduler, v.With(now, relieved), scheduler.NewLedger(), rules.Breakers, now, nil}.reserve(t.Request)
 	slices.Sort(hosts)
 	return slices.Compact(hosts), nil
 }

@@ -56,7 +56,9 @@ func (b *Backlog) Shortage(ctx context.Context, minAge time.Duration) (Shortage,
 			}
 			r := g.Resources
 			if len(g.Hosts) == 0 {
-				s.Resources = s.Resources.Add(host.Resources{MilliCPU: n * r.MilliCPU, MemBytes: n * r.MemBytes, DiskBytes: n * r.DiskBytes, Slots: n * r.Slots})
+				s.Resources = s.Resources.Add(host.Resources{
+					MilliCPU: n * r.MilliCPU, MemBytes: n * r.MemBytes, DiskBytes: n * r.DiskBytes, Slots: n * r.Slots,
+				})
 			}
 		}
 		return s, nil

@@ -57,10 +57,12 @@ func (b *Backlog) summarize() (s summary) {
 		for _, l := range f.lines {
 			t := l.first()
 			if l.cause != nil {
-				s.Groups = append(s.Groups, group{Owner: f.owner, Oldest: t.since, Quota: t.Quota, Hosts: t.namedHosts(), WaitingCreates: client.WaitingCreates{
-					Caller: f.queue, TemplateID: string(t.Sandboxes[0].Template), Count: l.tickets.Len(), Resources: client.Resources(t.size()),
-					Code: fault.Of(l.cause).Name, Reason: fault.Clip(describe(l.cause), maxReason), HeldHosts: len(t.hold.Hosts),
-				}})
+				s.Groups = append(s.Groups,
+					group{Owner: f.owner, Oldest: t.since, Quota: t.Quota, Hosts: t.namedHosts(), WaitingCreates: client.WaitingCreates{
+						Caller: f.queue, TemplateID: string(t.Sandboxes[0].Template),
+						Count: l.tickets.Len(), Resources: client.Resources(t.size()),
+						Code: fault.Of(l.cause).Name, Reason: fault.Clip(describe(l.cause), maxReason), HeldHosts: len(t.hold.Hosts),
+					}})
 			}
 		}
 	}
@@ -123,7 +125,8 @@ func (b *Backlog) readOthers(ctx context.Context) (all summary, _ error) {
 
 func (b *Backlog) Routes() []httpapi.Route {
 	return httpapi.Tagged("scheduling",
-		httpapi.Read.Route("GET", roleapi.PathSandboxQueue, "List the creates that wait for capacity or quota, oldest first.", httpapi.NoBody(b.serveList)),
+		httpapi.Read.Route("GET", roleapi.PathSandboxQueue, "List the creates that wait for capacity or quota, oldest first.",
+			httpapi.NoBody(b.serveList)),
 	)
 }
 
@@ -154,13 +157,16 @@ func (b *Backlog) gauges() (list []prometheus.Collector) {
 		}
 		list = append(list,
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "paddock_create_backlog_sandboxes", Help: "Sandboxes whose creates wait for capacity or quota in this master.", ConstLabels: prometheus.Labels{"reason": reason},
+				Name: "paddock_create_backlog_sandboxes", Help: "Sandboxes whose creates wait for capacity or quota in this master.",
+				ConstLabels: prometheus.Labels{"reason": reason},
 			}, total(func(r client.Resources) float64 { return float64(r.Slots) })),
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "paddock_create_backlog_cpu_cores", Help: "CPU that the waiting creates of this master request.", ConstLabels: prometheus.Labels{"reason": reason},
+				Name: "paddock_create_backlog_cpu_cores", Help: "CPU that the waiting creates of this master request.",
+				ConstLabels: prometheus.Labels{"reason": reason},
 			}, total(func(r client.Resources) float64 { return float64(r.MilliCPU) / 1000 })),
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "paddock_create_backlog_memory_bytes", Help: "Memory that the waiting creates of this master request.", ConstLabels: prometheus.Labels{"reason": reason},
+				Name: "paddock_create_backlog_memory_bytes", Help: "Memory that the waiting creates of this master request.",
+				ConstLabels: prometheus.Labels{"reason": reason},
 			}, total(func(r client.Resources) float64 { return float64(r.MemBytes) })),
 		)
 	}

@@ -76,5 +76,7 @@ func (svc *Service) prune(ctx context.Context, s GuardedStore, l transfer.Listin
 			err = errors.Join(err, s.Remove(ctx, name))
 		}
 	}
-	return errors.Join(err, svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return durabledb.PruneSpares(ctx, tx, tx.Now.Add(-removedHostMemory)) }))
+	return errors.Join(err, svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		return durabledb.PruneSpares(ctx, tx, tx.Now.Add(-removedHostMemory))
+	}))
 }

@@ -217,10 +217,13 @@ func (svc *Service) SetDamage(ctx context.Context, c sandbox.Copy, damage string
 // versions checks the versions that a sandbox or snapshot mounts.
 func (in *Inspection) versions(ctx context.Context, sub Subject) error {
 	for _, name := range slices.Concat(sandboxdb.VersionsRead(sub.Sandbox.Request), sandboxdb.VersionsRead(sub.Snapshot.Request)) {
-		once, _ := in.checkedVersions.LoadOrStore(name, sync.OnceValue(func() error { return in.svc.Transfer.Verify(ctx, sub.Tenant, name, in.read) }))
+		once, _ := in.checkedVersions.LoadOrStore(name, sync.OnceValue(func() error {
+			return in.svc.Transfer.Verify(ctx, sub.Tenant, name, in.read)
+		}))
 		switch err := once.(func() error)(); { // the map has no other type
 		case IsDamage(err):
-			return dependencyError(fmt.Errorf("version %s of a read-only volume: %w", name, err), "restore the store's objects from a backup; until then it runs only on hosts that have that version")
+			return dependencyError(fmt.Errorf("version %s of a read-only volume: %w", name, err),
+				"restore the store's objects from a backup; until then it runs only on hosts that have that version")
 		case err != nil:
 			return err
 		}

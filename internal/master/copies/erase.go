@@ -15,7 +15,8 @@ import (
 // so that no restored database adopts them. The Collector finishes what fails here.
 func (svc *Service) Erase(ctx context.Context, id string) {
 	if err := svc.erase(ctx, id); err != nil {
-		svc.Log.WarnContext(ctx, "failed to record a delete in the object store; will retry", slog.String("id", id), slog.String("error", err.Error()))
+		svc.Log.WarnContext(ctx, "failed to record a delete in the object store; will retry",
+			slog.String("id", id), slog.String("error", err.Error()))
 	}
 }
 

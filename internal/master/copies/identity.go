@@ -15,7 +15,8 @@ import (
 )
 
 // errOtherStore includes its remedy, because it reaches logs and users as the cause of other errors.
-var errOtherStore = errors.New("all masters must share artifact_store.state_dir or the bucket; if the store was lost or moved, run `paddock recover --take-over`")
+var errOtherStore = errors.New("all masters must share artifact_store.state_dir or the bucket; " +
+	"if the store was lost or moved, run `paddock recover --take-over`")
 
 // IsOtherStore reports whether err says that the database names another store than this master's.
 func IsOtherStore(err error) bool { return errors.Is(err, errOtherStore) }
@@ -46,7 +47,8 @@ func SameStore(db *masterdb.DB) func(ctx context.Context, identity string) error
 		if err != nil || pinned == identity {
 			return err
 		}
-		return fault.Wrap(fault.StoreUnavailable, errOtherStore, "this master has the store %s, but durable copies are in %s", identity, pinned)
+		return fault.Wrap(fault.StoreUnavailable, errOtherStore, "this master has the store %s, but durable copies are in %s",
+			identity, pinned)
 	}
 }
 

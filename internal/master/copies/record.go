@@ -76,7 +76,8 @@ func (r *Record) readDependencies(ctx context.Context, tx *store.Tx) (err error)
 	if err = ignore.Error(err, fault.TenantNotFound); err != nil || r.Object.Kind == sandbox.KindVolume {
 		return err
 	}
-	if r.Template, err = templatedb.GetDefinition(ctx, tx, cmp.Or(r.Sandbox.TemplateID, r.Snapshot.TemplateID)); ignore.Error(err, fault.TemplateNotFound) != nil {
+	r.Template, err = templatedb.GetDefinition(ctx, tx, cmp.Or(r.Sandbox.TemplateID, r.Snapshot.TemplateID))
+	if ignore.Error(err, fault.TemplateNotFound) != nil {
 		return err
 	}
 	if r.Artifact, err = templatedb.GetArtifact(ctx, tx, template.ArtifactID(r.Copy.ArtifactID)); err != nil {

@@ -36,7 +36,9 @@ func Load(ctx context.Context, tx *store.Tx, o sandbox.Object) (sub Subject, err
 		}
 		sub.Object = sub.Sandbox.Object()
 		sub.Holder = sub.Sandbox.HostID
-		sub.Volumes, err = sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{Owners: sandboxdb.OwnedBy(sub.Tenant), Holder: sub.Sandbox.ID})
+		sub.Volumes, err = sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{
+			Owners: sandboxdb.OwnedBy(sub.Tenant), Holder: sub.Sandbox.ID,
+		})
 	case sandbox.KindSnapshot:
 		sub.Snapshot, err = masterdb.ReadySnapshot(ctx, tx, sandbox.SnapshotID(o.ID))
 		sub.Object = sub.Snapshot.Object()
@@ -109,7 +111,8 @@ func (sub Subject) OutdatedError() error {
 	if len(sub.Volumes) > 0 {
 		what = "it and its volumes"
 	}
-	return fault.New(fault.CopyOutdated, "%s has lost its host, and its durable copy would return %s to %s", sub.Object, what, sub.Stored.AsOf.UTC().Format(time.RFC3339))
+	return fault.New(fault.CopyOutdated, "%s has lost its host, and its durable copy would return %s to %s",
+		sub.Object, what, sub.Stored.AsOf.UTC().Format(time.RFC3339))
 }
 
 // Constraints returns what an object requires of a host, apart from what its copy needs.
@@ -126,7 +129,9 @@ func (sub Subject) Constraints(ctx context.Context, tx *store.Tx, rules *placeme
 	case sandbox.KindSandbox:
 		r, err = rules.Constraints(ctx, tx, sub.Sandbox)
 	case sandbox.KindSnapshot:
-		r, err = rules.Constraints(ctx, tx, sandbox.Sandbox{ID: n.SandboxID, Tenant: n.Tenant, TemplateID: n.TemplateID, Request: n.Request, Lifecycle: sandbox.Lifecycle{Driver: n.Driver}})
+		r, err = rules.Constraints(ctx, tx, sandbox.Sandbox{
+			ID: n.SandboxID, Tenant: n.Tenant, TemplateID: n.TemplateID, Request: n.Request, Lifecycle: sandbox.Lifecycle{Driver: n.Driver},
+		})
 		r.Resources = host.Resources{DiskBytes: max(n.Bytes, sub.Stored.Bytes)} // on its own host, it may share pages
 	}
 	for _, v := range sub.Volumes {
@@ -152,7 +157,9 @@ func (sub Subject) Needs(ctx context.Context, tx *store.Tx) (n host.Needs, _ err
 	case err != nil:
 		return n, err
 	case f.Restore == nil:
-		return n, &fault.Error{Code: fault.Unsupported, Message: "host " + string(f.ID) + ": " + f.Restore.Lacks(n), Remedy: "upgrade the host"}
+		return n, &fault.Error{
+			Code: fault.Unsupported, Message: "host " + string(f.ID) + ": " + f.Restore.Lacks(n), Remedy: "upgrade the host",
+		}
 	case sub.Kind == sandbox.KindVolume:
 		return n, nil
 	}

@@ -45,7 +45,9 @@ func (svc *Service) Unknown(ctx context.Context) ([]Record, map[string]time.Time
 	if err != nil {
 		return nil, nil, err
 	}
-	records, err := svc.readRecords(ctx, s, l, func(name string) bool { return cmp.Or(known[name].Status, durabledb.Unknown) == durabledb.Unknown })
+	records, err := svc.readRecords(ctx, s, l, func(name string) bool {
+		return cmp.Or(known[name].Status, durabledb.Unknown) == durabledb.Unknown
+	})
 	return records, l.Tombstones, err
 }
 
@@ -99,7 +101,8 @@ func (svc *Service) recordUnknown(ctx context.Context, s GuardedStore, l transfe
 	if err != nil || len(records) == 0 {
 		return err
 	}
-	svc.Log.WarnContext(ctx, "the object store has saved state that the database lacks; it is kept for `paddock recover`", slog.Int("copies", len(records)))
+	svc.Log.WarnContext(ctx, "the object store has saved state that the database lacks; it is kept for `paddock recover`",
+		slog.Int("copies", len(records)))
 	return InBatches(ctx, svc.DB, records, func(tx *store.Tx, r Record) error {
 		if claimed, err := durabledb.ClaimUnknown(ctx, tx, r.Manifest(durabledb.Unknown)); !claimed || r.Object.ID == "" {
 			return err

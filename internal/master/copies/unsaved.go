@@ -85,7 +85,9 @@ func (u *unsaved) running(ctx context.Context, tx *store.Tx, on host.ID, reporte
 	if err != nil {
 		return nil, err
 	}
-	rows := slices.DeleteFunc(slices.Collect(maps.Values(byID)), func(s sandbox.Sandbox) bool { return s.HostID != on || s.State != sandbox.Running })
+	rows := slices.DeleteFunc(slices.Collect(maps.Values(byID)), func(s sandbox.Sandbox) bool {
+		return s.HostID != on || s.State != sandbox.Running
+	})
 	copies, err := Of(ctx, tx, rows)
 	if err != nil {
 		return nil, err

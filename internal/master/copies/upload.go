@@ -90,7 +90,8 @@ func (svc *Service) planUpload(ctx context.Context, o sandbox.Object, u UploadOp
 			return sub, false, fault.New(fault.NotDurable, "%s is saved on host %s only: %s", o, sub.Holder, sub.Stored.Damage)
 		}
 		copies, err := svc.CopiesOf(ctx, sub)
-		return sub, err == nil && (!sub.Stored.Current || slices.ContainsFunc(copies, IsCorrupt) || u.Move && sub.Kind == sandbox.KindVolume), err
+		return sub, err == nil &&
+			(!sub.Stored.Current || slices.ContainsFunc(copies, IsCorrupt) || u.Move && sub.Kind == sandbox.KindVolume), err
 	case sub.Stored.Outdated():
 		return sub, false, sub.OutdatedError()
 	case sub.Stored.Damage != "":
@@ -191,7 +192,10 @@ func beginUpload(ctx context.Context, tx *store.Tx, sub Subject, name string, u 
 		}
 	}
 	for manifest, o := range sub.Parts(name) {
-		if err := durabledb.AddManifest(ctx, tx, durabledb.Manifest{Name: manifest, Status: durabledb.Uploading, Lock: UploadLock(sub.ID), Object: o.ID}); err != nil {
+		err := durabledb.AddManifest(ctx, tx, durabledb.Manifest{
+			Name: manifest, Status: durabledb.Uploading, Lock: UploadLock(sub.ID), Object: o.ID,
+		})
+		if err != nil {
 			return err
 		}
 	}

@@ -99,7 +99,8 @@ func (u *Uploader) hosts(ctx context.Context) ([]host.Record, error) {
 func (u *Uploader) uploadFrom(ctx context.Context, f host.Record, state *unsaved) error {
 	svc, full := u.Service, state.wantFull.Load()
 	// This comes first because it also shows whether the host responds.
-	resp, err := hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.ListSandboxes, &hostpb.ListSandboxesRequest{Filter: &hostpb.SandboxFilter{Autosaved: true}})
+	resp, err := hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.ListSandboxes,
+		&hostpb.ListSandboxesRequest{Filter: &hostpb.SandboxFilter{Autosaved: true}})
 	if err != nil {
 		return ignore.Error(err, fault.HostUnreachable) // the reconciler reports that
 	}

@@ -181,7 +181,9 @@ func recheckHost(ctx context.Context, tx *store.Tx, id host.ID) (f host.Record, 
 // createOnHost calls one host, retrying with backoff as the policy allows. The verdict says whether
 // another host may be tried. The host's create is idempotent by sandbox ID, so a lost response
 // causes no duplicate.
-func (svc *Service) createOnHost(ctx context.Context, p *plan, f host.Record, t *attempts) (*hostpb.CreateSandboxResponse, scheduler.Verdict, error) {
+func (svc *Service) createOnHost(
+	ctx context.Context, p *plan, f host.Record, t *attempts,
+) (*hostpb.CreateSandboxResponse, scheduler.Verdict, error) {
 	for tries := 1; ; tries++ {
 		var created *hostpb.CreateSandboxResponse
 		attempt, end := telemetry.Step(ctx, "create.host", p.attributes()...)
@@ -272,8 +274,11 @@ func (svc *Service) callCreate(ctx context.Context, p *plan, f host.Record) (*ho
 		return nil, fault.New(fault.Unsupported, "host %s did not mount the volumes of sandbox %s: upgrade its cubelet", f.ID, p.row.ID)
 	case err == nil:
 		return resp, nil
-	case ctx.Err() == nil && (bounded.Err() != nil || status.Code(err) == codes.DeadlineExceeded || errors.Is(serve.FromGRPC(err), fault.DeadlineExceeded)): // the host may see the deadline first
-		return nil, fault.Wrap(fault.HostUnreachable, err, "host %s did not create sandbox %s within %s", f.ID, p.row.ID, svc.hostTimeout(p))
+	// the host may see the deadline first
+	case ctx.Err() == nil &&
+		(bounded.Err() != nil || status.Code(err) == codes.DeadlineExceeded || errors.Is(serve.FromGRPC(err), fault.DeadlineExceeded)):
+		return nil, fault.Wrap(fault.HostUnreachable, err, "host %s did not create sandbox %s within %s",
+			f.ID, p.row.ID, svc.hostTimeout(p))
 	}
 	if err = hostconn.Error(ctx, err, f.ID); errors.Is(err, fault.HostUnreachable) {
 		err = &disconnected{err, f.ID}
@@ -309,5 +314,7 @@ func unassignTx(ctx context.Context, tx *store.Tx, row sandbox.Sandbox) (sandbox
 	if err != nil {
 		return row, err
 	}
-	return row, lifecycle.EnqueueRemoval(ctx, tx, lifecycle.Removal{SandboxID: row.ID, HostID: from, Cause: sandbox.CauseFailed, Reason: sandbox.ReasonRescheduled}, 0)
+	return row, lifecycle.EnqueueRemoval(ctx, tx, lifecycle.Removal{
+		SandboxID: row.ID, HostID: from, Cause: sandbox.CauseFailed, Reason: sandbox.ReasonRescheduled,
+	}, 0)
 }

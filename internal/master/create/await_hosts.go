@@ -51,7 +51,9 @@ func (svc *Service) awaitHost(ctx context.Context, before *scheduler.View, at ti
 		if slices.ContainsFunc(hosts, func(h host.Record) bool { return svc.isHealthy(h, now) && !svc.wasHealthy(h, before, at) }) {
 			return true
 		}
-		if !slices.ContainsFunc(hosts, func(h host.Record) bool { return svc.isExpected(h, now, cause) }) || backoff.Sleep(ctx, hostPollInterval) != nil {
+		if !slices.ContainsFunc(hosts, func(h host.Record) bool {
+			return svc.isExpected(h, now, cause)
+		}) || backoff.Sleep(ctx, hostPollInterval) != nil {
 			return false
 		}
 	}

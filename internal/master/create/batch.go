@@ -79,7 +79,9 @@ func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), err, sizeWarnings(req, members)...)
 }
 
-func respondBatch(w http.ResponseWriter, r *http.Request, requestID string, resp client.SandboxBatchResponse, err error, warnings ...string) {
+func respondBatch(
+	w http.ResponseWriter, r *http.Request, requestID string, resp client.SandboxBatchResponse, err error, warnings ...string,
+) {
 	switch {
 	case err != nil && len(resp.Data) > 0:
 		serve.WriteErrorWith(w, r, err, resp)
@@ -139,9 +141,13 @@ func (svc *Service) newBatch(ctx context.Context, req *client.SandboxBatchReques
 	case req.Count != 0 && len(req.Requests) > 0:
 		return nil, fault.New(fault.InvalidInput, "count and requests cannot both be set")
 	case hasVolumes(req.SandboxCreateRequest) || slices.ContainsFunc(req.Requests, hasVolumes):
-		return nil, fault.New(fault.Unsupported, "a batch cannot mount volumes for writing: mount them read-only, or create each sandbox with a request of its own")
+		return nil, fault.New(fault.Unsupported,
+			"a batch cannot mount volumes for writing: mount them read-only, or create each sandbox with a request of its own")
 	case hasName(req.SandboxCreateRequest) || slices.ContainsFunc(req.Requests, hasName):
-		return nil, &fault.Error{Code: fault.Unsupported, Message: "a batch cannot name its sandboxes", Remedy: "create each named sandbox with a request of its own, or give the batch a label"}
+		return nil, &fault.Error{
+			Code: fault.Unsupported, Message: "a batch cannot name its sandboxes",
+			Remedy: "create each named sandbox with a request of its own, or give the batch a label",
+		}
 	case len(req.Requests) > 0 && len(req.NamedVolumes) > 0:
 		return nil, fault.New(fault.InvalidInput, "named_volumes: set it on each of the requests, not on the batch")
 	case n < 1 || n > client.MaxBatch || req.Count < 0:
@@ -191,7 +197,9 @@ func (svc *Service) newBatch(ctx context.Context, req *client.SandboxBatchReques
 
 // createBatch creates sandboxes in a number of commits that does not depend on their count: one for
 // all rows and placements, one for each round of rescheduling, and one for the results.
-func (svc *Service) createBatch(parent context.Context, queue string, req *client.SandboxBatchRequest, room *backlog.Room) ([]*member, error) {
+func (svc *Service) createBatch(
+	parent context.Context, queue string, req *client.SandboxBatchRequest, room *backlog.Room,
+) ([]*member, error) {
 	b, err := svc.newBatch(parent, req)
 	if err != nil {
 		return nil, err
@@ -477,7 +485,8 @@ func (b *batch) checkStored(r client.SandboxCreateRequest, copies, of int) error
 	}
 	b.stored += copies * len(text)
 	if b.stored > maxBatchStored {
-		return fault.New(fault.InvalidInput, "the first %d of %d requests have %d bytes; the limit of a batch is %d", len(b.members)+copies, of, b.stored, maxBatchStored)
+		return fault.New(fault.InvalidInput, "the first %d of %d requests have %d bytes; the limit of a batch is %d",
+			len(b.members)+copies, of, b.stored, maxBatchStored)
 	}
 	return nil
 }

@@ -174,7 +174,10 @@ func (svc *Service) chooseBatch(ctx context.Context, b *batch, members []*member
 	var rejection error
 	for i, p := range open {
 		p.attempts.chosen++
-		p.choice = placement.Choice{Request: p.attempts.request, Decision: decisions[i], Attempt: p.attempts.chosen, At: at, PreviousErr: p.attempts.last, Tenant: p.queue}
+		p.choice = placement.Choice{
+			Request: p.attempts.request, Decision: decisions[i], Attempt: p.attempts.chosen,
+			At: at, PreviousErr: p.attempts.last, Tenant: p.queue,
+		}
 		svc.Placer.ObserveDecision(decisions[i], took)
 		if errs[i] == nil {
 			continue
@@ -198,7 +201,9 @@ func hasSpread(a *scheduler.Affinity) bool { return a != nil && len(a.Spread) > 
 
 // chooseSpread places members one at a time, so that spread constraints count the earlier ones, and
 // forks fill the host of their snapshot before they use others.
-func (svc *Service) chooseSpread(v *scheduler.View, b *batch, members []*member, now time.Time) (decisions []scheduler.Decision, errs []error) {
+func (svc *Service) chooseSpread(
+	v *scheduler.View, b *batch, members []*member, now time.Time,
+) (decisions []scheduler.Decision, errs []error) {
 	decisions = make([]scheduler.Decision, len(members))
 	errs = make([]error, len(members))
 	at := map[*member]host.ID{} // hosts of the members placed so far

@@ -83,7 +83,8 @@ func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, 
 	}
 	defer svc.deleteCloneSnapshot(ctx, n.ID)
 	if err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxClone, req.SandboxID, "snapshot", string(n.ID), "count", strconv.Itoa(batch.Count))
+		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxClone,
+			req.SandboxID, "snapshot", string(n.ID), "count", strconv.Itoa(batch.Count))
 	}); err != nil {
 		return nil, err
 	}
@@ -137,6 +138,7 @@ func (svc *Service) deleteCloneSnapshot(ctx context.Context, id sandbox.Snapshot
 	defer cancel()
 	hostErr, err := svc.Lifecycle.DeleteSnapshot(ctx, id)
 	if err = errors.Join(hostErr, err); err != nil && !errors.Is(err, fault.SnapshotNotFound) { // a repeated request may have deleted it
-		svc.Log.WarnContext(ctx, "failed to delete the snapshot of a clone; will retry", slog.String("snapshot_id", string(id)), slog.String("error", err.Error()))
+		svc.Log.WarnContext(ctx, "failed to delete the snapshot of a clone; will retry",
+			slog.String("snapshot_id", string(id)), slog.String("error", err.Error()))
 	}
 }

@@ -58,7 +58,8 @@ func (p *plan) schedulerRequest() (scheduler.Request, error) {
 	}
 	debug := strings.EqualFold(p.spec.Annotations[client.AnnotationDebug], "true")
 	if (p.req.InsID != "" || p.req.InsIP != "") && !debug {
-		return r, fault.New(fault.InvalidInput, "ins_id and ins_ip select a host for debugging, and require the annotation %s: true", client.AnnotationDebug)
+		return r, fault.New(fault.InvalidInput, "ins_id and ins_ip select a host for debugging, and require the annotation %s: true",
+			client.AnnotationDebug)
 	}
 	r.Direct = host.ID(p.req.InsID)
 	if p.from.ID != "" {

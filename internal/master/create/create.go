@@ -71,13 +71,19 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	svc.respondCreated(w, r, start, &req, &s, f.IP, created)
 }
 
-func (svc *Service) respondCreated(w http.ResponseWriter, r *http.Request, start time.Time, req *client.SandboxCreateRequest, s *sandbox.Sandbox, hostIP string, created *hostpb.Sandbox) {
+func (svc *Service) respondCreated(
+	w http.ResponseWriter, r *http.Request, start time.Time, req *client.SandboxCreateRequest,
+	s *sandbox.Sandbox, hostIP string, created *hostpb.Sandbox,
+) {
 	ext := map[string]string{"cube-e2e": fmt.Sprintf("%.1f", time.Since(start).Seconds()*1000)}
 	for step, us := range created.GetStepUs() {
 		ext["step-"+step] = fmt.Sprintf("%.1f", float64(us)/1000)
 	}
 	view := lifecycle.ViewWithTokens(*s, svc.DB.TenantNamer(r.Context())(s.Tenant))
-	resp := client.SandboxResponse{Envelope: httpapi.OK(r, req.RequestID, spec.SizeWarnings(*req, s.Resources)...), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), HostIP: hostIP, ExtInfo: ext, Sandbox: &view}
+	resp := client.SandboxResponse{
+		Envelope: httpapi.OK(r, req.RequestID, spec.SizeWarnings(*req, s.Resources)...), SandboxID: string(s.ID),
+		SandboxIP: s.IP, HostID: string(s.HostID), HostIP: hostIP, ExtInfo: ext, Sandbox: &view,
+	}
 	serve.WriteJSON(w, http.StatusOK, resp)
 }
 
@@ -109,7 +115,9 @@ func respondCreateError(w http.ResponseWriter, r *http.Request, err error) {
 // create admits a request, stores its row, chooses a host, calls it and marks the row as running.
 // An outbox message undoes any failure after the host was called, even if the caller has
 // disconnected. writable, unless it is 0, replaces the size of the template's writable layer. room may be nil.
-func (svc *Service) create(parent context.Context, queue string, req client.SandboxCreateRequest, writable int64, room *backlog.Room) (sandbox.Sandbox, host.Record, *hostpb.Sandbox, error) {
+func (svc *Service) create(
+	parent context.Context, queue string, req client.SandboxCreateRequest, writable int64, room *backlog.Room,
+) (sandbox.Sandbox, host.Record, *hostpb.Sandbox, error) {
 	ctx, cancel := context.WithTimeout(parent, svc.CreateTimeout)
 	defer cancel()
 	if err := checkCreate(&req); err != nil {
@@ -189,7 +197,8 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 // attributes identifies the sandbox in a trace.
 func (p *plan) attributes() []attribute.KeyValue {
 	return []attribute.KeyValue{
-		telemetry.SandboxID.String(string(p.row.ID)), telemetry.TemplateID.String(string(p.row.TemplateID)), telemetry.HostID.String(string(p.row.HostID)),
+		telemetry.SandboxID.String(string(p.row.ID)), telemetry.TemplateID.String(string(p.row.TemplateID)),
+		telemetry.HostID.String(string(p.row.HostID)),
 	}
 }
 
@@ -247,7 +256,8 @@ func (svc *Service) abandon(ctx context.Context, p *plan, cause error) {
 		return svc.DB.UpdateShared(ctx, func(tx *store.Tx) error { return svc.abandonTx(ctx, tx, p, cause) })
 	})
 	if err != nil {
-		svc.Log.ErrorContext(ctx, "failed to clean up a failed create; the sweep will retry", slog.String("sandbox_id", string(s.ID)), slog.String("error", err.Error()))
+		svc.Log.ErrorContext(ctx, "failed to clean up a failed create; the sweep will retry",
+			slog.String("sandbox_id", string(s.ID)), slog.String("error", err.Error()))
 		return
 	}
 	svc.Outbox.Notify(outbox.TopicSandboxDelete)
@@ -266,7 +276,9 @@ func (svc *Service) abandonTx(ctx context.Context, tx *store.Tx, p *plan, cause 
 		if s.HostID == "" {
 			return nil
 		}
-		return lifecycle.EnqueueRemoval(ctx, tx, lifecycle.Removal{SandboxID: s.ID, HostID: s.HostID, Cause: sandbox.CauseRequest, Reason: sandbox.ReasonRequest}, 0)
+		return lifecycle.EnqueueRemoval(ctx, tx, lifecycle.Removal{
+			SandboxID: s.ID, HostID: s.HostID, Cause: sandbox.CauseRequest, Reason: sandbox.ReasonRequest,
+		}, 0)
 	}
 	if p.waits && lacksRoom(cause) { // as a repeat, its next attempt would break up a shared transaction
 		if err := tx.DeleteResponse(ctx, masterdb.Holder(ctx, creator), p.req.RequestID, []byte(s.ID)); err != nil {

@@ -150,7 +150,8 @@ func seedOf(r *http.Request) (uint64, error) {
 // response lists the named hosts, or else up to limit fitting and up to limit dropped ones.
 func (d *dryRun) response(limit int, only []string) client.ScheduleResponse {
 	a := client.ScheduleResponse{
-		Fits: d.rejection == nil, HostIP: d.host.IP, Decision: placement.DecisionView(&d.decision, d.rejection), Parts: placement.PartsView(d.decision.Parts), RunnerUpParts: placement.PartsView(d.decision.RunnerUpParts),
+		Fits: d.rejection == nil, HostIP: d.host.IP, Decision: placement.DecisionView(&d.decision, d.rejection),
+		Parts: placement.PartsView(d.decision.Parts), RunnerUpParts: placement.PartsView(d.decision.RunnerUpParts),
 		Hosts: []client.ScoredHost{}, Rejected: []client.DroppedHost{},
 	}
 	a.Decision.At = httpapi.Timestamp(d.at)
@@ -174,7 +175,8 @@ func (d *dryRun) response(limit int, only []string) client.ScheduleResponse {
 		}
 	}
 	for _, id := range slices.Sorted(slices.Values(only)) {
-		if _, ok := d.view.Host(host.ID(id)); !ok && !slices.ContainsFunc(a.Rejected, func(o client.DroppedHost) bool { return o.HostID == id }) {
+		_, ok := d.view.Host(host.ID(id))
+		if !ok && !slices.ContainsFunc(a.Rejected, func(o client.DroppedHost) bool { return o.HostID == id }) {
 			a.Rejected = append(a.Rejected, client.DroppedHost{HostID: id, Plugin: "-", Reason: "no such host is registered"})
 		}
 	}

@@ -31,7 +31,8 @@ func (svc *Service) fetchAndCreate(ctx context.Context, p *plan, f host.Record) 
 		case p.onDemand == nil || fault.Of(err) != fault.ArtifactNotFound:
 			return created, err
 		case fetches == maxFetches:
-			return nil, fault.New(fault.TemplateCacheFull, "host %s evicted artifact %s %d times before sandbox %s could start", f.ID, p.artifact.ID, fetches, p.row.ID)
+			return nil, fault.New(fault.TemplateCacheFull, "host %s evicted artifact %s %d times before sandbox %s could start",
+				f.ID, p.artifact.ID, fetches, p.row.ID)
 		}
 		if p.leaveQueue != nil {
 			p.leaveQueue() // a slow fetch must not block the creates of other templates
@@ -50,7 +51,9 @@ func (svc *Service) fetchAndCreate(ctx context.Context, p *plan, f host.Record) 
 // heldElsewhere reports whether a host other than h has an artifact.
 func (svc *Service) heldElsewhere(id template.ArtifactID, h host.ID) (held bool) {
 	svc.Fleet.WithView(func(v *scheduler.View, _ time.Time) {
-		held = slices.ContainsFunc(v.Hosts(), func(f host.Record) bool { return f.ID != h && f.Ready && slices.Contains(f.Artifacts, string(id)) })
+		held = slices.ContainsFunc(v.Hosts(), func(f host.Record) bool {
+			return f.ID != h && f.Ready && slices.Contains(f.Artifacts, string(id))
+		})
 	})
 	return held
 }

@@ -242,7 +242,10 @@ func (svc *Service) awaitImage(ctx context.Context, image spec.Image, mayWait bo
 
 func imageExpired(image spec.Image, cause error) error {
 	why := strings.TrimSuffix(cause.Error(), ": "+context.DeadlineExceeded.Error())
-	return &fault.Error{Code: fault.WaitExpired, Message: fmt.Sprintf("image %.200q was not ready in time: %s", image.Reference, why), Remedy: "repeat the create, or wait longer"}
+	return &fault.Error{
+		Code: fault.WaitExpired, Message: fmt.Sprintf("image %.200q was not ready in time: %s", image.Reference, why),
+		Remedy: "repeat the create, or wait longer",
+	}
 }
 
 // imageWaits counts the images that creates wait for.

@@ -139,7 +139,9 @@ func inheritContainer(c, was client.Container) client.Container {
 	case own == nil:
 		c.Resources = old
 	case old != nil:
-		c.Resources = &client.ResourceSpec{CPU: cmp.Or(own.CPU, old.CPU), Mem: cmp.Or(own.Mem, old.Mem), Shm: cmp.Or(own.Shm, old.Shm), Limit: own.Limit}
+		c.Resources = &client.ResourceSpec{
+			CPU: cmp.Or(own.CPU, old.CPU), Mem: cmp.Or(own.Mem, old.Mem), Shm: cmp.Or(own.Shm, old.Shm), Limit: own.Limit,
+		}
 	}
 	return c
 }
@@ -193,7 +195,8 @@ func (p *plan) inheritDisk(was spec.StoredSnapshot) error {
 		return err
 	}
 	return &fault.Error{
-		Code: fault.InvalidInput, Message: "a sandbox from snapshot " + string(p.from.ID) + " keeps its disk size of " + sandbox.FormatBytes(saved),
-		Remedy: "leave the size out, or commit the snapshot to a template and create the sandbox from that",
+		Code:    fault.InvalidInput,
+		Message: "a sandbox from snapshot " + string(p.from.ID) + " keeps its disk size of " + sandbox.FormatBytes(saved),
+		Remedy:  "leave the size out, or commit the snapshot to a template and create the sandbox from that",
 	}
 }

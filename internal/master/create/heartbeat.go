@@ -71,6 +71,7 @@ func (svc *Service) heartbeat(ctx context.Context) {
 	defer cancel()
 	err := svc.DB.Update(bounded, func(tx *store.Tx) error { return sandboxdb.TouchSandboxes(bounded, tx, ids...) })
 	if err != nil && ctx.Err() == nil {
-		svc.Log.WarnContext(ctx, "failed to record the heartbeat of creates", slog.Int("creates", len(ids)), slog.String("error", err.Error()))
+		svc.Log.WarnContext(ctx, "failed to record the heartbeat of creates",
+			slog.Int("creates", len(ids)), slog.String("error", err.Error()))
 	}
 }

@@ -72,7 +72,9 @@ func (n networkSource) restrict(template *client.NetworkConfig) *client.NetworkC
 		return template
 	}
 	policy, now := *template, n.current.Config
-	policy.AllowOut = slices.DeleteFunc(slices.Clone(policy.AllowOut), func(entry string) bool { return !slices.Contains(now.AllowOut, entry) })
+	policy.AllowOut = slices.DeleteFunc(slices.Clone(policy.AllowOut), func(entry string) bool {
+		return !slices.Contains(now.AllowOut, entry)
+	})
 	policy.MaskRequestHost = now.MaskRequestHost
 	if !netpolicy.HasInternet(now) {
 		policy.AllowInternetAccess = new(false)

@@ -74,7 +74,10 @@ type plan struct {
 // clients that are older than tenants, so it applies only to the operator's.
 func (svc *Service) newPlan(ctx context.Context, req client.SandboxCreateRequest, rules *placement.Rules) *plan {
 	owner := auth.PrincipalOf(ctx).Tenant
-	return &plan{owner: owner, req: withImageTemplate(ctx, req), rules: rules, secrets: svc.Egress, checkNames: svc.Egress.CheckNames, openGuest: svc.GuestsOpen && owner == tenant.OperatorOwner}
+	return &plan{
+		owner: owner, req: withImageTemplate(ctx, req), rules: rules, secrets: svc.Egress,
+		checkNames: svc.Egress.CheckNames, openGuest: svc.GuestsOpen && owner == tenant.OperatorOwner,
+	}
 }
 
 // hostRequest returns the call that creates the sandbox on a host.
@@ -170,7 +173,9 @@ func checkCreate(r *client.SandboxCreateRequest) (err error) {
 		}
 	}
 	for _, c := range r.Containers {
-		if err := errors.Join(spec.CheckLimits(c.DNS, c.RLimit, c.Resources), spec.CheckSecurity(c.Security), spec.CheckVolumeMounts(c.VolumeMounts)); err != nil {
+		err := errors.Join(spec.CheckLimits(c.DNS, c.RLimit, c.Resources),
+			spec.CheckSecurity(c.Security), spec.CheckVolumeMounts(c.VolumeMounts))
+		if err != nil {
 			return err
 		}
 	}
@@ -182,11 +187,15 @@ func checkCreate(r *client.SandboxCreateRequest) (err error) {
 	case r.SnapshotID != "" && (r.TemplateID != "" || r.Annotations[client.AnnotationTemplate] != ""):
 		return fault.New(fault.InvalidInput, "snapshot_id and template_id cannot both be set")
 	case r.SnapshotID != "" && len(r.NamedVolumes) > 0:
-		return fault.New(fault.Unsupported, "a sandbox that starts from a snapshot cannot mount volumes besides the snapshot's own: commit the snapshot to a template first")
+		return fault.New(fault.Unsupported,
+			"a sandbox that starts from a snapshot cannot mount volumes besides "+
+				"the snapshot's own: commit the snapshot to a template first")
 	case r.SnapshotID != "" && (r.InsID != "" || r.InsIP != ""):
-		return fault.New(fault.InvalidInput, "snapshot_id cannot be combined with ins_id or ins_ip: the sandbox runs on the snapshot's host")
+		return fault.New(fault.InvalidInput,
+			"snapshot_id cannot be combined with ins_id or ins_ip: the sandbox runs on the snapshot's host")
 	}
-	if err := errors.Join(spec.CheckTimeout(r.Timeout), spec.CheckOnTimeout(r.OnTimeout), host.CheckDriver(r.Driver), spec.CheckE2B(r.E2B), spec.CheckIdlePause(*r)); err != nil {
+	if err := errors.Join(spec.CheckTimeout(r.Timeout), spec.CheckOnTimeout(r.OnTimeout),
+		host.CheckDriver(r.Driver), spec.CheckE2B(r.E2B), spec.CheckIdlePause(*r)); err != nil {
 		return err
 	}
 	if r.SnapshotID != "" {
@@ -237,7 +246,10 @@ func (p *plan) merge() error {
 	if err != nil {
 		return err
 	}
-	p.row = sandbox.Sandbox{ID: sandbox.ID(id.New(sandbox.IDPrefix)), Tenant: p.owner, Name: p.req.Name, TemplateID: p.template.ID, Resources: p.spec.Resources, Metadata: p.spec.Labels}
+	p.row = sandbox.Sandbox{
+		ID: sandbox.ID(id.New(sandbox.IDPrefix)), Tenant: p.owner, Name: p.req.Name,
+		TemplateID: p.template.ID, Resources: p.spec.Resources, Metadata: p.spec.Labels,
+	}
 	p.row.SetRequest(stored)
 	return p.setLifecycle()
 }

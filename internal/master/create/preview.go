@@ -29,7 +29,9 @@ func (svc *Service) servePreview(r *http.Request, req client.SandboxCreateReques
 	if err != nil {
 		return a, fault.Wrap(fault.Internal, err, "preview")
 	}
-	return client.PreviewResponse{Envelope: httpapi.OK(r, req.RequestID), APIRequest: &req, MergedRequest: p.merged(), CubeletRequest: host}, nil
+	return client.PreviewResponse{
+		Envelope: httpapi.OK(r, req.RequestID), APIRequest: &req, MergedRequest: p.merged(), CubeletRequest: host,
+	}, nil
 }
 
 // merged returns the request with its template's values filled in.
@@ -43,7 +45,9 @@ func (p *plan) merged() *client.SandboxCreateRequest {
 	r.Driver = p.spec.Driver
 	c := client.Container{
 		Command: p.spec.Command, WorkingDir: p.spec.WorkingDir,
-		Resources: &client.ResourceSpec{CPU: fmt.Sprintf("%dm", p.row.Resources.MilliCPU), Mem: fmt.Sprintf("%dB", p.row.Resources.MemBytes)},
+		Resources: &client.ResourceSpec{
+			CPU: fmt.Sprintf("%dm", p.row.Resources.MilliCPU), Mem: fmt.Sprintf("%dB", p.row.Resources.MemBytes),
+		},
 	}
 	if p.spec.ShmBytes > 0 {
 		c.Resources.Shm = fmt.Sprintf("%dB", p.spec.ShmBytes)

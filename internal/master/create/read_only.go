@@ -120,7 +120,8 @@ func (svc *Service) createWithVersions(ctx context.Context, p *plan, f host.Reco
 		case len(p.readOnly) == 0 || fault.Of(err) != fault.VolumeNotFound:
 			return created, err
 		case fetches == maxFetches:
-			return nil, fault.New(fault.InsufficientCapacity, "host %s evicted the read-only volumes of sandbox %s %d times before it could start", f.ID, p.row.ID, fetches)
+			return nil, fault.New(fault.InsufficientCapacity,
+				"host %s evicted the read-only volumes of sandbox %s %d times before it could start", f.ID, p.row.ID, fetches)
 		}
 		if p.leaveQueue != nil {
 			p.leaveQueue() // a slow transfer must not block other creates

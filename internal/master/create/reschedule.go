@@ -61,7 +61,8 @@ func (svc *Service) createMembers(ctx context.Context, members []*member, r resc
 			return nil
 		}
 		for _, p := range failed {
-			svc.Log.InfoContext(ctx, "rescheduling a sandbox on another host", slog.String("sandbox_id", string(p.row.ID)), slog.String("host_id", string(p.host.ID)), slog.String("error", p.err.Error()))
+			svc.Log.InfoContext(ctx, "rescheduling a sandbox on another host", slog.String("sandbox_id", string(p.row.ID)),
+				slog.String("host_id", string(p.host.ID)), slog.String("error", p.err.Error()))
 			p.attempts.request.Exclude = append(p.attempts.request.Exclude, p.host.ID)
 		}
 		if err := r.move(ctx, failed, delay); err != nil {

@@ -78,7 +78,9 @@ func (svc *Service) explainRevoked(ctx context.Context, requestID string, err er
 	if requestID == "" || !errors.Is(err, fault.SandboxNotReady) && !errors.Is(err, fault.SandboxNotFound) {
 		return err
 	}
-	revoked, readErr := store.Read(ctx, svc.DB, func(tx *store.Tx) (bool, error) { return tx.Revoked(ctx, masterdb.Holder(ctx, creator), requestID) })
+	revoked, readErr := store.Read(ctx, svc.DB, func(tx *store.Tx) (bool, error) {
+		return tx.Revoked(ctx, masterdb.Holder(ctx, creator), requestID)
+	})
 	if readErr != nil || !revoked {
 		return err
 	}

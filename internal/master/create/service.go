@@ -90,8 +90,13 @@ func New(c Config) *Service {
 		HostWait:         c.CreateTimeout / 3,
 		E2BWait:          40 * time.Second,
 		CloneSnapshotTTL: time.Hour,
-		duration:         prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "paddock_sandbox_create_seconds", Help: "Duration of creates by outcome.", Buckets: prometheus.ExponentialBuckets(0.005, 2, 14)}, []string{"outcome"}),
-		retries:          prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_create_retries_total", Help: "Create attempts that failed on a host, by failure class and retry verdict."}, []string{"class", "verdict"}),
+		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "paddock_sandbox_create_seconds", Help: "Duration of creates by outcome.",
+			Buckets: prometheus.ExponentialBuckets(0.005, 2, 14),
+		}, []string{"outcome"}),
+		retries: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "paddock_create_retries_total", Help: "Create attempts that failed on a host, by failure class and retry verdict.",
+		}, []string{"class", "verdict"}),
 	}
 	c.Metrics.MustRegister(svc.duration, svc.retries)
 	return svc
@@ -111,20 +116,28 @@ func (svc *Service) Routes() []httpapi.Route {
 	return slices.Concat(
 		httpapi.Tagged("sandboxes",
 			httpapi.Write.Route("POST", roleapi.PathSandbox, "Create a sandbox and wait until it is usable.",
-				httpapi.Handler{Serve: svc.serveCreate, In: openapi.JSON(client.SandboxCreateRequest{}), Out: openapi.JSON(client.SandboxResponse{})}),
+				httpapi.Handler{
+					Serve: svc.serveCreate, In: openapi.JSON(client.SandboxCreateRequest{}), Out: openapi.JSON(client.SandboxResponse{}),
+				}),
 			httpapi.Write.Route("POST", roleapi.PathSandboxBatch, "Create several sandboxes, either all or none, or as many as possible.",
-				httpapi.Handler{Serve: svc.serveBatch, In: openapi.JSON(client.SandboxBatchRequest{}), Out: openapi.JSON(client.SandboxBatchResponse{})}),
-			httpapi.Write.Route("POST", roleapi.PathSandboxRevoke, "Revoke the request ID of a create for good, delete its sandboxes, and wait until their hosts confirm.",
+				httpapi.Handler{
+					Serve: svc.serveBatch, In: openapi.JSON(client.SandboxBatchRequest{}), Out: openapi.JSON(client.SandboxBatchResponse{}),
+				}),
+			httpapi.Write.Route("POST", roleapi.PathSandboxRevoke,
+				"Revoke the request ID of a create for good, delete its sandboxes, and wait until their hosts confirm.",
 				httpapi.JSON(httpapi.Lenient, svc.serveRevoke)),
 			httpapi.Write.Route("POST", roleapi.PathSandboxPreview, "Preview a create request merged with its template.",
 				httpapi.JSON(httpapi.Warn, svc.servePreview)),
 		),
 		httpapi.Tagged("lifecycle",
 			httpapi.Write.Route("POST", roleapi.PathSandboxClone, "Clone a sandbox.",
-				httpapi.Handler{Serve: svc.serveClone, In: openapi.JSON(client.CloneRequest{}), Out: openapi.JSON(client.SandboxBatchResponse{})}),
+				httpapi.Handler{
+					Serve: svc.serveClone, In: openapi.JSON(client.CloneRequest{}), Out: openapi.JSON(client.SandboxBatchResponse{}),
+				}),
 		),
 		httpapi.Tagged("scheduling",
-			httpapi.Operator.Route("POST", roleapi.PathSchedule, "Dry-run a create: report the host that would be chosen and why others were dropped.",
+			httpapi.Operator.Route("POST", roleapi.PathSchedule,
+				"Dry-run a create: report the host that would be chosen and why others were dropped.",
 				httpapi.JSON(httpapi.Warn, svc.serveSchedule),
 				httpapi.Integer("limit", "how many fitting hosts and how many dropped hosts to list, 1 to 1000; the default is 100"),
 				httpapi.Query("host", "list this host regardless of its rank; may be repeated"),

@@ -60,7 +60,9 @@ func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest, 
 		}
 		sum := sha256.Sum256(body)
 		return update(func(tx *store.Tx) error {
-			return p.storeOnce(ctx, tx, store.Submission{Holder: masterdb.Holder(ctx, creator), ID: req.RequestID, Fingerprint: sum[:]}, svc.Lifecycle.Deletion)
+			return p.storeOnce(ctx, tx, store.Submission{
+				Holder: masterdb.Holder(ctx, creator), ID: req.RequestID, Fingerprint: sum[:],
+			}, svc.Lifecycle.Deletion)
 		})
 	}
 	if err = submit(req.Network); !errors.Is(err, fault.SubmissionConflict) {

@@ -21,8 +21,9 @@ import (
 func (svc *Service) sweepAbandoned(ctx context.Context) error {
 	list, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
 		return sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
-			States:        []sandbox.State{sandbox.Allocating, sandbox.Starting},
-			ChangedBefore: tx.Now.Add(-svc.LostAfter), Limit: sweep.MaxPages * sweep.BatchSize, OldestFirst: true, // those of an unreachable host remain
+			States: []sandbox.State{sandbox.Allocating, sandbox.Starting},
+			// those of an unreachable host remain
+			ChangedBefore: tx.Now.Add(-svc.LostAfter), Limit: sweep.MaxPages * sweep.BatchSize, OldestFirst: true,
 		})
 	})
 	errs := []error{err}
@@ -71,7 +72,8 @@ func (svc *Service) expireReservations(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	longest := svc.Lifecycle.MaxCreateDuration() + sandbox.MaxProbeTime + svc.FetchTimeout + svc.CreateTimeout*(client.MaxBatch/placement.MaxBatchCalls)
+	longest := svc.Lifecycle.MaxCreateDuration() + sandbox.MaxProbeTime +
+		svc.FetchTimeout + svc.CreateTimeout*(client.MaxBatch/placement.MaxBatchCalls)
 	for _, id := range svc.Fleet.Ledger.Expire(now.Add(-longest)) {
 		svc.Log.WarnContext(ctx, "a capacity reservation expired", slog.String("sandbox_id", string(id)))
 	}

@@ -33,7 +33,8 @@ func (svc *Service) runTrial(ctx context.Context, p *plan, f host.Record) error 
 	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), hostconn.CallTimeout)
 	defer cancel()
 	if hostErr := svc.Lifecycle.RemoveFromHost(bounded, p.row.ID, f.ID, "trial"); hostErr != nil {
-		svc.Log.WarnContext(ctx, "failed to remove a trial sandbox; the sweep will retry", slog.String("sandbox_id", string(p.row.ID)), slog.String("host_id", string(f.ID)), slog.String("error", hostErr.Error()))
+		svc.Log.WarnContext(ctx, "failed to remove a trial sandbox; the sweep will retry",
+			slog.String("sandbox_id", string(p.row.ID)), slog.String("host_id", string(f.ID)), slog.String("error", hostErr.Error()))
 	}
 	return err
 }
@@ -41,11 +42,16 @@ func (svc *Service) runTrial(ctx context.Context, p *plan, f host.Record) error 
 // PlanTrial plans the sandbox that validates a job's template. It matches a create with no
 // overrides.
 func (svc *Service) PlanTrial(j template.Job, a template.Artifact) (spec.Trial, error) {
-	p := &plan{template: template.Definition{ID: j.TemplateID, ArtifactID: a.ID, Request: j.Request}, artifact: a, checkNames: svc.Egress.CheckNames}
+	p := &plan{
+		template: template.Definition{ID: j.TemplateID, ArtifactID: a.ID, Request: j.Request},
+		artifact: a, checkNames: svc.Egress.CheckNames,
+	}
 	if err := p.merge(); err != nil {
 		return spec.Trial{}, err
 	}
 	p.owner = j.Tenant // so that a startup checkpoint is ready for its first create
 	p.row.ID = sandbox.ID(id.New(sandbox.ValidationPrefix)[:len(p.row.ID)])
-	return spec.Trial{ID: p.row.ID, Probe: p.spec.Probe, Run: func(ctx context.Context, f host.Record) error { return svc.runTrial(ctx, p, f) }}, nil
+	return spec.Trial{ID: p.row.ID, Probe: p.spec.Probe, Run: func(ctx context.Context, f host.Record) error {
+		return svc.runTrial(ctx, p, f)
+	}}, nil
 }

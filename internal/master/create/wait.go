@@ -112,7 +112,8 @@ func (svc *Service) createWhenRoom(r *http.Request, w *waitable) error {
 }
 
 func lacksRoom(err error) bool {
-	return errors.Is(err, fault.NoCapacity) || errors.Is(err, fault.QuotaExceeded) || errors.Is(err, fault.QueueFull) || hostconn.IsNoCapacity(err)
+	return errors.Is(err, fault.NoCapacity) || errors.Is(err, fault.QuotaExceeded) ||
+		errors.Is(err, fault.QueueFull) || hostconn.IsNoCapacity(err)
 }
 
 // isRepeated reports whether a request ID has sandboxes, or was revoked.

@@ -80,7 +80,9 @@ func (g Guard) Check(ctx context.Context, tx *store.Tx, id host.ID) (Verdict, er
 		return Verdict{}, err
 	}
 	foreign := slices.Contains(s.ForeignHosts, string(id))
-	v := Verdict{Reported: !registered || !heard.Before(g.HeardSince(tx.Now)), Suspended: s.Rewound || foreign, RecoveredAt: own.RecoveredAt}
+	v := Verdict{
+		Reported: !registered || !heard.Before(g.HeardSince(tx.Now)), Suspended: s.Rewound || foreign, RecoveredAt: own.RecoveredAt,
+	}
 	if s.Rewound && !foreign {
 		v.exemptAfter = s.ExemptAfter
 	} else if !v.Suspended && own.RewoundAt.UnixMicro() > 0 {

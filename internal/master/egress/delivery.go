@@ -90,13 +90,16 @@ func (svc *Service) Refresh(ctx context.Context, id host.ID, held map[string]int
 		defer svc.refreshing.Delete(id)
 		stale, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) { return outdated(ctx, tx, id, held) })
 		if err = cmp.Or(err, svc.sendAll(ctx, stale)); err != nil && ctx.Err() == nil {
-			svc.Log.WarnContext(ctx, "failed to deliver secrets; will retry", slog.String("host_id", string(id)), slog.String("error", err.Error()))
+			svc.Log.WarnContext(ctx, "failed to deliver secrets; will retry",
+				slog.String("host_id", string(id)), slog.String("error", err.Error()))
 		}
 	})
 }
 
 func outdated(ctx context.Context, tx *store.Tx, id host.ID, held map[string]int64) (stale []sandbox.Sandbox, _ error) {
-	list, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: []sandbox.State{sandbox.Running}, Limit: sandboxdb.NoLimit})
+	list, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
+		HostID: id, States: []sandbox.State{sandbox.Running}, Limit: sandboxdb.NoLimit,
+	})
 	needed := map[string]int64{} // most sandboxes of a tenant use the same secrets
 	for _, s := range list {
 		version, reported := held[string(s.ID)]
@@ -150,6 +153,9 @@ func (svc *Service) SendNetwork(ctx context.Context, s sandbox.Sandbox) error {
 		return err
 	}
 	_, err = hostconn.CallByID(ctx, svc.Hosts, s.HostID, hostpb.HostServiceClient.UpdateSandbox,
-		&hostpb.UpdateSandboxRequest{SandboxId: string(s.ID), Revision: s.Lifecycle.Revision, Egress: e, Secrets: secrets, ExposedPorts: n.Ports, AccessToken: s.Lifecycle.AccessToken})
+		&hostpb.UpdateSandboxRequest{
+			SandboxId: string(s.ID), Revision: s.Lifecycle.Revision, Egress: e,
+			Secrets: secrets, ExposedPorts: n.Ports, AccessToken: s.Lifecycle.AccessToken,
+		})
 	return err
 }

@@ -43,7 +43,9 @@ func (svc *Service) Rekey(ctx context.Context, s keyring.State) (unreadable []te
 	return unreadable, err
 }
 
-func (svc *Service) rekeyTenant(ctx context.Context, owner string, roots []*keyring.Root, write bool) (unreadable []tenant.Secret, _ error) {
+func (svc *Service) rekeyTenant(
+	ctx context.Context, owner string, roots []*keyring.Root, write bool,
+) (unreadable []tenant.Secret, _ error) {
 	keys, err := masterkey.Derive(roots, keyPurpose, owner)
 	if err != nil {
 		return nil, err

@@ -56,10 +56,14 @@ func sealWith(key *secrets.Key, keys masterkey.Set, c *client.NetworkConfig) (*c
 		for j, p := range parts {
 			switch p.Kind {
 			case netpolicy.PartLiteral:
-				parts[j] = netpolicy.ValuePart{Kind: netpolicy.PartSealed, Text: base64.RawURLEncoding.EncodeToString(key.SealDeterministic(p.Text, literalBinding(r)))}
+				parts[j] = netpolicy.ValuePart{
+					Kind: netpolicy.PartSealed,
+					Text: base64.RawURLEncoding.EncodeToString(key.SealDeterministic(p.Text, literalBinding(r))),
+				}
 			case netpolicy.PartSealed:
 				if _, ok := openLiteral(keys, r, p); !ok {
-					return nil, fault.New(fault.InvalidInput, "injection rule for %s: its sealed value belongs to another rule or tenant; give the value again", r.Domain)
+					return nil, fault.New(fault.InvalidInput,
+						"injection rule for %s: its sealed value belongs to another rule or tenant; give the value again", r.Domain)
 				}
 			}
 		}
@@ -92,7 +96,8 @@ func (svc *Service) Check(ctx context.Context, tx *store.Tx, owner string, rules
 // CheckHost rejects a host that would ignore a part of e.
 func CheckHost(h host.Record, e *hostpb.Egress) error {
 	if netpolicy.NeedsProxy(e) && !h.EgressProxy {
-		return fault.New(fault.Unsupported, "host %s has no egress proxy, which injection rules and the checking of names need: upgrade its cubelet", h.ID)
+		return fault.New(fault.Unsupported,
+			"host %s has no egress proxy, which injection rules and the checking of names need: upgrade its cubelet", h.ID)
 	}
 	if form := netpolicy.NewForm(netpolicy.ToConfig(e)); form != "" && !h.EgressForms {
 		return fault.New(fault.Unsupported, "host %s does not support %s: upgrade its cubelet", h.ID, form)

@@ -53,7 +53,8 @@ func (svc *Service) serveSet(r *http.Request, req client.SecretSetRequest) (resp
 		if err := secretdb.Put(ctx, tx, s); err != nil {
 			return err
 		}
-		return audit.Record(ctx, tx, audit.ActionSecretSet, s.Name, "version", strconv.FormatInt(s.Version, 10), "domains", strings.Join(s.Domains, ","), "headers", strings.Join(s.Headers, ","))
+		return audit.Record(ctx, tx, audit.ActionSecretSet, s.Name, "version", strconv.FormatInt(s.Version, 10),
+			"domains", strings.Join(s.Domains, ","), "headers", strings.Join(s.Headers, ","))
 	})
 	if err != nil {
 		return resp, err
@@ -114,12 +115,14 @@ func nextVersion(ctx context.Context, tx *store.Tx, owner string, req client.Sec
 		// If a new value inherited the binding, a member could replace the secret by an unbound one and
 		// wait for the next rotation.
 		err = &fault.Error{
-			Code: fault.SecretBound, Message: "secret " + s.Name + " is bound to " + strings.Join(s.Domains, ", ") + ", so its new value needs domains too",
-			Remedy: "pass --domain to `paddock secret set`, or delete the secret first",
+			Code:    fault.SecretBound,
+			Message: "secret " + s.Name + " is bound to " + strings.Join(s.Domains, ", ") + ", so its new value needs domains too",
+			Remedy:  "pass --domain to `paddock secret set`, or delete the secret first",
 		}
 	case len(s.Headers) > 0 && len(req.Headers) == 0 && !slices.Equal(slices.Sorted(slices.Values(s.Headers)), defaultHeaders):
 		err = &fault.Error{
-			Code: fault.SecretBound, Message: "secret " + s.Name + " is bound to the headers " + strings.Join(s.Headers, ", ") + ", so its new value needs headers too",
+			Code: fault.SecretBound, Message: "secret " + s.Name + " is bound to the headers " +
+				strings.Join(s.Headers, ", ") + ", so its new value needs headers too",
 			Remedy: "pass --header to `paddock secret set`, or delete the secret first",
 		}
 	}
@@ -156,7 +159,9 @@ func find(ctx context.Context, tx *store.Tx, given string) (tenant.Secret, error
 }
 
 func (svc *Service) serveGet(r *http.Request) (client.SecretResponse, error) {
-	s, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (tenant.Secret, error) { return find(r.Context(), tx, r.URL.Query().Get("name")) })
+	s, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (tenant.Secret, error) {
+		return find(r.Context(), tx, r.URL.Query().Get("name"))
+	})
 	return client.SecretResponse{Envelope: httpapi.OK(r, ""), Secret: new(view(s))}, err
 }
 

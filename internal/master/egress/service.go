@@ -34,9 +34,12 @@ type Service struct {
 func (svc *Service) Routes() []httpapi.Route {
 	return httpapi.Tagged("secrets",
 		// Strict, because a misspelled field would leave a secret unbound.
-		httpapi.Write.Route("POST", roleapi.PathSecret, "Create a secret or replace its value.", httpapi.JSON(httpapi.Strict, svc.serveSet)),
-		httpapi.Read.Route("GET", roleapi.PathSecret, "Get a secret, without its value.", httpapi.NoBody(svc.serveGet), httpapi.Required("name")),
-		httpapi.Read.Route("GET", roleapi.PathSecrets, "List the tenant's secrets by name.", httpapi.NoBody(svc.serveList), httpapi.LimitParam, httpapi.NextParam),
+		httpapi.Write.Route("POST", roleapi.PathSecret, "Create a secret or replace its value.",
+			httpapi.JSON(httpapi.Strict, svc.serveSet)),
+		httpapi.Read.Route("GET", roleapi.PathSecret, "Get a secret, without its value.",
+			httpapi.NoBody(svc.serveGet), httpapi.Required("name")),
+		httpapi.Read.Route("GET", roleapi.PathSecrets, "List the tenant's secrets by name.",
+			httpapi.NoBody(svc.serveList), httpapi.LimitParam, httpapi.NextParam),
 		httpapi.Write.Route("DELETE", roleapi.PathSecret, "Delete a secret.", httpapi.JSON(httpapi.Lenient, svc.serveDelete)),
 		httpapi.Read.Route("GET", roleapi.PathEgress, "Get how new network policies enforce domains.", httpapi.NoBody(svc.serveSettings)),
 	)

@@ -62,7 +62,8 @@ func (svc *Service) SecretsFor(ctx context.Context, s sandbox.Sandbox) (*hostpb.
 			}
 		}
 		if opened.skipped > 0 {
-			svc.Log.WarnContext(ctx, "secrets of a sandbox are damaged or too large; requests that need them are rejected", slog.String("sandbox_id", string(s.ID)))
+			svc.Log.WarnContext(ctx, "secrets of a sandbox are damaged or too large; requests that need them are rejected",
+				slog.String("sandbox_id", string(s.ID)))
 		}
 		return out, nil
 	})

@@ -71,7 +71,8 @@ func (ev *Evictor) evict(ctx context.Context, in *copies.Inspection, f host.Reco
 		return err
 	}
 	// A restored row can be behind its host.
-	if reported, err := ev.Copies.AskHost(ctx, f.ID, id); err != nil || reported.GetState() != hostpb.SandboxState_SANDBOX_STATE_PAUSED || reported.GetGeneration() > int64(sub.Generation()) {
+	if reported, err := ev.Copies.AskHost(ctx, f.ID, id); err != nil ||
+		reported.GetState() != hostpb.SandboxState_SANDBOX_STATE_PAUSED || reported.GetGeneration() > int64(sub.Generation()) {
 		return cmp.Or(err, errStays)
 	}
 	locked, err := ev.DB.WithLock(ctx, copies.MoveLock(sub.ID), 0, func(ctx context.Context) error {
@@ -83,7 +84,8 @@ func (ev *Evictor) evict(ctx context.Context, in *copies.Inspection, f host.Reco
 		if err != nil {
 			return err
 		}
-		ev.Log.InfoContext(ctx, "evicted a paused sandbox to the object store", slog.String("sandbox_id", sub.ID), slog.String("host_id", string(f.ID)))
+		ev.Log.InfoContext(ctx, "evicted a paused sandbox to the object store",
+			slog.String("sandbox_id", sub.ID), slog.String("host_id", string(f.ID)))
 		ev.Copies.AdvanceStore(ctx)
 		for i := 0; err == nil && i < len(spares); i++ { // the Collector removes what remains
 			err = ev.Holders.RemoveSpare(ctx, f, spares[i])
@@ -191,7 +193,9 @@ func (ev *Evictor) commitEviction(ctx context.Context, tx *store.Tx, sub copies.
 		return nil, err
 	}
 	s := now.Sandbox
-	saving, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: s.HostID, SandboxID: s.ID, States: []sandbox.SnapshotState{sandbox.SnapCreating}, Limit: 1})
+	saving, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{
+		HostID: s.HostID, SandboxID: s.ID, States: []sandbox.SnapshotState{sandbox.SnapCreating}, Limit: 1,
+	})
 	if err != nil || len(saving) > 0 || !s.Evictable() || len(verified) != 1+len(now.Volumes) {
 		return nil, cmp.Or(err, errStays)
 	}
@@ -221,5 +225,6 @@ func (ev *Evictor) commitEviction(ctx context.Context, tx *store.Tx, sub copies.
 	if err := ev.Routing.Enqueue(ctx, tx, s.ID); err != nil {
 		return nil, err
 	}
-	return spares, audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionStateEvict, sub.ID, "host", string(sub.Holder), "volumes", strconv.Itoa(len(now.Volumes)))
+	return spares, audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionStateEvict,
+		sub.ID, "host", string(sub.Holder), "volumes", strconv.Itoa(len(now.Volumes)))
 }

@@ -201,7 +201,8 @@ func (ev *Evictor) round(ctx context.Context, id host.ID, h *evictions, a aim) r
 	case errors.Is(err, errNotAllowed):
 		return rest{why: stayNotAllowed, until: soon}
 	}
-	ev.Log.WarnContext(ctx, "failed to evict paused sandboxes from a host; will retry", slog.String("host_id", string(id)), slog.String("error", err.Error()))
+	ev.Log.WarnContext(ctx, "failed to evict paused sandboxes from a host; will retry",
+		slog.String("host_id", string(id)), slog.String("error", err.Error()))
 	return rest{why: stayFailed + fault.Of(err).Name, until: time.Now().Add(restIntervals * ev.Copies.Interval)}
 }
 
@@ -277,7 +278,8 @@ func (ev *Evictor) evictInOrder(ctx context.Context, id host.ID, h *evictions, a
 		default:
 			ev.results.WithLabelValues("failed").Inc()
 			h.skip[sleeper] = time.Now().Add(skipIntervals * ev.Copies.Interval)
-			ev.Log.WarnContext(ctx, "failed to evict a paused sandbox; it stays on its host", slog.String("sandbox_id", string(sleeper)), slog.String("error", err.Error()))
+			ev.Log.WarnContext(ctx, "failed to evict a paused sandbox; it stays on its host",
+				slog.String("sandbox_id", string(sleeper)), slog.String("error", err.Error()))
 		}
 		if f, more, err = ev.wanted(ctx, id, a, evicted); !more {
 			return evicted, err
@@ -288,7 +290,8 @@ func (ev *Evictor) evictInOrder(ctx context.Context, id host.ID, h *evictions, a
 
 // wasOvertaken reports whether err only says that a sandbox was resumed, moved or deleted.
 func wasOvertaken(err error) bool {
-	for _, code := range []*fault.Code{fault.StateConflict, fault.VersionConflict, fault.StaleGeneration, fault.SandboxNotReady, fault.SandboxNotFound} {
+	for _, code := range []*fault.Code{fault.StateConflict, fault.VersionConflict,
+		fault.StaleGeneration, fault.SandboxNotReady, fault.SandboxNotFound} {
 		if errors.Is(err, code) {
 			return true
 		}

@@ -74,7 +74,10 @@ func FromStore(db *store.Store, staleAfter time.Duration) ListFunc {
 // NewCache returns an empty Cache. A host that has missed its heartbeats for staleAfter (the heartbeat timeout) is
 // treated as unhealthy; see host.HealthOf.
 func NewCache(list ListFunc, staleAfter time.Duration) *Cache {
-	f := &Cache{list: list, Ledger: scheduler.NewLedger(), staleAfter: staleAfter, age: min(viewAge, staleAfter/4), refreshing: make(chan struct{}, 1)}
+	f := &Cache{
+		list: list, Ledger: scheduler.NewLedger(), staleAfter: staleAfter,
+		age: min(viewAge, staleAfter/4), refreshing: make(chan struct{}, 1),
+	}
 	f.upSince.Store(new(time.Now()))
 	return f
 }
@@ -222,7 +225,9 @@ func (f *Cache) compare(hosts []host.Record) (gone, reset []host.ID) {
 	for i := range hosts {
 		h := &hosts[i]
 		in[h.ID] = true
-		if old, ok := f.view.Host(h.ID); ok && h.Usage.Revision < old.Usage.Revision && (h.RegisteredAt.After(old.RegisteredAt) || h.HeartbeatAt.Sub(old.HeartbeatAt) > f.staleAfter/2) {
+		old, ok := f.view.Host(h.ID)
+		if ok && h.Usage.Revision < old.Usage.Revision &&
+			(h.RegisteredAt.After(old.RegisteredAt) || h.HeartbeatAt.Sub(old.HeartbeatAt) > f.staleAfter/2) {
 			reset = append(reset, h.ID)
 		}
 	}
@@ -342,7 +347,9 @@ func (f *Cache) applyUsage(id host.ID, t *hostpb.HostTruth) bool {
 	h.Allocated = resourcesFromProto(t.GetAllocated())
 	h.Sandboxes = int(t.GetSandboxes())
 	s := t.GetSleepers()
-	h.Sleepers = host.Sleepers{WakeRoom: s.GetWakeRoom(), Bytes: s.GetBytes(), Excess: s.GetExcess(), Margin: s.GetMargin(), Stay: h.Sleepers.Stay}
+	h.Sleepers = host.Sleepers{
+		WakeRoom: s.GetWakeRoom(), Bytes: s.GetBytes(), Excess: s.GetExcess(), Margin: s.GetMargin(), Stay: h.Sleepers.Stay,
+	}
 	if t.GetAllocatable() != nil {
 		h.Allocatable = resourcesFromProto(t.GetAllocatable())
 	}

@@ -52,7 +52,9 @@ func (svc *Service) HandOver(ctx context.Context, sub copies.Subject, c placemen
 	if err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return h.begin(ctx, tx, sub) }); err != nil {
 		return err
 	}
-	req := transfer.Install{Family: h.Family(), Generation: int64(h.Generation()), VolumeGenerations: map[string]int64{}, FilesOnly: opts.FilesOnly}
+	req := transfer.Install{
+		Family: h.Family(), Generation: int64(h.Generation()), VolumeGenerations: map[string]int64{}, FilesOnly: opts.FilesOnly,
+	}
 	for _, v := range h.Volumes {
 		req.VolumeGenerations[string(v.ID)] = h.epoch
 	}
@@ -92,7 +94,9 @@ func (h *handover) begin(ctx context.Context, tx *store.Tx, sub copies.Subject) 
 	h.epoch = tx.Now.UnixMicro()
 	h.spares = nil
 	expect := func(o sandbox.Object, generation int64) {
-		h.spares = append(h.spares, sandbox.Spare{Kind: o.Kind, ID: o.ID, HostID: h.to, Generation: generation, Lock: copies.MoveLock(h.ID)})
+		h.spares = append(h.spares, sandbox.Spare{
+			Kind: o.Kind, ID: o.ID, HostID: h.to, Generation: generation, Lock: copies.MoveLock(h.ID),
+		})
 	}
 	switch h.Kind {
 	case sandbox.KindSandbox:

@@ -40,7 +40,9 @@ func (svc *Service) Install(ctx context.Context, c sandbox.Copy, to host.ID, req
 				return err
 			}
 			fetched = true
-			a, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (template.Artifact, error) { return templatedb.GetArtifact(ctx, tx, c.ArtifactID) })
+			a, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (template.Artifact, error) {
+				return templatedb.GetArtifact(ctx, tx, c.ArtifactID)
+			})
 			if err == nil {
 				err = svc.Fetcher.FetchArtifact(ctx, a, f)
 			}
@@ -106,7 +108,9 @@ func (svc *Service) ProvideVersions(ctx context.Context, s sandbox.Sandbox, to h
 // ProvideVersion also replaces a version that the host has found damaged.
 func (svc *Service) ProvideVersion(ctx context.Context, tenant, name, version string, to host.ID) error {
 	return svc.Copies.Once(ctx, tenant+"/"+version+"@"+string(to), func(ctx context.Context) error {
-		row, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (durabledb.Manifest, error) { return durabledb.GetManifest(ctx, tx, version) })
+		row, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (durabledb.Manifest, error) {
+			return durabledb.GetManifest(ctx, tx, version)
+		})
 		if err != nil {
 			return err
 		}

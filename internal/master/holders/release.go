@@ -39,7 +39,9 @@ func (svc *Service) ReleaseHost(ctx context.Context, tx *store.Tx, id host.ID) (
 		}
 		keep(c, client.HostItem{State: string(sandbox.Paused), SizeBytes: c.Bytes})
 	}
-	snapshots, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: id, States: []sandbox.SnapshotState{sandbox.SnapReady}, Limit: sandboxdb.NoLimit})
+	snapshots, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{
+		HostID: id, States: []sandbox.SnapshotState{sandbox.SnapReady}, Limit: sandboxdb.NoLimit,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +126,10 @@ func RestoreVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox
 	case v.State == sandbox.VolumeReady && v.HostID == "":
 		return v, nil // a repeated request
 	case v.State != sandbox.VolumeLost:
-		return v, &fault.Error{Code: fault.StateConflict, Message: "volume " + v.Name + " is not lost", Remedy: "mount it as it is; only a LOST volume can return to an earlier state"}
+		return v, &fault.Error{
+			Code: fault.StateConflict, Message: "volume " + v.Name + " is not lost",
+			Remedy: "mount it as it is; only a LOST volume can return to an earlier state",
+		}
 	case c.Manifest == "":
 		return v, fault.New(fault.VolumeLost, "volume %s has no durable copy", v.Name)
 	case v.Holder != "":

@@ -138,12 +138,14 @@ func (svc *Service) RemoveSpare(ctx context.Context, f host.Record, p sandbox.Sp
 
 func (svc *Service) removeFromHost(ctx context.Context, f host.Record, p sandbox.Spare, evicted bool) error {
 	if p.Kind == sandbox.KindSnapshot {
-		resp, err := hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.DeleteSnapshot, &hostpb.DeleteSnapshotRequest{SnapshotId: p.ID})
+		resp, err := hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.DeleteSnapshot,
+			&hostpb.DeleteSnapshotRequest{SnapshotId: p.ID})
 		svc.Fleet.ObserveUsage(f.ID, resp.GetTruth())
 		return err
 	}
 	if evicted {
-		resp, err := hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.DropState, &hostpb.DropStateRequest{Id: p.ID, Generation: p.Generation, Evicted: true})
+		resp, err := hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.DropState,
+			&hostpb.DropStateRequest{Id: p.ID, Generation: p.Generation, Evicted: true})
 		svc.Fleet.ObserveUsage(f.ID, resp.GetTruth())
 		return ignore.Error(err, fault.StaleGeneration)
 	}

@@ -22,8 +22,9 @@ func checkAnswered(all map[host.ID]Inventory, o sandbox.Object) error {
 	for on, has := range all {
 		if has == nil {
 			return &fault.Error{
-				Code: fault.HostUnreachable, Message: fmt.Sprintf("the database was restored, and the silent host %s may have a later state of %s", on, o),
-				Remedy: "retry when that host is back, or ask the operator to remove it and to run `paddock recover`",
+				Code:    fault.HostUnreachable,
+				Message: fmt.Sprintf("the database was restored, and the silent host %s may have a later state of %s", on, o),
+				Remedy:  "retry when that host is back, or ask the operator to remove it and to run `paddock recover`",
 			}
 		}
 	}
@@ -103,7 +104,8 @@ func (svc *Service) ReleaseIfSuperseded(ctx context.Context, tx *store.Tx, id st
 	if later == "" || err != nil {
 		return false, err
 	}
-	svc.Log.WarnContext(ctx, "another host has a later state than the one that the restored database lists; see `paddock host quarantine list`",
+	svc.Log.WarnContext(ctx,
+		"another host has a later state than the one that the restored database lists; see `paddock host quarantine list`",
 		slog.String("id", id), slog.String("host_id", string(later)))
 	// A sandbox and its volumes return to the same time, so none of their copies is current.
 	for _, part := range sub.Parts("") {

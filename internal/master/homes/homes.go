@@ -122,7 +122,8 @@ func (fi *Finder) demand(ctx context.Context, tx *store.Tx, sub copies.Subject) 
 	if err == nil {
 		needs, err = sub.Needs(ctx, tx)
 	}
-	if class := fault.Of(err).Class; err != nil && (class == fault.ClassInvalid || class == fault.ClassNotFound || errors.Is(err, fault.Unsupported)) {
+	class := fault.Of(err).Class
+	if err != nil && (class == fault.ClassInvalid || class == fault.ClassNotFound || errors.Is(err, fault.Unsupported)) {
 		return demand{immovable: err}, nil
 	}
 	d.request = placement.Requiring(d.request, needs)

@@ -33,7 +33,10 @@ func (d *Pool) RetryAfterEvictions(ctx context.Context, on host.ID, id sandbox.I
 }
 
 func (d *Pool) evictingInterceptor(on host.ID) grpc.UnaryClientInterceptor {
-	return func(ctx context.Context, method string, request, response any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	return func(
+		ctx context.Context, method string, request, response any,
+		conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption,
+	) error {
 		var id sandbox.ID
 		if r, ok := request.(interface{ GetSandboxId() string }); ok {
 			id = sandbox.ID(r.GetSandboxId())

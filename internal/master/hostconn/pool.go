@@ -56,7 +56,10 @@ func targetOf(f host.Record) target { return target{f.ID, Address(f)} }
 
 // NewPool returns a Pool that authenticates to hosts with keyring, or with token if that is nil.
 func NewPool(db *masterdb.DB, token config.Secret, keyring *mtls.Keyring) *Pool {
-	return &Pool{db: db, token: token, tls: keyring, conns: map[target]*grpc.ClientConn{}, used: map[target]bool{}, registered: map[target]time.Time{}}
+	return &Pool{
+		db: db, token: token, tls: keyring, conns: map[target]*grpc.ClientConn{},
+		used: map[target]bool{}, registered: map[target]time.Time{},
+	}
 }
 
 // Client returns the client of a host. It connects on first use. If the host's cubelet is too old,
@@ -78,8 +81,10 @@ func (d *Pool) Client(f host.Record) (hostpb.HostServiceClient, error) {
 		}
 	}
 	if c == nil {
-		options := append(d.tls.DialHost(string(f.ID), d.token), grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTimeout, Backoff: reconnect}),
-			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)), grpc.WithChainUnaryInterceptor(d.evictingInterceptor(f.ID)))
+		options := append(d.tls.DialHost(string(f.ID), d.token),
+			grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTimeout, Backoff: reconnect}),
+			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)),
+			grpc.WithChainUnaryInterceptor(d.evictingInterceptor(f.ID)))
 		if d.tls != nil {
 			options = append(options, grpc.WithPerRPCCredentials(identityCheck{d, f.ID, func() { d.drop(to, c) }}))
 		}

@@ -48,7 +48,10 @@ func (svc *Service) StartDrain(ctx context.Context, seen host.Record, cause host
 		if err != nil {
 			return err
 		}
-		d := host.Drain{RequestedAt: tx.Now, Move: move, Cause: cause, WasCordoned: f.Settings.Drain.WasCordoned || f.Cordoned && !f.Settings.Drain.Requested()}
+		d := host.Drain{
+			RequestedAt: tx.Now, Move: move, Cause: cause,
+			WasCordoned: f.Settings.Drain.WasCordoned || f.Cordoned && !f.Settings.Drain.Requested(),
+		}
 		f.Cordoned = true
 		f.Settings.Drain = d
 		f.Settings.Moves = host.MoveReport{Total: len(items)}

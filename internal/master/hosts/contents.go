@@ -22,7 +22,9 @@ func contents(ctx context.Context, tx *store.Tx, id host.ID) ([]client.HostItem,
 	if err != nil {
 		return nil, err
 	}
-	snapshots, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: id, States: heldSnapshotStates, Limit: sandboxdb.NoLimit})
+	snapshots, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{
+		HostID: id, States: heldSnapshotStates, Limit: sandboxdb.NoLimit,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -32,22 +34,31 @@ func contents(ctx context.Context, tx *store.Tx, id host.ID) ([]client.HostItem,
 		items = append(items, sandboxItem(s))
 	}
 	for _, n := range snapshots {
-		items = append(items, client.HostItem{Kind: client.HostItemSnapshot, ID: string(n.ID), Name: n.Name, Tenant: n.Tenant, SizeBytes: n.Bytes})
+		items = append(items, client.HostItem{
+			Kind: client.HostItemSnapshot, ID: string(n.ID), Name: n.Name, Tenant: n.Tenant, SizeBytes: n.Bytes,
+		})
 	}
 	for _, v := range volumes {
-		items = append(items, client.HostItem{Kind: client.HostItemVolume, ID: string(v.ID), Name: v.Name, Tenant: v.Tenant, SizeBytes: v.Bytes})
+		items = append(items, client.HostItem{
+			Kind: client.HostItemVolume, ID: string(v.ID), Name: v.Name, Tenant: v.Tenant, SizeBytes: v.Bytes,
+		})
 	}
 	return items, err
 }
 
 func sandboxItem(s sandbox.Sandbox) client.HostItem {
-	return client.HostItem{Kind: client.HostItemSandbox, ID: string(s.ID), Tenant: s.Tenant, State: string(s.State), SizeBytes: s.Lifecycle.SavedBytes}
+	return client.HostItem{
+		Kind: client.HostItemSandbox, ID: string(s.ID), Tenant: s.Tenant, State: string(s.State), SizeBytes: s.Lifecycle.SavedBytes,
+	}
 }
 
 // drainView returns the progress of a host's drain.
 func (svc *Service) drainView(ctx context.Context, tx *store.Tx, f host.Record) (*client.HostDrain, error) {
 	d := f.Settings.Drain
-	view := &client.HostDrain{NodeID: string(f.ID), Force: d.Force, Quarantined: f.Settings.Quarantined, DeadlineAt: httpapi.OptionalTimestamp(d.Deadline), RequestedAt: httpapi.OptionalTimestamp(d.RequestedAt)}
+	view := &client.HostDrain{
+		NodeID: string(f.ID), Force: d.Force, Quarantined: f.Settings.Quarantined,
+		DeadlineAt: httpapi.OptionalTimestamp(d.Deadline), RequestedAt: httpapi.OptionalTimestamp(d.RequestedAt),
+	}
 	items, err := contents(ctx, tx, f.ID)
 	for _, item := range items {
 		switch item.Kind {

@@ -25,7 +25,9 @@ type Drainer struct {
 	Outbox    *outbox.Dispatcher
 	Deletion  deletion.Guard
 	Lifecycle interface {
-		TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, cause sandbox.Cause, reason string, after time.Duration) (sandbox.Sandbox, error)
+		TerminateTx(
+			ctx context.Context, tx *store.Tx, id sandbox.ID, cause sandbox.Cause, reason string, after time.Duration,
+		) (sandbox.Sandbox, error)
 	}
 }
 
@@ -53,7 +55,10 @@ func (dr *Drainer) sweepDrains(ctx context.Context) error {
 				continue
 			}
 			some, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
-				HostID: f.ID, States: []sandbox.State{sandbox.Allocating, sandbox.Starting, sandbox.Running, sandbox.Pausing, sandbox.Paused, sandbox.Resuming, sandbox.RollingBack}, Limit: sweep.BatchSize, OldestFirst: true,
+				HostID: f.ID, States: []sandbox.State{
+					sandbox.Allocating, sandbox.Starting, sandbox.Running, sandbox.Pausing,
+					sandbox.Paused, sandbox.Resuming, sandbox.RollingBack,
+				}, Limit: sweep.BatchSize, OldestFirst: true,
 			})
 			if err != nil {
 				return err
@@ -86,7 +91,9 @@ func (dr *Drainer) terminate(ctx context.Context, id sandbox.ID, at host.ID) err
 			return err
 		}
 		if !verdict.Trusts(f.Settings.Drain.RequestedAt) {
-			dr.Log.WarnContext(ctx, "a forced drain from before the database's recovery deletes nothing; repeat it if it is still wanted", slog.String("host_id", string(at)))
+			dr.Log.WarnContext(ctx,
+				"a forced drain from before the database's recovery deletes nothing; repeat it if it is still wanted",
+				slog.String("host_id", string(at)))
 			f.Settings.Drain.Force = false
 			return sandboxdb.PutHostSettings(ctx, tx, f)
 		}
@@ -102,7 +109,8 @@ func (dr *Drainer) terminate(ctx context.Context, id sandbox.ID, at host.ID) err
 	if err != nil || !ended {
 		return err
 	}
-	dr.Log.InfoContext(ctx, "terminated a sandbox on a drained host", slog.String("sandbox_id", string(id)), slog.String("host_id", string(at)))
+	dr.Log.InfoContext(ctx, "terminated a sandbox on a drained host",
+		slog.String("sandbox_id", string(id)), slog.String("host_id", string(at)))
 	dr.Outbox.Notify(outbox.TopicSandboxDelete)
 	return nil
 }

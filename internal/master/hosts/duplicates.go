@@ -65,7 +65,9 @@ func (svc *Service) judgeClaim(ctx context.Context, tx *store.Tx, c claim) (refu
 		return nil, err
 	}
 	address := hostconn.Address(c.Record)
-	refusal = fault.New(fault.HostIDTaken, "host %s is another machine, at %s; set a different cubelet.node_id on the one at %s, or to replace the host, stop it and run `paddock host readmit %[1]s`",
+	refusal = fault.New(fault.HostIDTaken,
+		"host %s is another machine, at %s; set a different cubelet.node_id on the one at %s, "+
+			"or to replace the host, stop it and run `paddock host readmit %[1]s`",
 		c.ID, hostconn.Address(holder), address)
 	if !sameMachine(holder, c.probed) {
 		return refusal, nil // it registered a moment ago
@@ -132,7 +134,8 @@ func forgetDuplicates(ctx context.Context, tx *store.Tx, id host.ID) (bool, erro
 func duplicateWarnings(f host.Record, now time.Time) (warnings []string) {
 	for _, d := range f.Settings.Duplicates {
 		if now.Sub(d.LastAt) < 2*duplicateRefresh {
-			warnings = append(warnings, fmt.Sprintf("another machine, at %s, was refused the id %s; set a different cubelet.node_id there", d.Address, f.ID))
+			warnings = append(warnings,
+				fmt.Sprintf("another machine, at %s, was refused the id %s; set a different cubelet.node_id there", d.Address, f.ID))
 		}
 	}
 	return warnings
@@ -145,7 +148,8 @@ func (svc *Service) checkStopped(ctx context.Context, id host.ID) error {
 		return ignore.Error(err, fault.HostUnknown)
 	}
 	if _, err := svc.Hosts.Probe(ctx, f); err == nil {
-		return fault.New(fault.HostIDTaken, "host %s is running at %s; to replace it, stop it or run `paddock host revoke %[1]s`", id, hostconn.Address(f))
+		return fault.New(fault.HostIDTaken, "host %s is running at %s; to replace it, stop it or run `paddock host revoke %[1]s`",
+			id, hostconn.Address(f))
 	}
 	return ctx.Err()
 }

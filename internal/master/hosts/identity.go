@@ -45,7 +45,10 @@ func (svc *Service) checkPeer(r *http.Request, id host.ID) error {
 func (svc *Service) serveRevoke(r *http.Request) (client.Envelope, error) {
 	ctx, id := r.Context(), host.ID(r.PathValue("node_id"))
 	if svc.TLS == nil {
-		return client.Envelope{}, &fault.Error{Code: fault.Unsupported, Message: "without TLS, hosts share one token and cannot be revoked", Remedy: "set tls.enabled on every role, or change auth.host_token"}
+		return client.Envelope{}, &fault.Error{
+			Code: fault.Unsupported, Message: "without TLS, hosts share one token and cannot be revoked",
+			Remedy: "set tls.enabled on every role, or change auth.host_token",
+		}
 	}
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		i, err := sandboxdb.LockIdentity(ctx, tx, id)
@@ -103,7 +106,10 @@ func (svc *Service) serveReadmit(r *http.Request) (client.Envelope, error) {
 				return err
 			}
 		case !hadDuplicates:
-			return &fault.Error{Code: fault.StateConflict, Message: "host " + fault.Clip(string(id), 128) + " is not revoked", Remedy: "check the id; to replace a host that lost its key, run `paddock host revoke` first"}
+			return &fault.Error{
+				Code: fault.StateConflict, Message: "host " + fault.Clip(string(id), 128) + " is not revoked",
+				Remedy: "check the id; to replace a host that lost its key, run `paddock host revoke` first",
+			}
 		}
 		return audit.Record(ctx, tx, audit.ActionHostReadmit, string(id))
 	})

@@ -40,10 +40,12 @@ func (svc *Service) serveJoinToken(r *http.Request, req client.JoinTokenRequest)
 	token, uses := client.JoinToken{Token: secret.Reveal(), Master: svc.MasterURL}, max(req.Uses, 1)
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		token.ExpiresAt = tx.Now.Add(time.Duration(cmp.Or(req.TTLSeconds, defaultTokenSeconds)) * time.Second).UTC()
-		if err := sandboxdb.AddJoinToken(ctx, tx, mtls.Digest([]byte(token.Token)), host.ID(req.NodeID), uses, token.ExpiresAt); err != nil {
+		err := sandboxdb.AddJoinToken(ctx, tx, mtls.Digest([]byte(token.Token)), host.ID(req.NodeID), uses, token.ExpiresAt)
+		if err != nil {
 			return err
 		}
-		return audit.Record(ctx, tx, audit.ActionHostToken, cmp.Or(req.NodeID, "*"), "uses", strconv.Itoa(uses), "expires", token.ExpiresAt.Format(time.RFC3339))
+		return audit.Record(ctx, tx, audit.ActionHostToken, cmp.Or(req.NodeID, "*"),
+			"uses", strconv.Itoa(uses), "expires", token.ExpiresAt.Format(time.RFC3339))
 	})
 	return client.JoinTokenResponse{Envelope: httpapi.OK(r, ""), JoinToken: token}, err
 }
@@ -64,7 +66,9 @@ func checkTokenRequest(req client.JoinTokenRequest) error {
 
 // serveCertificate joins a host or renews its certificate. A renewal needs only the signature of the
 // host's key, so a host that was off until its certificate expired recovers by itself.
-func (svc *Service) serveCertificate(r *http.Request, req roleapi.HostCertificateRequest) (resp roleapi.HostCertificateResponse, err error) {
+func (svc *Service) serveCertificate(
+	r *http.Request, req roleapi.HostCertificateRequest,
+) (resp roleapi.HostCertificateResponse, err error) {
 	csr, err := mtls.ParseHostRequest(req.CSR)
 	if err == nil {
 		err = svc.TLS.CanIssue()
@@ -141,5 +145,6 @@ func joinTx(ctx context.Context, tx *store.Tx, csr mtls.HostRequest, token strin
 	if err := sandboxdb.PutIdentity(ctx, tx, i); err != nil {
 		return err
 	}
-	return audit.Record(ctx, tx, audit.ActionHostJoin, csr.HostID, "from", from, "key_sha256", csr.KeySHA256, "replaced", strconv.FormatBool(i.Known))
+	return audit.Record(ctx, tx, audit.ActionHostJoin, csr.HostID, "from", from,
+		"key_sha256", csr.KeySHA256, "replaced", strconv.FormatBool(i.Known))
 }

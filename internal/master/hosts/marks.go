@@ -14,7 +14,9 @@ import (
 )
 
 // compareMark judges the mark of a host, and returns its next one. A registration must not be stored yet.
-func (svc *Service) compareMark(ctx context.Context, tx *store.Tx, id host.ID, from roleapi.HostOrigin) (answer roleapi.HostMarkAnswer, err error) {
+func (svc *Service) compareMark(
+	ctx context.Context, tx *store.Tx, id host.ID, from roleapi.HostOrigin,
+) (answer roleapi.HostMarkAnswer, err error) {
 	if from.Machine == "" {
 		return answer, nil // an older cubelet keeps no mark
 	}
@@ -58,7 +60,9 @@ func (svc *Service) compareMark(ctx context.Context, tx *store.Tx, id host.ID, f
 
 // suspensionWarnings says why nothing is deleted on a host, given all locations with a problem.
 func suspensionWarnings(id host.ID, problems []installdb.Location) []string {
-	i := slices.IndexFunc(problems, func(l installdb.Location) bool { return l.Problem == installdb.Rewound || l.Name == installdb.Host(id) })
+	i := slices.IndexFunc(problems, func(l installdb.Location) bool {
+		return l.Problem == installdb.Rewound || l.Name == installdb.Host(id)
+	})
 	if i < 0 {
 		return nil
 	}

@@ -96,7 +96,9 @@ func moveView(ctx context.Context, tx *store.Tx, f host.Record, items []client.H
 		case reason == "":
 			view.Pending++
 		default:
-			view.Blocked = append(view.Blocked, client.HostItem{Kind: item.Kind, ID: item.ID, Name: item.Name, State: item.State, Reason: reason})
+			view.Blocked = append(view.Blocked, client.HostItem{
+				Kind: item.Kind, ID: item.ID, Name: item.Name, State: item.State, Reason: reason,
+			})
 		}
 	}
 	view.Pending = max(0, view.Pending-report.Unlisted) + len(moving)

@@ -202,7 +202,9 @@ func (mv *Mover) plan(ctx context.Context, tx *store.Tx) (moves []*move, _ error
 		if err != nil {
 			return nil, err
 		}
-		snapshots, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: f.ID, States: heldSnapshotStates, Limit: sandboxdb.NoLimit})
+		snapshots, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{
+			HostID: f.ID, States: heldSnapshotStates, Limit: sandboxdb.NoLimit,
+		})
 		if err != nil {
 			return nil, err
 		}

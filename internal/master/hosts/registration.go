@@ -74,11 +74,14 @@ func (svc *Service) serveUse(r *http.Request) (resp roleapi.HostUseResponse, err
 
 func registrationOf(req roleapi.HostRegisterRequest) host.Registration {
 	return host.Registration{
-		ID: host.ID(req.NodeID), IP: req.HostIP, GRPCPort: req.GRPCPort, InstanceType: req.InstanceType, ClusterLabel: req.ClusterLabel, Zone: req.Zone,
+		ID: host.ID(req.NodeID), IP: req.HostIP, GRPCPort: req.GRPCPort,
+		InstanceType: req.InstanceType, ClusterLabel: req.ClusterLabel, Zone: req.Zone,
 		Labels: req.Labels, Capacity: req.Capacity, Allocatable: req.Allocatable, Version: req.Version, Revision: req.Revision,
 		Drivers: slices.Compact(slices.Sorted(slices.Values(req.Drivers))), DefaultDriver: req.DefaultDriver, Restore: req.Restore,
-		DriverCapabilities: req.DriverCapabilities, Guest: req.Guest, Machine: req.Machine, EgressProxy: req.EgressProxy, EgressForms: req.EgressForms, MicroVMCapabilities: req.MicroVMCapabilities,
-		VolumeDrivers: slices.Compact(slices.Sorted(slices.Values(req.VolumeDrivers))), TemplateCache: req.TemplateCache, RunscCapabilities: req.RunscCapabilities,
+		DriverCapabilities: req.DriverCapabilities, Guest: req.Guest, Machine: req.Machine,
+		EgressProxy: req.EgressProxy, EgressForms: req.EgressForms, MicroVMCapabilities: req.MicroVMCapabilities,
+		VolumeDrivers: slices.Compact(slices.Sorted(slices.Values(req.VolumeDrivers))),
+		TemplateCache: req.TemplateCache, RunscCapabilities: req.RunscCapabilities,
 	}
 }
 
@@ -132,7 +135,8 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 		}
 	}
 	return roleapi.HostStatusAnswer{
-		Envelope: httpapi.OK(r, req.RequestID), Quota: &stored.Quota, ArtifactsDigest: stored.ArtifactsDigest, Warm: warm, DeletedTemplates: deleted, Authorities: svc.TLS.Authorities(), HostMarkAnswer: stored.mark,
+		Envelope: httpapi.OK(r, req.RequestID), Quota: &stored.Quota, ArtifactsDigest: stored.ArtifactsDigest,
+		Warm: warm, DeletedTemplates: deleted, Authorities: svc.TLS.Authorities(), HostMarkAnswer: stored.mark,
 		PausedDisk: pausedDisk, SleepersStay: status.Sleepers.Stay,
 	}, nil
 }
@@ -144,7 +148,9 @@ type storedHeartbeat struct {
 	mark      roleapi.HostMarkAnswer
 }
 
-func (svc *Service) storeHeartbeat(r *http.Request, tx *store.Tx, id host.ID, req roleapi.HostStatusRequest, status host.Status) (h storedHeartbeat, err error) {
+func (svc *Service) storeHeartbeat(
+	r *http.Request, tx *store.Tx, id host.ID, req roleapi.HostStatusRequest, status host.Status,
+) (h storedHeartbeat, err error) {
 	ctx := r.Context()
 	if err := svc.admit(r, tx, id); err != nil {
 		return h, err
@@ -181,10 +187,13 @@ func (svc *Service) storeHeartbeat(r *http.Request, tx *store.Tx, id host.ID, re
 
 func statusOf(q roleapi.HostStatusRequest) host.Status {
 	return host.Status{
-		Ready: q.Ready, Reason: httpapi.Clip(q.Reason), Allocated: q.Allocated, Sandboxes: q.Sandboxes, Artifacts: q.Artifacts[:min(len(q.Artifacts), host.MaxArtifacts)], CPUUtil: q.CPUUtil, CurrentAllocatable: q.Allocatable, QuotaRevision: q.QuotaRevision,
+		Ready: q.Ready, Reason: httpapi.Clip(q.Reason), Allocated: q.Allocated, Sandboxes: q.Sandboxes,
+		Artifacts: q.Artifacts[:min(len(q.Artifacts), host.MaxArtifacts)], CPUUtil: q.CPUUtil,
+		CurrentAllocatable: q.Allocatable, QuotaRevision: q.QuotaRevision,
 		Sleepers: q.Sleepers, Disk: q.Disk,
 		Usage: host.Usage{
-			CPUType: q.CPUType, CPULoad: q.CPULoad, MemUsedBytes: q.MemUsedMiB << 20, DataDisk: q.DataDisk, StorageDisk: q.StorageDisk, SysDisk: q.SysDisk,
+			CPUType: q.CPUType, CPULoad: q.CPULoad, MemUsedBytes: q.MemUsedMiB << 20,
+			DataDisk: q.DataDisk, StorageDisk: q.StorageDisk, SysDisk: q.SysDisk,
 			Creating: q.Creating, CreateLimit: q.CreateLimit, MaxSandboxes: q.MaxSandboxes, Revision: q.Revision,
 		},
 	}

@@ -29,7 +29,9 @@ func (svc *Service) serveHostRemove(r *http.Request) (resp client.HostItemsRespo
 		return resp, err
 	}
 	kept, lost, err := svc.removeHost(r.Context(), host.ID(r.PathValue("node_id")), force, svc.revokeRemoved)
-	return client.HostItemsResponse{Envelope: httpapi.OK(r, ""), Data: svc.DB.NameTenants(r.Context(), lost), Kept: svc.DB.NameTenants(r.Context(), kept)}, err
+	return client.HostItemsResponse{
+		Envelope: httpapi.OK(r, ""), Data: svc.DB.NameTenants(r.Context(), lost), Kept: svc.DB.NameTenants(r.Context(), kept),
+	}, err
 }
 
 // checkRemovable rejects the removal of a host that is schedulable or not empty. With force the
@@ -59,13 +61,20 @@ func (svc *Service) checkRemovable(ctx context.Context, tx *store.Tx, f host.Rec
 	}
 	switch {
 	case left > 0:
-		return fault.New(fault.StateConflict, "host %s has %d sandboxes: drain it (`paddock host drain`), or use --force to give them up if the host will not return", f.ID, left)
+		return fault.New(fault.StateConflict,
+			"host %s has %d sandboxes: drain it (`paddock host drain`), or use --force to give them up if the host will not return",
+			f.ID, left)
 	case snapshots > 0:
-		return fault.New(fault.StateConflict, "host %s has %d snapshots: delete them (`paddock snapshot delete`), move them (`paddock host drain --move`), or use --force to give them up if the host will not return", f.ID, snapshots)
+		return fault.New(fault.StateConflict,
+			"host %s has %d snapshots: delete them (`paddock snapshot delete`), move them (`paddock host drain --move`), "+
+				"or use --force to give them up if the host will not return", f.ID, snapshots)
 	case len(stored) > 0:
-		return fault.New(fault.StateConflict, "host %s has %d volumes: delete them (`paddock volume delete`), move them (`paddock host drain --move`), or use --force to give them up if the host will not return", f.ID, len(stored))
+		return fault.New(fault.StateConflict,
+			"host %s has %d volumes: delete them (`paddock volume delete`), move them (`paddock host drain --move`), "+
+				"or use --force to give them up if the host will not return", f.ID, len(stored))
 	case f.Settings.Quarantined > 0:
-		return fault.New(fault.StateConflict, "host %s has %d quarantined items: see `paddock host quarantine list`", f.ID, f.Settings.Quarantined)
+		return fault.New(fault.StateConflict, "host %s has %d quarantined items: see `paddock host quarantine list`",
+			f.ID, f.Settings.Quarantined)
 	case !f.Cordoned:
 		return fault.New(fault.StateConflict, "host %s has 0 sandboxes but is schedulable: cordon it first (`paddock host cordon`)", f.ID)
 	}
@@ -93,7 +102,9 @@ func (svc *Service) checkBeforeRemoval(ctx context.Context, id host.ID, force bo
 
 // removeHost deregisters and revokes a host, and gives up what is not durable. If the host registers
 // again, its lost volumes are usable and its lost sandboxes and snapshots are quarantined.
-func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool, endIdentity identityEnder) (kept, lost []client.HostItem, err error) {
+func (svc *Service) removeHost(
+	ctx context.Context, id host.ID, force bool, endIdentity identityEnder,
+) (kept, lost []client.HostItem, err error) {
 	// Removals take turns. Otherwise the last two homes of an evicted sandbox could both go, each counting on the other.
 	err = svc.Copies.WithLock(ctx, "paddock_host_removal", func(ctx context.Context) (err error) {
 		kept, lost, err = svc.removeInTurn(ctx, id, force, endIdentity)
@@ -105,7 +116,9 @@ func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool, endI
 // identityEnder revokes or deletes the identity of a host, in the transaction that removes the host.
 type identityEnder func(context.Context, *store.Tx, host.ID) error
 
-func (svc *Service) removeInTurn(ctx context.Context, id host.ID, force bool, endIdentity identityEnder) (kept, lost []client.HostItem, err error) {
+func (svc *Service) removeInTurn(
+	ctx context.Context, id host.ID, force bool, endIdentity identityEnder,
+) (kept, lost []client.HostItem, err error) {
 	stranded, err := svc.checkBeforeRemoval(ctx, id, force)
 	if err != nil {
 		return nil, nil, err
@@ -140,7 +153,8 @@ func (svc *Service) removeInTurn(ctx context.Context, id host.ID, force bool, en
 		if err := errors.Join(advise(ctx, tx, kept), advise(ctx, tx, lost)); err != nil {
 			return err
 		}
-		if ended, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: masterdb.LiveStates, Limit: sandboxdb.NoLimit}); err != nil {
+		ended, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: masterdb.LiveStates, Limit: sandboxdb.NoLimit})
+		if err != nil {
 			return err
 		}
 		for _, s := range ended {
@@ -157,7 +171,8 @@ func (svc *Service) removeInTurn(ctx context.Context, id host.ID, force bool, en
 		if err := templatedb.PurgeHost(ctx, tx, id); err != nil {
 			return err
 		}
-		if err := audit.Record(ctx, tx, audit.ActionHostRemove, string(id), "sandboxes", strconv.Itoa(len(ended)), "force", strconv.FormatBool(force)); err != nil {
+		if err := audit.Record(ctx, tx, audit.ActionHostRemove, string(id),
+			"sandboxes", strconv.Itoa(len(ended)), "force", strconv.FormatBool(force)); err != nil {
 			return err
 		}
 		if err := sandboxdb.DeleteHost(ctx, tx, id); err != nil {
@@ -170,7 +185,8 @@ func (svc *Service) removeInTurn(ctx context.Context, id host.ID, force bool, en
 	}
 	for i, item := range kept {
 		if cause := unchecked[item.ID]; cause != nil {
-			kept[i].Reason = strings.TrimPrefix(item.Reason+"; its copy could not be checked, so keep the host's disk until `paddock verify` passes: "+cause.Error(), "; ")
+			kept[i].Reason = strings.TrimPrefix(item.Reason+
+				"; its copy could not be checked, so keep the host's disk until `paddock verify` passes: "+cause.Error(), "; ")
 		}
 	}
 	for _, s := range ended {
@@ -240,7 +256,9 @@ func (svc *Service) markLost(ctx context.Context, tx *store.Tx, s sandbox.Sandbo
 
 // markSnapshotsLost deletes the snapshots of a removed host.
 func (svc *Service) markSnapshotsLost(ctx context.Context, tx *store.Tx, id host.ID) error {
-	list, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: id, States: masterdb.ListedSnapshotStates, Limit: sandboxdb.NoLimit})
+	list, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{
+		HostID: id, States: masterdb.ListedSnapshotStates, Limit: sandboxdb.NoLimit,
+	})
 	for _, n := range list {
 		n.Error = "lost: its host was removed"
 		if n, err = svc.Lifecycle.DeleteSnapshotTx(ctx, tx, n, 0); err == nil {

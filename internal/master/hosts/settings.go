@@ -34,7 +34,9 @@ const (
 
 // updateSettings changes the desired settings of the request's host, audits the change with the
 // detail that it returns, and responds with the host. change runs again after a conflict.
-func (svc *Service) updateSettings(r *http.Request, action string, change func(f *host.Record, tx *store.Tx) (detail []string, err error)) (resp client.HostResponse, err error) {
+func (svc *Service) updateSettings(
+	r *http.Request, action string, change func(f *host.Record, tx *store.Tx) (detail []string, err error),
+) (resp client.HostResponse, err error) {
 	ctx, id := r.Context(), host.ID(r.PathValue("node_id"))
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		was, err := sandboxdb.GetHost(ctx, tx, id)
@@ -94,7 +96,8 @@ func (svc *Service) serveHostLabels(r *http.Request, req client.HostLabelsReques
 		for _, key := range req.Remove {
 			_, ours := labels[key]
 			if _, has := f.Labels[key]; has && !ours {
-				return nil, fault.New(fault.StateConflict, "label %s of host %s comes from cubelet.labels: remove it from the host's configuration", key, f.ID)
+				return nil, fault.New(fault.StateConflict,
+					"label %s of host %s comes from cubelet.labels: remove it from the host's configuration", key, f.ID)
 			}
 			delete(labels, key)
 		}
@@ -148,7 +151,8 @@ func (svc *Service) serveHostQuota(r *http.Request, req client.HostQuotaRequest)
 			return nil, errStaleQuota
 		}
 		f.Settings.Quota = host.Quota{
-			Revision: req.ExpectedRevision + 1, MilliCPU: req.MilliCPU, MemBytes: req.MemBytes, DiskBytes: req.DiskBytes, Slots: req.Slots, CreateLimit: req.CreateConcurrentNum,
+			Revision: req.ExpectedRevision + 1, MilliCPU: req.MilliCPU, MemBytes: req.MemBytes,
+			DiskBytes: req.DiskBytes, Slots: req.Slots, CreateLimit: req.CreateConcurrentNum,
 		}
 		detail := []string{"revision", strconv.FormatInt(f.Settings.Quota.Revision, 10)}
 		for _, field := range quotaFields(req) {
@@ -172,7 +176,10 @@ type quotaField struct {
 }
 
 func quotaFields(q client.HostQuotaRequest) []quotaField {
-	return []quotaField{{"milli_cpu", q.MilliCPU}, {"mem_bytes", q.MemBytes}, {"disk_bytes", q.DiskBytes}, {"slots", q.Slots}, {"create_concurrent_num", q.CreateConcurrentNum}}
+	return []quotaField{
+		{"milli_cpu", q.MilliCPU}, {"mem_bytes", q.MemBytes}, {"disk_bytes", q.DiskBytes},
+		{"slots", q.Slots}, {"create_concurrent_num", q.CreateConcurrentNum},
+	}
 }
 
 // checkQuota rejects a quota that is implausible for the capacity. An unreported capacity sets no
@@ -184,7 +191,10 @@ func checkQuota(q client.HostQuotaRequest, capacity host.Resources) error {
 		}
 		return min(maxAmount, n*factor)
 	}
-	limit := []int64{times(capacity.MilliCPU, maxCPUOvercommit), times(capacity.MemBytes, maxMemOvercommit), times(capacity.DiskBytes, 1), maxQuotaCount, maxQuotaCount}
+	limit := []int64{
+		times(capacity.MilliCPU, maxCPUOvercommit), times(capacity.MemBytes, maxMemOvercommit),
+		times(capacity.DiskBytes, 1), maxQuotaCount, maxQuotaCount,
+	}
 	for i, f := range quotaFields(q) {
 		if f.value != nil && (*f.value < 0 || *f.value > limit[i]) {
 			return fault.New(fault.InvalidInput, "%s %d: must be 0 to %d for this host", f.name, *f.value, limit[i])
@@ -203,7 +213,8 @@ func (svc *Service) serveHostDrain(r *http.Request, req client.HostDrainRequest)
 		return resp, fault.New(fault.InvalidInput, "deadline_seconds %d: must be 0 to %d", req.DeadlineSeconds, limit)
 	}
 	if req.Move && req.Force {
-		return resp, fault.New(fault.InvalidInput, "move and force exclude each other: move first, then drain with force to delete what remains")
+		return resp, fault.New(fault.InvalidInput,
+			"move and force exclude each other: move first, then drain with force to delete what remains")
 	}
 	var deletes []client.HostItem
 	_, err = svc.updateSettings(r, audit.ActionHostDrain, func(f *host.Record, tx *store.Tx) ([]string, error) {
@@ -217,14 +228,18 @@ func (svc *Service) serveHostDrain(r *http.Request, req client.HostDrainRequest)
 		}
 		f.Settings.Moves = host.MoveReport{Total: len(items)}
 		if req.Force {
-			if err := installdb.CheckDelete(r.Context(), tx, installdb.Host(f.ID)); err != nil { // the Drainer could not tell it from a restored drain
+			// the Drainer could not tell it from a restored drain
+			if err := installdb.CheckDelete(r.Context(), tx, installdb.Host(f.ID)); err != nil {
 				return nil, err
 			}
 			deletes = slices.DeleteFunc(items, func(item client.HostItem) bool { return item.Kind != client.HostItemSandbox })
 		}
 		f.Cordoned = true
 		f.Settings.Drain = d
-		return []string{"deadline_seconds", strconv.FormatInt(req.DeadlineSeconds, 10), "force", strconv.FormatBool(req.Force), "move", strconv.FormatBool(req.Move)}, nil
+		return []string{
+			"deadline_seconds", strconv.FormatInt(req.DeadlineSeconds, 10),
+			"force", strconv.FormatBool(req.Force), "move", strconv.FormatBool(req.Move),
+		}, nil
 	})
 	if err != nil {
 		return resp, err

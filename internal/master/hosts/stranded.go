@@ -79,9 +79,11 @@ func strandingError(id host.ID, stranded []client.HostItem) error {
 		names = append(names, fmt.Sprintf("and %d more", more))
 	}
 	return &fault.Error{
-		Code:    fault.StateConflict,
-		Message: fmt.Sprintf("host %s is the only one that can resume these sandboxes, which are in the object store: %s", id, strings.Join(names, ", ")),
-		Remedy:  "add a host that suits them, or delete them; or stop the host's cubelet and use --force, which keeps them in the store until such a host exists",
+		Code: fault.StateConflict,
+		Message: fmt.Sprintf("host %s is the only one that can resume these sandboxes, which are in the object store: %s",
+			id, strings.Join(names, ", ")),
+		Remedy: "add a host that suits them, or delete them; or stop the host's cubelet and use --force, " +
+			"which keeps them in the store until such a host exists",
 	}
 }
 

@@ -38,15 +38,22 @@ func checkRegistration(r roleapi.HostRegisterRequest) error {
 	case len(r.Version) > maxNameLength:
 		return fault.New(fault.InvalidInput, "version must have at most %d characters", maxNameLength)
 	// A newer cubelet may have drivers that this master does not know.
-	case len(r.Drivers) > maxDrivers || slices.ContainsFunc(r.Drivers, func(d string) bool { return len(d) > spec.MaxTypeLength || !spec.IsName(d) }):
+	case len(r.Drivers) > maxDrivers || slices.ContainsFunc(r.Drivers, func(d string) bool {
+		return len(d) > spec.MaxTypeLength || !spec.IsName(d)
+	}):
 		return fault.New(fault.InvalidInput, "drivers must be at most %d names of at most %d characters", maxDrivers, spec.MaxTypeLength)
 	case r.DefaultDriver != "" && !slices.Contains(r.Drivers, r.DefaultDriver):
 		return fault.New(fault.InvalidInput, "default_driver %.64q is not one of drivers", r.DefaultDriver)
 	case slices.ContainsFunc(r.VolumeDrivers, func(d string) bool { return !slices.Contains(r.Drivers, d) }):
 		return fault.New(fault.InvalidInput, "volume_drivers must be among drivers")
 	case !capabilitiesFit(r.RunscCapabilities) || !capabilitiesFit(r.MicroVMCapabilities):
-		return fault.New(fault.InvalidInput, "runsc_capabilities and microvm_capabilities must be at most %d names of at most %d characters", maxCapabilities, spec.MaxTypeLength)
-	case len(r.DriverCapabilities) > len(r.Drivers) || slices.ContainsFunc(slices.Collect(maps.Keys(r.DriverCapabilities)), func(d string) bool { return !slices.Contains(r.Drivers, d) }):
+		return fault.New(fault.InvalidInput,
+			"runsc_capabilities and microvm_capabilities must be at most %d names of at most %d characters",
+			maxCapabilities, spec.MaxTypeLength)
+	case len(r.DriverCapabilities) > len(r.Drivers) ||
+		slices.ContainsFunc(slices.Collect(maps.Keys(r.DriverCapabilities)), func(d string) bool {
+			return !slices.Contains(r.Drivers, d)
+		}):
 		return fault.New(fault.InvalidInput, "driver_capabilities must describe only drivers")
 	case len(r.Guest) > maxNameLength:
 		return fault.New(fault.InvalidInput, "guest_sha256 must have at most %d characters", maxNameLength)
@@ -62,7 +69,8 @@ func checkStatus(r roleapi.HostStatusRequest) error {
 	for _, f := range []struct {
 		name  string
 		value float64
-	}{{"cpu_util", r.CPUUtil}, {"data_disk_usage_per", r.DataDisk}, {"storage_disk_usage_per", r.StorageDisk}, {"sys_disk_usage_per", r.SysDisk}} {
+	}{{"cpu_util", r.CPUUtil}, {"data_disk_usage_per", r.DataDisk},
+		{"storage_disk_usage_per", r.StorageDisk}, {"sys_disk_usage_per", r.SysDisk}} {
 		if !(f.value >= 0 && f.value <= 100) {
 			return fault.New(fault.InvalidInput, "%s %v: must be 0 to 100", f.name, f.value)
 		}
@@ -126,7 +134,8 @@ func capabilitiesFit(names []string) bool {
 
 func checkOrigin(o roleapi.HostOrigin) error {
 	if len(o.Machine) > maxNameLength || !installdb.Mark(o.Mark).Valid() || !(installdb.Mark{Counter: o.ComparedUS}).Valid() {
-		return fault.New(fault.InvalidInput, "machine must have at most %d characters, and mark and compared_us must come from a master", maxNameLength)
+		return fault.New(fault.InvalidInput, "machine must have at most %d characters, and mark and compared_us must come from a master",
+			maxNameLength)
 	}
 	return nil
 }

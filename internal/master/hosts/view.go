@@ -18,13 +18,19 @@ import (
 func (svc *Service) hostView(ctx context.Context, tx *store.Tx, f host.Record, problems []installdb.Location) (_ client.Host, err error) {
 	health := host.HealthOf(f, tx.Now, svc.HostStaleAfter)
 	h := client.Host{
-		NodeID: string(f.ID), HostIP: f.IP, GRPCPort: f.GRPCPort, InstanceType: f.InstanceType, Zone: f.Zone, ClusterLabel: f.ClusterLabel, Labels: f.Labels, OperatorLabels: f.Settings.Labels, Version: f.Registration.Version,
-		Health: string(health), Quarantined: f.Settings.Quarantined, Cordoned: f.Cordoned, Capacity: client.Resources(f.Capacity), Allocatable: client.Resources(f.Allocatable), Allocated: client.Resources(f.Allocated), Sandboxes: f.Sandboxes, Artifacts: f.Artifacts,
-		CPUUtil: f.CPUUtil, Revision: f.Usage.Revision, HeartbeatAt: httpapi.Timestamp(f.HeartbeatAt), RegisteredAt: httpapi.OptionalTimestamp(f.RegisteredAt),
-		Drivers: f.OfferedDrivers(), DefaultDriver: cmp.Or(f.DefaultDriver, host.DriverRunsc), RunscCapabilities: f.RunscCapabilities, MicroVMCapabilities: f.MicroVMCapabilities,
+		NodeID: string(f.ID), HostIP: f.IP, GRPCPort: f.GRPCPort, InstanceType: f.InstanceType, Zone: f.Zone,
+		ClusterLabel: f.ClusterLabel, Labels: f.Labels, OperatorLabels: f.Settings.Labels, Version: f.Registration.Version,
+		Health: string(health), Quarantined: f.Settings.Quarantined, Cordoned: f.Cordoned, Capacity: client.Resources(f.Capacity),
+		Allocatable: client.Resources(f.Allocatable), Allocated: client.Resources(f.Allocated),
+		Sandboxes: f.Sandboxes, Artifacts: f.Artifacts,
+		CPUUtil: f.CPUUtil, Revision: f.Usage.Revision, HeartbeatAt: httpapi.Timestamp(f.HeartbeatAt),
+		RegisteredAt: httpapi.OptionalTimestamp(f.RegisteredAt),
+		Drivers:      f.OfferedDrivers(), DefaultDriver: cmp.Or(f.DefaultDriver, host.DriverRunsc),
+		RunscCapabilities: f.RunscCapabilities, MicroVMCapabilities: f.MicroVMCapabilities,
 		WakeRoomBytes: f.Sleepers.WakeRoom,
 		Usage: client.HostUsage{
-			CPUType: f.Usage.CPUType, CPULoad: f.Usage.CPULoad, MemUsedMiB: f.Usage.MemUsedBytes >> 20, DataDisk: f.Usage.DataDisk, StorageDisk: f.Usage.StorageDisk, SysDisk: f.Usage.SysDisk,
+			CPUType: f.Usage.CPUType, CPULoad: f.Usage.CPULoad, MemUsedMiB: f.Usage.MemUsedBytes >> 20,
+			DataDisk: f.Usage.DataDisk, StorageDisk: f.Usage.StorageDisk, SysDisk: f.Usage.SysDisk,
 			Creating: f.Usage.Creating, CreateLimit: f.Usage.CreateLimit, MaxSandboxes: f.Usage.MaxSandboxes,
 		},
 	}
@@ -37,7 +43,9 @@ func (svc *Service) hostView(ctx context.Context, tx *store.Tx, f host.Record, p
 	}
 	h.Reason = unschedulableReason(f, health, h.Drain, tx.Now)
 	if q := f.Settings.Quota; q.Revision > 0 || f.QuotaRevision > 0 {
-		h.Quota = &client.HostQuotaState{Desired: client.HostQuota(q), AppliedRevision: f.QuotaRevision, Drift: f.QuotaRevision != q.Revision}
+		h.Quota = &client.HostQuotaState{
+			Desired: client.HostQuota(q), AppliedRevision: f.QuotaRevision, Drift: f.QuotaRevision != q.Revision,
+		}
 	}
 	return h, err
 }

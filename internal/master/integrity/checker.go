@@ -88,7 +88,9 @@ func (ck *Checker) round(ctx context.Context) (failure error) {
 				return nil, err
 			}
 		}
-		if changed, err = durabledb.OfChangedImages(ctx, tx, tx.Now.Add(-2*roundIntervals*svc.Copies.Interval-copies.LookBack), 10*copies.PageSize); err != nil {
+		changed, err = durabledb.OfChangedImages(ctx, tx,
+			tx.Now.Add(-2*roundIntervals*svc.Copies.Interval-copies.LookBack), 10*copies.PageSize)
+		if err != nil {
 			return nil, err
 		}
 		return durabledb.Conditions(ctx, tx, ck.after, copies.PageSize)

@@ -38,7 +38,9 @@ func (svc *Service) askHost(ctx context.Context, on host.ID, id string, read boo
 	defer cancel()
 	resp, err := conn.VerifyState(ctx, &hostpb.VerifyStateRequest{Id: id, Quick: !read})
 	if err = hostconn.Error(ctx, err, on); errors.Is(err, errors.ErrUnsupported) {
-		err = &fault.Error{Code: fault.Unsupported, Message: "host " + string(on) + " is too old to verify its saved state", Remedy: "upgrade the host"}
+		err = &fault.Error{
+			Code: fault.Unsupported, Message: "host " + string(on) + " is too old to verify its saved state", Remedy: "upgrade the host",
+		}
 	}
 	return resp, err
 }
@@ -181,7 +183,8 @@ func (svc *Service) repairVersions(ctx context.Context, v *Verdict, on host.ID, 
 		if c.ID == "" || row.Status == durabledb.Retired { // nothing can mount it again
 			continue
 		}
-		v.Problem = errors.Join(v.Problem, fault.New(fault.MemoryImageDamaged, "version %s of read-only %s is damaged on host %s", row.Name, c.Object, on))
+		v.Problem = errors.Join(v.Problem,
+			fault.New(fault.MemoryImageDamaged, "version %s of read-only %s is damaged on host %s", row.Name, c.Object, on))
 		svc.reportRepair(ctx, v, svc.Holders.ProvideVersion(ctx, c.Tenant, c.Name, row.Name, on))
 	}
 	return nil
@@ -190,7 +193,8 @@ func (svc *Service) repairVersions(ctx context.Context, v *Verdict, on host.ID, 
 // reportRepair logs the result of a repair, and adds a failure to v.
 func (svc *Service) reportRepair(ctx context.Context, v *Verdict, failure error) {
 	if failure == nil {
-		svc.Log.WarnContext(ctx, "repaired saved state from its durable copy; check the host's disk", slog.String("error", v.Problem.Error()))
+		svc.Log.WarnContext(ctx, "repaired saved state from its durable copy; check the host's disk",
+			slog.String("error", v.Problem.Error()))
 		return
 	}
 	v.Problem = fmt.Errorf("%w; the repair failed: %w", v.Problem, failure)

@@ -133,7 +133,8 @@ func (in *Verifier) Verify(ctx context.Context, id string) (Verdict, error) {
 	case errors.Is(v.Problem, copies.ErrDependency):
 		v.Remedy = fault.Describe(v.Problem).Remedy
 	case sub.Holder == "" || sub.Kind == sandbox.KindVolume && sub.Volumes[0].State == sandbox.VolumeLost:
-		v.Remedy = "restore the store's objects or the encryption key from a backup, or bring back its last host and see `paddock host quarantine list`; otherwise delete it"
+		v.Remedy = "restore the store's objects or the encryption key from a backup, " +
+			"or bring back its last host and see `paddock host quarantine list`; otherwise delete it"
 	default:
 		if err := in.repair(ctx, c); errors.Is(err, errInUse) {
 			v.Remedy = "host " + string(sub.Holder) + " has its latest state: run `paddock sandbox pause --durable` on the sandbox"

@@ -32,7 +32,9 @@ func (in *Verifier) findHost(ctx context.Context, n host.Needs) error {
 	svc := in.svc
 	hosts, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]host.Record, error) {
 		all, err := sandboxdb.ListHosts(ctx, tx)
-		return slices.DeleteFunc(all, func(f host.Record) bool { return host.HealthOf(f, tx.Now, svc.Copies.HostStaleAfter) == host.Unknown }), err
+		return slices.DeleteFunc(all, func(f host.Record) bool {
+			return host.HealthOf(f, tx.Now, svc.Copies.HostStaleAfter) == host.Unknown
+		}), err
 	})
 	fits := func(f host.Record) bool { return f.Restore.Lacks(n) == "" }
 	if err != nil || len(hosts) == 0 || slices.ContainsFunc(hosts, fits) {
@@ -49,8 +51,10 @@ func (in *Verifier) findHost(ctx context.Context, n host.Needs) error {
 		return err
 	}
 	return &fault.Error{
-		Code:    fault.MemoryIncompatible,
-		Message: fmt.Sprintf("none of the %d running hosts can restore its memory; host %s: %s", len(hosts), hosts[0].ID, hosts[0].Restore.Lacks(n)),
-		Remedy:  "add a host with that runtime and CPU (see `paddock runtime list`); its files are intact, and `paddock sandbox resume --files-only` starts a sandbox from them",
+		Code: fault.MemoryIncompatible,
+		Message: fmt.Sprintf("none of the %d running hosts can restore its memory; host %s: %s",
+			len(hosts), hosts[0].ID, hosts[0].Restore.Lacks(n)),
+		Remedy: "add a host with that runtime and CPU (see `paddock runtime list`); " +
+			"its files are intact, and `paddock sandbox resume --files-only` starts a sandbox from them",
 	}
 }

@@ -37,6 +37,7 @@ func (svc *Service) recordActivity(ctx context.Context, id sandbox.ID) {
 	defer cancel()
 	err := svc.DB.UpdateShared(bounded, func(tx *store.Tx) error { return sandboxdb.ExtendExpiry(bounded, tx, id, tx.Now) })
 	if err != nil && ctx.Err() == nil {
-		svc.Log.WarnContext(ctx, "failed to record sandbox activity", slog.String("sandbox_id", string(id)), slog.String("error", err.Error()))
+		svc.Log.WarnContext(ctx, "failed to record sandbox activity",
+			slog.String("sandbox_id", string(id)), slog.String("error", err.Error()))
 	}
 }

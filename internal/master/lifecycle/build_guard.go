@@ -18,7 +18,8 @@ func CheckNotBuilding(ctx context.Context, s sandbox.Sandbox) error {
 		return nil
 	}
 	return &fault.Error{
-		Code: fault.PermissionDenied, Message: fmt.Sprintf("sandbox %s is in use by the build of job %.100s", s.ID, s.Metadata[spec.LabelBuildJob]),
-		Remedy: "build with --debug to get the sandbox of a step that fails",
+		Code:    fault.PermissionDenied,
+		Message: fmt.Sprintf("sandbox %s is in use by the build of job %.100s", s.ID, s.Metadata[spec.LabelBuildJob]),
+		Remedy:  "build with --debug to get the sandbox of a step that fails",
 	}
 }

@@ -33,7 +33,8 @@ func (svc *Service) checkPolicy(ctx context.Context, tx *store.Tx, s sandbox.San
 	if err := grants.CheckForms(ctx, tx, policy); err != nil {
 		return err
 	}
-	if e := egress.WithFilter(netpolicy.ToProto(policy), svc.Egress.CheckNames); (netpolicy.NeedsProxy(e) || netpolicy.NewForm(policy) != "") && s.HostID != "" {
+	e := egress.WithFilter(netpolicy.ToProto(policy), svc.Egress.CheckNames)
+	if (netpolicy.NeedsProxy(e) || netpolicy.NewForm(policy) != "") && s.HostID != "" {
 		h, err := sandboxdb.GetHost(ctx, tx, s.HostID)
 		if err != nil {
 			return err
@@ -47,7 +48,9 @@ func (svc *Service) checkPolicy(ctx context.Context, tx *store.Tx, s sandbox.San
 		return err
 	}
 	added := slices.DeleteFunc(slices.Clone(policy.Inject), func(r client.InjectRule) bool {
-		return slices.ContainsFunc(netpolicy.Injections(current.Config), func(old client.InjectRule) bool { return reflect.DeepEqual(old, r) })
+		return slices.ContainsFunc(netpolicy.Injections(current.Config), func(old client.InjectRule) bool {
+			return reflect.DeepEqual(old, r)
+		})
 	})
 	return svc.Egress.Check(ctx, tx, s.Tenant, added)
 }

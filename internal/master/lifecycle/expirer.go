@@ -29,8 +29,12 @@ type Expirer struct {
 	DB        *masterdb.DB
 	Outbox    *outbox.Dispatcher
 	Lifecycle interface {
-		TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, cause sandbox.Cause, reason string, after time.Duration) (sandbox.Sandbox, error)
-		beginTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration) (sandbox.Sandbox, error)
+		TerminateTx(
+			ctx context.Context, tx *store.Tx, id sandbox.ID, cause sandbox.Cause, reason string, after time.Duration,
+		) (sandbox.Sandbox, error)
+		beginTransition(
+			ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration,
+		) (sandbox.Sandbox, error)
 		pauseAttemptsExhausted(attempts int) bool
 		reconcileState(ctx context.Context, row sandbox.Sandbox, reported *hostpb.Sandbox) error
 	}
@@ -130,7 +134,9 @@ const expiryListTimeout = 3 * time.Second
 // expireOnHost expires sandboxes of one host. It asks the host before it deletes a running one, because
 // a host that stops pauses its sandboxes without the master, and a paused sandbox never expires.
 func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) error {
-	verdict, err := store.Read(ctx, ex.DB, func(tx *store.Tx) (deletion.Verdict, error) { return ex.Deletion.Check(ctx, tx, rows[0].HostID) })
+	verdict, err := store.Read(ctx, ex.DB, func(tx *store.Tx) (deletion.Verdict, error) {
+		return ex.Deletion.Check(ctx, tx, rows[0].HostID)
+	})
 	if err != nil {
 		return err
 	}
@@ -152,7 +158,8 @@ func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) err
 		}
 		bounded, cancel := context.WithTimeout(ctx, expiryListTimeout)
 		defer cancel()
-		resp, unreachable = hostconn.CallByID(bounded, ex.Hosts, rows[0].HostID, hostpb.HostServiceClient.ListSandboxes, &hostpb.ListSandboxesRequest{Filter: filter})
+		resp, unreachable = hostconn.CallByID(bounded, ex.Hosts, rows[0].HostID,
+			hostpb.HostServiceClient.ListSandboxes, &hostpb.ListSandboxesRequest{Filter: filter})
 		for _, s := range resp.GetSandboxes() {
 			onHost[sandbox.ID(s.GetSandboxId())] = s
 		}
@@ -210,7 +217,8 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 		}
 		if s.Lifecycle.OnTimeout != sandbox.Pause || s.State != sandbox.Running {
 			// A restored database lacks the latest use, so the timeout starts again with the recovery.
-			restored := (s.ExpiresAt.Before(verdict.RecoveredAt) || s.ChangedAt.Before(verdict.RecoveredAt)) && !verdict.Exempts(s.CreatedAt)
+			restored := (s.ExpiresAt.Before(verdict.RecoveredAt) || s.ChangedAt.Before(verdict.RecoveredAt)) &&
+				!verdict.Exempts(s.CreatedAt)
 			s.ExpiresAt = verdict.RecoveredAt.Add(s.Lifecycle.Timeout)
 			if restored && s.ExpiresAt.After(tx.Now) {
 				_, err = sandboxdb.SetTimeout(ctx, tx, s)

@@ -18,8 +18,10 @@ func (svc *Service) PauseIdle(ctx context.Context, on host.ID, idle map[string]i
 	for id, generation := range idle {
 		svc.Tasks.Go(ctx, func(ctx context.Context) {
 			err := svc.pauseIdle(ctx, on, sandbox.ID(id), sandbox.Generation(generation))
-			if code := fault.Of(err); err != nil && ctx.Err() == nil && code != fault.StateConflict && code != fault.SandboxNotFound && code != fault.SandboxGone {
-				svc.Log.WarnContext(ctx, "failed to pause an idle sandbox; will retry", slog.String("sandbox_id", id), slog.String("error", err.Error()))
+			code := fault.Of(err)
+			if err != nil && ctx.Err() == nil && code != fault.StateConflict && code != fault.SandboxNotFound && code != fault.SandboxGone {
+				svc.Log.WarnContext(ctx, "failed to pause an idle sandbox; will retry",
+					slog.String("sandbox_id", id), slog.String("error", err.Error()))
 			}
 		})
 	}
@@ -49,7 +51,9 @@ func (svc *Service) pauseIdle(ctx context.Context, on host.ID, id sandbox.ID, ge
 
 // Hold returns a sandbox when it is usable for a purpose, which for sandbox.ForState includes a paused one. If it runs,
 // no idle pause stops it until release is called or ctx ends. check, if not nil, can refuse the call before a wake-up.
-func (svc *Service) Hold(ctx context.Context, id sandbox.ID, purpose sandbox.Purpose, check func(*store.Tx, sandbox.Sandbox) error) (_ sandbox.Sandbox, release func(), _ error) {
+func (svc *Service) Hold(
+	ctx context.Context, id sandbox.ID, purpose sandbox.Purpose, check func(*store.Tx, sandbox.Sandbox) error,
+) (_ sandbox.Sandbox, release func(), _ error) {
 	r := resumer{svc: svc, id: id, call: sandbox.Call{Purpose: purpose, Hold: true}, check: check}
 	err := r.run(ctx)
 	return r.row, r.release, err

@@ -72,7 +72,9 @@ func (svc *Service) serveInfo(r *http.Request) (resp client.SandboxResponse, err
 			view.StartExit.EndedAt = httpapi.Timestamp(at.AsTime())
 		}
 	}
-	return client.SandboxResponse{Envelope: httpapi.OK(r, ""), SandboxID: id, SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, Sandbox: &view}, nil
+	return client.SandboxResponse{
+		Envelope: httpapi.OK(r, ""), SandboxID: id, SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, Sandbox: &view,
+	}, nil
 }
 
 // inspect asks the host about s and returns the current row. If the host reports that
@@ -87,7 +89,8 @@ func (svc *Service) inspect(ctx context.Context, s sandbox.Sandbox, f host.Recor
 	defer cancel()
 	response, err := client.GetSandbox(bounded, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
 	reported := response.GetSandbox()
-	if reported.GetState() != hostpb.SandboxState_SANDBOX_STATE_EXITED && !errors.Is(hostconn.Error(ctx, err, f.ID), fault.SandboxNotFound) {
+	if reported.GetState() != hostpb.SandboxState_SANDBOX_STATE_EXITED &&
+		!errors.Is(hostconn.Error(ctx, err, f.ID), fault.SandboxNotFound) {
 		return s, reported.GetStartExit(), nil
 	}
 	if err := svc.ReconcileSandbox(ctx, s, reported, s.ChangedAt); err != nil {

@@ -148,7 +148,9 @@ func filteredTemplate(ctx context.Context, tx *store.Tx, name string) (id templa
 	return template.ID(name), template.CheckID(name) == nil && strings.HasPrefix(name, template.IDPrefix), nil
 }
 
-func (svc *Service) sandboxPage(ctx context.Context, tx *store.Tx, f sandboxdb.Filter) (page []sandbox.Sandbox, next string, partial []string, err error) {
+func (svc *Service) sandboxPage(
+	ctx context.Context, tx *store.Tx, f sandboxdb.Filter,
+) (page []sandbox.Sandbox, next string, partial []string, err error) {
 	silent, err := sandboxdb.SilentHosts(ctx, tx, tx.Now.Add(-svc.HostStaleAfter))
 	if err != nil {
 		return nil, "", nil, err

@@ -20,7 +20,8 @@ func (svc *Service) PauseForMove(ctx context.Context, id sandbox.ID) (sandbox.Sa
 		}
 		s.Lifecycle.WithMemory = true
 		s.BeginPause(sandbox.CauseDrain, true, tx.Now)
-		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxPause, string(id), "memory", "true", "by", string(sandbox.CauseDrain))
+		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxPause,
+			string(id), "memory", "true", "by", string(sandbox.CauseDrain))
 	})
 	if err == nil && raced && s.Asleep() {
 		return svc.markAsleep(ctx, id)

@@ -65,7 +65,8 @@ func (svc *Service) pause(parent context.Context, id sandbox.ID, memory *bool) (
 		s, raced, err = svc.requestTransition(ctx, id, sandbox.OnPauseRequested, func(tx *store.Tx, s *sandbox.Sandbox) error {
 			s.Lifecycle.WithMemory = memory == nil || *memory
 			s.BeginPause(sandbox.CauseRequest, memory != nil && *memory, tx.Now)
-			return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxPause, string(id), "memory", strconv.FormatBool(s.Lifecycle.WithMemory))
+			return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxPause,
+				string(id), "memory", strconv.FormatBool(s.Lifecycle.WithMemory))
 		})
 		if err == nil && !raced {
 			s, err = svc.awaitTransition(ctx, s, sandbox.Paused)
@@ -85,7 +86,8 @@ func (svc *Service) stayPaused(ctx context.Context, id sandbox.ID) (s sandbox.Sa
 		if s, err = sandboxdb.StayPaused(ctx, tx, s, sandbox.CauseRequest); err != nil {
 			return err
 		}
-		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxPause, string(id), "memory", strconv.FormatBool(s.Lifecycle.WithMemory))
+		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxPause,
+			string(id), "memory", strconv.FormatBool(s.Lifecycle.WithMemory))
 	})
 	return s, err
 }

@@ -73,7 +73,8 @@ func (svc *Service) ReconcileSandbox(ctx context.Context, row sandbox.Sandbox, r
 		if next.State == sandbox.Paused {
 			message = "a host lost a sandbox; its durable copy remains"
 		}
-		svc.Log.WarnContext(ctx, message, slog.String("sandbox_id", string(row.ID)), slog.String("host_id", string(row.HostID)), slog.String("reason", reason))
+		svc.Log.WarnContext(ctx, message, slog.String("sandbox_id", string(row.ID)),
+			slog.String("host_id", string(row.HostID)), slog.String("reason", reason))
 	}
 	if err == nil {
 		svc.Outbox.Notify(outbox.TopicRoute, outbox.TopicSandboxDelete)
@@ -101,7 +102,8 @@ func (svc *Service) adoptGeneration(ctx context.Context, row sandbox.Sandbox, re
 // adoptRevision repairs a row that was restored from before a change of its network or tokens, whose
 // host would ignore further updates. The lost change may have restricted access, so this fails closed.
 func (svc *Service) adoptRevision(ctx context.Context, row sandbox.Sandbox, revision int64) error {
-	onHost, err := hostconn.CallByID(ctx, svc.Hosts, row.HostID, hostpb.HostServiceClient.GetRecord, &hostpb.GetRecordRequest{Id: string(row.ID)})
+	onHost, err := hostconn.CallByID(ctx, svc.Hosts, row.HostID,
+		hostpb.HostServiceClient.GetRecord, &hostpb.GetRecordRequest{Id: string(row.ID)})
 	if err != nil {
 		return err
 	}
@@ -111,13 +113,16 @@ func (svc *Service) adoptRevision(ctx context.Context, row sandbox.Sandbox, revi
 		if err != nil || s.Version != row.Version {
 			return err // nil: an update began after the row was read
 		}
-		svc.Log.WarnContext(ctx, "the database lacks a sandbox's latest network change; denying its egress until a policy is set", slog.String("sandbox_id", string(s.ID)))
+		svc.Log.WarnContext(ctx, "the database lacks a sandbox's latest network change; denying its egress until a policy is set",
+			slog.String("sandbox_id", string(s.ID)))
 		s.Lifecycle.Revision = revision
 		s.Lifecycle.AccessToken = onHost.GetAccessToken()
 		if s.Lifecycle.TrafficToken != "" {
 			s.Lifecycle.TrafficToken = id.Secret("", 32)
 		}
-		if err := svc.changeNetwork(&s, client.SandboxUpdateRequest{Network: &client.NetworkConfig{AllowInternetAccess: new(false)}, Ports: new(onHost.GetExposedPorts())}); err != nil {
+		if err := svc.changeNetwork(&s,
+			client.SandboxUpdateRequest{Network: &client.NetworkConfig{AllowInternetAccess: new(false)},
+				Ports: new(onHost.GetExposedPorts())}); err != nil {
 			return err
 		}
 		return svc.saveUpdate(ctx, tx, &s, true, 0)
@@ -131,7 +136,8 @@ func (svc *Service) reconcileState(ctx context.Context, row sandbox.Sandbox, rep
 	if row.State == sandbox.Paused {
 		on = sandbox.OnResumeRequested
 	}
-	svc.Log.WarnContext(ctx, "the host reports a different sandbox state than the database", slog.String("sandbox_id", string(row.ID)), slog.String("state", string(row.State)), slog.String("there", reported.GetState().String()))
+	svc.Log.WarnContext(ctx, "the host reports a different sandbox state than the database", slog.String("sandbox_id", string(row.ID)),
+		slog.String("state", string(row.State)), slog.String("there", reported.GetState().String()))
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		s, err := sandboxdb.LockSandbox(ctx, tx, row.ID)
 		if err != nil || s.State != row.State || s.HostID != row.HostID || s.Lifecycle.Generation != row.Lifecycle.Generation {

@@ -53,7 +53,9 @@ func (r *resumer) move(ctx context.Context) error {
 		return explainOutage(s, err)
 	default:
 		if !placement.IsNoFit(err) { // The target has refused for a lack that the scheduler could not see.
-			err = &fault.Error{Code: fault.NoCapacity, Message: "no host has room for sandbox " + string(s.ID), Cause: err, Remedy: fault.OwnRemedy(err)}
+			err = &fault.Error{
+				Code: fault.NoCapacity, Message: "no host has room for sandbox " + string(s.ID), Cause: err, Remedy: fault.OwnRemedy(err),
+			}
 		}
 		obstacle := sandbox.RestoreFailed
 		if room.IsLack(err) {
@@ -78,7 +80,8 @@ func explainOutage(s sandbox.Sandbox, err error) error {
 		return err
 	}
 	return &fault.Error{
-		Code: fault.StoreUnavailable, Message: "sandbox " + string(s.ID) + " was evicted to the object store, and cannot be read from there now", Cause: err,
+		Code:    fault.StoreUnavailable,
+		Message: "sandbox " + string(s.ID) + " was evicted to the object store, and cannot be read from there now", Cause: err,
 		Remedy: "try again when the store is back; the sandbox stays paused, and loses nothing",
 	}
 }
@@ -105,7 +108,9 @@ func (r *resumer) use(ctx context.Context) error {
 
 // endOrRelease handles a sandbox that is missing from its host, or has exited there. If the host is to
 // blame, a durable copy keeps it paused.
-func (svc *Service) endOrRelease(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, reported *hostpb.Sandbox, reason string) (sandbox.Sandbox, error) {
+func (svc *Service) endOrRelease(
+	ctx context.Context, tx *store.Tx, s sandbox.Sandbox, reported *hostpb.Sandbox, reason string,
+) (sandbox.Sandbox, error) {
 	if reported == nil || sandbox.HostNote(reported.GetReason()).BlamesHost() {
 		if err := holders.OutdateIfRan(ctx, tx, reported); err != nil {
 			return s, err

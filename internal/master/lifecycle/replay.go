@@ -29,7 +29,8 @@ func (svc *Service) remove(ctx context.Context, r Removal) error {
 
 // findOnHost returns nil if the host lacks the sandbox or is deregistered.
 func (svc *Service) findOnHost(ctx context.Context, id sandbox.ID, on host.ID) (*hostpb.Sandbox, error) {
-	resp, err := hostconn.CallByID(ctx, svc.Hosts, on, hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(id)})
+	resp, err := hostconn.CallByID(ctx, svc.Hosts, on, hostpb.HostServiceClient.GetSandbox,
+		&hostpb.GetSandboxRequest{SandboxId: string(id)})
 	return resp.GetSandbox(), ignore.Error(ignore.Error(err, fault.SandboxNotFound), fault.HostUnknown)
 }
 
@@ -49,8 +50,10 @@ func (svc *Service) cancelRestoredRollback(ctx context.Context, s sandbox.Sandbo
 		return false, err // a host does not repeat a generation
 	}
 	if !verdict.Reported || recent {
-		return false, fault.New(fault.SandboxNotReady, "the rollback of sandbox %s waits for host %s to confirm the database", s.ID, s.HostID)
+		return false, fault.New(fault.SandboxNotReady, "the rollback of sandbox %s waits for host %s to confirm the database",
+			s.ID, s.HostID)
 	}
-	_, err = svc.finishTransition(ctx, s, there, fault.New(fault.RollbackFailed, "the database was restored from before the rollback finished"))
+	_, err = svc.finishTransition(ctx, s, there,
+		fault.New(fault.RollbackFailed, "the database was restored from before the rollback finished"))
 	return true, err
 }

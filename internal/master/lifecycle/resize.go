@@ -72,7 +72,10 @@ func (svc *Service) resize(ctx context.Context, id sandbox.ID, want spec.Size) (
 	case err != nil:
 		return s, fmt.Errorf("the resize of sandbox %s is not confirmed, and will be retried: %w", id, err)
 	case errors.Is(rejection, fault.InsufficientCapacity):
-		return s, &fault.Error{Code: fault.NoCapacity, Message: "sandbox " + string(id) + " keeps its size", Cause: rejection, Remedy: "request less, or delete or pause other sandboxes on that host"}
+		return s, &fault.Error{
+			Code: fault.NoCapacity, Message: "sandbox " + string(id) + " keeps its size",
+			Cause: rejection, Remedy: "request less, or delete or pause other sandboxes on that host",
+		}
 	}
 	return s, rejection
 }
@@ -114,7 +117,8 @@ func (svc *Service) beginResize(ctx context.Context, checked sandbox.Sandbox, wa
 			return nil
 		}
 		more := size.Sub(s.Resources)
-		if err := cmp.Or(checkSize(ctx, tx, s, size), account.Take(quota.Demand{MilliCPU: more.MilliCPU, MemBytes: more.MemBytes})); err != nil {
+		if err := cmp.Or(checkSize(ctx, tx, s, size),
+			account.Take(quota.Demand{MilliCPU: more.MilliCPU, MemBytes: more.MemBytes})); err != nil {
 			return err
 		}
 		if s, err = saveSize(ctx, tx, s, size, sandbox.ReasonRequest); err != nil {
@@ -141,7 +145,8 @@ func checkSize(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, size host.R
 	if !s.Resources.Fits(size) {
 		return &fault.Error{
 			Code: fault.Unsupported, Remedy: "request at least that, or create a smaller sandbox",
-			Message: fmt.Sprintf("sandbox %s cannot shrink: it has %s and %s of memory", s.ID, sandbox.FormatCPU(s.Resources.MilliCPU), sandbox.FormatBytes(s.Resources.MemBytes)),
+			Message: fmt.Sprintf("sandbox %s cannot shrink: it has %s and %s of memory",
+				s.ID, sandbox.FormatCPU(s.Resources.MilliCPU), sandbox.FormatBytes(s.Resources.MemBytes)),
 		}
 	}
 	d, err := templatedb.GetDefinition(ctx, tx, s.TemplateID)
@@ -157,7 +162,8 @@ func saveSize(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, size host.Re
 	if err != nil {
 		return s, err
 	}
-	return s, audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxResize, string(s.ID), "cpu", fmt.Sprintf("%dm", size.MilliCPU), "memory", sandbox.FormatBytes(size.MemBytes), "by", by)
+	return s, audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxResize, string(s.ID),
+		"cpu", fmt.Sprintf("%dm", size.MilliCPU), "memory", sandbox.FormatBytes(size.MemBytes), "by", by)
 }
 
 // finishResize sends the size of s to its host, and stores the size that the sandbox then has. rejection
@@ -169,7 +175,9 @@ func (svc *Service) finishResize(ctx context.Context, s sandbox.Sandbox) (reject
 	}
 	ctx, cancel := context.WithTimeout(ctx, svc.TransitionTimeout) // the host waits for a snapshot in progress
 	defer cancel()
-	resp, err := c.ResizeSandbox(ctx, &hostpb.ResizeSandboxRequest{SandboxId: string(s.ID), MilliCpu: s.Resources.MilliCPU, MemBytes: s.Resources.MemBytes})
+	resp, err := c.ResizeSandbox(ctx, &hostpb.ResizeSandboxRequest{
+		SandboxId: string(s.ID), MilliCpu: s.Resources.MilliCPU, MemBytes: s.Resources.MemBytes,
+	})
 	actual := sizeOnHost(s, resp.GetSandbox())
 	switch rejection = hostconn.Error(ctx, err, s.HostID); {
 	case rejection == nil:
@@ -195,7 +203,8 @@ func (svc *Service) finishResize(ctx context.Context, s sandbox.Sandbox) (reject
 }
 
 func (svc *Service) querySize(ctx context.Context, s sandbox.Sandbox) (host.Resources, error) {
-	resp, err := hostconn.CallByID(ctx, svc.Hosts, s.HostID, hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
+	resp, err := hostconn.CallByID(ctx, svc.Hosts, s.HostID,
+		hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
 	return sizeOnHost(s, resp.GetSandbox()), err
 }
 

@@ -65,7 +65,10 @@ var errSituationChanged = errors.New("the sandbox has changed since the step was
 
 // start resumes the sandbox on the host that has its saved state.
 func (r *resumer) start(ctx context.Context) error {
-	s, raced, err := r.svc.requestTransition(quota.Expect(ctx, r.row.Tenant), r.id, sandbox.OnResumeRequested, func(tx *store.Tx, s *sandbox.Sandbox) error { return r.prepare(ctx, tx, s) })
+	s, raced, err := r.svc.requestTransition(quota.Expect(ctx, r.row.Tenant), r.id,
+		sandbox.OnResumeRequested, func(tx *store.Tx, s *sandbox.Sandbox) error {
+			return r.prepare(ctx, tx, s)
+		})
 	switch {
 	case errors.Is(err, fault.QuotaExceeded):
 		r.meet(sandbox.QuotaIsFull, err)
@@ -102,7 +105,8 @@ func (r *resumer) prepare(ctx context.Context, tx *store.Tx, s *sandbox.Sandbox)
 		return nil // it is not audited, and leaves the timeout alone
 	}
 	timeout := r.timeout
-	if cause == sandbox.CauseTraffic && timeout == nil && s.Lifecycle.Timeout > 0 && s.Lifecycle.Timeout < minWakeSeconds*time.Second && s.Options.HasDeadline() {
+	if cause == sandbox.CauseTraffic && timeout == nil && s.Lifecycle.Timeout > 0 &&
+		s.Lifecycle.Timeout < minWakeSeconds*time.Second && s.Options.HasDeadline() {
 		timeout = new(int64(minWakeSeconds))
 	}
 	if timeout != nil {
@@ -156,10 +160,13 @@ func (r *resumer) finish(ctx context.Context) error {
 func (svc *Service) noticeStop(ctx context.Context, s sandbox.Sandbox) bool {
 	asking, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	resp, err := hostconn.CallByID(asking, svc.Hosts, s.HostID, hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
+	resp, err := hostconn.CallByID(asking, svc.Hosts, s.HostID,
+		hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
 	reported := resp.GetSandbox()
-	pausedByHost := reported.GetState() == hostpb.SandboxState_SANDBOX_STATE_PAUSED && reported.GetGeneration() == int64(s.Lifecycle.Generation)
-	return err == nil && (pausedByHost || sandbox.HostNote(reported.GetReason()).Loss() == sandbox.LossCrash) && svc.ReconcileSandbox(ctx, s, reported, time.Now()) == nil
+	pausedByHost := reported.GetState() == hostpb.SandboxState_SANDBOX_STATE_PAUSED &&
+		reported.GetGeneration() == int64(s.Lifecycle.Generation)
+	return err == nil && (pausedByHost || sandbox.HostNote(reported.GetReason()).Loss() == sandbox.LossCrash) &&
+		svc.ReconcileSandbox(ctx, s, reported, time.Now()) == nil
 }
 
 // checkHostResponds keeps a request for the outdated copy of a running sandbox from succeeding, with no
@@ -182,7 +189,8 @@ func (svc *Service) checkHostResponds(ctx context.Context, s sandbox.Sandbox) er
 	}
 	return &fault.Error{
 		Code: fault.HostUnreachable, Message: "sandbox " + string(s.ID) + " may still be running on host " + string(f.ID),
-		Remedy: "bring the host back; if it is lost for good, run `paddock host remove --force " + string(f.ID) + "` as an operator, and resume again",
+		Remedy: "bring the host back; if it is lost for good, run `paddock host remove --force " +
+			string(f.ID) + "` as an operator, and resume again",
 	}
 }
 
@@ -209,5 +217,8 @@ func (r *resumer) admit(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) er
 // capacityError reports a full host as no_capacity, as a create does.
 func capacityError(s sandbox.Sandbox, err error) error {
 	remedy := cmp.Or(fault.OwnRemedy(err), "delete or pause other sandboxes on that host, or try again later")
-	return &fault.Error{Code: fault.NoCapacity, Message: "sandbox " + string(s.ID) + " is paused on host " + string(s.HostID) + ", which has insufficient capacity", Cause: err, Remedy: remedy + "; the sandbox stays paused"}
+	return &fault.Error{
+		Code: fault.NoCapacity, Message: "sandbox " + string(s.ID) + " is paused on host " + string(s.HostID) +
+			", which has insufficient capacity", Cause: err, Remedy: remedy + "; the sandbox stays paused",
+	}
 }

@@ -69,7 +69,9 @@ func (svc *Service) rollbackTarget(ctx context.Context, id sandbox.ID, ref strin
 // rollback restores a running sandbox to one of its snapshots, or to the snapshot that it was
 // created from.
 func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.SnapshotID) (s sandbox.Sandbox, err error) {
-	_, release, err := svc.Hold(parent, id, sandbox.ForChange, func(tx *store.Tx, s sandbox.Sandbox) error { return checkRollback(parent, tx, s, to) })
+	_, release, err := svc.Hold(parent, id, sandbox.ForChange, func(tx *store.Tx, s sandbox.Sandbox) error {
+		return checkRollback(parent, tx, s, to)
+	})
 	if err != nil {
 		return s, err
 	}
@@ -88,7 +90,10 @@ func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.S
 
 // errNotRolledBack is the error of a rollback that the host has refused.
 func errNotRolledBack(s sandbox.Sandbox, cause error) error {
-	return &fault.Error{Code: fault.RollbackFailed, Message: "sandbox " + string(s.ID) + " is still running unchanged", Cause: cause, Remedy: fault.Describe(cause).Remedy}
+	return &fault.Error{
+		Code: fault.RollbackFailed, Message: "sandbox " + string(s.ID) + " is still running unchanged",
+		Cause: cause, Remedy: fault.Describe(cause).Remedy,
+	}
 }
 
 func (svc *Service) attemptRollback(parent context.Context, id sandbox.ID, to sandbox.SnapshotID) (s sandbox.Sandbox, err error) {
@@ -127,7 +132,9 @@ func (svc *Service) attemptRollback(parent context.Context, id sandbox.ID, to sa
 func checkRollback(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, to sandbox.SnapshotID) error {
 	n, err := masterdb.ReadySnapshot(ctx, tx, to)
 	if err == nil && !mayRollBack(s, n) {
-		err = fault.New(fault.InvalidInput, "snapshot %s belongs to sandbox %s: a sandbox can roll back only to its own snapshots or to the one that it was created from", to, n.SandboxID)
+		err = fault.New(fault.InvalidInput,
+			"snapshot %s belongs to sandbox %s: a sandbox can roll back only to its "+
+				"own snapshots or to the one that it was created from", to, n.SandboxID)
 	}
 	return err
 }

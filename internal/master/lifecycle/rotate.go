@@ -61,7 +61,10 @@ func (svc *Service) checkRotation(ctx context.Context, s sandbox.Sandbox) error 
 	case s.Metadata[spec.LabelBuildRunning] != "":
 		return cmp.Or(CheckNotBuilding(ctx, s), fault.New(fault.StateConflict, "a build is using the token of sandbox %s", s.ID))
 	case s.Lifecycle.AccessToken == "" && s.Lifecycle.TrafficToken == "":
-		return &fault.Error{Code: fault.StateConflict, Message: "sandbox " + string(s.ID) + " has no tokens", Remedy: "create a sandbox with `secure: true`"}
+		return &fault.Error{
+			Code: fault.StateConflict, Message: "sandbox " + string(s.ID) + " has no tokens",
+			Remedy: "create a sandbox with `secure: true`",
+		}
 	}
 	return svc.Egress.SendNetwork(ctx, s)
 }

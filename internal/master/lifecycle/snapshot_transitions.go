@@ -54,10 +54,14 @@ func (svc *Service) takeSnapshot(ctx context.Context, n sandbox.Snapshot, requir
 	record := spec.SnapshotRecord(n).Encode()
 	var resp *hostpb.CreateSnapshotResponse
 	call := func(sandbox.Sandbox) error {
-		resp, err = client.CreateSnapshot(ctx, &hostpb.CreateSnapshotRequest{SnapshotId: string(n.ID), SandboxId: string(n.SandboxID), WithMemory: n.WithMemory, Clones: int32(clones), Record: record})
+		resp, err = client.CreateSnapshot(ctx, &hostpb.CreateSnapshotRequest{
+			SnapshotId: string(n.ID), SandboxId: string(n.SandboxID), WithMemory: n.WithMemory, Clones: int32(clones), Record: record,
+		})
 		if err = hostconn.Error(ctx, err, n.HostID); errors.Is(err, fault.Unsupported) && n.WithMemory && !requireMemory {
 			n.WithMemory = false
-			resp, err = client.CreateSnapshot(ctx, &hostpb.CreateSnapshotRequest{SnapshotId: string(n.ID), SandboxId: string(n.SandboxID), Record: record})
+			resp, err = client.CreateSnapshot(ctx, &hostpb.CreateSnapshotRequest{
+				SnapshotId: string(n.ID), SandboxId: string(n.SandboxID), Record: record,
+			})
 			err = hostconn.Error(ctx, err, n.HostID)
 		}
 		return err
@@ -81,7 +85,9 @@ func (svc *Service) takeSnapshot(ctx context.Context, n sandbox.Snapshot, requir
 
 // finishSnapshot marks a snapshot as ready or failed, unless its row has changed state in the
 // meantime.
-func (svc *Service) finishSnapshot(ctx context.Context, n sandbox.Snapshot, made *hostpb.Snapshot, cause error) (next sandbox.Snapshot, err error) {
+func (svc *Service) finishSnapshot(
+	ctx context.Context, n sandbox.Snapshot, made *hostpb.Snapshot, cause error,
+) (next sandbox.Snapshot, err error) {
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if next, err = sandboxdb.GetSnapshot(ctx, tx, n.ID); err != nil || next.State != sandbox.SnapCreating {
 			return err
@@ -130,7 +136,8 @@ func (svc *Service) DeleteSnapshotTx(ctx context.Context, tx *store.Tx, n sandbo
 // eraseSnapshot removes a snapshot from its host and marks it as gone. A deregistered host counts
 // as empty.
 func (svc *Service) eraseSnapshot(ctx context.Context, n sandbox.Snapshot) error {
-	resp, err := hostconn.CallByID(ctx, svc.Hosts, n.HostID, hostpb.HostServiceClient.DeleteSnapshot, &hostpb.DeleteSnapshotRequest{SnapshotId: string(n.ID)})
+	resp, err := hostconn.CallByID(ctx, svc.Hosts, n.HostID, hostpb.HostServiceClient.DeleteSnapshot,
+		&hostpb.DeleteSnapshotRequest{SnapshotId: string(n.ID)})
 	svc.Fleet.ObserveUsage(n.HostID, resp.GetTruth())
 	if err != nil && !errors.Is(err, fault.HostUnknown) {
 		return err
@@ -169,7 +176,10 @@ func (svc *Service) sweepSnapshots(ctx context.Context) error {
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		old := []sandboxdb.SnapshotFilter{
 			{States: []sandbox.SnapshotState{sandbox.SnapReady, sandbox.SnapFailed}, ExpiredBy: tx.Now, Limit: sweep.BatchSize},
-			{States: []sandbox.SnapshotState{sandbox.SnapFailed}, ChangedBefore: tx.Now.Add(-svc.Timings.FailedSnapshotRetention), Limit: sweep.BatchSize},
+			{
+				States:        []sandbox.SnapshotState{sandbox.SnapFailed},
+				ChangedBefore: tx.Now.Add(-svc.Timings.FailedSnapshotRetention), Limit: sweep.BatchSize,
+			},
 		}
 		for _, f := range old {
 			list, err := sandboxdb.ListSnapshots(ctx, tx, f)
@@ -182,7 +192,10 @@ func (svc *Service) sweepSnapshots(ctx context.Context) error {
 				}
 			}
 		}
-		stuck, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{States: []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapDeleting}, ChangedBefore: tx.Now.Add(-svc.Timings.TransitionStaleAfter), Limit: sweep.BatchSize})
+		stuck, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{
+			States:        []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapDeleting},
+			ChangedBefore: tx.Now.Add(-svc.Timings.TransitionStaleAfter), Limit: sweep.BatchSize,
+		})
 		for _, n := range stuck {
 			if err := outbox.EnqueueOnce(ctx, tx, outbox.TopicSnapshot, n.ID); err != nil {
 				return err

@@ -39,7 +39,8 @@ func snapshotView(n sandbox.Snapshot, tenant string) client.Snapshot {
 		n.Bytes = 0 // only a reservation
 	}
 	return client.Snapshot{
-		SnapshotID: string(n.ID), Tenant: tenant, Name: n.Name, Status: roleapi.SnapshotStatus.WireName(n.State), SandboxID: string(n.SandboxID), TemplateID: string(n.TemplateID), HostID: string(n.HostID), Driver: n.Driver,
+		SnapshotID: string(n.ID), Tenant: tenant, Name: n.Name, Status: roleapi.SnapshotStatus.WireName(n.State),
+		SandboxID: string(n.SandboxID), TemplateID: string(n.TemplateID), HostID: string(n.HostID), Driver: n.Driver,
 		Memory: n.WithMemory, SizeBytes: n.Bytes, Error: n.Error, CreatedAt: httpapi.Timestamp(n.CreatedAt),
 	}
 }
@@ -93,7 +94,9 @@ func (svc *Service) CreateSnapshot(ctx context.Context, req client.SnapshotReque
 
 // CreateSnapshotForClones is like CreateSnapshot. If clones is positive, the host saves only what
 // creates need, and prepares for that many.
-func (svc *Service) CreateSnapshotForClones(ctx context.Context, req client.SnapshotRequest, ttl time.Duration, clones int) (n sandbox.Snapshot, err error) {
+func (svc *Service) CreateSnapshotForClones(
+	ctx context.Context, req client.SnapshotRequest, ttl time.Duration, clones int,
+) (n sandbox.Snapshot, err error) {
 	sub := store.Submission{Holder: masterdb.Holder(ctx, snapshotCreator), ID: req.RequestID}
 	if req.RequestID != "" {
 		body, err := json.Marshal(req)
@@ -126,9 +129,10 @@ func (svc *Service) createSnapshot(
 	}
 	if mounts := spec.Writable(spec.NamedVolumes(s)); len(mounts) > 0 {
 		return n, &fault.Error{
-			Code:    fault.Unsupported,
-			Message: fmt.Sprintf("sandbox %s mounts volume %s, whose data a snapshot, clone or commit cannot include", s.ID, mounts[0].Name),
-			Remedy:  "mount the volume read-only, or copy the files out with `paddock sandbox cp`",
+			Code: fault.Unsupported,
+			Message: fmt.Sprintf("sandbox %s mounts volume %s, whose data a snapshot, clone or commit cannot include",
+				s.ID, mounts[0].Name),
+			Remedy: "mount the volume read-only, or copy the files out with `paddock sandbox cp`",
 		}
 	}
 	if s.State == sandbox.Paused { // the snapshot would share its damage
@@ -141,16 +145,20 @@ func (svc *Service) createSnapshot(
 		}
 	}
 	// Ask the host for the artifact: the template may have been rebuilt since the create.
-	reported, err := hostconn.CallByID(ctx, svc.Hosts, s.HostID, hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
+	reported, err := hostconn.CallByID(ctx, svc.Hosts, s.HostID,
+		hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
 	if err != nil {
 		return n, err
 	}
-	request, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]byte, error) { return spec.EncodeSnapshot(s.WithEffectiveTimeout(tx.Now)) })
+	request, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]byte, error) {
+		return spec.EncodeSnapshot(s.WithEffectiveTimeout(tx.Now))
+	})
 	if err != nil {
 		return n, err
 	}
 	fresh := sandbox.Snapshot{
-		ID: sandbox.SnapshotID(id.New(sandbox.SnapshotPrefix)), Tenant: s.Tenant, Name: req.Name, SandboxID: s.ID, TemplateID: s.TemplateID, ArtifactID: template.ArtifactID(reported.GetSandbox().GetArtifactId()), HostID: s.HostID,
+		ID: sandbox.SnapshotID(id.New(sandbox.SnapshotPrefix)), Tenant: s.Tenant, Name: req.Name, SandboxID: s.ID,
+		TemplateID: s.TemplateID, ArtifactID: template.ArtifactID(reported.GetSandbox().GetArtifactId()), HostID: s.HostID,
 		Driver: reported.GetSandbox().GetDriver(), WithMemory: req.Memory == nil || *req.Memory, Request: request,
 	}
 	reserved := quota.ForSnapshot(s.Resources, fresh.WithMemory)
@@ -176,7 +184,8 @@ func (svc *Service) createSnapshot(
 			if n, err = sandboxdb.AddSnapshot(ctx, tx, one); err != nil {
 				return nil, err
 			}
-			if err := audit.Record(audit.For(ctx, n.Tenant), tx, audit.ActionSnapshotCreate, string(n.ID), "sandbox", string(s.ID), "memory", strconv.FormatBool(n.WithMemory)); err != nil {
+			if err := audit.Record(audit.For(ctx, n.Tenant), tx, audit.ActionSnapshotCreate, string(n.ID),
+				"sandbox", string(s.ID), "memory", strconv.FormatBool(n.WithMemory)); err != nil {
 				return nil, err
 			}
 			return []byte(n.ID), outbox.Enqueue(ctx, tx, outbox.TopicSnapshot, n.ID, outboxDelay)
@@ -235,7 +244,10 @@ func (svc *Service) earlierSnapshot(ctx context.Context, sub store.Submission) (
 func (svc *Service) serveSnapshots(r *http.Request) (client.SnapshotListResponse, error) {
 	q := r.URL.Query()
 	resp := client.SnapshotListResponse{Envelope: httpapi.OK(r, ""), Data: []client.Snapshot{}}
-	f := sandboxdb.SnapshotFilter{SandboxID: sandbox.ID(q.Get("sandbox_id")), NamePrefix: q.Get("name_prefix"), After: sandbox.SnapshotID(q.Get("cursor")), States: masterdb.ListedSnapshotStates}
+	f := sandboxdb.SnapshotFilter{
+		SandboxID: sandbox.ID(q.Get("sandbox_id")), NamePrefix: q.Get("name_prefix"),
+		After: sandbox.SnapshotID(q.Get("cursor")), States: masterdb.ListedSnapshotStates,
+	}
 	limit, err := httpapi.ParseLimit(r)
 	if err != nil {
 		return resp, err

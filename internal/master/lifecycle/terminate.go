@@ -68,7 +68,9 @@ func (r Removal) key() string { return string(r.SandboxID) + "@" + string(r.Host
 // TerminateTx starts the termination of a sandbox in any state, unless it has started already.
 // After the given delay, the outbox calls the host until it confirms. A sandbox that never had a
 // host is terminated at once.
-func (svc *Service) TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, cause sandbox.Cause, reason string, after time.Duration) (sandbox.Sandbox, error) {
+func (svc *Service) TerminateTx(
+	ctx context.Context, tx *store.Tx, id sandbox.ID, cause sandbox.Cause, reason string, after time.Duration,
+) (sandbox.Sandbox, error) {
 	s, err := sandboxdb.GetSandbox(ctx, tx, id)
 	if err != nil {
 		return s, err
@@ -76,7 +78,9 @@ func (svc *Service) TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID
 	return svc.terminate(ctx, tx, s, cause, reason, after)
 }
 
-func (svc *Service) terminate(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, cause sandbox.Cause, reason string, after time.Duration) (_ sandbox.Sandbox, err error) {
+func (svc *Service) terminate(
+	ctx context.Context, tx *store.Tx, s sandbox.Sandbox, cause sandbox.Cause, reason string, after time.Duration,
+) (_ sandbox.Sandbox, err error) {
 	if s.Ended() {
 		return s, nil
 	}
@@ -137,7 +141,8 @@ func (svc *Service) finish(ctx context.Context, id sandbox.ID, removalErr error)
 	return &fault.Error{
 		Code: fault.Of(removalErr), Cause: removalErr,
 		Message: "the delete of sandbox " + string(id) + " was accepted and its quota is free, but its host has not confirmed it",
-		Remedy:  "none is needed: the master retries, and the sandbox stays TERMINATING and holds its volumes until the host confirms or an operator removes the host",
+		Remedy: "none is needed: the master retries, and the sandbox stays TERMINATING " +
+			"and holds its volumes until the host confirms or an operator removes the host",
 	}
 }
 
@@ -183,7 +188,8 @@ func (svc *Service) serveDelete(r *http.Request, req client.SandboxDeleteRequest
 	if err := spec.CheckSandboxID(req.SandboxID); err != nil {
 		return resp, err
 	}
-	return httpapi.OK(r, req.RequestID), svc.Hosts.HintRetry(r.Context(), req.SandboxID, svc.deleteSandbox(r.Context(), sandbox.ID(req.SandboxID)))
+	return httpapi.OK(r, req.RequestID), svc.Hosts.HintRetry(r.Context(),
+		req.SandboxID, svc.deleteSandbox(r.Context(), sandbox.ID(req.SandboxID)))
 }
 
 func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {

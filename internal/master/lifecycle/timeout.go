@@ -35,7 +35,8 @@ func (svc *Service) serveTimeout(r *http.Request, req client.TimeoutRequest) (re
 		return resp, err
 	}
 	if req.Timeout < spec.NoTimeout || req.Timeout > spec.MaxTimeoutSeconds {
-		return resp, fault.New(fault.InvalidInput, "timeout %d: must be 0 to %d seconds, or %d for no timeout", req.Timeout, int64(spec.MaxTimeoutSeconds), spec.NoTimeout)
+		return resp, fault.New(fault.InvalidInput, "timeout %d: must be 0 to %d seconds, or %d for no timeout",
+			req.Timeout, int64(spec.MaxTimeoutSeconds), spec.NoTimeout)
 	}
 	if err := spec.CheckOnTimeout(req.OnTimeout); err != nil {
 		return resp, err
@@ -55,7 +56,9 @@ func parseSandboxID(id, alias string) (sandbox.ID, error) {
 
 // updateTimeout changes the timeout of a sandbox that has not terminated. It waits for a drain's move,
 // which would restore the earlier expiry.
-func (svc *Service) updateTimeout(ctx context.Context, id sandbox.ID, change func(tx *store.Tx, s *sandbox.Sandbox) error) (s sandbox.Sandbox, err error) {
+func (svc *Service) updateTimeout(
+	ctx context.Context, id sandbox.ID, change func(tx *store.Tx, s *sandbox.Sandbox) error,
+) (s sandbox.Sandbox, err error) {
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil || s.PausedForMove() {
 			return err
@@ -92,7 +95,8 @@ func checkPausable(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, onTimeo
 	if err != nil || f.CapabilitiesOf(s.Lifecycle.Driver).SavesFiles {
 		return err
 	}
-	return fault.New(fault.Unsupported, "on_timeout pause: driver %s cannot pause on host %s: use kill, or %s", s.Lifecycle.Driver, f.ID, host.UpgradeAdvice)
+	return fault.New(fault.Unsupported, "on_timeout pause: driver %s cannot pause on host %s: use kill, or %s",
+		s.Lifecycle.Driver, f.ID, host.UpgradeAdvice)
 }
 
 func (svc *Service) setTimeout(ctx context.Context, id sandbox.ID, req client.TimeoutRequest) (sandbox.Sandbox, error) {
@@ -115,7 +119,8 @@ func (svc *Service) setTimeout(ctx context.Context, id sandbox.ID, req client.Ti
 		if req.AutoResume != nil {
 			s.Lifecycle.AutoResume = *req.AutoResume
 		}
-		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxTimeout, string(id), "timeout", strconv.FormatInt(req.Timeout, 10), "on_timeout", req.OnTimeout)
+		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxTimeout, string(id),
+			"timeout", strconv.FormatInt(req.Timeout, 10), "on_timeout", req.OnTimeout)
 	})
 	if err == nil && req.Timeout == 0 {
 		svc.Sweeper.Trigger()
@@ -144,7 +149,8 @@ func (svc *Service) serveRefresh(r *http.Request, req client.RefreshRequest) (re
 		return resp, err
 	}
 	if req.Duration < spec.NoTimeout || req.Duration > maxRefresh {
-		return resp, fault.New(fault.InvalidInput, "duration %d: must be 0 to %d seconds, or %d for no expiry", req.Duration, maxRefresh, spec.NoTimeout)
+		return resp, fault.New(fault.InvalidInput, "duration %d: must be 0 to %d seconds, or %d for no expiry",
+			req.Duration, maxRefresh, spec.NoTimeout)
 	}
 	s, err := svc.refresh(r.Context(), id, req.Duration)
 	return svc.sandboxResponse(r, req.RequestID, s, err)

@@ -29,7 +29,9 @@ func isDefinitive(err error) bool {
 
 // finishFromHostState resolves a failed call by asking the host for the sandbox's state. An
 // unreachable host leaves the row unchanged.
-func (svc *Service) finishFromHostState(ctx context.Context, client hostpb.HostServiceClient, s sandbox.Sandbox, cause error) (sandbox.Sandbox, error) {
+func (svc *Service) finishFromHostState(
+	ctx context.Context, client hostpb.HostServiceClient, s sandbox.Sandbox, cause error,
+) (sandbox.Sandbox, error) {
 	// The failed call may have used up the deadline.
 	ctx, cancel := svc.Tasks.Detach(ctx, hostconn.CallTimeout)
 	defer cancel()
@@ -45,7 +47,8 @@ func (svc *Service) finishFromHostState(ctx context.Context, client hostpb.HostS
 	reported := a.GetSandbox()
 	arrived := reported.GetGeneration() >= int64(s.Lifecycle.Generation)
 	if s.State == sandbox.RollingBack {
-		arrived = arrived && reported.GetState() != hostpb.SandboxState_SANDBOX_STATE_RUNNING // running does not show whether it was rolled back
+		// running does not show whether it was rolled back
+		arrived = arrived && reported.GetState() != hostpb.SandboxState_SANDBOX_STATE_RUNNING
 	}
 	if !isDefinitive(cause) && !arrived {
 		return s, cause // the call may not have arrived; the outbox retries
@@ -58,7 +61,9 @@ func (svc *Service) finishFromHostState(ctx context.Context, client hostpb.HostS
 // finishTransition moves a row out of its transitional state, according to the host's report (nil
 // if the host does not have the sandbox) and the error of the call. The row stays as it is if it
 // has moved on or the host is still working.
-func (svc *Service) finishTransition(ctx context.Context, s sandbox.Sandbox, reported *hostpb.Sandbox, cause error) (next sandbox.Sandbox, err error) {
+func (svc *Service) finishTransition(
+	ctx context.Context, s sandbox.Sandbox, reported *hostpb.Sandbox, cause error,
+) (next sandbox.Sandbox, err error) {
 	err = svc.update(ctx, s.ID, func(tx *store.Tx, row sandbox.Sandbox) (err error) {
 		if next = row; next.State != s.State || next.Lifecycle.Generation != s.Lifecycle.Generation {
 			return nil // a stale response
@@ -81,7 +86,9 @@ func (svc *Service) finishTransition(ctx context.Context, s sandbox.Sandbox, rep
 	return next, nil
 }
 
-func (svc *Service) finishTransitionTx(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, reported *hostpb.Sandbox, cause error) (sandbox.Sandbox, error) {
+func (svc *Service) finishTransitionTx(
+	ctx context.Context, tx *store.Tx, s sandbox.Sandbox, reported *hostpb.Sandbox, cause error,
+) (sandbox.Sandbox, error) {
 	if reported == nil {
 		return svc.endOrRelease(ctx, tx, s, nil, sandbox.ReasonLost)
 	}
@@ -95,8 +102,10 @@ func (svc *Service) finishTransitionTx(ctx context.Context, tx *store.Tx, s sand
 	pending := s.Lifecycle.Pending
 	filesOnly := on == sandbox.OnPauseFailed && s.Lifecycle.WithMemory && !pending.Memory && errors.Is(cause, fault.Unsupported)
 	s, err := svc.applyResult(ctx, tx, s, on, reported, cause)
-	if err == nil && !filesOnly && s.Lifecycle.Pending.CountedFailures > pending.CountedFailures && svc.pauseAttemptsExhausted(s.Lifecycle.Pending.CountedFailures) {
-		if verdict, err := svc.Deletion.Check(ctx, tx, s.HostID); err != nil || !verdict.AllowsExpiry(s.CreatedAt) || errors.Is(cause, fault.StaleGeneration) {
+	if err == nil && !filesOnly && s.Lifecycle.Pending.CountedFailures > pending.CountedFailures &&
+		svc.pauseAttemptsExhausted(s.Lifecycle.Pending.CountedFailures) {
+		verdict, err := svc.Deletion.Check(ctx, tx, s.HostID)
+		if err != nil || !verdict.AllowsExpiry(s.CreatedAt) || errors.Is(cause, fault.StaleGeneration) {
 			return s, err
 		}
 		// A sandbox can make its own pause fail, and must not outlive its timeout that way.
@@ -149,16 +158,20 @@ func resultEvent(s sandbox.State, reported hostpb.SandboxState, cause error) (on
 }
 
 // applyResult moves a sandbox to a stable state and stores what its host reports.
-func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, was sandbox.Sandbox, on sandbox.Event, reported *hostpb.Sandbox, cause error) (s sandbox.Sandbox, err error) {
+func (svc *Service) applyResult(
+	ctx context.Context, tx *store.Tx, was sandbox.Sandbox, on sandbox.Event, reported *hostpb.Sandbox, cause error,
+) (s sandbox.Sandbox, err error) {
 	// After a lost response, the sandbox may have run and been paused again by its host.
-	if generation := was.Lifecycle.Generation; on == sandbox.OnResumeFailed && isDefinitive(cause) && reported.GetGeneration() <= int64(generation) {
+	generation := was.Lifecycle.Generation
+	if on == sandbox.OnResumeFailed && isDefinitive(cause) && reported.GetGeneration() <= int64(generation) {
 		if err := durabledb.Carry(ctx, tx, was.ID, generation-1, generation); err != nil {
 			return was, err
 		}
 	}
 	s = was.Apply(sandbox.Result{
-		On: on, Err: cause, Note: sandbox.HostNote(httpapi.Clip(reported.GetReason())), Generation: sandbox.Generation(reported.GetGeneration()),
-		Driver: reported.GetDriver(), IP: reported.GetIp(), SavedBytes: reported.GetKeptBytes(), WithMemory: reported.GetWithMemory(),
+		On: on, Err: cause, Note: sandbox.HostNote(httpapi.Clip(reported.GetReason())),
+		Generation: sandbox.Generation(reported.GetGeneration()),
+		Driver:     reported.GetDriver(), IP: reported.GetIp(), SavedBytes: reported.GetKeptBytes(), WithMemory: reported.GetWithMemory(),
 	}, tx.Now)
 	l, pending := &s.Lifecycle, was.Lifecycle.Pending
 	if on == sandbox.OnPauseFailed && was.Cause() == sandbox.CauseTimeout {
@@ -169,7 +182,8 @@ func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, was sandbox.S
 		l.Pending.RetryUS = s.ExpiresAt.UnixMicro()
 		// An operator can fix a full or failed disk without data loss, and a lost response may have
 		// reported one. Nested networks do not prevent the last attempt, which saves only the files.
-		if isDefinitive(cause) && !errors.Is(cause, fault.DiskFull) && !errors.Is(cause, fault.DiskFailed) && !errors.Is(cause, fault.NestedNetworks) {
+		if isDefinitive(cause) && !errors.Is(cause, fault.DiskFull) &&
+			!errors.Is(cause, fault.DiskFailed) && !errors.Is(cause, fault.NestedNetworks) {
 			l.Pending.CountedFailures++
 		}
 	}

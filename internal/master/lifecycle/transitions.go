@@ -39,7 +39,9 @@ const (
 
 // beginTransition moves a sandbox to a transitional state. The outbox calls its host after the
 // given delay, unless the result is recorded first. tx must have locked the row.
-func (svc *Service) beginTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration) (sandbox.Sandbox, error) {
+func (svc *Service) beginTransition(
+	ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration,
+) (sandbox.Sandbox, error) {
 	s.Lifecycle.Generation++
 	s.Reason = "" // clear an earlier failure
 	s, err := sandboxdb.MoveSandbox(ctx, tx, s, on)
@@ -54,7 +56,9 @@ func (svc *Service) beginTransition(ctx context.Context, tx *store.Tx, s sandbox
 
 func enqueueTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, after time.Duration) error {
 	generation := generationOf(s)
-	return tx.EnqueueFallback(ctx, store.Message{Topic: outbox.TopicTransition, Key: string(s.ID), Payload: []byte(generation), Trace: outbox.TraceParent(ctx)}, generation, after)
+	return tx.EnqueueFallback(ctx, store.Message{
+		Topic: outbox.TopicTransition, Key: string(s.ID), Payload: []byte(generation), Trace: outbox.TraceParent(ctx),
+	}, generation, after)
 }
 
 // generationOf returns the payload and the name of a transition's message.
@@ -82,7 +86,9 @@ func (svc *Service) update(ctx context.Context, id sandbox.ID, fn func(tx *store
 // requestTransition begins a transition for a caller that will run it. prepare may change or reject
 // the row within the transaction. raced reports that the state changed first, so the caller must
 // decide again.
-func (svc *Service) requestTransition(ctx context.Context, id sandbox.ID, on sandbox.Event, prepare func(tx *store.Tx, s *sandbox.Sandbox) error) (s sandbox.Sandbox, raced bool, err error) {
+func (svc *Service) requestTransition(
+	ctx context.Context, id sandbox.ID, on sandbox.Event, prepare func(tx *store.Tx, s *sandbox.Sandbox) error,
+) (s sandbox.Sandbox, raced bool, err error) {
 	err = svc.update(ctx, id, func(tx *store.Tx, row sandbox.Sandbox) (err error) {
 		s = row
 		raced = false
@@ -138,7 +144,9 @@ func (svc *Service) awaitTransition(ctx context.Context, s sandbox.Sandbox, want
 func (svc *Service) runTransition(ctx context.Context, s sandbox.Sandbox) (next sandbox.Sandbox, err error) {
 	ctx, cancel := svc.Tasks.Detach(ctx, svc.TransitionTimeout)
 	defer cancel()
-	if next, err = svc.attemptTransition(ctx, s); next.State == sandbox.Pausing && s.State == sandbox.Pausing && next.Lifecycle.Generation > s.Lifecycle.Generation && errors.Is(err, fault.Unsupported) {
+	next, err = svc.attemptTransition(ctx, s)
+	if next.State == sandbox.Pausing && s.State == sandbox.Pausing &&
+		next.Lifecycle.Generation > s.Lifecycle.Generation && errors.Is(err, fault.Unsupported) {
 		return svc.attemptTransition(ctx, next)
 	}
 	return next, err
@@ -207,10 +215,14 @@ func (svc *Service) attemptTransition(ctx context.Context, s sandbox.Sandbox) (s
 }
 
 // callHost sends the pause, resume or rollback that the sandbox's state calls for.
-func (svc *Service) callHost(ctx context.Context, client hostpb.HostServiceClient, s sandbox.Sandbox) (reported *hostpb.Sandbox, usage *hostpb.HostTruth, err error) {
+func (svc *Service) callHost(
+	ctx context.Context, client hostpb.HostServiceClient, s sandbox.Sandbox,
+) (reported *hostpb.Sandbox, usage *hostpb.HostTruth, err error) {
 	id, generation := string(s.ID), int64(s.Lifecycle.Generation)
 	if s.State == sandbox.Pausing {
-		a, err := client.PauseSandbox(ctx, &hostpb.PauseSandboxRequest{SandboxId: id, Generation: generation, WithMemory: s.Lifecycle.WithMemory, Reason: pauseReason(s)})
+		a, err := client.PauseSandbox(ctx, &hostpb.PauseSandboxRequest{
+			SandboxId: id, Generation: generation, WithMemory: s.Lifecycle.WithMemory, Reason: pauseReason(s),
+		})
 		return a.GetSandbox(), a.GetTruth(), hostconn.Error(ctx, err, s.HostID)
 	}
 	hostGuest, err := store.ReadShared(ctx, svc.DB, func(tx *store.Tx) (bool, error) {
@@ -224,7 +236,9 @@ func (svc *Service) callHost(ctx context.Context, client hostpb.HostServiceClien
 		return nil, nil, err
 	}
 	if s.State == sandbox.RollingBack {
-		a, err := client.RollbackSandbox(ctx, &hostpb.RollbackSandboxRequest{SandboxId: id, SnapshotId: string(s.Lifecycle.Pending.Snapshot), Generation: generation, HostGuest: hostGuest})
+		a, err := client.RollbackSandbox(ctx, &hostpb.RollbackSandboxRequest{
+			SandboxId: id, SnapshotId: string(s.Lifecycle.Pending.Snapshot), Generation: generation, HostGuest: hostGuest,
+		})
 		return a.GetSandbox(), a.GetTruth(), hostconn.Error(ctx, err, s.HostID)
 	}
 	if _, _, err := svc.Fleet.View(ctx); err != nil {
@@ -236,9 +250,13 @@ func (svc *Service) callHost(ctx context.Context, client hostpb.HostServiceClien
 	}
 	// Reserve the capacity, so that new creates do not take it.
 	svc.Fleet.WithView(func(_ *scheduler.View, now time.Time) {
-		svc.Fleet.Ledger.Reserve(scheduler.Reservation{Sandbox: s.ID, Host: s.HostID, Template: s.TemplateID, Resources: s.Resources, At: now})
+		svc.Fleet.Ledger.Reserve(scheduler.Reservation{
+			Sandbox: s.ID, Host: s.HostID, Template: s.TemplateID, Resources: s.Resources, At: now,
+		})
 	})
-	a, err := client.ResumeSandbox(ctx, &hostpb.ResumeSandboxRequest{SandboxId: id, Generation: generation, FilesOnly: s.Lifecycle.Pending.FilesOnly, Secrets: secrets, HostGuest: hostGuest})
+	a, err := client.ResumeSandbox(ctx, &hostpb.ResumeSandboxRequest{
+		SandboxId: id, Generation: generation, FilesOnly: s.Lifecycle.Pending.FilesOnly, Secrets: secrets, HostGuest: hostGuest,
+	})
 	return a.GetSandbox(), a.GetTruth(), hostconn.Error(ctx, err, s.HostID)
 }
 
@@ -301,7 +319,9 @@ func StateError(s sandbox.Sandbox) error {
 // sweepTransitions enqueues stuck transitions that have no outbox message.
 func (svc *Service) sweepTransitions(ctx context.Context) error {
 	list, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
-		return sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{States: transitional, ChangedBefore: tx.Now.Add(-svc.Timings.TransitionStaleAfter), Limit: sweep.BatchSize, OldestFirst: true})
+		return sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
+			States: transitional, ChangedBefore: tx.Now.Add(-svc.Timings.TransitionStaleAfter), Limit: sweep.BatchSize, OldestFirst: true,
+		})
 	})
 	if err != nil || len(list) == 0 {
 		return err

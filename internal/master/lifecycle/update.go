@@ -41,7 +41,8 @@ func (svc *Service) serveUpdate(r *http.Request, req client.SandboxUpdateRequest
 	}
 	s, hostErr, err := svc.updateSandbox(r.Context(), id, req)
 	if hostErr != nil {
-		return svc.sandboxResponse(r, req.RequestID, s, err, "the host has not applied the change yet; it will be retried: "+hostErr.Error())
+		return svc.sandboxResponse(r, req.RequestID, s, err,
+			"the host has not applied the change yet; it will be retried: "+hostErr.Error())
 	}
 	return svc.sandboxResponse(r, req.RequestID, s, err)
 }
@@ -89,7 +90,9 @@ func checkUpdate(r *client.SandboxUpdateRequest) (err error) {
 
 // updateSandbox updates the row and then the host. If the host cannot apply the change now, hostErr
 // is the cause and the outbox retries. A change that the host rejects as invalid is reverted.
-func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client.SandboxUpdateRequest) (s sandbox.Sandbox, hostErr, err error) {
+func (svc *Service) updateSandbox(
+	ctx context.Context, id sandbox.ID, req client.SandboxUpdateRequest,
+) (s sandbox.Sandbox, hostErr, err error) {
 	networkChanged := req.Network != nil || req.Ports != nil
 	if req.Network, err = svc.sealPolicy(ctx, id, req.Network); err != nil {
 		return s, nil, err
@@ -131,7 +134,9 @@ func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client
 				s.Metadata[spec.LabelCaller] = caller
 			}
 		}
-		if err := audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxUpdate, string(id), "network_revision", strconv.FormatInt(s.Lifecycle.Revision, 10), "network", strconv.FormatBool(networkChanged), "labels", strconv.FormatBool(req.Labels != nil)); err != nil {
+		if err := audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxUpdate, string(id),
+			"network_revision", strconv.FormatInt(s.Lifecycle.Revision, 10), "network", strconv.FormatBool(networkChanged),
+			"labels", strconv.FormatBool(req.Labels != nil)); err != nil {
 			return err
 		}
 		return svc.saveUpdate(ctx, tx, &s, networkChanged, outboxDelay)
@@ -160,7 +165,9 @@ func (svc *Service) SetNetwork(ctx context.Context, id sandbox.ID, policy *clien
 }
 
 // saveUpdate writes a changed row and, if its network changed, enqueues the update of its host.
-func (svc *Service) saveUpdate(ctx context.Context, tx *store.Tx, s *sandbox.Sandbox, networkChanged bool, after time.Duration) (err error) {
+func (svc *Service) saveUpdate(
+	ctx context.Context, tx *store.Tx, s *sandbox.Sandbox, networkChanged bool, after time.Duration,
+) (err error) {
 	if *s, err = sandboxdb.ChangeSandbox(ctx, tx, *s); err != nil || !networkChanged {
 		return err
 	}
@@ -232,7 +239,8 @@ func (svc *Service) handleNetwork(ctx context.Context, msg store.Message) error 
 
 // resendNetwork enqueues an update for a host that reports an old network revision.
 func (svc *Service) resendNetwork(ctx context.Context, s sandbox.Sandbox) error {
-	svc.Log.WarnContext(ctx, "the host has an outdated network policy for a sandbox; sending it again", slog.String("sandbox_id", string(s.ID)), slog.String("host_id", string(s.HostID)))
+	svc.Log.WarnContext(ctx, "the host has an outdated network policy for a sandbox; sending it again",
+		slog.String("sandbox_id", string(s.ID)), slog.String("host_id", string(s.HostID)))
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		return outbox.EnqueueOnce(ctx, tx, outbox.TopicNetwork, s.ID)
 	})

@@ -17,7 +17,9 @@ import (
 )
 
 // sandboxResponse is the response to a call that changed a sandbox, or failed with err.
-func (svc *Service) sandboxResponse(r *http.Request, id string, s sandbox.Sandbox, err error, warnings ...string) (client.SandboxResponse, error) {
+func (svc *Service) sandboxResponse(
+	r *http.Request, id string, s sandbox.Sandbox, err error, warnings ...string,
+) (client.SandboxResponse, error) {
 	if err != nil {
 		return client.SandboxResponse{}, err
 	}
@@ -25,7 +27,9 @@ func (svc *Service) sandboxResponse(r *http.Request, id string, s sandbox.Sandbo
 	if err := svc.addStatus(r.Context(), &view, s); err != nil {
 		return client.SandboxResponse{}, err
 	}
-	return client.SandboxResponse{Envelope: httpapi.OK(r, id, warnings...), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), Sandbox: &view}, nil
+	return client.SandboxResponse{
+		Envelope: httpapi.OK(r, id, warnings...), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), Sandbox: &view,
+	}, nil
 }
 
 // addStatus adds what a sandbox's row does not say: its durable copy, and whether its host is silent.
@@ -45,9 +49,12 @@ func (svc *Service) addStatus(ctx context.Context, view *client.Sandbox, s sandb
 func sandboxView(s sandbox.Sandbox, tenant string) client.Sandbox {
 	l := s.Lifecycle
 	view := client.Sandbox{
-		Generation: int64(l.Generation), Timeout: spec.NoTimeout, OnTimeout: string(l.OnTimeout), AutoResume: l.AutoResume, Driver: l.Driver, SnapshotID: string(l.Snapshot), Memory: l.WithMemory, SavedBytes: l.SavedBytes,
-		EndAt: httpapi.OptionalTimestamp(s.ExpiresAt), SandboxID: string(s.ID), Tenant: tenant, Status: roleapi.SandboxStatus.WireName(s.State), HostID: string(s.HostID), TemplateID: string(s.TemplateID), SandboxIP: s.IP,
-		MilliCPU: s.Resources.MilliCPU, MemBytes: s.Resources.MemBytes, DiskBytes: s.Resources.DiskBytes, Labels: s.Metadata, Reason: s.Reason, CreatedAt: httpapi.Timestamp(s.CreatedAt),
+		Generation: int64(l.Generation), Timeout: spec.NoTimeout, OnTimeout: string(l.OnTimeout), AutoResume: l.AutoResume,
+		Driver: l.Driver, SnapshotID: string(l.Snapshot), Memory: l.WithMemory, SavedBytes: l.SavedBytes,
+		EndAt: httpapi.OptionalTimestamp(s.ExpiresAt), SandboxID: string(s.ID), Tenant: tenant,
+		Status: roleapi.SandboxStatus.WireName(s.State), HostID: string(s.HostID), TemplateID: string(s.TemplateID), SandboxIP: s.IP,
+		MilliCPU: s.Resources.MilliCPU, MemBytes: s.Resources.MemBytes, DiskBytes: s.Resources.DiskBytes,
+		Labels: s.Metadata, Reason: s.Reason, CreatedAt: httpapi.Timestamp(s.CreatedAt),
 	}
 	view.Name = s.Name
 	view.NamedVolumes = spec.NamedVolumes(s)

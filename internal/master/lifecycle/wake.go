@@ -122,7 +122,9 @@ func (r *resumer) releaseRoom() {
 }
 
 // awaitRoom is Backlog.Wait for a wake-up.
-func (svc *Service) awaitRoom(ctx context.Context, s sandbox.Sandbox, call sandbox.Call, deadline time.Time, lost *backlog.Room) (*backlog.Room, error) {
+func (svc *Service) awaitRoom(
+	ctx context.Context, s sandbox.Sandbox, call sandbox.Call, deadline time.Time, lost *backlog.Room,
+) (*backlog.Room, error) {
 	serving, stop := serve.UntilShutdown(ctx)
 	defer stop()
 	needed, cancel := context.WithCancelCause(serving)
@@ -167,7 +169,9 @@ func (svc *Service) resumeNeeds(ctx context.Context, s sandbox.Sandbox, call san
 	if err != nil {
 		return scheduler.Request{}, err
 	}
-	need := scheduler.Request{Sandbox: s.ID, Template: s.TemplateID, Labels: s.Metadata, Resources: s.Resources, Direct: s.HostID, Wake: true}
+	need := scheduler.Request{
+		Sandbox: s.ID, Template: s.TemplateID, Labels: s.Metadata, Resources: s.Resources, Direct: s.HostID, Wake: true,
+	}
 	f, _ := view.Host(s.HostID)
 	need.Resources.DiskBytes = room.OfferOf(&f).ToResume(s.Resources.DiskBytes, s.Lifecycle.SavedBytes)
 	need.SavedOnHost = s.Lifecycle.SavedBytes

@@ -57,12 +57,15 @@ func (svc *Service) choose(ctx context.Context, sub copies.Subject, m move) (c p
 	} else if err = svc.Placer.Score(ctx, rules, &c.Request); err == nil {
 		near := c.Request
 		near.Pin = svc.hostOfFamily(ctx, sub, near)
-		if c.Decision, c.At, err = svc.Placer.Choose(ctx, rules, near); placement.IsNoFit(err) && near.Pin != c.Request.Pin { // it has filled up
+		// it has filled up
+		if c.Decision, c.At, err = svc.Placer.Choose(ctx, rules, near); placement.IsNoFit(err) && near.Pin != c.Request.Pin {
 			c.Decision, c.At, err = svc.Placer.Choose(ctx, rules, c.Request)
 		}
 	}
-	if placement.IsNoFit(err) && sub.Kind == sandbox.KindSandbox && fault.Of(err) == fault.NoHost && svc.Placer.Fits(ctx, placement.Requiring(r, needs.FilesOnly())) == nil {
-		err = fault.Wrap(fault.MemoryIncompatible, err, "no other host can restore the memory of %s, but one can restore its files", sub.Object)
+	if placement.IsNoFit(err) && sub.Kind == sandbox.KindSandbox && fault.Of(err) == fault.NoHost &&
+		svc.Placer.Fits(ctx, placement.Requiring(r, needs.FilesOnly())) == nil {
+		err = fault.Wrap(fault.MemoryIncompatible, err, "no other host can restore the memory of %s, but one can restore its files",
+			sub.Object)
 	}
 	return c, err
 }

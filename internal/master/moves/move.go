@@ -93,7 +93,9 @@ func (svc *Service) Stranded(ctx context.Context, s sandbox.Sandbox) (stranded, 
 			return released, false, err
 		}
 	}
-	c, err := store.ReadShared(store.WillRead(ctx, s.ID), svc.DB, func(tx *store.Tx) (sandbox.Copy, error) { return durabledb.Get(ctx, tx, s.ID) })
+	c, err := store.ReadShared(store.WillRead(ctx, s.ID), svc.DB, func(tx *store.Tx) (sandbox.Copy, error) {
+		return durabledb.Get(ctx, tx, s.ID)
+	})
 	if err != nil || s.Detached() || !c.Durable() && c.HostGeneration <= s.Lifecycle.Generation {
 		return s.Detached(), c.Durable(), err
 	}

@@ -37,6 +37,8 @@ func (svc *Service) ProvideSnapshot(ctx context.Context, o sandbox.Object, to ho
 				return err
 			}
 		}
-		return svc.Copies.WithInstallLock(ctx, copies.CacheLock(o.ID, to), func(ctx context.Context) error { return svc.Holders.CacheSnapshot(ctx, o, to) })
+		return svc.Copies.WithInstallLock(ctx, copies.CacheLock(o.ID, to), func(ctx context.Context) error {
+			return svc.Holders.CacheSnapshot(ctx, o, to)
+		})
 	})
 }

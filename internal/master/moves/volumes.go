@@ -55,7 +55,8 @@ func (svc *Service) provideVolume(ctx context.Context, s sandbox.Sandbox, o sand
 		return err
 	}
 	if _, err := svc.Copies.AskHost(ctx, sub.Holder, s.ID); errors.Is(err, fault.SandboxNotFound) { // the holder responds
-		if _, err := svc.Copies.Upload(ctx, o, copies.UploadOptions{Mounter: s.ID, Move: true}); err != nil && !errors.Is(err, fault.VolumeLost) {
+		_, err := svc.Copies.Upload(ctx, o, copies.UploadOptions{Mounter: s.ID, Move: true})
+		if err != nil && !errors.Is(err, fault.VolumeLost) {
 			return err
 		}
 	}

@@ -66,10 +66,19 @@ func NewAdmissionQueue(c scheduler.QueueConfig) (*AdmissionQueue, error) {
 		}
 	}
 	g.metrics = admissionMetrics{
-		waiting:  prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "paddock_create_queue_waiting", Help: "Creates waiting for admission in this master."}, count(func() int { return g.queue.Len() })),
-		inFlight: prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "paddock_create_queue_in_flight", Help: "Creates in flight in this master."}, count(func() int { return g.inFlight })),
-		shed:     prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_create_queue_shed_total", Help: "Creates that were shed before they started, by reason."}, []string{"reason"}),
-		wait:     prometheus.NewHistogram(prometheus.HistogramOpts{Name: "paddock_create_queue_wait_seconds", Help: "Time that admitted creates spent in the queue.", Buckets: prometheus.ExponentialBuckets(0.001, 4, 9)}),
+		waiting: prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "paddock_create_queue_waiting", Help: "Creates waiting for admission in this master.",
+		}, count(func() int { return g.queue.Len() })),
+		inFlight: prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "paddock_create_queue_in_flight", Help: "Creates in flight in this master.",
+		}, count(func() int { return g.inFlight })),
+		shed: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "paddock_create_queue_shed_total", Help: "Creates that were shed before they started, by reason.",
+		}, []string{"reason"}),
+		wait: prometheus.NewHistogram(prometheus.HistogramOpts{
+			Name: "paddock_create_queue_wait_seconds", Help: "Time that admitted creates spent in the queue.",
+			Buckets: prometheus.ExponentialBuckets(0.001, 4, 9),
+		}),
 	}
 	return g, nil
 }
@@ -175,7 +184,8 @@ func (g *AdmissionQueue) cancel(ctx context.Context, id string, t *waiter, tenan
 		return fault.Wrap(fault.Cancelled, ctx.Err(), "create canceled while waiting for admission")
 	}
 	g.metrics.shed.WithLabelValues(shedTimeUp).Inc()
-	return scheduler.Busy(g.queue.Wait(tenant, t.kind), shedTimeUp, "timed out after waiting %s for admission, with %d creates in flight", time.Since(start).Round(time.Millisecond), g.inFlight)
+	return scheduler.Busy(g.queue.Wait(tenant, t.kind), shedTimeUp,
+		"timed out after waiting %s for admission, with %d creates in flight", time.Since(start).Round(time.Millisecond), g.inFlight)
 }
 
 func (g *AdmissionQueue) remove(id string, t *waiter) {
@@ -202,7 +212,8 @@ func (g *AdmissionQueue) dispatch(now time.Time) {
 		ticket, ok, late := g.queue.Pop(kind, now)
 		for _, l := range late {
 			g.metrics.shed.WithLabelValues(scheduler.ShedLate).Inc()
-			g.wake(l.ID, scheduler.Busy(g.queue.Wait(l.Tenant, kind), scheduler.ShedLate, "too little time was left for the create when it was admitted"))
+			g.wake(l.ID, scheduler.Busy(g.queue.Wait(l.Tenant, kind), scheduler.ShedLate,
+				"too little time was left for the create when it was admitted"))
 		}
 		if ok {
 			g.inFlight += g.waiters[ticket.ID].n

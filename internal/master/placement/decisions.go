@@ -45,7 +45,9 @@ func RecordChoice(ctx context.Context, tx *store.Tx, c Choice) error {
 	if err != nil {
 		return err
 	}
-	stored := sandboxdb.Decision{SandboxID: c.Request.Sandbox, Attempt: c.Attempt, At: c.At, Kind: sandboxdb.DecisionPlaced, HostID: c.Decision.Host, Body: body}
+	stored := sandboxdb.Decision{
+		SandboxID: c.Request.Sandbox, Attempt: c.Attempt, At: c.At, Kind: sandboxdb.DecisionPlaced, HostID: c.Decision.Host, Body: body,
+	}
 	if c.Rejection != nil {
 		stored.Kind = sandboxdb.DecisionRefused
 		stored.HostID = ""
@@ -103,7 +105,8 @@ func PartsView(list []scheduler.Part) []client.ScorePart {
 // DecisionView converts a decision and its rejection, if any, to the API form.
 func DecisionView(d *scheduler.Decision, rejection error) client.Decision {
 	out := client.Decision{
-		Kind: client.DecisionPlaced, HostID: string(d.Host), Score: d.Score, RunnerUp: string(d.RunnerUp), RunnerUpScore: d.NextScore, Considered: d.Considered, Feasible: d.Feasible,
+		Kind: client.DecisionPlaced, HostID: string(d.Host), Score: d.Score, RunnerUp: string(d.RunnerUp),
+		RunnerUpScore: d.NextScore, Considered: d.Considered, Feasible: d.Feasible,
 		Dropped: []client.DropCount{}, Profile: d.Profile, Relaxed: d.Relaxed, Degraded: d.Degraded,
 	}
 	for _, o := range d.DropCounts {
@@ -124,9 +127,11 @@ func DecisionView(d *scheduler.Decision, rejection error) client.Decision {
 // RequestView converts a scheduler request to its API form.
 func RequestView(r *scheduler.Request, tenant string) client.Placement {
 	p := client.Placement{
-		TemplateID: string(r.Template), ArtifactID: string(r.Artifact), InstanceType: r.InstanceType, Resources: client.Resources(r.Resources), Labels: r.Labels,
+		TemplateID: string(r.Template), ArtifactID: string(r.Artifact),
+		InstanceType: r.InstanceType, Resources: client.Resources(r.Resources), Labels: r.Labels,
 		Driver:   r.Driver,
-		Affinity: affinityView(r.Affinity), DirectHost: string(r.Direct), Force: r.Force, Tenant: tenant, Seed: strconv.FormatUint(r.Seed, 10),
+		Affinity: affinityView(r.Affinity), DirectHost: string(r.Direct),
+		Force: r.Force, Tenant: tenant, Seed: strconv.FormatUint(r.Seed, 10),
 	}
 	for _, id := range r.Scope {
 		p.Scope = append(p.Scope, string(id))

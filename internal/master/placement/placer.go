@@ -48,12 +48,20 @@ type Placer struct {
 // invalid.
 func New(c Config) (*Placer, error) {
 	pl := &Placer{
-		Config:          c,
-		ReloadInterval:  2 * time.Second,
-		ruleFile:        newRuleFile(c.RulesPath),
-		decisionSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "paddock_scheduler_decision_seconds", Help: "Duration of one scheduling decision.", Buckets: prometheus.ExponentialBuckets(0.000005, 4, 10)}),
-		dropped:         prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_scheduler_dropped_total", Help: "Hosts dropped, by plugin."}, []string{"plugin"}),
-		degraded:        prometheus.NewCounter(prometheus.CounterOpts{Name: "paddock_scheduler_blind_decisions_total", Help: "Decisions made in degraded mode, from last known values, because too many hosts stopped reporting at once."}),
+		Config:         c,
+		ReloadInterval: 2 * time.Second,
+		ruleFile:       newRuleFile(c.RulesPath),
+		decisionSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
+			Name: "paddock_scheduler_decision_seconds", Help: "Duration of one scheduling decision.",
+			Buckets: prometheus.ExponentialBuckets(0.000005, 4, 10),
+		}),
+		dropped: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "paddock_scheduler_dropped_total", Help: "Hosts dropped, by plugin.",
+		}, []string{"plugin"}),
+		degraded: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "paddock_scheduler_blind_decisions_total",
+			Help: "Decisions made in degraded mode, from last known values, because too many hosts stopped reporting at once.",
+		}),
 	}
 	if err := pl.loadRules(); err != nil {
 		return nil, err
@@ -69,7 +77,8 @@ func New(c Config) (*Placer, error) {
 func (pl *Placer) gauges() []prometheus.Collector {
 	breakers := func(s scheduler.BreakerState) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "paddock_scheduler_breakers", Help: "Hosts whose circuit breaker is not closed, by state.", ConstLabels: prometheus.Labels{"state": string(s)},
+			Name: "paddock_scheduler_breakers", Help: "Hosts whose circuit breaker is not closed, by state.",
+			ConstLabels: prometheus.Labels{"state": string(s)},
 		}, func() float64 {
 			if now, ok := pl.Fleet.Now(); ok {
 				return float64(pl.Rules.Load().Breakers.States(now)[s])
@@ -77,7 +86,9 @@ func (pl *Placer) gauges() []prometheus.Collector {
 			return 0
 		})
 	}
-	reservations := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "paddock_scheduler_ledger_charges", Help: "Capacity reservations of this master that no host has reported yet."},
+	reservations := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "paddock_scheduler_ledger_charges", Help: "Capacity reservations of this master that no host has reported yet.",
+	},
 		func() float64 { return float64(pl.Fleet.Ledger.Len()) })
 	return []prometheus.Collector{reservations, breakers(scheduler.BreakerOpen), breakers(scheduler.BreakerHalfOpen)}
 }
@@ -87,14 +98,17 @@ func (pl *Placer) Routes() []httpapi.Route {
 		httpapi.Tagged("scheduling",
 			httpapi.Read.Route("GET", roleapi.PathSandboxDecisions, "List a sandbox's scheduling decisions, one for each attempt.",
 				httpapi.NoBody(pl.serveDecisions), httpapi.Required("sandbox_id")),
-			httpapi.Operator.Route("GET", roleapi.PathScheduleTrace, "Export recorded creates as a simulator trace, one per line, oldest first.",
+			httpapi.Operator.Route("GET", roleapi.PathScheduleTrace,
+				"Export recorded creates as a simulator trace, one per line, oldest first.",
 				httpapi.Download("application/x-ndjson", pl.serveTrace), httpapi.Query("since", "only creates from this time on"),
 				httpapi.Integer("limit", "maximum number of lines, 1 to 2000000; the default is 100000")),
-			httpapi.Operator.Route("GET", roleapi.PathScheduleFleet, "Export the hosts as a simulator fleet, one per line, without their sandboxes.",
+			httpapi.Operator.Route("GET", roleapi.PathScheduleFleet,
+				"Export the hosts as a simulator fleet, one per line, without their sandboxes.",
 				httpapi.Download("application/x-ndjson", pl.serveFleet)),
 		),
 		httpapi.Tagged("scheduler",
-			httpapi.Operator.Route("GET", roleapi.PathSchedulerConfig, "Get the scheduler rules in effect, and the error of a newer file that was rejected.",
+			httpapi.Operator.Route("GET", roleapi.PathSchedulerConfig,
+				"Get the scheduler rules in effect, and the error of a newer file that was rejected.",
 				httpapi.NoBody(pl.serveSchedulerConfig)),
 		),
 	)

@@ -37,10 +37,18 @@ type ruleFile struct {
 
 func newRuleFile(path string) *ruleFile {
 	return &ruleFile{
-		path:          path,
-		reloads:       prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_scheduler_config_reloads_total", Help: "Reloads of the scheduler's rules file, by outcome."}, []string{"outcome"}),
-		good:          prometheus.NewGauge(prometheus.GaugeOpts{Name: "paddock_scheduler_config_good", Help: "1 if the current rules file is in effect; 0 if it is invalid and the last valid one applies."}),
-		scorerSeconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "paddock_scheduler_external_seconds", Help: "Duration of calls to external scorers, by outcome.", Buckets: prometheus.ExponentialBuckets(0.001, 2, 12)}, []string{"scorer", "outcome"}),
+		path: path,
+		reloads: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "paddock_scheduler_config_reloads_total", Help: "Reloads of the scheduler's rules file, by outcome.",
+		}, []string{"outcome"}),
+		good: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "paddock_scheduler_config_good",
+			Help: "1 if the current rules file is in effect; 0 if it is invalid and the last valid one applies.",
+		}),
+		scorerSeconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "paddock_scheduler_external_seconds", Help: "Duration of calls to external scorers, by outcome.",
+			Buckets: prometheus.ExponentialBuckets(0.001, 2, 12),
+		}, []string{"scorer", "outcome"}),
 	}
 }
 
@@ -148,7 +156,8 @@ func (pl *Placer) Reload(now bool) {
 		f.failedAt = time.Now()
 		f.good.Set(0)
 		f.reloads.WithLabelValues("bad").Inc()
-		pl.Log.Error("rejected the scheduler rules; the last valid ones stay in effect", slog.String("file", f.path), slog.String("error", err.Error()))
+		pl.Log.Error("rejected the scheduler rules; the last valid ones stay in effect",
+			slog.String("file", f.path), slog.String("error", err.Error()))
 		return
 	}
 	pl.Rules.Store(r)
@@ -173,7 +182,9 @@ func (f *ruleFile) markValid(outcome string) {
 func (pl *Placer) serveSchedulerConfig(r *http.Request) (client.SchedulerConfigResponse, error) {
 	f, now := pl.ruleFile, pl.Rules.Load()
 	text, err := now.document.YAML()
-	c := client.SchedulerConfig{Path: f.path, Hash: now.hash, Since: now.since.UTC().Format(time.RFC3339), Valid: true, Warnings: now.warnings, Rules: string(text)}
+	c := client.SchedulerConfig{
+		Path: f.path, Hash: now.hash, Since: now.since.UTC().Format(time.RFC3339), Valid: true, Warnings: now.warnings, Rules: string(text),
+	}
 	f.mu.Lock()
 	if f.failed != nil {
 		c.Valid = false

@@ -27,7 +27,9 @@ const (
 
 // Request returns what a sandbox asks of any host. The caller has merged its create request with the template t
 // into resolved, and adds what depends on where its image and its saved state are.
-func (r *Rules) Request(s *sandbox.Sandbox, t *template.Definition, create *client.SandboxCreateRequest, resolved *spec.Resolved) (scheduler.Request, error) {
+func (r *Rules) Request(
+	s *sandbox.Sandbox, t *template.Definition, create *client.SandboxCreateRequest, resolved *spec.Resolved,
+) (scheduler.Request, error) {
 	q := scheduler.Request{
 		Sandbox: s.ID, Template: t.ID, Artifact: t.ArtifactID, Labels: s.Metadata, Resources: s.Resources,
 		InstanceType: cmp.Or(create.InstanceType, t.InstanceType),
@@ -116,7 +118,9 @@ func Requiring(r scheduler.Request, n host.Needs) scheduler.Request {
 
 // affinity combines the affinity of the cluster, the annotations and the request. Every term
 // satisfies all three.
-func (r *Rules) affinity(instanceType string, size host.Resources, annotations map[string]string, own *client.Affinity) (*scheduler.Affinity, error) {
+func (r *Rules) affinity(
+	instanceType string, size host.Resources, annotations map[string]string, own *client.Affinity,
+) (*scheduler.Affinity, error) {
 	base, err := r.Affinity.Affinity(instanceType, size, annotations)
 	if err != nil || own == nil {
 		return base, err
@@ -149,7 +153,8 @@ func (r *Rules) affinity(instanceType string, size host.Resources, annotations m
 	}
 	for i, s := range own.Spread {
 		if len(s.Labels) == 0 || len(s.Labels) > maxSpreadLabels {
-			return nil, fault.New(fault.InvalidInput, "affinity.spread[%d].labels: give 1 to %d labels that select the sandboxes to spread", i, maxSpreadLabels)
+			return nil, fault.New(fault.InvalidInput,
+				"affinity.spread[%d].labels: give 1 to %d labels that select the sandboxes to spread", i, maxSpreadLabels)
 		}
 		if !r.Affinity.AllowsLabel(s.Key) {
 			return nil, scheduler.LabelNotAllowed(fmt.Sprintf("affinity.spread[%d].key %.80q is not a selectable label", i, s.Key))

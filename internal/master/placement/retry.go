@@ -50,7 +50,9 @@ func RetryCode(err error) (ret int, transport bool) {
 // IsStateFailure reports whether a create failed because its saved state could not be stored or read,
 // which would also happen on any other host.
 func IsStateFailure(err error) bool {
-	return slices.Contains([]*fault.Code{fault.NotDurable, fault.QuotaExceeded, fault.StoreUnavailable, fault.DurableCopyMissing, fault.DurableCopyDamaged}, fault.Of(err))
+	return slices.Contains([]*fault.Code{
+		fault.NotDurable, fault.QuotaExceeded, fault.StoreUnavailable, fault.DurableCopyMissing, fault.DurableCopyDamaged,
+	}, fault.Of(err))
 }
 
 // ReportAttempt feeds a host call's result to the circuit breakers. Failures of the image's program

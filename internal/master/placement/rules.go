@@ -38,7 +38,9 @@ type RetryBudget struct {
 
 // newRules compiles a document. It carries over the state of older rules: circuit breakers, the
 // retry budget and failing scorers.
-func newRules(staleAfter time.Duration, d *scheduler.Rules, older *Rules, seen func(scorer, outcome string, took time.Duration)) (*Rules, error) {
+func newRules(
+	staleAfter time.Duration, d *scheduler.Rules, older *Rules, seen func(scorer, outcome string, took time.Duration),
+) (*Rules, error) {
 	s := d.Scheduler
 	s.StaleAfter = staleAfter
 	r := &Rules{document: d}

@@ -47,7 +47,8 @@ func (pl *Placer) FindShares(ctx context.Context, q *scheduler.Request) {
 		q.Shares, err = pl.findShares(ctx, view, string(q.Artifact))
 	}
 	if err != nil && ctx.Err() == nil {
-		pl.Log.WarnContext(ctx, "failed to find the hosts that have part of an image", slog.String("artifact_id", string(q.Artifact)), slog.String("error", err.Error()))
+		pl.Log.WarnContext(ctx, "failed to find the hosts that have part of an image",
+			slog.String("artifact_id", string(q.Artifact)), slog.String("error", err.Error()))
 	}
 }
 

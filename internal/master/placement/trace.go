@@ -55,7 +55,8 @@ func (pl *Placer) serveTrace(w http.ResponseWriter, r *http.Request) error {
 		if limit == 0 || len(page) < tracePage {
 			break
 		}
-		if page, err = pl.readTracePage(r.Context(), sandboxdb.CreateCursor{At: last.At, ID: last.SandboxID}, min(limit, tracePage)); err != nil {
+		page, err = pl.readTracePage(r.Context(), sandboxdb.CreateCursor{At: last.At, ID: last.SandboxID}, min(limit, tracePage))
+		if err != nil {
 			pl.abortTrace(r.Context(), err)
 		}
 	}
@@ -94,8 +95,10 @@ func eventOf(a sandboxdb.CreateRecord, start time.Time) (sim.Event, error) {
 	}
 	p := d.Request
 	e := sim.Event{
-		At: a.At.Sub(start), Sandbox: a.SandboxID, Tenant: p.Tenant, TemplateID: template.ID(p.TemplateID), Artifact: template.ArtifactID(p.ArtifactID),
-		InstanceType: p.InstanceType, Driver: p.Driver, Size: host.Resources(p.Resources), Labels: p.Labels, Rejected: !a.Ran && (a.Kind == sandboxdb.DecisionRefused || !a.Ended.IsZero()),
+		At: a.At.Sub(start), Sandbox: a.SandboxID, Tenant: p.Tenant,
+		TemplateID: template.ID(p.TemplateID), Artifact: template.ArtifactID(p.ArtifactID),
+		InstanceType: p.InstanceType, Driver: p.Driver, Size: host.Resources(p.Resources),
+		Labels: p.Labels, Rejected: !a.Ran && (a.Kind == sandboxdb.DecisionRefused || !a.Ended.IsZero()),
 	}
 	if a.Ran && !a.Ended.IsZero() {
 		e.Lifetime = max(1, a.Ended.Sub(a.At))

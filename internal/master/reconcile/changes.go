@@ -68,7 +68,9 @@ func (rc *Reconciler) readRound(ctx context.Context, tx *store.Tx) (r round, err
 		r.changed[c.HostID] = append(r.changed[c.HostID], string(c.ID))
 	}
 	// Only time makes these due.
-	stuck, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{States: []sandbox.State{sandbox.Terminating}, ChangedBefore: r.now.Add(-rc.CreateTimeout), OldestFirst: true})
+	stuck, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
+		States: []sandbox.State{sandbox.Terminating}, ChangedBefore: r.now.Add(-rc.CreateTimeout), OldestFirst: true,
+	})
 	for _, s := range stuck {
 		r.changed[s.HostID] = append(r.changed[s.HostID], string(s.ID))
 	}
@@ -82,7 +84,9 @@ func (rc *Reconciler) reconcileHosts(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	list := slices.DeleteFunc(slices.Clone(r.hosts), func(f host.Record) bool { return host.HealthOf(f, r.now, rc.HostStaleAfter) == host.Unknown })
+	list := slices.DeleteFunc(slices.Clone(r.hosts), func(f host.Record) bool {
+		return host.HealthOf(f, r.now, rc.HostStaleAfter) == host.Unknown
+	})
 	watches := make(map[host.ID]*watch, len(list))
 	for _, f := range list {
 		watches[f.ID] = rc.watches[f.ID]

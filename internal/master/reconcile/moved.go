@@ -67,8 +67,11 @@ func (rc *Reconciler) reconcileListedHosts(ctx context.Context, at host.ID, o or
 		}
 		if err != nil {
 			return &fault.Error{
-				Code: fault.StateConflict, Message: fmt.Sprintf("the database lists %s or its volume on another host, %s, which cannot be checked (%v)", o.ID, id, err),
-				Remedy: "keep the quarantined item, and retry when that host is back or removed; if it is this machine, restore its cubelet.node_id",
+				Code: fault.StateConflict,
+				Message: fmt.Sprintf("the database lists %s or its volume on another host, %s, which cannot be checked (%v)",
+					o.ID, id, err),
+				Remedy: "keep the quarantined item, and retry when that host is back or removed; " +
+					"if it is this machine, restore its cubelet.node_id",
 			}
 		}
 	}
@@ -112,7 +115,10 @@ func checkNotOlder(ctx context.Context, tx *store.Tx, o orphan) error {
 	if err != nil || c.Kind == sandbox.KindSnapshot || c.Damage != "" || o.version >= int64(c.HostGeneration) {
 		return err
 	}
-	return &fault.Error{Code: fault.StateConflict, Message: "the object store or another host has a later state of " + c.String(), Remedy: "run `paddock recover`, and delete the quarantined item"}
+	return &fault.Error{
+		Code: fault.StateConflict, Message: "the object store or another host has a later state of " + c.String(),
+		Remedy: "run `paddock recover`, and delete the quarantined item",
+	}
 }
 
 // reclaimVolume points a volume's row, if it has one, at the data on a host. It refuses a volume that has
@@ -133,7 +139,8 @@ func reclaimVolume(ctx context.Context, tx *store.Tx, at host.ID, id string, hol
 	untouched := v.HostID == "" && holder != "" && v.Holder == holder
 	if err != nil || !untouched && (spares[id] || v.State != sandbox.VolumeLost && v.HostID != "") {
 		return v, true, cmp.Or[error](err, &fault.Error{
-			Code: fault.StateConflict, Message: "volume " + v.Name + " has continued from its durable copy", Remedy: "delete the quarantined item",
+			Code: fault.StateConflict, Message: "volume " + v.Name + " has continued from its durable copy",
+			Remedy: "delete the quarantined item",
 		})
 	}
 	if err := durabledb.ForgetSpare(ctx, tx, id, at); err != nil {

@@ -103,7 +103,8 @@ func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []
 // isDisposable decides orphan.disposable for a sandbox. row is zero if there is none.
 func isDisposable(s *hostpb.Sandbox, on host.ID, row sandbox.Sandbox) bool {
 	switch s.GetState() {
-	case hostpb.SandboxState_SANDBOX_STATE_UNSPECIFIED, hostpb.SandboxState_SANDBOX_STATE_STARTING, hostpb.SandboxState_SANDBOX_STATE_STOPPING, hostpb.SandboxState_SANDBOX_STATE_EXITED:
+	case hostpb.SandboxState_SANDBOX_STATE_UNSPECIFIED, hostpb.SandboxState_SANDBOX_STATE_STARTING,
+		hostpb.SandboxState_SANDBOX_STATE_STOPPING, hostpb.SandboxState_SANDBOX_STATE_EXITED:
 		return true
 	case hostpb.SandboxState_SANDBOX_STATE_RUNNING:
 		// An automatic termination covers only what the row knew of.
@@ -149,7 +150,8 @@ func (rc *Reconciler) handleOrphan(ctx context.Context, f host.Record, o orphan)
 		return rc.remove(ctx, f, o)
 	}
 	if !seen.audited {
-		rc.Log.WarnContext(ctx, "quarantined data that the database lacks; see `paddock host quarantine list`", slog.String("kind", o.Kind), slog.String("id", o.ID), slog.String("host_id", string(f.ID)))
+		rc.Log.WarnContext(ctx, "quarantined data that the database lacks; see `paddock host quarantine list`",
+			slog.String("kind", o.Kind), slog.String("id", o.ID), slog.String("host_id", string(f.ID)))
 		if err := rc.audit(ctx, audit.ActionOrphanQuarantine, f, o); err != nil {
 			return err
 		}
@@ -165,7 +167,8 @@ func (rc *Reconciler) handleOrphan(ctx context.Context, f host.Record, o orphan)
 		}
 	}
 	_, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.PauseSandbox, &hostpb.PauseSandboxRequest{
-		SandboxId: o.ID, Generation: o.sandbox.GetGeneration() + 1, WithMemory: f.CapabilitiesOf(o.sandbox.GetDriver()).SavesMemory, Reason: "quarantined",
+		SandboxId: o.ID, Generation: o.sandbox.GetGeneration() + 1,
+		WithMemory: f.CapabilitiesOf(o.sandbox.GetDriver()).SavesMemory, Reason: "quarantined",
 	})
 	return ignore.Error(err, fault.Unsupported)
 }
@@ -194,7 +197,8 @@ func (rc *Reconciler) remove(ctx context.Context, f host.Record, o orphan) error
 	if err != nil {
 		return err
 	}
-	rc.Log.WarnContext(ctx, "removing an orphan", slog.String("kind", o.Kind), slog.String("id", o.ID), slog.String("host_id", string(f.ID)))
+	rc.Log.WarnContext(ctx, "removing an orphan", slog.String("kind", o.Kind),
+		slog.String("id", o.ID), slog.String("host_id", string(f.ID)))
 	if mayReturn && f.Restore != nil {
 		err = rc.drop(ctx, f, o)
 	} else {
@@ -212,7 +216,8 @@ func (rc *Reconciler) drop(ctx context.Context, f host.Record, o orphan) error {
 	if o.Kind == client.HostItemVolume {
 		generation = o.asOf.UnixMicro() // that of a volume is the time of its move
 	}
-	_, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.DropState, &hostpb.DropStateRequest{Id: o.ID, Generation: generation})
+	_, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.DropState,
+		&hostpb.DropStateRequest{Id: o.ID, Generation: generation})
 	if o.Kind == client.HostItemVolume && errors.Is(err, fault.DataDirUnusable) {
 		return rc.delete(ctx, f, o)
 	}

@@ -15,9 +15,12 @@ import (
 
 func (rc *Reconciler) Routes() []httpapi.Route {
 	return httpapi.Tagged("hosts",
-		httpapi.Operator.Route("GET", roleapi.PathHostQuarantine, "List the sandboxes, snapshots and volumes that a host has and the database lacks.", httpapi.NoBody(rc.serveList)),
-		httpapi.Operator.Route("POST", roleapi.PathHostQuarantined, "Recover a quarantined sandbox, snapshot or volume.", httpapi.NoBody(rc.serveRecover)),
-		httpapi.Operator.Route("DELETE", roleapi.PathHostQuarantined, "Delete a quarantined sandbox, snapshot or volume.", httpapi.NoBody(rc.serveDelete)),
+		httpapi.Operator.Route("GET", roleapi.PathHostQuarantine,
+			"List the sandboxes, snapshots and volumes that a host has and the database lacks.", httpapi.NoBody(rc.serveList)),
+		httpapi.Operator.Route("POST", roleapi.PathHostQuarantined, "Recover a quarantined sandbox, snapshot or volume.",
+			httpapi.NoBody(rc.serveRecover)),
+		httpapi.Operator.Route("DELETE", roleapi.PathHostQuarantined, "Delete a quarantined sandbox, snapshot or volume.",
+			httpapi.NoBody(rc.serveDelete)),
 	)
 }
 
@@ -31,7 +34,10 @@ type quarantine struct {
 func (q quarantine) find(id string) (orphan, error) {
 	i := slices.IndexFunc(q.orphans, func(o orphan) bool { return o.ID == id })
 	if i < 0 {
-		return orphan{}, &fault.Error{Code: fault.NotFound, Message: fmt.Sprintf("%.128q is not quarantined on host %s", id, q.host.ID), Remedy: "see `paddock host quarantine list`"}
+		return orphan{}, &fault.Error{
+			Code: fault.NotFound, Message: fmt.Sprintf("%.128q is not quarantined on host %s", id, q.host.ID),
+			Remedy: "see `paddock host quarantine list`",
+		}
 	}
 	return q.orphans[i], nil
 }
@@ -70,7 +76,9 @@ func (rc *Reconciler) serveDelete(r *http.Request) (client.HostItemsResponse, er
 }
 
 // resolve ends the quarantine of the orphan that the request names.
-func (rc *Reconciler) resolve(r *http.Request, do func(context.Context, quarantine, orphan) ([]client.HostItem, error)) (resp client.HostItemsResponse, err error) {
+func (rc *Reconciler) resolve(
+	r *http.Request, do func(context.Context, quarantine, orphan) ([]client.HostItem, error),
+) (resp client.HostItemsResponse, err error) {
 	q, err := rc.survey(r)
 	if err != nil {
 		return resp, err

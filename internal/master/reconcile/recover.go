@@ -85,7 +85,8 @@ func (rc *Reconciler) originOf(ctx context.Context, f host.Record, o orphan) (fr
 func (rc *Reconciler) recoverOrphan(ctx context.Context, q quarantine, o orphan) (items []client.HostItem, err error) {
 	for _, holder := range q.orphans {
 		if slices.Contains(holder.sandbox.GetVolumeIds(), o.ID) {
-			return nil, fault.New(fault.VolumeInUse, "volume %s is held by the quarantined sandbox %s, and is recovered with it", o.ID, holder.ID)
+			return nil, fault.New(fault.VolumeInUse, "volume %s is held by the quarantined sandbox %s, and is recovered with it",
+				o.ID, holder.ID)
 		}
 	}
 	if err := rc.reconcileListedHosts(ctx, q.host.ID, o); err != nil {
@@ -129,7 +130,10 @@ func (rc *Reconciler) recoverOrphan(ctx context.Context, q quarantine, o orphan)
 		return audit.Record(audit.For(ctx, o.Tenant), tx, audit.ActionOrphanRecover, o.ID, "host", string(q.host.ID))
 	})
 	if errors.Is(err, fault.AlreadyExists) {
-		err = &fault.Error{Code: fault.StateConflict, Message: "the database lists " + o.ID + " on another host", Remedy: "keep the quarantined item and retry; delete it only once you have checked that the other host has its data"}
+		err = &fault.Error{
+			Code: fault.StateConflict, Message: "the database lists " + o.ID + " on another host",
+			Remedy: "keep the quarantined item and retry; delete it only once you have checked that the other host has its data",
+		}
 	}
 	return rc.DB.NameTenants(ctx, items), err
 }
@@ -139,7 +143,9 @@ func (from origin) request(templateID string, size *hostpb.Resources) ([]byte, e
 	if len(from.Request) > 0 {
 		return from.Request, nil
 	}
-	return json.Marshal(client.SandboxCreateRequest{TemplateID: templateID, WritableLayerSize: fmt.Sprintf("%dKi", size.GetDiskBytes()>>10)})
+	return json.Marshal(client.SandboxCreateRequest{
+		TemplateID: templateID, WritableLayerSize: fmt.Sprintf("%dKi", size.GetDiskBytes()>>10),
+	})
 }
 
 func recoverSnapshot(ctx context.Context, tx *store.Tx, at host.ID, k *hostpb.Snapshot, from origin) error {
@@ -154,21 +160,28 @@ func recoverSnapshot(ctx context.Context, tx *store.Tx, at host.ID, k *hostpb.Sn
 		return err
 	}
 	return sandboxdb.RecoverSnapshot(ctx, tx, sandbox.Snapshot{
-		ID: sandbox.SnapshotID(k.GetSnapshotId()), Tenant: from.Tenant, Name: from.Name, SandboxID: sandbox.ID(k.GetSandboxId()), HostID: at, Request: request,
-		TemplateID: template.ID(k.GetTemplateId()), ArtifactID: template.ArtifactID(k.GetArtifactId()), Driver: k.GetDriver(), WithMemory: k.GetWithMemory(), Bytes: k.GetSizeBytes(),
+		ID: sandbox.SnapshotID(k.GetSnapshotId()), Tenant: from.Tenant, Name: from.Name,
+		SandboxID: sandbox.ID(k.GetSandboxId()), HostID: at, Request: request,
+		TemplateID: template.ID(k.GetTemplateId()), ArtifactID: template.ArtifactID(k.GetArtifactId()),
+		Driver: k.GetDriver(), WithMemory: k.GetWithMemory(), Bytes: k.GetSizeBytes(),
 	})
 }
 
 // recoverSandbox stores a sandbox without a timeout, so that it waits for its owner.
-func (rc *Reconciler) recoverSandbox(ctx context.Context, tx *store.Tx, q quarantine, o orphan, from origin) (volumes []client.HostItem, err error) {
+func (rc *Reconciler) recoverSandbox(
+	ctx context.Context, tx *store.Tx, q quarantine, o orphan, from origin,
+) (volumes []client.HostItem, err error) {
 	b, size := o.sandbox, o.sandbox.GetResources()
 	s := sandbox.Sandbox{
-		ID: sandbox.ID(o.ID), Tenant: from.Tenant, Name: from.Name, TemplateID: template.ID(b.GetTemplateId()), HostID: q.host.ID, State: sandbox.State(o.State),
+		ID: sandbox.ID(o.ID), Tenant: from.Tenant, Name: from.Name,
+		TemplateID: template.ID(b.GetTemplateId()), HostID: q.host.ID, State: sandbox.State(o.State),
 		Version: from.row.Version, IP: b.GetIp(), Metadata: from.row.Metadata, CreatedAt: b.GetCreatedAt().AsTime(),
 		Resources: host.Resources{MilliCPU: size.GetMilliCpu(), MemBytes: size.GetMemBytes(), DiskBytes: size.GetDiskBytes()},
 		Lifecycle: sandbox.Lifecycle{
-			Generation: sandbox.Generation(b.GetGeneration()), Driver: b.GetDriver(), WithMemory: b.GetWithMemory(), SavedBytes: b.GetKeptBytes(),
-			Network: from.Network, Revision: from.Revision, AccessToken: from.row.Lifecycle.AccessToken, TrafficToken: from.row.Lifecycle.TrafficToken,
+			Generation: sandbox.Generation(b.GetGeneration()), Driver: b.GetDriver(),
+			WithMemory: b.GetWithMemory(), SavedBytes: b.GetKeptBytes(),
+			Network: from.Network, Revision: from.Revision, AccessToken: from.row.Lifecycle.AccessToken,
+			TrafficToken: from.row.Lifecycle.TrafficToken,
 		},
 	}
 	if s.State != sandbox.Running && s.State != sandbox.Paused {
@@ -204,7 +217,9 @@ func (rc *Reconciler) recoverSandbox(ctx context.Context, tx *store.Tx, q quaran
 }
 
 // holdVolumes makes s the holder of its volumes, and returns those that it had to recover.
-func holdVolumes(ctx context.Context, tx *store.Tx, q quarantine, s sandbox.Sandbox, ids []string) (recovered []client.HostItem, err error) {
+func holdVolumes(
+	ctx context.Context, tx *store.Tx, q quarantine, s sandbox.Sandbox, ids []string,
+) (recovered []client.HostItem, err error) {
 	rows, err := sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{HostID: s.HostID})
 	if err != nil {
 		return nil, err
@@ -247,7 +262,8 @@ func recoverVolume(ctx context.Context, tx *store.Tx, at host.ID, item client.Ho
 	switch named, err := sandboxdb.GetVolume(ctx, tx, v.Tenant, v.Name); {
 	case ignore.Error(err, fault.VolumeNotFound) != nil:
 		return v, err
-	case named.State == sandbox.VolumeUnplaced && named.Holder == "" && named.Bytes == v.Bytes: // the database is from before its first mount
+	// the database is from before its first mount
+	case named.State == sandbox.VolumeUnplaced && named.Holder == "" && named.Bytes == v.Bytes:
 		named.ID = v.ID
 		named.HostID = at
 		v = named

@@ -45,7 +45,9 @@ func (s scope) rows(ctx context.Context, tx *store.Tx, on host.ID) ([]sandbox.Sa
 		ids[i] = sandbox.ID(id)
 	}
 	rows, err := sandboxdb.GetSandboxes(ctx, tx, ids)
-	return slices.DeleteFunc(slices.Collect(maps.Values(rows)), func(r sandbox.Sandbox) bool { return r.HostID != on || r.State == sandbox.Terminated }), err
+	return slices.DeleteFunc(slices.Collect(maps.Values(rows)), func(r sandbox.Sandbox) bool {
+		return r.HostID != on || r.State == sandbox.Terminated
+	}), err
 }
 
 // compare is reconcileHost for a scope. It also returns about how many rows it has read.
@@ -95,7 +97,11 @@ func (rc *Reconciler) compare(ctx context.Context, f host.Record, s scope) (_ []
 	for _, id := range slices.Sorted(maps.Keys(onHost)) {
 		s := onHost[id]
 		state := strings.ToLower(strings.TrimPrefix(s.GetState().String(), "SANDBOX_STATE_"))
-		orphans = append(orphans, orphan{HostItem: client.HostItem{Kind: client.HostItemSandbox, ID: id, State: state, SizeBytes: s.GetKeptBytes()}, sandbox: s, version: s.GetGeneration()})
+		orphans = append(orphans, orphan{
+			HostItem: client.HostItem{
+				Kind: client.HostItemSandbox, ID: id, State: state, SizeBytes: s.GetKeptBytes(),
+			}, sandbox: s, version: s.GetGeneration(),
+		})
 	}
 	read = len(rows) + len(volumes)
 	var snapshotsErr, volumesErr error
@@ -117,7 +123,9 @@ func (rc *Reconciler) compare(ctx context.Context, f host.Record, s scope) (_ []
 
 // reconcileVolumes releases the volumes that the host lacks, or has in an older state than their copy, and
 // returns the orphans. The rows and copies were read before the host's list.
-func (rc *Reconciler) reconcileVolumes(ctx context.Context, rows []sandbox.Volume, stored map[string]sandbox.Copy, list *hostpb.VolumeList) (orphans []orphan, err error) {
+func (rc *Reconciler) reconcileVolumes(
+	ctx context.Context, rows []sandbox.Volume, stored map[string]sandbox.Copy, list *hostpb.VolumeList,
+) (orphans []orphan, err error) {
 	if list == nil {
 		return nil, nil
 	}
@@ -135,7 +143,9 @@ func (rc *Reconciler) reconcileVolumes(ctx context.Context, rows []sandbox.Volum
 		delete(sizes, string(v.ID))
 	}
 	for _, id := range slices.Sorted(maps.Keys(sizes)) {
-		orphans = append(orphans, orphan{HostItem: client.HostItem{Kind: client.HostItemVolume, ID: id, SizeBytes: sizes[id]}, version: holders.VolumeVersion(list, id)})
+		orphans = append(orphans, orphan{
+			HostItem: client.HostItem{Kind: client.HostItemVolume, ID: id, SizeBytes: sizes[id]}, version: holders.VolumeVersion(list, id),
+		})
 	}
 	return orphans, err
 }

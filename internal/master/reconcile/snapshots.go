@@ -30,7 +30,9 @@ func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Record) (or
 		if spares, err = spareIDs(ctx, tx, f.ID); err != nil {
 			return err
 		}
-		rows, err = sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: f.ID, States: masterdb.ListedSnapshotStates, Limit: sandboxdb.NoLimit})
+		rows, err = sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{
+			HostID: f.ID, States: masterdb.ListedSnapshotStates, Limit: sandboxdb.NoLimit,
+		})
 		return err
 	})
 	if err != nil {
@@ -60,13 +62,16 @@ func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Record) (or
 	}
 	maps.DeleteFunc(onHost, func(id string, _ *hostpb.Snapshot) bool { return spares[id] })
 	for _, id := range slices.Sorted(maps.Keys(onHost)) {
-		orphans = append(orphans, orphan{HostItem: client.HostItem{Kind: client.HostItemSnapshot, ID: id, SizeBytes: onHost[id].GetSizeBytes()}, snapshot: onHost[id]})
+		orphans = append(orphans, orphan{
+			HostItem: client.HostItem{Kind: client.HostItemSnapshot, ID: id, SizeBytes: onHost[id].GetSizeBytes()}, snapshot: onHost[id],
+		})
 	}
 	return orphans, len(rows), errors.Join(errs...)
 }
 
 func (rc *Reconciler) markSnapshotLost(ctx context.Context, n sandbox.Snapshot) error {
-	rc.Log.WarnContext(ctx, "a snapshot is missing from its host", slog.String("snapshot_id", string(n.ID)), slog.String("host_id", string(n.HostID)))
+	rc.Log.WarnContext(ctx, "a snapshot is missing from its host",
+		slog.String("snapshot_id", string(n.ID)), slog.String("host_id", string(n.HostID)))
 	return rc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		now, err := sandboxdb.GetSnapshot(ctx, tx, n.ID)
 		if err != nil || now.Version != n.Version {

@@ -60,7 +60,8 @@ func (a *adoption) adopt(ctx context.Context, r copies.Record) error {
 func (a *adoption) holder(r copies.Record, likely ...host.ID) (best host.ID, version int64) {
 	version = r.Copy.Generation
 	for _, id := range slices.Concat(likely, slices.Sorted(maps.Keys(a.hosts))) {
-		if held, ok := a.hosts[id][r.Object.ID]; ok && !held.Ended && (held.Version > version || best == "" && (held.Version == version || held.Kind == sandbox.KindSnapshot)) {
+		held, ok := a.hosts[id][r.Object.ID]
+		if ok && !held.Ended && (held.Version > version || best == "" && (held.Version == version || held.Kind == sandbox.KindSnapshot)) {
 			best = id
 			version = max(version, held.Version)
 		}
@@ -99,9 +100,11 @@ func (a *adoption) adoptSandbox(ctx context.Context, r copies.Record) error {
 	}
 	on, version := a.holder(r, r.Sandbox.HostID, row.HostID)
 	s, latest := row, a.isLatest(r, version)
-	if onHost := row.HostID != "" && !ended; onHost && row.HostID != on && row.State.Runs() && a.hosts[row.HostID][r.Object.ID].Kind != "" && row.ChangedAt.After(r.At) {
+	onHost := row.HostID != "" && !ended
+	if onHost && row.HostID != on && row.State.Runs() && a.hosts[row.HostID][r.Object.ID].Kind != "" && row.ChangedAt.After(r.At) {
 		return errBypassed
-	} else if onHost && row.HostID == on && int64(row.Lifecycle.Generation) >= r.Copy.Generation && row.State != sandbox.Starting { // the row has caught up
+	} else if onHost && row.HostID == on && int64(row.Lifecycle.Generation) >= r.Copy.Generation &&
+		row.State != sandbox.Starting { // the row has caught up
 		latest = latest && row.State == sandbox.Paused && int64(row.Lifecycle.Generation) == version
 	} else {
 		s = restoredSandbox(r, row, on, version)
@@ -241,7 +244,8 @@ func (a *adoption) volumeRow(ctx context.Context, r copies.Record) (sandbox.Volu
 		if row.Name != sandboxdb.DiscardedPrefix+r.Object.ID {
 			return v, errDeleted
 		}
-		if _, err := sandboxdb.MoveVolume(ctx, a.tx, row, sandbox.OnVolumeRemoved); err != nil { // the backup shows its first mount unfinished
+		// the backup shows its first mount unfinished
+		if _, err := sandboxdb.MoveVolume(ctx, a.tx, row, sandbox.OnVolumeRemoved); err != nil {
 			return v, err
 		}
 	}
@@ -301,5 +305,6 @@ func (a *adoption) publish(ctx context.Context, r copies.Record, c sandbox.Copy,
 		}
 	}
 	a.done = append(a.done, adoptedCopy{r, note})
-	return audit.Record(audit.For(ctx, c.Tenant), a.tx, audit.ActionStateAdopt, cmp.Or(c.Name, c.ID), "kind", string(c.Kind), "as_of", httpapi.Timestamp(c.AsOf), "host", string(on))
+	return audit.Record(audit.For(ctx, c.Tenant), a.tx, audit.ActionStateAdopt, cmp.Or(c.Name, c.ID),
+		"kind", string(c.Kind), "as_of", httpapi.Timestamp(c.AsOf), "host", string(on))
 }

@@ -49,7 +49,9 @@ func (svc *Service) serveRecover(r *http.Request, req client.RecoverRequest) (cl
 	defer cancel()
 	locked, err := svc.DB.WithLock(ctx, "paddock_recover", 0, rc.recover)
 	if err == nil && !locked {
-		err = &fault.Error{Code: fault.StateConflict, Message: "another recovery is in progress", Remedy: "run the command again when it has finished"}
+		err = &fault.Error{
+			Code: fault.StateConflict, Message: "another recovery is in progress", Remedy: "run the command again when it has finished",
+		}
 	}
 	return rc.resp, err
 }
@@ -60,7 +62,8 @@ func (rc *run) recover(ctx context.Context) (err error) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(rc.hosts)) {
 		if rc.hosts[id] == nil {
-			rc.resp.Warnings = append(rc.resp.Warnings, "host "+string(id)+" does not respond, and may have later state; if it is lost, run `paddock host remove --force "+string(id)+"`")
+			rc.resp.Warnings = append(rc.resp.Warnings, "host "+string(id)+
+				" does not respond, and may have later state; if it is lost, run `paddock host remove --force "+string(id)+"`")
 		}
 	}
 	used, err := rc.Copies.StoreInUse(ctx)
@@ -184,7 +187,8 @@ func (rc *run) finish(ctx context.Context, tx *store.Tx) error {
 	if err != nil {
 		return err
 	}
-	return audit.Record(ctx, tx, audit.ActionRecover, "installation", "take_over", strconv.FormatBool(rc.req.TakeOver), "discard", strconv.FormatBool(rc.req.Discard))
+	return audit.Record(ctx, tx, audit.ActionRecover, "installation",
+		"take_over", strconv.FormatBool(rc.req.TakeOver), "discard", strconv.FormatBool(rc.req.Discard))
 }
 
 // unusedAfter exceeds the interval at which each role compares its store.
@@ -222,7 +226,10 @@ func (rc *run) reviewSpares(ctx context.Context, tx *store.Tx) error {
 
 func (rc *run) report(ctx context.Context, action string, r copies.Record, note string) {
 	o := r.Object
-	item := client.RecoveredItem{Action: action, Kind: string(o.Kind), ID: o.ID, Name: o.Name, AsOf: httpapi.OptionalTimestamp(r.Copy.SavedAt), Tenant: r.Tenant.Slug, Note: note}
+	item := client.RecoveredItem{
+		Action: action, Kind: string(o.Kind), ID: o.ID, Name: o.Name,
+		AsOf: httpapi.OptionalTimestamp(r.Copy.SavedAt), Tenant: r.Tenant.Slug, Note: note,
+	}
 	if o.ID == "" {
 		item.ID = r.Copy.Name
 	} else if item.Tenant == "" {

@@ -60,7 +60,8 @@ func (rc *run) resolve(ctx context.Context, r copies.Record) error {
 		if claimed, err := durabledb.ClaimUnknown(ctx, tx, r.Manifest(status)); !claimed || !refused {
 			return err
 		}
-		return audit.Record(audit.For(ctx, r.Object.Tenant), tx, audit.ActionStateErase, cmp.Or(r.Object.ID, r.Copy.Name), "copy", r.Copy.Name, "reason", "discarded")
+		return audit.Record(audit.For(ctx, r.Object.Tenant), tx, audit.ActionStateErase,
+			cmp.Or(r.Object.ID, r.Copy.Name), "copy", r.Copy.Name, "reason", "discarded")
 	})
 }
 
@@ -84,7 +85,8 @@ func (rc *run) tryAdopt(ctx context.Context, r copies.Record) error {
 	if err := rc.DB.View(ctx, func(tx *store.Tx) error { return checkNewer(ctx, tx, r) }); err != nil {
 		return err
 	}
-	if err := rc.Copies.Transfer.Verify(ctx, r.Object.Tenant, r.Copy.Name, false); errors.Is(err, fault.DurableCopyDamaged) || errors.Is(err, fault.DurableCopyMissing) {
+	if err := rc.Copies.Transfer.Verify(ctx, r.Object.Tenant, r.Copy.Name, false); errors.Is(err, fault.DurableCopyDamaged) ||
+		errors.Is(err, fault.DurableCopyMissing) {
 		return refusal(err.Error())
 	} else if err != nil {
 		return err

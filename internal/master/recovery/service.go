@@ -30,11 +30,18 @@ type Service struct {
 // Routes returns the routes of the installation.
 func (svc *Service) Routes() []httpapi.Route {
 	return httpapi.Tagged("installation",
-		httpapi.Operator.Route("GET", roleapi.PathInstallation, "Get the installation's ID and format, the versions that are running, and the reasons why nothing is deleted.", httpapi.NoBody(svc.serveGet)),
-		httpapi.Operator.Route("POST", roleapi.PathFinalize, "Allow formats that the previous release cannot read.", httpapi.NoBody(svc.serveFinalize)),
-		httpapi.Operator.Route("POST", roleapi.PathProcesses, "Report a process's version. For controllers.", httpapi.JSON(httpapi.Lenient, svc.serveProcess)),
-		httpapi.HostToken.Route("POST", roleapi.PathProcessesWithToken, "Report a process's version. For proxies and the E2B API.", httpapi.JSON(httpapi.Lenient, svc.serveProcess)),
-		httpapi.Operator.Route("POST", roleapi.PathRecover, "Adopt durable state that is newer than the database, and allow deletions again.", httpapi.JSON(httpapi.Strict, svc.serveRecover)),
+		httpapi.Operator.Route("GET", roleapi.PathInstallation,
+			"Get the installation's ID and format, the versions that are running, and the reasons why nothing is deleted.",
+			httpapi.NoBody(svc.serveGet)),
+		httpapi.Operator.Route("POST", roleapi.PathFinalize, "Allow formats that the previous release cannot read.",
+			httpapi.NoBody(svc.serveFinalize)),
+		httpapi.Operator.Route("POST", roleapi.PathProcesses, "Report a process's version. For controllers.",
+			httpapi.JSON(httpapi.Lenient, svc.serveProcess)),
+		httpapi.HostToken.Route("POST", roleapi.PathProcessesWithToken, "Report a process's version. For proxies and the E2B API.",
+			httpapi.JSON(httpapi.Lenient, svc.serveProcess)),
+		httpapi.Operator.Route("POST", roleapi.PathRecover,
+			"Adopt durable state that is newer than the database, and allow deletions again.",
+			httpapi.JSON(httpapi.Strict, svc.serveRecover)),
 	)
 }
 

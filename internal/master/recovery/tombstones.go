@@ -72,7 +72,8 @@ func (rc *run) delete(ctx context.Context, tx *store.Tx, o sandbox.Object) (err 
 	if err := durabledb.Erase(ctx, tx, o.ID); err != nil {
 		return err
 	}
-	return audit.Record(audit.For(ctx, o.Tenant), tx, audit.ActionStateErase, o.ID, "kind", string(o.Kind), "reason", "deleted after the backup")
+	return audit.Record(audit.For(ctx, o.Tenant), tx, audit.ActionStateErase,
+		o.ID, "kind", string(o.Kind), "reason", "deleted after the backup")
 }
 
 func (rc *run) deleteVolume(ctx context.Context, tx *store.Tx, o sandbox.Object) error {
@@ -104,10 +105,13 @@ func (rc *run) checkFree(ctx context.Context, tx *store.Tx, v sandbox.Volume) er
 	if err != nil || s.State == sandbox.Terminating {
 		return err
 	}
-	if has := rc.hosts[s.HostID]; has != nil && (has[string(s.ID)].Kind == "" || has[string(s.ID)].Ended) && s.State != sandbox.Allocating && s.State != sandbox.Starting {
+	has := rc.hosts[s.HostID]
+	if has != nil && (has[string(s.ID)].Kind == "" || has[string(s.ID)].Ended) &&
+		s.State != sandbox.Allocating && s.State != sandbox.Starting {
 		if c, err := durabledb.Get(ctx, tx, s.ID); err != nil || c.Manifest == "" { // it is gone, as the next sweep will find
 			return err
 		}
 	}
-	return refusal("sandbox " + string(s.ID) + " holds volume " + v.Name + "; delete that sandbox or remove its lost host, and recover again")
+	return refusal("sandbox " + string(s.ID) + " holds volume " + v.Name +
+		"; delete that sandbox or remove its lost host, and recover again")
 }

@@ -91,7 +91,9 @@ func (v Versions) running(ctx context.Context, tx *store.Tx) (list []process, _ 
 		delete(refused, string(h.ID))
 		// A master that has just started cannot tell a host's silence from its own absence.
 		if tx.Now.Sub(h.HeartbeatAt) <= v.Uptime.HostStaleAfter || time.Since(v.Uptime.Started) <= v.Uptime.HostStaleAfter {
-			list = append(list, process{client.RoleProcess{Role: "cubelet", Name: string(h.ID), Version: h.Registration.Version}, h.HeartbeatAt})
+			list = append(list, process{
+				client.RoleProcess{Role: "cubelet", Name: string(h.ID), Version: h.Registration.Version}, h.HeartbeatAt,
+			})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(refused)) {

@@ -38,14 +38,17 @@ func CheckBuildSpec(b *client.BuildSpec, secrets map[string][]byte) (err error) 
 	for name, value := range secrets {
 		total += len(name) + len(value)
 		if len(value) > maxSecretBytes || total > maxSecretsBytes {
-			return fault.New(fault.InvalidInput, "secret %.64q: a secret may have %d bytes, and all together %d", name, maxSecretBytes, maxSecretsBytes)
+			return fault.New(fault.InvalidInput, "secret %.64q: a secret may have %d bytes, and all together %d",
+				name, maxSecretBytes, maxSecretsBytes)
 		}
 	}
 	switch {
 	case b.DebugSeconds < 0 || b.DebugSeconds > int64(maxDebugTime.Seconds()):
 		return fault.New(fault.InvalidInput, "build.debug_seconds %d: must be 0 to %.0f", b.DebugSeconds, maxDebugTime.Seconds())
-	case len(b.StartCommand) > maxStartCommand || len(b.ReadyCommand) > maxReadyCommand || strings.ContainsRune(b.StartCommand+b.ReadyCommand, 0):
-		return fault.New(fault.InvalidInput, "the start command may have %d bytes and the ready command %d, without NUL bytes", maxStartCommand, maxReadyCommand)
+	case len(b.StartCommand) > maxStartCommand || len(b.ReadyCommand) > maxReadyCommand ||
+		strings.ContainsRune(b.StartCommand+b.ReadyCommand, 0):
+		return fault.New(fault.InvalidInput, "the start command may have %d bytes and the ready command %d, without NUL bytes",
+			maxStartCommand, maxReadyCommand)
 	}
 	if _, err := Resources(nil, BuildResources(b), 0); err != nil {
 		return fmt.Errorf("build.cpu or build.memory: %w", err)

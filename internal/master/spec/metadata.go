@@ -26,7 +26,9 @@ func CheckMetadata(r *client.SandboxCreateRequest) error {
 	}
 	for k, v := range r.Labels {
 		if k == "" || len(k) > maxLabelKey || len(v) > maxLabelValue || !IsName(k) || !IsName(v) {
-			return fault.New(fault.InvalidInput, "label %.64q: the key must have 1 to %d bytes and the value at most %d, without control characters", k, maxLabelKey, maxLabelValue)
+			return fault.New(fault.InvalidInput,
+				"label %.64q: the key must have 1 to %d bytes and the value at most %d, without control characters",
+				k, maxLabelKey, maxLabelValue)
 		}
 	}
 	if err := checkAnnotations(r.Annotations); err != nil {
@@ -49,7 +51,8 @@ func checkAnnotations(all map[string]string) error {
 	}
 	for k, v := range all {
 		if k == "" || len(k)+len(v) > MaxAnnotationBytes || !IsName(k) || !IsText(v) {
-			return fault.New(fault.InvalidInput, "annotation %.64q: name and value must be text of at most %d bytes in total", k, MaxAnnotationBytes)
+			return fault.New(fault.InvalidInput, "annotation %.64q: name and value must be text of at most %d bytes in total",
+				k, MaxAnnotationBytes)
 		}
 	}
 	return nil

@@ -34,7 +34,8 @@ func MergePorts(stored StoredTemplate, all map[string]string, requested []int32)
 	}
 	for _, port := range slices.Concat(stored.ExposedPorts, more) {
 		if port < 1 || port > 65535 || len(ports) == MaxPorts {
-			return nil, fault.New(fault.InvalidInput, "%s %.128q: at most %d ports, each 1 to 65535", client.AnnotationPorts, all[client.AnnotationPorts], MaxPorts)
+			return nil, fault.New(fault.InvalidInput, "%s %.128q: at most %d ports, each 1 to 65535",
+				client.AnnotationPorts, all[client.AnnotationPorts], MaxPorts)
 		}
 		if n := int32(port); !slices.Contains(ports, n) { // checked: 1 to 65535
 			ports = append(ports, n)
@@ -45,7 +46,8 @@ func MergePorts(stored StoredTemplate, all map[string]string, requested []int32)
 			continue
 		}
 		if port < 1 || port > 65535 || len(ports) == MaxPorts {
-			return nil, fault.New(fault.InvalidInput, "exposed_ports %d: at most %d ports including the template's, each 1 to 65535", port, MaxPorts)
+			return nil, fault.New(fault.InvalidInput, "exposed_ports %d: at most %d ports including the template's, each 1 to 65535",
+				port, MaxPorts)
 		}
 		ports = append(ports, port)
 	}

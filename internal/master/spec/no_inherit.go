@@ -34,7 +34,8 @@ var clearers = map[string]func(inheritable){
 func CheckNoInherit(names []string) error {
 	for _, name := range names {
 		if clearers[name] == nil {
-			return fault.New(fault.InvalidInput, "no_inherit %.64q: must be one of %s", name, strings.Join(slices.Sorted(maps.Keys(clearers)), ", "))
+			return fault.New(fault.InvalidInput, "no_inherit %.64q: must be one of %s",
+				name, strings.Join(slices.Sorted(maps.Keys(clearers)), ", "))
 		}
 	}
 	return nil
@@ -46,7 +47,9 @@ func (s *StoredSnapshot) Clear(names []string) {
 	if len(s.Containers) > 0 {
 		c = &s.Containers[0]
 	}
-	parts := inheritable{&s.SandboxCreateRequest, cmp.Or(s.Policy(), &client.NetworkConfig{}), c, cmp.Or(c.Security, &client.SecurityContext{})}
+	parts := inheritable{
+		&s.SandboxCreateRequest, cmp.Or(s.Policy(), &client.NetworkConfig{}), c, cmp.Or(c.Security, &client.SecurityContext{}),
+	}
 	for name, clearIn := range clearers {
 		if slices.Contains(names, name) {
 			clearIn(parts)

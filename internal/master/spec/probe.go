@@ -44,7 +44,8 @@ func Probe(q *client.Probe) *sandbox.Probe {
 	}
 	ms := sandbox.Milliseconds
 	p := &sandbox.Probe{
-		InitialDelay: ms(q.InitialDelayMS) + 1000*ms(q.InitialDelaySeconds), Timeout: ms(q.TimeoutMS) + 1000*ms(q.TimeoutSeconds), Period: ms(q.PeriodMS), AttemptTimeout: ms(q.ProbeTimeoutMS),
+		InitialDelay: ms(q.InitialDelayMS) + 1000*ms(q.InitialDelaySeconds),
+		Timeout:      ms(q.TimeoutMS) + 1000*ms(q.TimeoutSeconds), Period: ms(q.PeriodMS), AttemptTimeout: ms(q.ProbeTimeoutMS),
 		Successes: q.SuccessThreshold, Failures: q.FailureThreshold,
 	}
 	if h := q.Handler.HTTPGet; h != nil {
@@ -69,7 +70,8 @@ func probeProto(p *sandbox.Probe) *hostpb.Probe {
 		return nil
 	}
 	m := &hostpb.Probe{
-		InitialDelayMs: p.InitialDelay.Milliseconds(), TimeoutMs: p.Timeout.Milliseconds(), PeriodMs: p.Period.Milliseconds(), TryTimeoutMs: p.AttemptTimeout.Milliseconds(),
+		InitialDelayMs: p.InitialDelay.Milliseconds(), TimeoutMs: p.Timeout.Milliseconds(),
+		PeriodMs: p.Period.Milliseconds(), TryTimeoutMs: p.AttemptTimeout.Milliseconds(),
 		SuccessThreshold: int32(p.Successes), FailureThreshold: int32(p.Failures), // bounded by Check
 	}
 	switch {

@@ -23,7 +23,10 @@ type Record struct {
 
 // SandboxRecord returns the record of a sandbox.
 func SandboxRecord(s sandbox.Sandbox) Record {
-	return Record{Tenant: s.Tenant, Name: s.Name, Request: s.Request, Network: s.Lifecycle.Network, Revision: s.Lifecycle.Revision, Public: s.Lifecycle.TrafficToken == ""}
+	return Record{
+		Tenant: s.Tenant, Name: s.Name, Request: s.Request, Network: s.Lifecycle.Network,
+		Revision: s.Lifecycle.Revision, Public: s.Lifecycle.TrafficToken == "",
+	}
 }
 
 // SnapshotRecord returns the record of a snapshot.

@@ -95,7 +95,8 @@ func (r *Resolved) HostRequest() *hostpb.CreateSandboxRequest {
 	return &hostpb.CreateSandboxRequest{
 		Driver: r.Driver, WritableBytes: size.DiskBytes, ShmBytes: r.ShmBytes, OpenFiles: r.OpenFiles,
 		Resources: &hostpb.Resources{MilliCpu: size.MilliCPU, MemBytes: size.MemBytes, DiskBytes: size.DiskBytes, Slots: size.Slots},
-		Command:   r.Command, Envs: r.Envs, WorkingDir: r.WorkingDir, User: r.User, PreferredUser: r.PreferredUser, Probe: probeProto(r.Probe),
+		Command:   r.Command, Envs: r.Envs, WorkingDir: r.WorkingDir, User: r.User,
+		PreferredUser: r.PreferredUser, Probe: probeProto(r.Probe),
 		Privileges: r.Privileges, Mounts: r.Mounts, Egress: r.Egress, ExposedPorts: r.Ports, Resolver: r.Resolver,
 		Metadata: r.Labels, CheckpointTerms: r.CheckpointTerms, PreloadKey: r.PreloadKey,
 	}

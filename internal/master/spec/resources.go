@@ -93,7 +93,9 @@ func Resources(o *client.ContainerOverride, requested *client.ResourceSpec, disk
 		}
 	}
 	if res.MilliCPU < minMilliCPU || res.MilliCPU > maxMilliCPU || res.MemBytes < minMem || res.MemBytes > maxMem {
-		return res, fault.New(fault.InvalidInput, "%dm CPU and %d bytes of memory: a sandbox needs %dm to %dm CPU and 64Mi to 1Pi memory", res.MilliCPU, res.MemBytes, minMilliCPU, maxMilliCPU)
+		return res, fault.New(fault.InvalidInput,
+			"%dm CPU and %d bytes of memory: a sandbox needs %dm to %dm CPU and 64Mi to 1Pi memory",
+			res.MilliCPU, res.MemBytes, minMilliCPU, maxMilliCPU)
 	}
 	return res, CheckMaximum(o, res)
 }

@@ -42,7 +42,8 @@ func Privileges(c *client.SecurityContext) (*hostpb.Privileges, error) {
 	p := &hostpb.Privileges{NoNewPrivs: c.NoNewPrivs, ReadOnlyRoot: c.ReadonlyRootfs}
 	if n := c.Capabilities; n != nil && len(n.Add)+len(n.Drop)+len(n.AddAmbient) > 0 {
 		if len(n.AddAmbient) > 0 {
-			return nil, fault.New(fault.Unsupported, "security_context.capabilities.add_ambient is not supported: only root's programs get capabilities")
+			return nil, fault.New(fault.Unsupported,
+				"security_context.capabilities.add_ambient is not supported: only root's programs get capabilities")
 		}
 		list, err := sandbox.Capabilities(n.Add, n.Drop)
 		if err != nil {
@@ -144,7 +145,9 @@ func User(c *client.SecurityContext) (string, error) {
 	switch {
 	case c.RunAsUsername != "" && c.RunAsUser != nil:
 		return "", fault.New(fault.InvalidInput, "security_context: run_as_user and run_as_username cannot both be set")
-	case len(c.RunAsUsername) > 64 || strings.ContainsFunc(c.RunAsUsername, func(r rune) bool { return r <= ' ' || r == ':' || r == unicode.ReplacementChar }):
+	case len(c.RunAsUsername) > 64 || strings.ContainsFunc(c.RunAsUsername, func(r rune) bool {
+		return r <= ' ' || r == ':' || r == unicode.ReplacementChar
+	}):
 		return "", fault.New(fault.InvalidInput, "security_context.run_as_username %.64q is not a valid user name", c.RunAsUsername)
 	}
 	user := c.RunAsUsername

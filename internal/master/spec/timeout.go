@@ -23,7 +23,8 @@ func ExpiresAt(now time.Time, timeout time.Duration) time.Time {
 // CheckTimeout validates an optional idle timeout.
 func CheckTimeout(t *int64) error {
 	if t != nil && *t != NoTimeout && (*t < 1 || *t > MaxTimeoutSeconds) {
-		return fault.New(fault.InvalidInput, "timeout %d: must be 1 to %d seconds, or %d for no timeout", *t, int64(MaxTimeoutSeconds), NoTimeout)
+		return fault.New(fault.InvalidInput, "timeout %d: must be 1 to %d seconds, or %d for no timeout",
+			*t, int64(MaxTimeoutSeconds), NoTimeout)
 	}
 	return nil
 }

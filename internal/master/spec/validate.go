@@ -74,7 +74,8 @@ func CheckBuildFields(r *client.FromImageRequest) error {
 	case r.NetworkType != NetworkType:
 		return fault.New(fault.Unsupported, "network_type %.64q: only %s is supported", r.NetworkType, NetworkType)
 	case r.Backend != "" && r.Backend != backend:
-		return fault.New(fault.Unsupported, "backend %.64q: only %s is supported; a sandbox's writes are stored on its host", r.Backend, backend)
+		return fault.New(fault.Unsupported, "backend %.64q: only %s is supported; a sandbox's writes are stored on its host",
+			r.Backend, backend)
 	case r.EnableIvshmem != nil && *r.EnableIvshmem:
 		return fault.New(fault.Unsupported, "enable_ivshmem: shared memory with the host is not supported")
 	}
@@ -212,7 +213,8 @@ func CheckProgram(command, args []string, envs []client.KeyValue) error {
 		for i, arg := range values {
 			total += len(arg) + 1
 			if strings.ContainsRune(arg, 0) || len(arg) > maxString {
-				return fault.New(fault.InvalidInput, "argument %d of command and args: must have at most %d bytes and no NUL", list*len(command)+i, maxString)
+				return fault.New(fault.InvalidInput, "argument %d of command and args: must have at most %d bytes and no NUL",
+					list*len(command)+i, maxString)
 			}
 		}
 	}

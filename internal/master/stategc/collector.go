@@ -124,7 +124,8 @@ func release(ctx context.Context, tx *store.Tx, c sandbox.Copy) error {
 	if err := durabledb.Erase(ctx, tx, c.ID); err != nil {
 		return err
 	}
-	return audit.Record(audit.For(audit.AsComponent(ctx, "collector"), c.Tenant), tx, audit.ActionStateErase, c.ID, "kind", string(c.Kind), "reason", "ended")
+	return audit.Record(audit.For(audit.AsComponent(ctx, "collector"), c.Tenant),
+		tx, audit.ActionStateErase, c.ID, "kind", string(c.Kind), "reason", "ended")
 }
 
 func (gc *Collector) cleanStore(ctx context.Context) error {
@@ -186,7 +187,8 @@ func (gc *Collector) collect(ctx context.Context) error {
 		return err
 	}
 	if err := gc.deleteRemains(ctx); err != nil {
-		gc.Log.WarnContext(ctx, "failed to search the object store for the remains of removed copies; will retry", slog.String("error", err.Error()))
+		gc.Log.WarnContext(ctx, "failed to search the object store for the remains of removed copies; will retry",
+			slog.String("error", err.Error()))
 	}
 	_, err = gc.Copies.Transfer.Collect(ctx)
 	gc.collectedAt = time.Now()

@@ -48,7 +48,8 @@ type Copy struct {
 func describe(name string, s statelink.State) Copy {
 	c := Copy{
 		Name: name, ID: s.GetId(), Generation: s.GetGeneration(), NetworkRevision: s.GetNetworkRevision(), SavedAt: s.GetSavedAt().AsTime(),
-		TemplateID: s.GetTemplateId(), ArtifactID: s.GetArtifactId(), Driver: s.GetDriver(), WithMemory: s.GetWithMemory(), HostMounts: s.GetHostMounts(), Needs: s.Needs(),
+		TemplateID: s.GetTemplateId(), ArtifactID: s.GetArtifactId(), Driver: s.GetDriver(),
+		WithMemory: s.GetWithMemory(), HostMounts: s.GetHostMounts(), Needs: s.Needs(),
 	}
 	c.ArtifactSHA256 = s.GetArtifactSha256()
 	for kind, number := range protoKinds {
@@ -79,7 +80,9 @@ func volumesOf(s statelink.State) (volumes []part) {
 	at := 0
 	for f, index := range s.EachFile() {
 		if f.GetVolumeId() != "" && s.GetKind() != protoKinds[Volume] {
-			saved := &hostpb.SavedState{Kind: protoKinds[Volume], Id: f.GetVolumeId(), SavedAt: s.GetSavedAt(), Files: []*hostpb.StateFile{f}}
+			saved := &hostpb.SavedState{
+				Kind: protoKinds[Volume], Id: f.GetVolumeId(), SavedAt: s.GetSavedAt(), Files: []*hostpb.StateFile{f},
+			}
 			volumes = append(volumes, part{statelink.State{SavedState: saved, Index: index}, at})
 		}
 		at += len(index)

@@ -71,7 +71,8 @@ func (d *direct) mayPut(ctx context.Context) bool {
 		var err error
 		if l.checked, err = d.s3().ChecksSignedPuts(ctx); err == nil && !l.checked {
 			l.probedAt = time.Now()
-			d.cfg.Log.WarnContext(ctx, "the object store refuses presigned uploads or ignores their Content-MD5; uploads of saved state pass through the master")
+			d.cfg.Log.WarnContext(ctx,
+				"the object store refuses presigned uploads or ignores their Content-MD5; uploads of saved state pass through the master")
 		}
 	}
 	return l.checked
@@ -129,7 +130,9 @@ func (d *direct) putter(link *statelink.Link) func(context.Context, chunks.Outgo
 }
 
 // offer returns the packs of an install, and the statelink.Sender.Answer that gives their links.
-func (d *direct) offer(ctx context.Context, packs []chunks.Incoming) (offered []*hostpb.StatePack, answer func(*hostpb.StatePack) (*hostpb.StatePack, error)) {
+func (d *direct) offer(
+	ctx context.Context, packs []chunks.Incoming,
+) (offered []*hostpb.StatePack, answer func(*hostpb.StatePack) (*hostpb.StatePack, error)) {
 	for i, p := range packs {
 		offered = append(offered, &hostpb.StatePack{Number: uint32(i), Positions: p.Positions, Offsets: p.Offsets, Sizes: p.Sizes})
 	}

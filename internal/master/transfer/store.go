@@ -96,7 +96,9 @@ func (s *Service) connect(ctx context.Context) (blob.Store, error) {
 			return nil, fault.Wrap(fault.StoreUnavailable, err, "the store of saved state")
 		}
 		s.blobs = blobs
-		s.store = chunks.New(blobs, chunks.Faults{Missing: fault.DurableCopyMissing, Corrupt: fault.DurableCopyDamaged, Unavailable: fault.StoreUnavailable})
+		s.store = chunks.New(blobs, chunks.Faults{
+			Missing: fault.DurableCopyMissing, Corrupt: fault.DurableCopyDamaged, Unavailable: fault.StoreUnavailable,
+		})
 	}
 	return s.blobs, nil
 }

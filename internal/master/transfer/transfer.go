@@ -84,7 +84,9 @@ func (s *Service) export(ctx context.Context, u Upload, byFamily bool) (*hostpb.
 	if err != nil {
 		return nil, err
 	}
-	export := &hostpb.StateExport{Kind: protoKinds[u.Kind], Id: u.ID, Generation: u.Generation, MinVersion: u.MinVersion, NamingKey: names.tenant.Reveal()}
+	export := &hostpb.StateExport{
+		Kind: protoKinds[u.Kind], Id: u.ID, Generation: u.Generation, MinVersion: u.MinVersion, NamingKey: names.tenant.Reveal(),
+	}
 	if byFamily {
 		export.Areas = !u.Flat
 		export.NamingKey = names.of(cmp.Or(u.Family, u.ID))
@@ -121,7 +123,10 @@ func (s *Service) installOnce(ctx context.Context, to host.Record, i Install) (t
 	if err != nil {
 		return nil, err
 	}
-	install := &hostpb.StateInstall{Name: i.Name, Generation: i.Generation, VolumeGenerations: i.VolumeGenerations, FilesOnly: i.FilesOnly, ReadOnly: i.ReadOnly, Repair: i.Repair}
+	install := &hostpb.StateInstall{
+		Name: i.Name, Generation: i.Generation, VolumeGenerations: i.VolumeGenerations,
+		FilesOnly: i.FilesOnly, ReadOnly: i.ReadOnly, Repair: i.Repair,
+	}
 	err = s.withLink(ctx, to, s.installs, func(ctx context.Context, link *statelink.Link) error {
 		state, f, err := v.read(ctx, i.Name)
 		if err != nil {
@@ -165,7 +170,8 @@ func (s *Service) Drop(ctx context.Context, on host.Record, id string, generatio
 	if err := checkHost(on); err != nil {
 		return nil, err
 	}
-	resp, err := hostconn.Call(ctx, s.cfg.Hosts, on, hostpb.HostServiceClient.DropState, &hostpb.DropStateRequest{Id: id, Generation: generation})
+	resp, err := hostconn.Call(ctx, s.cfg.Hosts, on, hostpb.HostServiceClient.DropState,
+		&hostpb.DropStateRequest{Id: id, Generation: generation})
 	return resp.GetTruth(), err
 }
 

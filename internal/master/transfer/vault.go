@@ -89,7 +89,10 @@ func (v vault) write(ctx context.Context, u Upload, format Format, state stateli
 			family = cmp.Or(u.Family, family)
 		}
 		loose[i] = chunks.Sealed{Name: copies[i].Name, Metadata: metadata, Index: p.Index}
-		files[i] = chunks.Packed{Sealed: loose[i], Family: u.Tenant + "/" + family, Lineage: string(copies[i].Kind) + "/" + p.GetId(), At: p.at, KeyPerPack: format == Areas}
+		files[i] = chunks.Packed{
+			Sealed: loose[i], Family: u.Tenant + "/" + family,
+			Lineage: string(copies[i].Kind) + "/" + p.GetId(), At: p.at, KeyPerPack: format == Areas,
+		}
 	}
 	if format != Loose {
 		c.SentBytes, err = v.PutPacked(ctx, v.keys, files[0], files[1:], from)

@@ -75,7 +75,9 @@ func (svc Service) nextObjects(ctx context.Context, at *hostPosition, read bool)
 		checks = append(checks, func(ctx context.Context) *client.VerifyFinding { return svc.checkLocal(ctx, o, on, read) })
 	}
 	if at.Kind == sandbox.KindSnapshot {
-		f := sandboxdb.SnapshotFilter{HostID: on, States: []sandbox.SnapshotState{sandbox.SnapReady}, After: at.Snapshot, Limit: verification.BatchSize}
+		f := sandboxdb.SnapshotFilter{
+			HostID: on, States: []sandbox.SnapshotState{sandbox.SnapReady}, After: at.Snapshot, Limit: verification.BatchSize,
+		}
 		rows, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Snapshot, error) { return sandboxdb.ListSnapshots(ctx, tx, f) })
 		for _, n := range rows {
 			add(n.Object())
@@ -86,7 +88,9 @@ func (svc Service) nextObjects(ctx context.Context, at *hostPosition, read bool)
 		}
 		return checks, err
 	}
-	f := sandboxdb.Filter{HostID: on, States: []sandbox.State{sandbox.Paused}, Ascending: true, After: at.Sandbox, Limit: verification.BatchSize}
+	f := sandboxdb.Filter{
+		HostID: on, States: []sandbox.State{sandbox.Paused}, Ascending: true, After: at.Sandbox, Limit: verification.BatchSize,
+	}
 	rows, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) { return sandboxdb.ListSandboxes(ctx, tx, f) })
 	for _, s := range rows {
 		add(s.Object())

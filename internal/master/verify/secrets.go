@@ -67,5 +67,6 @@ func (svc Service) checkSecret(ctx context.Context, keys keyring.State, s tenant
 		f.Kind = "certificate authority"
 		otherwise = "restore the database"
 	}
-	return verification.Found(f, client.VerifyAtRisk, errors.New("this master's encryption key does not open it"), "check `paddock encryption-key status`; if the key is right, "+otherwise)
+	return verification.Found(f, client.VerifyAtRisk, errors.New("this master's encryption key does not open it"),
+		"check `paddock encryption-key status`; if the key is right, "+otherwise)
 }

@@ -33,9 +33,14 @@ type Service struct {
 
 // Routes returns the route of a page.
 func (svc Service) Routes() []httpapi.Route {
-	hosts := openapi.Param{Name: "hosts", Type: "boolean", Description: "true: also check the saved state on hosts, and repair it from durable copies"}
-	return httpapi.Tagged("overview", httpapi.Operator.Route("POST", roleapi.PathVerify, "Check and repair the next page of the installation's stored data.",
-		httpapi.Handler{Serve: httpapi.OrError(svc.serve), Out: openapi.JSON(client.VerifyResponse{})}, append(slices.Clone(verification.Params), hosts)...))
+	hosts := openapi.Param{
+		Name: "hosts", Type: "boolean", Description: "true: also check the saved state on hosts, and repair it from durable copies",
+	}
+	return httpapi.Tagged("overview",
+		httpapi.Operator.Route("POST", roleapi.PathVerify, "Check and repair the next page of the installation's stored data.",
+			httpapi.Handler{
+				Serve: httpapi.OrError(svc.serve), Out: openapi.JSON(client.VerifyResponse{}),
+			}, append(slices.Clone(verification.Params), hosts)...))
 }
 
 func (svc Service) serve(w http.ResponseWriter, r *http.Request) error {
@@ -47,7 +52,9 @@ func (svc Service) serve(w http.ResponseWriter, r *http.Request) error {
 	if hosts { // last, when the copies that repair them have been checked
 		sections = func(read bool) []verification.Section { return append(svc.sections(read), svc.hosts(read)) }
 	}
-	objects, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]string, error) { return tenantdb.ObjectsAfter(r.Context(), tx, "", 1) })
+	objects, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]string, error) {
+		return tenantdb.ObjectsAfter(r.Context(), tx, "", 1)
+	})
 	if err != nil {
 		return err
 	}

@@ -28,19 +28,26 @@ func (svc *Service) Routes() []httpapi.Route {
 		httpapi.Write.Route("POST", roleapi.PathVolume, "Create a volume, or return the one with the same name and size.",
 			httpapi.JSON(httpapi.Warn, svc.serveCreate)),
 		httpapi.Read.Route("GET", roleapi.PathVolume, "Get a volume.", httpapi.NoBody(svc.serveGet), httpapi.Required("name")),
-		httpapi.Read.Route("GET", roleapi.PathVolumes, "List volumes by tenant and name.", httpapi.NoBody(svc.serveList), httpapi.TenantParam,
+		httpapi.Read.Route("GET", roleapi.PathVolumes, "List volumes by tenant and name.",
+			httpapi.NoBody(svc.serveList), httpapi.TenantParam,
 			httpapi.OwnParam, httpapi.LimitParam, httpapi.NextParam),
-		httpapi.Write.Route("POST", roleapi.PathVolumePersist, "Copy a volume that no sandbox holds to the object store, and wait until it is durable.",
+		httpapi.Write.Route("POST", roleapi.PathVolumePersist,
+			"Copy a volume that no sandbox holds to the object store, and wait until it is durable.",
 			httpapi.JSON(httpapi.Warn, svc.servePersist)),
-		httpapi.Write.Route("POST", roleapi.PathVolumeRestore, "Make a lost volume available with the contents of its outdated durable copy.",
+		httpapi.Write.Route("POST", roleapi.PathVolumeRestore,
+			"Make a lost volume available with the contents of its outdated durable copy.",
 			httpapi.JSON(httpapi.Warn, svc.serveRestore)),
-		httpapi.Write.Route("DELETE", roleapi.PathVolume, "Delete a volume that no sandbox or snapshot uses, and wait until its data is removed.",
+		httpapi.Write.Route("DELETE", roleapi.PathVolume,
+			"Delete a volume that no sandbox or snapshot uses, and wait until its data is removed.",
 			httpapi.JSON(httpapi.Lenient, svc.serveDelete)),
 	)
 }
 
 func view(v sandbox.Volume, tenant string) client.NamedVolume {
-	out := client.NamedVolume{Name: v.Name, Tenant: tenant, Status: client.VolumeAvailable, SizeBytes: v.Bytes, SandboxID: string(v.Holder), CreatedAt: httpapi.Timestamp(v.CreatedAt)}
+	out := client.NamedVolume{
+		Name: v.Name, Tenant: tenant, Status: client.VolumeAvailable, SizeBytes: v.Bytes,
+		SandboxID: string(v.Holder), CreatedAt: httpapi.Timestamp(v.CreatedAt),
+	}
 	if v.State != sandbox.VolumeCreating { // that placement may still be abandoned
 		out.VolumeID = string(v.ID)
 		out.HostID = string(v.HostID)
@@ -69,7 +76,8 @@ func (svc *Service) response(r *http.Request, requestID string, v sandbox.Volume
 }
 
 func (svc *Service) serveCreate(r *http.Request, req client.VolumeCreateRequest) (resp client.VolumeResponse, err error) {
-	if err := cmp.Or(spec.CheckRequestID(req.RequestID), sandbox.CheckVolumeName(req.Name), sandbox.CheckVolumeSize(req.SizeBytes)); err != nil {
+	if err := cmp.Or(spec.CheckRequestID(req.RequestID), sandbox.CheckVolumeName(req.Name),
+		sandbox.CheckVolumeSize(req.SizeBytes)); err != nil {
 		return resp, err
 	}
 	v, err := svc.create(r.Context(), req.Name, req.SizeBytes)

@@ -92,9 +92,10 @@ func mountable(ctx context.Context, tx *store.Tx, tenant, name string) (v sandbo
 			return v, c, err
 		}
 		return v, c, &fault.Error{
-			Code:    fault.VolumeLost,
-			Message: fmt.Sprintf("volume %s was lost with host %s, and was mounted after its durable copy of %s", name, v.HostID, c.AsOf.UTC().Format(time.RFC3339)),
-			Remedy:  "bring the host back with its data directory, or give up the later writes with " + command,
+			Code: fault.VolumeLost,
+			Message: fmt.Sprintf("volume %s was lost with host %s, and was mounted after its durable copy of %s",
+				name, v.HostID, c.AsOf.UTC().Format(time.RFC3339)),
+			Remedy: "bring the host back with its data directory, or give up the later writes with " + command,
 		}
 	}
 	return v, c, cmp.Or(err, v.CheckMountable())

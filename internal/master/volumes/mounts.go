@@ -68,7 +68,8 @@ func (ms Mounts) resolve(ctx context.Context, tx *store.Tx, take func(v sandbox.
 		case isDurable:
 			n.Durable = append(n.Durable, v)
 		case n.Host != "" && n.Host != v.HostID:
-			return n, fault.New(fault.InvalidInput, "volume %s is on host %s, but another volume of the sandbox is on host %s", v.Name, v.HostID, n.Host)
+			return n, fault.New(fault.InvalidInput, "volume %s is on host %s, but another volume of the sandbox is on host %s",
+				v.Name, v.HostID, n.Host)
 		default:
 			n.Host = v.HostID
 		}
@@ -99,7 +100,10 @@ func (ms Mounts) Place(ctx context.Context, tx *store.Tx, at host.ID) (list []*h
 		if err != nil || v.HostID != at && !c.Current {
 			return nil, cmp.Or(err, fault.New(fault.NoHost, "volume %s is on host %s, not on %s", v.Name, v.HostID, at))
 		}
-		list = append(list, &hostpb.VolumeMount{VolumeId: string(v.ID), Target: path.Clean(m.Path), SizeBytes: v.Bytes, Create: !v.Placed(), MinVersion: int64(c.HostGeneration)})
+		list = append(list, &hostpb.VolumeMount{
+			VolumeId: string(v.ID), Target: path.Clean(m.Path), SizeBytes: v.Bytes,
+			Create: !v.Placed(), MinVersion: int64(c.HostGeneration),
+		})
 	}
 	return list, nil
 }
@@ -148,7 +152,9 @@ func unplace(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox.Volum
 
 // abandon makes v unplaced again and enqueues the removal of whatever its host has created.
 func abandon(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox.Volume, error) {
-	discarded := sandbox.Volume{Tenant: v.Tenant, Name: sandboxdb.DiscardedPrefix + string(v.ID), ID: v.ID, HostID: v.HostID, Bytes: v.Bytes}
+	discarded := sandbox.Volume{
+		Tenant: v.Tenant, Name: sandboxdb.DiscardedPrefix + string(v.ID), ID: v.ID, HostID: v.HostID, Bytes: v.Bytes,
+	}
 	v, err := unplace(ctx, tx, v)
 	if err != nil {
 		return v, err

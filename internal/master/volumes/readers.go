@@ -50,7 +50,8 @@ func Resolve(ctx context.Context, tx *store.Tx, tenant string, m client.NamedVol
 		return Version{}, heldError(v, remedy)
 	case !v.Placed():
 		return Version{}, &fault.Error{
-			Code: fault.StateConflict, Message: "volume " + v.Name + " has no data to mount read-only", Remedy: "fill it first, in a sandbox that mounts it for writing",
+			Code: fault.StateConflict, Message: "volume " + v.Name + " has no data to mount read-only",
+			Remedy: "fill it first, in a sandbox that mounts it for writing",
 		}
 	}
 	return Version{Volume: v}, nil
@@ -82,7 +83,9 @@ func (v Version) errGone() error {
 // Pin keeps the version and its volume from being deleted during the transaction that stores a reader.
 func (v Version) Pin(ctx context.Context, tx *store.Tx) error {
 	if v.Name == "" {
-		return &fault.Error{Code: fault.VolumeInUse, Message: "volume " + v.Volume.Name + " was mounted for writing during the create", Remedy: "retry"}
+		return &fault.Error{
+			Code: fault.VolumeInUse, Message: "volume " + v.Volume.Name + " was mounted for writing during the create", Remedy: "retry",
+		}
 	}
 	if err := durabledb.Lock(ctx, tx, v.Volume.Object()); err != nil {
 		return err
@@ -117,7 +120,8 @@ func checkUnread(ctx context.Context, tx *store.Tx, v sandbox.Volume) ([]host.ID
 		return nil, err
 	case reader != "":
 		return nil, &fault.Error{
-			Code: fault.VolumeInUse, Message: "volume " + v.Name + " is mounted read-only by " + reader, Remedy: "delete the sandboxes and snapshots that mount it, and retry",
+			Code: fault.VolumeInUse, Message: "volume " + v.Name + " is mounted read-only by " + reader,
+			Remedy: "delete the sandboxes and snapshots that mount it, and retry",
 		}
 	}
 	return sandboxdb.ReaderHosts(ctx, tx, v.ID)

@@ -113,7 +113,8 @@ func (svc *Service) removeFromHost(ctx context.Context, v sandbox.Volume) error 
 	if v.HostID == "" {
 		return nil
 	}
-	resp, err := hostconn.CallByID(ctx, svc.Hosts, v.HostID, hostpb.HostServiceClient.DeleteVolume, &hostpb.DeleteVolumeRequest{VolumeId: string(v.ID)})
+	resp, err := hostconn.CallByID(ctx, svc.Hosts, v.HostID,
+		hostpb.HostServiceClient.DeleteVolume, &hostpb.DeleteVolumeRequest{VolumeId: string(v.ID)})
 	svc.Fleet.ObserveUsage(v.HostID, resp.GetTruth())
 	return ignore.Error(err, fault.HostUnknown)
 }
@@ -146,7 +147,9 @@ func (svc *Service) sweep(ctx context.Context) error {
 		}
 	}
 	for _, v := range deleting {
-		errs = append(errs, svc.DB.Update(ctx, func(tx *store.Tx) error { return outbox.EnqueueOnce(ctx, tx, outbox.TopicVolumeDelete, keyOf(v)) }))
+		errs = append(errs, svc.DB.Update(ctx, func(tx *store.Tx) error {
+			return outbox.EnqueueOnce(ctx, tx, outbox.TopicVolumeDelete, keyOf(v))
+		}))
 	}
 	return errors.Join(errs...)
 }

@@ -22,7 +22,9 @@ func (r *Registration) CapabilitiesOf(driver string) DriverCapabilities {
 		return reported
 	}
 	// A registration may omit them, and the stored one of a host that last ran 0.3.0 has none.
-	return DriverCapabilities{SavesFiles: driver != DriverMicroVM, SavesMemory: driver == DriverRunsc, Volumes: slices.Contains(r.VolumeDrivers, driver)}
+	return DriverCapabilities{
+		SavesFiles: driver != DriverMicroVM, SavesMemory: driver == DriverRunsc, Volumes: slices.Contains(r.VolumeDrivers, driver),
+	}
 }
 
 // MemoryNeeds returns what memory that a driver saves on the host requires of others. r.Restore must be set.

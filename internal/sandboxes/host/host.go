@@ -52,7 +52,8 @@ func (r Resources) Sub(o Resources) Resources {
 
 // Fits reports whether r is at most capacity in every dimension.
 func (r Resources) Fits(capacity Resources) bool {
-	return r.MilliCPU <= capacity.MilliCPU && r.MemBytes <= capacity.MemBytes && r.DiskBytes <= capacity.DiskBytes && r.Slots <= capacity.Slots
+	return r.MilliCPU <= capacity.MilliCPU && r.MemBytes <= capacity.MemBytes &&
+		r.DiskBytes <= capacity.DiskBytes && r.Slots <= capacity.Slots
 }
 
 // Registration is what a cubelet reports at startup. Only the host applies overcommit, and Allocatable

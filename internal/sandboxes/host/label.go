@@ -43,9 +43,12 @@ func CheckLabel(key, value string) error {
 	}
 	switch {
 	case found && (len(prefix) > maxLabelPrefix || !isDomainName(prefix)):
-		return fault.New(fault.InvalidInput, "label %.80q: the prefix before / must be a lowercase domain name of at most %d characters", key, maxLabelPrefix)
+		return fault.New(fault.InvalidInput, "label %.80q: the prefix before / must be a lowercase domain name of at most %d characters",
+			key, maxLabelPrefix)
 	case name == "" || !isLabelName(name):
-		return fault.New(fault.InvalidInput, "label %.80q: the name must be 1 to %d characters of A-Z, a-z, 0-9, '-', '_' and '.', and start and end with a letter or digit", key, maxLabelName)
+		return fault.New(fault.InvalidInput,
+			"label %.80q: the name must be 1 to %d characters of A-Z, a-z, 0-9, '-', "+
+				"'_' and '.', and start and end with a letter or digit", key, maxLabelName)
 	}
 	return CheckLabelValue(key, value)
 }
@@ -55,7 +58,9 @@ func CheckLabelValue(key, value string) error {
 	if value == "" || isLabelName(value) {
 		return nil
 	}
-	return fault.New(fault.InvalidInput, "label %.80q: value %.80q must be at most %d characters of A-Z, a-z, 0-9, '-', '_' and '.', and start and end with a letter or digit", key, value, maxLabelName)
+	return fault.New(fault.InvalidInput,
+		"label %.80q: value %.80q must be at most %d characters of A-Z, a-z, 0-9, '-', "+
+			"'_' and '.', and start and end with a letter or digit", key, value, maxLabelName)
 }
 
 // isLabelName reports whether the non-empty s is a valid label name or value.

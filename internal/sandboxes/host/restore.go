@@ -9,11 +9,12 @@ import (
 
 // Restore describes the saved state that a host can restore.
 type Restore struct {
-	Arch          string   `json:"arch"`                       // the CPU architecture, such as amd64
-	Runtimes      []string `json:"runtimes,omitempty"`         // versions of all drivers' runtimes whose memory it can restore
-	CPUFeatures   []string `json:"cpu_features,omitempty"`     // names of CPU features
-	Guests        bool     `json:"guests,omitempty"`           // it can restore memory that comes with a guest other than its template's
-	Areas         bool     `json:"areas,omitempty"`            // it transfers packed state as live pages, and can use presigned links for that
+	Arch        string   `json:"arch"`                   // the CPU architecture, such as amd64
+	Runtimes    []string `json:"runtimes,omitempty"`     // versions of all drivers' runtimes whose memory it can restore
+	CPUFeatures []string `json:"cpu_features,omitempty"` // names of CPU features
+	Guests      bool     `json:"guests,omitempty"`       // it can restore memory that comes with a guest other than its template's
+	// it transfers packed state as live pages, and can use presigned links for that
+	Areas         bool     `json:"areas,omitempty"`
 	TakesRuntimes bool     `json:"takes_runtimes,omitempty"`   // it accepts other versions of runsc from a master
 	Retired       []string `json:"retired_runtimes,omitempty"` // the versions that it does not accept
 	// Saves has, by driver, what memory that this host saves requires of others.
@@ -45,7 +46,8 @@ func (r *Restore) Lacks(n Needs) string {
 		return "its cubelet is too old to restore memory with a guest of its own"
 	case n.Areas && !r.Areas:
 		return "its cubelet is too old for the format of the copy"
-	case n.Runtime != "" && !slices.Contains(r.Runtimes, n.Runtime) && (!n.Supplied || !r.TakesRuntimes || slices.Contains(r.Retired, n.Runtime)):
+	case n.Runtime != "" && !slices.Contains(r.Runtimes, n.Runtime) &&
+		(!n.Supplied || !r.TakesRuntimes || slices.Contains(r.Retired, n.Runtime)):
 		return "it lacks runtime " + n.Runtime
 	}
 	missing := slices.DeleteFunc(slices.Clone(n.CPUFeatures), func(f string) bool { return slices.Contains(r.CPUFeatures, f) })

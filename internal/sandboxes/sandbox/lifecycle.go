@@ -125,7 +125,10 @@ var SnapshotMachine = fsm.Must(fsm.Spec[SnapshotState, SnapshotEvent, fsm.None]{
 	Final:   []SnapshotState{SnapGone},
 	Rules: []fsm.Rule[SnapshotState, SnapshotEvent]{
 		{On: OnSnapSaved, From: []SnapshotState{SnapCreating}, To: SnapReady},
-		{On: OnSnapFailed, From: []SnapshotState{SnapCreating, SnapReady}, To: SnapFailed, Why: "the host failed to create the snapshot or lost it"},
+		{
+			On: OnSnapFailed, From: []SnapshotState{SnapCreating, SnapReady},
+			To: SnapFailed, Why: "the host failed to create the snapshot or lost it",
+		},
 		{On: OnSnapDeleteRequested, From: []SnapshotState{SnapCreating, SnapReady, SnapFailed, SnapDeleting}, To: SnapDeleting},
 		{On: OnSnapRemoved, From: []SnapshotState{SnapDeleting}, To: SnapGone},
 	},

@@ -38,7 +38,10 @@ func CheckName(name string) error {
 	default:
 		return nil
 	}
-	return &fault.Error{Code: fault.InvalidInput, Message: "sandbox name " + quote(name) + ": " + rule, Remedy: "choose another name, such as dev or job-42"}
+	return &fault.Error{
+		Code: fault.InvalidInput, Message: "sandbox name " + quote(name) + ": " + rule,
+		Remedy: "choose another name, such as dev or job-42",
+	}
 }
 
 // CheckReference validates text that stands for a sandbox: its ID, the end of its ID, or its name.

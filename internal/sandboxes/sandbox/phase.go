@@ -68,10 +68,16 @@ var Phases = []PhaseRule{
 	{PhasePausing, ChargeAll, false, WakeByCause, "A pause is saving it."},
 	{PhasePaused, ChargeSpace, false, WakeByCause, "Its saved state is on its host."},
 	{PhaseTimedOut, ChargeSpace, false, WakeByCause, "Its timeout has paused it."},
-	{PhaseDamaged, ChargeSpace, false, WakeByCause, "Its host has found damage in its saved state. A wake-up needs a current durable copy."},
+	{
+		PhaseDamaged, ChargeSpace, false, WakeByCause,
+		"Its host has found damage in its saved state. A wake-up needs a current durable copy.",
+	},
 	{PhaseStored, ChargeSpace, false, WakeByCause, "Only its durable copy exists. A wake-up needs that to be current."},
 	{PhaseResuming, ChargeAll, false, WakeByCause, "It is starting from its saved state."},
-	{PhaseTerminating, ChargeAll, false, WakeNever, "It is being deleted. It counts at most as before, and not at all once its host has failed to respond."},
+	{
+		PhaseTerminating, ChargeAll, false, WakeNever,
+		"It is being deleted. It counts at most as before, and not at all once its host has failed to respond.",
+	},
 	{PhaseTerminated, ChargeNothing, false, WakeNever, "It is gone."},
 }
 

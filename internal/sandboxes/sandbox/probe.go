@@ -87,7 +87,8 @@ func (p *Probe) Check() error {
 		return probeError("exactly one of http_get, tcp_socket and exec must be set, got %d", kinds)
 	}
 	switch {
-	case p.InitialDelay < 0 || p.Timeout <= 0 || p.InitialDelay > MaxProbeTime || p.Timeout > MaxProbeTime || p.InitialDelay+p.Timeout > MaxProbeTime:
+	case p.InitialDelay < 0 || p.Timeout <= 0 || p.InitialDelay > MaxProbeTime ||
+		p.Timeout > MaxProbeTime || p.InitialDelay+p.Timeout > MaxProbeTime:
 		return probeError("initial_delay_ms and timeout_ms must be positive and add up to at most %d", MaxProbeTime.Milliseconds())
 	case p.Period < minProbePeriod || p.Period > MaxProbeTime:
 		return probeError("period_ms must be %d to %d", minProbePeriod.Milliseconds(), MaxProbeTime.Milliseconds())
@@ -122,7 +123,8 @@ func (h *HTTPProbe) check() error {
 	printable := func(s string) bool {
 		return !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r >= 0x7f })
 	}
-	if _, err := url.ParseRequestURI(h.Path); err != nil || !strings.HasPrefix(h.Path, "/") || len(h.Path) > maxProbePath || !printable(h.Path) || strings.Contains(h.Path, "#") {
+	_, err := url.ParseRequestURI(h.Path)
+	if err != nil || !strings.HasPrefix(h.Path, "/") || len(h.Path) > maxProbePath || !printable(h.Path) || strings.Contains(h.Path, "#") {
 		return probeError("path %.100q: must start with / and have at most %d printable ASCII characters", h.Path, maxProbePath)
 	}
 	if len(h.Host) > 255 || !printable(h.Host) || strings.ContainsAny(h.Host, "/\\@?#") {
@@ -145,7 +147,10 @@ func (h *HTTPProbe) check() error {
 }
 
 // reservedHeaders control the transport, so a probe cannot set them.
-var reservedHeaders = map[string]bool{"host": true, "connection": true, "content-length": true, "transfer-encoding": true, "upgrade": true, "te": true, "trailer": true, "keep-alive": true, "proxy-connection": true}
+var reservedHeaders = map[string]bool{
+	"host": true, "connection": true, "content-length": true, "transfer-encoding": true,
+	"upgrade": true, "te": true, "trailer": true, "keep-alive": true, "proxy-connection": true,
+}
 
 // isTokenRune reports whether r is valid in a header name.
 func isTokenRune(r rune) bool {

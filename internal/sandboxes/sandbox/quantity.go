@@ -35,7 +35,8 @@ func Bytes(s, unit string) (int64, error) {
 			return scale(s, m[1], max(1, factors[strings.ToUpper(d[1])+"i"]))
 		}
 	}
-	return 0, fault.New(fault.InvalidInput, "size %.64q: use a number with Ki, Mi, Gi or Ti, such as 512Mi, or a Docker-style size, such as 512m or 2g", s)
+	return 0, fault.New(fault.InvalidInput,
+		"size %.64q: use a number with Ki, Mi, Gi or Ti, such as 512Mi, or a Docker-style size, such as 512m or 2g", s)
 }
 
 // HasUnit reports whether a size is more than a bare number.

@@ -96,11 +96,21 @@ var Machine = fsm.Must(fsm.Spec[State, Event, fsm.None]{
 		{On: OnRollbackRequested, From: []State{Running}, To: RollingBack},
 		{On: OnRolledBack, From: []State{RollingBack}, To: Running},
 		{On: OnRollbackFailed, From: []State{RollingBack}, To: Running, Why: "the operation failed; the sandbox is still running"},
-		{On: OnRollbackPaused, From: []State{RollingBack}, To: Paused, Why: "the snapshot's state was restored, but the sandbox failed to start from it"},
+		{
+			On: OnRollbackPaused, From: []State{RollingBack}, To: Paused,
+			Why: "the snapshot's state was restored, but the sandbox failed to start from it",
+		},
 		{On: OnMoved, From: []State{Paused}, To: Paused, Why: "another host has installed its durable copy"},
 		{On: OnEvicted, From: []State{Paused}, To: Paused, Why: "its host needed the disk space, and it has a verified durable copy"},
-		{On: OnHostLost, From: []State{Running, Pausing, Paused, Resuming, RollingBack}, To: Paused, Why: "its host was removed or has lost it, and it has a durable copy"},
-		{On: OnTerminateRequested, From: []State{Allocating, Starting, Running, Pausing, Paused, Resuming, RollingBack, Terminating}, To: Terminating, Why: "requested, or a transitional state timed out"},
+		{
+			On: OnHostLost, From: []State{Running, Pausing, Paused, Resuming, RollingBack},
+			To: Paused, Why: "its host was removed or has lost it, and it has a durable copy",
+		},
+		{
+			On: OnTerminateRequested, From: []State{
+				Allocating, Starting, Running, Pausing, Paused, Resuming, RollingBack, Terminating,
+			}, To: Terminating, Why: "requested, or a transitional state timed out",
+		},
 		{On: OnGone, From: []State{Terminating}, To: Terminated},
 	},
 })

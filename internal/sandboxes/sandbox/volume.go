@@ -66,16 +66,30 @@ var VolumeMachine = fsm.Must(fsm.Spec[VolumeState, VolumeEvent, fsm.None]{
 	Final:   []VolumeState{VolumeGone},
 	Rules: []fsm.Rule[VolumeState, VolumeEvent]{
 		{On: OnVolumePlaced, From: []VolumeState{VolumeUnplaced}, To: VolumeCreating, Why: "a host was chosen for its first sandbox"},
-		{On: OnVolumeAbandoned, From: []VolumeState{VolumeCreating}, To: VolumeUnplaced, Why: "its first sandbox did not start on that host"},
-		{On: OnVolumeCreated, From: []VolumeState{VolumeCreating}, To: VolumeReady, Why: "its first sandbox runs"},
-		{On: OnVolumeHostRemoved, From: []VolumeState{VolumeReady}, To: VolumeLost, Why: "an operator forced the removal of its host, or the host lacks its data"},
-		{On: OnVolumeHostReturned, From: []VolumeState{VolumeLost}, To: VolumeReady, Why: "its host registered again"},
-		{On: OnVolumeMoved, From: []VolumeState{VolumeReady, VolumeLost}, To: VolumeReady, Why: "its durable copy replaces the data on its host"},
 		{
-			On: OnVolumeDeleteRequested, From: []VolumeState{VolumeUnplaced, VolumeCreating, VolumeReady, VolumeLost, VolumeDeleting}, To: VolumeDeleting,
+			On: OnVolumeAbandoned, From: []VolumeState{VolumeCreating},
+			To: VolumeUnplaced, Why: "its first sandbox did not start on that host",
+		},
+		{On: OnVolumeCreated, From: []VolumeState{VolumeCreating}, To: VolumeReady, Why: "its first sandbox runs"},
+		{
+			On: OnVolumeHostRemoved, From: []VolumeState{VolumeReady}, To: VolumeLost,
+			Why: "an operator forced the removal of its host, or the host lacks its data",
+		},
+		{On: OnVolumeHostReturned, From: []VolumeState{VolumeLost}, To: VolumeReady, Why: "its host registered again"},
+		{
+			On: OnVolumeMoved, From: []VolumeState{VolumeReady, VolumeLost},
+			To: VolumeReady, Why: "its durable copy replaces the data on its host",
+		},
+		{
+			On: OnVolumeDeleteRequested, From: []VolumeState{
+				VolumeUnplaced, VolumeCreating, VolumeReady, VolumeLost, VolumeDeleting,
+			}, To: VolumeDeleting,
 			Why: "requested while no sandbox holds it",
 		},
-		{On: OnVolumeRemoved, From: []VolumeState{VolumeDeleting}, To: VolumeGone, Why: "its host confirmed the removal, or it has no host"},
+		{
+			On: OnVolumeRemoved, From: []VolumeState{VolumeDeleting}, To: VolumeGone,
+			Why: "its host confirmed the removal, or it has no host",
+		},
 	},
 })
 
@@ -125,7 +139,8 @@ var (
 // CheckVolumeName validates a name that a user gives.
 func CheckVolumeName(name string) error {
 	if !volumeNamePattern.MatchString(name) {
-		return fault.New(fault.InvalidInput, "volume name %.140q: must be 1 to 128 letters, digits, dots, underscores and hyphens, and start with a letter or a digit", name)
+		return fault.New(fault.InvalidInput,
+			"volume name %.140q: must be 1 to 128 letters, digits, dots, underscores and hyphens, and start with a letter or a digit", name)
 	}
 	return nil
 }
@@ -141,7 +156,8 @@ func CheckVolumeID(id string) error {
 // CheckVolumeVersion validates the name of a volume's stored copy, which becomes a file name on a host.
 func CheckVolumeVersion(version string) error {
 	if !volumeVersionPattern.MatchString(version) {
-		return fault.New(fault.InvalidInput, "volume version %.128q: must be one that `paddock volume info` or `paddock sandbox info` shows", version)
+		return fault.New(fault.InvalidInput,
+			"volume version %.128q: must be one that `paddock volume info` or `paddock sandbox info` shows", version)
 	}
 	return nil
 }
@@ -163,7 +179,9 @@ func CheckVolumePath(at string, taken []string) error {
 	tooLong := func(name string) bool { return len(name) > 255 }
 	if !path.IsAbs(at) || at == "/" || len(at) > 1024 || slices.ContainsFunc(strings.Split(at, "/"), tooLong) ||
 		!utf8.ValidString(at) || strings.ContainsFunc(at, unicode.IsControl) {
-		return fault.New(fault.InvalidInput, "volume path %.128q: must be an absolute path other than /, of at most 1024 bytes (255 per name) and without control characters", at)
+		return fault.New(fault.InvalidInput,
+			"volume path %.128q: must be an absolute path other than /, "+
+				"of at most 1024 bytes (255 per name) and without control characters", at)
 	}
 	for _, other := range slices.Concat(providedPaths, taken) {
 		if strings.HasPrefix(at+"/", other+"/") || strings.HasPrefix(other+"/", at+"/") {

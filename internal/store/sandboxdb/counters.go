@@ -34,20 +34,23 @@ const unlessPaused = `SUM(CASE WHEN ` + chargesOnlySpace + ` OR ended_paused = 1
 var (
 	liveSandboxes = source{
 		"sandbox", "state IN " + liveStates,
-		`CONCAT(state, CASE WHEN ` + isIdle + ` THEN '` + idleSuffix + `' WHEN unconfirmed = 1 THEN '` + unconfirmedSuffix + `' ELSE '' END)`,
+		`CONCAT(state, CASE WHEN ` + isIdle + ` THEN '` + idleSuffix +
+			`' WHEN unconfirmed = 1 THEN '` + unconfirmedSuffix + `' ELSE '' END)`,
 		unlessPaused + `milli_cpu END), ` + unlessPaused + `mem_bytes END), SUM(disk_bytes)`,
 	}
 	endedSandboxes = source{"sandbox", "state = 'terminated'", "state", "0, 0, 0"}
 	snapshots      = source{"snapshot", "state IN ('creating', 'ready')", "'" + counterSnapshots + "'", "0, 0, SUM(size_bytes)"}
-	volumes        = source{"volume", "name > x'2f' AND state <> 'deleting'", "'" + counterVolumes + "'", "0, 0, SUM(size_bytes)"} // after afterDiscarded
-	copies         = source{"durable_copy", "1 = 1", "'" + CounterCopies + "'", "0, 0, SUM(size_bytes - shared_bytes)"}
+	// after afterDiscarded
+	volumes = source{"volume", "name > x'2f' AND state <> 'deleting'", "'" + counterVolumes + "'", "0, 0, SUM(size_bytes)"}
+	copies  = source{"durable_copy", "1 = 1", "'" + CounterCopies + "'", "0, 0, SUM(size_bytes - shared_bytes)"}
 )
 
 // sum returns what the rows that match w add to the counters.
 func sum(ctx context.Context, tx *store.Tx, w store.Where, sources ...source) (store.Counts, error) {
 	all := store.Counts{}
 	for _, s := range sources {
-		some, err := store.ReadCounts(ctx, tx, `SELECT tenant, `+s.name+`, COUNT(*), `+s.sums+` FROM `+s.table+w.SQL()+` AND `+s.where+` GROUP BY 1, 2`, w.Args...)
+		some, err := store.ReadCounts(ctx, tx,
+			`SELECT tenant, `+s.name+`, COUNT(*), `+s.sums+` FROM `+s.table+w.SQL()+` AND `+s.where+` GROUP BY 1, 2`, w.Args...)
 		if err != nil {
 			return nil, err
 		}

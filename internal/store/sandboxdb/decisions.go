@@ -37,7 +37,8 @@ var errDuplicateDecision = errors.New("the decision is already stored")
 
 // AddDecision stores d, unless its attempt already has a decision.
 func AddDecision(ctx context.Context, tx *store.Tx, d Decision) error {
-	err := tx.InsertRow(ctx, errDuplicateDecision, `INSERT INTO decision (sandbox_id, attempt, at_us, kind, host_id, body) VALUES (?, ?, ?, ?, ?, ?)`,
+	err := tx.InsertRow(ctx, errDuplicateDecision,
+		`INSERT INTO decision (sandbox_id, attempt, at_us, kind, host_id, body) VALUES (?, ?, ?, ?, ?, ?)`,
 		string(d.SandboxID), d.Attempt, d.At.UnixMicro(), string(d.Kind), []byte(d.HostID), d.Body)
 	return ignore.Error(err, errDuplicateDecision)
 }
@@ -51,7 +52,8 @@ func scanDecision(r store.Scanner) (d Decision, err error) {
 
 // ListDecisions returns a sandbox's decisions in the order of their attempts.
 func ListDecisions(ctx context.Context, tx *store.Tx, id sandbox.ID) ([]Decision, error) {
-	return store.Collect(ctx, tx, scanDecision, `SELECT `+decisionColumns+` FROM decision d WHERE d.sandbox_id = ? ORDER BY d.attempt`, string(id))
+	return store.Collect(ctx, tx, scanDecision,
+		`SELECT `+decisionColumns+` FROM decision d WHERE d.sandbox_id = ? ORDER BY d.attempt`, string(id))
 }
 
 // CreateRecord is a sandbox's first decision together with its outcome.
@@ -87,6 +89,7 @@ func ListCreates(ctx context.Context, tx *store.Tx, after CreateCursor, limit in
 			a.Ended = time.UnixMicro(changed)
 		}
 		return a, nil
-	}, `SELECT `+decisionColumns+`, s.state, s.changed_us, s.ip FROM decision d JOIN sandbox s ON s.id = d.sandbox_id WHERE d.attempt = 1 AND (d.at_us > ? OR (d.at_us = ? AND d.sandbox_id > ?)) ORDER BY d.at_us, d.sandbox_id LIMIT ?`,
+	}, `SELECT `+decisionColumns+`, s.state, s.changed_us, s.ip FROM decision d JOIN sandbox s ON s.id = d.sandbox_id
+		WHERE d.attempt = 1 AND (d.at_us > ? OR (d.at_us = ? AND d.sandbox_id > ?)) ORDER BY d.at_us, d.sandbox_id LIMIT ?`,
 		at, at, string(after.ID), limit)
 }

@@ -27,7 +27,8 @@ func sandboxEvent(s sandbox.Sandbox, what, e2b, reason string) eventdb.Event {
 		Owner: s.Tenant, Type: "sandbox." + what, Subject: string(s.ID), Reason: reason,
 		Detail: map[string]string{"template_id": string(s.TemplateID), "host_id": string(s.HostID)},
 	}
-	if !slices.Contains([]sandbox.State{sandbox.Allocating, sandbox.Starting, sandbox.Pausing, sandbox.Resuming, sandbox.RollingBack}, sandbox.State(what)) {
+	if !slices.Contains([]sandbox.State{sandbox.Allocating, sandbox.Starting, sandbox.Pausing, sandbox.Resuming, sandbox.RollingBack},
+		sandbox.State(what)) {
 		e.Labels = s.Metadata
 	}
 	if s.Name != "" {
@@ -75,7 +76,9 @@ func addMoveEvent(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandb
 }
 
 // updateWithEvent is updateSandbox for a change that users see.
-func updateWithEvent(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, e eventdb.Event, set string, args ...any) (sandbox.Sandbox, error) {
+func updateWithEvent(
+	ctx context.Context, tx *store.Tx, s sandbox.Sandbox, e eventdb.Event, set string, args ...any,
+) (sandbox.Sandbox, error) {
 	s, err := updateSandbox(ctx, tx, s, set, args...)
 	if err != nil {
 		return s, err
@@ -124,7 +127,9 @@ func AnnounceSilentHosts(ctx context.Context, tx *store.Tx, before time.Time) er
 	ids, err := store.Collect(ctx, tx, store.ScanValue[[]byte], `SELECT id FROM host WHERE `+silent+` ORDER BY id`, before.UnixMicro())
 	for i := 0; err == nil && i < len(ids); i++ {
 		var n int64
-		if n, err = tx.Exec(ctx, `UPDATE host`+tx.ByKey("host")+` SET readiness = 'unknown' WHERE id = ? AND `+silent, ids[i], before.UnixMicro()); n > 0 {
+		n, err = tx.Exec(ctx, `UPDATE host`+tx.ByKey("host")+` SET readiness = 'unknown'
+			WHERE id = ? AND `+silent, ids[i], before.UnixMicro())
+		if n > 0 {
 			err = addHostEvent(ctx, tx, host.ID(ids[i]), "unknown", "missed heartbeats")
 		}
 	}

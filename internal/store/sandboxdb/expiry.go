@@ -21,7 +21,8 @@ func hasDeadline(tx *store.Tx) string {
 // had; recent activity may have extended it. The caller must act in the same transaction. The version is
 // unchanged.
 func TakeExpired(ctx context.Context, tx *store.Tx, id sandbox.ID, state sandbox.State) (bool, error) {
-	n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET expires_us = 0 WHERE id = ? AND state = ? AND expires_us > 0 AND expires_us <= ?`, string(id), string(state), tx.Now.UnixMicro())
+	n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET expires_us = 0
+		WHERE id = ? AND state = ? AND expires_us > 0 AND expires_us <= ?`, string(id), string(state), tx.Now.UnixMicro())
 	return n > 0, err
 }
 
@@ -35,10 +36,13 @@ func ExtendExpiry(ctx context.Context, tx *store.Tx, id sandbox.ID, used time.Ti
 	})
 }
 
-func extendExpiries[ID ~string](ctx context.Context, tx *store.Tx, ids []ID, used time.Time, and string, andArgs ...any) (extended int64, _ error) {
+func extendExpiries[ID ~string](
+	ctx context.Context, tx *store.Tx, ids []ID, used time.Time, and string, andArgs ...any,
+) (extended int64, _ error) {
 	for batch := range slices.Chunk(ids, maxIDs) {
 		in, args := store.In(store.Strings(batch))
-		n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET expires_us = ? + timeout_us WHERE id`+in+` AND (state = ? OR `+isIdle+`)
+		n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET expires_us = ? + timeout_us
+			WHERE id`+in+` AND (state = ? OR `+isIdle+`)
 			AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us AND NOT `+hasDeadline(tx)+and,
 			slices.Concat([]any{used.UnixMicro()}, args, []any{string(sandbox.Running), used.UnixMicro()}, andArgs)...)
 		extended += n
@@ -76,14 +80,18 @@ func ListExpired(ctx context.Context, tx *store.Tx, f ExpiryFilter) ([]sandbox.S
 	if suspension.Rewound || len(suspension.ForeignHosts) > 0 {
 		since = max(since, f.SuspendedSince.UnixMicro())
 		exempt, args := exemptFrom(suspension)
-		w.And("(state IN (?, ?) AND on_timeout = ? OR "+exempt+")", append([]any{string(sandbox.Running), string(sandbox.Paused), string(sandbox.Pause)}, args...)...)
+		w.And("(state IN (?, ?) AND on_timeout = ? OR "+exempt+")", append([]any{
+			string(sandbox.Running), string(sandbox.Paused), string(sandbox.Pause),
+		}, args...)...)
 	}
 	w.And("expires_us >= ? AND expires_us <= ?", since, tx.Now.UnixMicro())
 	w.AndIf(f.DeadlinesOnly, hasDeadline(tx))
 	w.AndIf(f.SkipEvictedDeadlines, "(state <> 'paused' OR LENGTH(host_id) > 0 OR NOT "+hasDeadline(tx)+")")
 	w.And("(state <> ? OR "+isIdle+")", string(sandbox.Paused))
-	w.And("(state NOT IN (?, ?) OR host_id NOT IN (SELECT id FROM host WHERE heard_us < ?))", string(sandbox.Running), string(sandbox.Paused), f.StaleBefore.UnixMicro())
-	list, err := store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox`+tx.ByIndex("sandbox_due")+w.SQL()+` LIMIT ?`, append(w.Args, f.Limit)...)
+	w.And("(state NOT IN (?, ?) OR host_id NOT IN (SELECT id FROM host WHERE heard_us < ?))",
+		string(sandbox.Running), string(sandbox.Paused), f.StaleBefore.UnixMicro())
+	list, err := store.Collect(ctx, tx, scanSandbox,
+		`SELECT `+sandboxColumns+` FROM sandbox`+tx.ByIndex("sandbox_due")+w.SQL()+` LIMIT ?`, append(w.Args, f.Limit)...)
 	slices.SortStableFunc(list, func(a, b sandbox.Sandbox) int { return a.ChangedAt.Compare(b.ChangedAt) })
 	return list, err
 }

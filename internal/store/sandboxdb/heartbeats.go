@@ -48,7 +48,8 @@ func LockReporter(ctx context.Context, tx *store.Tx, id host.ID) (Reporter, erro
 	h, found, err := store.Prefetch(tx, "reporter", id, func(ids []host.ID) (map[host.ID]Reporter, error) {
 		in, args := store.In(store.Bytes(ids))
 		return store.CollectByKey(ctx, tx, scanReporter, func(h Reporter) host.ID { return h.ID },
-			`SELECT id, registration, wish, heard_us, artifacts_digest, revision, readiness FROM host`+tx.ByKey("host")+` WHERE id`+in+tx.ForUpdate(), args...)
+			`SELECT id, registration, wish, heard_us, artifacts_digest, revision, readiness
+				FROM host`+tx.ByKey("host")+` WHERE id`+in+tx.ForUpdate(), args...)
 	})
 	if err == nil && !found {
 		err = noHost(id)
@@ -79,7 +80,8 @@ func RecordHeartbeat(ctx context.Context, tx *store.Tx, h Reporter, s host.Statu
 	if err != nil {
 		return "", err
 	}
-	u.Set = append(u.Set, store.Column{Name: "status", Value: status}, store.Column{Name: "revision", Value: s.Usage.Revision}, store.Column{Name: "artifacts_digest", Value: digest})
+	u.Set = append(u.Set, store.Column{Name: "status", Value: status},
+		store.Column{Name: "revision", Value: s.Usage.Revision}, store.Column{Name: "artifacts_digest", Value: digest})
 	if _, err = tx.UpdateRow(ctx, u); err == nil && h.readiness != readinessOf(s) {
 		err = announceReadiness(ctx, tx, h.ID, s)
 	}

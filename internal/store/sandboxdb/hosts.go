@@ -25,10 +25,14 @@ func PutHost(ctx context.Context, tx *store.Tx, r host.Registration) error {
 		return err
 	}
 	now := tx.Now.UnixMicro()
-	n, err := tx.Exec(ctx, `UPDATE host SET readiness = '', artifacts_digest = '', ip = ?, registration = ?, status = ?, revision = ?, registered_us = ?, heard_us = ? WHERE id = ?`, []byte(r.IP), registration, status, r.Revision, now, now, []byte(r.ID))
+	n, err := tx.Exec(ctx,
+		`UPDATE host SET readiness = '', artifacts_digest = '', ip = ?, registration = ?, status = ?, revision = ?,
+		registered_us = ?, heard_us = ? WHERE id = ?`,
+		[]byte(r.IP), registration, status, r.Revision, now, now, []byte(r.ID))
 	if err == nil && n == 0 {
 		err = tx.Insert(ctx, fault.New(fault.VersionConflict, "host %s", r.ID),
-			`INSERT INTO host (id, ip, registration, status, revision, registered_us, cordoned, heard_us, created_us) VALUES (?, ?, ?, ?, ?, ?, 0, ?, ?)`,
+			`INSERT INTO host (id, ip, registration, status, revision, registered_us, cordoned, heard_us, created_us)
+				VALUES (?, ?, ?, ?, ?, ?, 0, ?, ?)`,
 			[]byte(r.ID), []byte(r.IP), registration, status, r.Revision, now, now, now)
 	}
 	if err != nil {
@@ -161,7 +165,8 @@ func PutHostSettings(ctx context.Context, tx *store.Tx, f host.Record) error {
 	if f.Cordoned {
 		cordoned = 1
 	}
-	n, err := tx.Exec(ctx, `UPDATE host SET wish = ?, cordoned = ?, wish_version = wish_version + 1 WHERE id = ? AND wish_version = ?`, settings, cordoned, []byte(f.ID), f.Settings.Version)
+	n, err := tx.Exec(ctx, `UPDATE host SET wish = ?, cordoned = ?, wish_version = wish_version + 1 WHERE id = ? AND wish_version = ?`,
+		settings, cordoned, []byte(f.ID), f.Settings.Version)
 	if err == nil && n == 0 {
 		err = fault.New(fault.VersionConflict, "host %.128q", f.ID)
 	}
@@ -173,7 +178,8 @@ func PutHostSettings(ctx context.Context, tx *store.Tx, f host.Record) error {
 
 // CountOnHost counts the sandboxes assigned to a host that have not terminated.
 func CountOnHost(ctx context.Context, tx *store.Tx, id host.ID) (int, error) {
-	n, _, err := store.First(ctx, tx, store.ScanValue[int], `SELECT COUNT(*) FROM sandbox`+tx.ByIndex("sandbox_host_state")+` WHERE host_id = ? AND state IN `+liveStates, []byte(id))
+	n, _, err := store.First(ctx, tx, store.ScanValue[int],
+		`SELECT COUNT(*) FROM sandbox`+tx.ByIndex("sandbox_host_state")+` WHERE host_id = ? AND state IN `+liveStates, []byte(id))
 	return n, err
 }
 
@@ -200,8 +206,12 @@ func KnowsHost(ctx context.Context, tx *store.Tx, id host.ID) (bool, error) {
 
 // BusyHosts returns the hosts with a sandbox that runs, or is about to.
 func BusyHosts(ctx context.Context, tx *store.Tx) (map[host.ID]bool, error) {
-	in, args := store.In([]any{string(sandbox.Allocating), string(sandbox.Starting), string(sandbox.Running), string(sandbox.Pausing), string(sandbox.Resuming), string(sandbox.RollingBack)})
-	ids, err := store.Collect(ctx, tx, store.ScanValue[[]byte], `SELECT id FROM host WHERE EXISTS (SELECT 1 FROM sandbox`+tx.ByIndex("sandbox_host_state")+` WHERE host_id = host.id AND state`+in+` LIMIT 1)`, args...)
+	in, args := store.In([]any{
+		string(sandbox.Allocating), string(sandbox.Starting), string(sandbox.Running),
+		string(sandbox.Pausing), string(sandbox.Resuming), string(sandbox.RollingBack),
+	})
+	ids, err := store.Collect(ctx, tx, store.ScanValue[[]byte], `SELECT id FROM host WHERE EXISTS (SELECT 1
+		FROM sandbox`+tx.ByIndex("sandbox_host_state")+` WHERE host_id = host.id AND state`+in+` LIMIT 1)`, args...)
 	busy := make(map[host.ID]bool, len(ids))
 	for _, id := range ids {
 		busy[host.ID(id)] = true

@@ -29,7 +29,8 @@ func identity(ctx context.Context, tx *store.Tx, id host.ID, lock string) (host.
 			i.Known = true
 			i.Revoked = revoked > 0
 			return i, err
-		}, func(i host.Identity) host.ID { return i.ID }, `SELECT host_id, key_sha256, revoked_us FROM host_identity`+tx.ByKey("host_identity")+` WHERE host_id`+in+lock, args...)
+		}, func(i host.Identity) host.ID { return i.ID }, `SELECT host_id, key_sha256, revoked_us
+			FROM host_identity`+tx.ByKey("host_identity")+` WHERE host_id`+in+lock, args...)
 	})
 	i.ID = id
 	return i, err
@@ -82,7 +83,8 @@ func AddJoinToken(ctx context.Context, tx *store.Tx, digest string, id host.ID, 
 	if _, err := tx.Exec(ctx, `DELETE FROM join_token WHERE expires_us < ?`, tx.Now.Add(-24*time.Hour).UnixMicro()); err != nil {
 		return err
 	}
-	_, err := tx.Exec(ctx, `INSERT INTO join_token (sha256, host_id, uses_left, expires_us) VALUES (?, ?, ?, ?)`, digest, append([]byte{}, id...), uses, expires.UnixMicro())
+	_, err := tx.Exec(ctx, `INSERT INTO join_token (sha256, host_id, uses_left, expires_us) VALUES (?, ?, ?, ?)`,
+		digest, append([]byte{}, id...), uses, expires.UnixMicro())
 	return err
 }
 
@@ -90,7 +92,8 @@ func AddJoinToken(ctx context.Context, tx *store.Tx, digest string, id host.ID, 
 func UseJoinToken(ctx context.Context, tx *store.Tx, digest string) (host.ID, error) {
 	var id []byte
 	var uses, expires int64
-	found, err := tx.Row(ctx, `SELECT host_id, uses_left, expires_us FROM join_token WHERE sha256 = ?`+tx.ForUpdate(), []any{digest}, &id, &uses, &expires)
+	found, err := tx.Row(ctx, `SELECT host_id, uses_left, expires_us FROM join_token
+		WHERE sha256 = ?`+tx.ForUpdate(), []any{digest}, &id, &uses, &expires)
 	switch {
 	case err != nil:
 		return "", err

@@ -18,7 +18,8 @@ func mergeInterval(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (merged
 	err = tx.Apart(func() error {
 		n, err := tx.Exec(ctx, `UPDATE usage_interval`+tx.ByKey("usage_interval")+` SET started_us = started_us + ?, ended_us = ?
 			WHERE ended_us = ? AND sandbox_id = ? AND started_us >= ? AND milli_cpu = ? AND mem_bytes = ?`,
-			s.RunningSince.UnixMicro()-previous, tx.Now.UnixMicro(), previous, string(s.ID), tx.Now.Truncate(time.Hour).UnixMicro(), s.Resources.MilliCPU, s.Resources.MemBytes)
+			s.RunningSince.UnixMicro()-previous, tx.Now.UnixMicro(), previous, string(s.ID),
+			tx.Now.Truncate(time.Hour).UnixMicro(), s.Resources.MilliCPU, s.Resources.MemBytes)
 		merged = n > 0
 		return err
 	})

@@ -141,7 +141,8 @@ func PruneLabels(ctx context.Context, tx *store.Tx, after string, limit int) (la
 			ended = append(ended, last)
 		}
 		return state, err
-	}, `SELECT entry, COALESCE(state, 'terminated') FROM sandbox_label LEFT JOIN sandbox ON id = sandbox_id WHERE entry > ? ORDER BY entry LIMIT ?`, after, limit)
+	}, `SELECT entry, COALESCE(state, 'terminated') FROM sandbox_label
+		LEFT JOIN sandbox ON id = sandbox_id WHERE entry > ? ORDER BY entry LIMIT ?`, after, limit)
 	if err != nil {
 		return "", err
 	}

@@ -136,7 +136,8 @@ func (f Filter) counted(ctx context.Context, tx *store.Tx) (n int64, trusted boo
 	counts, err := countersOf(ctx, tx, f.Owners)
 	for _, part := range f.split() {
 		for c, a := range counts {
-			if state, suffix := parseCounter(c.Name); state == part.States[0] && (part.idle == nil || *part.idle == (suffix == idleSuffix)) {
+			state, suffix := parseCounter(c.Name)
+			if state == part.States[0] && (part.idle == nil || *part.idle == (suffix == idleSuffix)) {
 				n += a.Objects
 			}
 		}
@@ -179,7 +180,8 @@ func (f Filter) list(ctx context.Context, tx *store.Tx, q query) ([]sandbox.Sand
 	if f.Limit <= 0 {
 		f.Limit = 1000
 	}
-	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM `+q.from+q.SQL()+` ORDER BY `+order+` LIMIT ?`, append(q.Args, f.Limit)...)
+	return store.Collect(ctx, tx, scanSandbox,
+		`SELECT `+sandboxColumns+` FROM `+q.from+q.SQL()+` ORDER BY `+order+` LIMIT ?`, append(q.Args, f.Limit)...)
 }
 
 // PageSandboxes is ListSandboxes in the order of creation. It reads each state from an index with that order and
@@ -285,7 +287,8 @@ func (f Filter) split() (parts []Filter) {
 
 // CountSandboxes returns how many sandboxes match f, whatever its position and limit.
 func CountSandboxes(ctx context.Context, tx *store.Tx, f Filter) (n int64, _ error) {
-	if f.HostID == "" && f.TemplateID == "" && f.Search == "" && f.IDEnd == "" && len(f.Labels) == 0 && f.ChangedBefore.IsZero() && f.ExpiredBy.IsZero() && f.CreatedSince.IsZero() {
+	if f.HostID == "" && f.TemplateID == "" && f.Search == "" && f.IDEnd == "" && len(f.Labels) == 0 &&
+		f.ChangedBefore.IsZero() && f.ExpiredBy.IsZero() && f.CreatedSince.IsZero() {
 		if n, counted, err := f.counted(ctx, tx); counted || err != nil {
 			return n, err
 		}
@@ -328,7 +331,9 @@ func CountByHost(ctx context.Context, tx *store.Tx, tenant string, labels map[st
 }
 
 // statesOnHost are the states in which a sandbox uses resources on its host.
-var statesOnHost = []sandbox.State{sandbox.Starting, sandbox.Running, sandbox.Pausing, sandbox.Paused, sandbox.Resuming, sandbox.RollingBack}
+var statesOnHost = []sandbox.State{
+	sandbox.Starting, sandbox.Running, sandbox.Pausing, sandbox.Paused, sandbox.Resuming, sandbox.RollingBack,
+}
 
 // Placed is a sandbox and its host.
 type Placed struct {
@@ -366,5 +371,6 @@ func ChangedSince(ctx context.Context, tx *store.Tx, since time.Time, limit int)
 		err = r.Scan(&c.ID, &c.HostID, &c.Version, &at)
 		c.At = time.UnixMicro(at)
 		return c, err
-	}, `SELECT id, host_id, version, changed_us FROM sandbox`+tx.ByIndex("sandbox_changed_at")+` WHERE changed_us >= ? ORDER BY changed_us, id LIMIT ?`, since.UnixMicro(), limit)
+	}, `SELECT id, host_id, version, changed_us FROM sandbox`+tx.ByIndex("sandbox_changed_at")+` WHERE changed_us >= ?
+		ORDER BY changed_us, id LIMIT ?`, since.UnixMicro(), limit)
 }

@@ -31,7 +31,8 @@ func (e NameTakenError) Unwrap() error {
 // NamedSandbox returns the sandbox that holds a name in a tenant. The name must be valid.
 func NamedSandbox(ctx context.Context, tx *store.Tx, tenant, name string) (s sandbox.Sandbox, found bool, _ error) {
 	s, found, err := store.First(ctx, tx, scanSandbox,
-		`SELECT `+sandboxColumns+` FROM sandbox_name`+tx.OrderedJoin()+`sandbox`+tx.ByKey("sandbox")+` ON id = sandbox_id WHERE entry = ?`, nameEntry(tenant, name))
+		`SELECT `+sandboxColumns+` FROM sandbox_name`+tx.OrderedJoin()+`sandbox`+tx.ByKey("sandbox")+` ON id = sandbox_id
+			WHERE entry = ?`, nameEntry(tenant, name))
 	if err != nil || !found || !holdsName(s) {
 		return sandbox.Sandbox{}, false, err
 	}
@@ -72,7 +73,8 @@ func reclaimName(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (string, 
 	case !other.CreatedAt.Before(s.CreatedAt):
 		return "", nil
 	default:
-		if _, err := updateWithEvent(ctx, tx, other, updatedEvent(other, "its name went to the recovered sandbox "+string(s.ID)), `given_name = ''`); err != nil {
+		if _, err := updateWithEvent(ctx, tx, other,
+			updatedEvent(other, "its name went to the recovered sandbox "+string(s.ID)), `given_name = ''`); err != nil {
 			return "", err
 		}
 		return s.Name, claimName(ctx, tx, s)

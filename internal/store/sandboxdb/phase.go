@@ -72,7 +72,8 @@ func StayPaused(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, cause sand
 	if err != nil {
 		return s, err
 	}
-	if s, err = updateWithEvent(ctx, tx, s, e, `wish = ?, reason = ?, expires_us = 0`, pending, []byte(fault.Clip(s.Reason, maxReason))); err != nil {
+	s, err = updateWithEvent(ctx, tx, s, e, `wish = ?, reason = ?, expires_us = 0`, pending, []byte(fault.Clip(s.Reason, maxReason)))
+	if err != nil {
 		return s, err
 	}
 	return recordMarks(ctx, tx, s)
@@ -81,5 +82,6 @@ func StayPaused(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, cause sand
 // ListDetached returns the paused sandboxes that are on no host, ordered by ID.
 func ListDetached(ctx context.Context, tx *store.Tx) ([]sandbox.Sandbox, error) {
 	return store.Collect(ctx, tx, scanSandbox,
-		`SELECT `+sandboxColumns+` FROM sandbox`+tx.ByIndex("sandbox_host_state")+` WHERE host_id = ? AND state = 'paused' ORDER BY id`, []byte{})
+		`SELECT `+sandboxColumns+` FROM sandbox`+tx.ByIndex("sandbox_host_state")+` WHERE host_id = ?
+			AND state = 'paused' ORDER BY id`, []byte{})
 }

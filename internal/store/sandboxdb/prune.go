@@ -11,7 +11,8 @@ import (
 // PruneSandboxes deletes up to limit sandboxes that terminated before the given time, with their decisions
 // and request links.
 func PruneSandboxes(ctx context.Context, tx *store.Tx, before time.Time, limit int) (int, error) {
-	old, err := store.Collect(ctx, tx, store.ScanValue[sandbox.ID], `SELECT id FROM sandbox`+tx.ByIndex("sandbox_changed")+` WHERE state = ? AND changed_us < ? ORDER BY changed_us LIMIT ?`,
+	old, err := store.Collect(ctx, tx, store.ScanValue[sandbox.ID],
+		`SELECT id FROM sandbox`+tx.ByIndex("sandbox_changed")+` WHERE state = ? AND changed_us < ? ORDER BY changed_us LIMIT ?`,
 		string(sandbox.Terminated), before.UnixMicro(), limit)
 	if err != nil || len(old) == 0 {
 		return 0, err
@@ -37,7 +38,8 @@ func PruneSandboxes(ctx context.Context, tx *store.Tx, before time.Time, limit i
 		return 0, err
 	}
 	for _, id := range writers { // the copies of its volumes stay current without its row
-		_, err := tx.Exec(ctx, `UPDATE durable_copy SET generation = ? WHERE writer = ? AND generation = ?`, int64(sandbox.AnyGeneration), string(id), int64(rows[id].Lifecycle.Generation))
+		_, err := tx.Exec(ctx, `UPDATE durable_copy SET generation = ? WHERE writer = ? AND generation = ?`,
+			int64(sandbox.AnyGeneration), string(id), int64(rows[id].Lifecycle.Generation))
 		if err != nil {
 			return 0, err
 		}

@@ -29,7 +29,8 @@ func LockQuota(ctx context.Context, tx *store.Tx, tenant string) error {
 // ReleaseQuota stops counting a terminating sandbox whose host has failed to confirm its removal.
 func ReleaseQuota(ctx context.Context, tx *store.Tx, id sandbox.ID) error {
 	return counting(ctx, tx, liveSandboxes, "id = ?", []any{string(id)}, func() error {
-		_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET unconfirmed = 1, version = version + 1 WHERE id = ? AND state = ? AND unconfirmed = 0`, string(id), string(sandbox.Terminating))
+		_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET unconfirmed = 1, version = version + 1
+			WHERE id = ? AND state = ? AND unconfirmed = 0`, string(id), string(sandbox.Terminating))
 		return err
 	})
 }
@@ -79,7 +80,8 @@ func isLive(s sandbox.State) bool {
 
 // CountCreatedAfter returns how many sandboxes a tenant has created after the given time.
 func CountCreatedAfter(ctx context.Context, tx *store.Tx, tenant string, after time.Time) (n int64, err error) {
-	_, err = tx.Row(ctx, `SELECT COUNT(*) FROM sandbox`+tx.ByIndex("sandbox_tenant")+` WHERE tenant = ? AND state IN `+allStates+` AND created_us > ?`,
+	_, err = tx.Row(ctx,
+		`SELECT COUNT(*) FROM sandbox`+tx.ByIndex("sandbox_tenant")+` WHERE tenant = ? AND state IN `+allStates+` AND created_us > ?`,
 		[]any{[]byte(tenant), after.UnixMicro()}, &n)
 	return n, err
 }

@@ -11,8 +11,10 @@ import (
 
 // LiveReaders selects the rows r of the sandboxes and snapshots that still need a version of a volume. Like a
 // volume's holder, that is derived from their state.
-const LiveReaders = `SELECT r.reader_id FROM volume_reader r LEFT JOIN sandbox rs ON rs.id = r.reader_id LEFT JOIN snapshot rn ON rn.id = r.reader_id
-	WHERE (rs.state <> '` + string(sandbox.Terminated) + `' OR rn.state IN ('` + string(sandbox.SnapCreating) + `', '` + string(sandbox.SnapReady) + `'))`
+const LiveReaders = `SELECT r.reader_id FROM volume_reader r
+	LEFT JOIN sandbox rs ON rs.id = r.reader_id LEFT JOIN snapshot rn ON rn.id = r.reader_id
+	WHERE (rs.state <> '` + string(sandbox.Terminated) + `' OR rn.state IN ('` +
+	string(sandbox.SnapCreating) + `', '` + string(sandbox.SnapReady) + `'))`
 
 // VersionsRead returns the versions of volumes that the stored request of a sandbox or snapshot mounts.
 func VersionsRead(request []byte) (versions []string) {
@@ -30,7 +32,8 @@ func addReader(ctx context.Context, tx *store.Tx, id string, request []byte) err
 		return err
 	}
 	for _, version := range VersionsRead(request) {
-		if err := tx.Insert(ctx, store.ErrLostRace, `INSERT INTO volume_reader (reader_id, manifest) VALUES (?, ?)`, id, version); err != nil {
+		err := tx.Insert(ctx, store.ErrLostRace, `INSERT INTO volume_reader (reader_id, manifest) VALUES (?, ?)`, id, version)
+		if err != nil {
 			return err
 		}
 	}
@@ -50,7 +53,8 @@ func IsRead(ctx context.Context, tx *store.Tx, version string) (bool, error) {
 }
 
 // versionsOf has a second part because release 0.3.0 recorded manifests without their object.
-const versionsOf = `(SELECT name FROM (SELECT name FROM durable_manifest WHERE object_id = ? UNION SELECT manifest FROM durable_copy WHERE id = ?) versions)`
+const versionsOf = `(SELECT name FROM (SELECT name FROM durable_manifest
+	WHERE object_id = ? UNION SELECT manifest FROM durable_copy WHERE id = ?) versions)`
 
 // AnyReader returns the ID of a sandbox or snapshot that needs any version of a placed volume, or "".
 func AnyReader(ctx context.Context, tx *store.Tx, id sandbox.VolumeID) (reader string, err error) {
@@ -60,6 +64,7 @@ func AnyReader(ctx context.Context, tx *store.Tx, id sandbox.VolumeID) (reader s
 
 // ReaderHosts returns the last hosts of the sandboxes that have read a placed volume.
 func ReaderHosts(ctx context.Context, tx *store.Tx, id sandbox.VolumeID) ([]host.ID, error) {
-	return store.Collect(ctx, tx, store.ScanValue[host.ID], `SELECT DISTINCT s.host_id FROM volume_reader r JOIN sandbox s ON s.id = r.reader_id
+	return store.Collect(ctx, tx, store.ScanValue[host.ID],
+		`SELECT DISTINCT s.host_id FROM volume_reader r JOIN sandbox s ON s.id = r.reader_id
 		WHERE LENGTH(s.host_id) > 0 AND r.manifest IN `+versionsOf, string(id), string(id))
 }

@@ -57,7 +57,8 @@ func replaceSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, replac
 
 // RecoverSnapshot stores a ready snapshot, in place of a row that is failed, deleted or on no host.
 func RecoverSnapshot(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) error {
-	if _, err := execOnSnapshot(ctx, tx, n.ID, `DELETE FROM snapshot WHERE id = ? AND (state IN (?, ?) OR LENGTH(host_id) = 0)`, string(n.ID), string(sandbox.SnapFailed), string(sandbox.SnapGone)); err != nil {
+	if _, err := execOnSnapshot(ctx, tx, n.ID, `DELETE FROM snapshot WHERE id = ? AND (state IN (?, ?) OR LENGTH(host_id) = 0)`,
+		string(n.ID), string(sandbox.SnapFailed), string(sandbox.SnapGone)); err != nil {
 		return err
 	}
 	n, err := AddSnapshot(ctx, tx, n)
@@ -92,6 +93,7 @@ func ReplaceSnapshot(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) erro
 // ReplaceVolume overwrites a row that a restore has outdated. A row that has changed is fault.VersionConflict.
 func ReplaceVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, holder sandbox.ID) error {
 	tx.LogTransition("volume", v.Name, "recovered", "", string(v.State))
-	return writeVolume(ctx, tx, v, `UPDATE volume`+tx.ByKey("volume")+` SET version = version + 1, state = ?, id = ?, host_id = ?, size_bytes = ?, sandbox_id = ?`,
+	return writeVolume(ctx, tx, v,
+		`UPDATE volume`+tx.ByKey("volume")+` SET version = version + 1, state = ?, id = ?, host_id = ?, size_bytes = ?, sandbox_id = ?`,
 		string(v.State), string(v.ID), []byte(v.HostID), v.Bytes, string(holder))
 }

@@ -23,7 +23,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/eventdb"
 )
 
-const sandboxColumns = `id, template_id, host_id, state, version, milli_cpu, mem_bytes, disk_bytes, ip, metadata, request, reason, expires_us, created_us, changed_us, generation, timeout_us, on_timeout, auto_resume, driver, snapshot_id, with_memory, kept_bytes, network, revision, access_token, traffic_token, wish, tenant, running_since_us, ended_paused, unconfirmed, given_name`
+const sandboxColumns = `id, template_id, host_id, state, version, milli_cpu, mem_bytes, disk_bytes, ip, metadata, request,
+	reason, expires_us, created_us, changed_us, generation, timeout_us, on_timeout, auto_resume, driver, snapshot_id,
+	with_memory, kept_bytes, network, revision, access_token, traffic_token, wish, tenant, running_since_us, ended_paused,
+	unconfirmed, given_name`
 
 // maxIDs bounds the IDs in one statement.
 const maxIDs = 512
@@ -66,9 +69,13 @@ func insertSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbo
 	}
 	return s, tx.InsertRow(ctx, fault.New(fault.AlreadyExists, "sandbox %s", s.ID),
 		`INSERT INTO sandbox (`+sandboxColumns+`) VALUES (`+store.Placeholders(33)+`)`,
-		string(s.ID), string(s.TemplateID), []byte(s.HostID), string(s.State), s.Version, s.Resources.MilliCPU, s.Resources.MemBytes, s.Resources.DiskBytes, []byte(s.IP), metadata, s.Request, []byte(s.Reason),
+		string(s.ID), string(s.TemplateID), []byte(s.HostID), string(s.State), s.Version, s.Resources.MilliCPU,
+		s.Resources.MemBytes, s.Resources.DiskBytes, []byte(s.IP), metadata, s.Request, []byte(s.Reason),
 		micros(s.ExpiresAt), s.CreatedAt.UnixMicro(), s.ChangedAt.UnixMicro(),
-		int64(s.Lifecycle.Generation), s.Lifecycle.Timeout.Microseconds(), string(s.Lifecycle.OnTimeout), s.Lifecycle.AutoResume, s.Lifecycle.Driver, string(s.Lifecycle.Snapshot), s.Lifecycle.WithMemory, s.Lifecycle.SavedBytes, s.Lifecycle.Network, s.Lifecycle.Revision, []byte(s.Lifecycle.AccessToken), []byte(s.Lifecycle.TrafficToken), pending, []byte(s.Tenant), 0, 0, 0, s.Name)
+		int64(s.Lifecycle.Generation), s.Lifecycle.Timeout.Microseconds(), string(s.Lifecycle.OnTimeout),
+		s.Lifecycle.AutoResume, s.Lifecycle.Driver, string(s.Lifecycle.Snapshot), s.Lifecycle.WithMemory, s.Lifecycle.SavedBytes,
+		s.Lifecycle.Network, s.Lifecycle.Revision, []byte(s.Lifecycle.AccessToken),
+		[]byte(s.Lifecycle.TrafficToken), pending, []byte(s.Tenant), 0, 0, 0, s.Name)
 }
 
 // marshalPending encodes the pending transition of s. The result is empty if there is none.
@@ -91,8 +98,10 @@ func scanSandbox(r store.Scanner) (s sandbox.Sandbox, err error) {
 	var metadata, request, pending []byte
 	var expires, created, changedAt, timeout, running int64
 	l := &s.Lifecycle
-	err = r.Scan(&s.ID, &s.TemplateID, &s.HostID, &s.State, &s.Version, &s.Resources.MilliCPU, &s.Resources.MemBytes, &s.Resources.DiskBytes, &s.IP, &metadata, &request, &s.Reason, &expires, &created, &changedAt,
-		&l.Generation, &timeout, &l.OnTimeout, &l.AutoResume, &l.Driver, &l.Snapshot, &l.WithMemory, &l.SavedBytes, &l.Network, &l.Revision, &l.AccessToken, &l.TrafficToken, &pending, &s.Tenant, &running,
+	err = r.Scan(&s.ID, &s.TemplateID, &s.HostID, &s.State, &s.Version, &s.Resources.MilliCPU, &s.Resources.MemBytes,
+		&s.Resources.DiskBytes, &s.IP, &metadata, &request, &s.Reason, &expires, &created, &changedAt,
+		&l.Generation, &timeout, &l.OnTimeout, &l.AutoResume, &l.Driver, &l.Snapshot, &l.WithMemory,
+		&l.SavedBytes, &l.Network, &l.Revision, &l.AccessToken, &l.TrafficToken, &pending, &s.Tenant, &running,
 		&s.Stored.EndedPaused, &s.Stored.Unconfirmed, &s.Name)
 	if err != nil {
 		return s, err
@@ -158,7 +167,8 @@ func readSandboxes(ctx context.Context, tx *store.Tx, ids []sandbox.ID, lock str
 	rows := make(map[sandbox.ID]sandbox.Sandbox, len(ids))
 	for batch := range slices.Chunk(ids, maxIDs) {
 		in, args := store.In(store.Strings(batch))
-		list, err := store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox`+tx.ByKey("sandbox")+` WHERE id`+in+lock, args...)
+		list, err := store.Collect(ctx, tx, scanSandbox,
+			`SELECT `+sandboxColumns+` FROM sandbox`+tx.ByKey("sandbox")+` WHERE id`+in+lock, args...)
 		if err != nil {
 			return nil, err
 		}
@@ -175,11 +185,13 @@ func readSandboxes(ctx context.Context, tx *store.Tx, ids []sandbox.ID, lock str
 func TouchSandboxes(ctx context.Context, tx *store.Tx, ids ...sandbox.ID) error {
 	for batch := range slices.Chunk(ids, maxIDs) {
 		in, args := store.In(store.Strings(batch))
-		free, err := store.Collect(ctx, tx, store.ScanValue[string], `SELECT id FROM sandbox`+tx.ByKey("sandbox")+` WHERE state IN (?, ?) AND id`+in+tx.SkipLocked(),
+		free, err := store.Collect(ctx, tx, store.ScanValue[string],
+			`SELECT id FROM sandbox`+tx.ByKey("sandbox")+` WHERE state IN (?, ?) AND id`+in+tx.SkipLocked(),
 			append([]any{string(sandbox.Allocating), string(sandbox.Starting)}, args...)...)
 		if err == nil && len(free) > 0 {
 			in, args = store.In(store.Strings(free))
-			_, err = tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET changed_us = ? WHERE id`+in, append([]any{tx.Now.UnixMicro()}, args...)...)
+			_, err = tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET changed_us = ? WHERE id`+in,
+				append([]any{tx.Now.UnixMicro()}, args...)...)
 		}
 		if err != nil {
 			return err
@@ -207,7 +219,9 @@ func MoveSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbo
 }
 
 // FinishTransition is MoveSandbox for a sandbox whose marks have changed. was is its row before that.
-func FinishTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, was sandbox.Sandbox) (sandbox.Sandbox, error) {
+func FinishTransition(
+	ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, was sandbox.Sandbox,
+) (sandbox.Sandbox, error) {
 	to, err := sandbox.Machine.Step(s.State, on, fsm.None{})
 	if err != nil {
 		return s, fmt.Errorf("sandbox %s: %w", s.ID, err)
@@ -302,7 +316,8 @@ func ChangeSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbo
 		err = reindex(ctx, tx, was, s)
 	}
 	a, b := was.Lifecycle, s.Lifecycle
-	if err != nil || maps.Equal(was.Metadata, s.Metadata) && slices.Equal(a.Network, b.Network) && a.AccessToken == b.AccessToken && a.TrafficToken == b.TrafficToken {
+	if err != nil || maps.Equal(was.Metadata, s.Metadata) && slices.Equal(a.Network, b.Network) &&
+		a.AccessToken == b.AccessToken && a.TrafficToken == b.TrafficToken {
 		return s, err
 	}
 	return s, eventdb.Add(ctx, tx, updatedEvent(s, "settings changed"))
@@ -321,7 +336,8 @@ func SetTimeout(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.S
 
 // updateSandbox sets columns if the row still has the state and version of s.
 func updateSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, set string, args ...any) (sandbox.Sandbox, error) {
-	err := tx.ExecVersioned(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET version = version + 1, changed_us = ?, `+set+` WHERE id = ? AND state = ? AND version = ?`, slices.Concat([]any{tx.Now.UnixMicro()}, args, []any{string(s.ID), string(s.State), s.Version})...)
+	err := tx.ExecVersioned(ctx, `UPDATE sandbox`+tx.ByKey("sandbox")+` SET version = version + 1, changed_us = ?, `+set+` WHERE id = ?
+		AND state = ? AND version = ?`, slices.Concat([]any{tx.Now.UnixMicro()}, args, []any{string(s.ID), string(s.State), s.Version})...)
 	if err != nil {
 		return s, fmt.Errorf("sandbox %s: %w", s.ID, err)
 	}

@@ -19,7 +19,8 @@ func SetSize(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, size host.Res
 	if split {
 		next.RunningSince = tx.Now
 	}
-	next, err := updateWithEvent(ctx, tx, next, updatedEvent(s, "resized"), `milli_cpu = ?, mem_bytes = ?, running_since_us = ?`, size.MilliCPU, size.MemBytes, micros(next.RunningSince))
+	next, err := updateWithEvent(ctx, tx, next, updatedEvent(s, "resized"), `milli_cpu = ?, mem_bytes = ?, running_since_us = ?`,
+		size.MilliCPU, size.MemBytes, micros(next.RunningSince))
 	if err == nil {
 		err = recordChange(ctx, tx, s, next)
 	}

@@ -13,7 +13,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-const snapshotColumns = `id, name, sandbox_id, template_id, artifact_id, host_id, state, version, driver, with_memory, size_bytes, request, error, expires_us, created_us, changed_us, tenant`
+const snapshotColumns = `id, name, sandbox_id, template_id, artifact_id, host_id, state, version, driver, with_memory,
+	size_bytes, request, error, expires_us, created_us, changed_us, tenant`
 
 // AddSnapshot stores a new snapshot in its initial state.
 func AddSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot) (sandbox.Snapshot, error) {
@@ -28,13 +29,15 @@ func AddSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot) (sandbox
 	tx.Count(store.Counter{Tenant: s.Tenant, Name: counterSnapshots}, store.Amount{Objects: 1, DiskBytes: s.Bytes}, 1)
 	return s, tx.Insert(ctx, fault.New(fault.AlreadyExists, "snapshot %s", s.ID),
 		`INSERT INTO snapshot (`+snapshotColumns+`) VALUES (`+store.Placeholders(17)+`)`,
-		string(s.ID), []byte(s.Name), string(s.SandboxID), string(s.TemplateID), string(s.ArtifactID), []byte(s.HostID), string(s.State), s.Version, s.Driver, s.WithMemory, s.Bytes, s.Request, []byte(s.Error), micros(s.ExpiresAt),
+		string(s.ID), []byte(s.Name), string(s.SandboxID), string(s.TemplateID), string(s.ArtifactID), []byte(s.HostID),
+		string(s.State), s.Version, s.Driver, s.WithMemory, s.Bytes, s.Request, []byte(s.Error), micros(s.ExpiresAt),
 		s.CreatedAt.UnixMicro(), s.ChangedAt.UnixMicro(), []byte(s.Tenant))
 }
 
 func scanSnapshot(r store.Scanner) (s sandbox.Snapshot, err error) {
 	var expires, created, changed int64
-	err = r.Scan(&s.ID, &s.Name, &s.SandboxID, &s.TemplateID, &s.ArtifactID, &s.HostID, &s.State, &s.Version, &s.Driver, &s.WithMemory, &s.Bytes, &s.Request, &s.Error, &expires, &created, &changed, &s.Tenant)
+	err = r.Scan(&s.ID, &s.Name, &s.SandboxID, &s.TemplateID, &s.ArtifactID, &s.HostID, &s.State, &s.Version,
+		&s.Driver, &s.WithMemory, &s.Bytes, &s.Request, &s.Error, &expires, &created, &changed, &s.Tenant)
 	s.CreatedAt = time.UnixMicro(created)
 	s.ChangedAt = time.UnixMicro(changed)
 	if expires > 0 {
@@ -93,7 +96,8 @@ func ListSnapshots(ctx context.Context, tx *store.Tx, f SnapshotFilter) ([]sandb
 	} else if f.Name != "" && f.SandboxID != "" { // names have no index, so read as few rows as another one allows
 		from += tx.ByIndex("snapshot_sandbox")
 	}
-	return store.Collect(ctx, tx, scanSnapshot, `SELECT `+snapshotColumns+` FROM `+from+w.SQL()+` ORDER BY id LIMIT ?`, append(w.Args, f.Limit)...)
+	return store.Collect(ctx, tx, scanSnapshot,
+		`SELECT `+snapshotColumns+` FROM `+from+w.SQL()+` ORDER BY id LIMIT ?`, append(w.Args, f.Limit)...)
 }
 
 // MoveSnapshot is the only function that changes a snapshot's state. It also writes the driver, size,
@@ -111,8 +115,12 @@ func moveSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, on sand
 	if err != nil {
 		return s, fmt.Errorf("snapshot %s: %w", s.ID, err)
 	}
-	n, err := execOnSnapshot(ctx, tx, s.ID, `UPDATE snapshot`+tx.ByKey("snapshot")+` SET state = ?, version = version + 1, driver = ?, with_memory = ?, size_bytes = ?, error = ?, changed_us = ? WHERE id = ? AND state = ? AND version = ?`,
-		string(to), s.Driver, s.WithMemory, s.Bytes, []byte(fault.Clip(s.Error, maxReason)), tx.Now.UnixMicro(), string(s.ID), string(s.State), s.Version)
+	n, err := execOnSnapshot(ctx, tx, s.ID,
+		`UPDATE snapshot`+tx.ByKey("snapshot")+
+			` SET state = ?, version = version + 1, driver = ?, with_memory = ?, size_bytes = ?, error = ?, changed_us = ?
+				WHERE id = ? AND state = ? AND version = ?`,
+		string(to), s.Driver, s.WithMemory, s.Bytes, []byte(fault.Clip(s.Error, maxReason)),
+		tx.Now.UnixMicro(), string(s.ID), string(s.State), s.Version)
 	if err == nil && n == 0 {
 		err = fault.VersionConflict
 	}
@@ -128,19 +136,22 @@ func moveSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, on sand
 
 // SetSnapshotHost makes a host, or none, the holder of a snapshot. It returns fault.VersionConflict if s is stale.
 func SetSnapshotHost(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, to host.ID) error {
-	return tx.ExecVersioned(ctx, `UPDATE snapshot`+tx.ByKey("snapshot")+` SET host_id = ?, version = version + 1, changed_us = ? WHERE id = ? AND version = ?`,
+	return tx.ExecVersioned(ctx,
+		`UPDATE snapshot`+tx.ByKey("snapshot")+` SET host_id = ?, version = version + 1, changed_us = ? WHERE id = ? AND version = ?`,
 		[]byte(to), tx.Now.UnixMicro(), string(s.ID), s.Version)
 }
 
 // SetSnapshotSize records the size that a snapshot's host reports, unless the row has changed.
 func SetSnapshotSize(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, bytes int64) error {
-	_, err := execOnSnapshot(ctx, tx, s.ID, `UPDATE snapshot`+tx.ByKey("snapshot")+` SET size_bytes = ? WHERE id = ? AND version = ?`, bytes, string(s.ID), s.Version)
+	_, err := execOnSnapshot(ctx, tx, s.ID, `UPDATE snapshot`+tx.ByKey("snapshot")+` SET size_bytes = ?
+		WHERE id = ? AND version = ?`, bytes, string(s.ID), s.Version)
 	return err
 }
 
 // SetSnapshotDamage sets or clears the error of a ready snapshot, unless the row has changed.
 func SetSnapshotDamage(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, damage string) error {
-	_, err := tx.Exec(ctx, `UPDATE snapshot`+tx.ByKey("snapshot")+` SET error = ? WHERE id = ? AND version = ?`, []byte(fault.Clip(damage, maxReason)), string(s.ID), s.Version)
+	_, err := tx.Exec(ctx, `UPDATE snapshot`+tx.ByKey("snapshot")+` SET error = ? WHERE id = ? AND version = ?`,
+		[]byte(fault.Clip(damage, maxReason)), string(s.ID), s.Version)
 	return err
 }
 
@@ -152,7 +163,9 @@ func CountSnapshots(ctx context.Context, tx *store.Tx, id host.ID) (n int, err e
 
 // PruneSnapshots deletes the rows of up to limit snapshots that were removed before the given time.
 func PruneSnapshots(ctx context.Context, tx *store.Tx, before time.Time, limit int) (int, error) {
-	old, err := ListSnapshots(ctx, tx, SnapshotFilter{States: []sandbox.SnapshotState{sandbox.SnapGone}, ChangedBefore: before, Limit: limit})
+	old, err := ListSnapshots(ctx, tx, SnapshotFilter{
+		States: []sandbox.SnapshotState{sandbox.SnapGone}, ChangedBefore: before, Limit: limit,
+	})
 	if err != nil {
 		return 0, err
 	}

@@ -33,7 +33,9 @@ func TotalsByState(ctx context.Context, tx *store.Tx) (totals []StateTotal, _ er
 	counts, err := countersOf(ctx, tx, Owners{}, liveSandboxes)
 	for c, a := range counts {
 		if state, suffix := parseCounter(c.Name); isLive(state) {
-			totals = append(totals, StateTotal{suffix == unconfirmedSuffix, state, QuotaUsage{a.Objects, a.MilliCPU, a.MemBytes, a.DiskBytes}})
+			totals = append(totals, StateTotal{
+				suffix == unconfirmedSuffix, state, QuotaUsage{a.Objects, a.MilliCPU, a.MemBytes, a.DiskBytes},
+			})
 		}
 	}
 	return totals, err
@@ -70,7 +72,8 @@ func CountCreates(ctx context.Context, tx *store.Tx, since time.Time, step time.
 		c.Step = time.UnixMicro(start)
 		c.Took = time.Duration(took) * time.Microsecond
 		return c, err
-	}, `SELECT created_us - created_us % `+strconv.FormatInt(step.Microseconds(), 10)+`, create_took_us + 999 - (create_took_us + 999) % 1000, `+failed+`, COUNT(*)
+	}, `SELECT created_us - created_us % `+strconv.FormatInt(step.Microseconds(), 10)+
+		`, create_took_us + 999 - (create_took_us + 999) % 1000, `+failed+`, COUNT(*)
 		FROM `+from+` AND created_us >= ? GROUP BY 1, 2, 3`, append(append(args, more...), since.UnixMicro())...)
 }
 
@@ -78,6 +81,7 @@ func CountCreates(ctx context.Context, tx *store.Tx, since time.Time, step time.
 func FailedCreates(ctx context.Context, tx *store.Tx, since time.Time, reasons FailureReasons, limit int) ([]sandbox.Sandbox, error) {
 	from, args := ownRows(ctx, tx, stateList(func(s sandbox.State) bool { return s == sandbox.Terminating || s == sandbox.Terminated }))
 	failed, more := reasons.where()
-	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM `+from+` AND `+failed+` AND created_us >= ? ORDER BY created_us DESC, id DESC LIMIT ?`,
+	return store.Collect(ctx, tx, scanSandbox,
+		`SELECT `+sandboxColumns+` FROM `+from+` AND `+failed+` AND created_us >= ? ORDER BY created_us DESC, id DESC LIMIT ?`,
 		append(append(args, more...), since.UnixMicro(), limit)...)
 }

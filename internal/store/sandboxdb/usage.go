@@ -34,8 +34,11 @@ func closeInterval(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, to sand
 	if merged, err := mergeInterval(ctx, tx, s); merged || err != nil {
 		return err
 	}
-	return tx.InsertRow(ctx, store.ErrLostRace, `INSERT INTO usage_interval (ended_us, sandbox_id, started_us, tenant, milli_cpu, mem_bytes, disk_bytes) VALUES (`+store.Placeholders(7)+`)`,
-		tx.Now.UnixMicro(), string(s.ID), s.RunningSince.UnixMicro(), []byte(s.Tenant), s.Resources.MilliCPU, s.Resources.MemBytes, s.Resources.DiskBytes)
+	return tx.InsertRow(ctx, store.ErrLostRace,
+		`INSERT INTO usage_interval (ended_us, sandbox_id, started_us, tenant, milli_cpu, mem_bytes, disk_bytes)
+			VALUES (`+store.Placeholders(7)+`)`,
+		tx.Now.UnixMicro(), string(s.ID), s.RunningSince.UnixMicro(), []byte(s.Tenant),
+		s.Resources.MilliCPU, s.Resources.MemBytes, s.Resources.DiskBytes)
 }
 
 // Usage is running time, and running time multiplied by the sandboxes' sizes.
@@ -48,7 +51,10 @@ type Usage struct {
 
 // plus returns u plus n times o.
 func (u Usage) plus(o Usage, n float64) Usage {
-	return Usage{u.SandboxSeconds + n*o.SandboxSeconds, u.MilliCPUSeconds + n*o.MilliCPUSeconds, u.MemByteSeconds + n*o.MemByteSeconds, u.DiskByteSeconds + n*o.DiskByteSeconds}
+	return Usage{
+		u.SandboxSeconds + n*o.SandboxSeconds, u.MilliCPUSeconds + n*o.MilliCPUSeconds,
+		u.MemByteSeconds + n*o.MemByteSeconds, u.DiskByteSeconds + n*o.DiskByteSeconds,
+	}
 }
 
 // usageReport sums the usage of some tenants.
@@ -82,7 +88,8 @@ const startedBefore = `started_us + 0 < ?`
 
 // addIntervals adds the parts in [start, end) of the intervals that match a condition.
 func (rep usageReport) addIntervals(ctx context.Context, start, end int64, index, condition string, args ...any) error {
-	return rep.add(ctx, `CASE WHEN ended_us < ? THEN ended_us ELSE ? END - CASE WHEN started_us > ? THEN started_us ELSE ? END`, []any{end, end, start, start},
+	return rep.add(ctx, `CASE WHEN ended_us < ? THEN ended_us ELSE ? END - CASE WHEN started_us > ? THEN started_us ELSE ? END`,
+		[]any{end, end, start, start},
 		`usage_interval`+index, condition, args...)
 }
 
@@ -107,7 +114,8 @@ func PruneUsage(ctx context.Context, tx *store.Tx, before time.Time, limit int) 
 		return 0, err
 	}
 	var last int64
-	_, err := tx.Row(ctx, `SELECT COALESCE(MAX(ended_us), 0) FROM (SELECT ended_us FROM usage_interval WHERE ended_us < ? ORDER BY ended_us LIMIT ?) oldest`, []any{before.UnixMicro(), limit}, &last)
+	_, err := tx.Row(ctx, `SELECT COALESCE(MAX(ended_us), 0) FROM (SELECT ended_us FROM usage_interval
+		WHERE ended_us < ? ORDER BY ended_us LIMIT ?) oldest`, []any{before.UnixMicro(), limit}, &last)
 	if err != nil || last == 0 {
 		return 0, err
 	}

@@ -41,7 +41,8 @@ func SumUsage(ctx context.Context, tx *store.Tx, since time.Time, limit int) (mo
 	}
 	var last int64
 	var n int
-	_, err = tx.Row(ctx, `SELECT COALESCE(MAX(ended_us), 0), COUNT(*) FROM (SELECT ended_us FROM usage_interval WHERE ended_us > ? AND ended_us < ? ORDER BY ended_us LIMIT ?) oldest`,
+	_, err = tx.Row(ctx, `SELECT COALESCE(MAX(ended_us), 0), COUNT(*) FROM (SELECT ended_us
+		FROM usage_interval WHERE ended_us > ? AND ended_us < ? ORDER BY ended_us LIMIT ?) oldest`,
 		[]any{inst.SummedUS, tx.Now.Add(-sumDelay).Truncate(time.Hour).UnixMicro(), limit}, &last, &n)
 	if err != nil || n == 0 {
 		return false, err
@@ -66,16 +67,21 @@ func SumUsage(ctx context.Context, tx *store.Tx, since time.Time, limit int) (mo
 			hours[hour] = hours[hour].plus(size, float64(min(ended, at+hourUS)-max(started, at))/1e6)
 		}
 		return tenant, nil
-	}, `SELECT tenant, started_us, ended_us, milli_cpu, mem_bytes, disk_bytes FROM usage_interval WHERE ended_us > ? AND ended_us <= ?`, inst.SummedUS, last)
+	}, `SELECT tenant, started_us, ended_us, milli_cpu, mem_bytes, disk_bytes FROM usage_interval WHERE ended_us > ? AND ended_us <= ?`,
+		inst.SummedUS, last)
 	if err != nil {
 		return false, err
 	}
 	var rows [][]any
 	for _, h := range slices.SortedFunc(maps.Keys(hours), func(a, b usageHour) int { return cmp.Compare(a.start, b.start) }) {
 		u := hours[h]
-		rows = append(rows, []any{h.start, []byte(h.tenant), h.throughout, u.SandboxSeconds, u.MilliCPUSeconds, u.MemByteSeconds, u.DiskByteSeconds})
+		rows = append(rows, []any{
+			h.start, []byte(h.tenant), h.throughout, u.SandboxSeconds, u.MilliCPUSeconds, u.MemByteSeconds, u.DiskByteSeconds,
+		})
 	}
-	return n == limit, tx.Accumulate(ctx, "usage_hour", []string{"hour_us", "tenant", "throughout"}, []string{"seconds", "milli_cpu_seconds", "mem_byte_seconds", "disk_byte_seconds"}, rows)
+	return n == limit, tx.Accumulate(ctx, "usage_hour", []string{"hour_us", "tenant", "throughout"}, []string{
+		"seconds", "milli_cpu_seconds", "mem_byte_seconds", "disk_byte_seconds",
+	}, rows)
 }
 
 // addSummed adds the usage in [start, end) of the intervals that ended by summed.
@@ -94,7 +100,8 @@ func (rep usageReport) addSummed(ctx context.Context, start, end, summed int64) 
 		err := cmp.Or(
 			rep.addHours(ctx, float64(until-start)/float64(hourUS), `hour_us = ? AND throughout = 1`, hour),
 			rep.addIntervals(ctx, start, until, "", `ended_us > ? AND ended_us <= ? AND `+startedBefore, start, min(next, summed), until),
-			rep.addIntervals(ctx, start, until, rep.tx.ByIndex("usage_interval_started"), `started_us >= ? AND started_us < ? AND ended_us > ? AND ended_us <= ?`, hour, until, next, summed))
+			rep.addIntervals(ctx, start, until, rep.tx.ByIndex("usage_interval_started"),
+				`started_us >= ? AND started_us < ? AND ended_us > ? AND ended_us <= ?`, hour, until, next, summed))
 		if err != nil {
 			return err
 		}
@@ -112,6 +119,7 @@ func (rep usageReport) addHours(ctx context.Context, share float64, condition st
 		err = r.Scan(&tenant, &u.SandboxSeconds, &u.MilliCPUSeconds, &u.MemByteSeconds, &u.DiskByteSeconds)
 		rep.sums[tenant] = rep.sums[tenant].plus(u, share)
 		return tenant, err
-	}, `SELECT tenant, SUM(seconds), SUM(milli_cpu_seconds), SUM(mem_byte_seconds), SUM(disk_byte_seconds) FROM usage_hour`+w.SQL()+` GROUP BY tenant`, w.Args...)
+	}, `SELECT tenant, SUM(seconds), SUM(milli_cpu_seconds), SUM(mem_byte_seconds), SUM(disk_byte_seconds)
+		FROM usage_hour`+w.SQL()+` GROUP BY tenant`, w.Args...)
 	return err
 }

@@ -41,7 +41,8 @@ func AddVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox.Vol
 	v.CreatedAt = tx.Now
 	return v, countingVolume(ctx, tx, v, func() error {
 		return tx.Insert(ctx, store.ErrLostRace,
-			`INSERT INTO volume (tenant, name, id, host_id, size_bytes, state, version, sandbox_id, created_us) VALUES (?, ?, ?, ?, ?, ?, ?, '', ?)`,
+			`INSERT INTO volume (tenant, name, id, host_id, size_bytes, state, version, sandbox_id, created_us)
+				VALUES (?, ?, ?, ?, ?, ?, ?, '', ?)`,
 			[]byte(v.Tenant), []byte(v.Name), string(v.ID), []byte(v.HostID), v.Bytes, string(v.State), v.Version, v.CreatedAt.UnixMicro())
 	})
 }
@@ -76,8 +77,10 @@ func ListVolumes(ctx context.Context, tx *store.Tx, f VolumeFilter) ([]sandbox.V
 	w.AndIf(f.ID != "", "v.id = ?", string(f.ID))
 	w.AndIf(f.Holder != "", "v.sandbox_id = ?", string(f.Holder))
 	w.AndIf(f.Named, "v.name > ?", []byte(afterDiscarded))
-	w.AndIf(f.AfterName != "", "v.tenant >= ? AND (v.tenant > ? OR v.name > ?)", []byte(f.AfterTenant), []byte(f.AfterTenant), []byte(f.AfterName))
-	return store.Collect(ctx, tx, scanVolume, selectVolumes+w.SQL()+` ORDER BY v.tenant, v.name LIMIT ?`, append(w.Args, cmp.Or(f.Limit, 1<<31-1))...)
+	w.AndIf(f.AfterName != "", "v.tenant >= ? AND (v.tenant > ? OR v.name > ?)",
+		[]byte(f.AfterTenant), []byte(f.AfterTenant), []byte(f.AfterName))
+	return store.Collect(ctx, tx, scanVolume, selectVolumes+w.SQL()+` ORDER BY v.tenant, v.name LIMIT ?`,
+		append(w.Args, cmp.Or(f.Limit, 1<<31-1))...)
 }
 
 // sameVolume matches a row that has not changed since it was read. The creation time distinguishes it from
@@ -94,7 +97,8 @@ func MoveVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, on sandbox.
 	if sandbox.VolumeMachine.Final(to) {
 		err = writeVolume(ctx, tx, v, `DELETE FROM volume`)
 	} else {
-		err = writeVolume(ctx, tx, v, `UPDATE volume`+tx.ByKey("volume")+` SET version = version + 1, state = ?, id = ?, host_id = ?`, string(to), string(v.ID), []byte(v.HostID))
+		err = writeVolume(ctx, tx, v, `UPDATE volume`+tx.ByKey("volume")+` SET version = version + 1, state = ?, id = ?, host_id = ?`,
+			string(to), string(v.ID), []byte(v.HostID))
 	}
 	if err != nil {
 		return v, err
@@ -112,7 +116,8 @@ func HoldVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, holder sand
 
 func writeVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, statement string, args ...any) error {
 	err := countingVolume(ctx, tx, v, func() error {
-		return tx.ExecVersioned(ctx, statement+sameVolume, append(args, []byte(v.Tenant), []byte(v.Name), v.Version, v.CreatedAt.UnixMicro())...)
+		return tx.ExecVersioned(ctx, statement+sameVolume,
+			append(args, []byte(v.Tenant), []byte(v.Name), v.Version, v.CreatedAt.UnixMicro())...)
 	})
 	if err != nil {
 		return fmt.Errorf("volume %s: %w", v.Name, err)
