@@ -113,7 +113,7 @@ func (m *Master) newHandler(d Deps) (http.Handler, error) {
 			h = requireCertificate(d.TLS, r, h)
 		}
 		if r.Mode == httpapi.FullDuplex {
-			h = httpapi.EnableFullDuplex(h) // outside authentication, whose rejection must not wait for the input either
+			h = httpapi.EnableFullDuplex(h) // This is outside authentication, whose rejection must not wait for the input either.
 		}
 		mux.Handle(r.Method+" "+r.Path, h)
 	}
@@ -131,11 +131,11 @@ func requireCertificate(keys *mtls.Keyring, route httpapi.Route, withToken http.
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch p := mtls.PeerOf(r.TLS); {
 		case !keys.StillTrusts(r.TLS):
-			w.Header().Set("Connection", "close") // a role that has a new certificate shows it on its next connection
+			w.Header().Set("Connection", "close") // A role that has a new certificate shows it on its next connection.
 			serve.WriteError(w, r,
 				fault.New(fault.PeerUnavailable, "this connection was opened with a certificate of a CA that is no longer trusted"))
 		case report && p.HostID != "":
-			route.Handler(w, r) // it checks which host
+			route.Handler(w, r) // The handler checks which host the caller is.
 		case !report && p.Control:
 			withToken.ServeHTTP(w, r)
 		default:

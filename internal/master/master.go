@@ -148,7 +148,7 @@ type Master struct {
 func New(d Deps) (m *Master, err error) {
 	m = &Master{failpoint: fail.Point, readiness: cmp.Or(d.Readiness, &serve.Readiness{})}
 	c := d.Config
-	failpoint := func(name string) error { return m.failpoint(name) } // tests replace m.failpoint after New
+	failpoint := func(name string) error { return m.failpoint(name) } // Tests replace m.failpoint after New.
 	center := roleapi.NewCenterClient(c.Master.TemplateCenterAddr, c.Auth.CallbackToken.Reveal()).WithTLS(d.TLS.ClientTLS())
 	pulls := d.Progress
 	if pulls == nil && c.Redis.Enabled() {
@@ -189,7 +189,7 @@ func New(d Deps) (m *Master, err error) {
 		CheckNames: c.Master.DomainFilter == client.DomainFilterNames,
 	}
 
-	fetcher := &templates.Fetcher{Tasks: m.tasks} // completed below: trials need creates, and creates need fetches
+	fetcher := &templates.Fetcher{Tasks: m.tasks} // It is completed below, because trials need creates, and creates need fetches.
 	uptime := deletion.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
 	onHosts := deletion.Guard{Uptime: uptime}
 	pausedDisk := &masterdb.PausedDisk{DB: m.db, Setting: c.Master.PausedDisk}
@@ -323,7 +323,7 @@ func New(d Deps) (m *Master, err error) {
 	m.pruner = retention.New(m.db, d.Log, d.Metrics, c.Master.SweepInterval, c.Master.AuditRetention)
 	m.recounter = &quota.Recounter{DB: m.db, Log: d.Log, Interval: c.Master.SweepInterval}
 	m.versions = recovery.Versions{DB: m.db, Uptime: uptime, SweepInterval: c.Master.SweepInterval}
-	if d.Store != nil { // tests of the scheduler's rules have none
+	if d.Store != nil { // The tests of the scheduler's rules have no database.
 		d.Metrics.MustRegister(m.overview.Metrics(), m.copies.Metrics(), m.kubeNodes)
 	}
 	m.handler, err = m.newHandler(d)

@@ -29,7 +29,7 @@ func (svc *Service) serveEgress(r *http.Request) (resp client.EgressLogResponse,
 			Count: e.GetConnections(), SentBytes: e.GetSentBytes(), ReceivedBytes: e.GetReceivedBytes(), Secrets: e.GetSecrets(),
 			FirstAt: httpapi.Timestamp(e.GetFirstAt().AsTime()), LastAt: httpapi.Timestamp(e.GetLastAt().AsTime()),
 		}
-		if netpolicy.IsDestination(e.GetAllowOut()) { // users paste it into a shell
+		if netpolicy.IsDestination(e.GetAllowOut()) { // Users paste it into a shell.
 			entry.AllowOut = e.GetAllowOut()
 		}
 		resp.Entries = append(resp.Entries, entry)

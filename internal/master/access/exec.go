@@ -52,12 +52,12 @@ func (svc *Service) serveExec(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	release, err := svc.awaitHold(r.Context(), c.SandboxID, c.ExecRequest)
+	release, err := svc.awaitInputMemory(r.Context(), c.SandboxID, c.ExecRequest)
 	c.release()
 	if err != nil {
 		return err
 	}
-	hostClient, s, done, err := svc.use(r.Context(), c.SandboxID) // a wake-up does not count toward the timeout
+	hostClient, s, done, err := svc.use(r.Context(), c.SandboxID) // A wake-up does not count toward the timeout.
 	release()
 	if err != nil {
 		return err
@@ -139,7 +139,7 @@ func readExec(r *http.Request) (c command, err error) {
 }
 
 func readLine(r *bufio.Reader, limit int) ([]byte, error) {
-	var line bytes.Buffer // doubles, which leaves less garbage than append
+	var line bytes.Buffer // A buffer doubles its size, which leaves less garbage than append.
 	for {
 		part, err := r.ReadSlice('\n')
 		line.Write(part)
@@ -215,10 +215,10 @@ func (svc *Service) exec(
 	}
 	serve.AllowIdle(r)
 	fed := make(chan struct{})
-	go func() { // c.end waits for it
+	go func() { // c.end waits for this goroutine.
 		defer close(fed)
 		if !sendInput(stream, c) {
-			cancel() // the client disconnected
+			cancel() // The client disconnected.
 		}
 	}()
 	began := false
@@ -242,23 +242,23 @@ func (svc *Service) exec(
 	for {
 		event := execEvent(e)
 		if send(event) != nil || event.Exit != nil {
-			return nil // the client disconnected, or the command exited
+			return nil // The client disconnected, or the command exited.
 		}
 		if e, err = stream.Recv(); e.GetExited().GetSignalNumber() == int32(syscall.SIGKILL) {
-			err = c.timedOut(ctx) // the guest kills the command at the deadline
+			err = c.timedOut(ctx) // The guest kills the command at the deadline.
 		}
 		if err != nil {
 			if c.Detach && errors.Is(err, io.EOF) {
-				return nil // a detached command sends no more events
+				return nil // A detached command sends no more events.
 			}
 			d := fault.DetailOf(cmp.Or(c.timedOut(ctx), execFault(ctx, err, id)))
-			_ = send(client.ExecEvent{Error: (*client.ErrorDetail)(&d)}) // the client may have disconnected
+			_ = send(client.ExecEvent{Error: (*client.ErrorDetail)(&d)}) // The client may have disconnected.
 			return nil
 		}
 	}
 }
 
-// auditExec records only the program, because arguments and variables often hold secrets.
+// auditExec records only the program, because arguments and variables often contain secrets.
 func (svc *Service) auditExec(ctx context.Context, s sandbox.Sandbox, c command) {
 	svc.Audit.RecordAccess(audit.For(ctx, s.Tenant), audit.ActionSandboxExec,
 		c.SandboxID, "program", c.Command[0], "user", c.User, "cwd", c.Cwd)
@@ -272,7 +272,7 @@ func keepOpen(ctx context.Context, w http.ResponseWriter) (send func(client.Exec
 	stop = periodic.Start(ctx, keepaliveInterval, func(context.Context) {
 		mu.Lock()
 		defer mu.Unlock()
-		_, _ = io.WriteString(w, " ") // a disconnect ends the request's context
+		_, _ = io.WriteString(w, " ") // A disconnect ends the request's context.
 		_ = flush.Flush()
 	})
 	return func(e client.ExecEvent) error {
@@ -286,7 +286,7 @@ func keepOpen(ctx context.Context, w http.ResponseWriter) (send func(client.Exec
 func kill(ctx context.Context, hostClient hostpb.HostServiceClient, sandboxID string, pid uint32) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), signalTimeout)
 	defer cancel()
-	// it may have exited
+	// The command may have exited already.
 	_, _ = hostClient.Signal(ctx, &hostpb.SignalRequest{SandboxId: sandboxID, Pid: pid, Signal: int32(syscall.SIGKILL)})
 }
 
@@ -301,7 +301,7 @@ func (c command) end(w http.ResponseWriter, fed <-chan struct{}, responded bool)
 		select {
 		case <-fed:
 		case <-time.After(wait):
-			_ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) // interrupts the read
+			_ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) // This interrupts the read.
 		}
 	}
 	<-fed
@@ -345,7 +345,7 @@ func sendInput(stream hostpb.HostService_ExecClient, c command) (complete bool) 
 		sent = sent && stream.Send(&hostpb.ExecRequest{Message: &hostpb.ExecRequest_CloseStdin{CloseStdin: true}}) == nil
 	}
 	if sent {
-		_ = stream.CloseSend() // errors appear on the receiving side
+		_ = stream.CloseSend() // Errors appear on the receiving side.
 	}
 	return true
 }

@@ -69,7 +69,7 @@ func (svc *Service) serveExecSocket(w http.ResponseWriter, r *http.Request) erro
 		case outdated:
 			return fault.New(fault.CommandLost, "sandbox %s now has a host or a guest that cannot reattach commands", id)
 		case attach.GetCommandId() == "" && !c.ready && hostconn.IsDown(svc.Hosts.HintRetry(s.ctx, id, err)):
-			return err // a new command does not wait for a host that is not just restarting
+			return err // A new command does not wait for a host that is not just restarting.
 		}
 		return c.classify(err)
 	})
@@ -135,7 +135,7 @@ func (c *socketCommand) classify(err error) error {
 		return interruption{err}
 	case fault.SandboxNotReady, fault.SandboxNotFound:
 		if c.host == nil {
-			return err // it came from the sandbox's row
+			return err // The error came from the sandbox's row.
 		}
 		// A host cannot tell a move from a user's pause.
 		now, failed := c.svc.DB.Sandbox(c.ctx, c.sandbox.ID)
@@ -187,15 +187,16 @@ func (c *socketCommand) attach(a *hostpb.ExecAttach) error {
 		if m.Start != nil && !started {
 			command, err := c.admit(m)
 			if err != nil {
-				_ = stream.Send(&hostpb.ExecRequest{Message: &hostpb.ExecRequest_HangUp{HangUp: true}}) // frees the reservation
+				// This frees the reservation.
+				_ = stream.Send(&hostpb.ExecRequest{Message: &hostpb.ExecRequest_HangUp{HangUp: true}})
 				return err
 			}
 			started = true
 			go c.enforce(command.timeout(), ended)
-			_ = stream.Send(command.start(m.Input)) // as above
+			_ = stream.Send(command.start(m.Input)) // Errors appear on the receiving side.
 		}
 		for _, request := range hostRequests(m) {
-			_ = stream.Send(request) // as above
+			_ = stream.Send(request) // Errors appear on the receiving side.
 		}
 		return nil
 	})
@@ -211,7 +212,7 @@ func (c *socketCommand) attach(a *hostpb.ExecAttach) error {
 			// The call stays open for the client's hang-up, after which the guest forgets the command.
 			defer time.AfterFunc(closeSilence, cancel).Stop()
 		}
-		_ = c.relay(e) // receive notices a disconnect, and may have a hang-up to pass on first
+		_ = c.relay(e) // The receive loop notices a disconnect, and may first have a hang-up to pass on.
 	}
 }
 
@@ -306,20 +307,20 @@ func (c *socketCommand) runOnce() error {
 		if m.HangUp {
 			return errDisconnected
 		}
-		m.Ack = 0 // nothing is kept
+		m.Ack = 0 // Nothing is kept.
 		for _, request := range hostRequests(m) {
-			_ = stream.Send(request) // after the process exits, further input is dropped
+			_ = stream.Send(request) // After the process exits, further input is dropped.
 		}
 		taken += int64(len(m.input))
 		if len(m.input) > 0 {
-			_ = c.Send(client.StreamMessage{Ack: taken}) // receive notices a disconnect
+			_ = c.Send(client.StreamMessage{Ack: taken}) // The receive loop notices a disconnect.
 		}
 		return nil
 	})
 	for !c.exited {
 		e, err := stream.Recv()
 		if e.GetExited().GetSignalNumber() == int32(syscall.SIGKILL) {
-			err = command.timedOut(ctx) // the guest kills the command at the deadline
+			err = command.timedOut(ctx) // The guest kills the command at the deadline.
 		}
 		if err != nil {
 			return cmp.Or(command.timedOut(ctx), execFault(ctx, err, c.sandbox.HostID))

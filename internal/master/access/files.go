@@ -61,7 +61,7 @@ func (svc *Service) read(w http.ResponseWriter, r *http.Request) error {
 		if e, err = stream.Recv(); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
-			panic(http.ErrAbortHandler) // a truncated file must not look complete
+			panic(http.ErrAbortHandler) // A truncated file must not look complete.
 		}
 	}
 }
@@ -122,7 +122,7 @@ func (svc *Service) write(ctx context.Context, target *hostpb.WriteFileTarget, d
 	svc.Audit.RecordAccess(audit.For(ctx, s.Tenant), audit.ActionFileWrite, target.GetSandboxId(),
 		"path", target.GetPath(), "name", target.GetName(), "user", target.GetUser())
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // an interrupted upload must not look complete
+	defer cancel() // An interrupted upload must not look complete.
 	stream, err := client.WriteFile(ctx)
 	if err != nil {
 		return nil, hostconn.Error(ctx, err, s.HostID)
@@ -136,7 +136,7 @@ func (svc *Service) write(ctx context.Context, target *hostpb.WriteFileTarget, d
 		}
 	}
 	if serve.MayBeAbandoned(ctx) {
-		panic(http.ErrAbortHandler) // it could overwrite a later write; a client that still waits repeats it
+		panic(http.ErrAbortHandler) // It could overwrite a later write; a client that still waits repeats it.
 	}
 	// The response carries the cause of a failed send.
 	resp, err := stream.CloseAndRecv()

@@ -33,7 +33,7 @@ func (svc *Service) serveForward(w http.ResponseWriter, r *http.Request) error {
 	case err != nil || port < 1 || port > 65535:
 		return fault.New(fault.InvalidInput, "port %.20q: must be 1 to 65535", q.Get("port"))
 	}
-	return svc.Forward(w, r, q.Get("sandbox_id"), int32(port)) // it was checked
+	return svc.Forward(w, r, q.Get("sandbox_id"), int32(port)) // The port was checked above.
 }
 
 // Forward connects a request to a sandbox's port. It returns an error only if nothing was sent to w yet.
@@ -53,25 +53,25 @@ func (svc *Service) Forward(w http.ResponseWriter, r *http.Request, sandboxID st
 	w.WriteHeader(http.StatusOK)
 	flush := http.NewResponseController(w)
 	if flush.Flush() != nil {
-		return nil // the client disconnected
+		return nil // The client disconnected.
 	}
 	serve.AllowIdle(r)
 	sent := make(chan struct{})
-	go func() { // waited for below
+	go func() { // The end of this function waits for this goroutine.
 		defer close(sent)
 		if !sendData(stream, r.Body) {
-			cancel() // the client disconnected
+			cancel() // The client disconnected.
 		}
 	}()
 	defer func() {
 		cancel()
-		_ = flush.SetReadDeadline(time.Unix(1, 0)) // interrupts the read
+		_ = flush.SetReadDeadline(time.Unix(1, 0)) // This interrupts the read.
 		<-sent
 	}()
 	for {
 		e, err := stream.Recv()
 		if err != nil {
-			panic(http.ErrAbortHandler) // a broken connection must not look closed
+			panic(http.ErrAbortHandler) // A broken connection must not look closed.
 		}
 		if e.GetClosed() {
 			return nil
@@ -95,7 +95,7 @@ func (svc *Service) openPort(
 		target := &hostpb.ForwardTarget{SandboxId: sandboxID, Port: port, Loopback: true}
 		err = stream.Send(&hostpb.ForwardRequest{Message: &hostpb.ForwardRequest_Target{Target: target}})
 	}
-	if err == nil || errors.Is(err, io.EOF) { // after io.EOF, Recv returns the cause
+	if err == nil || errors.Is(err, io.EOF) { // After io.EOF, Recv returns the cause.
 		_, err = stream.Recv()
 	}
 	if err != nil {
@@ -121,7 +121,7 @@ func (svc *Service) forwardSocket(s *socket, sandboxID string, port int32) error
 		return err
 	}
 	defer done()
-	go s.handle(func(m message) error { // the receiving side reports a port that stopped accepting data
+	go s.handle(func(m message) error { // The receiving side reports a port that stopped accepting data.
 		if m.EOF {
 			_ = stream.CloseSend()
 			return errInputEnded
@@ -138,7 +138,7 @@ func (svc *Service) forwardSocket(s *socket, sandboxID string, port int32) error
 		case failed != nil:
 			return hostconn.Error(s.ctx, failed, at)
 		case e.GetClosed():
-			_ = s.Send(client.StreamMessage{EOF: true}) // the client may have disconnected
+			_ = s.Send(client.StreamMessage{EOF: true}) // The client may have disconnected.
 			return nil
 		}
 		err = s.SendData(wsstream.Output, e.GetData())
@@ -156,7 +156,7 @@ func sendData(stream hostpb.HostService_ForwardClient, from io.Reader) (complete
 			accepted = stream.Send(&hostpb.ForwardRequest{Message: &hostpb.ForwardRequest_Data{Data: buffer[:n]}}) == nil
 		}
 		if err == io.EOF { //nolint:errorlint // a body cut short ends otherwise, and must not look whole
-			_ = stream.CloseSend() // errors appear on the receiving side
+			_ = stream.CloseSend() // Errors appear on the receiving side.
 			return true
 		}
 		if err != nil {

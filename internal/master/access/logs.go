@@ -32,7 +32,8 @@ func (svc *Service) serveSandboxLogs(w http.ResponseWriter, r *http.Request) err
 	if err != nil {
 		return err
 	}
-	request := &hostpb.ReadLogsRequest{SandboxId: q.Get("sandbox_id"), Tail: int32(tail), Follow: follow} // checked: at most maxTail
+	// tail is at most maxTail.
+	request := &hostpb.ReadLogsRequest{SandboxId: q.Get("sandbox_id"), Tail: int32(tail), Follow: follow}
 	if wsstream.Requested(r) {
 		return svc.serveSocket(w, r, request.SandboxId, func(s *socket) error { return svc.logSocket(s, request) })
 	}
@@ -56,12 +57,12 @@ func (svc *Service) serveSandboxLogs(w http.ResponseWriter, r *http.Request) err
 	flush := http.NewResponseController(w)
 	for err == nil {
 		if _, gone := w.Write(part.GetData()); gone != nil || flush.Flush() != nil {
-			return nil // the client disconnected
+			return nil // The client disconnected.
 		}
 		part, err = stream.Recv()
 	}
 	if !errors.Is(err, io.EOF) {
-		panic(http.ErrAbortHandler) // truncated output must not look complete
+		panic(http.ErrAbortHandler) // Truncated output must not look complete.
 	}
 	return nil
 }
@@ -79,7 +80,7 @@ func (svc *Service) logSocket(s *socket, request *hostpb.ReadLogsRequest) error 
 	for err = s.Send(client.StreamMessage{Ready: &client.StreamReady{}}); err == nil; {
 		part, failed := stream.Recv()
 		if errors.Is(failed, io.EOF) {
-			_ = s.Send(client.StreamMessage{EOF: true}) // the client may have disconnected
+			_ = s.Send(client.StreamMessage{EOF: true}) // The client may have disconnected.
 			return nil
 		} else if failed != nil {
 			return hostconn.Error(s.ctx, failed, at)

@@ -23,7 +23,7 @@ func (svc *Service) runningHost(
 	if err := spec.CheckSandboxID(id); err != nil {
 		return nil, s, nil, err
 	}
-	if s, release, err = svc.Lifecycle.Hold(ctx, sandbox.ID(id), sandbox.ForUse, check); err != nil {
+	if s, release, err = svc.Lifecycle.KeepAwake(ctx, sandbox.ID(id), sandbox.ForUse, check); err != nil {
 		return nil, s, nil, err
 	}
 	if err = lifecycle.CheckNotBuilding(ctx, s); err == nil {
@@ -96,7 +96,7 @@ func (svc *Service) liveHost(ctx context.Context, id string) (hostpb.HostService
 	if err != nil {
 		return nil, "", err
 	}
-	if s.Evicted() { // its logs are in its copy
+	if s.Evicted() { // An evicted sandbox has its logs in its copy, so it must first return to a host.
 		err := svc.Lifecycle.WithHost(ctx, s.ID, func(installed sandbox.Sandbox) error {
 			s = installed
 			return nil

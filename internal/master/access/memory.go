@@ -12,9 +12,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
-// holdInput counts the input of a call that may have to wait for its sandbox, until release is called. It
-// never refuses a call to a sandbox that runs.
-func (svc *Service) holdInput(ctx context.Context, id string, input ...any) (release func(), _ error) {
+// reserveInputMemory counts the input of a call that may have to wait for its sandbox against its tenant's share of the
+// master's memory, until release is called. It never refuses a call to a sandbox that runs.
+func (svc *Service) reserveInputMemory(ctx context.Context, id string, input ...any) (release func(), _ error) {
 	release, refusal := httpapi.Calls.Borrow(ctx, httpapi.FootprintOf(input...).Heap)
 	if refusal == nil {
 		return release, nil
@@ -28,14 +28,15 @@ func (svc *Service) holdInput(ctx context.Context, id string, input ...any) (rel
 	return release, refusal
 }
 
-// holdPatience is short because the caller meanwhile has memory that commands for running sandboxes need.
-const holdPatience = 10 * time.Second
+// inputMemoryWait is short, because the waiting caller already uses memory that commands for running sandboxes need.
+const inputMemoryWait = 10 * time.Second
 
-// awaitHold is holdInput that gives the tenant's earlier wake-ups time to finish.
-func (svc *Service) awaitHold(ctx context.Context, id string, input any) (release func(), err error) {
-	deadline := time.Now().Add(holdPatience)
+// awaitInputMemory counts a waiting command against its tenant's share of the master's memory. If that share is used
+// up, it retries for inputMemoryWait, because earlier wake-ups free theirs as they finish.
+func (svc *Service) awaitInputMemory(ctx context.Context, id string, input any) (release func(), err error) {
+	deadline := time.Now().Add(inputMemoryWait)
 	for delays := backoff.New(10*time.Millisecond, 250*time.Millisecond); ; {
-		release, err = svc.holdInput(ctx, id, input)
+		release, err = svc.reserveInputMemory(ctx, id, input)
 		if !errors.Is(err, fault.QueueFull) || time.Now().After(deadline) || delays.Wait(ctx) != nil {
 			return release, err
 		}

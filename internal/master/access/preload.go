@@ -13,13 +13,13 @@ import (
 
 func (svc *Service) servePreload(r *http.Request) (resp client.Envelope, _ error) {
 	ctx, cancel := context.WithCancel(r.Context())
-	defer cancel() // an interrupted upload must not look complete
+	defer cancel() // An interrupted upload must not look complete.
 	q := r.URL.Query()
 	host, s, done, err := svc.use(ctx, q.Get("sandbox_id"))
 	if err != nil {
 		return resp, err
 	}
-	done() // the sandbox only selects the host and the kind of checkpoint
+	done() // The sandbox only selects the host and the kind of checkpoint.
 	stream, err := host.Preload(ctx)
 	if err != nil {
 		return resp, hostconn.Error(ctx, err, s.HostID)
@@ -29,6 +29,6 @@ func (svc *Service) servePreload(r *http.Request) (resp client.Envelope, _ error
 			return resp, fault.Wrap(fault.Cancelled, err, "upload of the files to preload")
 		}
 	}
-	_, err = stream.CloseAndRecv() // it has the cause of a failed send
+	_, err = stream.CloseAndRecv() // This returns the cause of a failed send.
 	return httpapi.OK(r, ""), hostconn.Error(ctx, err, s.HostID)
 }

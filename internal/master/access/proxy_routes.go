@@ -58,14 +58,14 @@ func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route roleapi
 		route = roleapi.Route{
 			SandboxID: string(s.ID), Status: roleapi.SandboxStatus.WireName(s.State), Reason: s.Reason,
 			Generation: int64(s.Lifecycle.Generation), HostID: string(s.HostID), SandboxIP: s.IP,
-			AutoResume: s.Lifecycle.AutoResume || s.Moving() || s.WakesOnUse(), // the proxy then holds requests until the sandbox runs
+			AutoResume: s.Lifecycle.AutoResume || s.Moving() || s.WakesOnUse(), // The proxy then delays requests until the sandbox runs.
 		}
 		route.IdlePause = s.Options.IdlePauseMS > 0
 		if route.IdlePause && s.State == sandbox.Running {
 			route.AutoResume = true
 		}
 		for _, p := range n.Ports {
-			if p != spec.GuestPort || len(n.Ports) == 1 { // an empty list would mean every port
+			if p != spec.GuestPort || len(n.Ports) == 1 { // An empty list would mean every port.
 				route.Ports = append(route.Ports, p)
 			}
 		}

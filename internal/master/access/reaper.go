@@ -90,7 +90,7 @@ func (r *Reaper) Run(ctx context.Context) {
 				})
 			}
 		}
-		_ = workers.Wait() // none fails
+		_ = workers.Wait() // No worker returns an error.
 	}
 }
 

@@ -28,7 +28,7 @@ const (
 	feedOverlap      = sandboxdb.CommitDelay
 	feedMaxWait      = 30 * time.Second // longest wait of one request
 	feedPageSize     = 1000             // IDs in one response
-	feedMaxRows      = 50_000           // of one poll; more reset the feed
+	feedMaxRows      = 50_000           // the limit for one poll; more rows reset the feed
 )
 
 // changeFeed numbers the changes that any master makes to sandbox rows, as this process sees them.
@@ -38,18 +38,18 @@ type changeFeed struct {
 	id string
 
 	polling sync.Mutex // held during a poll
-	at      time.Time  // of the last poll
+	at      time.Time  // the time of the last poll
 	from    time.Time  // the database's time at the last poll
 	seen    map[sandbox.ID]sandboxdb.Change
 	revoked int64 // sandboxdb.Revocations at the last poll
-	rows    int   // that the last poll read
+	rows    int   // how many rows the last poll read
 
 	mu     sync.Mutex
 	next   int64
 	events []sandbox.ID // the last has the number next-1
 	reset  int64        // events before this number are unknown
 	cursor feedCursor   // corresponds to next
-	polls  []feedPoll   // of the last maxCursorAge
+	polls  []feedPoll   // the polls of the last maxCursorAge
 	busy   bool         // the last poll read more than a page
 }
 
@@ -183,7 +183,7 @@ func (svc *Service) advance(ctx context.Context, a *roleapi.RouteEvents) error {
 	if !known {
 		if after, known = svc.feed.position(from); known {
 			// The response repeats a few events. A proxy that alternates between masters must not spin on them.
-			_ = backoff.Sleep(ctx, feedPollInterval) // ctx does not end
+			_ = backoff.Sleep(ctx, feedPollInterval) // This context does not end.
 		}
 	}
 	list, next, cursor, complete := svc.feed.since(after)

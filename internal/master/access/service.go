@@ -16,7 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 )
 
-// Config holds the dependencies and settings of a Service.
+// Config contains the dependencies and settings of a Service.
 type Config struct {
 	DB        *masterdb.DB
 	Log       *slog.Logger

@@ -22,7 +22,7 @@ func (svc *Service) serveSignal(r *http.Request, req client.ExecSignalRequest) (
 	defer release()
 	ctx, cancel := context.WithTimeout(r.Context(), signalTimeout)
 	defer cancel()
-	// it was checked
+	// The signal's number was checked above.
 	_, err = hostClient.Signal(ctx, &hostpb.SignalRequest{SandboxId: req.SandboxID, Pid: req.PID, Signal: int32(req.Signal)})
 	return httpapi.OK(r, req.RequestID), hostconn.Error(ctx, err, s.HostID)
 }

@@ -89,7 +89,9 @@ func (svc *Service) serveSocket(w http.ResponseWriter, r *http.Request, sandboxI
 	closed := make(chan struct{})
 	go func() {
 		defer close(closed)
-		s.receive(func(m message) (func(), error) { return svc.holdInput(s.ctx, sandboxID, m.StreamMessage, m.input) })
+		s.receive(func(m message) (func(), error) {
+			return svc.reserveInputMemory(s.ctx, sandboxID, m.StreamMessage, m.input)
+		})
 	}()
 	if err = run(s); err != nil && s.ctx.Err() != nil {
 		err = context.Cause(s.ctx)
@@ -98,9 +100,10 @@ func (svc *Service) serveSocket(w http.ResponseWriter, r *http.Request, sandboxI
 	_, reconnect := errors.AsType[interruption](err)
 	if err != nil && !errors.Is(err, errDisconnected) {
 		detail := serve.RecordError(w, r, err)
-		_ = conn.Send(client.StreamMessage{Error: (*client.ErrorDetail)(&detail), Reconnect: reconnect}) // the client may have disconnected
+		// The client may have disconnected.
+		_ = conn.Send(client.StreamMessage{Error: (*client.ErrorDetail)(&detail), Reconnect: reconnect})
 	}
-	if reconnect || s.hungUp.Load() { // the client needs no unread output
+	if reconnect || s.hungUp.Load() { // The client needs no unread output.
 		conn.Close()
 	}
 	conn.SetSilenceLimit(closeSilence)
@@ -113,8 +116,8 @@ func (svc *Service) serveSocket(w http.ResponseWriter, r *http.Request, sandboxI
 func (s *socket) abortSoon() { time.AfterFunc(abortDelay, s.Abort) }
 
 // receive passes on the client's messages until s.ctx ends, and discards them until the connection does.
-// Only the first can wait for the sandbox to wake, and hold counts it meanwhile.
-func (s *socket) receive(hold func(message) (release func(), _ error)) {
+// Only the first can wait for the sandbox to wake, and reserve counts it meanwhile.
+func (s *socket) receive(reserve func(message) (release func(), _ error)) {
 	for first := true; ; first = false {
 		channel, data, err := s.Receive()
 		var m message
@@ -135,7 +138,7 @@ func (s *socket) receive(hold func(message) (release func(), _ error)) {
 		}
 		release := func() {}
 		if first && err == nil {
-			release, err = hold(m)
+			release, err = reserve(m)
 		}
 		if err != nil {
 			s.cancel(err)
@@ -148,7 +151,7 @@ func (s *socket) receive(hold func(message) (release func(), _ error)) {
 		case s.messages <- m:
 		case <-s.ctx.Done():
 			if m.HangUp {
-				s.Close() // the client waits for this
+				s.Close() // The client waits for this.
 			}
 		case <-s.Done():
 		}

@@ -1,5 +1,5 @@
-// Package backlog holds the creates that wait for capacity or quota, and lets each go on to the admission
-// queue as soon as it fits. It has that queue's limits and weights.
+// Package backlog keeps the creates that wait for capacity or quota, and lets each go on to the admission queue as soon
+// as it fits. It has that queue's limits and weights.
 //
 // A waiting create is only an open request: it has no row and reserves nothing, so a caller that leaves and a
 // master that stops leave nothing behind. Masters share a summary of their backlogs through the database.
@@ -26,7 +26,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 )
 
-// Config holds the dependencies of a Backlog.
+// Config contains the dependencies of a Backlog.
 type Config struct {
 	DB      *masterdb.DB
 	Log     *slog.Logger
@@ -35,44 +35,46 @@ type Config struct {
 	Placer  *placement.Placer
 }
 
-// Backlog holds the waiting creates of one master.
+// Backlog contains the waiting creates of one master.
 type Backlog struct {
 	Config
-	PollInterval  time.Duration // between looks for room that was freed through another master
-	ShareInterval time.Duration // between updates of the summary and of the holds
+	PollInterval  time.Duration // how often it looks for room that was freed through another master
+	ShareInterval time.Duration // how often it updates its earmarks, and its summary for other masters
 
 	id         string
 	wake       wake.Signal
 	vacant     vacantFleet
-	foreign    []hold // of other masters; only dispatch uses them
+	foreign    []earmark // the earmarks of other masters; only dispatch uses them
 	foreignAt  time.Time
-	accounts   map[string]*quota.Account // by owner; see ampleTime
+	accounts   map[string]*quota.Account // the quota accounts that were read within ampleTime, by owner
 	accountsAt time.Time
-	shared     bool // the database may have this master's summary; only share uses it
+	shared     bool // The database may have this master's summary. Only share uses this.
 
 	mu      sync.Mutex
 	flows   map[flowKey]*flow
 	waiting int
 	tickets uint64
-	clock   float64                 // the turn of the flow that was served last
-	granted map[string]quota.Demand // by owner: of creates that have room, but no rows yet
-	holders []*ticket               // the creates that may hold hosts
+	clock   float64 // the turn of the flow that was served last
+	// granted is, by owner, the quota of the creates that have been given room but have no rows yet.
+	granted  map[string]quota.Demand
+	nominees []*ticket // the creates that may earmark hosts
 }
 
 type flowKey struct{ owner, queue string }
 
-// flow holds the creates of one tenant, or of one of the operator's callers.
+// flow contains the creates of one tenant, or of one of the operator's callers.
 type flow struct {
 	flowKey
 	lines   map[string]*line // by Request.shape
 	waiting int
-	turn    float64 // the flow with the lowest is served first
-	holder  *ticket // may have left
+	turn    float64 // The flow with the lowest turn is served first.
+	nominee *ticket // its oldest create that lacks capacity, which may have left since
 	creates quotaBlock
 	wakes   quotaBlock
 }
 
-// line holds equal creates in order. Only the first is tried, so its length costs no time.
+// line contains equal creates in their order of arrival. Only the first is tried, so a long line costs no more time
+// than a short one.
 type line struct {
 	flow    *flow
 	shape   string
@@ -92,7 +94,7 @@ type ticket struct {
 
 	line    *line
 	element *list.Element // nil once it has left
-	hold    hold
+	earmark earmark
 }
 
 // New returns an empty Backlog and registers its metrics.
@@ -110,7 +112,7 @@ func New(c Config) *Backlog {
 // the create itself will report. A create that has lost its room passes that as lost, and gets its place back.
 func (b *Backlog) Wait(ctx context.Context, r Request, deadline time.Time, lost *Room) (*Room, error) {
 	switch err := b.checkPossible(ctx, r); {
-	case errors.Is(err, errIneligible) && r.Wake: // it may still have to wait for quota
+	case errors.Is(err, errIneligible) && r.Wake: // A wake-up may still have to wait for quota.
 	case errors.Is(err, errIneligible):
 		return nil, nil
 	case err != nil:
@@ -138,7 +140,7 @@ func (b *Backlog) Wait(ctx context.Context, r Request, deadline time.Time, lost 
 		return <-t.room, nil
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
-	case cause == nil: // it was never tried
+	case cause == nil: // The create was never tried, so it tries once by itself.
 		return nil, nil
 	}
 	return nil, Expired(cause)
@@ -159,7 +161,7 @@ func Expired(cause error) error {
 func (b *Backlog) enqueue(r Request, lost *Room) (*ticket, error) {
 	key, shape, limits := flowKey{r.Owner, r.Queue}, r.shape(), b.Placer.Rules.Load().Queue()
 	t := &ticket{Request: r, room: make(chan *Room, 1)}
-	t.since, _ = b.Fleet.Now() // checkPossible has loaded a view
+	t.since, _ = b.Fleet.Now() // This cannot fail, because checkPossible has loaded a view.
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f := b.flows[key]
@@ -167,7 +169,9 @@ func (b *Backlog) enqueue(r Request, lost *Room) (*ticket, error) {
 		f = &flow{flowKey: key, lines: map[string]*line{}, turn: b.clock}
 	}
 	switch n := len(r.Sandboxes); {
-	case lost != nil, r.Wake: // a sandbox has at most one wake-up here
+	case lost != nil, r.Wake:
+		// The limits do not apply to a create that returns to its place, or to a wake-up, of which each sandbox has at
+		// most one.
 	case f.waiting > 0 && f.waiting+n > limits.PerTenant:
 		return nil, b.Placer.Admission.Shed(scheduler.ShedTenant, "%d creates of tenant %q already wait for room", f.waiting, r.Queue)
 	case b.waiting > 0 && b.waiting+n > limits.Total:
@@ -187,13 +191,13 @@ func (b *Backlog) enqueue(r Request, lost *Room) (*ticket, error) {
 		t.element = t.line.tickets.PushBack(t)
 		return t, nil
 	}
-	// Those behind it would probably fail in the same way.
+	// The whole line pauses, because the creates behind this one would probably fail in the same way.
 	t.line.cause = lost.cause
 	t.line.paused = lost.retryAt
 	t.number = lost.ticket.number
 	t.since = lost.ticket.since
 	t.element = t.line.tickets.PushFront(t)
-	t.hold = hold{Since: lost.ticket.hold.Since, Size: t.size()} // the create that took its room has overtaken it
+	t.earmark = earmark{Since: lost.ticket.earmark.Since, Size: t.size()} // The create that took its room counts as having overtaken it.
 	for e := t.element.Next(); e != nil && e.Value.(*ticket).number < t.number; e = t.element.Next() {
 		t.line.tickets.MoveAfter(t.element, e)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// storeTimeout bounds a use of the database, during which no create gets room.
+// storeTimeout limits each use of the database, because no create gets room meanwhile.
 const storeTimeout = 10 * time.Second
 
 // Run gives room to waiting creates until ctx ends.
@@ -43,7 +43,7 @@ func (b *Backlog) dispatch(ctx context.Context) bool {
 	}
 	for slices.ContainsFunc(b.candidates(blocked), serve) {
 		if len(b.wake) > 0 {
-			break // start over, because new room is for those whose turn it is
+			break // Room has been freed. Start over, so that it goes to the flow whose turn it is.
 		}
 	}
 	b.mu.Lock()
@@ -51,7 +51,8 @@ func (b *Backlog) dispatch(ctx context.Context) bool {
 	return b.waiting > 0
 }
 
-// candidates returns the first create of each other line: tenants by their turns, and then the oldest first.
+// candidates returns the first create of each line that is not blocked. They are ordered by their tenants' turns, and
+// then by age.
 func (b *Backlog) candidates(blocked map[*line]bool) (list []*ticket) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -72,24 +73,24 @@ func (b *Backlog) candidates(blocked map[*line]bool) (list []*ticket) {
 	return list
 }
 
-// try reports whether t has left the backlog.
+// try gives t its room if it fits, and reports whether t has left the backlog.
 func (b *Backlog) try(ctx context.Context, t *ticket) bool {
 	b.refreshForeign(ctx)
 	l, f, now := t.line, t.line.flow, time.Now()
-	at, _ := b.Fleet.Now() // a view was loaded before t was enqueued
+	at, _ := b.Fleet.Now() // This cannot fail, because a view was loaded before t was enqueued.
 	b.mu.Lock()
 	overQuota := f.stoppedByQuota(t, at)
 	lackedQuota := f.blockFor(t).first == t
 	paused := now.Before(l.paused)
 	l.cause = cmp.Or(overQuota, l.cause)
-	room := &Room{backlog: b, ticket: t, held: b.heldAgainst(t, at)}
+	room := &Room{backlog: b, ticket: t, earmarked: b.earmarkedAgainst(t, at)}
 	b.mu.Unlock()
 	if overQuota != nil || paused {
 		return false
 	}
 	err := b.reserve(ctx, room, lackedQuota)
 	if errors.As(err, new(quota.TooLargeError)) {
-		err = errIneligible // its quota was lowered
+		err = errIneligible // The tenant's quota was lowered during the wait.
 	}
 	if t.Wake && err != nil && !errors.Is(err, fault.NoCapacity) && !errors.Is(err, fault.QuotaExceeded) {
 		err = errIneligible
@@ -103,7 +104,7 @@ func (b *Backlog) try(ctx context.Context, t *ticket) bool {
 	case err != nil && !errors.Is(err, errIneligible):
 		l.cause = err
 		if errors.Is(err, fault.NoCapacity) {
-			offerHolder(t, at)
+			nominate(t, at)
 		}
 		return false
 	case !b.remove(t):
@@ -128,7 +129,8 @@ func (b *Backlog) reserve(ctx context.Context, room *Room, lackedQuota bool) err
 		return err
 	}
 	r, rules := room.ticket.Request, b.Placer.Rules.Load()
-	// A trial that fails must not make a host look full to other creates.
+	// A request that lacked quota last time checks it first. Otherwise its short-lived reservation could make a host
+	// look full to other creates.
 	if lackedQuota {
 		if err := b.checkQuota(ctx, r); err != nil {
 			return err
@@ -139,30 +141,30 @@ func (b *Backlog) reserve(ctx context.Context, room *Room, lackedQuota bool) err
 		withView = b.Fleet.WithViewAlone
 	}
 	withView(func(v *scheduler.View, now time.Time) {
-		_, err = packing{rules.Scheduler, v, b.Fleet.Ledger, rules.Breakers, now, room.held}.reserve(r)
+		_, err = attempt{rules.Scheduler, v, b.Fleet.Ledger, rules.Breakers, now, room.earmarked}.reserve(r)
 	})
 	switch {
-	case err == nil && lackedQuota: // checked above
+	case err == nil && lackedQuota: // Its quota was checked above.
 	case err == nil:
 		if err = b.checkQuota(ctx, r); err != nil {
 			r.release(b.Fleet.Ledger)
 		}
 	case !errors.Is(err, fault.NoCapacity) && r.Wake:
-		return b.checkQuota(ctx, r) // its host takes no creates, and decides on its capacity alone
+		return b.checkQuota(ctx, r) // The wake-up's host takes no creates, so that host alone decides on its capacity.
 	case !errors.Is(err, fault.NoCapacity) && b.fitVacant(view, r) != nil:
-		return errIneligible // its template or its host has gone
+		return errIneligible // Its template or its host has gone.
 	}
 	return err
 }
 
-// A tenant with room for ampleRequests like the present one is not read again for ampleTime, because the dispatcher
-// serves one request at a time. The transaction that takes the quota still enforces it.
+// The account of a tenant with room for ampleRequests like the present one is not read again for ampleTime. That
+// matters because the dispatcher serves one request at a time. The transaction that takes the quota still enforces it.
 const (
 	ampleRequests = 64
 	ampleTime     = 250 * time.Millisecond
 )
 
-// checkQuota is for the dispatcher's goroutine only.
+// checkQuota returns an error unless r fits its tenant's quota. Only the dispatcher's goroutine may call it.
 func (b *Backlog) checkQuota(ctx context.Context, r Request) (err error) {
 	if r.Quota == (quota.Demand{}) {
 		return nil
@@ -184,7 +186,8 @@ func (b *Backlog) readQuota(ctx context.Context, r Request) (*quota.Account, err
 		return nil, nil
 	}
 	b.mu.Lock()
-	granted := b.granted[r.Owner] // before the read, so that a create cannot be missing from both
+	// This is read before the database, so that a create which is just being stored is counted at least once.
+	granted := b.granted[r.Owner]
 	b.mu.Unlock()
 	return store.Read(ctx, b.DB, func(tx *store.Tx) (*quota.Account, error) { return quota.Check(ctx, tx, r.Owner, granted, r.Quota) })
 }

@@ -30,7 +30,7 @@ type Request struct {
 // Sandbox is what one sandbox needs of its host.
 type Sandbox struct {
 	scheduler.Request
-	Elsewhere *scheduler.Request // if it may leave the host of its saved state
+	Elsewhere *scheduler.Request // its request for other hosts, if it may leave the host of its saved state
 }
 
 func (r Request) size() (sum host.Resources) {
@@ -40,13 +40,15 @@ func (r Request) size() (sum host.Resources) {
 	return sum
 }
 
-// shape is equal for requests that fit in the same places.
+// shape returns a key that is equal for requests that fit in the same places.
 func (r Request) shape() string {
 	s, size := r.Sandboxes[0], r.size()
-	if r.Wake { // what each lacks depends on what it saved, and a line for each would be slow
+	// Each wake-up needs a different amount of disk, and a line for each would be slow. So only the order of magnitude
+	// counts.
+	if r.Wake {
 		size.DiskBytes = int64(bits.Len64(uint64(size.DiskBytes)))
 	}
-	text, _ := json.Marshal([]any{ // these types cannot fail
+	text, _ := json.Marshal([]any{ // These types always encode.
 		len(r.Sandboxes), size, s.Template, s.Artifact, s.InstanceType, s.Driver, s.Affinity, s.Scope,
 		s.Pin, s.Direct, s.EgressProxy, s.Volumes, s.ReadOnly, s.Pause, s.IdlePause, r.Wake,
 	})
@@ -59,20 +61,20 @@ func (r Request) release(l *scheduler.Ledger) {
 	}
 }
 
-var errHeld = fault.New(fault.NoCapacity, "the free capacity is held for a larger create that has waited longer")
+var errEarmarked = fault.New(fault.NoCapacity, "the free capacity is held for a larger create that has waited longer")
 
-// packing places requests on a real or a hypothetical fleet.
-type packing struct {
+// attempt places requests on a real or a hypothetical fleet.
+type attempt struct {
 	scheduler *scheduler.Scheduler
 	view      *scheduler.View
 	ledger    *scheduler.Ledger
 	breakers  *scheduler.Breakers
 	now       time.Time
-	held      []host.ID
+	earmarked []host.ID
 }
 
 // reserve reserves capacity for all sandboxes of r and returns their hosts, or reserves nothing.
-func (p packing) reserve(r Request) (hosts []host.ID, _ error) {
+func (p attempt) reserve(r Request) (hosts []host.ID, _ error) {
 	for _, s := range r.Sandboxes {
 		id, err := p.reserveOne(s.Request)
 		if err != nil && s.Elsewhere != nil {
@@ -90,18 +92,19 @@ func (p packing) reserve(r Request) (hosts []host.ID, _ error) {
 	return hosts, nil
 }
 
-// reserveOne does not use Scheduler.Choose, which would take the create's probe of a half-open circuit breaker.
-func (p packing) reserveOne(q scheduler.Request) (host.ID, error) {
+// reserveOne reserves a host for one sandbox. It does not use Scheduler.Choose, because that would use up the one probe
+// that a half-open circuit breaker allows, which the create itself needs.
+func (p attempt) reserveOne(q scheduler.Request) (host.ID, error) {
 	q.Breakers = p.breakers
 	q.Breakdown = false
 	d, err := p.scheduler.Decide(p.view, p.ledger, q, p.now)
 	if err != nil {
 		return "", err
 	}
-	if slices.Contains(p.held, d.Host) {
-		q.Exclude = p.held // which a request for one host ignores
-		if d, err = p.scheduler.Decide(p.view, p.ledger, q, p.now); err != nil || slices.Contains(p.held, d.Host) {
-			return "", errHeld
+	if slices.Contains(p.earmarked, d.Host) {
+		q.Exclude = p.earmarked // A request that names its host ignores this, so the result is checked again.
+		if d, err = p.scheduler.Decide(p.view, p.ledger, q, p.now); err != nil || slices.Contains(p.earmarked, d.Host) {
+			return "", errEarmarked
 		}
 	}
 	p.ledger.Reserve(scheduler.Reservation{Sandbox: q.Sandbox, Host: d.Host, Template: q.Template, Resources: q.Resources, At: p.now})
@@ -114,7 +117,7 @@ type vacantFleet struct {
 	view   *scheduler.View
 	ledger *scheduler.Ledger
 
-	unreported bool // a host has just registered, so its artifacts are unknown
+	unreported bool // A host has just registered, so its artifacts are unknown.
 }
 
 // withoutArtifacts returns r as if every host had its artifacts.
@@ -148,7 +151,7 @@ func (b *Backlog) fitVacant(v *scheduler.View, r Request) error {
 		r = r.withoutArtifacts()
 	}
 	defer r.release(f.ledger)
-	_, err := packing{scheduler: b.Placer.Rules.Load().Scheduler, view: f.view, ledger: f.ledger, now: v.BuiltAt()}.reserve(r)
+	_, err := attempt{scheduler: b.Placer.Rules.Load().Scheduler, view: f.view, ledger: f.ledger, now: v.BuiltAt()}.reserve(r)
 	return err
 }
 
@@ -168,7 +171,7 @@ func (b *Backlog) checkPossible(ctx context.Context, r Request) error {
 		case err == nil:
 			return nil
 		case !fresh:
-			b.Fleet.Invalidate() // a host or its template may be new
+			b.Fleet.Invalidate() // The view may lack a new host or a new template.
 		case errors.Is(err, fault.NoCapacity):
 			why := strings.TrimSuffix(describe(err), ": "+fault.NoCapacity.Name)
 			if len(r.Sandboxes) > 1 {

@@ -10,14 +10,15 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// maxYield is how long a wake-up that fits stands back for a larger request. What that one waits for may depend on
-// the sleeping sandbox, or never end.
+// maxYield is how long a wake-up that fits stands back for a larger request. It is limited, because the room that the
+// larger request waits for may come only after this sandbox has run, or never.
 const maxYield = 10 * time.Second
 
 // yields reports whether t stands back for older requests, at a time by the database's clock.
 func (t *ticket) yields(at time.Time) bool { return !t.Wake || at.Sub(t.since) < maxYield }
 
-// quotaBlock is a flow's oldest create or wake-up that exceeds the quota. It keeps smaller requests from starving that one.
+// quotaBlock is a flow's oldest create or wake-up that exceeds the quota. It makes later, smaller requests wait, so
+// that they cannot starve that one.
 type quotaBlock struct {
 	first   *ticket
 	cause   quota.ExceededError
@@ -31,8 +32,9 @@ func (q quotaBlock) active() bool {
 	return q.first != nil && q.first.element != nil && q.first == q.first.line.first()
 }
 
-// stops reports whether t need not be tried. A create takes from every quota, so all later ones wait. A wake-up
-// waits only if it does not fit either, or if other wake-ups are what keeps the first from fitting.
+// stops reports whether t must wait behind the block. Every later create waits, because a create takes from every kind
+// of quota. A wake-up waits only if it does not fit either, or if other wake-ups are what keeps the first request from
+// fitting.
 func (q quotaBlock) stops(t *ticket, at time.Time) bool {
 	switch {
 	case !q.active(), t.number < q.first.number:
@@ -62,13 +64,13 @@ func (f *flow) stoppedByQuota(t *ticket, at time.Time) error {
 	return nil
 }
 
-// update takes in the result of trying t. next is zero unless t exceeds the quota. The caller holds b.mu.
+// update adapts the block to the result of trying t. next is zero unless t exceeds the quota. The caller holds b.mu.
 func (q *quotaBlock) update(t *ticket, next quotaBlock) {
 	switch {
 	case !q.active(), q.first == t, next.first != nil && t.number < q.first.number:
 		*q = next
 	case next.first != nil:
-		q.cause = next.cause // it has the later usage
+		q.cause = next.cause // The newer error has the more recent usage.
 	}
 }
 

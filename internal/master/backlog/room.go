@@ -12,10 +12,10 @@ import (
 // Room is the capacity and the quota that are set aside for a create until it has taken them. The methods of a
 // nil Room do nothing.
 type Room struct {
-	backlog *Backlog
-	ticket  *ticket
-	held    []host.ID // for larger creates
-	stored  sync.Once
+	backlog   *Backlog
+	ticket    *ticket
+	earmarked []host.ID // the hosts that it must leave to larger creates
+	stored    sync.Once
 
 	cause   error // why it was lost
 	retryAt time.Time
@@ -25,11 +25,11 @@ type Room struct {
 func (r *Room) Apply(i int, q *scheduler.Request) {
 	if r != nil {
 		q.Replaces = r.ticket.Sandboxes[i].Sandbox
-		q.Exclude = append(q.Exclude, r.held...)
+		q.Exclude = append(q.Exclude, r.earmarked...)
 	}
 }
 
-// Stored says that the create's rows now count against the quota.
+// Stored tells the backlog that the create's rows now count against the quota, so that it stops counting them itself.
 func (r *Room) Stored() {
 	if r == nil {
 		return

@@ -13,12 +13,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-const maxNamedHosts = 16 // in a group
+const maxNamedHosts = 16 // the limit for one group
 
 // Shortage is what the creates of all masters wait for, apart from quota.
 type Shortage struct {
-	Resources host.Resources   // of those that a new host could take
-	Hosts     map[host.ID]bool // that the others are tied to
+	Resources host.Resources   // the sum for the creates that a new host could take
+	Hosts     map[host.ID]bool // the hosts that the other creates are tied to
 }
 
 // namedHosts returns the hosts or zones that r is tied to.
@@ -65,7 +65,8 @@ func (b *Backlog) Shortage(ctx context.Context, minAge time.Duration) (Shortage,
 	})
 }
 
-// withinQuota returns how many creates of g the quota would admit. On full hosts, it has not been checked yet.
+// withinQuota returns how many creates of g their tenant's quota would admit. The dispatcher has not checked that for
+// creates that lack capacity.
 func withinQuota(ctx context.Context, tx *store.Tx, g group, counted quota.Demand) (_ int64, failure error) {
 	if g.Quota == (quota.Demand{}) {
 		return int64(g.Count), nil

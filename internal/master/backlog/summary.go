@@ -24,24 +24,24 @@ import (
 const (
 	// summaryLifetime is how long the summary of a master that has stopped remains in effect.
 	summaryLifetime = 5 * time.Second
-	maxGroups       = 1000 // in a summary, and in a response
-	maxReason       = 512  // bytes
+	maxGroups       = 1000 // the limit for a summary, and for a response
+	maxReason       = 512  // in bytes
 )
 
 // summary is what other masters know of a backlog.
 type summary struct {
-	Groups []group `json:"groups"`
-	Holds  []hold  `json:"holds"`
+	Groups   []group   `json:"groups"`
+	Earmarks []earmark `json:"holds"`
 }
 
-// group describes a line.
+// group describes one line of equal creates.
 type group struct {
 	client.WaitingCreates
 	Owner  string    `json:"owner"`
 	Oldest time.Time `json:"oldest"`
 
-	Quota quota.Demand `json:"quota,omitzero"`  // of each create
-	Hosts []host.ID    `json:"hosts,omitempty"` // see namedHosts
+	Quota quota.Demand `json:"quota,omitzero"`  // what each create needs
+	Hosts []host.ID    `json:"hosts,omitempty"` // the hosts or zones that the creates are tied to
 }
 
 func oldestGroups(groups []group) []group {
@@ -49,7 +49,7 @@ func oldestGroups(groups []group) []group {
 	return groups[:min(len(groups), maxGroups)]
 }
 
-// summarize leaves out the lines that have not been tried yet.
+// summarize returns the summary of this master's backlog. It leaves out the lines that have not been tried yet.
 func (b *Backlog) summarize() (s summary) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -61,20 +61,20 @@ func (b *Backlog) summarize() (s summary) {
 					group{Owner: f.owner, Oldest: t.since, Quota: t.Quota, Hosts: t.namedHosts(), WaitingCreates: client.WaitingCreates{
 						Caller: f.queue, TemplateID: string(t.Sandboxes[0].Template),
 						Count: l.tickets.Len(), Resources: client.Resources(t.size()),
-						Code: fault.Of(l.cause).Name, Reason: fault.Clip(describe(l.cause), maxReason), HeldHosts: len(t.hold.Hosts),
+						Code: fault.Of(l.cause).Name, Reason: fault.Clip(describe(l.cause), maxReason), HeldHosts: len(t.earmark.Hosts),
 					}})
 			}
 		}
 	}
-	s.Holds = b.ownHolds()
+	s.Earmarks = b.ownEarmarks()
 	return s
 }
 
-// share updates the holds, and stores the summary for the other masters.
+// share updates the earmarks, and stores the summary for the other masters.
 func (b *Backlog) share(ctx context.Context) {
 	bounded, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	err := b.updateHolds(bounded)
+	err := b.updateEarmarks(bounded)
 	if err == nil {
 		err = b.publish(bounded)
 	}
@@ -89,8 +89,9 @@ func (b *Backlog) refreshForeign(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	others, _ := b.readOthers(ctx) // holds only order creates, and each of those reports an outage itself
-	b.foreign = others.Holds
+	// Earmarks only affect the order of creates, and each create reports an outage of the database itself.
+	others, _ := b.readOthers(ctx)
+	b.foreign = others.Earmarks
 	b.foreignAt = time.Now()
 }
 
@@ -118,7 +119,7 @@ func (b *Backlog) readOthers(ctx context.Context) (all summary, _ error) {
 			return all, fault.Wrap(fault.Internal, err, "another master's summary of waiting creates")
 		}
 		all.Groups = append(all.Groups, s.Groups...)
-		all.Holds = append(all.Holds, s.Holds...)
+		all.Earmarks = append(all.Earmarks, s.Earmarks...)
 	}
 	return all, err
 }

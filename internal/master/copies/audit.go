@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	tombstoneRetentions = 30 // how long a tombstone is kept, in units of Config.Retention
+	// tombstoneRetentions is how long the store keeps a tombstone, in units of Config.Retention.
+	tombstoneRetentions = 30
 	removedHostMemory   = 30 * 24 * time.Hour
 
 	missingManifest = "the object store no longer has the copy"
@@ -31,7 +32,7 @@ func (svc *Service) Audit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := svc.Transfer.Check(ctx); err != nil { // a missing bucket lacks nothing
+	if err := svc.Transfer.Check(ctx); err != nil { // Without this check, a missing bucket would mark every copy as missing.
 		return err
 	}
 	s, l, known, err := svc.list(ctx)

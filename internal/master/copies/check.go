@@ -24,15 +24,15 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-// ErrDependency marks damage outside the copy's own objects, which no upload repairs. Its text begins
-// the stored damage.
+// ErrDependency marks damage to something that a copy needs, such as its template's image. No upload repairs that. The
+// damage that is stored for such a copy begins with this error's text.
 var ErrDependency = errors.New(sandbox.DependencyDamage)
 
 func dependencyError(cause error, remedy string) error {
 	return &fault.Error{Code: fault.DurableCopyDamaged, Message: ErrDependency.Error(), Cause: dependency{cause}, Remedy: remedy}
 }
 
-// dependency is a cause that is ErrDependency, and has no fault code of its own.
+// dependency wraps a cause so that it matches ErrDependency, and so that its own fault code stays hidden.
 type dependency struct{ error }
 
 func (dependency) Is(target error) bool { return target == ErrDependency }
@@ -40,14 +40,14 @@ func (dependency) Is(target error) bool { return target == ErrDependency }
 // IsCorrupt reports whether a copy's own objects were found missing or unreadable.
 func IsCorrupt(c sandbox.Copy) bool { return c.Damage != "" && !c.LacksDependency() }
 
-// Inspection checks copies, and the image that several of them share only once. It is safe for
-// concurrent use.
+// Inspection checks many copies. An image that several of them share is checked only once. It is safe for concurrent
+// use.
 type Inspection struct {
 	svc    *Service
 	read   bool
-	images sync.Map // template.ArtifactID to func() error
+	images sync.Map // It maps a template.ArtifactID to the func() error that checks it once.
 
-	checkedVersions sync.Map // likewise, by the version of a volume
+	checkedVersions sync.Map // It does the same for the versions of read-only volumes.
 }
 
 // Inspect returns an Inspection. With read, it decrypts all data of each copy.
@@ -83,7 +83,7 @@ func (in *Inspection) examine(ctx context.Context, c sandbox.Copy) error {
 	ctx, cancel := context.WithTimeout(ctx, in.svc.Timeout)
 	defer cancel()
 	stored, err := in.svc.Transfer.Describe(ctx, c.Tenant, c.Manifest)
-	if err == nil && (in.read || IsCorrupt(c)) { // altered data exists too
+	if err == nil && (in.read || IsCorrupt(c)) { // Only a read shows whether altered data is intact again.
 		err = in.svc.Transfer.Verify(ctx, c.Tenant, c.Manifest, true)
 	}
 	if err != nil || c.Kind == sandbox.KindVolume {
@@ -126,7 +126,7 @@ func (in *Inspection) image(ctx context.Context, id template.ArtifactID) error {
 		}
 		return err
 	}))
-	return once.(func() error)() // the map has no other type
+	return once.(func() error)()
 }
 
 // checkArtifact rejects state that no other host could restore, because its template's image is gone.
@@ -145,6 +145,7 @@ func checkArtifact(ctx context.Context, tx *store.Tx, state transfer.Copy) error
 	return nil
 }
 
+// IgnoreDeleted returns nil if err only says that the object has been deleted, and otherwise err.
 func IgnoreDeleted(err error) error {
 	if fault.Of(err).Class == fault.ClassNotFound || errors.Is(err, fault.SnapshotNotReady) {
 		return nil
@@ -176,17 +177,18 @@ func (svc *Service) recheck(ctx context.Context, o sandbox.Object, u UploadOptio
 		}
 		switch err := svc.Check(ctx, c); {
 		case err == nil:
-		case IsDamage(err) && (sub.Holder == "" || !errors.Is(err, ErrDependency)): // planUpload finds it
+		case IsDamage(err) && (sub.Holder == "" || !errors.Is(err, ErrDependency)):
+			// The caller's planUpload will see the recorded damage.
 		case c.LacksDependency() && sub.Holder != "", IsDamage(err):
 			return svc.uploadFailed(ctx, sub, err)
-		case u.Confirm: // a move needs no answer, because its install reads everything
+		case u.Confirm: // Only a confirmation needs an answer now. A move reads everything when it installs the copy.
 			return fault.Wrap(fault.NotDurable, err, "the copy of %s could not be checked", c.Object)
 		}
 	}
 	return err
 }
 
-// hostCheckTimeout keeps the removal of a host within the patience of load balancers.
+// hostCheckTimeout makes the removal of a host answer before a load balancer gives up on the request.
 const hostCheckTimeout = 25 * time.Second
 
 // CheckHost checks the copies of a host's objects. It returns the errors of those whose condition
@@ -206,21 +208,23 @@ func (svc *Service) CheckHost(ctx context.Context, id host.ID) (unknown map[stri
 	return unknown, err
 }
 
+// IsDamage reports whether err says that a durable copy is missing or damaged, as opposed to unreachable.
 func IsDamage(err error) bool {
 	return errors.Is(err, fault.DurableCopyMissing) || errors.Is(err, fault.DurableCopyDamaged)
 }
 
+// SetDamage records why a copy is unusable. An empty text marks it as intact.
 func (svc *Service) SetDamage(ctx context.Context, c sandbox.Copy, damage string) error {
 	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return durabledb.SetDamage(ctx, tx, c, damage) })
 }
 
-// versions checks the versions that a sandbox or snapshot mounts.
+// versions checks the versions of read-only volumes that a sandbox or snapshot mounts.
 func (in *Inspection) versions(ctx context.Context, sub Subject) error {
 	for _, name := range slices.Concat(sandboxdb.VersionsRead(sub.Sandbox.Request), sandboxdb.VersionsRead(sub.Snapshot.Request)) {
 		once, _ := in.checkedVersions.LoadOrStore(name, sync.OnceValue(func() error {
 			return in.svc.Transfer.Verify(ctx, sub.Tenant, name, in.read)
 		}))
-		switch err := once.(func() error)(); { // the map has no other type
+		switch err := once.(func() error)(); {
 		case IsDamage(err):
 			return dependencyError(fmt.Errorf("version %s of a read-only volume: %w", name, err),
 				"restore the store's objects from a backup; until then it runs only on hosts that have that version")

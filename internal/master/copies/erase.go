@@ -11,8 +11,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
-// Erase follows the commit of a user's delete. It frees the quota of the object's copies, and tells the store,
-// so that no restored database adopts them. The Collector finishes what fails here.
+// Erase is called after a user's delete has been committed. It frees the quota of the object's copies, and writes a
+// tombstone to the store, so that no restored database adopts them. Package stategc finishes whatever fails here.
 func (svc *Service) Erase(ctx context.Context, id string) {
 	if err := svc.erase(ctx, id); err != nil {
 		svc.Log.WarnContext(ctx, "failed to record a delete in the object store; will retry",
@@ -34,7 +34,7 @@ func (svc *Service) erase(ctx context.Context, id string) error {
 		return err
 	}
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		if !stored { // this row only asks for the tombstone
+		if !stored { // No row knows a copy, so this one only asks for the tombstone.
 			if _, err := durabledb.ClaimUnknown(ctx, tx, durabledb.Manifest{Name: id, Status: durabledb.Erased, Object: id}); err != nil {
 				return err
 			}
@@ -69,7 +69,7 @@ func (svc *Service) PutTombstone(ctx context.Context, id string) error {
 		return err
 	}
 	if err := s.Advance(ctx); err != nil {
-		svc.advanced.Store(false) // a full store must still be able to free space
+		svc.advanced.Store(false) // The mark is advanced later, because a full store must still be able to free space.
 	}
 	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return durabledb.RetireErased(ctx, tx, id) })
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
-// errOtherStore includes its remedy, because it reaches logs and users as the cause of other errors.
+// errOtherStore says that this master is configured with another store than the database names. Its text is the remedy,
+// because it reaches logs and users only as the cause of other errors.
 var errOtherStore = errors.New("all masters must share artifact_store.state_dir or the bucket; " +
 	"if the store was lost or moved, run `paddock recover --take-over`")
 
@@ -52,7 +53,8 @@ func SameStore(db *masterdb.DB) func(ctx context.Context, identity string) error
 	}
 }
 
-// leaveForeignStore lets an operator correct the setting of an installation that began on another's store.
+// leaveForeignStore forgets a store that belongs to another installation, so that an operator who has configured it by
+// mistake can choose another.
 func leaveForeignStore(ctx context.Context, tx *store.Tx, name string) error {
 	if l, err := installdb.GetLocation(ctx, tx, name); err != nil || l.Problem != installdb.Foreign {
 		return err
@@ -81,12 +83,13 @@ func (svc *Service) StoreInUse(ctx context.Context) (bool, error) {
 	return len(l.Copies)+len(l.Tombstones) > 0, err
 }
 
-// GuardedStore is the store that the database names.
+// GuardedStore is the store that the database names, with the guard that compares the two before anything is deleted.
 type GuardedStore struct {
 	transfer.Records
 	*installation.Guard
 }
 
+// OpenStore returns the store of saved state. It fails if the database names another store.
 func (svc *Service) OpenStore(ctx context.Context) (s GuardedStore, err error) {
 	if s.Records, err = svc.Transfer.Records(ctx); err != nil {
 		return s, err
@@ -111,7 +114,8 @@ func (svc *Service) recognize(ctx context.Context) (bool, error) {
 	return len(l.Copies) == 0, err
 }
 
-// CompareStore checks the store's mark. If that reveals a problem, it returns only after a survey.
+// CompareStore compares the mark in the store with the database. If they disagree, it first gives every copy that the
+// database lacks a row, so that nothing deletes it.
 func (svc *Service) CompareStore(ctx context.Context) (installdb.Location, error) {
 	s, err := svc.OpenStore(ctx)
 	if err != nil {
@@ -127,7 +131,7 @@ func (svc *Service) CompareStore(ctx context.Context) (installdb.Location, error
 	return l, err
 }
 
-// checkWritable keeps this database from writing to another's store.
+// checkWritable returns an error if the store belongs to another installation.
 func (svc *Service) checkWritable(ctx context.Context) error {
 	l, err := svc.CompareStore(ctx)
 	if l.Problem == installdb.Foreign {
@@ -136,7 +140,8 @@ func (svc *Service) checkWritable(ctx context.Context) error {
 	return err
 }
 
-// AdvanceStore makes the backups from before a committed change count as rewound.
+// AdvanceStore raises the counter in the store's mark after a committed change. A database that is restored from an
+// earlier backup is then recognized as older than the store.
 func (svc *Service) AdvanceStore(ctx context.Context) {
 	ctx, cancel := svc.Tasks.Detach(ctx, briefTimeout)
 	defer cancel()

@@ -12,11 +12,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
 )
 
+// UploadLock names the lock that lets one upload of an object run at a time.
 func UploadLock(id string) string { return "paddock_upload_" + id }
 
+// MoveLock names the lock that every change of an object's holder takes.
 func MoveLock(id string) string { return "paddock_move_" + id }
 
-// CacheLock orders the installs and removals of a snapshot on one host.
+// CacheLock names the lock that orders the installs and removals of a snapshot on one host.
 func CacheLock(id string, on host.ID) string {
 	return fmt.Sprintf("paddock_cache_%s_%08x", id, crc32.ChecksumIEEE([]byte(on)))
 }
@@ -31,8 +33,8 @@ func (svc *Service) WithInstallLock(ctx context.Context, name string, do func(co
 	return svc.withSlot(ctx, svc.installs, name, do)
 }
 
-// withSlot runs a transfer when it has both a slot and the named lock. It holds neither while it waits
-// for the other. Work without slots needs only the lock.
+// withSlot runs do once it has both one of the slots and the named lock. It keeps neither while it waits for the other.
+// If slots is nil, it needs only the lock.
 func (svc *Service) withSlot(ctx context.Context, slots *slots, name string, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, svc.Timeout)
 	defer cancel()
@@ -51,7 +53,7 @@ func (svc *Service) withSlot(ctx context.Context, slots *slots, name string, do 
 	}
 }
 
-// IfIdle runs do if it gets all of the locks at once.
+// IfIdle runs do if it gets all of the locks without waiting. Otherwise it does nothing, and returns nil.
 func (svc *Service) IfIdle(ctx context.Context, locks []string, do func(context.Context) error) error {
 	if len(locks) == 0 {
 		return do(ctx)
@@ -64,7 +66,7 @@ func (svc *Service) IfIdle(ctx context.Context, locks []string, do func(context.
 	return err
 }
 
-// Once runs a transfer once for all concurrent calls with the same key. It outlives them.
+// Once runs do once for all concurrent calls with the same key. do continues even if all of the callers leave.
 func (svc *Service) Once(ctx context.Context, key string, do func(context.Context) error) error {
 	result := svc.caching.DoChan(key, func() (any, error) {
 		ctx, cancel := svc.Tasks.Detach(ctx, svc.Timeout)

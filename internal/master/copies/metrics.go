@@ -15,7 +15,7 @@ func newUploadCounter() *prometheus.CounterVec {
 		Help: "Uploads of saved state: success, failed, or skipped because of a quota, a cancellation or a change of the object.",
 	}, []string{"result"})
 	for _, result := range []string{"success", "failed", "skipped"} {
-		c.WithLabelValues(result) // Prometheus would miss the first increase of a new series
+		c.WithLabelValues(result) // Prometheus would miss the first increase of a series that did not exist before.
 	}
 	return c
 }
@@ -23,7 +23,7 @@ func newUploadCounter() *prometheus.CounterVec {
 // Metrics returns the collector of the service's counters.
 func (svc *Service) Metrics() prometheus.Collector { return svc.uploadResults }
 
-// countUpload counts as failed only what an operator has to repair.
+// countUpload counts the result of an upload. Only what an operator has to repair counts as failed.
 func (svc *Service) countUpload(ctx context.Context, err error) {
 	result := "failed"
 	switch code := fault.Of(err); {

@@ -18,13 +18,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
-// Record holds the rows that a copy needs, as they were at its upload. It is stored beside the copy as JSON,
-// so the names of all fields below it are a stored format.
+// Record contains the rows that a copy needs, as they were at its upload. It is stored beside the copy as JSON, so the
+// names of all fields below it are a stored format.
 type Record struct {
 	At       time.Time // by the database's clock
 	Object   sandbox.Object
 	Copy     transfer.Copy
-	Autosave bool `json:",omitzero"` // its writer kept running
+	Autosave bool `json:",omitzero"` // The sandbox kept running after this save.
 
 	Tenant   tenant.Tenant    `json:",omitzero"`
 	Sandbox  sandbox.Sandbox  `json:",omitzero"`
@@ -33,8 +33,8 @@ type Record struct {
 
 	Template      template.Definition `json:",omitzero"`
 	Artifact      template.Artifact   `json:",omitzero"`
-	ChunkManifest string              `json:",omitzero"` // of the artifact
-	GuestVersion  string              `json:",omitzero"` // likewise
+	ChunkManifest string              `json:",omitzero"` // the artifact's manifest of chunks
+	GuestVersion  string              `json:",omitzero"` // the guest that the artifact contains
 }
 
 // putRecords stores the records of an upload and of its volumes.
@@ -97,6 +97,7 @@ func (svc *Service) readRecord(ctx context.Context, s GuardedStore, name string)
 	encoded, err := s.Get(ctx, name)
 	if err == nil {
 		err = json.Unmarshal(encoded, &r)
+		r.Sandbox.SetRequest(r.Sandbox.Request) // A record does not store the options that the request contains.
 	}
 	if !IsDamage(err) {
 		return r, err
@@ -124,7 +125,7 @@ func (svc *Service) readRecord(ctx context.Context, s GuardedStore, name string)
 	return r, nil
 }
 
-// Describing completes the row of a copy with what its manifest says.
+// Describing returns the row c, completed with what the manifest part says about the copy.
 func Describing(c sandbox.Copy, part transfer.Copy) (_ sandbox.Copy, err error) {
 	c.Manifest = part.Name
 	c.AsOf = part.SavedAt

@@ -27,7 +27,8 @@ import (
 )
 
 const (
-	// ChunkIntervals and AuditIntervals separate the tasks that list the whole store. Their unit is Config.Interval.
+	// ChunkIntervals and AuditIntervals are the times between two runs of the tasks that list the whole store. Their
+	// unit is Config.Interval.
 	ChunkIntervals = 12
 	AuditIntervals = 720
 
@@ -38,7 +39,7 @@ const (
 	LookBack = 4 * sandboxdb.CommitDelay
 )
 
-// Config holds the dependencies and settings of a Service.
+// Config contains the dependencies and settings of a Service.
 type Config struct {
 	DB        *masterdb.DB
 	Log       *slog.Logger
@@ -52,12 +53,12 @@ type Config struct {
 	Transfer  *transfer.Service
 
 	Runsc        string        // the path of the runsc that was installed with this master, if any
-	RunscVersion func() string // may be nil
+	RunscVersion func() string // returns its version; may be nil
 
 	HostStaleAfter time.Duration
-	Timeout        time.Duration // of one transfer
-	Interval       time.Duration // of background work
-	Retention      time.Duration // of replaced copies
+	Timeout        time.Duration // the limit for one transfer
+	Interval       time.Duration // the time between two rounds of background work
+	Retention      time.Duration // how long a replaced copy stays in the store
 }
 
 // Service uploads and checks the copies of paused sandboxes, snapshots and volumes.
@@ -71,8 +72,8 @@ type Service struct {
 	guard     atomic.Pointer[installation.Guard]
 	surveying singleflight.Group
 	surveyed  atomic.Pointer[installdb.Location] // the last result of CompareStore
-	compared  atomic.Bool                        // this process has tried CompareStore
-	advanced  atomic.Bool                        // the store's mark covers all changes
+	compared  atomic.Bool                        // This process has tried CompareStore.
+	advanced  atomic.Bool                        // The store's mark covers all changes.
 }
 
 // New returns a Service.

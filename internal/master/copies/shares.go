@@ -11,7 +11,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/installdb"
 )
 
-// FormatOf returns the transfer.Config.Format of a database.
+// FormatOf returns a function that says which format new copies may have. That depends on the upgrades that have been
+// finalized.
 func FormatOf(db *masterdb.DB) func(context.Context) (transfer.Format, error) {
 	return func(ctx context.Context) (transfer.Format, error) {
 		return store.Read(ctx, db, func(tx *store.Tx) (transfer.Format, error) { return formatIn(ctx, tx) })
@@ -29,7 +30,8 @@ func formatIn(ctx context.Context, tx *store.Tx) (transfer.Format, error) {
 	}
 }
 
-// measureShare compares a copy with its bases. It returns the zero Share while copies count in full.
+// measureShare finds out how many bytes a copy shares with the copies that it is based on. It returns the zero Share if
+// the installation's format still counts every copy in full.
 func (svc *Service) measureShare(ctx context.Context, s durabledb.Share) (_ durabledb.Share, err error) {
 	var format transfer.Format
 	err = svc.DB.View(ctx, func(tx *store.Tx) (err error) {
@@ -42,13 +44,13 @@ func (svc *Service) measureShare(ctx context.Context, s durabledb.Share) (_ dura
 		return durabledb.Share{}, err
 	}
 	if s.Bytes, err = svc.Transfer.Shared(ctx, s.Tenant, s.Manifest, s.Bases); IsDamage(err) {
-		err = nil // it shares nothing, and the checks report it
+		err = nil // A damaged copy shares nothing, and the integrity checks report it.
 	}
 	return s, err
 }
 
-// Recount measures again what a page of copies share with others, after a copy that they were based on has gone.
-// It returns where the next page begins, or "" after the last page.
+// Recount measures again what a page of copies share with others, because a copy that they were based on has gone. It
+// returns where the next page begins, or "" after the last page.
 func (svc *Service) Recount(ctx context.Context, after string) (next string, _ error) {
 	page, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]durabledb.Share, error) {
 		if format, err := formatIn(ctx, tx); format < transfer.Areas {

@@ -8,7 +8,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/transfer"
 )
 
-// A master runs minTransfers uploads at once, and as many installs, and one more of each for every hostsPerTransfer hosts.
+// A master runs minTransfers uploads at once, and the same number of installs. Every hostsPerTransfer hosts add one of
+// each.
 const (
 	minTransfers     = 4
 	hostsPerTransfer = 16
@@ -16,7 +17,7 @@ const (
 
 // Transfers returns how many uploads this master runs at once, and separately how many installs.
 func (svc *Service) Transfers() int {
-	affordable := debug.SetMemoryLimit(-1) / 4 / transfer.MemoryBytes // both directions get half of GOMEMLIMIT
+	affordable := debug.SetMemoryLimit(-1) / 4 / transfer.MemoryBytes // Uploads and installs get a quarter of GOMEMLIMIT each.
 	return int(min(int64(minTransfers+svc.Fleet.Len()/hostsPerTransfer), max(affordable, minTransfers), transfer.MaxTransfers))
 }
 
@@ -25,8 +26,8 @@ type slots struct {
 	size  func() int
 	taken chan struct{}
 
-	mu       sync.Mutex
-	withheld int // the part of taken that no caller holds
+	mu     sync.Mutex
+	unused int // the entries of taken that only make the semaphore smaller
 }
 
 func newSlots(size func() int) *slots {
@@ -52,15 +53,15 @@ func (s *slots) release() {
 	}
 }
 
-// resize withholds the slots beyond the size, as far as they are free.
+// resize adapts the semaphore to its current size. It shrinks only by slots that are free.
 func (s *slots) resize() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	want := cap(s.taken) - s.size()
-	for ; s.withheld > want; s.withheld-- {
+	for ; s.unused > want; s.unused-- {
 		<-s.taken
 	}
-	for ; s.withheld < want; s.withheld++ {
+	for ; s.unused < want; s.unused++ {
 		select {
 		case s.taken <- struct{}{}:
 		default:

@@ -21,13 +21,14 @@ import (
 // Subject is an object with its rows, as one transaction read them.
 type Subject struct {
 	sandbox.Object
-	Holder   host.ID // empty: only the copy exists
+	Holder   host.ID // It is empty if the object is only in the store.
 	Stored   sandbox.Copy
-	Sandbox  sandbox.Sandbox  // zero for other kinds
-	Snapshot sandbox.Snapshot // likewise
+	Sandbox  sandbox.Sandbox  // zero unless the object is a sandbox
+	Snapshot sandbox.Snapshot // zero unless the object is a snapshot
 	Volumes  []sandbox.Volume // the volume itself, or those of the sandbox
 }
 
+// Load reads the rows of an object.
 func Load(ctx context.Context, tx *store.Tx, o sandbox.Object) (sub Subject, err error) {
 	switch o.Kind {
 	case sandbox.KindSandbox:
@@ -58,6 +59,7 @@ func Load(ctx context.Context, tx *store.Tx, o sandbox.Object) (sub Subject, err
 	return sub, err
 }
 
+// Lookup reads the rows of an object in a transaction of its own.
 func (svc *Service) Lookup(ctx context.Context, o sandbox.Object) (Subject, error) {
 	return store.Read(ctx, svc.DB, func(tx *store.Tx) (Subject, error) { return Load(ctx, tx, o) })
 }
@@ -87,9 +89,11 @@ func (sub Subject) InstalledBytes() int64 {
 	return sub.Sandbox.Lifecycle.SavedBytes
 }
 
-// Family returns the ID of a sandbox or volume, or of a snapshot's source.
+// Family returns the ID under which related states share their data. For a snapshot it is that of its sandbox, and
+// otherwise the object's own.
 func (sub Subject) Family() string { return cmp.Or(string(sub.Snapshot.SandboxID), sub.ID) }
 
+// Overtaken returns the error for an object that has changed during its transfer.
 func (sub Subject) Overtaken() error {
 	return fault.New(fault.StateConflict, "%s was used, moved or deleted during its transfer", sub.Object)
 }
@@ -132,7 +136,8 @@ func (sub Subject) Constraints(ctx context.Context, tx *store.Tx, rules *placeme
 		r, err = rules.Constraints(ctx, tx, sandbox.Sandbox{
 			ID: n.SandboxID, Tenant: n.Tenant, TemplateID: n.TemplateID, Request: n.Request, Lifecycle: sandbox.Lifecycle{Driver: n.Driver},
 		})
-		r.Resources = host.Resources{DiskBytes: max(n.Bytes, sub.Stored.Bytes)} // on its own host, it may share pages
+		// The copy can be larger than the snapshot, which shares pages on its own host.
+		r.Resources = host.Resources{DiskBytes: max(n.Bytes, sub.Stored.Bytes)}
 	}
 	for _, v := range sub.Volumes {
 		r.Volumes = true
@@ -143,8 +148,8 @@ func (sub Subject) Constraints(ctx context.Context, tx *store.Tx, rules *placeme
 	return r, err
 }
 
-// Needs returns what a host needs to restore the object. Before an upload, it is derived from the holder,
-// and the target checks the runtime when it installs the copy.
+// Needs returns what a host needs to restore the object, such as a runtime and CPU features. Before the first upload,
+// it assumes those of the holder, and the host that installs the copy checks the runtime itself.
 func (sub Subject) Needs(ctx context.Context, tx *store.Tx) (n host.Needs, _ error) {
 	if sub.Stored.Current || sub.Holder == "" {
 		if err := json.Unmarshal(sub.Stored.Needs, &n); err != nil {
@@ -170,8 +175,8 @@ func (sub Subject) Needs(ctx context.Context, tx *store.Tx) (n host.Needs, _ err
 	return markSupplied(ctx, tx, n)
 }
 
-// SnapshotNeeds returns what another host needs to start a sandbox from a snapshot, or nil if the
-// snapshot cannot leave its host. stored reports that its host is not needed for that.
+// SnapshotNeeds returns what another host needs to start a sandbox from a snapshot, or nil if the snapshot cannot leave
+// its host. stored is true if the snapshot has a current copy, so that its host need not upload it first.
 func SnapshotNeeds(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) (_ *host.Needs, stored bool, err error) {
 	sub := Subject{Object: n.Object(), Holder: n.HostID, Snapshot: n}
 	if sub.Stored, err = durabledb.Get(ctx, tx, n.ID); err != nil {

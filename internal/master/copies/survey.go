@@ -27,7 +27,8 @@ const (
 	briefTimeout = 5 * time.Second
 )
 
-// list returns what the store has, and then the rows of manifests. A row precedes its manifest.
+// list returns what the store has, and the rows of all manifests. It reads the rows last. An upload writes its row
+// before its manifest, so every listed manifest that this database made has a row.
 func (svc *Service) list(ctx context.Context) (s GuardedStore, l transfer.Listing, known map[string]durabledb.Manifest, err error) {
 	if s, err = svc.OpenStore(ctx); err != nil {
 		return s, l, nil, err
@@ -51,7 +52,7 @@ func (svc *Service) Unknown(ctx context.Context) ([]Record, map[string]time.Time
 	return records, l.Tombstones, err
 }
 
-// readRecords returns the records of some copies, newest first, and a sandbox before its volumes.
+// readRecords returns the records of the wanted copies. The newest come first, and a sandbox comes before its volumes.
 func (svc *Service) readRecords(ctx context.Context, s GuardedStore, l transfer.Listing, wanted func(name string) bool) ([]Record, error) {
 	var names []string
 	for name := range l.Copies {
@@ -62,15 +63,16 @@ func (svc *Service) readRecords(ctx context.Context, s GuardedStore, l transfer.
 	records, errs := make([]Record, len(names)), make([]error, len(names))
 	hostconn.Each(names, recordReaders, func(i int, name string) {
 		records[i], errs[i] = svc.readRecord(ctx, s, name)
-		errs[i] = ignore.Error(errs[i], fault.DurableCopyMissing) // collected since the listing
+		errs[i] = ignore.Error(errs[i], fault.DurableCopyMissing) // The copy was collected after the listing.
 	})
 	records = slices.DeleteFunc(records, func(r Record) bool { return r.Copy.Name == "" })
 	slices.SortFunc(records, func(a, b Record) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Copy.Name, b.Copy.Name)) })
 	return records, cmp.Or(errs...)
 }
 
-// survey gives the copies that the database did not make a row, which keeps them until `paddock recover`, and
-// outdates the older copies of their objects. Concurrent calls share one survey, which outlives them.
+// survey gives a row to each copy that this database did not make, so that the copy stays until `paddock recover`. It
+// also marks the older copies of the same objects as outdated. Concurrent calls share one survey, which continues if
+// they leave.
 func (svc *Service) survey(ctx context.Context) error {
 	result := svc.surveying.DoChan("", func() (any, error) {
 		ctx, cancel := svc.Tasks.Detach(ctx, svc.Timeout)
@@ -90,7 +92,8 @@ func (svc *Service) survey(ctx context.Context) error {
 }
 
 func (svc *Service) recordUnknown(ctx context.Context, s GuardedStore, l transfer.Listing, known map[string]durabledb.Manifest) error {
-	// An upload that a backup shows in progress may have been completed. One that really is in progress fails.
+	// An upload that a restored database shows as in progress may have been completed since, so it counts as unknown.
+	// If it really is in progress, it fails.
 	suspended, err := svc.storeSuspended(ctx, s)
 	if err != nil {
 		return err
@@ -131,7 +134,8 @@ func (r Record) NewerThan(ctx context.Context, tx *store.Tx, c sandbox.Copy) (bo
 	return r.At.After(m.ChangedAt), err
 }
 
-// DistrustOlder keeps a state from before r, in the store or on a host, from being used without consent.
+// DistrustOlder marks every state of r's object that is older than r, in the store or on a host. Such a state is then
+// used only with the user's consent.
 func DistrustOlder(ctx context.Context, tx *store.Tx, r Record) error {
 	c, err := durabledb.Get(ctx, tx, r.Object.ID)
 	if err != nil || r.Object.Kind == sandbox.KindSnapshot {
@@ -140,7 +144,7 @@ func DistrustOlder(ctx context.Context, tx *store.Tx, r Record) error {
 	if newer, err := r.NewerThan(ctx, tx, c); !newer || err != nil {
 		return err
 	}
-	if c.ID == "" { // the backup is from before its first upload
+	if c.ID == "" { // The database is from before the object's first upload.
 		sub, err := Load(ctx, tx, r.Object)
 		if err == nil {
 			err = sub.track(ctx, tx)
@@ -156,7 +160,8 @@ func DistrustOlder(ctx context.Context, tx *store.Tx, r Record) error {
 	switch {
 	case err != nil:
 		return ignore.Error(err, fault.VolumeNotFound)
-	case v.State == sandbox.VolumeUnplaced && v.CreatedAt.Equal(r.Volume.CreatedAt): // a mount would find it empty
+	case v.State == sandbox.VolumeUnplaced && v.CreatedAt.Equal(r.Volume.CreatedAt):
+		// A mount would otherwise find the volume empty.
 		v.ID = r.Volume.ID
 	case v.State != sandbox.VolumeReady || v.HostID != "" || string(v.ID) != r.Object.ID:
 		return nil
@@ -165,8 +170,8 @@ func DistrustOlder(ctx context.Context, tx *store.Tx, r Record) error {
 	return sandboxdb.ReplaceVolume(ctx, tx, v, v.Holder)
 }
 
-// AwaitSurvey precedes the use of saved state on its own host, and reports whether the database was restored.
-// After a start or a restore, it waits briefly to learn whether the store has a later state. A store that is
+// AwaitSurvey is called before saved state is used on its own host, and reports whether the database was restored from
+// a backup. After a start or a restore, it waits briefly to learn whether the store has a later state. A store that is
 // down does not stop the request.
 func (svc *Service) AwaitSurvey(ctx context.Context) (restored bool) {
 	rewound := func() bool { return errors.Is(svc.CheckDelete(ctx, ""), fault.DeletionSuspended) }
@@ -175,7 +180,7 @@ func (svc *Service) AwaitSurvey(ctx context.Context) (restored bool) {
 	}
 	brief, cancel := context.WithTimeout(ctx, briefTimeout)
 	defer cancel()
-	_ = svc.compareIfUsed(brief) // the Collector retries, and logs the error
+	_ = svc.compareIfUsed(brief) // Package stategc retries, and logs the error.
 	return rewound()
 }
 
@@ -188,10 +193,12 @@ func (svc *Service) compareIfUsed(ctx context.Context) error {
 	return err
 }
 
+// CheckDelete returns fault.DeletionSuspended while the database may be older than what it would delete.
 func (svc *Service) CheckDelete(ctx context.Context, location string) error {
 	return svc.DB.ViewShared(ctx, func(tx *store.Tx) error { return installdb.CheckDelete(ctx, tx, location) })
 }
 
+// InBatches calls write for each item, in transactions of a limited size.
 func InBatches[T any](ctx context.Context, db *masterdb.DB, items []T, write func(*store.Tx, T) error) error {
 	for batch := range slices.Chunk(items, sweep.BatchSize) {
 		err := db.UpdateWithRetry(ctx, func(tx *store.Tx) error {

@@ -16,15 +16,15 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// turn limits the uploads of each kind from one host before the others get theirs.
+// turn is how many objects of each kind are uploaded from one host before other hosts get their turn.
 const turn = 16
 
 // unsaved follows the state on one host that is not durable, so that a round reads only what has changed or is due.
 type unsaved struct {
-	wantFull  atomic.Bool // the host's turn has come, perhaps while its worker was busy
+	wantFull  atomic.Bool // The next round must read all of the host's rows.
 	readAt    time.Time   // by the database's clock
 	pending   map[string]durabledb.Pending
-	autosaves map[sandbox.ID]time.Time // those that need no upload
+	autosaves map[sandbox.ID]time.Time // the times of the autosaves that need no upload
 }
 
 // stopped returns the paused sandboxes, lasting snapshots and free volumes to upload now. With full, it reads all of
@@ -62,7 +62,7 @@ func (u *unsaved) stopped(ctx context.Context, tx *store.Tx, on host.ID, full bo
 	for _, p := range slices.SortedFunc(maps.Values(u.pending), durabledb.Pending.Compare) {
 		if !p.DueAt.After(tx.Now) && taken[p.Kind] < turn {
 			due = append(due, p.Object)
-			taken[p.Kind] = taken[p.Kind] + 1
+			taken[p.Kind]++
 		}
 	}
 	return due, nil
@@ -93,7 +93,7 @@ func (u *unsaved) running(ctx context.Context, tx *store.Tx, on host.ID, reporte
 		return nil, err
 	}
 	for _, s := range rows {
-		// A build's sandbox may hold its secrets, and is of no use without the build.
+		// A build's sandbox may contain its secrets, and is of no use without the build.
 		if c := copies[string(s.ID)]; !savedAt[s.ID].After(c.AsOf) || s.Metadata[spec.LabelBuildRunning] != "" {
 			settled[s.ID] = savedAt[s.ID]
 		} else if !c.RetryAt.After(tx.Now) {

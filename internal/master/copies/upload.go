@@ -27,8 +27,8 @@ const maxRetryIntervals = 60
 
 // UploadOptions is the request for one upload.
 type UploadOptions struct {
-	Autosave bool       // of a running sandbox
-	Mounter  sandbox.ID // holds the volume, and has not started
+	Autosave bool       // The object is a running sandbox, and its autosave is uploaded.
+	Mounter  sandbox.ID // the sandbox that has the volume, and has not started yet
 	// Move exempts the upload from the storage quota, which must not block a drain. It also repeats the
 	// upload of a volume: unlike a sandbox, a volume cannot show that it changed after a database backup.
 	Move bool
@@ -48,6 +48,8 @@ func (svc *Service) Persist(ctx context.Context, o sandbox.Object) (*client.Dura
 	})
 }
 
+// Upload makes the latest saved state of an object durable, and returns its copy. It does nothing if that copy is
+// current and intact.
 func (svc *Service) Upload(ctx context.Context, o sandbox.Object, u UploadOptions) (c sandbox.Copy, err error) {
 	if err := svc.recheck(ctx, o, u); err != nil {
 		return c, err
@@ -72,6 +74,7 @@ func (svc *Service) Upload(ctx context.Context, o sandbox.Object, u UploadOption
 	return c, err
 }
 
+// planUpload reads an object, and reports whether it needs an upload.
 func (svc *Service) planUpload(ctx context.Context, o sandbox.Object, u UploadOptions) (sub Subject, needed bool, err error) {
 	if sub, err = svc.Lookup(ctx, o); err != nil {
 		return sub, false, err
@@ -86,7 +89,7 @@ func (svc *Service) planUpload(ctx context.Context, o sandbox.Object, u UploadOp
 	}
 	switch {
 	case sub.Holder != "":
-		if sub.Stored.Current && sub.Stored.LacksDependency() { // found since recheck
+		if sub.Stored.Current && sub.Stored.LacksDependency() { // The damage was found after this upload's own check.
 			return sub, false, fault.New(fault.NotDurable, "%s is saved on host %s only: %s", o, sub.Holder, sub.Stored.Damage)
 		}
 		copies, err := svc.CopiesOf(ctx, sub)
@@ -95,12 +98,14 @@ func (svc *Service) planUpload(ctx context.Context, o sandbox.Object, u UploadOp
 	case sub.Stored.Outdated():
 		return sub, false, sub.OutdatedError()
 	case sub.Stored.Damage != "":
-		damage := strings.ReplaceAll(sub.Stored.Damage, ": "+fault.DurableCopyDamaged.Name, "") // the new error names the code
+		// The new error names the code itself.
+		damage := strings.ReplaceAll(sub.Stored.Damage, ": "+fault.DurableCopyDamaged.Name, "")
 		return sub, false, fault.New(fault.DurableCopyDamaged, "%s is on no host: %s", o, damage)
 	}
 	return sub, false, nil
 }
 
+// send has the object's holder upload it, and then publishes the copy. The caller has the object's UploadLock.
 func (svc *Service) send(ctx context.Context, sub Subject, u UploadOptions) (c sandbox.Copy, err error) {
 	req := transfer.Upload{Tenant: sub.Tenant, Name: transfer.NewName(), Kind: transfer.Kind(sub.Kind), ID: sub.ID, Family: sub.Family()}
 	for _, v := range sub.Volumes {
@@ -130,7 +135,7 @@ func (svc *Service) send(ctx context.Context, sub Subject, u UploadOptions) (c s
 		req.MinVersion = int64(sub.Stored.HostGeneration)
 	}
 	if sub.Kind == sandbox.KindSandbox {
-		// The row is ahead of the host after a move or a resume that failed.
+		// After a move or a resume has failed, the row has a higher generation than the host.
 		reported, err := svc.AskHost(ctx, sub.Holder, sub.Sandbox.ID)
 		if err != nil {
 			return c, err
@@ -150,7 +155,8 @@ func (svc *Service) send(ctx context.Context, sub Subject, u UploadOptions) (c s
 	}
 	var share durabledb.Share
 	if sub.Kind != sandbox.KindVolume {
-		// An unreachable template center stops neither a drain nor the uploads in the background.
+		// If the dependencies cannot be checked, for example without a template center, only a confirmation fails.
+		// Drains and background uploads go ahead.
 		if err := svc.Inspect(false).dependencies(ctx, sub.Object, sent); IsDamage(err) || err != nil && u.Confirm {
 			return c, err
 		}
@@ -186,7 +192,7 @@ func (svc *Service) hasOlderHost(ctx context.Context) (bool, error) {
 }
 
 func beginUpload(ctx context.Context, tx *store.Tx, sub Subject, name string, u UploadOptions) error {
-	if !u.Move && sub.Stored.Manifest == "" { // a replacement may need no more room
+	if !u.Move && sub.Stored.Manifest == "" { // Only a first copy is checked here, because a replacement may need no more storage.
 		if err := tenantdb.CheckStorage(ctx, tx, sub.Tenant); err != nil {
 			return err
 		}
@@ -202,7 +208,8 @@ func beginUpload(ctx context.Context, tx *store.Tx, sub Subject, name string, u 
 	return sub.track(ctx, tx)
 }
 
-// track gives an unchanged object a row that shows the status of its first upload.
+// track makes sure that the object has a row that shows the status of its first upload. It fails if the object has
+// changed.
 func (sub Subject) track(ctx context.Context, tx *store.Tx) error {
 	now, err := sub.Reload(ctx, tx)
 	if err != nil || now.Stored.ID != "" {
@@ -245,7 +252,7 @@ func publish(ctx context.Context, tx *store.Tx, sub Subject, sent transfer.Copy,
 		more += grown
 	}
 	if share.ID != "" {
-		if _, err := durabledb.SetShare(ctx, tx, share); err != nil { // if a base has changed, the recount follows soon
+		if _, err := durabledb.SetShare(ctx, tx, share); err != nil { // If a base has changed meanwhile, a recount follows soon.
 			return err
 		}
 	}
@@ -277,18 +284,18 @@ func publishPart(ctx context.Context, tx *store.Tx, c sandbox.Copy, part transfe
 	if read, err := sandboxdb.IsRead(ctx, tx, earlier.Manifest); err != nil {
 		return 0, err
 	} else if read {
-		freed = 0 // it still counts
+		freed = 0 // A sandbox still mounts the earlier copy, so that continues to count.
 	}
 	return c.Bytes - freed, durabledb.Put(ctx, tx, c)
 }
 
 // uploadFailed records the cause for the object's status, and returns the error for the caller.
 func (svc *Service) uploadFailed(ctx context.Context, sub Subject, cause error) error {
-	if errors.Is(cause, errOtherStore) { // a record would delay the uploads of the other masters
+	if errors.Is(cause, errOtherStore) { // Recording this failure would delay the uploads of the masters that have the right store.
 		return fault.Wrap(fault.NotDurable, cause, "%s is saved on host %s only", sub.Object, sub.Holder)
 	}
 	limit := maxRetryIntervals * svc.Interval
-	if errors.Is(cause, ErrDependency) { // it may last, and each attempt costs requests
+	if errors.Is(cause, ErrDependency) { // Such damage may last, and each attempt costs requests to the store.
 		limit = 24 * AuditIntervals * svc.Interval
 	}
 	ctx, cancel := svc.Tasks.Detach(ctx, hostconn.CallTimeout)
@@ -307,13 +314,14 @@ func (svc *Service) uploadFailed(ctx context.Context, sub Subject, cause error) 
 	if class := fault.Of(err).Class; err != nil && (class == fault.ClassConflict || class == fault.ClassNotFound) {
 		return errors.Join(err, svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return durabledb.DeletePending(ctx, tx, sub.ID) }))
 	}
-	if code := fault.Of(cause); code == fault.QuotaExceeded || code == fault.Unsupported { // a retry would not help
+	// A retry would not help, so the cause keeps its code.
+	if code := fault.Of(cause); code == fault.QuotaExceeded || code == fault.Unsupported {
 		return fmt.Errorf("%s is saved on host %s, but is not durable: %w", sub.Object, sub.Holder, cause)
 	}
 	return fault.Wrap(fault.NotDurable, errors.Join(cause, err), "%s is saved on host %s only", sub.Object, sub.Holder)
 }
 
-// StoreVersion returns when the latest state of a free volume is a version.
+// StoreVersion uploads a volume that no sandbox writes, so that sandboxes can mount its latest state read-only.
 func (svc *Service) StoreVersion(ctx context.Context, v sandbox.Volume) error {
 	return svc.Once(ctx, fmt.Sprint(v.ID, "/", v.Version), func(ctx context.Context) error {
 		_, err := svc.Upload(ctx, v.Object(), UploadOptions{})

@@ -25,7 +25,7 @@ type Uploader struct {
 	Service *Service
 	Mode    string // master.durable_state
 
-	busy sync.Map // set of the host.ID that have a worker
+	busy sync.Map // the IDs of the hosts that have a worker
 	rota sweep.Rota
 }
 
@@ -36,7 +36,7 @@ func (u *Uploader) Run(ctx context.Context) {
 	if u.Mode == "off" {
 		return
 	}
-	slots := newSlots(func() int { return u.Service.Transfers() - 1 }) // one is left to requests
+	slots := newSlots(func() int { return u.Service.Transfers() - 1 }) // One slot stays free for users' requests.
 	var states map[host.ID]*unsaved
 	periodic.Run(ctx, u.Service.Interval, func(ctx context.Context) {
 		hosts, err := u.hosts(ctx)
@@ -73,7 +73,8 @@ func (svc *Service) LogFailedUpload(ctx context.Context, err error) {
 	}
 }
 
-// hosts returns the hosts to upload from, which are none while the mode means off.
+// hosts returns the hosts to upload from. In the mode auto, there are none unless several hosts are registered and the
+// installation is recent enough to have that default.
 func (u *Uploader) hosts(ctx context.Context) ([]host.Record, error) {
 	svc := u.Service
 	var registered int
@@ -102,7 +103,7 @@ func (u *Uploader) uploadFrom(ctx context.Context, f host.Record, state *unsaved
 	resp, err := hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.ListSandboxes,
 		&hostpb.ListSandboxesRequest{Filter: &hostpb.SandboxFilter{Autosaved: true}})
 	if err != nil {
-		return ignore.Error(err, fault.HostUnreachable) // the reconciler reports that
+		return ignore.Error(err, fault.HostUnreachable) // The reconciler reports unreachable hosts.
 	}
 	var stopped, running []sandbox.Object
 	err = svc.DB.View(ctx, func(tx *store.Tx) (err error) {

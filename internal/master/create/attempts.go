@@ -38,7 +38,7 @@ type attempts struct {
 	request scheduler.Request
 	chosen  int   // placements so far
 	full    int   // hosts that rejected it for lack of capacity
-	last    error // of the last attempt, if any
+	last    error // the error of the last attempt, if any
 
 	fetchTime time.Duration // the part of the deadline that only fetches may use
 }
@@ -201,8 +201,8 @@ func (svc *Service) createOnHost(
 		if svc.leaveHost(ctx, p, t, err) {
 			return nil, scheduler.Verdict{Retry: true}, err
 		}
-		if errors.Is(err, fault.TemplateFetchFailed) && svc.heldElsewhere(p.artifact.ID, f.ID) {
-			t.request.OnDemand = false // the store may be down, so try a host that needs no fetch
+		if errors.Is(err, fault.TemplateFetchFailed) && svc.existsElsewhere(p.artifact.ID, f.ID) {
+			t.request.OnDemand = false // The store may be down, so the next host must be one that needs no fetch.
 		}
 		t.fetchTime = svc.fetchTime(p)
 		v := t.after(ctx, err)
@@ -270,11 +270,12 @@ func (svc *Service) callCreate(ctx context.Context, p *plan, f host.Record) (*ho
 	defer cancel()
 	resp, err := client.CreateSandbox(bounded, req)
 	switch {
-	case err == nil && len(resp.GetSandbox().GetVolumeIds()) != len(p.volumeMounts): // an older cubelet skips fields that it does not know
+	case err == nil && len(resp.GetSandbox().GetVolumeIds()) != len(p.volumeMounts):
+		// An older cubelet ignores the fields that it does not know, and has started the sandbox without its volumes.
 		return nil, fault.New(fault.Unsupported, "host %s did not mount the volumes of sandbox %s: upgrade its cubelet", f.ID, p.row.ID)
 	case err == nil:
 		return resp, nil
-	// the host may see the deadline first
+	// The host may notice the deadline before this master does.
 	case ctx.Err() == nil &&
 		(bounded.Err() != nil || status.Code(err) == codes.DeadlineExceeded || errors.Is(serve.FromGRPC(err), fault.DeadlineExceeded)):
 		return nil, fault.Wrap(fault.HostUnreachable, err, "host %s did not create sandbox %s within %s",

@@ -41,7 +41,7 @@ func (svc *Service) awaitingHosts(ctx context.Context, create func() error) erro
 // awaitHost reports whether a host has become healthy since the view before. It waits for that
 // while one is expected to.
 func (svc *Service) awaitHost(ctx context.Context, before *scheduler.View, at time.Time, cause error, deadline time.Time) bool {
-	svc.Fleet.Invalidate() // another master may have got the report
+	svc.Fleet.Invalidate() // Another master may have received the report.
 	for time.Now().Before(deadline) {
 		v, now, err := svc.Fleet.View(ctx)
 		if err != nil {
@@ -75,7 +75,7 @@ func (svc *Service) isExpected(h host.Record, now time.Time, cause error) bool {
 	switch health := host.HealthOf(h, now, svc.Placer.HostStaleAfter); {
 	case h.Cordoned:
 		return false
-	case health == host.Unknown: // it may have had no master to report to
+	case health == host.Unknown: // A silent host may have had no master to report to.
 		return svc.Fleet.Uptime() < svc.Placer.HostStaleAfter
 	case health == host.NotReady:
 		return h.Reason == host.ReasonUnreported

@@ -30,10 +30,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 )
 
-const maxBatchStored = 4 << 20 // of all requests in a batch
+const maxBatchStored = 4 << 20 // the limit for all requests of a batch together
 
 const (
-	// batchCreator is the holder of batch submissions.
+	// batchCreator is the name under which the request IDs of batches are remembered.
 	batchCreator = "sandbox_batch"
 	// batchRounds bounds how often failed members of a batch are rescheduled.
 	batchRounds = 8
@@ -45,23 +45,23 @@ const (
 type batch struct {
 	allOrNothing bool
 	members      []*member
-	sub          store.Submission // has no ID unless the request is idempotent
+	sub          store.Submission // It has no ID unless the request is idempotent.
 	result       []byte           // stored result of an earlier batch with the same ID
 	rules        *placement.Rules
 	room         *backlog.Room // may be nil
 
 	stored   int                                         // bytes of the requests
-	versions map[client.NamedVolumeMount]volumes.Version // see resolveVersions
+	versions map[client.NamedVolumeMount]volumes.Version // the versions of read-only volumes, which all members share
 }
 
 func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	var req client.SandboxBatchRequest
-	r, err := readHeld(httpapi.Warn.UpTo(maxBatchBody), r, &req)
+	r, err := readCounted(httpapi.Warn.UpTo(maxBatchBody), r, &req)
 	var members []*member
 	job := &waitable{requestID: req.RequestID, bestEffort: req.Mode == client.BatchBestEffort}
 	job.plan = func(ctx context.Context) ([]*plan, error) {
-		members = nil // those of a failed attempt
+		members = nil // Forget the members of a failed attempt.
 		return svc.dryBatch(ctx, req)
 	}
 	job.create = func(ctx context.Context, room *backlog.Room) (err error) {
@@ -156,7 +156,7 @@ func (svc *Service) newBatch(ctx context.Context, req *client.SandboxBatchReques
 	if err := spec.CheckRequestID(req.RequestID); err != nil {
 		return nil, err
 	}
-	if len(req.Requests) > 0 { // no member has the batch's own fields, so nothing else checks them
+	if len(req.Requests) > 0 { // No member has the batch's own fields, so nothing else would check them.
 		if err := checkCreate(new(req.SandboxCreateRequest)); err != nil {
 			return nil, err
 		}
@@ -169,7 +169,7 @@ func (svc *Service) newBatch(ctx context.Context, req *client.SandboxBatchReques
 		sum := sha256.Sum256(body)
 		b.sub = store.Submission{Holder: masterdb.Holder(ctx, batchCreator), ID: req.RequestID, Fingerprint: sum[:]}
 	}
-	copies := max(req.Count, 1) // a request with a count is checked once
+	copies := max(req.Count, 1) // A request with a count is checked only once.
 	for i := range n / copies {
 		one := req.SandboxCreateRequest
 		if len(req.Requests) > 0 {
@@ -268,7 +268,7 @@ func (svc *Service) mergeBatch(ctx context.Context, b *batch) (earlier []string,
 		var pending error
 		for i, p := range b.members {
 			if err := b.mergeOne(ctx, tx, p, known); errors.Is(err, errImagePending) {
-				pending = err // a later member may rule out the build
+				pending = err // Keep checking, because an invalid later member would make the build needless.
 				continue
 			} else if err != nil {
 				return fmt.Errorf("requests[%d]: %w", i, err)
@@ -299,7 +299,7 @@ func (b *batch) mergeOne(ctx context.Context, tx *store.Tx, p *member, known map
 		p.from = one.from
 		p.portable = one.portable
 		if p.from.ID != "" {
-			p.req.SnapshotID = one.req.SnapshotID // the ID, if the request gave a name
+			p.req.SnapshotID = one.req.SnapshotID // This is the snapshot's ID, even if the request gave its name.
 			if err := p.inherit(); err != nil {
 				return err
 			}

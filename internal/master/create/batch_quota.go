@@ -35,7 +35,7 @@ func (b *batch) takeQuota(ctx context.Context, tx *store.Tx) error {
 			admitted = admitted || p.err == nil
 		}
 		if errors.Is(p.err, fault.QuotaExceeded) {
-			// it has no row, whatever that try stored
+			// A rejected member has no row, whatever an earlier try has stored.
 			rejection = cmp.Or(rejection, p.err)
 			p.row.Version = 0
 		}

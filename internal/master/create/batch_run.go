@@ -42,7 +42,7 @@ func (svc *Service) beginBatch(ctx context.Context, b *batch) (earlier []string,
 	if err := svc.resolveBatchConstraints(ctx, b); err != nil {
 		return nil, err
 	}
-	svc.Fleet.Invalidate() // a fresh view costs little next to a batch
+	svc.Fleet.Invalidate() // A fresh view costs little next to a batch.
 	if err := svc.scoreBatch(ctx, b); err != nil {
 		return nil, err
 	}
@@ -124,13 +124,13 @@ func (svc *Service) excludeHosts(members []*member, unschedulable map[host.ID]st
 			}
 		}
 		if p.attempts.request.Direct != "" && p.from.ID == "" {
-			p.attempts.request.Scope = []host.ID{""} // no other host is allowed
+			p.attempts.request.Scope = []host.ID{""} // No other host is allowed, so this scope matches none.
 		}
 	}
 }
 
-// resolveBatchConstraints is resolveConstraints for all members. Consecutive equal constraints are
-// resolved once.
+// resolveBatchConstraints looks up the parts of all members' requests that depend on the current fleet. Consecutive
+// members with equal constraints share one lookup.
 func (svc *Service) resolveBatchConstraints(ctx context.Context, b *batch) error {
 	var last *member
 	for _, p := range b.members {
@@ -206,7 +206,7 @@ func (svc *Service) chooseSpread(
 ) (decisions []scheduler.Decision, errs []error) {
 	decisions = make([]scheduler.Decision, len(members))
 	errs = make([]error, len(members))
-	at := map[*member]host.ID{} // hosts of the members placed so far
+	at := map[*member]host.ID{} // It has the hosts of the members that are placed so far.
 	for _, p := range b.members {
 		if p.err == nil && p.row.HostID != "" && !slices.Contains(members, p) {
 			at[p] = p.row.HostID
@@ -354,7 +354,7 @@ func (svc *Service) finishBatch(ctx context.Context, b *batch, cause error) ([]*
 	fresh, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*hostconn.CallTimeout)
 	defer cancel()
 	if cause == nil && errors.Is(ctx.Err(), context.Canceled) {
-		cause = ctx.Err() // the caller would never learn their IDs
+		cause = ctx.Err() // The batch fails, because its caller would never learn the sandboxes' IDs.
 	}
 	rows, results := make([]sandbox.Sandbox, len(b.members)), make([]error, len(b.members))
 	err := svc.DB.UpdateWithRetry(fresh, func(tx *store.Tx) error {
@@ -389,7 +389,7 @@ func (svc *Service) finishBatch(ctx context.Context, b *batch, cause error) ([]*
 		}
 		return nil
 	})
-	if err != nil && cause == nil { // the sandboxes exist but cannot be recorded: remove them
+	if err != nil && cause == nil { // The sandboxes exist but cannot be recorded, so they are removed.
 		return svc.finishBatch(ctx, b, err)
 	}
 	if err != nil {

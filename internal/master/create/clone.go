@@ -27,7 +27,7 @@ import (
 func (svc *Service) serveClone(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	var req client.CloneRequest
-	r, err := readHeld(httpapi.Warn, r, &req)
+	r, err := readCounted(httpapi.Warn, r, &req)
 	if err == nil {
 		err = cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckRequestID(req.RequestID))
 	}
@@ -137,7 +137,8 @@ func (svc *Service) deleteCloneSnapshot(ctx context.Context, id sandbox.Snapshot
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), hostconn.CallTimeout)
 	defer cancel()
 	hostErr, err := svc.Lifecycle.DeleteSnapshot(ctx, id)
-	if err = errors.Join(hostErr, err); err != nil && !errors.Is(err, fault.SnapshotNotFound) { // a repeated request may have deleted it
+	// A repeated request may have deleted the snapshot already.
+	if err = errors.Join(hostErr, err); err != nil && !errors.Is(err, fault.SnapshotNotFound) {
 		svc.Log.WarnContext(ctx, "failed to delete the snapshot of a clone; will retry",
 			slog.String("snapshot_id", string(id)), slog.String("error", err.Error()))
 	}

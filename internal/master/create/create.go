@@ -34,7 +34,7 @@ import (
 func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	var req client.SandboxCreateRequest
-	r, err := readHeld(httpapi.Warn, r, &req)
+	r, err := readCounted(httpapi.Warn, r, &req)
 	var s sandbox.Sandbox
 	var created *hostpb.Sandbox
 	var f host.Record
@@ -90,7 +90,7 @@ func (svc *Service) respondCreated(
 // freeVolumes finishes the removal of a request's failed attempt, if there is one, because it holds the volumes.
 func (svc *Service) freeVolumes(ctx context.Context, req client.SandboxCreateRequest, failed sandbox.ID) {
 	if failed != "" && hasVolumes(req) {
-		_ = svc.Lifecycle.ConfirmRemoval(ctx, failed) // otherwise the next attempt reports that a volume is in use
+		_ = svc.Lifecycle.ConfirmRemoval(ctx, failed) // If this fails, the next attempt reports that a volume is in use.
 	}
 }
 
@@ -137,7 +137,7 @@ func (svc *Service) create(
 		defer func() { telemetry.Annotate(parent, p.attributes()...) }()
 	}
 	if err == nil && p.repeated {
-		leave() // waiting for an earlier attempt needs no admission
+		leave() // Waiting for an earlier attempt needs no admission.
 		// The earlier attempt may include a fetch and a probe. The sweep ends an abandoned attempt, so
 		// this is only an upper bound.
 		limit := svc.CreateTimeout + sandbox.MaxProbeTime + svc.FetchTimeout
@@ -280,7 +280,9 @@ func (svc *Service) abandonTx(ctx context.Context, tx *store.Tx, p *plan, cause 
 			SandboxID: s.ID, HostID: s.HostID, Cause: sandbox.CauseRequest, Reason: sandbox.ReasonRequest,
 		}, 0)
 	}
-	if p.waits && lacksRoom(cause) { // as a repeat, its next attempt would break up a shared transaction
+	// The create will wait and try again. Its request ID is forgotten now, because a repeated request would break up a
+	// shared transaction.
+	if p.waits && lacksRoom(cause) {
 		if err := tx.DeleteResponse(ctx, masterdb.Holder(ctx, creator), p.req.RequestID, []byte(s.ID)); err != nil {
 			return err
 		}

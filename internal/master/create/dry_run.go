@@ -48,7 +48,7 @@ func (svc *Service) dryPlan(ctx context.Context, req client.SandboxCreateRequest
 		}
 		p.row.Lifecycle.AccessToken = ""
 		p.row.Lifecycle.TrafficToken = ""
-		if p.request, err = p.schedulerRequest(); err != nil { // rejects what a create would reject
+		if p.request, err = p.schedulerRequest(); err != nil { // This rejects what a create would reject.
 			return err
 		}
 		if err := p.checkGrants(ctx, tx); err != nil {

@@ -22,8 +22,8 @@ type Fetcher interface {
 	Fetch(context.Context, client.FromImageRequest, template.Artifact, host.Record) error
 }
 
-// fetchAndCreate is callCreate for a host that may lack the template. Only the host knows what its cache
-// holds, so the create comes first.
+// fetchAndCreate calls a host that may lack the template. If the host says so, it has the host fetch the template, and
+// calls again. The create comes first because only the host knows what its cache contains.
 func (svc *Service) fetchAndCreate(ctx context.Context, p *plan, f host.Record) (*hostpb.CreateSandboxResponse, error) {
 	for fetches := 0; ; fetches++ {
 		created, err := svc.callCreate(ctx, p, f)
@@ -35,7 +35,7 @@ func (svc *Service) fetchAndCreate(ctx context.Context, p *plan, f host.Record) 
 				f.ID, p.artifact.ID, fetches, p.row.ID)
 		}
 		if p.leaveQueue != nil {
-			p.leaveQueue() // a slow fetch must not block the creates of other templates
+			p.leaveQueue() // A slow fetch must not block the creates of other templates.
 		}
 		start := time.Now()
 		fetch, end := telemetry.Step(ctx, "create.fetch", p.attributes()...)
@@ -48,14 +48,14 @@ func (svc *Service) fetchAndCreate(ctx context.Context, p *plan, f host.Record) 
 	}
 }
 
-// heldElsewhere reports whether a host other than h has an artifact.
-func (svc *Service) heldElsewhere(id template.ArtifactID, h host.ID) (held bool) {
+// existsElsewhere reports whether a host other than h has an artifact.
+func (svc *Service) existsElsewhere(id template.ArtifactID, h host.ID) (exists bool) {
 	svc.Fleet.WithView(func(v *scheduler.View, _ time.Time) {
-		held = slices.ContainsFunc(v.Hosts(), func(f host.Record) bool {
+		exists = slices.ContainsFunc(v.Hosts(), func(f host.Record) bool {
 			return f.ID != h && f.Ready && slices.Contains(f.Artifacts, string(id))
 		})
 	})
-	return held
+	return exists
 }
 
 // mayFetch reports whether the create may have to wait for its template or its saved state.

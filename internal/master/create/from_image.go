@@ -33,8 +33,8 @@ import (
 // errImagePending is the cause of the error of a plan whose image has no template yet. Only a dry run reports it.
 var errImagePending = errors.New("a dry run builds nothing, so it needs a template_id")
 
-// imageTemplates has the templates of a create's images. It is in the context, under templatesKey: the request itself
-// keeps naming the image, so that it equals its repetition after the tag has moved.
+// imageTemplates maps the images of a create to their templates. It travels in the context, under templatesKey. The
+// request itself keeps naming the image, so that a repeated request is equal to it even after the tag has moved.
 type imageTemplates map[imageKey]template.ID
 
 type (
@@ -76,7 +76,7 @@ func (w *waitable) takeImage(r *client.SandboxCreateRequest) error {
 	return nil
 }
 
-// takeMemberImages is takeImage for the members of a batch.
+// takeMemberImages notes the images of a batch's members, and removes their credentials.
 func (w *waitable) takeMemberImages(req *client.SandboxBatchRequest) error {
 	if req.Image != "" && len(req.Requests) > 0 {
 		return fault.New(fault.InvalidInput, "image: set it on each of requests, not on the batch")
@@ -89,12 +89,12 @@ func (w *waitable) takeMemberImages(req *client.SandboxBatchRequest) error {
 	return nil
 }
 
-// pendingImage returns the error of a plan that still names an image: errImagePending, unless no template would make
-// its request valid and permitted. It sets the least size that the sandbox will have.
+// pendingImage returns the error of a plan whose image has no template yet. That is errImagePending, unless the request
+// would be invalid or forbidden with any template. It also sets the least size that the sandbox will have.
 func (p *plan) pendingImage(ctx context.Context, tx *store.Tx) error {
 	_, writable := p.volumes().Check(ctx, tx)
 	for _, err := range []error{writable, p.resolveVersions(ctx, tx, nil)} {
-		if errors.Is(err, fault.VolumeNotFound) { // other obstacles may be gone after the build
+		if errors.Is(err, fault.VolumeNotFound) { // Other obstacles may be gone by the end of the build.
 			return err
 		}
 	}
@@ -126,7 +126,8 @@ func (w *waitable) checkLimits(ctx context.Context, plans []*plan) error {
 	return quota.CheckLimits(ctx, sum)
 }
 
-// createWhenBuilt is createWhenRoom for a create that may name images. Their builds count toward its wait.
+// createWhenBuilt runs a create once the templates of its images are built and there is room for it. The builds count
+// toward its wait.
 func (svc *Service) createWhenBuilt(r *http.Request, w *waitable) error {
 	if len(w.images) == 0 {
 		return svc.createWhenRoom(r, w)
@@ -142,7 +143,7 @@ func (svc *Service) createWhenBuilt(r *http.Request, w *waitable) error {
 			return err
 		}
 	}
-	if err := svc.storeVersions(ctx, w.readOnly); err != nil { // plans need them
+	if err := svc.storeVersions(ctx, w.readOnly); err != nil { // A plan needs the versions of its read-only volumes.
 		return err
 	}
 	plans, err := w.plan(ctx)
@@ -155,7 +156,7 @@ func (svc *Service) createWhenBuilt(r *http.Request, w *waitable) error {
 	return svc.buildAndCreate(r, w, start)
 }
 
-// buildAndCreate waits for a create's images, and then for room. Nothing holds their templates meanwhile, so it
+// buildAndCreate waits for a create's images, and then for room. Nothing protects their templates meanwhile, so it
 // starts over if a user deletes one.
 func (svc *Service) buildAndCreate(r *http.Request, w *waitable, start time.Time) (failure error) {
 	ctx, wait := r.Context(), w.wait
@@ -166,12 +167,12 @@ func (svc *Service) buildAndCreate(r *http.Request, w *waitable, start time.Time
 		if err != nil {
 			return err
 		}
-		if maps.Equal(ids, tried) { // the failure is about another template of the batch
+		if maps.Equal(ids, tried) { // These templates have not changed, so the failure is about another template of the batch.
 			return failure
 		}
 		if wait > 0 {
 			w.wait = max(wait-w.waited, 1)
-		} else if w.waited > time.Second { // createWhenRoom does this after a wait
+		} else if w.waited > time.Second { // The caller's key may have changed during the build, as it may during a wait for room.
 			caller, err := svc.Authorize(r, httpapi.Write)
 			if err != nil {
 				return err

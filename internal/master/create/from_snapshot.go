@@ -22,7 +22,7 @@ func (p *plan) readSnapshot(ctx context.Context, tx *store.Tx) (err error) {
 	if err != nil {
 		return err
 	}
-	p.req.SnapshotID = string(id) // the request is stored, and a name may later mean another snapshot
+	p.req.SnapshotID = string(id) // The stored request must have the ID, because a name may later mean another snapshot.
 	if p.from, err = masterdb.ReadySnapshot(ctx, tx, id); err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (p *plan) readSnapshot(ctx context.Context, tx *store.Tx) (err error) {
 // inherit fills the request's unset fields from the snapshot's sandbox: program, size, privileges,
 // network and timeout. Labels and the name are not inherited.
 func (p *plan) inherit() error {
-	if p.inherited { // a retried transaction would take the inherited values for the request's own
+	if p.inherited { // Otherwise a retried transaction would take the inherited values for the request's own.
 		return nil
 	}
 	was, err := spec.DecodeSnapshot(p.from)
@@ -63,7 +63,7 @@ func (p *plan) inherit() error {
 	if len(r.Containers) == 0 {
 		r.Containers = was.Containers
 	} else {
-		for _, e := range r.Containers[0].Envs { // the snapshot's Envs would override them
+		for _, e := range r.Containers[0].Envs { // The snapshot's Envs would override the container's own variables.
 			delete(was.Envs, e.Key)
 		}
 		if len(was.Containers) == 1 {
@@ -80,7 +80,7 @@ func (p *plan) inherit() error {
 		p.affinityFrom = &client.Affinity{Required: was.Affinity.Required}
 	}
 	if len(r.NamedVolumes) == 0 {
-		r.NamedVolumes = was.NamedVolumes // all are read-only
+		r.NamedVolumes = was.NamedVolumes // A snapshot has only read-only mounts.
 	}
 	r.Driver = cmp.Or(r.Driver, p.from.Driver)
 	r.InstanceType = cmp.Or(r.InstanceType, was.InstanceType)
@@ -106,7 +106,7 @@ func (p *plan) inheritLifecycle(was spec.StoredSnapshot) {
 		r.E2B = was.E2B
 		r.E2B.PauseFilesOnly = r.E2B.PauseFilesOnly && r.IdlePauseMS <= 0
 	case len(r.E2B.HTTPSPorts) == 0:
-		r.E2B = new(*r.E2B) // the members of a batch share it
+		r.E2B = new(*r.E2B) // It is copied because the members of a batch share it.
 		r.E2B.HTTPSPorts = was.E2B.HTTPSPorts
 	}
 	r.Timeout = cmp.Or(r.Timeout, was.Timeout)

@@ -12,12 +12,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// inProgress holds this master's unfinished creates. They share one heartbeat, so that a slow database does not get
+// inProgress contains this master's unfinished creates. They share one heartbeat, so that a slow database does not get
 // more writes for being slow.
 type inProgress struct {
 	mu      sync.Mutex
 	started map[sandbox.ID]time.Time
-	stop    func() // ends the heartbeats; set while started has entries
+	stop    func() // It ends the heartbeats, and is set while started has entries.
 }
 
 // startHeartbeat touches the rows of creates in progress until stop is called, so that the sweep

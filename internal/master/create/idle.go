@@ -15,7 +15,8 @@ func (p *plan) checkIdlePause(ctx context.Context, tx *store.Tx) error {
 	if err := spec.CheckIdlePause(p.req); err != nil || p.req.IdlePauseMS <= 0 {
 		return err
 	}
-	if ok, err := installdb.Finalized(ctx, tx, installdb.Format4); !ok { // an earlier master would not wake the sandbox
+	// A master of an earlier release would not wake the sandbox.
+	if ok, err := installdb.Finalized(ctx, tx, installdb.Format4); !ok {
 		return cmp.Or(err, fault.New(fault.UpgradeNotFinalized, "create a sandbox with an idle pause"))
 	}
 	return nil

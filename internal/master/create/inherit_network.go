@@ -13,8 +13,8 @@ import (
 type networkSource struct {
 	current *spec.StoredNetwork // nil without a snapshot, and for the oldest ones
 
-	ownRules bool                  // the request's destinations replace the snapshot's
-	amended  *client.NetworkConfig // otherwise the snapshot's policy with the request's changes, if any
+	ownRules bool                  // The request's destinations replace the snapshot's.
+	amended  *client.NetworkConfig // Without ownRules, it is the snapshot's policy with the request's changes, if any.
 
 	ownPorts bool
 	ports    []int32 // those that the request names
@@ -48,7 +48,7 @@ func (p *plan) inheritPolicy(was spec.StoredSnapshot) {
 	amends := cleared || len(own.Inject) > 0 || own.AllowPublicTraffic != nil || own.MaskRequestHost != ""
 	n.ownRules = !amends || own.AllowInternetAccess != nil || len(own.AllowOut)+len(own.DenyOut) > 0
 	if n.ownRules {
-		if r.E2B != nil { // E2B's default would otherwise open the internet to the copy of a restricted sandbox
+		if r.E2B != nil { // E2B's default would otherwise open the internet to the copy of a restricted sandbox.
 			own = netpolicy.InheritEgress(&from, own)
 		}
 		r.Network = new(*own)
@@ -101,7 +101,8 @@ func (n networkSource) apply(r *spec.Resolved) (err error) {
 	case !n.ownRules:
 		r.Network = n.current.Config
 		r.Egress, err = n.current.DecodeEgress()
-		if r.Egress != nil && len(netpolicy.Injections(r.Network)) == 0 { // see DropInjections
+		// The policy no longer injects anything, so the host's form of it must not either.
+		if r.Egress != nil && len(netpolicy.Injections(r.Network)) == 0 {
 			r.Egress.Inject = nil
 		}
 	}

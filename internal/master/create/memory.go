@@ -13,12 +13,13 @@ import (
 // memberBytes is what each sandbox of a batch takes, however small its request.
 var memberBytes = int(reflect.TypeFor[member]().Size()+reflect.TypeFor[plan]().Size()) * 5 / 4
 
-// readHeld decodes the body of a create, and counts it until the request ends. That covers every wait: for
-// an image, room, admission, a template's download, or an earlier request with the same ID.
-func readHeld[T any](d httpapi.Decoding, r *http.Request, req *T) (*http.Request, error) {
+// readCounted decodes the body of a create, and counts it against the master's memory until the request ends. That
+// covers every wait: for an image, room, admission, a template's download, or an earlier request with the same ID.
+func readCounted[T any](d httpapi.Decoding, r *http.Request, req *T) (*http.Request, error) {
 	return httpapi.Creates.Read(d, r, req, func() int {
 		f := httpapi.FootprintOf(*req)
-		return 2*f.Heap + f.Text + batchSize(req)*memberBytes // as decoded, as merged, and as stored
+		// The request exists three times: as decoded, as merged, and as stored.
+		return 2*f.Heap + f.Text + batchSize(req)*memberBytes
 	})
 }
 
@@ -33,16 +34,17 @@ func batchSize(req any) (n int) {
 	return min(n, client.MaxBatch)
 }
 
-// holdNeeds counts what the backlog keeps of a create, which includes what each sandbox inherits from its
-// template or snapshot. It counts once, so that a create which has lost its room keeps its place.
-func (w *waitable) holdNeeds(ctx context.Context, r backlog.Request) error {
-	if w.needsHeld {
+// countNeeds counts what the backlog keeps of a create against the master's memory. That includes what each sandbox
+// inherits from its template or snapshot. It counts only once, so that a create which has lost its room keeps its
+// place.
+func (w *waitable) countNeeds(ctx context.Context, r backlog.Request) error {
+	if w.needsCounted {
 		return nil
 	}
 	n := 0
 	for _, s := range r.Sandboxes {
 		n += httpapi.FootprintOf(s.Labels, s.Affinity, s.Scope, s.FetchScope).Heap
 	}
-	w.needsHeld = true
+	w.needsCounted = true
 	return httpapi.Creates.Hold(ctx, n)
 }

@@ -29,7 +29,7 @@ import (
 // A create takes its name in the transaction that stores its row, so only one of several can succeed. This file keeps
 // the others from waiting for room, quota or an image that they no longer need.
 
-// The backoff between checks of a waiting create's name.
+// These limit the backoff between two checks of a waiting create's name.
 const minNamePoll, maxNamePoll = 250 * time.Millisecond, 5 * time.Second
 
 func checkName(r *client.SandboxCreateRequest) error {
@@ -51,7 +51,8 @@ type reused struct {
 	warnings []string
 }
 
-// createOrReuse runs a create, unless it may reuse the holder of its name. It then returns that, even with an error.
+// createOrReuse runs a create, unless the request may reuse the sandbox that holds its name. In that case it returns
+// that sandbox, even with an error.
 func (svc *Service) createOrReuse(r *http.Request, job *waitable, req client.SandboxCreateRequest) (*reused, error) {
 	if req.Name == "" {
 		return nil, svc.createWhenBuilt(r, job)
@@ -83,8 +84,8 @@ func (svc *Service) createOrReuse(r *http.Request, job *waitable, req client.San
 	}
 }
 
-// createIfFree is createWhenBuilt for a named sandbox. It returns a sandboxdb.NameTakenError as soon as another
-// request has the name.
+// createIfFree runs the create of a named sandbox. It stops waiting and returns a sandboxdb.NameTakenError as soon as
+// another request has the name.
 func (svc *Service) createIfFree(r *http.Request, job *waitable, name string) error {
 	check := func(ctx context.Context) error { return svc.checkNameFree(ctx, name, job.requestID) }
 	if err := check(r.Context()); err != nil {
@@ -95,7 +96,7 @@ func (svc *Service) createIfFree(r *http.Request, job *waitable, name string) er
 	defer watcher.Wait()
 	defer cancel(nil)
 	if job.wait > 0 || len(job.images) > 0 {
-		var attempt sync.Mutex // during an attempt, the holder may be the create's own row
+		var attempt sync.Mutex // No check runs during an attempt, because the name's holder may then be the create's own row.
 		create := job.create
 		defer func() { job.create = create }()
 		job.create = func(ctx context.Context, room *backlog.Room) error {
@@ -120,7 +121,8 @@ func (svc *Service) createIfFree(r *http.Request, job *waitable, name string) er
 	case isTaken(cause):
 		return cause
 	}
-	if taken := check(r.Context()); isTaken(taken) { // the holder may be what filled the quota or the queue
+	// The sandbox that holds the name may be what has filled the quota or the queue.
+	if taken := check(r.Context()); isTaken(taken) {
 		return taken
 	}
 	return err
@@ -162,7 +164,7 @@ func (svc *Service) reuse(r *http.Request, id sandbox.ID, deadline time.Time) (o
 	if other.row, _, err = svc.follow(following, id); err != nil {
 		return other, wrapTimeout(following, limit, err)
 	}
-	if _, err := svc.Authorize(r, httpapi.Write); err != nil { // the key may have been revoked during a wait
+	if _, err := svc.Authorize(r, httpapi.Write); err != nil { // The caller's key may have been revoked during a wait.
 		return other, err
 	}
 	warnings, failure := svc.Lifecycle.Reuse(ctx, other.row, deadline)

@@ -37,19 +37,19 @@ type plan struct {
 	artifact template.Artifact
 	spec     spec.Resolved // set by merge
 	row      sandbox.Sandbox
-	waits    bool // it is a single create that waits again if it finds no room
-	repeated bool // the row belongs to an earlier request with the same ID
+	waits    bool // It is a single create that waits again if it finds no room.
+	repeated bool // The row belongs to an earlier request with the same ID.
 
 	rules    *placement.Rules
-	request  scheduler.Request // before resolveConstraints
+	request  scheduler.Request // without the parts that depend on the current fleet
 	rejected *placement.Choice // the decision that found no host
-	queue    string            // for fair admission; see queueOf
+	queue    string            // the key under which it takes turns for admission
 
 	onDemand   *client.FromImageRequest // the template's request, if hosts fetch it at first use
-	fetched    time.Duration            // spent waiting for that
-	leaveQueue func()                   // frees the create's place in the admission queue; may be nil
+	fetched    time.Duration            // the time that it has waited for fetches
+	leaveQueue func()                   // It frees the create's place in the admission queue, and may be nil.
 
-	ownWritable int64 // of a build's sandbox; 0 means the template's
+	ownWritable int64 // the disk size of a build's sandbox; 0 means the template's
 
 	portable      *portable // nil unless its saved state can move between hosts
 	templateScope []string  // the hosts that may have the template; empty: all
@@ -223,7 +223,7 @@ func (p *plan) merge() error {
 		return err
 	}
 	image := p.artifact.ImageConfig
-	if p.template.ImageRef == template.BuildSandboxImage { // a build wants only the files
+	if p.template.ImageRef == template.BuildSandboxImage { // A build wants only the files.
 		image = template.ImageConfig{}
 	}
 	p.templateScope = t.DistributionScope
@@ -271,7 +271,7 @@ func (p *plan) setLifecycle() (err error) {
 	if p.req.Secure != nil {
 		secure = *p.req.Secure
 	}
-	if secure || closed { // the guest's port is exempt from the traffic token, so it needs its own
+	if secure || closed { // The guest's port is exempt from the traffic token, so it needs a token of its own.
 		l.AccessToken = newToken()
 	}
 	if closed {
@@ -284,7 +284,7 @@ func (p *plan) setLifecycle() (err error) {
 // newToken returns a 256-bit secret.
 func newToken() string {
 	var b [32]byte
-	_, _ = rand.Read(b[:]) // never fails
+	_, _ = rand.Read(b[:]) // This never fails.
 	return hex.EncodeToString(b[:])
 }
 

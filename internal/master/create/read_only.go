@@ -89,7 +89,8 @@ func (p *plan) resolveVersions(ctx context.Context, tx *store.Tx, known map[clie
 	return nil
 }
 
-// pinVersions precedes the write of the sandbox's row. It skips the versions in pinned, and adds the others.
+// pinVersions keeps the versions that the sandbox mounts from being deleted, and must run before its row is written. It
+// skips the versions in pinned, and adds the others to it.
 func (p *plan) pinVersions(ctx context.Context, tx *store.Tx, pinned map[string]bool) error {
 	for _, m := range p.readOnly {
 		if !pinned[m.Name] {
@@ -109,9 +110,11 @@ func (p *plan) readOnlyVolumes() (list []*hostpb.ReadOnlyVolume) {
 	return list
 }
 
-// createWithVersions is fetchAndCreate for a host that may also lack the versions of the read-only mounts.
+// createWithVersions calls a host that may lack the template, or the versions of the read-only volumes. It provides
+// what the host lacks, and calls again.
 func (svc *Service) createWithVersions(ctx context.Context, p *plan, f host.Record) (*hostpb.CreateSandboxResponse, error) {
-	if len(p.readOnly) > 0 && !f.CapabilitiesOf(p.spec.Driver).ReadOnlyVolumes { // the scheduler's view may be older
+	// The scheduler may have used an older record of the host.
+	if len(p.readOnly) > 0 && !f.CapabilitiesOf(p.spec.Driver).ReadOnlyVolumes {
 		return nil, fault.New(fault.Unsupported, "host %s cannot mount read-only volumes: %s", f.ID, host.UpgradeAdvice)
 	}
 	for fetches := 0; ; fetches++ {
@@ -124,7 +127,7 @@ func (svc *Service) createWithVersions(ctx context.Context, p *plan, f host.Reco
 				"host %s evicted the read-only volumes of sandbox %s %d times before it could start", f.ID, p.row.ID, fetches)
 		}
 		if p.leaveQueue != nil {
-			p.leaveQueue() // a slow transfer must not block other creates
+			p.leaveQueue() // A slow transfer must not block other creates.
 		}
 		start := time.Now()
 		err = svc.Holders.ProvideVersions(ctx, p.row, f.ID)

@@ -10,14 +10,15 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
-// createOrRepair is createWithVersions for a host on which the snapshot or a read-only volume may be damaged.
+// createOrRepair calls the chosen host. If that finds the snapshot or a read-only volume damaged, it repairs the damage
+// and calls again.
 func (svc *Service) createOrRepair(ctx context.Context, p *plan, f host.Record) (*hostpb.CreateSandboxResponse, error) {
 	created, err := svc.createWithVersions(ctx, p, f)
 	if !errors.Is(err, fault.MemoryImageDamaged) || p.from.ID == "" && len(p.readOnly) == 0 {
 		return created, err
 	}
 	if p.leaveQueue != nil {
-		p.leaveQueue() // a slow transfer must not block other creates
+		p.leaveQueue() // A slow transfer must not block other creates.
 	}
 	start := time.Now()
 	if p.from.ID != "" {

@@ -22,9 +22,9 @@ type member struct {
 	created  *hostpb.CreateSandboxResponse // set once its host has created it
 	err      error                         // set once it has failed
 
-	// Only in a batch.
+	// Only the members of a batch use these.
 	choice       placement.Choice
-	baseAffinity *scheduler.Affinity // of the request, before other members are counted
+	baseAffinity *scheduler.Affinity // the request's affinity, before other members are counted
 }
 
 // pending returns the members that have not failed.
@@ -69,7 +69,7 @@ func (svc *Service) createMembers(ctx context.Context, members []*member, r resc
 			if r.allOrNothing {
 				return err
 			}
-			for _, p := range failed { // keep the members that were created
+			for _, p := range failed { // Only these members fail. Those that were created stay.
 				p.err = cmp.Or(p.err, err)
 			}
 		}
@@ -87,7 +87,7 @@ func (svc *Service) callHosts(ctx context.Context, members []*member) []schedule
 			p.row.Lifecycle.Driver = p.created.GetSandbox().GetDriver()
 		}
 	}
-	if len(members) == 1 { // saves most creates a goroutine
+	if len(members) == 1 { // This saves most creates a goroutine.
 		call(0, members[0])
 	} else {
 		hostconn.Each(members, placement.MaxBatchCalls, call)

@@ -18,10 +18,10 @@ import (
 // portable describes the snapshot or the durable volumes of a create, which let it leave their host.
 type portable struct {
 	needs   host.Needs
-	stored  bool // in the object store; otherwise the snapshot's host must upload it first
+	stored  bool // It is in the object store. Otherwise the snapshot's host must upload it first.
 	volumes []sandbox.Volume
-	bytes   int64 // of the volumes on the preferred host
-	fixed   bool  // another volume is not durable
+	bytes   int64 // the size of the volumes that are on the preferred host
+	fixed   bool  // Another volume is not durable, so the create cannot leave that host after all.
 }
 
 // anyHost returns r without its tie to the host of the saved state.
@@ -53,7 +53,8 @@ func (p *plan) elsewhere(r scheduler.Request, cause error) (scheduler.Request, b
 	return r, false
 }
 
-// choose is Placer.Choose, and tries other hosts if that of the saved state does not fit.
+// choose selects a host and reserves capacity there. If the host of the create's saved state does not fit, it tries the
+// others.
 func (svc *Service) choose(ctx context.Context, p *plan, t *attempts) (scheduler.Decision, time.Time, error) {
 	d, at, err := svc.Placer.Choose(ctx, t.rules, t.request)
 	if wide, ok := p.elsewhere(t.request, err); ok {
@@ -65,7 +66,8 @@ func (svc *Service) choose(ctx context.Context, p *plan, t *attempts) (scheduler
 	return d, at, err
 }
 
-// chooseMember is choose for a member of a batch.
+// chooseMember selects a host for a member of a batch in the view v. If the host of its saved state does not fit, it
+// tries the others.
 func (svc *Service) chooseMember(v *scheduler.View, p *member, now time.Time) (scheduler.Decision, error) {
 	t := p.attempts
 	d, err := t.rules.Scheduler.Choose(v, svc.Fleet.Ledger, t.request, now)
@@ -100,7 +102,7 @@ func (svc *Service) provide(ctx context.Context, p *plan, t *attempts) error {
 		return nil
 	}
 	if p.leaveQueue != nil && t.request.Pin != to && p.from.HostID != to {
-		p.leaveQueue() // a slow transfer must not block other creates
+		p.leaveQueue() // A slow transfer must not block other creates.
 	}
 	start := time.Now()
 	defer func() { p.fetched += time.Since(start) }()

@@ -34,7 +34,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-// Config holds the dependencies and settings of a Service.
+// Config contains the dependencies and settings of a Service.
 type Config struct {
 	DB        *masterdb.DB
 	Log       *slog.Logger
@@ -66,12 +66,12 @@ type Config struct {
 // Service creates sandboxes.
 type Service struct {
 	Config
-	Heartbeat        time.Duration // between heartbeats of a create in progress
-	LostAfter        time.Duration // a create without a heartbeat for this long is lost
-	TakeOverAfter    time.Duration // the same, if its request has been repeated
-	HostWait         time.Duration // for a host that is about to report
-	E2BWait          time.Duration // for room; E2B's SDKs give a create 60 s in all
-	CloneSnapshotTTL time.Duration // of the snapshot of a clone whose master stopped
+	Heartbeat        time.Duration // the time between two heartbeats of a create in progress
+	LostAfter        time.Duration // A create without a heartbeat for this long is lost.
+	TakeOverAfter    time.Duration // This replaces LostAfter if the create's request has been repeated.
+	HostWait         time.Duration // how long a create waits for a host that is about to report
+	E2BWait          time.Duration // how long an E2B create waits for room; its SDKs give up after 60 s
+	CloneSnapshotTTL time.Duration // when the snapshot of a clone expires, in case its master stops
 
 	duration *prometheus.HistogramVec
 	retries  *prometheus.CounterVec

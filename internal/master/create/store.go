@@ -24,7 +24,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-// creator is the holder of create submissions.
+// creator is the name under which the request IDs of creates are remembered.
 const creator = "sandbox_create"
 
 // begin stores the sandbox's row. A create is idempotent by request ID: a repeated request finds

@@ -22,7 +22,7 @@ func (svc *Service) sweepAbandoned(ctx context.Context) error {
 	list, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
 		return sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
 			States: []sandbox.State{sandbox.Allocating, sandbox.Starting},
-			// those of an unreachable host remain
+			// The limit is several batches, because the rows of an unreachable host stay in the list.
 			ChangedBefore: tx.Now.Add(-svc.LostAfter), Limit: sweep.MaxPages * sweep.BatchSize, OldestFirst: true,
 		})
 	})
@@ -33,7 +33,7 @@ func (svc *Service) sweepAbandoned(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// terminateAbandoned terminates such a create, unless it has made progress within the given time.
+// terminateAbandoned terminates an unfinished create, unless it has had a heartbeat within lostAfter.
 func (svc *Service) terminateAbandoned(ctx context.Context, id sandbox.ID, lostAfter time.Duration) error {
 	lost := false
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
@@ -47,7 +47,7 @@ func (svc *Service) terminateAbandoned(ctx context.Context, id sandbox.ID, lostA
 			return err
 		}
 		cause, reason := sandbox.CauseFailed, sandbox.ReasonAbandoned
-		if !verdict.TrustsCreate(s.CreatedAt) { // the create may have succeeded, so its sandbox is left to the quarantine
+		if !verdict.TrustsCreate(s.CreatedAt) { // The create may have succeeded, so its sandbox is left to the quarantine.
 			cause = sandbox.CauseLost
 			reason = sandbox.ReasonRestored
 			if err := (volumes.Mounts{Tenant: s.Tenant, List: spec.Writable(spec.NamedVolumes(s))}).Confirm(ctx, tx, id); err != nil {

@@ -24,7 +24,7 @@ func (svc *Service) runTrial(ctx context.Context, p *plan, f host.Record) error 
 	defer svc.Fleet.Ledger.Release(p.row.ID)
 	_, err = svc.fetchAndCreate(ctx, p, f)
 	if hostconn.IsNoCapacity(err) {
-		return err // nothing was created
+		return err // Nothing was created.
 	}
 	if err := svc.Failpoint("master.trial.made"); err != nil {
 		return err
@@ -49,7 +49,8 @@ func (svc *Service) PlanTrial(j template.Job, a template.Artifact) (spec.Trial, 
 	if err := p.merge(); err != nil {
 		return spec.Trial{}, err
 	}
-	p.owner = j.Tenant // so that a startup checkpoint is ready for its first create
+	// The trial runs as the job's tenant, so that its startup checkpoint is ready for that tenant's first create.
+	p.owner = j.Tenant
 	p.row.ID = sandbox.ID(id.New(sandbox.ValidationPrefix)[:len(p.row.ID)])
 	return spec.Trial{ID: p.row.ID, Probe: p.spec.Probe, Run: func(ctx context.Context, f host.Record) error {
 		return svc.runTrial(ctx, p, f)

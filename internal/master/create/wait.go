@@ -28,12 +28,12 @@ import (
 // waitable is a single create or a batch that may wait for room.
 type waitable struct {
 	queue, requestID string
-	readOnly         []string // see readVolumes
+	readOnly         []string // the volumes whose latest state it mounts read-only
 	wait, waited     time.Duration
 	bestEffort       bool
-	needsHeld        bool // see holdNeeds
+	needsCounted     bool // Its needs have been counted against the master's memory.
 	images           []spec.Image
-	plan             func(context.Context) ([]*plan, error) // stores nothing
+	plan             func(context.Context) ([]*plan, error) // It stores nothing.
 	create           func(context.Context, *backlog.Room) error
 }
 
@@ -78,12 +78,13 @@ func (svc *Service) createWhenRoom(r *http.Request, w *waitable) error {
 	deadline := time.Now().Add(w.wait - apicall.Elapsed(r.Header))
 	if repeated, err := svc.isRepeated(ctx, w.requestID); err != nil {
 		return err
-	} else if repeated { // its own sandbox may be what fills the host
+	} else if repeated { // A repeated request does not wait, because its own sandbox may be what fills the host.
 		if err := attempt(nil); !lacksRoom(err) {
 			return err
 		}
 	}
-	if err := svc.storeVersions(ctx, w.readOnly); err != nil { // before any room is held for the create
+	// This upload comes first, so that no room is set aside while it runs.
+	if err := svc.storeVersions(ctx, w.readOnly); err != nil {
 		return err
 	}
 	var room *backlog.Room
@@ -92,7 +93,7 @@ func (svc *Service) createWhenRoom(r *http.Request, w *waitable) error {
 		if room, err = svc.awaitRoom(ctx, w, deadline, room); err != nil {
 			return err
 		}
-		caller, err := svc.Authorize(r, httpapi.Write) // its quota and grants may have changed
+		caller, err := svc.Authorize(r, httpapi.Write) // The caller's quota and grants may have changed during the wait.
 		if err == nil {
 			ctx = auth.WithPrincipal(r.Context(), caller)
 			err = attempt(room)
@@ -129,7 +130,8 @@ func (svc *Service) isRepeated(ctx context.Context, requestID string) (bool, err
 	})
 }
 
-// needs returns what a valid create waits for. Its large variables stay off the stack of the waiting goroutine.
+// needs returns what a valid create waits for. It is a function of its own so that its large variables stay off the
+// stack of the waiting goroutine.
 func (w *waitable) needs(ctx context.Context) (request backlog.Request, valid bool) {
 	plans, err := w.plan(ctx)
 	if err != nil {
@@ -153,13 +155,14 @@ func (w *waitable) needs(ctx context.Context) (request backlog.Request, valid bo
 	return request, true
 }
 
-// awaitRoom is Backlog.Wait for a create. One that is invalid gets no room, and reports its own error.
+// awaitRoom waits in the backlog until there is room for a create. An invalid create gets no room and no error, and
+// then reports its own error.
 func (svc *Service) awaitRoom(ctx context.Context, w *waitable, deadline time.Time, lost *backlog.Room) (*backlog.Room, error) {
 	request, valid := w.needs(ctx)
 	if !valid {
 		return nil, nil
 	}
-	if err := w.holdNeeds(ctx, request); err != nil {
+	if err := w.countNeeds(ctx, request); err != nil {
 		return nil, err
 	}
 	serving, cancel := serve.UntilShutdown(ctx)
@@ -188,9 +191,9 @@ func checkBatchWait(req *client.SandboxBatchRequest) error {
 	return nil
 }
 
-// dryBatch is dryPlan for a batch.
+// dryBatch merges the requests of a batch with their templates, without storing anything.
 func (svc *Service) dryBatch(ctx context.Context, req client.SandboxBatchRequest) (plans []*plan, _ error) {
-	req.RequestID = "" // a failed attempt must not stand in for it
+	req.RequestID = "" // Without this, the result of a failed attempt could be returned in place of the plans.
 	b, err := svc.newBatch(ctx, &req)
 	if err != nil {
 		return nil, err

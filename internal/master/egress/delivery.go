@@ -29,8 +29,8 @@ const (
 	untilRefresh = "; they get the change with their host's next heartbeat"
 )
 
-// holding are the states in which a host has a sandbox's secrets and accepts new ones.
-var holding = []sandbox.State{sandbox.Running, sandbox.Pausing, sandbox.Paused, sandbox.Resuming, sandbox.RollingBack}
+// withSecrets are the states in which a host has a sandbox's secrets and accepts new ones.
+var withSecrets = []sandbox.State{sandbox.Running, sandbox.Pausing, sandbox.Paused, sandbox.Resuming, sandbox.RollingBack}
 
 // push updates the sandboxes that use a changed secret, and returns a warning for each host where that
 // failed. Refresh catches up with those, and with sandboxes that were starting.
@@ -38,7 +38,7 @@ func (svc *Service) push(ctx context.Context, changed tenant.Secret) []string {
 	byHost := map[host.ID][]sandbox.Sandbox{}
 	err := svc.DB.View(ctx, func(tx *store.Tx) error {
 		clear(byHost)
-		for f := (sandboxdb.Filter{Owners: sandboxdb.OwnedBy(changed.Owner), States: holding, Limit: pageSize}); ; {
+		for f := (sandboxdb.Filter{Owners: sandboxdb.OwnedBy(changed.Owner), States: withSecrets, Limit: pageSize}); ; {
 			page, err := sandboxdb.ListSandboxes(ctx, tx, f)
 			for _, s := range page {
 				if s.HostID != "" && slices.Contains(netpolicy.SecretNames(rulesOf(s)...), changed.Name) {
@@ -78,9 +78,9 @@ func (svc *Service) sendAll(ctx context.Context, list []sandbox.Sandbox) error {
 }
 
 // Refresh updates, in the background, the sandboxes for which a heartbeat reports outdated secrets
-// or none. held has their versions by sandbox ID. Only sandboxes that the database places on that host count.
-func (svc *Service) Refresh(ctx context.Context, id host.ID, held map[string]int64) {
-	if len(held) == 0 {
+// or none. onHost has their versions by sandbox ID. Only sandboxes that the database places on that host count.
+func (svc *Service) Refresh(ctx context.Context, id host.ID, onHost map[string]int64) {
+	if len(onHost) == 0 {
 		return
 	}
 	if _, busy := svc.refreshing.LoadOrStore(id, true); busy {
@@ -88,7 +88,7 @@ func (svc *Service) Refresh(ctx context.Context, id host.ID, held map[string]int
 	}
 	svc.Tasks.Go(ctx, func(ctx context.Context) {
 		defer svc.refreshing.Delete(id)
-		stale, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) { return outdated(ctx, tx, id, held) })
+		stale, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) { return outdated(ctx, tx, id, onHost) })
 		if err = cmp.Or(err, svc.sendAll(ctx, stale)); err != nil && ctx.Err() == nil {
 			svc.Log.WarnContext(ctx, "failed to deliver secrets; will retry",
 				slog.String("host_id", string(id)), slog.String("error", err.Error()))
@@ -96,13 +96,13 @@ func (svc *Service) Refresh(ctx context.Context, id host.ID, held map[string]int
 	})
 }
 
-func outdated(ctx context.Context, tx *store.Tx, id host.ID, held map[string]int64) (stale []sandbox.Sandbox, _ error) {
+func outdated(ctx context.Context, tx *store.Tx, id host.ID, onHost map[string]int64) (stale []sandbox.Sandbox, _ error) {
 	list, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
 		HostID: id, States: []sandbox.State{sandbox.Running}, Limit: sandboxdb.NoLimit,
 	})
-	needed := map[string]int64{} // most sandboxes of a tenant use the same secrets
+	needed := map[string]int64{} // Most sandboxes of a tenant use the same secrets.
 	for _, s := range list {
-		version, reported := held[string(s.ID)]
+		version, reported := onHost[string(s.ID)]
 		if !reported {
 			continue
 		}
@@ -124,7 +124,7 @@ func outdated(ctx context.Context, tx *store.Tx, id host.ID, held map[string]int
 // Changes to other secrets thus cause no calls to hosts.
 func neededVersion(ctx context.Context, tx *store.Tx, owner string, names []string) (int64, error) {
 	list, err := secretdb.Named(ctx, tx, owner, names)
-	if err == nil && len(list) < len(names) { // a deletion leaves no time behind
+	if err == nil && len(list) < len(names) { // A deletion leaves no time behind.
 		a, err := secretdb.GetAuthority(ctx, tx, owner)
 		return max(a.SecretsVersion, 1), err
 	}
@@ -137,7 +137,7 @@ func neededVersion(ctx context.Context, tx *store.Tx, owner string, names []stri
 
 // SendNetwork sends a sandbox's network policy, ports and guest token to its host.
 func (svc *Service) SendNetwork(ctx context.Context, s sandbox.Sandbox) error {
-	if s.HostID == "" { // its next host gets them before it becomes the holder
+	if s.HostID == "" { // Its next host gets them before it becomes the holder.
 		return nil
 	}
 	n, err := spec.DecodeNetwork(s)

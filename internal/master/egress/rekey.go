@@ -64,7 +64,7 @@ func (svc *Service) rekeyTenant(
 		return unreadable, err
 	}
 	return unreadable, svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		if err := secretdb.Advance(ctx, tx, owner); err != nil { // the lock that other writers take first
+		if err := secretdb.Advance(ctx, tx, owner); err != nil { // This takes the lock that other writers also take first.
 			return err
 		}
 		// After another rotation, this would put secrets back under a replaced key.

@@ -69,7 +69,7 @@ func sealWith(key *secrets.Key, keys masterkey.Set, c *client.NetworkConfig) (*c
 		}
 		sealed.Inject[i].Value = netpolicy.JoinValue(parts)
 	}
-	return netpolicy.Normalize(&sealed) // the values have grown
+	return netpolicy.Normalize(&sealed) // Sealing has made the values longer, so the policy is checked again.
 }
 
 func openLiteral(keys masterkey.Set, r client.InjectRule, p netpolicy.ValuePart) (string, bool) {

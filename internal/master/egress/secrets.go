@@ -102,7 +102,7 @@ func nextVersion(ctx context.Context, tx *store.Tx, owner string, req client.Sec
 	if err != nil || a.SecretsVersion == 0 {
 		return s, cmp.Or(err, errTenantDeleted)
 	}
-	now := time.UnixMicro(a.SecretsVersion) // so that Refresh can compare UpdatedAt with a host's version
+	now := time.UnixMicro(a.SecretsVersion) // With this time, Refresh can compare UpdatedAt with a host's version.
 	s, err = secretdb.Get(ctx, tx, owner, req.Name)
 	switch {
 	case errors.Is(err, fault.SecretNotFound) && (req.Exists == nil || !*req.Exists):
@@ -129,7 +129,7 @@ func nextVersion(ctx context.Context, tx *store.Tx, owner string, req client.Sec
 	if len(req.Domains) > 0 && len(req.Headers) == 0 {
 		req.Headers = defaultHeaders
 	}
-	s.Version += 1
+	s.Version++
 	s.Domains = req.Domains
 	s.Headers = req.Headers
 	s.UpdatedAt = now

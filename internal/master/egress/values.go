@@ -22,8 +22,8 @@ const maxValueBytes = 512 << 10
 
 // rulesOf returns the injection rules of a sandbox.
 func rulesOf(s sandbox.Sandbox) []client.InjectRule {
-	n, _ := spec.DecodeNetwork(s) // a damaged policy gets no values
-	if len(n.Egress) == 0 {       // nor does one that allows no traffic
+	n, _ := spec.DecodeNetwork(s) // A damaged policy gets no values.
+	if len(n.Egress) == 0 {       // A policy that allows no traffic gets no values either.
 		return nil
 	}
 	return netpolicy.Injections(n.Config)

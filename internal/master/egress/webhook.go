@@ -23,6 +23,6 @@ func (svc *Service) SealWebhookSecret(ctx context.Context, owner, id, secret str
 // OpenWebhookSecret reverses SealWebhookSecret. The secret is empty if none of the installation's keys opens it.
 func (svc *Service) OpenWebhookSecret(ctx context.Context, owner, id string, sealed []byte) (string, error) {
 	keys, err := svc.Keys.For(ctx, keyPurpose, owner)
-	secret, _ := keys.Open(sealed, webhookBinding(id)) // empty after a failure
+	secret, _ := keys.Open(sealed, webhookBinding(id)) // The secret is empty after a failure.
 	return secret, err
 }

@@ -26,7 +26,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-// The reasons for no eviction that are not failures.
+// These errors say why a sandbox was not evicted. None of them counts as a failure.
 var (
 	errNotAllowed  = errors.New("nothing may be evicted from the host")
 	errStays       = errors.New("the sandbox may not be evicted now")
@@ -56,8 +56,8 @@ func (ev *Evictor) checkEviction(ctx context.Context, tx *store.Tx, from host.ID
 	return nil
 }
 
-// evict takes one sandbox, with its volumes, from its host. It holds no lock while it uploads and reads the copy, so a
-// wake-up does not wait, and makes the commit fail.
+// evict takes one sandbox, with its volumes, from its host. It takes no lock while it uploads the copy and reads it
+// back. A wake-up in that time does not wait, and makes the eviction's commit fail.
 func (ev *Evictor) evict(ctx context.Context, in *copies.Inspection, f host.Record, id sandbox.ID) error {
 	sub, err := ev.store(ctx, f, sandbox.Object{Kind: sandbox.KindSandbox, ID: string(id)})
 	if err != nil {
@@ -70,7 +70,7 @@ func (ev *Evictor) evict(ctx context.Context, in *copies.Inspection, f host.Reco
 	if err != nil {
 		return err
 	}
-	// A restored row can be behind its host.
+	// A row from a restored database can be behind its host, which may run the sandbox by now.
 	if reported, err := ev.Copies.AskHost(ctx, f.ID, id); err != nil ||
 		reported.GetState() != hostpb.SandboxState_SANDBOX_STATE_PAUSED || reported.GetGeneration() > int64(sub.Generation()) {
 		return cmp.Or(err, errStays)
@@ -87,7 +87,7 @@ func (ev *Evictor) evict(ctx context.Context, in *copies.Inspection, f host.Reco
 		ev.Log.InfoContext(ctx, "evicted a paused sandbox to the object store",
 			slog.String("sandbox_id", sub.ID), slog.String("host_id", string(f.ID)))
 		ev.Copies.AdvanceStore(ctx)
-		for i := 0; err == nil && i < len(spares); i++ { // the Collector removes what remains
+		for i := 0; err == nil && i < len(spares); i++ { // Package stategc removes whatever remains after a failure.
 			err = ev.Holders.RemoveSpare(ctx, f, spares[i])
 		}
 		return err

@@ -37,7 +37,7 @@ import (
 const (
 	// restIntervals is the delay after a failure, in units of the copies' Interval.
 	restIntervals = 2
-	// skipIntervals is the same for a sandbox whose own failure it was.
+	// skipIntervals is how long a sandbox is passed over after its own eviction has failed, in the same units.
 	skipIntervals = 12
 
 	// An operation waits for patience while no sandbox can be evicted, because one may be about to finish its pause or
@@ -46,7 +46,7 @@ const (
 	retryDelay = 200 * time.Millisecond
 )
 
-// Config holds the dependencies and settings of an Evictor.
+// Config contains the dependencies and settings of an Evictor.
 type Config struct {
 	DB         *masterdb.DB
 	Log        *slog.Logger
@@ -61,8 +61,8 @@ type Config struct {
 	Deletion   deletion.Guard
 	PausedDisk *masterdb.PausedDisk
 	Metrics    prometheus.Registerer
-	Uploads    bool   // it may upload a sandbox that is not durable yet
-	StoreDir   string // of durable copies; empty on S3
+	Uploads    bool   // It may upload a sandbox that is not durable yet.
+	StoreDir   string // the directory of durable copies; empty on S3
 }
 
 // Evictor takes paused sandboxes from hosts that lack disk space, and leaves them in the object store.
@@ -266,7 +266,8 @@ func (ev *Evictor) evictInOrder(ctx context.Context, id host.ID, h *evictions, a
 			ev.results.WithLabelValues("success").Inc()
 		case errors.Is(err, errStays):
 			continue
-		case errors.Is(err, errCannotLeave), errors.Is(err, fault.QuotaExceeded): // the status of its copy shows the latter
+		case errors.Is(err, errCannotLeave), errors.Is(err, fault.QuotaExceeded):
+			// The status of the sandbox's copy already shows a lack of quota.
 			h.skip[sleeper] = time.Now().Add(skipIntervals * ev.Copies.Interval)
 			continue
 		case errors.Is(err, errNotAllowed), ctx.Err() != nil:

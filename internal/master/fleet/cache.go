@@ -26,7 +26,7 @@ const (
 	maxViewAge = 2 * time.Second
 )
 
-// Cache holds the scheduler's view of the hosts and this master's reservations.
+// Cache contains the scheduler's view of the hosts and this master's reservations.
 type Cache struct {
 	list       ListFunc
 	Ledger     *scheduler.Ledger
@@ -107,7 +107,7 @@ func (f *Cache) clock() time.Time { return f.view.BuiltAt().Add(time.Since(f.ref
 // View returns a recent view and the database's time. One caller refreshes it, while the others use
 // the previous one.
 func (f *Cache) View(ctx context.Context) (*scheduler.View, time.Time, error) {
-	wanted := f.invalidations.Load() // later invalidations need not make each waiter refresh
+	wanted := f.invalidations.Load() // Later invalidations need not make each waiter refresh.
 	if v, now, ok := f.cached(f.age, wanted); ok {
 		return v, now, nil
 	}
@@ -125,7 +125,7 @@ func (f *Cache) View(ctx context.Context) (*scheduler.View, time.Time, error) {
 	}
 	defer func() { <-f.refreshing }()
 	if v, now, ok := f.cached(f.age, wanted); ok {
-		return v, now, nil // another caller has just refreshed it
+		return v, now, nil // Another caller has just refreshed it.
 	}
 	return f.refresh(ctx)
 }

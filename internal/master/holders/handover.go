@@ -19,8 +19,8 @@ import (
 
 // Consent is what a user has agreed to lose when a sandbox starts from its copy.
 type Consent struct {
-	FilesOnly     bool // its memory
-	AllowOutdated bool // what it has written since the copy was made
+	FilesOnly     bool // The sandbox may lose its memory.
+	AllowOutdated bool // It may lose what it has written since the copy was made.
 }
 
 // handover is one attempt to change an object's holder.
@@ -36,8 +36,8 @@ type handover struct {
 // errPolicyChanged reports that a sandbox was updated after its policy was sent to the target.
 var errPolicyChanged = errors.New("the network policy changed")
 
-// HandOver installs an object's copy on the chosen host, and then makes that host its holder. The caller
-// holds the object's MoveLock.
+// HandOver installs an object's copy on the chosen host, and then makes that host its holder. The caller has the
+// object's MoveLock.
 func (svc *Service) HandOver(ctx context.Context, sub copies.Subject, c placement.Choice, opts Consent) error {
 	h := &handover{opts: opts, choice: c, to: c.Decision.Host}
 	if err := svc.checkLaterState(ctx, sub, h.to); err != nil {
@@ -47,7 +47,7 @@ func (svc *Service) HandOver(ctx context.Context, sub copies.Subject, c placemen
 		return err
 	}
 	if len(sub.Volumes) > 0 {
-		_ = svc.DropSpares(ctx, h.to) // an earlier sandbox may hold a volume there; the install reports that
+		_ = svc.DropSpares(ctx, h.to) // A leftover sandbox may still have one of the volumes there. If it stays, the install fails.
 	}
 	if err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return h.begin(ctx, tx, sub) }); err != nil {
 		return err
@@ -190,7 +190,7 @@ func (svc *Service) moveSandbox(ctx context.Context, tx *store.Tx, h *handover) 
 	if _, err := sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnMoved); err != nil {
 		return err
 	}
-	for _, part := range h.Parts("") { // an outdated copy is the latest state from now on
+	for _, part := range h.Parts("") { // Even an outdated copy is the latest state from now on.
 		if err := durabledb.WaiveNewer(ctx, tx, part.ID); err != nil {
 			return err
 		}
@@ -212,14 +212,16 @@ func (svc *Service) moveSandbox(ctx context.Context, tx *store.Tx, h *handover) 
 	return svc.Routing.Enqueue(ctx, tx, s.ID)
 }
 
-// MoveVolume makes a host, or none, the holder of a volume whose data has the generation epoch there.
+// MoveVolume makes the host to the holder of a volume, whose data has the generation epoch there. If to is empty, the
+// volume is left on no host.
 func MoveVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, to host.ID, epoch int64) (sandbox.Volume, error) {
 	if v.HostID != to {
 		if err := leaveBehind(ctx, tx, v.Object(), v.HostID, epoch-1); err != nil {
 			return v, err
 		}
 	}
-	// The reconciler may have taken it from this host during the install, and scheduled its removal there.
+	// During the install, the reconciler may have scheduled the volume's removal from this host. That must not happen
+	// now.
 	if err := durabledb.ForgetSpare(ctx, tx, string(v.ID), to); err != nil {
 		return v, err
 	}
@@ -231,7 +233,7 @@ func moveSnapshot(ctx context.Context, tx *store.Tx, n sandbox.Snapshot, to host
 	if err := leaveBehind(ctx, tx, n.Object(), n.HostID, 0); err != nil {
 		return err
 	}
-	if err := sandboxdb.SetSnapshotDamage(ctx, tx, n, ""); err != nil { // it stays with the former holder
+	if err := sandboxdb.SetSnapshotDamage(ctx, tx, n, ""); err != nil { // Any damage was on the former holder's disk.
 		return err
 	}
 	return sandboxdb.SetSnapshotHost(ctx, tx, n, to)

@@ -23,7 +23,7 @@ func (svc *Service) Install(ctx context.Context, c sandbox.Copy, to host.ID, req
 	req.Tenant = c.Tenant
 	req.Name = c.Manifest
 	if copies.IsCorrupt(c) {
-		req.Family = "" // so that the host reads all of it
+		req.Family = "" // Without a family, the host reuses none of its own data, and so reads the whole copy.
 	}
 	err := svc.Copies.WhileRegistered(ctx, to, func(ctx context.Context, f host.Record) error {
 		for fetched, supplied := false, false; ; {
@@ -53,7 +53,8 @@ func (svc *Service) Install(ctx context.Context, c sandbox.Copy, to host.ID, req
 	})
 	if copies.IsDamage(err) {
 		err = errors.Join(err, svc.Copies.SetDamage(ctx, c, err.Error()))
-	} else if err == nil && copies.IsCorrupt(c) && c.Kind != sandbox.KindSnapshot && !req.FilesOnly { // those may not have read all of it
+	} else if err == nil && copies.IsCorrupt(c) && c.Kind != sandbox.KindSnapshot && !req.FilesOnly {
+		// The host has read the whole copy, which the install of a snapshot or of only the files does not prove.
 		err = svc.Copies.SetDamage(ctx, c, "")
 	}
 	if err != nil {
@@ -92,7 +93,7 @@ func (svc *Service) CacheSnapshot(ctx context.Context, o sandbox.Object, to host
 	return record(true)
 }
 
-// ProvideVersions returns when a host has the versions that a sandbox mounts.
+// ProvideVersions makes sure that a host has the versions of the read-only volumes that a sandbox mounts.
 func (svc *Service) ProvideVersions(ctx context.Context, s sandbox.Sandbox, to host.ID) error {
 	for _, m := range s.Options.Volumes {
 		if !m.ReadOnly {
@@ -105,7 +106,8 @@ func (svc *Service) ProvideVersions(ctx context.Context, s sandbox.Sandbox, to h
 	return nil
 }
 
-// ProvideVersion also replaces a version that the host has found damaged.
+// ProvideVersion installs one version of a read-only volume on a host. It replaces a version that the host has found
+// damaged.
 func (svc *Service) ProvideVersion(ctx context.Context, tenant, name, version string, to host.ID) error {
 	return svc.Copies.Once(ctx, tenant+"/"+version+"@"+string(to), func(ctx context.Context) error {
 		row, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (durabledb.Manifest, error) {

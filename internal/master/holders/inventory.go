@@ -23,9 +23,10 @@ import (
 // Found is an object's data on a host.
 type Found struct {
 	Kind sandbox.Kind
-	// Version is a sandbox's generation or a volume's version. That of a mounted volume exceeds all others.
+	// Version is a sandbox's generation or a volume's version. A mounted volume has the highest possible version,
+	// because it may be changing.
 	Version int64
-	Ended   bool // only a record remains, which shows that the sandbox reached that generation
+	Ended   bool // Only a record remains, which shows that the sandbox reached that generation.
 }
 
 // VolumeVersion returns Found.Version for a volume in a host's list.
@@ -66,12 +67,12 @@ func (svc *Service) inventory(ctx context.Context, on host.ID) (Inventory, error
 	return has, nil
 }
 
-// Inventories asks every registered host. One that does not answer has nil.
+// Inventories asks every registered host what it has. The inventory of a host that does not answer is nil.
 func (svc *Service) Inventories(ctx context.Context) (map[host.ID]Inventory, error) {
 	hosts, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]host.Record, error) { return sandboxdb.ListHosts(ctx, tx) })
 	answers := make([]Inventory, len(hosts))
 	hostconn.Each(hosts, hostconn.MaxParallelCalls, func(i int, f host.Record) {
-		answers[i], _ = svc.inventory(ctx, f.ID) // nil means unknown
+		answers[i], _ = svc.inventory(ctx, f.ID) // A failure leaves nil, which means unknown.
 	})
 	all := map[host.ID]Inventory{}
 	for i, f := range hosts {
@@ -90,7 +91,8 @@ func OutdateIfLater(ctx context.Context, tx *store.Tx, id string, found Found) e
 	if err != nil || !c.Current || found.Version <= int64(latest) {
 		return err
 	}
-	if c.Kind == sandbox.KindVolume && c.Generation != sandbox.AnyGeneration { // its sandbox's copy includes it
+	// The volume was uploaded with a sandbox, whose copy is then outdated too.
+	if c.Kind == sandbox.KindVolume && c.Generation != sandbox.AnyGeneration {
 		if err := durabledb.RequireNewer(ctx, tx, string(c.Writer), 0); err != nil {
 			return err
 		}
@@ -98,8 +100,8 @@ func OutdateIfLater(ctx context.Context, tx *store.Tx, id string, found Found) e
 	return copies.DistrustOlder(ctx, tx, copies.Record{At: tx.Now, Object: c.Object})
 }
 
-// OutdateIfRan outdates the copies of a sandbox that has exited in a later generation than theirs. Only a
-// restored database can still count them as current. exited may be nil.
+// OutdateIfRan outdates the copies of a sandbox that has run, and exited, after they were made. Only a restored
+// database can still count them as current. exited may be nil.
 func OutdateIfRan(ctx context.Context, tx *store.Tx, exited *hostpb.Sandbox) error {
 	c, err := durabledb.Get(ctx, tx, exited.GetSandboxId())
 	if err != nil || !c.Current || exited.GetGeneration() <= int64(c.HostGeneration) {
@@ -108,9 +110,9 @@ func OutdateIfRan(ctx context.Context, tx *store.Tx, exited *hostpb.Sandbox) err
 	return durabledb.Outdate(ctx, tx, c.Writer)
 }
 
-// checkLaterState refuses to install a copy over a later state that the database does not know, or, after a
-// restore, beside one on any host. Other unknown data on the target is recorded as that of a former holder,
-// so that a failed install leaves it alone.
+// checkLaterState refuses an install if the target has a later state of the object that the database does not know.
+// After a restore of the database, it refuses if any host has one. Other unknown data on the target is recorded as a
+// spare, so that a failed install leaves it alone.
 func (svc *Service) checkLaterState(ctx context.Context, sub copies.Subject, to host.ID) error {
 	if _, err := svc.Copies.CompareStore(ctx); err != nil || sub.Kind == sandbox.KindSnapshot {
 		return err
@@ -147,7 +149,8 @@ func (svc *Service) checkLaterState(ctx context.Context, sub copies.Subject, to 
 	})
 }
 
-// awaitVerdict reports whether the database was restored. After the master's start, only a new heartbeat rules that out.
+// awaitVerdict reports whether the database was restored from a backup. Just after the master's start, it waits for a
+// heartbeat of the host, because only that can rule a restore out.
 func (svc *Service) awaitVerdict(ctx context.Context, on host.ID) (restored bool, _ error) {
 	for poll := backoff.New(masterdb.MinPollInterval, masterdb.MaxPollInterval); ; {
 		v, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (deletion.Verdict, error) { return svc.Deletion.Check(ctx, tx, on) })

@@ -13,8 +13,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
 )
 
-// ReleaseIfMissing leaves a snapshot or a volume with a current copy on no host if its holder has lost it, and
-// returns its new state. The sweep does the same, but a host that returns with an empty disk is in use before that.
+// ReleaseIfMissing asks the holder of a snapshot or a volume whether it still has it. If not, and the object has a
+// current copy, it is left on no host. It returns the object's new rows. The sweep does the same, but a host that
+// returns with an empty disk may be used before the next sweep.
 func (svc *Service) ReleaseIfMissing(ctx context.Context, sub copies.Subject) (copies.Subject, error) {
 	if sub.Holder == "" || !sub.Stored.Current || !svc.isMissing(ctx, sub) {
 		return sub, nil
@@ -24,7 +25,7 @@ func (svc *Service) ReleaseIfMissing(ctx context.Context, sub copies.Subject) (c
 			return err
 		}
 		now, err := copies.Load(ctx, tx, sub.Object)
-		switch { // the host's answer says nothing about a row that has changed
+		switch { // The host's answer says nothing about a row that has changed since.
 		case err != nil:
 		case sub.Kind == sandbox.KindSnapshot && now.Snapshot.Version == sub.Snapshot.Version:
 			_, err = ReleaseSnapshot(ctx, tx, now.Snapshot)

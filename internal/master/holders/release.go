@@ -16,8 +16,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// ReleaseHost detaches the objects that have a durable copy from a host that is being removed, and
-// returns them. A volume with an outdated copy is lost until its user restores it. Tenants are IDs.
+// ReleaseHost detaches the objects that have a durable copy from a host that is being removed, and returns them. A
+// volume with an outdated copy is lost until its user restores it. The items name their tenants by ID.
 func (svc *Service) ReleaseHost(ctx context.Context, tx *store.Tx, id host.ID) (kept []client.HostItem, _ error) {
 	keep := func(c sandbox.Copy, item client.HostItem) {
 		if c.Manifest != "" {
@@ -71,8 +71,8 @@ func lockedCopy(ctx context.Context, tx *store.Tx, o sandbox.Object) (sandbox.Co
 	return durabledb.Get(ctx, tx, o.ID)
 }
 
-// ReleaseSandbox leaves a sandbox that its host has lost paused on no host, and returns its copy. If
-// that has no manifest, nothing has changed.
+// ReleaseSandbox handles a sandbox that its host has lost. It leaves the sandbox paused on no host, and returns its
+// copy. If the returned copy has no manifest, there was none, and nothing has changed.
 func (svc *Service) ReleaseSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Copy, error) {
 	c, err := lockedCopy(ctx, tx, s.Object())
 	if err != nil || c.Manifest == "" || s.State == sandbox.Terminating || s.State == sandbox.Terminated {
@@ -94,7 +94,8 @@ func (svc *Service) ReleaseSandbox(ctx context.Context, tx *store.Tx, s sandbox.
 	return c, svc.Routing.Enqueue(ctx, tx, s.ID)
 }
 
-// ReleaseSnapshot is ReleaseSandbox for a ready snapshot.
+// ReleaseSnapshot leaves a ready snapshot that its host has lost on no host, and returns its copy. Without a copy,
+// nothing changes.
 func ReleaseSnapshot(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) (sandbox.Copy, error) {
 	c, err := lockedCopy(ctx, tx, n.Object())
 	if err != nil || c.Manifest == "" {
@@ -124,7 +125,7 @@ func RestoreVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox
 	case err != nil:
 		return v, err
 	case v.State == sandbox.VolumeReady && v.HostID == "":
-		return v, nil // a repeated request
+		return v, nil // The request was repeated.
 	case v.State != sandbox.VolumeLost:
 		return v, &fault.Error{
 			Code: fault.StateConflict, Message: "volume " + v.Name + " is not lost",

@@ -18,14 +18,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// How long a host keeps a cached snapshot after its last use, in units of Config.Interval.
+// These say how long a host keeps a cached snapshot after its last use, in units of Config.Interval.
 const (
 	cacheIntervals         = 720
 	cordonedCacheIntervals = 12
 )
 
-// expectData records that an install is about to write p. Where it would replace the last data on any host,
-// the row remains that of a former holder, so that a failed install does not cause its removal.
+// expectData records that an install is about to write the spare p. If the target already has the object's last data on
+// any host, the row keeps describing that data, so that a failed install does not cause its removal.
 func expectData(ctx context.Context, tx *store.Tx, p sandbox.Spare) (sandbox.Spare, error) {
 	isLast, err := durabledb.IsLastLocal(ctx, tx, p.ID, p.HostID)
 	if err != nil {
@@ -68,7 +68,7 @@ func (svc *Service) unneeded(ctx context.Context, f host.Record) ([]sandbox.Spar
 		spares, err := durabledb.Spares(ctx, tx, f.ID)
 		for _, p := range spares {
 			if p.Kind == sandbox.KindSnapshot && p.Lock == copies.MoveLock(p.ID) && tx.Now.Sub(p.UsedAt) < keepFor {
-				c, err := durabledb.Get(ctx, tx, p.ID) // goes with the snapshot
+				c, err := durabledb.Get(ctx, tx, p.ID) // The copy's row is deleted with the snapshot.
 				if err != nil {
 					return nil, err
 				}
@@ -82,9 +82,10 @@ func (svc *Service) unneeded(ctx context.Context, f host.Record) ([]sandbox.Spar
 	})
 }
 
-// dropSpare removes p unless a transfer is working on it, or its object's only other data is a damaged copy.
+// dropSpare removes p from its host. It leaves p alone while a transfer is working on it, and if the only other data of
+// the object is a damaged copy.
 func (svc *Service) dropSpare(ctx context.Context, f host.Record, p sandbox.Spare) error {
-	var last sandbox.Copy // of an object that is on no other host
+	var last sandbox.Copy // It is set if no other host has the object.
 	err := svc.DB.View(ctx, func(tx *store.Tx) error {
 		isLast, err := durabledb.IsLastLocal(ctx, tx, p.ID, f.ID)
 		if isLast {
@@ -97,9 +98,9 @@ func (svc *Service) dropSpare(ctx context.Context, f host.Record, p sandbox.Spar
 	}
 	locks := []string{p.Lock}
 	switch {
-	case p.Kind == sandbox.KindSnapshot: // no generation protects a later install
+	case p.Kind == sandbox.KindSnapshot: // Snapshots have no generation that would protect a later install from this removal.
 		locks = []string{copies.MoveLock(p.ID), copies.CacheLock(p.ID, f.ID)}
-	case last.ID != "": // see expectData
+	case last.ID != "": // An install over the last data leaves no lock in the row.
 		locks = slices.Compact([]string{copies.MoveLock(p.ID), copies.MoveLock(string(last.Writer))})
 	}
 	return svc.Copies.IfIdle(ctx, locks, func(ctx context.Context) error {
@@ -112,7 +113,8 @@ func (svc *Service) dropSpare(ctx context.Context, f host.Record, p sandbox.Spar
 	})
 }
 
-// RemoveSpare removes p and then its row, unless that has changed. The caller holds the locks of its transfers.
+// RemoveSpare removes p from its host and then deletes its row. It does nothing if the row has changed. The caller has
+// the locks of the object's transfers.
 func (svc *Service) RemoveSpare(ctx context.Context, f host.Record, p sandbox.Spare) error {
 	var claimed sandbox.Spare
 	var unchanged, evicted bool
@@ -128,7 +130,7 @@ func (svc *Service) RemoveSpare(ctx context.Context, f host.Record, p sandbox.Sp
 		return err
 	}
 	if err := svc.removeFromHost(ctx, f, p, evicted); err != nil {
-		return ignore.Error(err, fault.VolumeInUse) // by a quarantined sandbox
+		return ignore.Error(err, fault.VolumeInUse) // A quarantined sandbox may still mount the volume.
 	}
 	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		_, err := durabledb.TakeSpare(ctx, tx, claimed)
@@ -151,13 +153,13 @@ func (svc *Service) removeFromHost(ctx context.Context, f host.Record, p sandbox
 	}
 	usage, err := svc.Copies.Transfer.Drop(ctx, f, p.ID, p.Generation)
 	svc.Fleet.ObserveUsage(f.ID, usage)
-	return ignore.Error(err, fault.StaleGeneration) // the host has newer data
+	return ignore.Error(err, fault.StaleGeneration) // A stale generation means that the host has newer data.
 }
 
-// replacesHostData reports whether the last data of an object on any host may be deleted in favor of its
-// copy. That cannot be undone, so it reads the copy.
+// replacesHostData reports whether a copy is good enough to delete the last data of its object on any host. That cannot
+// be undone, so it reads the whole copy.
 func (svc *Service) replacesHostData(ctx context.Context, c sandbox.Copy) (bool, error) {
-	err := svc.Copies.Check(ctx, c) // while a dependency is unreachable, retries stay cheap
+	err := svc.Copies.Check(ctx, c) // The quick check comes first, so that retries stay cheap during an outage.
 	if err == nil && c.Durable() {
 		err = svc.Copies.Inspect(true).Check(ctx, c)
 	}

@@ -31,8 +31,8 @@ func checkAnswered(all map[host.ID]Inventory, o sandbox.Object) error {
 	return nil
 }
 
-// ReviewVolumes precedes a mount. After a restore, it marks a volume as lost if it has moved and changed
-// since the backup. The caller reports a volume that does not exist.
+// ReviewVolumes is called before volumes are mounted. After a restore of the database, it marks a volume as lost if it
+// has moved and changed since the backup. It skips a volume that does not exist, which the caller reports.
 func (svc *Service) ReviewVolumes(ctx context.Context, tenant string, names []string) error {
 	if !svc.Copies.AwaitSurvey(ctx) {
 		return nil
@@ -54,8 +54,9 @@ func (svc *Service) ReviewVolumes(ctx context.Context, tenant string, names []st
 	return err
 }
 
-// Review applies ReleaseIfSuperseded to objects that a restored database places on a host, and reports whether
-// it released any. Only an object that has been uploaded can have moved.
+// Review checks objects against all hosts after a restore of the database. It takes an object from its listed host if
+// another host has a later state, and reports whether it did so for any. Only an object that has been uploaded can have
+// moved.
 func (svc *Service) Review(ctx context.Context, objects ...sandbox.Object) (released bool, _ error) {
 	var all map[host.ID]Inventory
 	for _, o := range objects {
@@ -107,7 +108,7 @@ func (svc *Service) ReleaseIfSuperseded(ctx context.Context, tx *store.Tx, id st
 	svc.Log.WarnContext(ctx,
 		"another host has a later state than the one that the restored database lists; see `paddock host quarantine list`",
 		slog.String("id", id), slog.String("host_id", string(later)))
-	// A sandbox and its volumes return to the same time, so none of their copies is current.
+	// A sandbox and its volumes must return to the same moment, so all of their copies become outdated.
 	for _, part := range sub.Parts("") {
 		var least int64
 		if part.ID == id || all[later][part.ID].Version > all[sub.Holder][part.ID].Version {
@@ -137,7 +138,7 @@ func (svc *Service) ReleaseIfSuperseded(ctx context.Context, tx *store.Tx, id st
 // that the database knows, whose state a user may have given up.
 func laterHost(ctx context.Context, tx *store.Tx, sub copies.Subject, all map[host.ID]Inventory) (host.ID, error) {
 	listed, ok := all[sub.Holder][sub.ID]
-	if !ok || sub.Kind == sandbox.KindVolume && sub.Volumes[0].Holder != "" { // its sandbox decides
+	if !ok || sub.Kind == sandbox.KindVolume && sub.Volumes[0].Holder != "" { // A mounted volume follows its sandbox.
 		return "", nil
 	}
 	for _, on := range slices.Sorted(maps.Keys(all)) {

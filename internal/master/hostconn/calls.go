@@ -55,7 +55,7 @@ func Each[T any](items []T, limit int, do func(i int, item T)) {
 			return nil
 		})
 	}
-	_ = group.Wait() // never fails
+	_ = group.Wait() // No call returns an error.
 }
 
 // Error classifies a failed host call that was made with ctx. The host's own errors keep their
@@ -64,9 +64,9 @@ func Each[T any](items []T, limit int, do func(i int, item T)) {
 func Error(ctx context.Context, err error, id host.ID) error {
 	err = serve.FromGRPC(err)
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, fault.Unauthenticated) {
-		return cause // the caller's key stopped being valid during the call
+		return cause // The caller's key stopped being valid during the call.
 	}
-	var own *fault.Error // errors from the host have another type
+	var own *fault.Error // Errors from the host have another type.
 	if !errors.As(err, &own) {
 		return err
 	}

@@ -37,7 +37,7 @@ func (c identityCheck) GetRequestMetadata(ctx context.Context, _ ...string) (map
 	case ctx.Err() != nil:
 		return nil, status.FromContextError(ctx.Err()).Err()
 	case errors.Is(err, fault.HostRevoked):
-		go c.drop() // ends open streams; a host that joins again has a new certificate
+		go c.drop() // This ends open streams. A host that joins again has a new certificate.
 	}
 	return nil, status.Error(codes.Unavailable, err.Error())
 }

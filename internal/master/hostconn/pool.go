@@ -76,7 +76,7 @@ func (d *Pool) Client(f host.Record) (hostpb.HostServiceClient, error) {
 		// The cubelet has restarted. Calls must not fail until the connection's next attempt.
 		d.registered[to] = f.RegisteredAt
 		if c != nil && c.GetState() == connectivity.TransientFailure {
-			_ = c.Close() // fails only if it is closed already
+			_ = c.Close() // This fails only if it is closed already.
 			c = nil
 		}
 	}
@@ -104,7 +104,7 @@ func (d *Pool) drop(to target, c *grpc.ClientConn) {
 	defer d.mu.Unlock()
 	if d.conns[to] == c {
 		delete(d.conns, to)
-		_ = c.Close() // fails only if it is closed already
+		_ = c.Close() // This fails only if it is closed already.
 	}
 }
 

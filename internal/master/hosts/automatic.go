@@ -15,8 +15,8 @@ import (
 
 // DrainProgress is what other components need to know of a drain.
 type DrainProgress struct {
-	Empty   bool // the host could be removed without force
-	Blocked bool // something on it cannot move now
+	Empty   bool // The host could be removed without force.
+	Blocked bool // Something on it cannot move now.
 }
 
 // DrainProgress reads the progress of a host's drain.

@@ -15,8 +15,8 @@ import (
 
 var heldSnapshotStates = []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapReady}
 
-// contents returns the sandboxes of a host, and the snapshots and volumes whose data it has. Their
-// tenants are IDs.
+// contents returns the sandboxes of a host, and the snapshots and volumes whose data it has. The items name their
+// tenants by ID.
 func contents(ctx context.Context, tx *store.Tx, id host.ID) ([]client.HostItem, error) {
 	sandboxes, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: masterdb.LiveStates, Limit: sandboxdb.NoLimit})
 	if err != nil {
@@ -82,14 +82,15 @@ func (svc *Service) drainView(ctx context.Context, tx *store.Tx, f host.Record) 
 	left := len(items) + view.Quarantined + view.Stranded
 	if err == nil && d.Move {
 		if view.Move, err = moveView(ctx, tx, f, items); err == nil {
-			left += view.Move.Pending                                           // includes the sandboxes that have left, but do not run yet
+			// This includes the sandboxes that have left, but do not run yet.
+			left += view.Move.Pending
 			blocked := slices.Concat(view.Move.Blocked, view.StrandedSandboxes) // Clients of earlier releases read only this list.
 			view.Move.Blocked = blocked[:min(len(blocked), drainListed)]
 		}
 	}
 	state := d.State(tx.Now, left)
 	if state == host.Ending && view.Remaining == 0 {
-		state = host.Overdue // force deletes only sandboxes
+		state = host.Overdue // A forced drain deletes only sandboxes, so it will not finish by itself.
 	}
 	view.State = string(state)
 	return view, err

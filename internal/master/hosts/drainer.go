@@ -74,7 +74,7 @@ func (dr *Drainer) sweepDrains(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// terminate terminates one such sandbox, unless the drain was canceled or the sandbox has moved.
+// terminate terminates one sandbox of a forced drain, unless the drain was canceled or the sandbox has moved.
 func (dr *Drainer) terminate(ctx context.Context, id sandbox.ID, at host.ID) error {
 	ended := false
 	err := dr.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	maxDuplicates = 32 // remembered for each host
+	maxDuplicates = 32 // how many are remembered for each host
 	// duplicateRefresh is how often a duplicate that keeps retrying is recorded and logged again.
 	duplicateRefresh = time.Minute
 	// heartbeatTransit bounds how long after a cubelet's end its last heartbeat may be recorded.
@@ -31,16 +31,18 @@ type claim struct {
 	host.Record
 
 	probed    host.Record  // the registered host, if it is not evidently the same machine
-	responder host.Machine // at its address
+	responder host.Machine // the machine that answers at that host's address
 	probeErr  error
 }
 
-// sameMachine compares addresses if neither record names its machine, as in the stored row of a cubelet of 0.3.0.
+// sameMachine reports whether two records describe one machine. If neither names its machine, as in the stored row of a
+// cubelet of 0.3.0, it compares their addresses.
 func sameMachine(a, b host.Record) bool {
 	return a.Machine == b.Machine && (a.Machine != "" || hostconn.Address(a) == hostconn.Address(b))
 }
 
-// newClaim asks the address of the ID's holder, if the registration may come from another machine.
+// newClaim returns the claim of a registration. If that may come from another machine than the one that holds the ID,
+// it asks who answers at the holder's address.
 func (svc *Service) newClaim(r *http.Request, registration host.Registration) (claim, error) {
 	c := claim{Record: host.Record{Registration: registration}}
 	if err := svc.checkPeer(r, c.ID); err != nil {
@@ -70,7 +72,7 @@ func (svc *Service) judgeClaim(ctx context.Context, tx *store.Tx, c claim) (refu
 			"or to replace the host, stop it and run `paddock host readmit %[1]s`",
 		c.ID, hostconn.Address(holder), address)
 	if !sameMachine(holder, c.probed) {
-		return refusal, nil // it registered a moment ago
+		return refusal, nil // The holder has registered a moment ago.
 	}
 	d := host.Duplicate{Machine: c.Machine, Address: address, FirstAt: tx.Now}
 	list := &holder.Settings.Duplicates
@@ -97,7 +99,8 @@ func (svc *Service) judgeClaim(ctx context.Context, tx *store.Tx, c claim) (refu
 	return refusal, sandboxdb.PutHostSettings(ctx, tx, holder)
 }
 
-// holderResponded is false between two older cubelets, since both addresses may lead to the same one.
+// holderResponded reports whether the machine that holds the ID has answered, and is not the claimant. It is false for
+// two older cubelets, because both addresses may lead to the same one.
 func (c claim) holderResponded() bool {
 	return c.probeErr == nil && c.responder == c.probed.Machine && c.responder != c.Machine
 }
@@ -108,7 +111,8 @@ func (svc *Service) mayReplace(ctx context.Context, tx *store.Tx, c claim, holde
 	// Hosts cannot report while the masters are down.
 	silent := min(tx.Now.Sub(holder.HeartbeatAt), time.Since(svc.Uptime.Started)) > svc.HostStaleAfter
 	switch {
-	case c.probeErr == nil && sameMachine(responder, c.Record): // a reboot, an upgrade or a restore in place
+	case c.probeErr == nil && sameMachine(responder, c.Record):
+		// The claimant answers at the holder's address, as after a reboot, an upgrade or a restore in place.
 		return true, nil
 	case c.holderResponded():
 		return false, nil
@@ -120,7 +124,8 @@ func (svc *Service) mayReplace(ctx context.Context, tx *store.Tx, c claim, holde
 	return !confirmed && (silent || changedPort), nil
 }
 
-// forgetDuplicates lets any machine replace a host once that has stopped, and reports whether one was refused.
+// forgetDuplicates clears the record of a host's duplicates, so that any machine may replace the host once it has
+// stopped. It reports whether there were any.
 func forgetDuplicates(ctx context.Context, tx *store.Tx, id host.ID) (bool, error) {
 	f, err := sandboxdb.GetHost(ctx, tx, id)
 	if err != nil || len(f.Settings.Duplicates) == 0 {

@@ -28,7 +28,8 @@ func (svc *Service) admit(r *http.Request, tx *store.Tx, id host.ID) error {
 	if err := i.Admit(mtls.PeerOf(r.TLS).JoinedKey); err != nil || i.Known {
 		return err
 	}
-	return sandboxdb.PutIdentity(r.Context(), tx, i) // it did not join; from now on no token can take its id
+	// The host has never joined. This record keeps any join token from taking its ID.
+	return sandboxdb.PutIdentity(r.Context(), tx, i)
 }
 
 // checkPeer checks that the caller's certificate names the host.
@@ -58,7 +59,7 @@ func (svc *Service) serveRevoke(r *http.Request) (client.Envelope, error) {
 		f, err := sandboxdb.GetHost(ctx, tx, id)
 		if err == nil {
 			err = sandboxdb.MarkNotReady(ctx, tx, f, "revoked")
-		} else if i.Known && errors.Is(err, fault.HostUnknown) { // joined, but not registered
+		} else if i.Known && errors.Is(err, fault.HostUnknown) { // The host has joined, but has not registered.
 			err = nil
 		}
 		if err == nil {
@@ -73,7 +74,7 @@ func (svc *Service) serveRevoke(r *http.Request) (client.Envelope, error) {
 	return httpapi.OK(r, ""), err
 }
 
-// revoke also deletes the tokens with which the host could replace its key.
+// revoke revokes a host's identity, and deletes the tokens with which the host could replace its key.
 func revoke(ctx context.Context, tx *store.Tx, i host.Identity) error {
 	i.Revoked = true
 	if err := sandboxdb.PutIdentity(ctx, tx, i); err != nil {

@@ -25,7 +25,7 @@ const (
 	defaultTokenSeconds = 3600
 	maxTokenSeconds     = 7 * 24 * 3600
 	maxTokenUses        = 10_000
-	maxJoinBytes        = 8 << 10 // the request needs no credential
+	maxJoinBytes        = 8 << 10 // It is small because the request needs no credential.
 )
 
 func (svc *Service) serveJoinToken(r *http.Request, req client.JoinTokenRequest) (resp client.JoinTokenResponse, err error) {
@@ -122,7 +122,7 @@ func (svc *Service) join(ctx context.Context, csr mtls.HostRequest, token, from 
 // joinTx stores the key. A refusal rolls back the use of the token.
 func joinTx(ctx context.Context, tx *store.Tx, csr mtls.HostRequest, token string, standing, replace bool, from string) error {
 	i, err := sandboxdb.LockIdentity(ctx, tx, host.ID(csr.HostID))
-	if err != nil || i.Admit(csr.KeySHA256) == nil { // a repeated request
+	if err != nil || i.Admit(csr.KeySHA256) == nil { // If the key is already accepted, the request is a repetition.
 		return err
 	}
 	var tokenHost host.ID
@@ -137,7 +137,7 @@ func joinTx(ctx context.Context, tx *store.Tx, csr mtls.HostRequest, token strin
 	if i.Known && !i.Revoked && !replace {
 		return errReplacesKey
 	}
-	if _, err := forgetDuplicates(ctx, tx, i.ID); err != nil { // the key now decides
+	if _, err := forgetDuplicates(ctx, tx, i.ID); err != nil { // From now on, the key decides which machine is the host.
 		return err
 	}
 	i.JoinedKey = csr.KeySHA256

@@ -13,12 +13,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// compareMark judges the mark of a host, and returns its next one. A registration must not be stored yet.
+// compareMark compares the mark that a host reports with the database, and returns the host's next mark. It must run
+// before a registration is stored.
 func (svc *Service) compareMark(
 	ctx context.Context, tx *store.Tx, id host.ID, from roleapi.HostOrigin,
 ) (answer roleapi.HostMarkAnswer, err error) {
 	if from.Machine == "" {
-		return answer, nil // an older cubelet keeps no mark
+		return answer, nil // An older cubelet keeps no mark.
 	}
 	name, seen, recognized := installdb.Host(id), installdb.Mark(from.Mark), false
 	switch {
@@ -27,10 +28,10 @@ func (svc *Service) compareMark(
 		if err != nil {
 			return answer, err
 		}
-		if seen.Installation != own.ID { // it has nothing to lose, so it is claimed
+		if seen.Installation != own.ID { // The host has nothing to lose, so this installation takes it over.
 			seen = installdb.Mark{Installation: own.ID, Name: name}
 		}
-	case seen.Installation == "": // upgraded, or restored from a backup
+	case seen.Installation == "": // The host was upgraded, or restored from a backup.
 		l, err := installdb.GetLocation(ctx, tx, name)
 		if recognized = l.Name != ""; err == nil && !recognized {
 			recognized, err = sandboxdb.KnowsHost(ctx, tx, id)

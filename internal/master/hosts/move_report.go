@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// blockedAfter consecutive failures, an item is reported. A single one may be a lost race.
+	// blockedAfter is the number of consecutive failures after which an item is reported. A single failure may be a
+	// lost race.
 	blockedAfter  = 2
 	maxMoveReason = 400
 )
@@ -47,7 +48,8 @@ func (mv *Mover) reportBlocked(ctx context.Context, moves []*move) error {
 		blocked, unlisted := map[string]string{}, 0
 		for _, m := range moves {
 			switch {
-			case m.err == nil, m.failures < blockedAfter && r.Blocked[m.id] == "": // another master may have reported it
+			case m.err == nil, m.failures < blockedAfter && r.Blocked[m.id] == "":
+				// A failure that is already in the report stays there, because another master may have put it there.
 			case len(blocked) < drainListed:
 				blocked[m.id] = fault.Clip(m.err.Error(), maxMoveReason)
 			default:
@@ -76,7 +78,7 @@ func moveView(ctx context.Context, tx *store.Tx, f host.Record, items []client.H
 	if err != nil {
 		return nil, err
 	}
-	// A sandbox that moves between the reads of items and marks is in at least one of them.
+	// The marks are read after the items, so that a sandbox which moves in between is in at least one of the lists.
 	marked, err := sandboxdb.ListMoving(ctx, tx)
 	if err != nil {
 		return nil, err

@@ -26,25 +26,25 @@ import (
 )
 
 const (
-	movesPerHost = 4 // at once, as far as the master has room for the transfers
+	movesPerHost = 4 // how many run at once, if the master has room for the transfers
 	// After roundLength a round starts no more moves, so that the next one can include new drains.
 	roundLength = time.Minute
 	// maxMoveBackoff caps the delay after a move that failed halfway, and may have paused a sandbox in vain.
 	maxMoveBackoff = 30 * time.Minute
 	// resumePatience is how long a drain retries a resume before it leaves the sandbox paused.
 	resumePatience = 2 * time.Minute
-	// idleScanInterval separates searches for marked sandboxes while no host drains. They find what
-	// another master left of a canceled drain.
+	// idleScanInterval is the time between two searches for marked sandboxes while no host drains. Those searches find
+	// what another master has left of a canceled drain.
 	idleScanInterval = time.Minute
 )
 
-// Mover empties the hosts whose drain moves their contents. The drain is on the host's row, and the
-// duty to resume a sandbox on that sandbox's, so any master can continue the work.
+// Mover empties the hosts whose drain moves their contents. A drain is recorded in the host's row, and the duty to
+// resume a sandbox in that sandbox's row, so any master can continue the work.
 type Mover struct {
 	DB       *masterdb.DB
 	Log      *slog.Logger
-	Interval time.Duration // between rounds
-	Wake     wake.Signal   // starts a round
+	Interval time.Duration // the time between two rounds
+	Wake     wake.Signal   // It starts a round at once.
 
 	HostStaleAfter time.Duration
 
@@ -60,7 +60,7 @@ type Mover struct {
 		KeepPaused(context.Context, sandbox.ID) (sandbox.Sandbox, error)
 	}
 
-	moves    map[moveKey]*move // those of the last round
+	moves    map[moveKey]*move // the moves of the last round
 	nextScan time.Time
 }
 
@@ -85,11 +85,11 @@ type move struct {
 	// the pages of the one before.
 	family string
 
-	err      error // of the last attempt
-	failures int   // consecutive
+	err      error // the result of the last attempt
+	failures int   // the number of consecutive failures
 	aborts   int   // the failures that followed a successful check
 	retryAt  time.Time
-	reserved bool // its new host may hold capacity for its resume
+	reserved bool // Its new host may have capacity reserved for its resume.
 }
 
 // Run moves until ctx ends.
@@ -180,7 +180,7 @@ func (mv *Mover) plan(ctx context.Context, tx *store.Tx) (moves []*move, _ error
 	for _, f := range hosts {
 		drains[f.ID] = drainKey(f)
 	}
-	sources := map[string]string{} // of snapshots
+	sources := map[string]string{} // It maps each snapshot to its sandbox.
 	add := func(from host.ID, item client.HostItem) {
 		key := moveKey{item.ID, from, drains[from]}
 		m := mv.moves[key]
@@ -212,10 +212,10 @@ func (mv *Mover) plan(ctx context.Context, tx *store.Tx) (moves []*move, _ error
 			sources[string(n.ID)] = string(n.SandboxID)
 		}
 		if i := slices.IndexFunc(items, func(item client.HostItem) bool { return item.Kind == client.HostItemSnapshot }); i >= 0 {
-			slices.Reverse(items[i:]) // the newest snapshot is the most like its sandbox
+			slices.Reverse(items[i:]) // The newest snapshot moves first, because it shares the most with its sandbox.
 		}
 		for _, item := range items {
-			if !skip[item.ID] && held[item.ID] == "" { // a volume moves with its holder
+			if !skip[item.ID] && held[item.ID] == "" { // A volume moves with the sandbox that holds it.
 				add(f.ID, item)
 			}
 		}
@@ -246,7 +246,7 @@ func (mv *Mover) advance(ctx context.Context, m *move) error {
 	if m.item.Kind != client.HostItemSandbox {
 		return nil
 	}
-	if m.reserved { // its user may pause or delete it first
+	if m.reserved { // The reservation is left over if the sandbox's user has paused or deleted it before the resume.
 		m.reserved = false
 		defer mv.Lifecycle.ReleaseReservation(sandbox.ID(m.id))
 	}
@@ -331,11 +331,11 @@ func (mv *Mover) resume(ctx context.Context, m *move) error {
 		if err != nil || s.State != sandbox.Paused || !s.Moving() {
 			return err
 		}
-		if s.Idle() { // its next use wakes it
+		if s.Idle() { // An idle sandbox stays paused, because its next use wakes it.
 			_, err = mv.Lifecycle.KeepPaused(ctx, id)
 			return err
 		}
-		if !s.Lifecycle.WithMemory { // its memory image was damaged, or its host restarted with an autosave
+		if !s.Lifecycle.WithMemory { // Its memory image was damaged, or its host has restarted with only an autosave.
 			cause = errors.New("only its files were saved, so a resume restarts its programs")
 			break
 		}
@@ -346,7 +346,7 @@ func (mv *Mover) resume(ctx context.Context, m *move) error {
 			return cause
 		}
 	}
-	// The report comes first: without the mark, the drain may look complete.
+	// The report is written before the mark is removed. Otherwise the drain could look complete for a moment.
 	err := mv.reportNotResumed(ctx, m, cause)
 	if err == nil {
 		_, err = mv.Lifecycle.KeepPaused(ctx, id)

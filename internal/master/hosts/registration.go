@@ -50,7 +50,8 @@ func (svc *Service) serveRegister(r *http.Request, req roleapi.HostRegisterReque
 		if err := volumes.HostRegistered(ctx, tx, c.ID); err != nil {
 			return err
 		}
-		if err := sandboxdb.RestartIdleTimers(ctx, tx, c.ID); err != nil { // its cubelet was down
+		// The time in which its cubelet was down is not idle time.
+		if err := sandboxdb.RestartIdleTimers(ctx, tx, c.ID); err != nil {
 			return err
 		}
 		return sandboxdb.PutHost(ctx, tx, c.Registration)
@@ -62,7 +63,8 @@ func (svc *Service) serveRegister(r *http.Request, req roleapi.HostRegisterReque
 	return resp, cmp.Or(err, refusal)
 }
 
-// serveUse lets a new machine without TLS avoid the ID of an earlier one. With TLS, its join tells it that.
+// serveUse says whether a host ID is in use, so that a new machine without TLS can avoid the ID of an earlier one. With
+// TLS, the join tells it that.
 func (svc *Service) serveUse(r *http.Request) (resp roleapi.HostUseResponse, err error) {
 	id := host.ID(r.PathValue("node_id"))
 	if err := svc.checkPeer(r, id); err != nil {
@@ -95,7 +97,8 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	var deleted []string
 	if err == nil && len(req.Warm) > 0 {
 		var names []string
-		for name := range req.Warm { // collecting all keys would allocate many times the request's size
+		// The loop stops early, because collecting all keys would allocate many times the request's size.
+		for name := range req.Warm {
 			if names = append(names, name); len(names) == maxWarmChecked {
 				break
 			}
@@ -158,7 +161,7 @@ func (svc *Service) storeHeartbeat(
 	if h.Reporter, err = sandboxdb.LockReporter(ctx, tx, id); err != nil {
 		return h, err
 	}
-	if h.Machine != req.Machine { // its registration decides whether it is a duplicate
+	if h.Machine != req.Machine { // This error makes the machine register, and the registration decides whether it is a duplicate.
 		return h, fault.New(fault.HostUnknown, "this machine has not registered as host %s", id)
 	}
 	if h.TooOld { // It registered with an earlier master. This makes it register again, and learn why it is refused.
@@ -169,7 +172,8 @@ func (svc *Service) storeHeartbeat(
 			return h, err
 		}
 	}
-	// If the stored list is not the one that the host means, the response makes it send its own.
+	// A host may send only a digest of its artifacts. If that does not match the stored list, the response makes it
+	// send the whole list.
 	same := req.SameArtifacts != ""
 	status.Usage.MetricAt = tx.Now.Add(-time.Duration(req.MetricAgeMS) * time.Millisecond)
 	if h.ArtifactsDigest, err = sandboxdb.RecordHeartbeat(ctx, tx, h.Reporter, status, same); err != nil {

@@ -56,7 +56,7 @@ func (svc *Service) checkRemovable(ctx context.Context, tx *store.Tx, f host.Rec
 	if err != nil {
 		return err
 	}
-	if !stale { // orphans count too
+	if !stale { // The host's own count includes sandboxes that the database lacks.
 		left = max(left, f.Sandboxes)
 	}
 	switch {
@@ -195,7 +195,7 @@ func (svc *Service) removeInTurn(
 	svc.Fleet.Invalidate()
 	svc.Log.WarnContext(ctx, "host removed", slog.String("host_id", string(id)), slog.Int("sandboxes", len(ended)))
 	svc.Outbox.Notify(outbox.TopicRoute)
-	svc.Sweeper.Trigger() // unblock work that waited for the host
+	svc.Sweeper.Trigger() // This continues the work that was waiting for the host.
 	return append(kept, stranded...), lost, nil
 }
 

@@ -44,21 +44,21 @@ type Service struct {
 	Homes                *homes.Finder
 	Lifecycle            *lifecycle.Service
 	ResolveWarmTemplates func(ctx context.Context, names []string) ([]roleapi.WarmTemplate, error)
-	Prefetch             func(context.Context, template.ID, host.ID) // fetches an on-demand template in the background
+	Prefetch             func(context.Context, template.ID, host.ID) // It fetches an on-demand template in the background.
 	StartMoves           func()
 	PausedDisk           *masterdb.PausedDisk
-	WhySleepersStay      func(host.ID, roleapi.HostStatusRequest) string // returns "" if they may be evicted
-	EvictExcess          func(host.ID, roleapi.HostStatusRequest)        // in the background
+	WhySleepersStay      func(host.ID, roleapi.HostStatusRequest) string // It returns "" if they may be evicted.
+	EvictExcess          func(host.ID, roleapi.HostStatusRequest)        // It works in the background.
 
-	TLS       *mtls.Keyring // nil: plain text, and hosts have no identities
+	TLS       *mtls.Keyring // It is nil without TLS, and hosts then have no identities.
 	TLSConfig config.TLS
 	MasterURL string
 
 	HostStaleAfter time.Duration
 	Uptime         deletion.Uptime
 
-	suspended        sync.Map // host.ID to the installdb.Problem that was last logged
-	strandedSearches sync.Map // host.ID to strandedSearch
+	suspended        sync.Map // It maps a host.ID to the installdb.Problem that was last logged.
+	strandedSearches sync.Map // It maps a host.ID to its strandedSearch.
 }
 
 func (svc *Service) Routes() []httpapi.Route {

@@ -19,7 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// Limits of a quota relative to the machine's capacity. More overcommit is taken for a mistake.
+// These limit a quota relative to the machine's capacity. More overcommit is taken for a mistake.
 const (
 	maxCPUOvercommit = 20
 	maxMemOvercommit = 3
@@ -74,7 +74,8 @@ func (svc *Service) serveCordon(cordoned bool) func(*http.Request) (client.HostR
 			case !cordoned:
 				f.Settings.Drain = host.Drain{}
 				f.Settings.Moves = host.MoveReport{}
-			case f.Settings.Drain.Cause == host.DrainNodeCordoned: // the master must still start or cancel its moves
+			case f.Settings.Drain.Cause == host.DrainNodeCordoned:
+				// The drain keeps its cause, because the master must still start or cancel its moves.
 				f.Settings.Drain.WasCordoned = true
 			default:
 				f.Settings.Drain.Cause = ""
@@ -141,7 +142,7 @@ func pairs(m map[string]string) string {
 // serveHostQuota replaces a host's quota if it has the expected revision. The host receives it with
 // its next heartbeat.
 func (svc *Service) serveHostQuota(r *http.Request, req client.HostQuotaRequest) (client.HostResponse, error) {
-	var conflict error // hidden from UpdateWithRetry, which would retry it
+	var conflict error // It is kept from UpdateWithRetry, which would retry it.
 	resp, err := svc.updateSettings(r, audit.ActionHostQuota, func(f *host.Record, _ *store.Tx) ([]string, error) {
 		if err := checkQuota(req, f.Capacity); err != nil {
 			return nil, err
@@ -228,7 +229,8 @@ func (svc *Service) serveHostDrain(r *http.Request, req client.HostDrainRequest)
 		}
 		f.Settings.Moves = host.MoveReport{Total: len(items)}
 		if req.Force {
-			// the Drainer could not tell it from a restored drain
+			// While deletion is suspended, the Drainer could not tell this drain from one that a restored database
+			// contains.
 			if err := installdb.CheckDelete(r.Context(), tx, installdb.Host(f.ID)); err != nil {
 				return nil, err
 			}

@@ -20,7 +20,8 @@ const (
 	maxNameLength   = 128
 	maxCapabilities = 64
 	maxDrivers      = 16
-	// maxStatusBytes has room for host.MaxArtifacts, and the secrets of 25,000 running sandboxes.
+	// maxStatusBytes limits a heartbeat. It has room for host.MaxArtifacts, and for the secrets of 25,000 running
+	// sandboxes.
 	maxStatusBytes = 4 << 20
 )
 

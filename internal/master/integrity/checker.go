@@ -17,35 +17,36 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-// The timings of the Checker, in units of Config.Interval.
+// These are the timings of the Checker, in units of Config.Interval.
 const (
-	roundIntervals    = 12  // between rounds, and the length of one
-	minCheckIntervals = 720 // between two checks of an intact copy
+	roundIntervals    = 12  // the time between two rounds, and the limit for one
+	minCheckIntervals = 720 // the least time between two checks of an intact copy
 	maxCheckIntervals = 7 * 24 * minCheckIntervals
 
 	// idleRatio is how many times longer the Checker rests than it works. Time spent is a measure of
-	// requests that holds for every store and format.
+	// requests that works for every store and format.
 	idleRatio = 1000
 )
 
-// Checker finds copies that have become unusable, and damage that has gone. A round examines one page of them,
-// and those whose image has changed. Its memory only saves work.
+// Checker finds copies that have become unusable, and copies that are usable again. Each round examines one page of
+// copies, and those whose template's image has changed. What it remembers only saves work, so a restart loses nothing.
 type Checker struct {
 	Service *Service
 
 	checks  map[string]*lastCheck // by manifest
 	roundAt time.Time
 	after   string // the last copy of the previous page
-	// pass counts the passes over all copies. Pass 0 starts at a random copy, so that restarts starve none.
+	// pass counts the passes over all copies. Pass 0 starts at a random copy, so that frequent restarts do not keep the
+	// last copies from being checked.
 	pass int
 }
 
 type lastCheck struct {
-	image    string    // its state and checksum
-	at       time.Time // zero: the copy is due
+	image    string    // the state and the checksum of the copy's image
+	at       time.Time // It is zero if the copy is due.
 	took     time.Duration
 	failures int // consecutive checks that did not find the copy intact
-	pass     int // the last that listed the copy
+	pass     int // the last pass that listed the copy
 }
 
 // Run checks until ctx ends.
@@ -107,7 +108,7 @@ func (ck *Checker) round(ctx context.Context) (failure error) {
 	in := svc.Verifier(false)
 	for _, due := range ck.due(append(changed, page...), ck.roundAt) {
 		if ctx.Err() != nil || time.Since(ck.roundAt) > roundIntervals*svc.Copies.Interval {
-			return failure // the next round continues with this page
+			return failure // The next round continues with this page.
 		}
 		c := ck.checks[due.Manifest]
 		c.at = time.Now()
@@ -126,7 +127,7 @@ func (ck *Checker) round(ctx context.Context) (failure error) {
 	}
 	maps.DeleteFunc(ck.checks, func(_ string, c *lastCheck) bool { return c.pass < ck.pass })
 	ck.after = ""
-	ck.pass += 1
+	ck.pass++
 	return failure
 }
 
@@ -143,7 +144,7 @@ func (ck *Checker) due(page []durabledb.Condition, now time.Time) (due []durable
 		if last == nil {
 			last = &lastCheck{image: image}
 			if ck.pass > 1 && c.ImageState != string(template.ArtifactFailed) {
-				last.at = now // its upload has just checked it
+				last.at = now // The copy is new, and its upload has just checked it.
 			}
 			ck.checks[c.Manifest] = last
 		}
@@ -153,7 +154,7 @@ func (ck *Checker) due(page []durabledb.Condition, now time.Time) (due []durable
 			last.at = time.Time{}
 		}
 		wait := period
-		if c.Damaged { // its check may read the data
+		if c.Damaged { // The check of a damaged copy may read all of its data, so it backs off further.
 			wait = backoff.Delay(roundIntervals*unit, maxCheckIntervals*unit, last.failures-1)
 		} else if last.failures > 0 {
 			wait = backoff.Delay(roundIntervals*unit, period, last.failures-1)

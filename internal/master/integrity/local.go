@@ -24,7 +24,8 @@ import (
 // Local damage is damage to the saved state on a host. A current durable copy repairs it in place, so the object keeps
 // its host and its generation.
 
-// askHost has a host verify an object, or its cached versions. A host of 0.4.0 is fault.Unsupported.
+// askHost has a host verify an object, or with an empty id its cached versions of volumes. It returns fault.Unsupported
+// for a host of 0.4.0.
 func (svc *Service) askHost(ctx context.Context, on host.ID, id string, read bool) (*hostpb.VerifyStateResponse, error) {
 	f, err := svc.Copies.Responsive(ctx, on)
 	if err != nil {
@@ -45,7 +46,7 @@ func (svc *Service) askHost(ctx context.Context, on host.ID, id string, read boo
 	return resp, err
 }
 
-// CanVerify returns why a host cannot verify its saved state.
+// CanVerify returns nil if a host can verify its saved state, and otherwise the reason.
 func (svc *Service) CanVerify(ctx context.Context, on host.ID) error {
 	ctx, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
 	defer cancel()
@@ -53,8 +54,8 @@ func (svc *Service) CanVerify(ctx context.Context, on host.ID) error {
 	return ignore.Error(err, fault.SandboxNotFound)
 }
 
-// VerifyLocal checks a snapshot or a paused sandbox on a host, with the versions that it mounts, and repairs them if it
-// can. After an error, their condition is unknown.
+// VerifyLocal checks a snapshot or a paused sandbox on a host, with the read-only volumes that it mounts, and repairs
+// them if it can. After an error, their condition is unknown.
 func (svc *Service) VerifyLocal(ctx context.Context, o sandbox.Object, on host.ID, read bool) (Verdict, error) {
 	v := Verdict{Object: o}
 	sub, err := svc.Copies.Lookup(ctx, o)
@@ -66,7 +67,8 @@ func (svc *Service) VerifyLocal(ctx context.Context, o sandbox.Object, on host.I
 		return v, err
 	}
 	if found.GetDamage() != "" {
-		cause := strings.ReplaceAll(found.GetDamage(), ": "+fault.MemoryImageDamaged.Name, "") // the new error names the code
+		// The new error names the code itself.
+		cause := strings.ReplaceAll(found.GetDamage(), ": "+fault.MemoryImageDamaged.Name, "")
 		v.Problem = fault.New(fault.MemoryImageDamaged, "%s is damaged on host %s (%s)", o, on, cause)
 		if !hasIntactCopy(sub) {
 			v.Problem = fmt.Errorf("%w; it has no current, intact durable copy", v.Problem)
@@ -90,7 +92,7 @@ func (svc *Service) Holds(ctx context.Context, on host.ID, o sandbox.Object) boo
 	return copies.IgnoreDeleted(err) != nil || err == nil && sub.Holder == on && sub.CheckStopped() == nil
 }
 
-// VerifyVersions is VerifyLocal for the versions that a host caches.
+// VerifyVersions checks the versions of read-only volumes that a host caches, and downloads the damaged ones again.
 func (svc *Service) VerifyVersions(ctx context.Context, on host.ID, read bool) (v Verdict, _ error) {
 	found, err := svc.askHost(ctx, on, "", read)
 	if err == nil {
@@ -99,8 +101,8 @@ func (svc *Service) VerifyVersions(ctx context.Context, on host.ID, read bool) (
 	return v, err
 }
 
-// RepairLocal follows a start that has failed with the damage cause. It returns nil if the object is intact on the host
-// now. Concurrent calls share one repair, which outlives them.
+// RepairLocal tries to repair an object on a host after a start has failed with cause. It returns nil if the object is
+// intact now. Concurrent calls share one repair, which continues if they leave.
 func (svc *Service) RepairLocal(ctx context.Context, o sandbox.Object, on host.ID, cause error) error {
 	err := svc.ensureIntact(ctx, o, on)
 	if err != nil && !errors.Is(err, fault.MemoryImageDamaged) {
@@ -109,18 +111,19 @@ func (svc *Service) RepairLocal(ctx context.Context, o sandbox.Object, on host.I
 	return err
 }
 
-// RepairBeforeUse is for a use that would accept damage, such as a commit. If the object has a copy that can repair it, it
-// is verified first. The use may go ahead whatever the result.
+// RepairBeforeUse verifies and repairs an object before a use that would not notice damage, such as a commit. It does
+// so only if a copy could repair the object, or damage is already known. The use may go ahead whatever the result.
 func (svc *Service) RepairBeforeUse(ctx context.Context, o sandbox.Object) {
 	if sub, err := svc.Copies.Lookup(ctx, o); err == nil && sub.Holder != "" && (hasIntactCopy(sub) || sub.Snapshot.Error != "") {
-		_ = svc.ensureIntact(ctx, o, sub.Holder) // reportRepair has logged a failure
+		_ = svc.ensureIntact(ctx, o, sub.Holder) // A failed repair has been logged already.
 	}
 }
 
-// CheckBeforeCopy returns the damage, if no repair removes it, that a snapshot of a paused sandbox would have. Without read,
-// it makes only the quick check.
+// CheckBeforeCopy is called before a snapshot of a paused sandbox. It repairs the sandbox's saved state if necessary,
+// and returns the damage that remains. Without read, the host makes only its quick check.
 func (svc *Service) CheckBeforeCopy(ctx context.Context, s sandbox.Sandbox, read bool) error {
-	if found, _ := svc.askHost(ctx, s.HostID, string(s.ID), read); found.GetDamage() == "" { // the snapshot reports a host's failure
+	// If the host fails, the snapshot itself will report that.
+	if found, _ := svc.askHost(ctx, s.HostID, string(s.ID), read); found.GetDamage() == "" {
 		return nil
 	}
 	if err := svc.ensureIntact(ctx, s.Object(), s.HostID); errors.Is(err, fault.MemoryImageDamaged) {
@@ -180,7 +183,7 @@ func (svc *Service) repairVersions(ctx context.Context, v *Verdict, on host.ID, 
 		if err := copies.IgnoreDeleted(err); err != nil {
 			return err
 		}
-		if c.ID == "" || row.Status == durabledb.Retired { // nothing can mount it again
+		if c.ID == "" || row.Status == durabledb.Retired { // Nothing can mount this version again.
 			continue
 		}
 		v.Problem = errors.Join(v.Problem,
@@ -202,7 +205,8 @@ func (svc *Service) reportRepair(ctx context.Context, v *Verdict, failure error)
 	svc.Log.ErrorContext(ctx, "failed to repair saved state", slog.String("error", v.Problem.Error()))
 }
 
-// markSnapshot shows the unrepaired damage of a snapshot to its user, until it is found intact.
+// markSnapshot records the unrepaired damage of a snapshot, so that its user sees it, or clears that record if the
+// snapshot is intact.
 func (svc *Service) markSnapshot(ctx context.Context, sub copies.Subject, on host.ID, v Verdict) error {
 	var damage string
 	if v.Remedy != "" {
@@ -214,7 +218,8 @@ func (svc *Service) markSnapshot(ctx context.Context, sub copies.Subject, on hos
 	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return sandboxdb.SetSnapshotDamage(ctx, tx, sub.Snapshot, damage) })
 }
 
-// markSleeper ends the idle pause of a sandbox that has unrepaired damage.
+// markSleeper turns the idle pause of a sandbox with unrepaired damage into an ordinary pause, so that its timeout does
+// not delete it.
 func (svc *Service) markSleeper(ctx context.Context, sub copies.Subject, on host.ID, v Verdict) error {
 	if v.Remedy == "" || !sub.Sandbox.Asleep() {
 		return nil

@@ -18,12 +18,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
 )
 
-const repairIntervals = 3 // between searches for damaged copies, in units of Config.Interval
+// repairIntervals is the time between two searches for damaged copies, in units of Config.Interval.
+const repairIntervals = 3
 
 // errInUse reports that a host has no saved state that could replace a copy.
 var errInUse = errors.New("it is in use")
 
-// RunRepairs replaces damaged copies until ctx ends. It runs in every mode: they were reported as durable.
+// RunRepairs replaces damaged copies until ctx ends. It runs even if master.durable_state is off, because users were
+// told that these copies are durable.
 func (svc *Service) RunRepairs(ctx context.Context) {
 	periodic.Run(ctx, repairIntervals*svc.Copies.Interval, func(ctx context.Context) {
 		damaged, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Copy, error) { return durabledb.Damaged(ctx, tx) })
@@ -75,7 +77,7 @@ type Verifier struct {
 	svc        *Service
 	inspection *copies.Inspection
 	read       bool
-	restorable sync.Map // what a copy needs of a host, to a func() error
+	restorable sync.Map // It maps what a copy needs of a host to the func() error that checks it once.
 }
 
 // Verifier returns a new Verifier. With read, it decrypts all data of each copy.
@@ -86,8 +88,8 @@ func (svc *Service) Verifier(read bool) *Verifier {
 // Verdict is the result of the check and the repair of one object.
 type Verdict struct {
 	sandbox.Object
-	Problem error  // nil: the copy was intact
-	Remedy  string // empty: the problem has been repaired
+	Problem error  // It is nil if the copy was intact.
+	Remedy  string // It is empty if the problem has been repaired.
 }
 
 // Verify checks an object's copy. It replaces a damaged copy, and repeats an upload that failed. After an
@@ -126,7 +128,7 @@ func (in *Verifier) Verify(ctx context.Context, id string) (Verdict, error) {
 		return Verdict{Object: v.Object}, err
 	}
 	switch {
-	case sub.Stored.Manifest != c.Manifest: // another upload has repaired it, unless that reused the damaged data
+	case sub.Stored.Manifest != c.Manifest: // Another upload has replaced the copy, but it may have reused the damaged data.
 		again, err := in.Verify(ctx, id)
 		again.Problem = cmp.Or(again.Problem, v.Problem)
 		return again, err

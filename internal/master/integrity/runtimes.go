@@ -25,7 +25,7 @@ func (in *Verifier) checkRestorable(ctx context.Context, c sandbox.Copy) error {
 		return err
 	}
 	once, _ := in.restorable.LoadOrStore(string(c.Needs), sync.OnceValue(func() error { return in.findHost(ctx, n) }))
-	return once.(func() error)() // the map has no other type
+	return once.(func() error)()
 }
 
 func (in *Verifier) findHost(ctx context.Context, n host.Needs) error {

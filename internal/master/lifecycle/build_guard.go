@@ -10,9 +10,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
 
-// CheckNotBuilding keeps all but the operator out of a sandbox that a build is using, because it
-// may hold the build's secrets, and its files go into the tenant's cache. Its owner can still see
-// and delete it.
+// CheckNotBuilding keeps all but the operator out of a sandbox that a build is using, because it may contain the
+// build's secrets, and its files go into the tenant's cache. Its owner can still see and delete it.
 func CheckNotBuilding(ctx context.Context, s sandbox.Sandbox) error {
 	if s.Metadata[spec.LabelBuildRunning] == "" || auth.PrincipalOf(ctx).IsOperator() {
 		return nil

@@ -22,8 +22,8 @@ func (r *resumer) repair(ctx context.Context) error {
 	return r.read(ctx)
 }
 
-// discard takes a sandbox from the host on which its state is damaged, so that its durable copy replaces that. The host
-// may still have intact files, so it first reads the whole copy.
+// discard takes a sandbox from the host on which its state is damaged, so that the resume uses its durable copy
+// instead. The host may still have intact files, so it first makes sure that the whole copy can be read.
 func (r *resumer) discard(ctx context.Context) error {
 	r.Discarded = true
 	r.Known = false
@@ -39,7 +39,7 @@ func (r *resumer) discard(ctx context.Context) error {
 		if err != nil || !sameSituation(s, r.row) {
 			return err
 		}
-		if !c.Current { // a refused resume must not cost the later writes
+		if !c.Current { // The later writes must not be given up for a resume that is then refused.
 			if err := r.admit(ctx, tx, s); err != nil {
 				return err
 			}

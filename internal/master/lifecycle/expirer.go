@@ -55,24 +55,26 @@ func (ex *Expirer) SweepSteps() []sweep.Step {
 }
 
 const (
-	// deadlineInterval is how often Run looks for deadlines that have passed, unless that is slow.
+	// deadlineInterval is how often Run looks for deadlines that have passed. If the search is slow, the interval grows
+	// up to maxDeadlineInterval.
 	deadlineInterval    = 250 * time.Millisecond
 	maxDeadlineInterval = 2 * time.Second
 
-	// maxExpired is several batches, because the rows of an unreachable host remain.
+	// maxExpired limits one list of expired sandboxes. It is several batches, because the sandboxes of an unreachable
+	// host stay in the list, and must not hide the others.
 	maxExpired = sweep.MaxPages * sweep.BatchSize
 	// maxExtendTime is how long a sweep goes on while it finds timeouts that a host's return has restarted.
 	maxExtendTime = 5 * time.Second
 )
 
-// Run expires E2B sandboxes between sweeps until ctx ends, because their clients count on the
+// Run expires E2B sandboxes between sweeps until ctx ends, because their clients expect a deadline to be exact to the
 // second. The sweep repeats and reports whatever fails here.
 func (ex *Expirer) Run(ctx context.Context) {
 	var cursor expiryCursor
 	// After an outage, many timeouts may have passed, and each search reads them all until the sweep has extended them.
 	for delay := deadlineInterval; backoff.Sleep(ctx, delay) == nil; {
 		began := time.Now()
-		list, _ := ex.list(ctx, &cursor, true) // the sweep reports errors
+		list, _ := ex.list(ctx, &cursor, true) // The sweep reports errors.
 		delay = min(max(deadlineInterval, 4*time.Since(began)), maxDeadlineInterval)
 		_, _ = ex.expireAll(ctx, list)
 	}
@@ -105,7 +107,8 @@ func (ex *Expirer) list(ctx context.Context, cursor *expiryCursor, deadlinesOnly
 	})
 }
 
-// expireAll returns how many of the sandboxes got more time instead, because their host has been away.
+// expireAll expires the listed sandboxes, host by host. It returns how many of them got more time instead, because
+// their host has been away.
 func (ex *Expirer) expireAll(ctx context.Context, list []sandbox.Sandbox) (int64, error) {
 	byHost := map[host.ID][]sandbox.Sandbox{}
 	for _, s := range list {
@@ -179,7 +182,7 @@ func (ex *Expirer) expireOnHost(ctx context.Context, rows []sandbox.Sandbox) err
 // mayExpire reports whether the timeout of s applies now. A pause loses nothing, so it always does.
 func mayExpire(s sandbox.Sandbox, verdict deletion.Verdict) bool {
 	if s.State != sandbox.Running && !s.Idle() {
-		return verdict.TrustsCreate(s.CreatedAt) // otherwise it ends as an abandoned create
+		return verdict.TrustsCreate(s.CreatedAt) // A create that is not trusted ends later, as an abandoned one.
 	}
 	return s.Lifecycle.OnTimeout == sandbox.Pause || verdict.AllowsExpiry(s.CreatedAt)
 }
@@ -203,7 +206,7 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 		if err != nil || !over {
 			return err
 		}
-		damaged := s.Loss().IsDamage() // 0.4.0 can leave a damaged one idle
+		damaged := s.Loss().IsDamage() // A master of 0.4.0 can leave a damaged sandbox in its idle pause.
 		if s.Evicted() {
 			c, err := durabledb.Get(ctx, tx, id)
 			if err != nil {

@@ -8,11 +8,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// fullExpiryInterval is how often the sweep looks behind its cursor, for the timeouts on a host that was away.
+// fullExpiryInterval is how often the sweep ignores its cursor. That finds the timeouts on a host that was away when
+// they passed.
 const fullExpiryInterval = time.Minute
 
-// expiryCursor is the time before which all timeouts were applied, or wait for the end of a suspension. Those pile
-// up until an operator comes, so searches start at the cursor meanwhile.
+// expiryCursor is a time before which every timeout has either been applied, or waits for the end of a suspension of
+// deletion. The waiting ones pile up until an operator comes, so searches start at the cursor instead of reading them
+// again.
 type expiryCursor struct {
 	mu            sync.Mutex
 	at, restarted time.Time
@@ -24,7 +26,8 @@ func (c *expiryCursor) get() time.Time {
 	return c.at
 }
 
-// advance follows a complete search at the database's time now. What it found may fail to expire, and stays in reach.
+// advance moves the cursor after a complete search at the database's time now. The sandboxes that the search found may
+// still fail to expire, so the cursor does not pass them.
 func (c *expiryCursor) advance(now time.Time, found []sandbox.Sandbox) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

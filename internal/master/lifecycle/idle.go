@@ -36,7 +36,8 @@ func (svc *Service) pauseIdle(ctx context.Context, on host.ID, id sandbox.ID, ge
 		if s.HostID != on || l.Generation != generation || s.Options.IdlePauseMS == 0 || l.Pending.TimedOut(s.ExpiresAt).Failures > 0 {
 			return fault.StateConflict
 		}
-		if s.Overdue(tx.Now) && s.Wanted(tx.Now) { // each further wake-up would hold off its expiry again
+		// Otherwise an overdue sandbox could pause and wake in turn, and each wake-up would postpone its expiry again.
+		if s.Overdue(tx.Now) && s.Wanted(tx.Now) {
 			return fault.StateConflict
 		}
 		l.WithMemory = true
@@ -49,44 +50,46 @@ func (svc *Service) pauseIdle(ctx context.Context, on host.ID, id sandbox.ID, ge
 	return err
 }
 
-// Hold returns a sandbox when it is usable for a purpose, which for sandbox.ForState includes a paused one. If it runs,
-// no idle pause stops it until release is called or ctx ends. check, if not nil, can refuse the call before a wake-up.
-func (svc *Service) Hold(
+// KeepAwake returns a sandbox once it is usable for a purpose, and wakes it if necessary. For sandbox.ForState, a
+// paused sandbox is usable too. If the sandbox runs, no idle pause stops it until release is called or ctx ends. check,
+// if not nil, can refuse the call before a wake-up.
+func (svc *Service) KeepAwake(
 	ctx context.Context, id sandbox.ID, purpose sandbox.Purpose, check func(*store.Tx, sandbox.Sandbox) error,
 ) (_ sandbox.Sandbox, release func(), _ error) {
-	r := resumer{svc: svc, id: id, call: sandbox.Call{Purpose: purpose, Hold: true}, check: check}
+	r := resumer{svc: svc, id: id, call: sandbox.Call{Purpose: purpose, KeepAwake: true}, check: check}
 	err := r.run(ctx)
 	return r.row, r.release, err
 }
 
-// hold keeps idle pauses away from a running sandbox.
-func (r *resumer) hold(ctx context.Context) error {
-	r.Held = true
+// keepAwake asks the host not to pause a running sandbox for being idle.
+func (r *resumer) keepAwake(ctx context.Context) error {
+	r.KeptAwake = true
 	if r.row.Options.IdlePauseMS == 0 {
 		return nil
 	}
-	release, err := r.svc.holdOnHost(ctx, r.row)
+	release, err := r.svc.keepAwakeOnHost(ctx, r.row)
 	if err == nil {
 		r.release = release
 		return nil
 	}
-	// A pause is in the row before it reaches the host.
+	// The host may have refused because an idle pause has begun. The row shows that before the host does, and the loop
+	// then starts over.
 	if tried := r.row.Lifecycle.Generation; r.read(ctx) == nil && r.row.Lifecycle.Generation != tried {
-		r.Held = false
-	} else if r.call.Purpose != sandbox.ForResume { // which needs nothing more of the host
+		r.KeptAwake = false
+	} else if r.call.Purpose != sandbox.ForResume { // A resume needs nothing more of the host, so only other calls fail.
 		return err
 	}
 	return nil
 }
 
-func (svc *Service) holdOnHost(ctx context.Context, s sandbox.Sandbox) (release func(), _ error) {
+func (svc *Service) keepAwakeOnHost(ctx context.Context, s sandbox.Sandbox) (release func(), _ error) {
 	conn, err := svc.Hosts.ClientByID(ctx, s.HostID)
 	if err != nil {
 		return nil, err
 	}
-	held, cancel := context.WithCancel(ctx)
+	awake, cancel := context.WithCancel(ctx)
 	defer time.AfterFunc(hostconn.CallTimeout, cancel).Stop()
-	stream, err := conn.HoldSandbox(held, &hostpb.HoldSandboxRequest{SandboxId: string(s.ID)})
+	stream, err := conn.HoldSandbox(awake, &hostpb.HoldSandboxRequest{SandboxId: string(s.ID)})
 	if err == nil {
 		_, err = stream.Recv()
 	}

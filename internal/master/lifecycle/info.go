@@ -112,7 +112,7 @@ func shmOf(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) int64 {
 	if err != nil || json.Unmarshal(s.Request, &request) != nil {
 		return 0
 	}
-	resolved, err := spec.Resolve(template.ImageConfig{}, t, request) // an image sets no sizes
+	resolved, err := spec.Resolve(template.ImageConfig{}, t, request) // The image is left out, because it sets no sizes.
 	if err != nil {
 		return 0
 	}

@@ -32,7 +32,7 @@ func (svc *Service) PauseForMove(ctx context.Context, id sandbox.ID) (sandbox.Sa
 	return svc.awaitTransition(ctx, s, sandbox.Paused)
 }
 
-// markAsleep makes the calls to an idle sandbox wait for its move, which each wake-up would abort.
+// markAsleep marks an idle sandbox as moving, so that calls wait for the move. Otherwise each wake-up would abort it.
 func (svc *Service) markAsleep(ctx context.Context, id sandbox.ID) (s sandbox.Sandbox, err error) {
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err == nil && s.Asleep() {
@@ -47,17 +47,18 @@ func (svc *Service) markAsleep(ctx context.Context, id sandbox.ID) (s sandbox.Sa
 	return s, err
 }
 
-// ResumeAfterMove resumes a sandbox that has the mark of PauseForMove. It has kept its share of its tenant's quota.
+// ResumeAfterMove resumes a sandbox that PauseForMove has paused. It needs no new quota, because the sandbox has kept
+// its share.
 func (svc *Service) ResumeAfterMove(ctx context.Context, id sandbox.ID) error {
 	r := resumer{svc: svc, id: id, call: sandbox.Call{Purpose: sandbox.ForDrain}}
 	err := r.run(ctx)
 	if r.row.ID == id && !r.row.Moving() {
-		return nil // it runs, or its user has paused or deleted it
+		return nil // The sandbox runs, or its user has paused or deleted it.
 	}
 	return err
 }
 
-// ReleaseReservation frees the capacity that a move has reserved for a resume, which may not have followed.
+// ReleaseReservation frees the capacity that a move has reserved for a resume, in case no resume has used it.
 func (svc *Service) ReleaseReservation(id sandbox.ID) { svc.Fleet.Ledger.Release(id) }
 
 // KeepPaused removes the mark of PauseForMove from a sandbox if it is paused, and returns its row.

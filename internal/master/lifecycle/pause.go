@@ -29,7 +29,7 @@ func (svc *Service) servePause(r *http.Request, req client.PauseRequest) (resp c
 		warnings = append(warnings, alreadyDone+"the sandbox is paused")
 	}
 	if resp, err = svc.sandboxResponse(r, req.RequestID, s, err, warnings...); err == nil && req.Durable {
-		resp.Sandbox.Durable = stored // as of this pause, even if a resume has followed
+		resp.Sandbox.Durable = stored // This is the copy of this pause, even if a resume has followed.
 	}
 	return resp, err
 }
@@ -46,7 +46,8 @@ func (svc *Service) pause(parent context.Context, id sandbox.ID, memory *bool) (
 		switch s.State {
 		case sandbox.Paused:
 			already = !s.Idle() && !s.Moving()
-			if s.Idle() && memory != nil && !*memory { // only a new pause leaves the memory out
+			// The idle pause has saved the memory. Only a wake-up and a new pause can leave it out.
+			if s.Idle() && memory != nil && !*memory {
 				r := resumer{svc: svc, id: id, call: sandbox.Call{Purpose: sandbox.ForChange}}
 				err = r.run(ctx)
 				s = r.row
@@ -77,7 +78,8 @@ func (svc *Service) pause(parent context.Context, id sandbox.ID, memory *bool) (
 	}
 }
 
-// stayPaused makes a requested pause of any other. Unless the result is paused, the caller must pause it.
+// stayPaused turns a pause that could end by itself, such as an idle pause, into one that the user has requested. If
+// the returned sandbox is not paused, it has woken meanwhile, and the caller must pause it.
 func (svc *Service) stayPaused(ctx context.Context, id sandbox.ID) (s sandbox.Sandbox, err error) {
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil || s.State != sandbox.Paused || !s.MayResumeUnasked() {

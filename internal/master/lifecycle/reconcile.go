@@ -26,7 +26,7 @@ func (svc *Service) ReconcileSandbox(ctx context.Context, row sandbox.Sandbox, r
 			return err
 		}
 		if c.Damage == "" && reported.GetGeneration() < int64(c.HostGeneration) {
-			reported = nil // the host was restored from a backup that is older than the copy
+			reported = nil // The host was restored from a backup that is older than the copy, so its state counts as missing.
 		}
 	}
 	var reason string
@@ -40,7 +40,7 @@ func (svc *Service) ReconcileSandbox(ctx context.Context, row sandbox.Sandbox, r
 		}
 		return svc.markTerminated(ctx, row.ID)
 	case !slices.Contains(stable, row.State):
-		return nil // a transition is in progress
+		return nil // A transition is in progress.
 	case reported == nil:
 		reason = reasonMissing
 	case reported.GetState() == hostpb.SandboxState_SANDBOX_STATE_EXITED:
@@ -63,7 +63,7 @@ func (svc *Service) ReconcileSandbox(ctx context.Context, row sandbox.Sandbox, r
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		s, err := sandboxdb.GetSandbox(ctx, tx, row.ID)
 		if err != nil || s.HostID != row.HostID || s.Lifecycle.Generation != row.Lifecycle.Generation {
-			return err // nil: the report may be about data that a move left behind
+			return err // If the row has changed, the report may be about data that a move left behind.
 		}
 		next, err = svc.endOrRelease(ctx, tx, s, reported, reason)
 		return err
@@ -111,7 +111,7 @@ func (svc *Service) adoptRevision(ctx context.Context, row sandbox.Sandbox, revi
 	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		s, err := sandboxdb.GetSandbox(ctx, tx, row.ID)
 		if err != nil || s.Version != row.Version {
-			return err // nil: an update began after the row was read
+			return err // If the version has changed, an update began after the row was read.
 		}
 		svc.Log.WarnContext(ctx, "the database lacks a sandbox's latest network change; denying its egress until a policy is set",
 			slog.String("sandbox_id", string(s.ID)))
@@ -143,7 +143,8 @@ func (svc *Service) reconcileState(ctx context.Context, row sandbox.Sandbox, rep
 		if err != nil || s.State != row.State || s.HostID != row.HostID || s.Lifecycle.Generation != row.Lifecycle.Generation {
 			return err
 		}
-		if on == sandbox.OnPauseRequested && sandbox.HostNote(reported.GetReason()).IsIdle() { // the host or the row is from a backup
+		// The host says that its pause is an idle one, so either the host or the row comes from a backup.
+		if on == sandbox.OnPauseRequested && sandbox.HostNote(reported.GetReason()).IsIdle() {
 			s.BeginPause(sandbox.CauseIdle, false, tx.Now)
 		}
 		s.FollowHost()

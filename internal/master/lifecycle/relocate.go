@@ -29,7 +29,7 @@ func (r *resumer) locate(ctx context.Context) error {
 
 // move installs the sandbox's durable copy on another host, unless its resume would be rejected.
 func (r *resumer) move(ctx context.Context) error {
-	r.releaseRoom() // the move makes its own reservation
+	r.releaseRoom() // The move makes its own reservation.
 	s, before := r.row, r.failure
 	if before == nil && !s.Detached() {
 		before = fault.New(fault.HostUnreachable, "sandbox %s is paused on host %s", s.ID, s.HostID)
@@ -45,7 +45,8 @@ func (r *resumer) move(ctx context.Context) error {
 		r.reserved = err == nil && opts.Run
 	}
 	switch {
-	case err == nil, errors.Is(err, fault.VersionConflict), errors.Is(err, fault.SandboxNotReady): // the row has the answer
+	case err == nil, errors.Is(err, fault.VersionConflict), errors.Is(err, fault.SandboxNotReady):
+		// Either the move has succeeded, or the sandbox has changed. Its row shows what to do next.
 		r.meet(sandbox.NoObstacle, nil)
 	case errors.Is(err, fault.QuotaExceeded):
 		r.meet(sandbox.QuotaIsFull, err)
@@ -74,7 +75,8 @@ func moveOptions(c sandbox.Call) moves.Options {
 	return moves.Options{Run: c.Purpose != sandbox.ForState, FilesOnly: c.FilesOnly, AllowOutdated: c.AllowOutdated}
 }
 
-// explainOutage says why a sandbox that its user only paused depends on the object store.
+// explainOutage rewords a failure of the object store for an evicted sandbox. Its user only paused it, and does not
+// expect it to depend on the store.
 func explainOutage(s sandbox.Sandbox, err error) error {
 	if !s.Evicted() || !errors.Is(err, fault.StoreUnavailable) {
 		return err
@@ -90,12 +92,13 @@ func explainOutage(s sandbox.Sandbox, err error) error {
 // leaves it paused. No idle pause begins during work. If work fails because the sandbox was evicted meanwhile, it is
 // called again after the sandbox's return.
 func (svc *Service) WithHost(ctx context.Context, id sandbox.ID, work func(sandbox.Sandbox) error) error {
-	r := resumer{svc: svc, id: id, call: sandbox.Call{Purpose: sandbox.ForState, Hold: true, NeedsHost: true}, work: work}
+	r := resumer{svc: svc, id: id, call: sandbox.Call{Purpose: sandbox.ForState, KeepAwake: true, NeedsHost: true}, work: work}
 	defer func() { r.release() }()
 	return r.run(ctx)
 }
 
-// use does the work of Service.WithHost.
+// use runs the work that was given to Service.WithHost. If that fails because the sandbox was evicted, the loop goes on
+// to bring the sandbox back.
 func (r *resumer) use(ctx context.Context) error {
 	r.meet(sandbox.NoObstacle, nil)
 	err := r.work(r.row)
@@ -126,7 +129,7 @@ func (svc *Service) endOrRelease(
 	}
 	cause := sandbox.CauseLost
 	if reported != nil {
-		cause = sandbox.ReadEnding(reason) // a host's journal has only the text
+		cause = sandbox.ReadEnding(reason) // A host's journal has only the text of the reason.
 	}
 	return svc.TerminateTx(ctx, tx, s.ID, cause, reason, 0)
 }

@@ -14,8 +14,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// remove carries out a recorded removal, which may be old. A termination is final, so repeating it is safe. But
-// a lost sandbox can turn up, and a sandbox can move to a host on which its create had failed.
+// remove carries out a recorded removal, which may be old. Repeating the removal of a terminated sandbox is safe. But a
+// sandbox that was lost can turn up again, and a sandbox can move to a host on which its create once failed. In those
+// two cases it first asks the host, and leaves a live sandbox alone.
 func (svc *Service) remove(ctx context.Context, r Removal) error {
 	cause := cmp.Or(r.Cause, sandbox.ReadEnding(r.Reason))
 	if lost := cause == sandbox.CauseLost; lost || !r.Last && cause != sandbox.CauseRequest {
@@ -27,17 +28,17 @@ func (svc *Service) remove(ctx context.Context, r Removal) error {
 	return svc.RemoveFromHost(ctx, r.SandboxID, r.HostID, r.Reason)
 }
 
-// findOnHost returns nil if the host lacks the sandbox or is deregistered.
+// findOnHost returns what a host reports of a sandbox, or nil if the host lacks the sandbox or is deregistered.
 func (svc *Service) findOnHost(ctx context.Context, id sandbox.ID, on host.ID) (*hostpb.Sandbox, error) {
 	resp, err := hostconn.CallByID(ctx, svc.Hosts, on, hostpb.HostServiceClient.GetSandbox,
 		&hostpb.GetSandboxRequest{SandboxId: string(id)})
 	return resp.GetSandbox(), ignore.Error(ignore.Error(err, fault.SandboxNotFound), fault.HostUnknown)
 }
 
-// cancelRestoredRollback fails a rollback that may come from a backup, and that its host has not begun. Its
-// user may have seen it fail, and worked on since. An error means that it is too early to tell.
+// cancelRestoredRollback fails a rollback whose row may come from a backup, unless its host has begun it. The user may
+// have seen that rollback fail, and may have worked on since. An error means that it is too early to tell.
 func (svc *Service) cancelRestoredRollback(ctx context.Context, s sandbox.Sandbox) (canceled bool, _ error) {
-	var recent bool // so its request may still reach the host
+	var recent bool // The request of a recent rollback may still reach the host.
 	verdict, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (deletion.Verdict, error) {
 		recent = s.ChangedAt.After(svc.Deletion.HeardSince(tx.Now))
 		return svc.Deletion.Check(ctx, tx, s.HostID)
@@ -47,7 +48,7 @@ func (svc *Service) cancelRestoredRollback(ctx context.Context, s sandbox.Sandbo
 	}
 	there, err := svc.findOnHost(ctx, s.ID, s.HostID)
 	if err != nil || there == nil || there.GetGeneration() >= int64(s.Lifecycle.Generation) {
-		return false, err // a host does not repeat a generation
+		return false, err // A host that has begun the rollback does not repeat it, so a retry is safe.
 	}
 	if !verdict.Reported || recent {
 		return false, fault.New(fault.SandboxNotReady, "the rollback of sandbox %s waits for host %s to confirm the database",

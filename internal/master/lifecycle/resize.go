@@ -41,7 +41,7 @@ func (svc *Service) serveResize(r *http.Request, req client.SandboxResizeRequest
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), svc.TransitionTimeout)
 	defer cancel()
-	if ok, err := svc.DB.Finalized(ctx); !ok { // an earlier master would give its clones the old size
+	if ok, err := svc.DB.Finalized(ctx); !ok { // A master of an earlier release would give the sandbox's clones the old size.
 		return resp, cmp.Or(err, fault.New(fault.UpgradeNotFinalized, "resize a sandbox"))
 	}
 	s, err := svc.resize(ctx, sandbox.ID(req.SandboxID), want)
@@ -49,7 +49,7 @@ func (svc *Service) serveResize(r *http.Request, req client.SandboxResizeRequest
 }
 
 func (svc *Service) resize(ctx context.Context, id sandbox.ID, want spec.Size) (s sandbox.Sandbox, err error) {
-	_, release, err := svc.Hold(ctx, id, sandbox.ForChange, func(tx *store.Tx, s sandbox.Sandbox) error {
+	_, release, err := svc.KeepAwake(ctx, id, sandbox.ForChange, func(tx *store.Tx, s sandbox.Sandbox) error {
 		return checkBeforeWake(ctx, tx, s, want.Over(s.Resources))
 	})
 	if err != nil {
@@ -129,7 +129,8 @@ func (svc *Service) beginResize(ctx context.Context, checked sandbox.Sandbox, wa
 	return s, raced, err
 }
 
-// checkBeforeWake refuses a resize that would fail after the wake-up. If that must wait for quota, it is too early to tell.
+// checkBeforeWake refuses a resize of a paused sandbox early if it would fail after the wake-up. If the wake-up itself
+// must wait for quota, it is too early to tell, and the resize is let through.
 func checkBeforeWake(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, size host.Resources) error {
 	if err := checkSize(ctx, tx, s, size); err != nil || s.State != sandbox.Paused || s.Tenant == tenant.OperatorOwner {
 		return err
@@ -151,7 +152,7 @@ func checkSize(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, size host.R
 	}
 	d, err := templatedb.GetDefinition(ctx, tx, s.TemplateID)
 	if err != nil {
-		return ignore.Error(err, fault.TemplateNotFound) // a recovered sandbox may have none
+		return ignore.Error(err, fault.TemplateNotFound) // A recovered sandbox may have no template.
 	}
 	t, err := spec.DecodeTemplate(d.Request)
 	return cmp.Or(err, spec.CheckMaximum(t.Overrides, size))
@@ -173,7 +174,7 @@ func (svc *Service) finishResize(ctx context.Context, s sandbox.Sandbox) (reject
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, svc.TransitionTimeout) // the host waits for a snapshot in progress
+	ctx, cancel := context.WithTimeout(ctx, svc.TransitionTimeout) // The host first waits for any snapshot in progress.
 	defer cancel()
 	resp, err := c.ResizeSandbox(ctx, &hostpb.ResizeSandboxRequest{
 		SandboxId: string(s.ID), MilliCpu: s.Resources.MilliCPU, MemBytes: s.Resources.MemBytes,
@@ -189,7 +190,7 @@ func (svc *Service) finishResize(ctx context.Context, s sandbox.Sandbox) (reject
 			return nil, err
 		}
 		if actual == s.Resources && errors.Is(rejection, fault.RuntimeFailed) {
-			return nil, rejection // the host has accepted the size, but not applied it
+			return nil, rejection // The host has accepted the size, but has not applied it.
 		}
 	}
 	return rejection, svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
@@ -221,7 +222,8 @@ func (svc *Service) handleResize(ctx context.Context, msg store.Message) error {
 	return ignore.Error(err, fault.SandboxNotFound)
 }
 
-// resendSize handles a row or a durable copy that is older than a resize.
+// resendSize has the outbox compare a sandbox's size with its host again. They differ if the row or a durable copy is
+// older than a resize.
 func (svc *Service) resendSize(ctx context.Context, s sandbox.Sandbox) error {
 	defer svc.Outbox.Notify(outbox.TopicResize)
 	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return outbox.EnqueueOnce(ctx, tx, outbox.TopicResize, s.ID) })

@@ -43,7 +43,9 @@ func (svc *Service) serveResume(r *http.Request, req client.ResumeRequest) (resp
 // treats it as one that was running, unless the request is one to recover saved state.
 func (svc *Service) Resume(ctx context.Context, req client.ResumeRequest) (sandbox.Sandbox, []string, error) {
 	r := resumer{svc: svc, id: sandbox.ID(req.SandboxID), timeout: req.Timeout}
-	r.call = sandbox.Call{Purpose: sandbox.ForResume, FilesOnly: req.FilesOnly, AllowOutdated: req.AllowOutdated, Hold: !req.AllowOutdated}
+	r.call = sandbox.Call{
+		Purpose: sandbox.ForResume, FilesOnly: req.FilesOnly, AllowOutdated: req.AllowOutdated, KeepAwake: !req.AllowOutdated,
+	}
 	if req.Reason == roleapi.ReasonTraffic {
 		r.call = sandbox.Call{Purpose: sandbox.ForTraffic, FilesOnly: req.FilesOnly}
 	}
@@ -83,7 +85,7 @@ func (r *resumer) start(ctx context.Context) error {
 		r.warnings = []string{r.row.Reason}
 	}
 	r.room.Stored()
-	r.reserved = false // the transition confirms or releases it
+	r.reserved = false // From here on, the transition confirms or releases the reservation.
 	r.see(s)
 	return r.finish(ctx)
 }
@@ -102,7 +104,7 @@ func (r *resumer) prepare(ctx context.Context, tx *store.Tx, s *sandbox.Sandbox)
 	cause := r.call.Cause(*s)
 	s.BeginResume(cause, r.call.FilesOnly)
 	if cause == sandbox.CauseIdle {
-		return nil // it is not audited, and leaves the timeout alone
+		return nil // A wake-up from an idle pause is not audited, and leaves the timeout alone.
 	}
 	timeout := r.timeout
 	if cause == sandbox.CauseTraffic && timeout == nil && s.Lifecycle.Timeout > 0 &&
@@ -147,7 +149,9 @@ func (r *resumer) finish(ctx context.Context) error {
 		return err
 	case errors.Is(err, fault.ResumeFailed), s.Loss() == sandbox.LossDamage:
 		r.meet(sandbox.RestoreFailed, err)
-	case errors.Is(err, fault.SandboxNotReady) && r.call.Wakes(s): // the host is still releasing it, or the outbox met the full host first
+	case errors.Is(err, fault.SandboxNotReady) && r.call.Wakes(s):
+		// Either the host is still releasing the paused sandbox, or the outbox has met the full host before this call
+		// did.
 		r.meet(sandbox.HostIsFull, err)
 	default:
 		return err
@@ -155,8 +159,8 @@ func (r *resumer) finish(ctx context.Context) error {
 	return nil
 }
 
-// noticeStop records that a running sandbox has crashed or that its host has paused it, which the
-// reconciler would see only later, and reports whether it did.
+// noticeStop asks the host whether a running sandbox has crashed or has been paused there. If so, it records that
+// without waiting for the reconciler, and returns true.
 func (svc *Service) noticeStop(ctx context.Context, s sandbox.Sandbox) bool {
 	asking, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -169,8 +173,8 @@ func (svc *Service) noticeStop(ctx context.Context, s sandbox.Sandbox) bool {
 		svc.ReconcileSandbox(ctx, s, reported, time.Now()) == nil
 }
 
-// checkHostResponds keeps a request for the outdated copy of a running sandbox from succeeding, with no
-// effect, while its lost host is still registered.
+// checkHostResponds returns an error unless the host of a running sandbox responds. Without it, a request for the
+// outdated copy would succeed and do nothing while a lost host is still registered.
 func (svc *Service) checkHostResponds(ctx context.Context, s sandbox.Sandbox) error {
 	var silent bool
 	f, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (host.Record, error) {
@@ -202,7 +206,7 @@ func (r *resumer) checkAccess(ctx context.Context, tx *store.Tx, s sandbox.Sandb
 // admit checks access to a paused sandbox, and counts its CPU and memory against the quota of its tenant.
 func (r *resumer) admit(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
 	if s.Phase().Rule().Charge == sandbox.ChargeAll {
-		return nil // it was admitted before a drain paused it
+		return nil // It was admitted before a drain paused it.
 	}
 	if err := r.checkAccess(ctx, tx, s); err != nil {
 		return err

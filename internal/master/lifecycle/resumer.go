@@ -13,24 +13,24 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// resumer is one call that needs a usable sandbox. Every resume and wake-up is one.
+// resumer is one call that needs a usable sandbox. Every resume and every wake-up runs as a resumer.
 type resumer struct {
 	svc     *Service
 	id      sandbox.ID
 	call    sandbox.Call
-	timeout *int64                                 // replaces the sandbox's, if not nil
-	check   func(*store.Tx, sandbox.Sandbox) error // see Service.Hold
-	work    func(sandbox.Sandbox) error            // see Service.WithHost
+	timeout *int64                                 // If it is not nil, it replaces the sandbox's timeout.
+	check   func(*store.Tx, sandbox.Sandbox) error // If it is not nil, it can refuse the call before a wake-up.
+	work    func(sandbox.Sandbox) error            // It is called in StepUse, while the sandbox is on a host.
 
 	sandbox.Progress
 	row      sandbox.Sandbox
-	failure  error // that goes with Obstacle
+	failure  error // the error of the current Obstacle
 	warnings []string
-	release  func() // ends the hold
-	reserved bool   // a move has left a reservation
+	release  func() // It allows idle pauses again.
+	reserved bool   // A move has left a reservation on the new host.
 
 	waitingSince time.Time // zero unless the previous step was a wait
-	reportsDue   time.Time // see reportDelay
+	reportsDue   time.Time // when awaitReports gives up
 	polls        *backoff.Backoff
 	endLead      func()
 
@@ -38,7 +38,7 @@ type resumer struct {
 	deadline    time.Time
 	delays      *backoff.Backoff
 	room        *backlog.Room
-	unqueued    bool // the queue cannot help
+	unqueued    bool // The queue cannot help this call, so it only backs off.
 	stopWanting func()
 }
 
@@ -91,8 +91,8 @@ func (r *resumer) run(ctx context.Context) error {
 			if r.svc.noticeStop(ctx, r.row) {
 				err = r.read(ctx)
 			}
-		case sandbox.StepHold:
-			err = r.hold(ctx)
+		case sandbox.StepKeepAwake:
+			err = r.keepAwake(ctx)
 		case sandbox.StepUse:
 			err = r.use(ctx)
 		}
@@ -162,7 +162,7 @@ func (r *resumer) wait(ctx context.Context) error {
 	return r.read(ctx)
 }
 
-// sleep backs off. Successive sleeps end with an error after TransitionTimeout.
+// sleep waits a little longer each time. It returns an error once successive sleeps have lasted for TransitionTimeout.
 func (r *resumer) sleep(ctx context.Context) error {
 	if r.waitingSince.IsZero() {
 		r.waitingSince = time.Now()
@@ -174,15 +174,16 @@ func (r *resumer) sleep(ctx context.Context) error {
 	return r.polls.Wait(ctx)
 }
 
-// leadKey groups calls. A resume that does not wait for room must not wait for a wake-up that does, nor that
-// for a patient resume, which may wait much longer.
+// leadKey identifies the calls that share one leader. Only calls with the same patience do. A resume that does not wait
+// for room must not wait behind a wake-up that does, and a wake-up must not wait behind a patient resume, which may
+// take much longer.
 type leadKey struct {
 	id            sandbox.ID
 	wake, patient bool
 }
 
-// lead lets one call at a time go on. So calls share one place in the queue, and no attempt on the old host cancels
-// the move of another call.
+// lead makes this call the one that resumes the sandbox, or waits until the call that leads has finished. Concurrent
+// calls thus take only one place in the queue, and none of them cancels another's move by trying the old host.
 func (r *resumer) lead(ctx context.Context) error {
 	key, done := leadKey{r.id, r.call.Wakes(r.row), r.call.Patient}, make(chan struct{})
 	other, busy := r.svc.resuming.LoadOrStore(key, done)
@@ -192,23 +193,23 @@ func (r *resumer) lead(ctx context.Context) error {
 			r.svc.resuming.Delete(key)
 			close(done)
 		}
-		return r.read(ctx) // another call may have just finished
+		return r.read(ctx) // Another call may have just finished.
 	}
 	var expired <-chan time.Time
-	if r.call.Patient { // the other call has a deadline of its own
+	if r.call.Patient { // The leader has a deadline of its own, which may be later than this call's.
 		expired = time.After(time.Until(r.deadline))
 	}
 	select {
 	case <-expired:
 		return backlog.Expired(fault.New(fault.NoCapacity, "another call is still waiting to resume it"))
-	case <-other.(chan struct{}): // the map has no other type
+	case <-other.(chan struct{}):
 		return r.read(ctx)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-// yield gives up the call's room and its lead.
+// yield gives up the room that was set aside for the call, and lets another call lead.
 func (r *resumer) yield() {
 	r.releaseRoom()
 	if r.Leads {

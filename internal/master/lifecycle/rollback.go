@@ -69,7 +69,7 @@ func (svc *Service) rollbackTarget(ctx context.Context, id sandbox.ID, ref strin
 // rollback restores a running sandbox to one of its snapshots, or to the snapshot that it was
 // created from.
 func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.SnapshotID) (s sandbox.Sandbox, err error) {
-	_, release, err := svc.Hold(parent, id, sandbox.ForChange, func(tx *store.Tx, s sandbox.Sandbox) error {
+	_, release, err := svc.KeepAwake(parent, id, sandbox.ForChange, func(tx *store.Tx, s sandbox.Sandbox) error {
 		return checkRollback(parent, tx, s, to)
 	})
 	if err != nil {

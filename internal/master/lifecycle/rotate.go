@@ -19,7 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// proxyDelay is a few polls of the feed from which proxies learn of changed routes.
+// proxyDelay gives the proxies time to learn of the new tokens. It lasts for a few of their polls for changed routes.
 const proxyDelay = 300 * time.Millisecond
 
 func (svc *Service) serveRotate(r *http.Request, req client.RotateTokensRequest) (resp client.SandboxResponse, err error) {
@@ -28,7 +28,7 @@ func (svc *Service) serveRotate(r *http.Request, req client.RotateTokensRequest)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), svc.TransitionTimeout)
 	defer cancel()
-	s, release, err := svc.Hold(ctx, sandbox.ID(req.SandboxID), sandbox.ForState, nil)
+	s, release, err := svc.KeepAwake(ctx, sandbox.ID(req.SandboxID), sandbox.ForState, nil)
 	if err != nil {
 		return resp, err
 	}
@@ -52,8 +52,8 @@ func (svc *Service) serveRotate(r *http.Request, req client.RotateTokensRequest)
 	return resp, err
 }
 
-// checkRotation also makes the host complete an earlier rotation. A guest therefore always has
-// either the token in its host's journal or the one in the database.
+// checkRotation returns why a sandbox's tokens cannot be replaced now. It also makes the host complete any earlier
+// rotation, so that a guest always has either the token in its host's journal or the one in the database.
 func (svc *Service) checkRotation(ctx context.Context, s sandbox.Sandbox) error {
 	switch {
 	case !slices.Contains(stable, s.State):
@@ -73,7 +73,7 @@ func (svc *Service) checkRotation(ctx context.Context, s sandbox.Sandbox) error 
 func (svc *Service) replaceTokens(ctx context.Context, checked sandbox.Sandbox) (s sandbox.Sandbox, err error) {
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if s, err = sandboxdb.GetSandbox(ctx, tx, checked.ID); err != nil || s.Lifecycle.AccessToken != checked.Lifecycle.AccessToken {
-			return err // nil: a concurrent call has replaced them
+			return err // If the token has changed, a concurrent call has replaced it.
 		}
 		if !slices.Contains(stable, s.State) {
 			return StateError(s)

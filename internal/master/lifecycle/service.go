@@ -28,7 +28,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 )
 
-// Config holds the dependencies and settings of a Service.
+// Config contains the dependencies and settings of a Service.
 type Config struct {
 	DB        *masterdb.DB
 	Log       *slog.Logger
@@ -56,12 +56,12 @@ type Config struct {
 
 // Timings are the intervals and limits of a Service that have no setting.
 type Timings struct {
-	CreateGrace             time.Duration // beyond CreateTimeout, for a create to record its result
-	TerminatedRetention     time.Duration // of the rows of terminated sandboxes and deleted snapshots
-	TransitionStaleAfter    time.Duration // a transition this old without an outbox message is enqueued again
-	PauseMinBackoff         time.Duration // before a failed pause on timeout is retried
-	PauseMaxBackoff         time.Duration // caps that backoff
-	FailedSnapshotRetention time.Duration // of snapshots that failed
+	CreateGrace             time.Duration // the time after CreateTimeout in which a create may still record its result
+	TerminatedRetention     time.Duration // how long the rows of terminated sandboxes and deleted snapshots stay
+	TransitionStaleAfter    time.Duration // A transition this old is enqueued again if it has no outbox message.
+	PauseMinBackoff         time.Duration // the first delay before a failed pause on timeout is retried
+	PauseMaxBackoff         time.Duration // the longest such delay
+	FailedSnapshotRetention time.Duration // how long the row of a failed snapshot stays
 }
 
 // Service runs the state transitions of sandboxes and snapshots.
@@ -70,7 +70,7 @@ type Service struct {
 	Timings Timings
 
 	pauseFailures *prometheus.CounterVec
-	resuming      sync.Map // leadKey to a channel that closes when its call gives up the lead
+	resuming      sync.Map // It maps a leadKey to a channel that is closed when the leading call yields.
 }
 
 // New returns a Service and registers its metrics and outbox handlers.

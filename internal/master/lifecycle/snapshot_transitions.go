@@ -34,7 +34,7 @@ func (svc *Service) handleSnapshot(ctx context.Context, msg store.Message) error
 	}
 	n, err = svc.takeSnapshot(ctx, n, false, 0)
 	if n.State != sandbox.SnapCreating {
-		return nil // the result is recorded, whether success or failure
+		return nil // The result has been recorded, whether it is a success or a failure.
 	}
 	return err
 }
@@ -68,7 +68,7 @@ func (svc *Service) takeSnapshot(ctx context.Context, n sandbox.Snapshot, requir
 	}
 	// A wake-up may have begun since the sandbox was seen asleep.
 	if err := call(sandbox.Sandbox{}); errors.Is(err, fault.SandboxNotReady) || errors.Is(err, fault.SandboxGone) {
-		_ = svc.whenStable(ctx, n.SandboxID, call) // call keeps the host's latest error
+		_ = svc.whenStable(ctx, n.SandboxID, call) // call leaves the host's latest error in err.
 	}
 	if err == nil {
 		if err := svc.Failpoint("master.snapshot.after_host"); err != nil {
@@ -162,7 +162,7 @@ func (svc *Service) expireSnapshot(ctx context.Context, tx *store.Tx, n sandbox.
 	deleting, err := svc.DeleteSnapshotTx(ctx, tx, n, 0)
 	switch {
 	case err != nil:
-	case sandbox.ReadEnding(n.Error) == sandbox.CauseLost: // only the row goes
+	case sandbox.ReadEnding(n.Error) == sandbox.CauseLost: // The snapshot was lost with its host, so only its row is removed.
 		_, err = sandboxdb.MoveSnapshot(ctx, tx, deleting, sandbox.OnSnapRemoved)
 	case n.State == sandbox.SnapReady:
 		err = auditAutomatic(ctx, tx, n.Tenant, audit.ActionSnapshotDelete, string(n.ID), n.HostID, "expired")

@@ -31,12 +31,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-// snapshotCreator is the holder of snapshot submissions.
+// snapshotCreator is the name under which the request IDs of snapshots are remembered.
 const snapshotCreator = "snapshot"
 
 func snapshotView(n sandbox.Snapshot, tenant string) client.Snapshot {
 	if n.State == sandbox.SnapCreating {
-		n.Bytes = 0 // only a reservation
+		n.Bytes = 0 // Until it is ready, its size is only a reservation.
 	}
 	return client.Snapshot{
 		SnapshotID: string(n.ID), Tenant: tenant, Name: n.Name, Status: roleapi.SnapshotStatus.WireName(n.State),
@@ -81,7 +81,7 @@ func (svc *Service) serveSnapshotPersist(r *http.Request, req client.SnapshotPer
 		_, err = svc.Copies.Persist(r.Context(), n.Object())
 	}
 	if err == nil {
-		n, err = svc.DB.Snapshot(r.Context(), n.ID) // the repair may have changed its error
+		n, err = svc.DB.Snapshot(r.Context(), n.ID) // The repair may have changed the snapshot's error.
 	}
 	return svc.snapshotResponse(r, req.RequestID, n, err)
 }
@@ -92,8 +92,8 @@ func (svc *Service) CreateSnapshot(ctx context.Context, req client.SnapshotReque
 	return svc.CreateSnapshotForClones(ctx, req, ttl, 0)
 }
 
-// CreateSnapshotForClones is like CreateSnapshot. If clones is positive, the host saves only what
-// creates need, and prepares for that many.
+// CreateSnapshotForClones is like CreateSnapshot. If clones is positive, the host saves only what new sandboxes need,
+// and prepares to start that many.
 func (svc *Service) CreateSnapshotForClones(
 	ctx context.Context, req client.SnapshotRequest, ttl time.Duration, clones int,
 ) (n sandbox.Snapshot, err error) {
@@ -135,11 +135,12 @@ func (svc *Service) createSnapshot(
 			Remedy: "mount the volume read-only, or copy the files out with `paddock sandbox cp`",
 		}
 	}
-	if s.State == sandbox.Paused { // the snapshot would share its damage
+	if s.State == sandbox.Paused { // The snapshot would share any damage of the saved state.
 		svc.Integrity.RepairBeforeUse(ctx, s.Object())
 	}
 	if filesOnly := req.Memory != nil && !*req.Memory; s.Asleep() || s.Phase() == sandbox.PhaseDamaged && !filesOnly {
-		commit := ttl > 0 && clones == 0 && filesOnly // it recovers the intact files
+		// A commit is the way to recover the intact files, so damage does not stop it.
+		commit := ttl > 0 && clones == 0 && filesOnly
 		if err := svc.Integrity.CheckBeforeCopy(ctx, s, commit); err != nil && !commit {
 			return n, err
 		}
@@ -169,7 +170,8 @@ func (svc *Service) createSnapshot(
 			if err != nil {
 				return nil, err
 			}
-			if s.State == sandbox.Paused { // from here on, the snapshot's row prevents an eviction
+			// The sandbox must still be on its host. From here on, the snapshot's row prevents its eviction.
+			if s.State == sandbox.Paused {
 				if now, err := sandboxdb.LockSandbox(ctx, tx, s.ID); err != nil || now.Evicted() {
 					return nil, cmp.Or(err, StateError(now))
 				}

@@ -34,7 +34,7 @@ const (
 type Removal struct {
 	SandboxID sandbox.ID    `json:"sandbox_id"`
 	HostID    host.ID       `json:"host_id"`
-	Cause     sandbox.Cause `json:"cause,omitempty"` // empty from 0.4.0 and earlier
+	Cause     sandbox.Cause `json:"cause,omitempty"` // It is empty in messages from 0.4.0 and earlier.
 	Reason    string        `json:"reason"`
 	// Last is set for the sandbox's current host, whose removal proves that the sandbox is gone.
 	Last bool `json:"last"`
@@ -57,7 +57,7 @@ func EnqueueRemoval(ctx context.Context, tx *store.Tx, r Removal, after time.Dur
 		return err
 	}
 	m := store.Message{Topic: outbox.TopicSandboxDelete, Key: r.key(), Payload: b, Trace: outbox.TraceParent(ctx)}
-	if r.Last { // markTerminated cancels it
+	if r.Last { // markTerminated cancels this message if the caller's own call to the host succeeds.
 		return tx.EnqueueFallback(ctx, m, "", after)
 	}
 	return tx.Enqueue(ctx, m, after)
@@ -114,7 +114,7 @@ func (svc *Service) handleRemoval(ctx context.Context, msg store.Message) error 
 	if r.Last {
 		s, err := svc.DB.Sandbox(ctx, r.SandboxID)
 		if errors.Is(err, fault.SandboxNotFound) || err == nil && s.State == sandbox.Terminated {
-			return nil // the delete request finished first
+			return nil // The delete request has finished first.
 		}
 		if err != nil {
 			return err
@@ -217,7 +217,8 @@ func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {
 	return svc.finish(ctx, id, svc.RemoveFromHost(ctx, id, s.HostID, sandbox.ReasonRequest))
 }
 
-// DeleteTx is TerminateTx for a user's request that goes on to call ConfirmRemoval.
+// DeleteTx starts the termination of a sandbox that a user has asked to delete. The caller must then call
+// ConfirmRemoval.
 func (svc *Service) DeleteTx(ctx context.Context, tx *store.Tx, id sandbox.ID) error {
 	s, err := sandboxdb.GetSandbox(ctx, tx, id)
 	if err != nil || s.State == sandbox.Terminating || s.State == sandbox.Terminated {

@@ -104,7 +104,7 @@ func (svc *Service) setTimeout(ctx context.Context, id sandbox.ID, req client.Ti
 		if err := checkPausable(ctx, tx, *s, req.OnTimeout); err != nil {
 			return err
 		}
-		if req.Timeout != 0 { // 0 expires it now, and keeps the timeout for after a resume
+		if req.Timeout != 0 { // A timeout of 0 expires the sandbox now, and leaves its earlier timeout for after a resume.
 			s.Lifecycle.Timeout = spec.Timeout(req.Timeout)
 		}
 		if s.Expires() {

@@ -47,11 +47,11 @@ func (svc *Service) finishFromHostState(
 	reported := a.GetSandbox()
 	arrived := reported.GetGeneration() >= int64(s.Lifecycle.Generation)
 	if s.State == sandbox.RollingBack {
-		// running does not show whether it was rolled back
+		// A sandbox that is running may or may not have been rolled back.
 		arrived = arrived && reported.GetState() != hostpb.SandboxState_SANDBOX_STATE_RUNNING
 	}
 	if !isDefinitive(cause) && !arrived {
-		return s, cause // the call may not have arrived; the outbox retries
+		return s, cause // The call may not have arrived, so the outbox retries it.
 	}
 	next, err := svc.finishTransition(ctx, s, reported, cause)
 	svc.updateFleet(next, nil)
@@ -66,7 +66,7 @@ func (svc *Service) finishTransition(
 ) (next sandbox.Sandbox, err error) {
 	err = svc.update(ctx, s.ID, func(tx *store.Tx, row sandbox.Sandbox) (err error) {
 		if next = row; next.State != s.State || next.Lifecycle.Generation != s.Lifecycle.Generation {
-			return nil // a stale response
+			return nil // The response is stale.
 		}
 		next, err = svc.finishTransitionTx(ctx, tx, next, reported, cause)
 		if err != nil || next.State == s.State && next.Lifecycle.Generation == s.Lifecycle.Generation {
@@ -97,7 +97,7 @@ func (svc *Service) finishTransitionTx(
 	}
 	on, ok := resultEvent(s.State, reported.GetState(), cause)
 	if !ok {
-		return s, nil // the host is still working on it
+		return s, nil // The host is still working on the transition.
 	}
 	pending := s.Lifecycle.Pending
 	filesOnly := on == sandbox.OnPauseFailed && s.Lifecycle.WithMemory && !pending.Memory && errors.Is(cause, fault.Unsupported)
@@ -161,7 +161,8 @@ func resultEvent(s sandbox.State, reported hostpb.SandboxState, cause error) (on
 func (svc *Service) applyResult(
 	ctx context.Context, tx *store.Tx, was sandbox.Sandbox, on sandbox.Event, reported *hostpb.Sandbox, cause error,
 ) (s sandbox.Sandbox, err error) {
-	// After a lost response, the sandbox may have run and been paused again by its host.
+	// The durable copy stays current only if the host has certainly not run the sandbox. After a lost response, it may
+	// have run and been paused again.
 	generation := was.Lifecycle.Generation
 	if on == sandbox.OnResumeFailed && isDefinitive(cause) && reported.GetGeneration() <= int64(generation) {
 		if err := durabledb.Carry(ctx, tx, was.ID, generation-1, generation); err != nil {

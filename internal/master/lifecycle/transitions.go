@@ -43,7 +43,7 @@ func (svc *Service) beginTransition(
 	ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration,
 ) (sandbox.Sandbox, error) {
 	s.Lifecycle.Generation++
-	s.Reason = "" // clear an earlier failure
+	s.Reason = "" // This clears any earlier failure.
 	s, err := sandboxdb.MoveSandbox(ctx, tx, s, on)
 	if err != nil {
 		return s, err
@@ -117,10 +117,10 @@ func (svc *Service) requestTransition(
 func (svc *Service) awaitTransition(ctx context.Context, s sandbox.Sandbox, want sandbox.State) (sandbox.Sandbox, error) {
 	next, err := svc.runTransition(ctx, s)
 	if err == nil && next.State == s.State && next.Lifecycle.Generation == s.Lifecycle.Generation {
-		next, err = svc.awaitStable(ctx, s.ID) // the host is still working on it
+		next, err = svc.awaitStable(ctx, s.ID) // The host is still working on the transition.
 	}
 	if next.Detached() {
-		return next, StateError(next) // its host was lost meanwhile
+		return next, StateError(next) // Its host was lost meanwhile.
 	}
 	if next.Lifecycle.Generation == s.Lifecycle.Generation {
 		switch next.State {
@@ -171,8 +171,8 @@ func (svc *Service) handleTransition(ctx context.Context, msg store.Message) err
 		svc.reportPauseFailure(ctx, s, next, err)
 	}
 	if !next.State.InTransition() || next.Lifecycle.Generation != s.Lifecycle.Generation {
-		svc.Outbox.Notify(outbox.TopicTransition) // for a follow-up transition, if any
-		return nil                                // the result is recorded, whether success or failure
+		svc.Outbox.Notify(outbox.TopicTransition) // Another transition may follow, such as a pause without memory.
+		return nil                                // The result has been recorded, whether it is a success or a failure.
 	}
 	return err
 }
@@ -181,7 +181,7 @@ func (svc *Service) handleTransition(ctx context.Context, msg store.Message) err
 // caused by the host are retried without limit, so an operator must fix them.
 func (svc *Service) reportPauseFailure(ctx context.Context, s, next sandbox.Sandbox, cause error) {
 	if next.State == sandbox.Paused || s.Lifecycle.WithMemory && errors.Is(cause, fault.Unsupported) {
-		return // only the response was lost, or a files-only pause follows
+		return // Either only the response was lost, or a pause without memory follows.
 	}
 	svc.pauseFailures.WithLabelValues(fault.Of(cause).Name).Inc()
 	if next.State == sandbox.Running || next.State == sandbox.Pausing {
@@ -207,7 +207,7 @@ func (svc *Service) attemptTransition(ctx context.Context, s sandbox.Sandbox) (s
 		return next, err
 	}
 	if s.State == sandbox.Resuming && errors.Is(err, fault.HostBusy) {
-		return s, err // it keeps its reservation for the next attempt
+		return s, err // The sandbox keeps its reservation for the next attempt.
 	}
 	svc.Fleet.Ledger.Release(s.ID)
 	svc.Fleet.ObserveUsage(s.HostID, serve.HostUsageOf(err))
@@ -228,7 +228,7 @@ func (svc *Service) callHost(
 	hostGuest, err := store.ReadShared(ctx, svc.DB, func(tx *store.Tx) (bool, error) {
 		d, err := templatedb.GetDefinition(ctx, tx, s.TemplateID)
 		if err != nil {
-			return false, ignore.Error(err, fault.TemplateNotFound) // a recovered sandbox may have none
+			return false, ignore.Error(err, fault.TemplateNotFound) // A recovered sandbox may have no template.
 		}
 		return templatedb.UsesHostGuest(ctx, tx, d)
 	})

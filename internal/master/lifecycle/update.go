@@ -127,7 +127,7 @@ func (svc *Service) updateSandbox(
 		if req.Labels != nil {
 			caller := s.Metadata[spec.LabelCaller]
 			s.Metadata = maps.Clone(*req.Labels)
-			if caller != "" { // the caller label survives
+			if caller != "" { // An update cannot remove the label of the caller.
 				if s.Metadata == nil {
 					s.Metadata = map[string]string{}
 				}
@@ -196,7 +196,7 @@ func (svc *Service) changeNetwork(s *sandbox.Sandbox, req client.SandboxUpdateRe
 		return err
 	}
 	if req.Network != nil {
-		var public *bool // fixed at creation
+		var public *bool // This option is fixed when the sandbox is created.
 		if n.Config != nil {
 			public = n.Config.AllowPublicTraffic
 		}
@@ -217,7 +217,7 @@ func (svc *Service) revertNetwork(ctx context.Context, s sandbox.Sandbox, before
 			return err
 		}
 		now.Lifecycle.Network = before
-		now.Lifecycle.Revision += 1
+		now.Lifecycle.Revision++
 		return svc.saveUpdate(ctx, tx, &now, true, 0)
 	})
 	svc.Outbox.Notify(outbox.TopicNetwork)

@@ -66,7 +66,7 @@ func sandboxView(s sandbox.Sandbox, tenant string) client.Sandbox {
 	if l.Timeout > 0 {
 		view.Timeout = int64(l.Timeout / time.Second)
 	}
-	if n, err := spec.DecodeNetwork(s); err == nil { // omit a policy that cannot be decoded
+	if n, err := spec.DecodeNetwork(s); err == nil { // A policy that cannot be decoded is left out.
 		view.Network = n.Config
 		view.Ports = n.Ports
 	}

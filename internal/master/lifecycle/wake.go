@@ -23,8 +23,9 @@ import (
 // wakePoll is how often a wake-up that waits for room checks whether it is still needed.
 const wakePoll = 500 * time.Millisecond
 
-// reportDelay is how long the resume of an evicted sandbox tries to find a host. Unlike other resumes, it depends on
-// the hosts' last reports, which lack the latest pauses, and count a start that also still has its reservation.
+// reportDelay is how long the resume of an evicted sandbox keeps looking for a host. Unlike other resumes, it depends
+// on the hosts' last reports. Those can make a host look full for a moment: they lack the latest pauses, and a sandbox
+// that has just started counts both in them and in its reservation.
 const reportDelay = 5 * time.Second
 
 var errWakeOutdated = errors.New("the sandbox was woken, paused, moved or deleted meanwhile")
@@ -39,7 +40,8 @@ func (r *resumer) authorize(ctx context.Context) error {
 		}
 		return r.check(tx, r.row)
 	})
-	if err == nil && r.timeout != nil && r.row.Idle() { // as for a running sandbox, even if the caller stops waiting
+	// The new timeout applies at once, as for a running sandbox, even if the caller stops waiting.
+	if err == nil && r.timeout != nil && r.row.Idle() {
 		_, err = r.svc.extendTimeout(ctx, r.id, *r.timeout)
 	}
 	if err == nil && endangered {
@@ -53,12 +55,13 @@ func (r *resumer) authorize(ctx context.Context) error {
 		r.deadline = time.Now().Add(r.svc.TransitionTimeout)
 	}
 	r.stopWanting = periodic.Start(ctx, wakePoll, func(ctx context.Context) {
-		_ = r.svc.want(ctx, r.id) // the next poll retries
+		_ = r.svc.want(ctx, r.id) // The next poll retries after a failure.
 	})
 	return nil
 }
 
-// want holds off the expiry of an idle sandbox on all masters. It writes only if that needs renewal.
+// want marks an idle sandbox as wanted, so that no master expires it while its wake-up waits. It writes only when that
+// mark needs to be renewed.
 func (svc *Service) want(ctx context.Context, id sandbox.ID) error {
 	var s sandbox.Sandbox
 	isDue := func(tx *store.Tx) (_ bool, err error) {
@@ -77,7 +80,7 @@ func (svc *Service) want(ctx context.Context, id sandbox.ID) error {
 		if _, err := sandboxdb.SetMarks(ctx, tx, s); err != nil {
 			return err
 		}
-		return sandboxdb.ExtendExpiry(ctx, tx, id, tx.Now) // a master of 0.4.0 sees only this
+		return sandboxdb.ExtendExpiry(ctx, tx, id, tx.Now) // A master of 0.4.0 ignores the mark, and sees only this.
 	})
 }
 
@@ -87,7 +90,7 @@ func (r *resumer) queue(ctx context.Context) error {
 	switch {
 	case r.Obstacle == sandbox.NoObstacle:
 	case r.Obstacle == sandbox.QuotaIsFull && r.unqueued:
-		return r.failure // it would not fit an unused quota
+		return r.failure // The sandbox would not fit its tenant's quota even if that were unused.
 	case time.Now().After(r.deadline):
 		return backlog.Expired(r.failure)
 	case r.room != nil:
@@ -99,7 +102,7 @@ func (r *resumer) queue(ctx context.Context) error {
 	if err != nil && !errors.Is(err, errWakeOutdated) {
 		return err
 	}
-	r.Known = false // its copy may have become current, or its host may have gone
+	r.Known = false // During the wait, its copy may have become current, or its host may have gone.
 	r.room = room
 	r.HasRoom = err == nil
 	r.unqueued = err == nil && room == nil
@@ -121,7 +124,8 @@ func (r *resumer) releaseRoom() {
 	r.reserved = false
 }
 
-// awaitRoom is Backlog.Wait for a wake-up.
+// awaitRoom waits in the queue until there is room for a wake-up. It stops early if the sandbox no longer needs one, or
+// if the master shuts down.
 func (svc *Service) awaitRoom(
 	ctx context.Context, s sandbox.Sandbox, call sandbox.Call, deadline time.Time, lost *backlog.Room,
 ) (*backlog.Room, error) {
@@ -145,7 +149,7 @@ func (svc *Service) awaitRoom(
 	return room, err
 }
 
-// wakeRequest returns what a wake-up waits for, in the same line as the sandbox's create.
+// wakeRequest returns what a wake-up waits for. It takes turns in the same queue as the sandbox's create did.
 func (svc *Service) wakeRequest(ctx context.Context, s sandbox.Sandbox, call sandbox.Call) (backlog.Request, error) {
 	need, err := svc.resumeNeeds(ctx, s, call)
 	r := backlog.Request{Owner: s.Tenant, Sandboxes: []backlog.Sandbox{{Request: need}}, Wake: true}
@@ -162,7 +166,7 @@ func (svc *Service) wakeRequest(ctx context.Context, s sandbox.Sandbox, call san
 func (svc *Service) resumeNeeds(ctx context.Context, s sandbox.Sandbox, call sandbox.Call) (scheduler.Request, error) {
 	if s.Detached() {
 		need, err := svc.Moves.Request(ctx, s.Object(), moveOptions(call))
-		need.Exclude = nil // a host that has received it since
+		need.Exclude = nil // If a host has received the sandbox since, that host must not be excluded.
 		return need, err
 	}
 	view, _, err := svc.Fleet.View(ctx)

@@ -39,7 +39,7 @@ func (svc *Service) choose(ctx context.Context, sub copies.Subject, m move) (c p
 	} else if !m.Run {
 		if mode, err := svc.PausedDisk.Get(ctx); err != nil {
 			return c, err
-		} else if mode == host.ReserveSaved { // otherwise the host reserves the whole disk
+		} else if mode == host.ReserveSaved { // Otherwise the host reserves the sandbox's whole disk.
 			r.WakeBytes = sub.Sandbox.Resources.DiskBytes
 		}
 		r.Resources = host.Resources{DiskBytes: r.Resources.DiskBytes - r.WakeBytes + sub.Sandbox.Lifecycle.SavedBytes}
@@ -50,14 +50,14 @@ func (svc *Service) choose(ctx context.Context, sub copies.Subject, m move) (c p
 		r.Exclude = append(slices.Clone(m.failed), sub.Holder)
 	}
 	c.Request = placement.Requiring(r, needs)
-	svc.Fleet.Invalidate() // a fresh view costs little next to a transfer
+	svc.Fleet.Invalidate() // A fresh view costs little next to a transfer.
 	rules := svc.Placer.Rules.Load()
 	if m.dryRun {
 		c.Decision, err = svc.Placer.Decide(ctx, c.Request)
 	} else if err = svc.Placer.Score(ctx, rules, &c.Request); err == nil {
 		near := c.Request
 		near.Pin = svc.hostOfFamily(ctx, sub, near)
-		// it has filled up
+		// The preferred host may have filled up meanwhile.
 		if c.Decision, c.At, err = svc.Placer.Choose(ctx, rules, near); placement.IsNoFit(err) && near.Pin != c.Request.Pin {
 			c.Decision, c.At, err = svc.Placer.Choose(ctx, rules, c.Request)
 		}
@@ -76,7 +76,7 @@ func (svc *Service) hostOfFamily(ctx context.Context, sub copies.Subject, r sche
 	if sub.Kind == sandbox.KindVolume || r.Pin != "" {
 		return r.Pin
 	}
-	hosts, _ := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]host.ID, error) { // it is only a preference
+	hosts, _ := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]host.ID, error) { // A failure only costs the preference.
 		return durabledb.HostsOfFamily(ctx, tx, sub.Family())
 	})
 	for _, r.Pin = range hosts {
@@ -87,14 +87,14 @@ func (svc *Service) hostOfFamily(ctx context.Context, sub copies.Subject, r sche
 	return ""
 }
 
-// Request returns what a host needs for Relocate.
+// Request returns what Relocate would ask of a host, so that a caller can wait for that much room.
 func (svc *Service) Request(ctx context.Context, o sandbox.Object, opts Options) (scheduler.Request, error) {
 	sub, err := svc.Copies.Lookup(ctx, o)
 	if err != nil {
 		return scheduler.Request{}, err
 	}
 	c, err := svc.choose(ctx, sub, move{Options: opts, dryRun: true})
-	if c.Request.Sandbox != "" { // whether or not a host fits now
+	if c.Request.Sandbox != "" { // The request is complete, even if no host fits now.
 		err = nil
 	}
 	return c.Request, err

@@ -21,7 +21,7 @@ const maxTargets = 3
 
 // Options are a caller's choices for the move of a sandbox.
 type Options struct {
-	Run           bool // it will resume: its new host needs room for that, and keeps a reservation
+	Run           bool // The sandbox will resume, so its new host needs room for that, and keeps a reservation.
 	FilesOnly     bool
 	AllowOutdated bool
 }
@@ -30,7 +30,7 @@ type Options struct {
 type move struct {
 	Options
 	dryRun bool
-	failed []host.ID // targets that it has tried
+	failed []host.ID // the targets that have failed
 }
 
 func objectOf(item client.HostItem) sandbox.Object {
@@ -41,8 +41,8 @@ func objectOf(item client.HostItem) sandbox.Object {
 	return o
 }
 
-// CheckMove returns why an object cannot move to another host, even if it is a running sandbox. The
-// item's tenant is an ID.
+// CheckMove returns why an object cannot move to another host, or nil. It also accepts a running sandbox, so that a
+// drain can ask before it pauses one. The item names its tenant by ID.
 func (svc *Service) CheckMove(ctx context.Context, item client.HostItem) error {
 	sub, err := svc.Copies.Lookup(ctx, objectOf(item))
 	if err != nil {
@@ -80,13 +80,13 @@ func (svc *Service) Move(ctx context.Context, item client.HostItem) (to host.ID,
 		return err
 	})
 	if err == nil {
-		_ = svc.Holders.DropSpares(ctx, sub.Holder) // the Collector retries
+		_ = svc.Holders.DropSpares(ctx, sub.Holder) // Package stategc retries after a failure.
 	}
 	return to, err
 }
 
-// Stranded reports whether a paused sandbox must move before it can resume, and whether its copy would
-// let it. It asks the host first, because a resume without a response would outdate the copy.
+// Stranded reports whether a paused sandbox must move before it can resume, and whether it has a current copy that lets
+// it move. It asks the sandbox's host first, because a resume that gets no response would make the copy outdated.
 func (svc *Service) Stranded(ctx context.Context, s sandbox.Sandbox) (stranded, durable bool, _ error) {
 	if svc.Copies.AwaitSurvey(ctx) {
 		if released, err := svc.Holders.Review(ctx, s.Object()); released || err != nil {
@@ -99,7 +99,7 @@ func (svc *Service) Stranded(ctx context.Context, s sandbox.Sandbox) (stranded, 
 	if err != nil || s.Detached() || !c.Durable() && c.HostGeneration <= s.Lifecycle.Generation {
 		return s.Detached(), c.Durable(), err
 	}
-	// A resume would cancel a move in progress.
+	// Wait for a move in progress, which a resume would cancel.
 	if err := svc.Copies.WithLock(ctx, copies.MoveLock(c.ID), func(context.Context) error { return nil }); err != nil {
 		return false, false, err
 	}
@@ -125,7 +125,7 @@ func (svc *Service) Relocate(ctx context.Context, o sandbox.Object, from host.ID
 	return to, err
 }
 
-// leave tries other hosts until one holds the object. The caller holds its MoveLock.
+// leave tries other hosts than from, until one holds the object. The caller has the object's MoveLock.
 func (svc *Service) leave(ctx context.Context, o sandbox.Object, from host.ID, opts Options) (host.ID, error) {
 	var last error
 	m := move{Options: opts}
@@ -152,7 +152,7 @@ func (svc *Service) leave(ctx context.Context, o sandbox.Object, from host.ID, o
 		if ctx.Err() != nil || copies.IsDamage(last) || errors.Is(last, fault.StoreUnavailable) || errors.Is(last, fault.CopyOutdated) {
 			break
 		}
-		if !errors.Is(last, fault.StateConflict) { // which is not the target's failure
+		if !errors.Is(last, fault.StateConflict) { // A conflict is not the target's failure, so that host may be tried again.
 			m.failed = append(m.failed, c.Decision.Host)
 		}
 	}

@@ -21,8 +21,8 @@ func (svc *Service) SnapshotHost(ctx context.Context, n sandbox.Snapshot) (host.
 	return svc.Relocate(ctx, n.Object(), "", Options{})
 }
 
-// ProvideSnapshot returns when a host has a snapshot, which it makes durable if necessary. Concurrent
-// calls share one transfer, which outlives them.
+// ProvideSnapshot makes sure that a host has a snapshot, and uploads the snapshot first if necessary. Concurrent calls
+// share one transfer, which continues if they leave.
 func (svc *Service) ProvideSnapshot(ctx context.Context, o sandbox.Object, to host.ID) error {
 	return svc.Copies.Once(ctx, o.ID+"@"+string(to), func(ctx context.Context) error {
 		sub, err := svc.Copies.Lookup(ctx, o)

@@ -37,7 +37,7 @@ func (svc *Service) ProvideVolumes(ctx context.Context, s sandbox.Sandbox, volum
 			if err != nil || sub.Holder != s.HostID || sub.Volumes[0].Holder != s.ID {
 				return cmp.Or(err, sub.Overtaken())
 			}
-			// The new version stops a transaction that has read the copy as current.
+			// This raises the volume's version, so that a transaction which has read the copy as current fails.
 			if err := sandboxdb.HoldVolume(ctx, tx, sub.Volumes[0], s.ID); err != nil {
 				return err
 			}
@@ -54,7 +54,8 @@ func (svc *Service) provideVolume(ctx context.Context, s sandbox.Sandbox, o sand
 	if err != nil || sub.Holder == s.HostID {
 		return err
 	}
-	if _, err := svc.Copies.AskHost(ctx, sub.Holder, s.ID); errors.Is(err, fault.SandboxNotFound) { // the holder responds
+	// The volume's host responds, so it can upload the latest state.
+	if _, err := svc.Copies.AskHost(ctx, sub.Holder, s.ID); errors.Is(err, fault.SandboxNotFound) {
 		_, err := svc.Copies.Upload(ctx, o, copies.UploadOptions{Mounter: s.ID, Move: true})
 		if err != nil && !errors.Is(err, fault.VolumeLost) {
 			return err

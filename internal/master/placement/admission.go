@@ -36,7 +36,7 @@ type AdmissionQueue struct {
 type waiter struct {
 	n      int
 	kind   string
-	result chan error // nil admits it
+	result chan error // It receives nil when the request is admitted.
 }
 
 type admissionMetrics struct {
@@ -45,7 +45,7 @@ type admissionMetrics struct {
 	wait              prometheus.Histogram
 }
 
-// Reasons for shedding a create, in addition to the scheduler queue's.
+// These are the reasons for shedding a create, in addition to those of the scheduler's queue.
 const (
 	shedTimeUp = "time_up" // its deadline passed
 	shedGone   = "gone"    // its caller disconnected
@@ -133,7 +133,7 @@ func (g *AdmissionQueue) Admit(ctx context.Context, tenant, kind string, n int) 
 		case err = <-t.result:
 		case <-ctx.Done():
 			if err = g.cancel(ctx, id, t, tenant, start); err == nil {
-				err = <-t.result // it was dequeued at the same moment
+				err = <-t.result // The request was dequeued at the same moment.
 			}
 		}
 		if err != nil {

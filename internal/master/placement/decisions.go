@@ -31,7 +31,7 @@ type Choice struct {
 	Decision    scheduler.Decision
 	Attempt     int // starts at 1
 	At          time.Time
-	PreviousErr error // of the previous attempt, if any
+	PreviousErr error // the error of the previous attempt, if any
 	Rejection   error // why no host fit, or nil
 	Tenant      string
 }
@@ -39,7 +39,7 @@ type Choice struct {
 // RecordChoice stores a decision in the transaction that acts on it, by assigning the host or
 // terminating the sandbox. It is deleted with the sandbox's row.
 func RecordChoice(ctx context.Context, tx *store.Tx, c Choice) error {
-	c.At = c.At.Truncate(time.Microsecond) // the precision of stored times
+	c.At = c.At.Truncate(time.Microsecond) // Stored times have this precision.
 	d := choiceView(c)
 	body, err := EncodeDecision(&d)
 	if err != nil {

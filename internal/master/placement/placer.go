@@ -18,7 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 )
 
-// Config holds the dependencies and settings of a Placer.
+// Config contains the dependencies and settings of a Placer.
 type Config struct {
 	DB      *masterdb.DB
 	Log     *slog.Logger
@@ -32,9 +32,9 @@ type Config struct {
 // Placer admits creates and chooses hosts for them.
 type Placer struct {
 	Config
-	ReloadInterval time.Duration // between polls of the rules file
+	ReloadInterval time.Duration // the time between two polls of the rules file
 
-	Rules     atomic.Pointer[Rules] // in effect now
+	Rules     atomic.Pointer[Rules] // the rules that are in effect now
 	Admission *AdmissionQueue
 
 	ruleFile        *ruleFile

@@ -129,7 +129,7 @@ func (pl *Placer) Run(ctx context.Context) {
 // content, since the file may be half written.
 func (pl *Placer) Reload(now bool) {
 	f := pl.ruleFile
-	text, hash, err := f.read() // outside the lock, because a disk may be slow
+	text, hash, err := f.read() // The read is outside the lock, because a disk may be slow.
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	steady := now || hash == f.last
@@ -140,7 +140,7 @@ func (pl *Placer) Reload(now bool) {
 	f.handled = hash
 	older := pl.Rules.Load()
 	if err == nil && hash == older.hash {
-		f.markValid("") // a rejected change was undone
+		f.markValid("") // The operator has undone a rejected change.
 		pl.Log.Info("the scheduler rules file was restored", slog.String("file", f.path), slog.String("hash", hash))
 		return
 	}

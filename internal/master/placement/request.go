@@ -93,8 +93,8 @@ func (r *Rules) Constraints(ctx context.Context, tx *store.Tx, s sandbox.Sandbox
 	return q, err
 }
 
-// SameIsolation keeps a sandbox that got another driver than runsc by default, and so without a grant,
-// on hosts with that default.
+// SameIsolation returns a filter for a sandbox that got its driver as its host's default, and so without a grant.
+// Unless that driver is runsc, the sandbox may move only to hosts with the same default.
 func SameIsolation(driver string) func(*host.Record) string {
 	return func(f *host.Record) string {
 		if driver == host.DriverRunsc || driver == f.DefaultDriver {
@@ -104,7 +104,7 @@ func SameIsolation(driver string) func(*host.Record) string {
 	}
 }
 
-// Requiring returns r for the hosts that can restore state with these needs.
+// Requiring returns r, limited to the hosts that can restore state with the needs n.
 func Requiring(r scheduler.Request, n host.Needs) scheduler.Request {
 	other := r.Unfit
 	r.Unfit = func(f *host.Record) string {

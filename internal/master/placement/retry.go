@@ -38,7 +38,7 @@ func RetryCode(err error) (ret int, transport bool) {
 		return 130498, false
 	case fault.TemplateCacheFull:
 		return fault.InsufficientCapacity.RetCode(), false
-	case fault.TemplateFetchFailed: // class runtime: the cause may be the host or the artifact
+	case fault.TemplateFetchFailed: // This has the class runtime, because the cause may be either the host or the artifact.
 		return 130508, false
 	case fault.DataDirUnusable:
 		return 130545, false
@@ -66,8 +66,8 @@ func (pl *Placer) ReportAttempt(r *Rules, h host.ID, s sandbox.ID, err error) {
 	switch {
 	case err == nil:
 		o = scheduler.Succeeded
-	case errors.Is(err, fault.TemplateFetchFailed), IsStateFailure(err): // an outage of the store must not exclude hosts
-	case errors.Is(err, fault.MemoryImageDamaged): // nor must one damaged snapshot
+	case errors.Is(err, fault.TemplateFetchFailed), IsStateFailure(err): // An outage of the store must not exclude hosts.
+	case errors.Is(err, fault.MemoryImageDamaged): // One damaged snapshot must not exclude its host either.
 	case transport, r.Retry.Breaks(ret):
 		o = scheduler.TransportFailed
 	case r.Retry.Class(ret, false) == scheduler.RetryRuntime, errors.Is(err, fault.DataDirUnusable):

@@ -21,8 +21,8 @@ type Rules struct {
 	Budget    *RetryBudget
 	external  *extscore.Client // nil without external scorers
 
-	document *scheduler.Rules // their source
-	hash     string           // of the file; empty for the defaults
+	document *scheduler.Rules // the document that they were compiled from
+	hash     string           // the hash of the file; empty for the defaults
 	since    time.Time
 	warnings []string
 }
@@ -92,7 +92,7 @@ func (pl *Placer) Score(ctx context.Context, r *Rules, q *scheduler.Request) err
 	return r.Score(ctx, q, ask)
 }
 
-// Score stores the scorers' response to ask, if it is not nil, in q.
+// Score sends the question ask to the external scorers, unless it is nil, and stores their response in q.
 func (r *Rules) Score(ctx context.Context, q *scheduler.Request, ask *extscore.Query) (err error) {
 	if ask != nil {
 		q.External, err = r.external.Score(ctx, *ask)
@@ -123,7 +123,7 @@ func questionOf(v *scheduler.View, q *scheduler.Request, best []scheduler.Scored
 		Candidates: make([]extscore.Candidate, 0, len(best)),
 	}
 	for _, b := range best {
-		f, _ := v.Host(b.Host) // best came from this view
+		f, _ := v.Host(b.Host) // The host exists, because the list came from this view.
 		out.Candidates = append(out.Candidates, extscore.Candidate{
 			HostID: string(b.Host), Score: b.Score, InstanceType: f.InstanceType, Zone: f.Zone, Labels: f.Labels,
 			Allocatable: amounts(f.Allocatable), Allocated: amounts(f.Allocated), Sandboxes: f.Sandboxes, CPUUtil: f.CPUUtil,

@@ -16,18 +16,20 @@ import (
 )
 
 const (
-	// minShare is above the matches that occur by chance.
+	// minShare is the least share of an image that counts. Smaller matches occur by chance.
 	minShare = 0.1
-	// maxSketched limits the artifacts of a host that count. Their IDs are random, so its common bases are among them.
+	// maxSketched limits how many artifacts of a host are sampled. Their IDs are random, so the sample still includes
+	// the bases that many of them share.
 	maxSketched = 2000
 	// sketchesPerRead limits the arguments of one statement.
 	sketchesPerRead = 500
 )
 
-// sketchIndex has a sample of the chunks on each host. It reads an artifact's sketch when a host first reports that.
+// sketchIndex has a sample of the chunks on each host. It reads an artifact's sketch when a host first reports that
+// artifact.
 type sketchIndex struct {
 	mu        sync.Mutex
-	viewed    time.Time // of the view that hosts reflects
+	viewed    time.Time // the time of the view that hosts reflects
 	hosts     map[host.ID]hostSketch
 	artifacts map[string]sketch.Sketch // empty for one that has none
 }
@@ -76,7 +78,8 @@ func (pl *Placer) findShares(ctx context.Context, view *scheduler.View, artifact
 	return shares, nil
 }
 
-// updateSketches visits only the artifacts of hosts whose lists have changed, until it is time to forget some.
+// updateSketches brings the index up to date. It visits only the hosts whose lists of artifacts have changed, and drops
+// its sketches of artifacts once too many are unused.
 func (pl *Placer) updateSketches(ctx context.Context, hosts []host.Record) error {
 	x, next, listed := &pl.sketches, map[host.ID]hostSketch{}, 0
 	for _, h := range hosts {
@@ -96,12 +99,12 @@ func (pl *Placer) updateSketches(ctx context.Context, hosts []host.Record) error
 	}
 	x.hosts = next
 	if len(x.artifacts) > 2*listed+sketchesPerRead {
-		x.artifacts = nil // hosts that change read theirs again
+		x.artifacts = nil // A host whose list changes reads its sketches again.
 	}
 	return nil
 }
 
-// readSketches adds those that the index lacks.
+// readSketches reads the sketches of the given artifacts, unless the index has them.
 func (pl *Placer) readSketches(ctx context.Context, ids []string) error {
 	x := &pl.sketches
 	var unknown []template.ArtifactID

@@ -36,7 +36,7 @@ func (pl *Placer) serveTrace(w http.ResponseWriter, r *http.Request) error {
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	lines := json.NewEncoder(w)
-	var start time.Time // trace times are relative to the first create
+	var start time.Time // The times in a trace are relative to the first create.
 	if len(page) > 0 {
 		start = page[0].At
 	}

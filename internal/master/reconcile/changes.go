@@ -128,7 +128,7 @@ func (rc *Reconciler) reconcileHosts(ctx context.Context) error {
 func (rc *Reconciler) visit(ctx context.Context, f host.Record, w *watch, changed []string, full bool) (orphans []orphan, err error) {
 	// The cursor comes first, so that the next sweep covers what changes during this one.
 	resp, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.ListChanges, &hostpb.ListChangesRequest{Cursor: w.cursor})
-	old := errors.Is(err, errors.ErrUnsupported) // a cubelet of 0.4.0 reports no changes
+	old := errors.Is(err, errors.ErrUnsupported) // A cubelet of 0.4.0 reports no changes.
 	if err != nil && !old {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (rc *Reconciler) visit(ctx context.Context, f host.Record, w *watch, change
 	if s.storage || len(s.sandboxes) > 0 {
 		orphans, rows, err = rc.compare(ctx, f, s)
 	}
-	if err != nil && s.all && !old && len(changed) > 0 { // its whole list may be too long
+	if err != nil && s.all && !old && len(changed) > 0 { // Its whole list may be too long.
 		_, _, failure := rc.compare(ctx, f, scope{sandboxes: changed})
 		err = errors.Join(err, failure)
 	}
@@ -155,7 +155,7 @@ func (rc *Reconciler) visit(ctx context.Context, f host.Record, w *watch, change
 	if full || !slices.Equal(f.Artifacts, w.artifacts) {
 		failure := rc.ReconcileArtifacts(ctx, f)
 		err = errors.Join(err, ignore.Error(failure, fault.TemplateInUse))
-		if failure != nil { // in use by an orphan
+		if failure != nil { // An orphan may still be using it.
 			settled = nil
 		}
 	}

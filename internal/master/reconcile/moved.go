@@ -146,7 +146,7 @@ func reclaimVolume(ctx context.Context, tx *store.Tx, at host.ID, id string, hol
 	if err := durabledb.ForgetSpare(ctx, tx, id, at); err != nil {
 		return v, true, err
 	}
-	if err := durabledb.Stamp(ctx, tx, id, c.Writer, sandbox.NoGeneration); err != nil { // the host's data may differ
+	if err := durabledb.Stamp(ctx, tx, id, c.Writer, sandbox.NoGeneration); err != nil { // The host's data may differ.
 		return v, true, err
 	}
 	if err := durabledb.AcceptOlder(ctx, tx, id); err != nil {

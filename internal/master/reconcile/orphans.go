@@ -25,10 +25,10 @@ import (
 type orphan struct {
 	client.HostItem
 	sandbox  *hostpb.Sandbox  // nil for other kinds
-	snapshot *hostpb.Snapshot // likewise
+	snapshot *hostpb.Snapshot // nil unless it is a snapshot
 	version  int64            // see holders.Found
 	asOf     time.Time        // the database's time at which no move was bringing it to the host
-	// disposable is set if it holds no data, or its row shows that it was meant to go. Every other
+	// disposable is set if it has no data, or its row shows that it was meant to go. Every other
 	// orphan is quarantined: only an operator deletes it.
 	disposable bool
 	// superseded is set for a sandbox whose row lives on without this host.
@@ -42,7 +42,7 @@ type orphanKey struct {
 
 func (o orphan) key(f host.Record) orphanKey { return orphanKey{f.ID, o.ID} }
 
-// sightings holds what the sweep remembers of each orphan.
+// sightings contains what the sweep remembers of each orphan.
 type sightings map[orphanKey]*sighting
 
 type sighting struct {
@@ -79,7 +79,7 @@ func (rc *Reconciler) classify(ctx context.Context, f host.Record, candidates []
 				known = row.HostID == f.ID && row.State != sandbox.Terminated
 				o.disposable = isDisposable(o.sandbox, f.ID, row)
 				o.superseded = row.Detached()
-				known = known || o.superseded && o.disposable // left alone until its row has a host
+				known = known || o.superseded && o.disposable // It is left alone until its row has a host.
 			case client.HostItemSnapshot:
 				row, err := sandboxdb.GetSnapshot(ctx, tx, sandbox.SnapshotID(o.ID))
 				if ignore.Error(err, fault.SnapshotNotFound) != nil {
@@ -136,7 +136,7 @@ func (rc *Reconciler) handleOrphan(ctx context.Context, f host.Record, o orphan)
 	seen := cmp.Or(rc.seen[o.key(f)], &sighting{since: time.Now()})
 	rc.seen[o.key(f)] = seen
 	grace := rc.OrphanGrace
-	if sandbox.IsValidation(o.ID) { // never has a row, and may still be running its probe
+	if sandbox.IsValidation(o.ID) { // A trial sandbox never has a row, and may still be running its probe.
 		grace = max(grace, rc.TrialGrace)
 	}
 	if time.Since(seen.since) < grace && (seen.audited || !o.superseded) {
@@ -160,8 +160,8 @@ func (rc *Reconciler) handleOrphan(ctx context.Context, f host.Record, o orphan)
 	if o.sandbox.GetState() != hostpb.SandboxState_SANDBOX_STATE_RUNNING {
 		return nil
 	}
-	seen.since = time.Now()                                                    // delays the next attempt
-	if !o.superseded && !f.CapabilitiesOf(o.sandbox.GetDriver()).SavesMemory { // the pause would end its processes
+	seen.since = time.Now()                                                    // This delays the next attempt.
+	if !o.superseded && !f.CapabilitiesOf(o.sandbox.GetDriver()).SavesMemory { // The pause would end its processes.
 		if allowed, err := rc.mayDelete(ctx, f); !allowed {
 			return err
 		}
@@ -214,7 +214,7 @@ func (rc *Reconciler) remove(ctx context.Context, f host.Record, o orphan) error
 func (rc *Reconciler) drop(ctx context.Context, f host.Record, o orphan) error {
 	generation := o.version
 	if o.Kind == client.HostItemVolume {
-		generation = o.asOf.UnixMicro() // that of a volume is the time of its move
+		generation = o.asOf.UnixMicro() // A volume's generation is the time of its move.
 	}
 	_, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.DropState,
 		&hostpb.DropStateRequest{Id: o.ID, Generation: generation})

@@ -24,7 +24,7 @@ func (rc *Reconciler) Routes() []httpapi.Route {
 	)
 }
 
-// quarantine holds the orphans of one host that are not disposable. It is derived from the host's
+// quarantine contains the orphans of one host that are not disposable. It is derived from the host's
 // lists for each request, so it cannot be lost with the database.
 type quarantine struct {
 	host    host.Record
@@ -56,7 +56,8 @@ func (rc *Reconciler) serveList(r *http.Request) (client.HostItemsResponse, erro
 	q, err := rc.survey(r)
 	name := rc.DB.TenantNamer(r.Context())
 	for _, o := range q.orphans {
-		if from, err := rc.originOf(r.Context(), q.host, o); err == nil && o.Kind != client.HostItemVolume { // a recovery reports the error
+		// A recovery reports the error.
+		if from, err := rc.originOf(r.Context(), q.host, o); err == nil && o.Kind != client.HostItemVolume {
 			o.Tenant = name(from.Tenant)
 			o.Name = from.Name
 		}
@@ -89,7 +90,7 @@ func (rc *Reconciler) resolve(
 	}
 	items, err := do(r.Context(), q, o)
 	if err == nil {
-		_, _ = rc.survey(r) // updates the host's status, as the next sweep would
+		_, _ = rc.survey(r) // This updates the host's status, as the next sweep would.
 	}
 	return client.HostItemsResponse{Envelope: httpapi.OK(r, ""), Data: items}, err
 }

@@ -23,7 +23,7 @@ type Lifecycle interface {
 	RemoveFromHost(ctx context.Context, id sandbox.ID, h host.ID, reason string) error
 }
 
-// Config holds the dependencies and settings of a Reconciler.
+// Config contains the dependencies and settings of a Reconciler.
 type Config struct {
 	DB                 *masterdb.DB
 	Log                *slog.Logger

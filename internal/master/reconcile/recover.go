@@ -28,7 +28,7 @@ import (
 // origin is what is known of an orphan's lost row.
 type origin struct {
 	spec.Record
-	row   sandbox.Sandbox // of a sandbox, if it remains; else only the labels and the access token
+	row   sandbox.Sandbox // the sandbox's row, if that remains; otherwise only its labels and its access token
 	ports []int32
 }
 
@@ -45,7 +45,7 @@ func (rc *Reconciler) originOf(ctx context.Context, f host.Record, o orphan) (fr
 	if len(stored.GetRecord()) > 0 && json.Unmarshal(stored.GetRecord(), &from.Record) != nil {
 		from.Record = spec.Record{}
 	}
-	from.DropInjections() // a host does not decide which secrets it gets
+	from.DropInjections() // A host does not decide which secrets it gets.
 	from.row.Metadata = stored.GetMetadata()
 	from.ports = stored.GetExposedPorts()
 	err = rc.DB.View(ctx, func(tx *store.Tx) error {
@@ -69,7 +69,7 @@ func (rc *Reconciler) originOf(ctx context.Context, f host.Record, o orphan) (fr
 			err = nil
 			from.DropInjections()
 			if o.Kind == client.HostItemSandbox {
-				from.Name = "" // it must not take one of the operator's names
+				from.Name = "" // It must not take one of the operator's names.
 			}
 		}
 		return err
@@ -113,7 +113,7 @@ func (rc *Reconciler) recoverOrphan(ctx context.Context, q quarantine, o orphan)
 			if err != nil {
 				return err
 			}
-			items[0].Name = s.Name // a later sandbox may have it
+			items[0].Name = s.Name // A later sandbox may have it.
 			items = append(items, volumes...)
 		case client.HostItemSnapshot:
 			err = recoverSnapshot(ctx, tx, q.host.ID, o.snapshot, from)
@@ -195,7 +195,7 @@ func (rc *Reconciler) recoverSandbox(
 	if !from.Public && s.Lifecycle.TrafficToken == "" {
 		s.Lifecycle.TrafficToken = id.Secret("", 32)
 	}
-	if from.Revision < b.GetNetworkRevision() { // its current policy is unknown, so deny all egress
+	if from.Revision < b.GetNetworkRevision() { // Its current policy is unknown, so deny all egress.
 		s.Lifecycle.Revision = b.GetNetworkRevision() + 1
 		if s.Lifecycle.Network, err = spec.EncodeNetwork(nil, nil, from.ports); err != nil {
 			return nil, err
@@ -224,7 +224,7 @@ func holdVolumes(
 	if err != nil {
 		return nil, err
 	}
-	mounts := spec.Writable(spec.NamedVolumes(s)) // in the order of ids
+	mounts := spec.Writable(spec.NamedVolumes(s)) // They are in the same order as ids.
 	for i, volumeID := range ids {
 		o, missing := q.find(volumeID)
 		if missing != nil || slices.ContainsFunc(rows, func(v sandbox.Volume) bool { return string(v.ID) == volumeID }) {
@@ -262,7 +262,7 @@ func recoverVolume(ctx context.Context, tx *store.Tx, at host.ID, item client.Ho
 	switch named, err := sandboxdb.GetVolume(ctx, tx, v.Tenant, v.Name); {
 	case ignore.Error(err, fault.VolumeNotFound) != nil:
 		return v, err
-	// the database is from before its first mount
+	// The database is from before its first mount.
 	case named.State == sandbox.VolumeUnplaced && named.Holder == "" && named.Bytes == v.Bytes:
 		named.ID = v.ID
 		named.HostID = at

@@ -24,7 +24,7 @@ import (
 
 // scope is the part of a host that is compared.
 type scope struct {
-	all       bool     // of its sandboxes
+	all       bool     // It covers all of the host's sandboxes.
 	sandboxes []string // otherwise
 	storage   bool     // its snapshots and volumes
 }
@@ -50,7 +50,8 @@ func (s scope) rows(ctx context.Context, tx *store.Tx, on host.ID) ([]sandbox.Sa
 	}), err
 }
 
-// compare is reconcileHost for a scope. It also returns about how many rows it has read.
+// compare checks the objects in a scope against their host, and returns the orphans. It also returns about how many
+// rows it has read.
 func (rc *Reconciler) compare(ctx context.Context, f host.Record, s scope) (_ []orphan, read int, _ error) {
 	// Read the rows first. A sandbox that starts between the two reads then looks like an orphan,
 	// which has a grace period; in the other order it would look lost.
@@ -138,7 +139,7 @@ func (rc *Reconciler) reconcileVolumes(
 				_, err := holders.ReleaseVolume(ctx, tx, v)
 				return err
 			})
-			err = errors.Join(err, ignore.Error(failure, fault.VersionConflict)) // it was deleted meanwhile
+			err = errors.Join(err, ignore.Error(failure, fault.VersionConflict)) // It was deleted meanwhile.
 		}
 		delete(sizes, string(v.ID))
 	}

@@ -104,7 +104,7 @@ func (a *adoption) adoptSandbox(ctx context.Context, r copies.Record) error {
 	if onHost && row.HostID != on && row.State.Runs() && a.hosts[row.HostID][r.Object.ID].Kind != "" && row.ChangedAt.After(r.At) {
 		return errBypassed
 	} else if onHost && row.HostID == on && int64(row.Lifecycle.Generation) >= r.Copy.Generation &&
-		row.State != sandbox.Starting { // the row has caught up
+		row.State != sandbox.Starting { // The row has caught up.
 		latest = latest && row.State == sandbox.Paused && int64(row.Lifecycle.Generation) == version
 	} else {
 		s = restoredSandbox(r, row, on, version)
@@ -202,7 +202,7 @@ func (a *adoption) adoptHeldVolume(ctx context.Context, name, id string, c sandb
 	if err != nil {
 		return err
 	}
-	if on == "" && c.Generation == sandbox.NoGeneration { // the volume may have survived its sandbox
+	if on == "" && c.Generation == sandbox.NoGeneration { // The volume may have survived its sandbox.
 		on, _ = a.holder(r)
 	}
 	return a.placeVolume(ctx, r, v, c, on)
@@ -222,7 +222,7 @@ func (a *adoption) adoptFreeVolume(ctx context.Context, r copies.Record) error {
 		if _, refused := reasonOf(err); !refused || on != v.HostID || a.hosts[on] == nil {
 			return err
 		}
-		c.Writer = v.Holder // it is in use where its latest state is
+		c.Writer = v.Holder // It is in use where its latest state is.
 	} else if a.isLatest(r, version) {
 		c.Generation = sandbox.AnyGeneration
 	}
@@ -244,7 +244,7 @@ func (a *adoption) volumeRow(ctx context.Context, r copies.Record) (sandbox.Volu
 		if row.Name != sandboxdb.DiscardedPrefix+r.Object.ID {
 			return v, errDeleted
 		}
-		// the backup shows its first mount unfinished
+		// The backup shows its first mount unfinished.
 		if _, err := sandboxdb.MoveVolume(ctx, a.tx, row, sandbox.OnVolumeRemoved); err != nil {
 			return v, err
 		}

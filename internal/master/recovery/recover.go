@@ -45,7 +45,7 @@ func (svc *Service) serveRecover(r *http.Request, req client.RecoverRequest) (cl
 		Service: svc, req: req, resp: client.RecoverResponse{Envelope: httpapi.OK(r, req.RequestID), Items: []client.RecoveredItem{}},
 		records: map[string]copies.Record{}, adopted: map[string]string{}, blocked: map[string]bool{},
 	}
-	ctx, cancel := svc.Copies.Tasks.Detach(r.Context(), svc.Copies.Timeout) // it may outlast a load balancer's timeout
+	ctx, cancel := svc.Copies.Tasks.Detach(r.Context(), svc.Copies.Timeout) // It may outlast a load balancer's timeout.
 	defer cancel()
 	locked, err := svc.DB.WithLock(ctx, "paddock_recover", 0, rc.recover)
 	if err == nil && !locked {

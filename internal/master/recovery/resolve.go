@@ -32,7 +32,7 @@ var (
 
 // resolve decides what becomes of one unknown copy. It is called for the newest first.
 func (rc *run) resolve(ctx context.Context, r copies.Record) error {
-	if rc.adopted[r.Object.ID] == r.Copy.Name { // with its sandbox
+	if rc.adopted[r.Object.ID] == r.Copy.Name { // It was adopted together with its sandbox.
 		return nil
 	}
 	err := rc.tryAdopt(ctx, r)
@@ -91,7 +91,7 @@ func (rc *run) tryAdopt(ctx context.Context, r copies.Record) error {
 	} else if err != nil {
 		return err
 	}
-	if !rc.req.DryRun { // the copy has opened, so an empty database may record this master's key
+	if !rc.req.DryRun { // The copy has opened, so an empty database may record this master's key.
 		if _, err := rc.Keys.Use(ctx); err != nil {
 			return err
 		}

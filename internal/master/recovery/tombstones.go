@@ -40,7 +40,7 @@ func (rc *run) applyTombstones(ctx context.Context) error {
 			rc.report(ctx, client.RecoverDelete, copies.Record{Object: o}, "it was deleted after the backup")
 		}
 	}
-	for on, has := range rc.hosts { // otherwise it could be recovered from their quarantine
+	for on, has := range rc.hosts { // Otherwise it could be recovered from their quarantine.
 		for id, held := range has {
 			if !rc.deleted(id) || rc.blocked[id] {
 				continue
@@ -108,7 +108,7 @@ func (rc *run) checkFree(ctx context.Context, tx *store.Tx, v sandbox.Volume) er
 	has := rc.hosts[s.HostID]
 	if has != nil && (has[string(s.ID)].Kind == "" || has[string(s.ID)].Ended) &&
 		s.State != sandbox.Allocating && s.State != sandbox.Starting {
-		if c, err := durabledb.Get(ctx, tx, s.ID); err != nil || c.Manifest == "" { // it is gone, as the next sweep will find
+		if c, err := durabledb.Get(ctx, tx, s.ID); err != nil || c.Manifest == "" { // It is gone, as the next sweep will find.
 			return err
 		}
 	}

@@ -33,7 +33,7 @@ func (r *Resolved) checkpointTerms(added []string) *hostpb.CheckpointTerms {
 	patterns := strings.Fields(list)
 	for _, name := range added {
 		if !slices.ContainsFunc(patterns, func(pattern string) bool {
-			matched, err := path.Match(pattern, strings.ReplaceAll(name, "/", "-")) // a star stops at a slash
+			matched, err := path.Match(pattern, strings.ReplaceAll(name, "/", "-")) // A star stops at a slash.
 			return matched || err != nil
 		}) {
 			terms.LateEnvs = append(terms.LateEnvs, name)

@@ -37,7 +37,7 @@ func MergePorts(stored StoredTemplate, all map[string]string, requested []int32)
 			return nil, fault.New(fault.InvalidInput, "%s %.128q: at most %d ports, each 1 to 65535",
 				client.AnnotationPorts, all[client.AnnotationPorts], MaxPorts)
 		}
-		if n := int32(port); !slices.Contains(ports, n) { // checked: 1 to 65535
+		if n := int32(port); !slices.Contains(ports, n) { // The port was checked to be 1 to 65535.
 			ports = append(ports, n)
 		}
 	}

@@ -72,17 +72,17 @@ func probeProto(p *sandbox.Probe) *hostpb.Probe {
 	m := &hostpb.Probe{
 		InitialDelayMs: p.InitialDelay.Milliseconds(), TimeoutMs: p.Timeout.Milliseconds(),
 		PeriodMs: p.Period.Milliseconds(), TryTimeoutMs: p.AttemptTimeout.Milliseconds(),
-		SuccessThreshold: int32(p.Successes), FailureThreshold: int32(p.Failures), // bounded by Check
+		SuccessThreshold: int32(p.Successes), FailureThreshold: int32(p.Failures), // Check has limited these.
 	}
 	switch {
 	case p.HTTP != nil:
-		h := &hostpb.HttpGetProbe{Port: int32(p.HTTP.Port), Path: p.HTTP.Path, Host: p.HTTP.Host} // a port
+		h := &hostpb.HttpGetProbe{Port: int32(p.HTTP.Port), Path: p.HTTP.Path, Host: p.HTTP.Host}
 		for _, e := range p.HTTP.Headers {
 			h.Headers = append(h.Headers, &hostpb.HttpHeader{Name: e.Name, Value: e.Value})
 		}
 		m.Handler = &hostpb.Probe_HttpGet{HttpGet: h}
 	case p.TCPPort != 0:
-		m.Handler = &hostpb.Probe_TcpSocket{TcpSocket: &hostpb.TcpSocketProbe{Port: int32(p.TCPPort)}} // a port
+		m.Handler = &hostpb.Probe_TcpSocket{TcpSocket: &hostpb.TcpSocketProbe{Port: int32(p.TCPPort)}}
 	default:
 		m.Handler = &hostpb.Probe_Exec{Exec: &hostpb.ExecProbe{Command: p.Exec}}
 	}

@@ -36,10 +36,10 @@ func SnapshotRecord(n sandbox.Snapshot) Record {
 
 // DropInjections removes the injection rules from the request, and forgets a policy that has any.
 func (r *Record) DropInjections() {
-	var request StoredSnapshot // includes a sandbox's request
+	var request StoredSnapshot // This type includes a sandbox's request.
 	if json.Unmarshal(r.Request, &request) == nil {
 		request.DropInjections()
-		r.Request, _ = json.Marshal(request) // it came from JSON
+		r.Request, _ = json.Marshal(request) // What came from JSON always encodes.
 	}
 	var n StoredNetwork
 	if len(r.Network) > 0 && (json.Unmarshal(r.Network, &n) != nil || len(netpolicy.Injections(n.Config)) > 0) {

@@ -16,7 +16,7 @@ const (
 	minMem          = 64 << 20
 
 	// These exceed any host and only keep sums from overflowing. The scheduler rejects smaller
-	// requests that no host can hold.
+	// requests that no host can fit.
 	maxMilliCPU = 100_000_000
 	maxMem      = 1 << 50
 )

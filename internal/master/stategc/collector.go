@@ -26,7 +26,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// maxCatchUp bounds the search for ended objects after a start or a suspension. The pages cover the rest.
+// maxCatchUp limits how far back the Collector searches for ended objects after a start or a suspension. Its slow pass
+// over all copies finds the older ones.
 const maxCatchUp = 10 * time.Minute
 
 // Collector removes the copies of deleted objects and the remains of transfers, and compares the object
@@ -39,10 +40,10 @@ type Collector struct {
 
 	comparedAt, collectedAt, auditedAt, remainsAt time.Time
 
-	endedAt time.Time // of the last search for ended objects, by the database's clock
-	after   string    // the last copy that such a search has examined in its turn
+	endedAt time.Time // the time of the last search for ended objects, by the database's clock
+	after   string    // where the slow pass over all copies continues
 
-	recounted string // the last copy of a full page of recounts
+	recounted string // where the next page of recounts begins
 }
 
 // Run collects until ctx ends. An unreachable store does not delay the work on hosts.
@@ -109,13 +110,14 @@ func (gc *Collector) cleanHosts(ctx context.Context) error {
 	return errors.Join(errors.Join(errs...), err)
 }
 
-// release gives up the copies of an object that has ended. One without a copy may have been lost rather than
+// release gives up the copies of an object that has ended. An object without a copy may have been lost rather than
 // deleted, so it gets no tombstone.
 func release(ctx context.Context, tx *store.Tx, c sandbox.Copy) error {
 	if err := durabledb.Lock(ctx, tx, c.Object); err != nil {
 		return err
 	}
-	if now, err := durabledb.Get(ctx, tx, c.ID); err != nil || now.Manifest != c.Manifest { // a recovery or Erase came first
+	// A recovery or a user's delete may have changed the copy since it was listed.
+	if now, err := durabledb.Get(ctx, tx, c.ID); err != nil || now.Manifest != c.Manifest {
 		return err
 	}
 	if c.Manifest == "" {
@@ -155,7 +157,7 @@ func (gc *Collector) collect(ctx context.Context) error {
 		return err
 	}
 	erased := map[string]bool{}
-	for _, m := range list { // also while nothing may be deleted
+	for _, m := range list { // Tombstones are written even while nothing may be deleted.
 		if m.Status == durabledb.Erased && !erased[m.Object] {
 			if err := gc.Copies.PutTombstone(ctx, m.Object); err != nil {
 				return err
@@ -178,7 +180,8 @@ func (gc *Collector) collect(ctx context.Context) error {
 			return err
 		}
 	}
-	// A later pass frees the chunks that an upload in progress protected.
+	// Chunks are also collected now and then without a new deletion, because an upload in progress may have protected
+	// some last time.
 	since := int64(time.Since(gc.collectedAt) / gc.Copies.Interval)
 	if since < copies.ChunkIntervals || len(deleted) == 0 && (!gc.Copies.StoreCompared() || since < copies.AuditIntervals) {
 		return nil
@@ -198,8 +201,8 @@ func (gc *Collector) collect(ctx context.Context) error {
 	return copies.InBatches(ctx, gc.DB, deleted, func(tx *store.Tx, name string) error { return durabledb.ForgetManifest(ctx, tx, name) })
 }
 
-// deleteRemains repeats, once a day, the removals whose record the store has lost. A copy that lost only its
-// manifest still has a row, and keeps its packs.
+// deleteRemains runs once a day, and repeats the removals of copies that the store has only partly carried out. A copy
+// that has lost only its manifest still has a row, so it keeps its packs.
 func (gc *Collector) deleteRemains(ctx context.Context) error {
 	if time.Since(gc.remainsAt) < chunks.EraseAfter {
 		return nil
@@ -221,7 +224,7 @@ func (gc *Collector) deleteRemains(ctx context.Context) error {
 	return nil
 }
 
-// retire gives up a manifest that was never published. The caller holds its lock.
+// retire gives up a manifest that was never published. The caller has the lock of its upload.
 func (gc *Collector) retire(ctx context.Context, m durabledb.Manifest) error {
 	return gc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		if ok, err := durabledb.MoveManifest(ctx, tx, m.Name, m.Status, durabledb.Retired); !ok {
@@ -274,7 +277,8 @@ func (gc *Collector) advance(ctx context.Context, m durabledb.Manifest, allowed 
 	})
 }
 
-// expire retires a replaced manifest and returns true, unless it has gained a reader. New readers take the same lock.
+// expire retires a replaced manifest and returns true, unless a sandbox has begun to mount it read-only. New mounts
+// take the same row lock.
 func expire(ctx context.Context, tx *store.Tx, name string) (bool, error) {
 	m, err := durabledb.LockManifest(ctx, tx, name)
 	if err != nil {

@@ -58,8 +58,8 @@ func (d *direct) allowed() bool {
 	return d.s3() != nil && d.cfg.Store.S3.Presign && usesAreas(d.host)
 }
 
-// mayPut also requires a store that refuses other content than was signed. A host could otherwise use its link to
-// change a copy after its publication.
+// mayPut reports whether hosts may upload through links. That also requires a store that refuses other content than was
+// signed. A host could otherwise use its link to change a copy after its publication.
 func (d *direct) mayPut(ctx context.Context) bool {
 	if !d.allowed() {
 		return false

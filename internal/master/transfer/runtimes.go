@@ -103,7 +103,7 @@ func (s *Service) InstallRuntime(ctx context.Context, to host.Record, r durabled
 		return err
 	}
 	program, _, err := blobs.Get(ctx, programOf(r).Key)
-	if errors.Is(err, fault.DurableCopyMissing) { // which would mark the copy as damaged
+	if errors.Is(err, fault.DurableCopyMissing) { // That code would mark the sandbox's copy as damaged, so it is replaced.
 		return fault.New(fault.MemoryIncompatible, "the object store has lost runtime %s", r.Version)
 	} else if err != nil {
 		return err

@@ -52,7 +52,7 @@ const (
 	Areas                // live pages, in packs with keys of their own, under names that are keyed for each family
 )
 
-// Config holds the dependencies of a Service.
+// Config contains the dependencies of a Service.
 type Config struct {
 	Store config.ArtifactStore
 	Hosts *hostconn.Pool
@@ -142,7 +142,7 @@ func openBlobs(ctx context.Context, c config.ArtifactStore) (blob.Store, error) 
 	if err := dir.EnsureIdentity(); err != nil {
 		return nil, err
 	}
-	if _, err := dir.Identity(ctx); err != nil { // the disk is full, so try again at the next use
+	if _, err := dir.Identity(ctx); err != nil { // The disk is full, so try again at the next use.
 		return nil, err
 	}
 	return dir, atomicfile.SyncDir(filepath.Dir(filepath.Clean(c.StateDir)))

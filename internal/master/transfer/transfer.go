@@ -18,7 +18,7 @@ import (
 const (
 	// MaxTransfers bounds those that run at once in each direction.
 	MaxTransfers   = 32
-	MemoryBytes    = 60 << 20 // that one can need
+	MemoryBytes    = 60 << 20 // the memory that one transfer can need
 	cleanupTimeout = 5 * time.Second
 )
 
@@ -29,8 +29,8 @@ type Upload struct {
 	Kind       Kind
 	ID         string
 	Family     string   // the ID of the sandbox or volume, or of a snapshot's source
-	Generation int64    // that a sandbox must have on the host
-	MinVersion int64    // that a volume must have there
+	Generation int64    // the generation that a sandbox must have on the host
+	MinVersion int64    // the least version that a volume must have there
 	Volumes    []string // the IDs of a sandbox's
 	Flat       bool     // some hosts cannot install areas
 	Verify     bool     // an earlier copy was damaged: read the chunks that exist
@@ -69,7 +69,7 @@ func (s *Service) Upload(ctx context.Context, from host.Record, u Upload) (c Cop
 		if c, err = v.write(ctx, u, format, state, source); err == nil {
 			direct.succeeded(ctx)
 			link.Done(nil)
-			_, _ = link.Next() // waits for the end of the call, so that the host has released the state
+			_, _ = link.Next() // This waits for the end of the call, so that the host has released the state.
 		}
 		return err
 	})

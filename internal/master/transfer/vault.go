@@ -105,7 +105,7 @@ func (v vault) write(ctx context.Context, u Upload, format Format, state stateli
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	for _, f := range files {
-		_ = v.RemoveSealed(ctx, f.Name, format == Loose) // otherwise List shows it
+		_ = v.RemoveSealed(ctx, f.Name, format == Loose) // Otherwise List shows it.
 	}
 	return Copy{}, err
 }

@@ -105,7 +105,7 @@ func (svc Service) nextObjects(ctx context.Context, at *hostPosition, read bool)
 func (svc Service) checkLocal(ctx context.Context, o sandbox.Object, on host.ID, read bool) *client.VerifyFinding {
 	v, err := svc.Integrity.VerifyLocal(ctx, o, on, read)
 	if v.Problem == nil && (err == nil || errors.Is(err, fault.StateConflict) || !svc.Integrity.Holds(ctx, on, o)) {
-		return nil // it is intact, or was resumed, moved or deleted meanwhile
+		return nil // It is intact, or was resumed, moved or deleted meanwhile.
 	}
 	return finding(client.VerifyFinding{Kind: string(o.Kind), ID: o.ID, Tenant: svc.DB.TenantNamer(ctx)(o.Tenant)}, v, err)
 }

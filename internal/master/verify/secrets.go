@@ -18,7 +18,7 @@ import (
 
 // secrets checks the encryption key, and then one tenant's secrets and authority in each batch.
 func (svc Service) secrets() verification.Section {
-	const from = ">=" // begins a position, because the operator's owner is empty
+	const from = ">=" // Begins a position, because the operator's owner is empty.
 	list := func(ctx context.Context, position string) (checks []verification.Check, next string, _ error) {
 		if position == "" {
 			return []verification.Check{svc.checkKey}, from, nil

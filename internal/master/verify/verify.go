@@ -49,7 +49,7 @@ func (svc Service) serve(w http.ResponseWriter, r *http.Request) error {
 		return fault.New(fault.InvalidInput, "hosts: must be true or false")
 	}
 	sections := svc.sections
-	if hosts { // last, when the copies that repair them have been checked
+	if hosts { // Hosts come last, when the copies that repair them have been checked.
 		sections = func(read bool) []verification.Section { return append(svc.sections(read), svc.hosts(read)) }
 	}
 	objects, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]string, error) {

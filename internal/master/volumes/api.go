@@ -48,7 +48,7 @@ func view(v sandbox.Volume, tenant string) client.NamedVolume {
 		Name: v.Name, Tenant: tenant, Status: client.VolumeAvailable, SizeBytes: v.Bytes,
 		SandboxID: string(v.Holder), CreatedAt: httpapi.Timestamp(v.CreatedAt),
 	}
-	if v.State != sandbox.VolumeCreating { // that placement may still be abandoned
+	if v.State != sandbox.VolumeCreating { // That placement may still be abandoned.
 		out.VolumeID = string(v.ID)
 		out.HostID = string(v.HostID)
 	}

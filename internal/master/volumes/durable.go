@@ -34,7 +34,7 @@ func (svc *Service) servePersist(r *http.Request, req client.VolumeRequest) (res
 		return resp, heldError(v, "store it with that sandbox: `paddock sandbox pause --durable "+string(v.Holder)+"`")
 	}
 	var stored *client.Durability
-	if err == nil && v.Placed() { // a volume that was never mounted has no data
+	if err == nil && v.Placed() { // A volume that was never mounted has no data.
 		stored, err = svc.Copies.Persist(ctx, v.Object())
 	}
 	if resp, err = svc.response(r, req.RequestID, v, err); err == nil {

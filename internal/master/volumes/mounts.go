@@ -27,9 +27,9 @@ type Mounts struct {
 
 // Needs is what a sandbox's volumes require of its host.
 type Needs struct {
-	Host     host.ID          // that has the data of those that are not durable; empty: any
+	Host     host.ID          // the host that has the volumes that are not durable; empty if any host will do
 	Durable  []sandbox.Volume // can move to any host
-	NewBytes int64            // of the volumes that the host must create
+	NewBytes int64            // the size of the volumes that the host must create
 }
 
 // Check returns what the volumes require, or why a new sandbox cannot mount them.
@@ -52,7 +52,8 @@ func (ms Mounts) Acquire(ctx context.Context, tx *store.Tx, holder sandbox.ID, g
 		if err := sandboxdb.HoldVolume(ctx, tx, v, holder); err != nil || !isDurable {
 			return err
 		}
-		return durabledb.Stamp(ctx, tx, string(v.ID), holder, sandbox.AnyGeneration) // until moves.Service.ProvideVolumes
+		// The copy stays current until moves.Service.ProvideVolumes outdates it.
+		return durabledb.Stamp(ctx, tx, string(v.ID), holder, sandbox.AnyGeneration)
 	})
 }
 
@@ -128,7 +129,8 @@ func (ms Mounts) eachCreating(ctx context.Context, tx *store.Tx, holder sandbox.
 		if err == nil && v.State == sandbox.VolumeCreating && v.Holder == holder {
 			_, err = do(v)
 		}
-		if err != nil && !errors.Is(err, fault.VolumeNotFound) { // deleted after the holder terminated
+		// A volume that is not found was deleted after its holder terminated.
+		if err != nil && !errors.Is(err, fault.VolumeNotFound) {
 			return err
 		}
 	}

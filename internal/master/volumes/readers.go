@@ -104,7 +104,7 @@ func (v Version) Pin(ctx context.Context, tx *store.Tx) error {
 	if read, err := sandboxdb.IsRead(ctx, tx, v.Name); read || err != nil {
 		return err
 	}
-	return tenantdb.CheckStorage(ctx, tx, v.Volume.Tenant) // the version counts again
+	return tenantdb.CheckStorage(ctx, tx, v.Volume.Tenant) // The version counts again.
 }
 
 // checkUnread returns fault.VolumeInUse if a volume has a reader, and otherwise the hosts of its former readers.
@@ -136,7 +136,7 @@ func (svc *Service) evict(ctx context.Context, v sandbox.Volume, hosts []host.ID
 	defer cancel()
 	hostconn.Each(hosts, hostconn.MaxParallelCalls, func(_ int, id host.ID) {
 		if id != v.HostID {
-			_ = svc.removeFromHost(ctx, sandbox.Volume{ID: v.ID, HostID: id}) // otherwise they expire
+			_ = svc.removeFromHost(ctx, sandbox.Volume{ID: v.ID, HostID: id}) // Otherwise they expire.
 		}
 	})
 }

@@ -83,11 +83,11 @@ func (svc *Service) handleRemoval(ctx context.Context, msg store.Message) error 
 	v, err := svc.get(ctx, owner, name)
 	switch {
 	case errors.Is(err, fault.VolumeNotFound):
-		return nil // the delete request finished first
+		return nil // The delete request finished first.
 	case err != nil:
 		return err
 	case v.State != sandbox.VolumeDeleting:
-		return nil // a new volume has the name
+		return nil // A new volume has the name.
 	}
 	return svc.finishRemoval(ctx, v)
 }
@@ -104,7 +104,7 @@ func (svc *Service) finishRemoval(ctx context.Context, v sandbox.Volume) error {
 		_, err := sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeRemoved)
 		return err
 	})
-	return ignore.Error(err, fault.VersionConflict) // a concurrent removal deleted the row; nothing else changes it in this state
+	return ignore.Error(err, fault.VersionConflict) // A concurrent removal deleted the row; nothing else changes it in this state.
 }
 
 // removeFromHost returns nil if the host confirms the removal, or if the volume has no registered
@@ -142,7 +142,7 @@ func (svc *Service) sweep(ctx context.Context) error {
 			}
 			return err
 		})
-		if !errors.Is(err, fault.VersionConflict) { // a create or a delete has taken the volume
+		if !errors.Is(err, fault.VersionConflict) { // A create or a delete has taken the volume.
 			errs = append(errs, err)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 )
 
-// Config holds the dependencies of a Service.
+// Config contains the dependencies of a Service.
 type Config struct {
 	DB        *masterdb.DB
 	Failpoint func(name string) error

@@ -109,7 +109,7 @@ type Status struct {
 	Disk     string   `json:",omitempty"` // see diskspace.ID; empty if unknown
 }
 
-// Usage holds a host's measurements, as opposed to its allocations.
+// Usage contains a host's measurements, as opposed to its allocations.
 type Usage struct {
 	CPUType      string
 	CPULoad      float64 // load average

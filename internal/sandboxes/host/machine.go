@@ -30,7 +30,7 @@ func (d Duplicate) Matches(m Machine, address string) bool {
 	return m != "" && m == d.Machine || address == d.Address && m.directory() == d.Machine.directory()
 }
 
-// MarkFile, in the cubelet's directory, holds its Mark once a master has accepted the host.
+// MarkFile, in the cubelet's directory, contains its Mark once a master has accepted the host.
 const MarkFile = "installation"
 
 // Mark ties the data of a host to a database. An empty one means that the host has none.

@@ -66,7 +66,7 @@ const (
 	DrainNodeCordoned DrainCause = "node_cordoned" // the master cancels it if the node is uncordoned
 )
 
-// MoveReport holds the outcome so far of a drain that moves. Its maps give reasons by ID.
+// MoveReport contains the outcome so far of a drain that moves. Its maps give reasons by ID.
 type MoveReport struct {
 	Total      int               `json:"total,omitempty"` // items at the start
 	Blocked    map[string]string `json:"blocked,omitempty"`

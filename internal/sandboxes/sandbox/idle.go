@@ -27,7 +27,7 @@ func CheckIdlePause(d time.Duration) error {
 // can leave it more than its timeout, and a copy must not expire sooner than its source.
 func (s Sandbox) WithEffectiveTimeout(now time.Time) Sandbox {
 	switch l := &s.Lifecycle; {
-	case !s.Expires(), l.Timeout == 0, l.Pending.Failures > 0: // the last has the expiry of a retry
+	case !s.Expires(), l.Timeout == 0, l.Pending.Failures > 0: // After a failed pause, the expiry is the time of the retry.
 	case s.ExpiresAt.IsZero():
 		l.Timeout = 0
 	default:

@@ -22,7 +22,7 @@ const (
 	Pause OnTimeout = "pause"
 )
 
-// Lifecycle holds the settings and state that can change after a sandbox is created.
+// Lifecycle contains the settings and state that can change after a sandbox is created.
 type Lifecycle struct {
 	Generation Generation
 	// Timeout is the idle timeout; zero means none. Each use postpones
@@ -46,7 +46,7 @@ type Lifecycle struct {
 	Pending Transition
 }
 
-// Transition holds the parameters of a pending pause, resume or rollback, and the marks from which Sandbox.Phase
+// Transition contains the parameters of a pending pause, resume or rollback, and the marks from which Sandbox.Phase
 // is derived. Only this package reads or writes the marks.
 type Transition struct {
 	Cause    Cause `json:"cause,omitempty"`     // of the latest transition; empty if 0.4.0 or earlier wrote the row

@@ -91,7 +91,7 @@ func (s *Sandbox) Detach(c Copy) {
 	switch {
 	case c.Outdated():
 		reason += ", and its durable copy is outdated"
-	case s.Idle(): // with a drain's mark, it would resume outside its quota
+	case s.Idle(): // With a drain's mark, it would resume outside its quota.
 		t.PausedBy = CauseIdle
 	default:
 		t.PausedBy = l.Pending.PausedBy
@@ -126,14 +126,14 @@ func (s *Sandbox) Reinstalled() {
 	s.Lifecycle.Pending.Evicted = false
 }
 
-// WantedFor is how long a call that waits for a wake-up holds off the sandbox's expiry, unless it renews that. It is
+// WantedFor is how long a call that waits for a wake-up postpones the sandbox's expiry, unless it renews that. It is
 // also the time that the call gets in a sandbox whose expiry has passed meanwhile.
 const WantedFor = 10 * time.Second
 
-// Want holds off the sandbox's expiry for WantedFor.
+// Want postpones the sandbox's expiry for WantedFor.
 func (s *Sandbox) Want(now time.Time) { s.Lifecycle.Pending.WantedUS = now.Add(WantedFor).UnixMicro() }
 
-// Wanted reports whether a call holds off the sandbox's expiry at a time.
+// Wanted reports whether a call postpones the sandbox's expiry at a time.
 func (s Sandbox) Wanted(at time.Time) bool { return at.UnixMicro() < s.Lifecycle.Pending.WantedUS }
 
 // Overdue reports whether the sandbox's expiry has passed at a time.

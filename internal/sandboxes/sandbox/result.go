@@ -36,11 +36,11 @@ func (r Result) paused() bool {
 func (r Result) explain(t Transition) (string, Loss) {
 	switch what, failed := failureReasons[r.On]; {
 	case t.Idle && r.On == OnPauseFailed && errors.Is(r.Err, fault.StateConflict):
-		return "", LossNone // a call arrived first
+		return "", LossNone // A call arrived first.
 	case failed && r.paused() && MetDamage(r.Err):
 		return what + ": " + r.Err.Error(), LossDamage
 	case r.On == OnResumeFailed && r.Err != nil && t.Loss.IsDamage():
-		return what + ": " + r.Err.Error(), LossDamage // a full host has not repaired it
+		return what + ": " + r.Err.Error(), LossDamage // A full host has not repaired it.
 	case failed && r.Err != nil:
 		return what + ": " + r.Err.Error(), LossNone
 	case r.On == OnPaused && errors.Is(r.Err, fault.MemoryImageDamaged):
@@ -81,9 +81,9 @@ func (s *Sandbox) applyPaused(r Result, t Transition) {
 	next.PausedBy = t.PausedBy
 	switch {
 	case r.On == OnPaused && next.Loss != LossNone, t.Idle && !r.WithMemory:
-		next.PausedBy = CauseHost // it has lost state, which a wake-up would hide from its user
+		next.PausedBy = CauseHost // It has lost state, which a wake-up would hide from its user.
 	case t.Idle && next.Loss.IsDamage():
-		next.PausedBy = CauseIdle // its timeout must not delete the intact files and the durable copy
+		next.PausedBy = CauseIdle // Its timeout must not delete the intact files and the durable copy.
 	case t.Idle:
 		next.Idle = true
 		next.UsageUS = t.UsageUS
@@ -100,7 +100,7 @@ func (s *Sandbox) applyRunning(r Result, t Transition, now time.Time) {
 	s.IP = r.IP
 	l.SavedBytes = 0
 	l.WithMemory = false
-	if t.Idle { // neither an idle pause nor a wake-up moves the expiry
+	if t.Idle { // Neither an idle pause nor a wake-up moves the expiry.
 		l.Pending.UsageUS = t.UsageUS
 		if t.WantedUS != 0 && s.Overdue(now) {
 			s.Want(now)

@@ -5,12 +5,12 @@ type Purpose int
 
 // The purposes.
 const (
-	ForResume  Purpose = iota // a user's resume: any pause
-	ForTraffic                // a request through the proxy: as ForUse, and with AutoResume any pause
-	ForUse                    // a command, a file or a connection: see Sandbox.WakesOnUse
-	ForChange                 // a rollback or a resize: only an idle pause
-	ForState                  // what works on saved state too, such as a snapshot: none
-	ForDrain                  // only the drain's own pause
+	ForResume  Purpose = iota // A user's resume ends any pause.
+	ForTraffic                // A request through the proxy is like ForUse, and with AutoResume ends any pause.
+	ForUse                    // A command, a file or a connection ends the pauses that Sandbox.WakesOnUse allows.
+	ForChange                 // A rollback or a resize ends only an idle pause.
+	ForState                  // Work that can use saved state too, such as a snapshot, ends no pause.
+	ForDrain                  // A drain ends only its own pause.
 )
 
 // Call is a request for a usable sandbox.
@@ -18,8 +18,8 @@ type Call struct {
 	Purpose       Purpose
 	FilesOnly     bool
 	AllowOutdated bool
-	Patient       bool // a resume waits for room, as a wake-up does
-	Hold          bool // no idle pause may begin until the caller is done
+	Patient       bool // The resume waits for room, as a wake-up does.
+	KeepAwake     bool // No idle pause may begin until the caller is done.
 	// NeedsHost is for ForState. A sandbox that is on no host is installed on one and stays paused, and StepUse follows.
 	NeedsHost bool
 }
@@ -30,17 +30,17 @@ type Obstacle int
 // The obstacles.
 const (
 	NoObstacle    Obstacle = iota
-	HostIsBusy             // the resume is still pending
-	HostIsFull             // no host that it tried had room
-	QuotaIsFull            // its tenant had no room
-	RestoreFailed          // the host could not start it from its saved state
+	HostIsBusy             // The host is starting too many sandboxes, and the resume is still pending.
+	HostIsFull             // No host that the call has tried had room.
+	QuotaIsFull            // The sandbox's tenant had no room in its quota.
+	RestoreFailed          // The host could not start the sandbox from its saved state.
 )
 
 // Location is where a paused sandbox can resume.
 type Location struct {
 	Known    bool
-	Stranded bool // its host is gone or unreachable
-	Durable  bool // its copy is current, so another host can take it
+	Stranded bool // Its host is gone or unreachable.
+	Durable  bool // Its copy is current, so another host can take it.
 }
 
 // Progress is what a call has done and learned so far.
@@ -48,18 +48,18 @@ type Progress struct {
 	Location
 	Obstacle       Obstacle
 	Authorized     bool
-	Leads          bool // other calls of this master wait for this one
-	HasRoom        bool // the queue has let it go ahead
+	Leads          bool // Other calls of this master wait for this one.
+	HasRoom        bool // The queue has let the call go ahead.
 	Moves          int
-	NoTarget       bool // no other host can take the sandbox
-	ReportsAwaited bool // StepAwaitReports has run out of time
-	Verified       bool // StepRepair was taken
-	Intact         bool // and left no damage
-	Discarded      bool // it has tried to replace damaged state
-	Resumed        bool // it has ended an ordinary pause
-	Confirmed      bool // there is no need to ask the host whether the sandbox really runs
-	Held           bool
-	Used           bool // StepUse has had its result
+	NoTarget       bool // No other host can take the sandbox.
+	ReportsAwaited bool // StepAwaitReports has run out of time.
+	Verified       bool // StepRepair was taken.
+	Intact         bool // StepRepair has left no damage.
+	Discarded      bool // The call has tried to replace damaged state with the durable copy.
+	Resumed        bool // The call has ended an ordinary pause.
+	Confirmed      bool // There is no need to ask the host whether the sandbox really runs.
+	KeptAwake      bool
+	Used           bool // StepUse has had its result.
 }
 
 // maxMoves limits the moves of one resume, whose new host may turn out to be full.
@@ -71,22 +71,22 @@ type Step string
 // The steps.
 const (
 	StepDone         Step = "done"
-	StepRefuse       Step = "refuse"    // the phase does not allow the call
-	StepFail         Step = "fail"      // nothing overcomes the obstacle
-	StepWait         Step = "wait"      // for a transition or a drain's move
-	StepAuthorize    Step = "authorize" // check the call before it has any effect
-	StepLead         Step = "lead"      // become the call that resumes it, or wait for that one
+	StepRefuse       Step = "refuse"    // Fail, because the sandbox's phase does not allow the call.
+	StepFail         Step = "fail"      // Fail, because nothing overcomes the obstacle.
+	StepWait         Step = "wait"      // Wait for a transition or a drain's move.
+	StepAuthorize    Step = "authorize" // Check the call before it has any effect.
+	StepLead         Step = "lead"      // Become the call that resumes the sandbox, or wait for that call.
 	StepLocate       Step = "locate"
-	StepQueue        Step = "queue"   // for capacity and quota
-	StepRepair       Step = "repair"  // verify its state on its host, and repair that from current copies
-	StepDiscard      Step = "discard" // give up damaged state for the durable copy
+	StepQueue        Step = "queue"   // Wait for capacity and quota.
+	StepRepair       Step = "repair"  // Verify the state on its host, and repair it from current copies.
+	StepDiscard      Step = "discard" // Give up damaged state for the durable copy.
 	StepMove         Step = "move"
-	StepAwaitReports Step = "await_reports" // look for a host again, because the last reports of hosts may be outdated
+	StepAwaitReports Step = "await_reports" // Look for a host again, because the hosts' reports may be outdated.
 	StepStart        Step = "start"
-	StepRetry        Step = "retry"   // call a busy host again
-	StepConfirm      Step = "confirm" // ask the host whether it has stopped the sandbox
-	StepHold         Step = "hold"
-	StepUse          Step = "use" // do the caller's work, which an eviction may interrupt
+	StepRetry        Step = "retry"   // Call a busy host again.
+	StepConfirm      Step = "confirm" // Ask the host whether it has stopped the sandbox.
+	StepKeepAwake    Step = "keep_awake"
+	StepUse          Step = "use" // Do the caller's work, which an eviction may interrupt.
 )
 
 // isResume reports whether the call's whole job is to resume the sandbox.
@@ -131,7 +131,7 @@ func NextStep(s Sandbox, c Call, p Progress) Step {
 	switch {
 	case p.Used:
 		return StepDone
-	case p.Resumed && c.isResume(): // even if another call has paused it again
+	case p.Resumed && c.isResume(): // The call has done its job, even if another call has paused the sandbox again.
 		return StepDone
 	case s.State == Running:
 		return c.whileRunning(p)
@@ -159,8 +159,8 @@ func (c Call) whileRunning(p Progress) Step {
 	switch {
 	case c.isResume() && !p.Confirmed:
 		return StepConfirm
-	case c.Hold && !p.Held:
-		return StepHold
+	case c.KeepAwake && !p.KeptAwake:
+		return StepKeepAwake
 	case c.NeedsHost:
 		return StepUse
 	}
@@ -184,9 +184,10 @@ func (c Call) forSavedState(s Sandbox, p Progress) Step {
 
 func (c Call) whilePaused(s Sandbox, p Progress) Step {
 	switch damaged := s.Phase() == PhaseDamaged && !p.Intact; {
-	case c.FilesOnly && p.Durable && !p.Stranded && !p.Verified: // the start would accept damaged files
+	case c.FilesOnly && p.Durable && !p.Stranded && !p.Verified: // A start from files alone would not notice that they are damaged.
 		return StepRepair
-	case damaged && s.wasSavedWhole() && !p.Stranded && !p.Verified: // what it shares with others may be intact by now
+	case damaged && s.wasSavedWhole() && !p.Stranded && !p.Verified:
+		// The damage may have been in shared data, which may be intact by now.
 		return StepRepair
 	case damaged && c.AllowOutdated && !c.FilesOnly && !p.Discarded:
 		return StepDiscard
@@ -194,7 +195,7 @@ func (c Call) whilePaused(s Sandbox, p Progress) Step {
 		return StepRefuse
 	case p.Stranded && p.Moves < maxMoves:
 		return StepMove
-	case c.Wakes(s) && !p.HasRoom && !p.Durable: // a durable one first tries any host
+	case c.Wakes(s) && !p.HasRoom && !p.Durable: // A durable sandbox tries its own and other hosts before it waits.
 		return StepQueue
 	}
 	return StepStart

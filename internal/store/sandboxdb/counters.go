@@ -84,7 +84,7 @@ func counting(ctx context.Context, tx *store.Tx, from source, condition string, 
 	return nil
 }
 
-// execOnSnapshot is Exec for a statement that may change what a snapshot counts.
+// execOnSnapshot runs a statement that may change a snapshot's state or size, and updates the tenant's counters.
 func execOnSnapshot(ctx context.Context, tx *store.Tx, id sandbox.SnapshotID, query string, args ...any) (n int64, err error) {
 	err = counting(ctx, tx, snapshots, "id = ?", []any{string(id)}, func() (err error) {
 		n, err = tx.Exec(ctx, query, args...)

@@ -82,7 +82,7 @@ func ListCreates(ctx context.Context, tx *store.Tx, after CreateCursor, limit in
 		if err := r.Scan(&a.SandboxID, &a.Attempt, &at, &a.Kind, &a.HostID, &a.Body, &state, &changed, &ip); err != nil {
 			return a, err
 		}
-		// a sandbox gets its address when the host starts it
+		// A sandbox gets its address when the host starts it.
 		a.At = time.UnixMicro(at)
 		a.Ran = ip != ""
 		if state == sandbox.Terminating || state == sandbox.Terminated {

@@ -75,7 +75,7 @@ func addMoveEvent(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandb
 	return eventdb.Add(ctx, tx, e)
 }
 
-// updateWithEvent is updateSandbox for a change that users see.
+// updateWithEvent updates a sandbox's row, and records the event e for its users.
 func updateWithEvent(
 	ctx context.Context, tx *store.Tx, s sandbox.Sandbox, e eventdb.Event, set string, args ...any,
 ) (sandbox.Sandbox, error) {
@@ -104,7 +104,7 @@ func addHostEvent(ctx context.Context, tx *store.Tx, id host.ID, what, reason st
 	return eventdb.Add(ctx, tx, eventdb.Event{Owner: eventdb.NoOwner, Type: "host." + what, Subject: string(id), Reason: reason})
 }
 
-// readinessOf returns the value of the column readiness, which holds what a host's events last said.
+// readinessOf returns the value of the column readiness, which contains what a host's events last said.
 func readinessOf(s host.Status) string {
 	if s.Ready {
 		return "ready"

@@ -62,7 +62,7 @@ func LockReporter(ctx context.Context, tx *store.Tx, id host.ID) (Reporter, erro
 // only the heartbeat time.
 func RecordHeartbeat(ctx context.Context, tx *store.Tx, h Reporter, s host.Status, sameArtifacts bool) (digest string, err error) {
 	u := store.RowUpdate{Table: "host", ID: []byte(h.ID), Set: []store.Column{{Name: "heard_us", Value: tx.Now.UnixMicro()}}}
-	if s.Usage.Revision < h.revision || sameArtifacts && h.ArtifactsDigest == "" { // the next report has the list
+	if s.Usage.Revision < h.revision || sameArtifacts && h.ArtifactsDigest == "" { // The next report has the list.
 		_, err := tx.UpdateRow(ctx, u)
 		return h.ArtifactsDigest, err
 	}

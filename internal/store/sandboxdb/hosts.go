@@ -145,7 +145,7 @@ func ListHosts(ctx context.Context, tx *store.Tx) ([]host.Record, error) {
 	return readHosts(ctx, tx, ` ORDER BY id`)
 }
 
-// ListHostsWithSettings is ListHosts for the hosts whose settings were ever changed, as by a drain.
+// ListHostsWithSettings returns the hosts whose settings were ever changed, for example by a drain.
 func ListHostsWithSettings(ctx context.Context, tx *store.Tx) ([]host.Record, error) {
 	return readHosts(ctx, tx, ` WHERE wish IS NOT NULL ORDER BY id`)
 }

@@ -15,7 +15,7 @@ func GetIdentity(ctx context.Context, tx *store.Tx, id host.ID) (host.Identity, 
 	return identity(ctx, tx, id, "")
 }
 
-// LockIdentity is GetIdentity for a transaction that must not overlap a revocation.
+// LockIdentity reads a host's identity and locks it, so that the transaction cannot overlap a revocation.
 func LockIdentity(ctx context.Context, tx *store.Tx, id host.ID) (host.Identity, error) {
 	return identity(ctx, tx, id, tx.ForUpdate())
 }

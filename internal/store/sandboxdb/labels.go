@@ -32,7 +32,7 @@ func digest(text string) string {
 // encodeLabel returns a label as the column metadata has it. Quotes inside strings are escaped, so nothing else in
 // that column can match.
 func encodeLabel(key, value string) []byte {
-	pair, _ := json.Marshal(map[string]string{key: value}) // strings always encode
+	pair, _ := json.Marshal(map[string]string{key: value}) // Strings always encode.
 	return pair[1 : len(pair)-1]
 }
 
@@ -76,7 +76,7 @@ func reindex(ctx context.Context, tx *store.Tx, was, now sandbox.Sandbox) error 
 		var err error
 		if now.State == sandbox.Terminated {
 			err = tx.DeleteLast(ctx, "sandbox_label", "entry", entry)
-		} else if !slices.Contains(current, entry) { // at once, because a later call of the group may add it again
+		} else if !slices.Contains(current, entry) { // It is deleted at once, because a later call of the group may add it again.
 			err = tx.DeleteKeys(ctx, "sandbox_label", "entry", []string{entry})
 		}
 		if err != nil {

@@ -184,8 +184,8 @@ func (f Filter) list(ctx context.Context, tx *store.Tx, q query) ([]sandbox.Sand
 		`SELECT `+sandboxColumns+` FROM `+q.from+q.SQL()+` ORDER BY `+order+` LIMIT ?`, append(q.Args, f.Limit)...)
 }
 
-// PageSandboxes is ListSandboxes in the order of creation. It reads each state from an index with that order and
-// merges the results, so its cost grows only with the rows that other conditions reject.
+// PageSandboxes returns the sandboxes that match f, in the order of creation. It reads each state from an index with
+// that order and merges the results, so its cost grows only with the rows that other conditions reject.
 func PageSandboxes(ctx context.Context, tx *store.Tx, f Filter) (page []sandbox.Sandbox, _ error) {
 	if f.TemplateID != "" {
 		n, err := probe(ctx, tx, maxProbe, `sandbox`+tx.ByIndex("sandbox_template")+` WHERE template_id = ?`, string(f.TemplateID))
@@ -249,7 +249,7 @@ func (f Filter) states() []sandbox.State {
 
 func (f Filter) requireStates(w *store.Where) {
 	if f.IdleAsRunning && len(f.States) > 0 {
-		var stored []sandbox.State // lets the database use an index
+		var stored []sandbox.State // Naming the stored states lets the database use an index.
 		for _, part := range f.split() {
 			stored = append(stored, part.States[0])
 		}

@@ -62,8 +62,8 @@ func claimName(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
 	return tx.ExecAll(ctx, 1, `UPDATE sandbox_name SET sandbox_id = ? WHERE entry = ?`, string(s.ID), entry)
 }
 
-// reclaimName is claimName for a sandbox that is being recovered, and returns the name that it gets. Of two sandboxes
-// the later one has the name, because users have known that one by it.
+// reclaimName claims the name of a sandbox that is being recovered, and returns the name that it gets. If two sandboxes
+// want one name, the later one has it, because users have known that one by it.
 func reclaimName(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (string, error) {
 	err := claimName(ctx, tx, s)
 	taken, ok := errors.AsType[NameTakenError](err)

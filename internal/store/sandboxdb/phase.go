@@ -38,7 +38,7 @@ func ListMoving(ctx context.Context, tx *store.Tx) ([]sandbox.Sandbox, error) {
 	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM `+from+w.SQL(), w.Args...)
 }
 
-// recordMarks follows a write of the marks of s.
+// recordMarks updates what is derived from the marks of s. It must follow each write of them.
 func recordMarks(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
 	was := s
 	s.Stored = storedOf(s)

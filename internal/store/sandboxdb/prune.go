@@ -23,7 +23,7 @@ func PruneSandboxes(ctx context.Context, tx *store.Tx, before time.Time, limit i
 	}
 	var ids []string
 	for _, s := range rows {
-		if s.State != sandbox.Terminated { // a recovery has replaced it
+		if s.State != sandbox.Terminated { // A recovery has replaced it.
 			continue
 		}
 		ids = append(ids, string(s.ID))
@@ -37,7 +37,7 @@ func PruneSandboxes(ctx context.Context, tx *store.Tx, before time.Time, limit i
 	if err != nil {
 		return 0, err
 	}
-	for _, id := range writers { // the copies of its volumes stay current without its row
+	for _, id := range writers { // The copies of its volumes stay current without its row.
 		_, err := tx.Exec(ctx, `UPDATE durable_copy SET generation = ? WHERE writer = ? AND generation = ?`,
 			int64(sandbox.AnyGeneration), string(id), int64(rows[id].Lifecycle.Generation))
 		if err != nil {

@@ -74,12 +74,13 @@ func SetGeneration(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
 	return err
 }
 
-// ReplaceSandbox is RecoverSandbox in place of a row in any state.
+// ReplaceSandbox stores a recovered sandbox in place of its row, whatever state that has.
 func ReplaceSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
 	return replaceSandbox(ctx, tx, s, func(sandbox.Sandbox) bool { return true })
 }
 
-// ReplaceSnapshot is RecoverSnapshot in place of a row in any state. It keeps the time of creation.
+// ReplaceSnapshot stores a recovered snapshot in place of its row, whatever state that has. It keeps the time of
+// creation.
 func ReplaceSnapshot(ctx context.Context, tx *store.Tx, n sandbox.Snapshot) error {
 	if _, err := execOnSnapshot(ctx, tx, n.ID, `DELETE FROM snapshot WHERE id = ?`, string(n.ID)); err != nil {
 		return err

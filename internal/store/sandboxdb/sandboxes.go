@@ -218,7 +218,8 @@ func MoveSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbo
 	return FinishTransition(ctx, tx, s, on, s)
 }
 
-// FinishTransition is MoveSandbox for a sandbox whose marks have changed. was is its row before that.
+// FinishTransition applies the event on to a sandbox whose marks have changed, and stores it. was is its row before
+// that change.
 func FinishTransition(
 	ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, was sandbox.Sandbox,
 ) (sandbox.Sandbox, error) {
@@ -264,7 +265,7 @@ func FinishTransition(
 		u.Set = append(u.Set, store.Column{Name: "ended_paused", Value: true})
 		next.Stored.EndedPaused = true
 	}
-	if on == sandbox.OnMoved || on == sandbox.OnEvicted { // another host's last return does not apply to it
+	if on == sandbox.OnMoved || on == sandbox.OnEvicted { // Another host's last return does not apply to it.
 		u.Set = append(u.Set, store.Column{Name: "timeout_set_us", Value: tx.Now.UnixMicro()})
 	}
 	if took := createDuration(tx, s, on); took != 0 {
@@ -341,7 +342,7 @@ func updateSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, set str
 	if err != nil {
 		return s, fmt.Errorf("sandbox %s: %w", s.ID, err)
 	}
-	s.Version += 1
+	s.Version++
 	s.ChangedAt = tx.Now
 	return s, nil
 }

@@ -25,7 +25,7 @@ func SetSize(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, size host.Res
 		err = recordChange(ctx, tx, s, next)
 	}
 	if err == nil && split {
-		err = closeInterval(ctx, tx, s, sandbox.Paused) // as if it had stopped
+		err = closeInterval(ctx, tx, s, sandbox.Paused) // The interval of usage ends as if the sandbox had stopped.
 	}
 	return next, err
 }

@@ -89,11 +89,11 @@ func ListSnapshots(ctx context.Context, tx *store.Tx, f SnapshotFilter) ([]sandb
 		f.Limit = 1000
 	}
 	from := "snapshot"
-	if !f.ExpiredBy.IsZero() { // the order would otherwise make the database read by ID
+	if !f.ExpiredBy.IsZero() { // The order would otherwise make the database read by ID.
 		from += tx.ByIndex("snapshot_due")
 	} else if !f.ChangedBefore.IsZero() {
 		from += tx.ByIndex("snapshot_changed")
-	} else if f.Name != "" && f.SandboxID != "" { // names have no index, so read as few rows as another one allows
+	} else if f.Name != "" && f.SandboxID != "" { // Names have no index, so read as few rows as another one allows.
 		from += tx.ByIndex("snapshot_sandbox")
 	}
 	return store.Collect(ctx, tx, scanSnapshot,
@@ -104,7 +104,7 @@ func ListSnapshots(ctx context.Context, tx *store.Tx, f SnapshotFilter) ([]sandb
 // memory flag and error.
 func MoveSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, on sandbox.SnapshotEvent) (sandbox.Snapshot, error) {
 	s, err := moveSnapshot(ctx, tx, s, on)
-	if err == nil && on == sandbox.OnSnapSaved && s.ExpiresAt.IsZero() { // one that expires is internal to a clone or a commit
+	if err == nil && on == sandbox.OnSnapSaved && s.ExpiresAt.IsZero() { // One that expires is internal to a clone or a commit.
 		err = addSnapshotEvent(ctx, tx, s)
 	}
 	return s, err
@@ -129,7 +129,7 @@ func moveSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, on sand
 	}
 	tx.LogTransition("snapshot", string(s.ID), string(on), string(s.State), string(to))
 	s.State = to
-	s.Version += 1
+	s.Version++
 	s.ChangedAt = tx.Now
 	return s, nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// StateTotal sums the sandboxes in one state. As in a quota, paused ones hold no CPU or memory.
+// StateTotal sums the sandboxes in one state. As in a quota, paused ones use no CPU or memory.
 type StateTotal struct {
 	Unconfirmed bool // see ReleaseQuota
 	State       sandbox.State

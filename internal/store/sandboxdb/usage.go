@@ -20,7 +20,7 @@ func runningSinceAfter(tx *store.Tx, s sandbox.Sandbox, to sandbox.State) time.T
 		return time.Time{}
 	case s.State.Runs():
 		return s.RunningSince
-	case s.ChangedAt.After(tx.Now): // intervals must not overlap, even if the clock steps back
+	case s.ChangedAt.After(tx.Now): // Intervals must not overlap, even if the clock steps back.
 		return s.ChangedAt
 	}
 	return tx.Now

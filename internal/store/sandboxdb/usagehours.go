@@ -33,7 +33,7 @@ func SumUsage(ctx context.Context, tx *store.Tx, since time.Time, limit int) (mo
 	if err != nil {
 		return false, err
 	}
-	if inst.SummedUS > tx.Now.UnixMicro() { // the clock was set back, so new intervals would be missed
+	if inst.SummedUS > tx.Now.UnixMicro() { // The clock was set back, so new intervals would be missed.
 		if _, err := tx.Exec(ctx, `DELETE FROM usage_hour`); err != nil {
 			return false, err
 		}
@@ -50,7 +50,7 @@ func SumUsage(ctx context.Context, tx *store.Tx, since time.Time, limit int) (mo
 	if err := installdb.SetSummed(ctx, tx, inst, last); err != nil {
 		return false, err
 	}
-	if inst.SummedUS == 0 { // an older backup that was loaded over this database has left the table
+	if inst.SummedUS == 0 { // An older backup that was loaded over this database has left the table.
 		if _, err := tx.Exec(ctx, `DELETE FROM usage_hour`); err != nil {
 			return false, err
 		}

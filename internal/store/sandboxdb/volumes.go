@@ -105,7 +105,7 @@ func MoveVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, on sandbox.
 	}
 	tx.LogTransition("volume", v.Name, string(on), string(v.State), string(to))
 	v.State = to
-	v.Version += 1
+	v.Version++
 	return v, nil
 }
 

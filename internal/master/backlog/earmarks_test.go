@@ -8,8 +8,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
-func TestHoldsLapseAfterDoublingTimes(t *testing.T) {
-	var h hold
+func TestEarmarksLapseAfterDoublingTimes(t *testing.T) {
+	var h earmark
 	var lapses []int
 	for minute := range 60 {
 		now := time.Unix(int64(60*minute), 0)
