@@ -71,6 +71,22 @@ groups:
           summary: "Kubernetes wants the node of host {{ $labels.host_id }}, which cannot be emptied."
           description: A provider's upgrade will fail, or destroy what is left. `paddock host info` shows the drain; add a host, delete what cannot move, or uncordon the node.
 
+      - alert: PaddockNodeUnprotected
+        expr: max by (host_id) (paddock_node_unprotected) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No guard runs on the Kubernetes node of host {{ $labels.host_id }}."
+          description: A provider's upgrade would delete the node with its sandboxes. Run `paddock doctor --services` in a master's pod to see why.
+
+      - alert: PaddockNodeProtectionUnknown
+        expr: max(paddock_node_protection_unknown) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The masters cannot read the Kubernetes nodes and their guards.
+          description: New hosts get no guard, and a cordon starts no drain. Run `paddock doctor --services` in a master's pod to see why.
+
       - alert: PaddockNoHealthyHost
         expr: max(paddock_hosts{health="healthy"}) == 0 and max(paddock_hosts) > 0
         for: 5m

@@ -96,6 +96,19 @@ tests:
           - {labels: '{alertname="PaddockNoHealthyHost"}', value: 1}
           - {labels: '{alertname="PaddockCopiesDamaged"}', value: 1}
 
+  - name: a guard that does not run fires, and one that is starting does not
+    interval: 1m
+    input_series:
+      - {series: 'paddock_node_unprotected{host_id="pending"}', values: 1x10}
+      - {series: 'paddock_node_unprotected{host_id="new"}', values: 0x4 1 1 0x3}
+      - {series: paddock_node_protection_unknown, values: 1x10}
+    promql_expr_test:
+      - expr: count by (alertname, host_id) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="PaddockNodeUnprotected",host_id="pending"}', value: 1}
+          - {labels: '{alertname="PaddockNodeProtectionUnknown"}', value: 1}
+
   - name: a blocked eviction fires once for two masters, and a slow drain does not
     interval: 1m
     input_series:

@@ -3,6 +3,8 @@ package kubenodes
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"io"
@@ -27,6 +29,8 @@ const (
 	placeholder = "placeholder"
 
 	componentLabel = "app.kubernetes.io/component"
+	// templateAnnotation holds the digest of the template from which a pod was created.
+	templateAnnotation = "paddock.dev/template"
 )
 
 const maxResponse = 256 << 20
@@ -65,8 +69,17 @@ func (n *node) leaving() bool {
 type pod struct {
 	Metadata metadata
 	Spec     struct{ NodeName string }
-	Status   struct{ Phase string }
+	Status   struct {
+		Phase, Reason, Message string
+		ContainerStatuses      []struct {
+			State struct {
+				Waiting struct{ Reason, Message string }
+			}
+		}
+	}
 }
+
+func (p pod) running() bool { return p.Status.Phase == "Running" }
 
 type podTemplate struct {
 	Metadata metadata
@@ -74,6 +87,12 @@ type podTemplate struct {
 		Metadata metadata
 		Spec     map[string]any
 	}
+}
+
+func (t podTemplate) digest() string {
+	text, _ := json.Marshal(t.Template) // it was decoded from JSON
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:8])
 }
 
 // api calls the Kubernetes API as the pod's service account.
@@ -104,7 +123,10 @@ func connect(dir, namespace string) (*api, error) {
 	}, nil
 }
 
-var errNotFound = errors.New("not found")
+var (
+	errNotFound = errors.New("not found")
+	errNotNow   = errors.New("429 Too Many Requests") // also how a disruption budget refuses an eviction
+)
 
 func (a *api) call(ctx context.Context, method, path string, body []byte, out any) error {
 	req, err := http.NewRequestWithContext(ctx, method, a.url+path, bytes.NewReader(body))
@@ -131,6 +153,8 @@ func decode(resp *http.Response, out any) error {
 		return err
 	case resp.StatusCode == http.StatusNotFound:
 		return errNotFound
+	case resp.StatusCode == http.StatusTooManyRequests:
+		return errNotNow
 	case resp.StatusCode >= http.StatusMultipleChoices:
 		var status struct{ Message string }
 		_ = json.Unmarshal(text, &status) // a proxy's error has no message
@@ -151,7 +175,9 @@ func list[T any](ctx context.Context, a *api, path string) ([]T, error) {
 func (a *api) createPod(ctx context.Context, t podTemplate, nodeName string) error {
 	spec := map[string]any{"nodeName": nodeName}
 	maps.Copy(spec, t.Template.Spec)
-	meta := map[string]any{"generateName": t.Metadata.Name + "-", "labels": t.Template.Metadata.Labels, "annotations": t.Template.Metadata.Annotations}
+	annotations := map[string]string{templateAnnotation: t.digest()}
+	maps.Copy(annotations, t.Template.Metadata.Annotations)
+	meta := map[string]any{"generateName": t.Metadata.Name + "-", "labels": t.Template.Metadata.Labels, "annotations": annotations}
 	// Without a controller, kubectl drain would refuse the pod instead of waiting for it.
 	meta["ownerReferences"] = []any{map[string]any{"apiVersion": "v1", "kind": "PodTemplate", "name": t.Metadata.Name, "uid": t.Metadata.UID, "controller": true}}
 	body, err := json.Marshal(map[string]any{"metadata": meta, "spec": spec})

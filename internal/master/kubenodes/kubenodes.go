@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -43,7 +44,7 @@ type Reconciler struct {
 
 	idle     map[idleKey]time.Time // since when hosts have run no sandbox
 	observed time.Time
-	held     atomic.Pointer[map[host.ID]bool] // see Collect
+	figures  atomic.Pointer[figures] // see Collect
 }
 
 // idleKey has the version of the host's settings, so that an uncordon through any master restarts the timer.
@@ -57,7 +58,7 @@ type member struct {
 	host.Record
 	hosts.DrainProgress
 	node     *node // nil if the cluster has none of that name, or it is another machine now
-	guard    string
+	guards   []pod // on the node of that name
 	health   host.Health
 	silent   bool // its health is unknown, and not because this master has just started
 	busy     bool
@@ -71,6 +72,7 @@ type state struct {
 	templates    map[string]podTemplate
 	nodes        map[string]*node
 	members      []*member
+	guards       map[string][]pod // by node
 	placeholders []pod
 	obsolete     []string // names of pods
 }
@@ -86,7 +88,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 		if ran, err := r.DB.WithLock(bounded, "paddock_master_kubernetes", 0, r.round); err != nil && ctx.Err() == nil {
 			r.Log.WarnContext(ctx, "failed to protect or request Kubernetes nodes", logs.Err(err))
 		} else if !ran { // another master has newer figures
-			r.held.Store(nil)
+			r.figures.Store(nil)
 		}
 	})
 }
@@ -94,11 +96,13 @@ func (r *Reconciler) Run(ctx context.Context) {
 func (r *Reconciler) round(ctx context.Context) error {
 	a, err := connect(r.Credentials, r.Namespace)
 	if err != nil {
+		r.recordUnknown()
 		return err
 	}
 	defer a.web.CloseIdleConnections()
 	s, err := r.observe(ctx, a)
 	if err != nil {
+		r.recordUnknown()
 		return err
 	}
 	p, planErr := r.plan(ctx, s) // nodes are protected even without a plan
@@ -111,7 +115,8 @@ func (r *Reconciler) round(ctx context.Context) error {
 	for _, m := range s.members {
 		errs = append(errs, r.reconcileHost(ctx, a, s, m, p, needed[m.node]))
 	}
-	r.recordHeld(s.members)
+	errs = append(errs, s.renewGuards(ctx, a, needed))
+	r.record(s)
 	if planErr == nil {
 		missing, surplus := s.sortPlaceholders(p.nodes)
 		for ; missing > 0 && err == nil; missing-- {
@@ -149,11 +154,11 @@ func (r *Reconciler) reconcileHost(ctx context.Context, a *api, s *state, m *mem
 	case m.node == nil && m.Empty && drain.Cause != "" && m.health == host.Unknown:
 		return r.Hosts.Retire(ctx, m.ID)
 	case m.node == nil:
-	case keep && m.guard == "":
+	case keep && len(m.guards) == 0:
 		return a.createPod(ctx, s.templates[guard], m.node.Metadata.Name)
-	case !keep && m.guard != "":
+	case !keep && len(m.guards) > 0:
 		r.Log.InfoContext(ctx, "releasing the node of a drained host", slog.String("host_id", string(m.ID)))
-		return a.deletePod(ctx, m.guard)
+		s.discard(m.guards...)
 	case m.node.deleted() && !drain.Requested():
 		return r.Hosts.StartDrain(ctx, m.Record, host.DrainNodeDeleted, true)
 	case m.node.cordoned() && !drain.Requested(), p.move[m.ID]:
@@ -168,7 +173,7 @@ func (r *Reconciler) reconcileHost(ctx context.Context, a *api, s *state, m *mem
 
 // observe reads the pods before the nodes, and the database last, so that a decision rests on the newest facts.
 func (r *Reconciler) observe(ctx context.Context, a *api) (*state, error) {
-	s := &state{templates: map[string]podTemplate{}, nodes: map[string]*node{}}
+	s := &state{templates: map[string]podTemplate{}, nodes: map[string]*node{}, guards: map[string][]pod{}}
 	templates, err := list[podTemplate](ctx, a, a.namespaced+"podtemplates")
 	if err != nil {
 		return nil, err
@@ -190,45 +195,50 @@ func (r *Reconciler) observe(ctx context.Context, a *api) (*state, error) {
 	for _, n := range nodes {
 		s.nodes[n.Metadata.Name] = n
 	}
-	guards := s.sortPods(pods)
-	if s.members, err = store.Read(ctx, r.DB, func(tx *store.Tx) ([]*member, error) { return r.readMembers(ctx, tx, guards) }); err != nil {
+	s.sortPods(pods)
+	if s.members, err = store.Read(ctx, r.DB, func(tx *store.Tx) ([]*member, error) { return r.readMembers(ctx, tx, s.guards) }); err != nil {
 		return nil, err
 	}
 	assignNodes(s.members, s.nodes)
 	r.trackIdle(s.members, time.Now())
+	hostless := maps.Clone(s.guards)
 	for _, m := range s.members {
 		if m.node != nil || s.nodes[m.ID.NodeName()] == nil {
-			delete(guards, m.ID.NodeName())
+			delete(hostless, m.ID.NodeName())
 		}
 	}
-	for nodeName, name := range guards {
+	for nodeName, guards := range hostless {
 		if removed, err := store.Read(ctx, r.DB, func(tx *store.Tx) (bool, error) { return r.hasLeft(ctx, tx, host.ID(nodeName)) }); err != nil {
 			return nil, err
 		} else if removed {
-			s.obsolete = append(s.obsolete, name)
+			s.discard(guards...)
 		}
 	}
 	return s, nil
 }
 
-// sortPods returns the guard of each node. Pods are listed by name, so of two guards all masters keep the same.
-func (s *state) sortPods(pods []pod) map[string]string {
-	guards := map[string]string{}
+// discard has the pods deleted at the end of the round.
+func (s *state) discard(pods ...pod) {
+	for _, p := range pods {
+		s.obsolete = append(s.obsolete, p.Metadata.Name)
+	}
+}
+
+func (s *state) sortPods(pods []pod) {
 	for _, p := range pods {
 		switch kind, on := p.Metadata.Labels[componentLabel], p.Spec.NodeName; {
 		case kind != guard && kind != placeholder, p.Metadata.DeletionTimestamp != "":
-		case p.Status.Phase == "Failed", p.Status.Phase == "Succeeded", kind == guard && guards[on] != "":
-			s.obsolete = append(s.obsolete, p.Metadata.Name)
+		case p.Status.Phase == "Failed", p.Status.Phase == "Succeeded":
+			s.discard(p)
 		case kind == guard:
-			guards[on] = p.Metadata.Name
+			s.guards[on] = append(s.guards[on], p)
 		default:
 			s.placeholders = append(s.placeholders, p)
 		}
 	}
-	return guards
 }
 
-func (r *Reconciler) readMembers(ctx context.Context, tx *store.Tx, guards map[string]string) (members []*member, _ error) {
+func (r *Reconciler) readMembers(ctx context.Context, tx *store.Tx, guards map[string][]pod) (members []*member, _ error) {
 	records, err := sandboxdb.ListHosts(ctx, tx)
 	if err != nil {
 		return nil, err
@@ -239,7 +249,7 @@ func (r *Reconciler) readMembers(ctx context.Context, tx *store.Tx, guards map[s
 	}
 	heard := slices.ContainsFunc(records, func(f host.Record) bool { return !f.HeartbeatAt.Before(r.Deletion.HeardSince(tx.Now)) })
 	for _, f := range records {
-		m := &member{Record: f, guard: guards[f.ID.NodeName()], busy: busy[f.ID], health: host.HealthOf(f, tx.Now, r.Hosts.HostStaleAfter)}
+		m := &member{Record: f, guards: guards[f.ID.NodeName()], busy: busy[f.ID], health: host.HealthOf(f, tx.Now, r.Hosts.HostStaleAfter)}
 		m.silent = m.health == host.Unknown && time.Since(r.Hosts.Uptime.Started) > r.Hosts.HostStaleAfter
 		if members = append(members, m); !f.Settings.Drain.Requested() {
 			continue
@@ -256,7 +266,7 @@ func (r *Reconciler) readMembers(ctx context.Context, tx *store.Tx, guards map[s
 		// A dead host confirms nothing, and must not hold up the repair of its node. Another's heartbeat would reveal a rewind.
 		dead := m.silent && heard && f.Settings.Drain.Cause != "" && tx.Now.Sub(f.Settings.Drain.RequestedAt) > r.Hosts.HostStaleAfter
 		m.Empty = m.Empty && !verdict.Suspended
-		m.released = m.Empty && (confirmed || dead || m.guard == "")
+		m.released = m.Empty && (confirmed || dead || len(m.guards) == 0)
 		waitsForUsers := !f.Settings.Drain.Move && f.Settings.Drain.Cause == "" && !m.Empty
 		m.stuck = m.Blocked || m.silent || waitsForUsers || verdict.Suspended || f.Settings.Quarantined > 0
 	}

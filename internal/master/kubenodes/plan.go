@@ -146,7 +146,7 @@ func (s *state) sortPlaceholders(nodes int) (missing int, surplus []string) {
 		switch name, n, m := p.Metadata.Name, s.nodes[p.Spec.NodeName], members[p.Spec.NodeName]; {
 		case p.Spec.NodeName == "":
 			pending = append(pending, name)
-		case n != nil && m != nil && !m.released && m.guard == "": // it stands in for the guard
+		case n != nil && m != nil && !m.released && len(m.guards) == 0: // it stands in for the guard
 		case n == nil || n.leaving():
 			surplus = append(surplus, name)
 		case m == nil:

@@ -3,8 +3,6 @@ package kubenodes
 import (
 	"slices"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
@@ -53,36 +51,5 @@ func (p *plan) followCordons(members []*member) {
 	slices.SortStableFunc(waiting, func(a, b *member) int { return a.Settings.Drain.RequestedAt.Compare(b.Settings.Drain.RequestedAt) })
 	for _, m := range waiting[:min(len(waiting), max(0, room))] {
 		p.move[m.ID] = true
-	}
-}
-
-var blockedDesc = prometheus.NewDesc("paddock_node_eviction_blocked",
-	"For each host that still holds its cordoned or deleted Kubernetes node: 1 if it cannot be emptied, and 0 while its drain proceeds.", []string{"host_id"}, nil)
-
-func (r *Reconciler) recordHeld(members []*member) {
-	held := map[host.ID]bool{}
-	for _, m := range members {
-		if m.node != nil && m.node.leaving() && !m.released {
-			held[m.ID] = m.stuck
-		}
-	}
-	r.held.Store(&held)
-}
-
-// Describe implements prometheus.Collector.
-func (*Reconciler) Describe(to chan<- *prometheus.Desc) { to <- blockedDesc }
-
-// Collect reports the last round that this master ran.
-func (r *Reconciler) Collect(to chan<- prometheus.Metric) {
-	held := r.held.Load()
-	if held == nil {
-		return
-	}
-	for id, stuck := range *held {
-		value := 0.0
-		if stuck {
-			value = 1
-		}
-		to <- prometheus.MustNewConstMetric(blockedDesc, prometheus.GaugeValue, value, string(id))
 	}
 }

@@ -53,8 +53,8 @@ func TestNodesFollowTheWork(t *testing.T) {
 	// The defaults protect a node, and a guard that has ended is replaced.
 	k.awaitPods("guard@host0")
 	k.sh(`kubectl -n paddock-nodes patch $(kubectl -n paddock-nodes get pods -o name) --subresource=status -p '{"status": {"phase": "Failed"}}'`)
-	k.await(`kubectl -n paddock-nodes get pods -o jsonpath='{..phase} {..annotations}'`,
-		"Pending", `{"cluster-autoscaler.kubernetes.io/safe-to-evict":"false","karpenter.sh/do-not-disrupt":"true"}`)
+	k.await(`kubectl -n paddock-nodes get pods -o jsonpath='{..phase} {..cluster-autoscaler\.kubernetes\.io/safe-to-evict} {..karpenter\.sh/do-not-disrupt}'`,
+		"Pending", "false", "true", "Pending", "false", "true")
 	checkPermissions(k)
 	c.Must("volume", "create", "data", "--size", "16Mi")
 	first := strings.TrimSpace(c.Must("sandbox", "create", "box", "--cpu", "1", "--memory", "128Mi", "--volume", "data:/data", "--wait", "3m"))

@@ -19,7 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/test/testkit"
 )
 
-// kubernetes is a control plane on loopback. It has no controllers for workloads, so the chart starts no pod.
+// kubernetes is a control plane in the network namespace of the test. It has no controllers for workloads, so the chart starts no pod.
 type kubernetes struct {
 	t         *testing.T
 	dir, port string
@@ -45,7 +45,7 @@ contexts: [{name: test, context: {cluster: test, user: test}}]
 `, address, token), 0o600))
 	k.sh("cp " + cert.File + " ca.crt; echo " + token + ",admin,1,system:masters >tokens")
 	k.start("etcd", "--unsafe-no-fsync", "--listen-client-urls="+etcd, "--advertise-client-urls="+etcd, "--listen-peer-urls=http://"+service.FreeAddr(t))
-	k.start("kube-apiserver", "--etcd-servers="+etcd, "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--secure-port="+k.port,
+	k.start("kube-apiserver", "--etcd-servers="+etcd, "--bind-address=0.0.0.0", "--advertise-address=127.0.0.1", "--secure-port="+k.port,
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/24", "--allow-privileged", "--disable-admission-plugins=TaintNodesByCondition",
 		"--authorization-mode=RBAC", "--token-auth-file=tokens", "--tls-cert-file="+cert.File, "--tls-private-key-file="+cert.KeyFile,
 		"--service-account-issuer=test", "--service-account-key-file="+cert.File, "--service-account-signing-key-file="+cert.KeyFile)
@@ -104,13 +104,18 @@ func (k *kubernetes) await(script string, want ...string) {
 	}
 }
 
-// awaitPods takes COMPONENT@NODE, or COMPONENT@Unschedulable once the scheduler has said so.
+// awaitPods takes COMPONENT@NODE, or COMPONENT@Unschedulable once the scheduler has said so. If only one node has a
+// guard, it expects a second one there.
 func (k *kubernetes) awaitPods(want ...string) {
 	k.t.Helper()
-	k.await(`kubectl -n paddock-nodes get pods -o jsonpath='{range .items[*]}{.metadata.labels.app\.kubernetes\.io/component}@{.spec.nodeName}{.status.conditions[0].reason} {end}'`, want...)
+	guards := slices.DeleteFunc(slices.Clone(want), func(pod string) bool { return !strings.HasPrefix(pod, "guard@") })
+	if len(guards) == 1 {
+		want = append(want, guards[0])
+	}
+	k.await(`kubectl -n paddock-nodes get pods -o jsonpath='{range .items[*]}{.metadata.labels.app\.kubernetes\.io/component}@{.spec.nodeName}{.status.conditions[?(@.reason=="Unschedulable")].reason} {end}'`, want...)
 }
 
-// addNode adds a node with a finalizer, as Karpenter does.
+// addNode adds a node with a finalizer, as Karpenter does. It has no kubelet, so its pods stay pending.
 func (k *kubernetes) addNode(name string, compute bool) {
 	k.t.Helper()
 	k.sh(fmt.Sprintf(`echo 'apiVersion: v1

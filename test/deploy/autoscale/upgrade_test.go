@@ -3,7 +3,6 @@ package autoscale
 import (
 	"errors"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -14,27 +13,19 @@ import (
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
-// evict asks the API server to evict a node's guard, which it first marks as running in place of a kubelet.
-func (k *kubernetes) evict(node string) error {
-	_, err := k.try(`pod=$(kubectl -n paddock-nodes get pods --field-selector spec.nodeName=` + node + ` -o jsonpath='{.items[0].metadata.name}')
-kubectl -n paddock-nodes patch pod $pod --subresource=status -p '{"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}'
-echo '{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "'$pod'"}}' | kubectl create --raw /api/v1/namespaces/paddock-nodes/pods/$pod/eviction -f -`)
-	return err
-}
-
 func TestAProviderReplacesNodes(t *testing.T) {
 	tier.Long(t)
 	k := startKubernetes(t)
-	k.addNode("host0", true)
+	powerOff := k.startNode("host0")
 	k.addNode("host1", true)
-	k.sh("helm install paddock $CHART -n paddock --create-namespace --no-hooks")
+	k.sh("kubectl create namespace paddock; " + createSecret + "-n paddock pull")
+	k.sh("helm install paddock $CHART -n paddock --no-hooks --set " + privateImage)
 	c := cluster.Prepare(t, cluster.Options{Hosts: 2, Env: append(k.masterEnv(),
 		"PADDOCK_WARM_MAX_PER_TEMPLATE=0", "PADDOCK_NETWORK_POOL=0", "PADDOCK_START_TIMEOUT=2m", "PADDOCK_CREATE_TIMEOUT=3m")})
 	for _, name := range []string{"master", "templatecenter", "host0"} {
 		c.WaitStarted(c.Launch(name))
 	}
 	c.WaitReady()
-	checkDoctor(k, c)
 	c.AddTemplate("box", service.BusyboxImage(t, service.Registry(t), "cat", "sleep"), "--writable-layer-size", "64Mi")
 	id := strings.TrimSpace(c.Must("sandbox", "create", "box", "--memory", "128Mi", "--wait", "3m"))
 	c.Must("sandbox", "exec", id, "--", "sh", "-c", "echo kept >/file")
@@ -63,11 +54,11 @@ func TestAProviderReplacesNodes(t *testing.T) {
 	}
 
 	// With nowhere to go, the sandbox blocks the eviction.
-	k.awaitPods("guard@host0")
+	k.awaitGuards("Running/False", "Running/False")
 	k.sh("kubectl cordon host0")
 	awaitBlocked(1)
-	if err := k.evict("host0"); err == nil || !strings.Contains(err.Error(), "disruption budget") {
-		t.Fatalf("the eviction: %v", err)
+	if _, err := k.try("kubectl drain host0 --timeout 3s"); err == nil || !strings.Contains(err.Error(), "disruption budget") {
+		t.Fatalf("the drain: %v", err)
 	}
 	expect("host0")
 	k.sh("kubectl uncordon host0")
@@ -97,7 +88,8 @@ func TestAProviderReplacesNodes(t *testing.T) {
 	}
 	k.awaitPods("guard@host1")
 	c.Stop("host0")
-	k.sh(`kubectl patch node host0 --type=merge -p '{"metadata": {"finalizers": null}}'; kubectl delete node host0`)
+	powerOff()
+	k.sh("kubectl delete node host0")
 	c.Eventually("the removal of the empty host", func() bool {
 		_, err := c.Master.GetHost(t.Context(), "host0")
 		return errors.Is(err, fault.HostUnknown)
@@ -137,17 +129,4 @@ func TestAProviderReplacesNodes(t *testing.T) {
 	awaitHost("host0", "to be unknown", func(h client.Host) bool { return h.Health == "unknown" })
 	k.sh("kubectl drain host0 --timeout 5m")
 	k.awaitPods("guard@host1")
-}
-
-func checkDoctor(k *kubernetes, c *cluster.Cluster) {
-	for namespace, want := range map[string]string{
-		c.Getenv("PADDOCK_KUBERNETES_NAMESPACE"): `(?m)^ok +kubernetes`,
-		"default":                                `(?s)FAILED +kubernetes.*cannot list resource "podtemplates".*cannot delete`,
-	} {
-		cmd := c.Command("doctor", "--services")
-		cmd.Env = append(cmd.Env, "PADDOCK_KUBERNETES_NAMESPACE="+namespace)
-		if r := c.Exec(cmd); !regexp.MustCompile(want).MatchString(r.Stdout) {
-			k.t.Errorf("doctor in %s: want %s in\n%s%s", namespace, want, r.Stdout, r.Stderr)
-		}
-	}
 }

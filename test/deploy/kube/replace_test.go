@@ -64,7 +64,7 @@ helm install paddock dist/paddock-*.tgz -n paddock --create-namespace --wait --t
 	connect := guide(t, "Connect")
 	// The first node also runs the control roles, which must stay.
 	const drain = "kubectl drain node --pod-selector app.kubernetes.io/component=guard "
-	out, err := c.try(`until kubectl -n paddock-nodes wait --for=condition=Ready pod --all; do sleep 1; done; ` + drain + "--timeout 15s")
+	out, err := c.try(`until kubectl -n paddock-nodes wait --for=condition=ContainersReady pod --all; do sleep 1; done; ` + drain + "--timeout 15s")
 	if err == nil {
 		t.Fatalf("the only host's node was drained: %s", out)
 	}

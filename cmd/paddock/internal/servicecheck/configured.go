@@ -67,7 +67,7 @@ func Configured(c config.Config) (list []Check) {
 		})
 	}
 	if m := c.Master; m.KubernetesNamespace != "" {
-		add(Check{Name: "kubernetes", Direct: true}, "the service account has the permissions that the master uses", func(ctx context.Context) error {
+		add(Check{Name: "kubernetes", Direct: true}, "the master has its permissions, and the guards protect their nodes", func(ctx context.Context) error {
 			return kubenodes.Check(ctx, m.KubernetesCredentials, m.KubernetesNamespace)
 		})
 	}

@@ -25,12 +25,19 @@ spec:
   scopeSelector:
     matchExpressions: [{scopeName: PriorityClass, operator: In, values: [system-cluster-critical, system-node-critical]}]
 ---
-# No guard can be evicted; the master deletes it. Pods without a workload support only a number in minAvailable.
+{{- /* The guards of 0.5.0 are ready, and need a minimum that they cannot reach until the master has replaced them. */}}
+{{- $minimum := 1 }}
+{{- range (lookup "v1" "Pod" $namespace "").items }}
+  {{- if and (eq (dig "metadata" "labels" "app.kubernetes.io/component" "" .) "guard") (not .spec.readinessGates) }}{{ $minimum = 100000 }}{{ end }}
+{{- end }}
+# A guard never becomes ready, so this budget is never met and no running guard can be evicted; the master deletes it.
+# A minimum above the number of guards would do the same, but AKS refuses to upgrade a cluster with such a budget.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {{ $own }}
 spec:
-  minAvailable: 100000
+  minAvailable: {{ $minimum }}
+  unhealthyPodEvictionPolicy: IfHealthyBudget
   selector:
     matchLabels:
       {{- include "paddock.selector" (list $ "guard") | nindent 6 }}
@@ -41,6 +48,7 @@ metadata: {{ $own }}
 rules:
   - {apiGroups: [""], resources: [pods], verbs: [list, create, delete]}
   - {apiGroups: [""], resources: [podtemplates], verbs: [list]}
+  - {apiGroups: [""], resources: [pods/eviction], verbs: [create]} # for the dry run of paddock doctor
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -59,6 +67,19 @@ kind: ClusterRoleBinding
 metadata: {{ $global }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ quote $namespace }}}
 subjects: [{{ $master }}]
+{{- /* A pod can use only the pull secrets of its own namespace. A copy that someone else has made there is left alone. */}}
+{{- range $name := $.Values.image.pullSecrets | default list | uniq }}
+{{- $original := lookup "v1" "Secret" $.Release.Namespace $name }}
+{{- $copy := lookup "v1" "Secret" $namespace $name }}
+{{- if and $original (or (not $copy) (eq (dig "metadata" "labels" "app.kubernetes.io/component" "" $copy) "nodes")) }}
+---
+apiVersion: v1
+kind: Secret
+metadata: {{ dict "name" $name "namespace" $namespace "labels" $labels | toJson }}
+type: {{ quote $original.type }}
+data: {{ toJson $original.data }}
+{{- end }}
+{{- end }}
 {{- /* A guard must outlast pressure on its node, and the node's outages. Karpenter would not wait for one that tolerated every taint. */}}
 {{- $pods := dict "guard" (dict "priorityClassName" "system-cluster-critical" "tolerations" (list (dict "operator" "Exists" "effect" "NoExecute"))) }}
 {{- if $scaling.enabled }}
@@ -91,6 +112,9 @@ template:
       karpenter.sh/do-not-disrupt: "true"
   spec:
     {{- include "paddock.pod" (list $ $placement) | nindent 4 }}
+    {{- if eq $name "guard" }}
+    readinessGates: [{conditionType: paddock.dev/never-ready}]
+    {{- end }}
     terminationGracePeriodSeconds: 0
     securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
     containers:
