@@ -260,6 +260,54 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/installation/runtimes:
+    get:
+      operationId: getCubeInstallationRuntimes
+      tags:
+        - installation
+      summary: List the versions of runsc, with the sandboxes and snapshots that need each.
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RuntimeListResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/installation/runtimes/{version}/retire:
+    post:
+      operationId: postCubeInstallationRuntimesVersionRetire
+      tags:
+        - installation
+      summary: Retire a version of runsc for all present and future hosts. This cannot be undone.
+      parameters:
+        - name: version
+          in: path
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/RuntimeRetireRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RuntimeRetireResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/key:
     post:
       operationId: postCubeKey
@@ -2509,6 +2557,12 @@ paths:
           required: false
           schema:
             type: string
+        - name: host
+          in: query
+          description: "for cubelets: the host that the token was issued to"
+          required: false
+          schema:
+            type: string
         - name: Range
           in: header
           required: false
@@ -2550,6 +2604,18 @@ paths:
         - name: token
           in: query
           description: the short-lived token, if it is not sent in a header
+          required: false
+          schema:
+            type: string
+        - name: host
+          in: query
+          description: "for cubelets: the host that the tokens were issued to"
+          required: false
+          schema:
+            type: string
+        - name: pack_token
+          in: query
+          description: "for cubelets: a second token, which links to packs need"
           required: false
           schema:
             type: string
@@ -7508,6 +7574,11 @@ components:
         sleepers_stay:
           description: The reason why the master cannot evict the host's paused sandboxes now. If it is absent, it may.
           type: string
+        retired_runtimes:
+          description: Lists the versions of runsc that were retired for the whole installation. A host never forgets one.
+          type: array
+          items:
+            type: string
         mark:
           description: "Absent: the host keeps its mark."
           $ref: "#/components/schemas/Mark"
@@ -9657,6 +9728,122 @@ components:
         - feed
         - next
         - sandbox_ids
+    Runtime:
+      description: A version of Paddock's runsc. Saved memory loads only in the version that wrote it.
+      type: object
+      properties:
+        version:
+          description: As runsc reports it.
+          type: string
+        retired:
+          description: Whether it was retired for the whole installation.
+          type: boolean
+        installed_on:
+          description: The hosts that start new sandboxes with it.
+          type: array
+          items:
+            type: string
+        needed_by:
+          description: Up to 1,000 of the sandboxes and snapshots that need it.
+          type: array
+          items:
+            $ref: "#/components/schemas/RuntimeUse"
+        omitted:
+          description: How many more need it.
+          type: integer
+      required:
+        - version
+        - retired
+        - needed_by
+    RuntimeListResponse:
+      description: Lists the runtimes of the installation.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        runtimes:
+          description: Sorted by version.
+          type: array
+          items:
+            $ref: "#/components/schemas/Runtime"
+        unchecked_hosts:
+          description: The list lacks what only these hosts have.
+          type: array
+          items:
+            $ref: "#/components/schemas/UncheckedHost"
+      required:
+        - requestID
+        - ret
+        - runtimes
+    RuntimeRetireRequest:
+      description: Retires a runtime for the whole installation.
+      type: object
+      properties:
+        force:
+          description: Retires it although sandboxes or snapshots need it, or a host did not answer.
+          type: boolean
+    RuntimeRetireResponse:
+      description: Describes a retired runtime.
+      type: object
+      properties:
+        requestID:
+          description: The request's ID, or one that the server generated.
+          type: string
+        ret:
+          description: The outcome as a number and a message.
+          $ref: "#/components/schemas/Ret"
+        error:
+          description: Set if the call failed.
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          description: Parts of the request that had no effect.
+          type: array
+          items:
+            type: string
+        runtime:
+          description: With what needed it.
+          $ref: "#/components/schemas/Runtime"
+        unchecked_hosts:
+          description: Have not confirmed the retirement. A cubelet of 0.6.0 or later applies it with its next heartbeat.
+          type: array
+          items:
+            $ref: "#/components/schemas/UncheckedHost"
+      required:
+        - requestID
+        - ret
+        - runtime
+    RuntimeUse:
+      description: A sandbox or snapshot that needs a runtime.
+      type: object
+      properties:
+        id:
+          description: Of the sandbox or snapshot.
+          type: string
+        kind:
+          description: How it needs the runtime.
+          type: string
+          enum:
+            - running
+            - paused
+            - snapshot
+        node_id:
+          description: A host that has it; absent if it was found only in the object store.
+          type: string
+      required:
+        - id
+        - kind
     SSOFinishRequest:
       description: Exchanges a login for an API key. It has either a device code, or a code with its state and redirect URI.
       type: object
@@ -11974,6 +12161,19 @@ components:
           type: boolean
       required:
         - timeout
+    UncheckedHost:
+      description: A host that did not answer a call about runtimes.
+      type: object
+      properties:
+        node_id:
+          description: The host's ID.
+          type: string
+        reason:
+          description: Why it did not answer.
+          type: string
+      required:
+        - node_id
+        - reason
     Upload:
       description: Describes data that the server keeps for the builds of one tenant.
       type: object

@@ -22,6 +22,12 @@ paths:
           required: false
           schema:
             type: string
+        - name: host
+          in: query
+          description: the host that the tokens were issued to; a revoked one is refused
+          required: false
+          schema:
+            type: string
         - name: Range
           in: header
           required: false
@@ -63,6 +69,18 @@ paths:
         - name: token
           in: query
           description: the short-lived token, if not sent in a header
+          required: false
+          schema:
+            type: string
+        - name: host
+          in: query
+          description: the host that the tokens were issued to; a revoked one is refused
+          required: false
+          schema:
+            type: string
+        - name: pack_token
+          in: query
+          description: a second token, which links to packs need
           required: false
           schema:
             type: string

@@ -37,7 +37,7 @@ var layers = map[string][][]string{
 		{"egress", "placement", "routing", "tenants", "transfer"},
 		{"backlog", "rotation", "templates", "webhooks"},
 		{"copies"},
-		{"holders", "homes"},
+		{"holders", "homes", "runtimes"},
 		{"eviction", "integrity", "stategc"},
 		{"moves"},
 		{"lifecycle", "volumes"},

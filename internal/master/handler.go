@@ -42,7 +42,7 @@ func (m *Master) routes(c config.Config, center *url.URL, metrics http.Handler) 
 		m.gc.Routes(), m.create.Routes(), m.lifecycle.Routes(), m.access.Routes(),
 		m.volumes.Routes(), m.placer.Routes(), m.backlog.Routes(), m.hosts.Routes(), m.reconciler.Routes(),
 		m.tenants.Routes(), quota.Reporter{DB: m.db}.Routes(), m.audit.Routes(), m.overview.Routes(),
-		m.events.Routes(), m.webhooks.Routes(),
+		m.events.Routes(), m.webhooks.Routes(), m.runtimes.Routes(),
 		(&recovery.Service{
 			DB: m.db, Keys: m.keys, Copies: m.copies, Holders: m.holders, Lifecycle: m.lifecycle, Versions: m.versions,
 		}).Routes(),

@@ -53,6 +53,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/retention"
 	"github.com/paddock-dev/paddock/internal/master/rotation"
 	"github.com/paddock-dev/paddock/internal/master/routing"
+	"github.com/paddock-dev/paddock/internal/master/runtimes"
 	"github.com/paddock-dev/paddock/internal/master/sso"
 	"github.com/paddock-dev/paddock/internal/master/stategc"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
@@ -141,6 +142,7 @@ type Master struct {
 	pruner      *retention.Pruner
 	recounter   *quota.Recounter
 	versions    recovery.Versions
+	runtimes    *runtimes.Service
 }
 
 // New returns a master. It reads the scheduler's rules file and sso.ca_file, and does no other I/O.
@@ -260,12 +262,14 @@ func New(d Deps) (m *Master, err error) {
 		DB: m.db, Log: d.Log, Wake: wake.New(), Copies: m.copies, State: m.moves, Lifecycle: m.lifecycle,
 		Interval: c.Master.SweepInterval, HostStaleAfter: c.Master.HostStaleAfter,
 	}
+	m.runtimes = &runtimes.Service{DB: m.db, Log: d.Log, Hosts: m.hostConns, Copies: m.copies, HostStaleAfter: c.Master.HostStaleAfter}
 	m.hosts = &hosts.Service{
 		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing,
 		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates, Prefetch: fetcher.Prefetch, Egress: m.egress,
 		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr, Uptime: uptime,
 		StartMoves: m.mover.Wake.Fire, Homes: finder, Copies: m.copies, Holders: m.holders,
 		HostStaleAfter: c.Master.HostStaleAfter, PausedDisk: pausedDisk, WhySleepersStay: evictor.WhyStay, EvictExcess: evictor.EvictExcess,
+		RetiredRuntimes: m.runtimes.Retired,
 	}
 	m.drainer = &hosts.Drainer{DB: m.db, Log: d.Log, Outbox: m.outbox, Lifecycle: m.lifecycle, Deletion: onHosts}
 	m.kubeNodes = &kubenodes.Reconciler{

@@ -61,6 +61,8 @@ var contract = []string{
 	"POST /cube/installation/finalize apiKey",
 	"POST /cube/installation/processes apiKey",
 	"POST /cube/installation/recover apiKey",
+	"GET /cube/installation/runtimes apiKey",
+	"POST /cube/installation/runtimes/{version}/retire apiKey",
 	"POST /cube/verify apiKey",
 	"GET /internal/meta/encryption-key apiKey",
 	"POST /internal/meta/encryption-key/reset apiKey",

@@ -3,8 +3,10 @@ package master_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -14,12 +16,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-func (r *rig) keyOf(a template.Artifact, use string) auth.TicketKey {
+func (r *rig) keyOf(a template.Artifact, use string, holder ...string) auth.TicketKey {
 	r.t.Helper()
-	k, err := auth.NewTicketKey(callbackToken, a.Token, use, string(a.ID), a.SHA256)
+	k, err := auth.NewTicketKey(callbackToken, a.Token, use, append([]string{string(a.ID), a.SHA256}, holder...)...)
 	must(r.t, err)
 	return k
 }
@@ -38,13 +41,34 @@ func TestEveryHandOutCarriesShortLivedTokens(t *testing.T) {
 		t.Error("the key for peers is another")
 	}
 	life := r.cfg.Master.DistributeTimeout
-	for use, ticket := range map[string]string{auth.ForDownload: q.GetToken(), auth.ForPeers: q.GetPeerToken()} {
-		key := r.keyOf(a, use)
+	manifest, err := url.Parse(q.GetManifestUrl())
+	must(t, err)
+	holder, packToken := manifest.Query().Get(roleapi.QueryHost), manifest.Query().Get(roleapi.QueryPackToken)
+	if holder != string(hosts[0].id) || !strings.HasSuffix(q.GetUrl(), "&host="+holder) {
+		t.Errorf("the URLs do not name the host: %s", q.GetUrl())
+	}
+	for use, ticket := range map[string]string{auth.ForHostDownload: q.GetToken(), auth.ForPackLinks: packToken, auth.ForPeers: q.GetPeerToken()} {
+		key := r.keyOf(a, use, holder, "")
+		if use == auth.ForPeers {
+			key = r.keyOf(a, use)
+		}
 		must(t, key.Check(ticket, time.Now().Add(life), use)) // a moment has passed, of the margin
 		if err := key.Check(ticket, time.Now().Add(life+time.Hour), use); !errors.Is(err, fault.TokenExpired) {
 			t.Errorf("%s, an hour later: %v", use, err)
 		}
 	}
+}
+
+// A template center of 0.5.0 knows no tickets that are bound to a host.
+func TestHostsGetTheEarlierTicketUntilTheUpgradeIsFinalized(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, sqlite(t))
+	r.start()
+	r.execSQL(fmt.Sprint(`UPDATE installation SET finalized_step = `, installdb.StepRevocation-1))
+	h := r.host(0, plenty)
+	r.template(alias("base"))
+	q := h.asked(t)
+	must(t, r.keyOf(r.artifact(q.GetArtifactId()), auth.ForDownload).Check(q.GetToken(), time.Now(), "the download"))
 }
 
 // A host whose token is over gets another, in the same round; one that always

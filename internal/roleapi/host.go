@@ -197,6 +197,8 @@ type HostStatusAnswer struct {
 	PausedDisk host.PausedDisk `json:"paused_disk,omitempty"`
 	// SleepersStay is the reason why the master cannot evict the host's paused sandboxes now. If it is absent, it may.
 	SleepersStay string `json:"sleepers_stay,omitempty"`
+	// RetiredRuntimes lists the versions of runsc that were retired for the whole installation. A host never forgets one.
+	RetiredRuntimes []string `json:"retired_runtimes,omitempty"`
 	HostMarkAnswer
 }
 

@@ -21,6 +21,12 @@ const (
 // QueryRedirect, if false, makes an artifact download return the data instead of a redirect.
 const QueryRedirect = "redirect"
 
+// The master adds these parameters to the URLs from which a host downloads an artifact. Hosts of every release pass them on.
+const (
+	QueryHost      = "host"       // the host that the tickets are for
+	QueryPackToken = "pack_token" // a ticket of the purpose auth.ForPackLinks
+)
+
 // Paths of the master.
 const (
 	PathTemplate         = "/cube/template"
@@ -77,6 +83,7 @@ const (
 	PathInstallation     = "/cube/installation"
 	PathProcesses        = "/cube/installation/processes"
 	PathFinalize         = "/cube/installation/finalize"
+	PathRuntimes         = "/cube/installation/runtimes"
 	PathRecover          = "/cube/installation/recover"
 	PathVerify           = "/cube/verify"
 	PathRotateKey        = "/internal/meta/encryption-key/rotate"

@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
@@ -99,18 +98,15 @@ func TestDurableMemorySurvivesANewRuntime(t *testing.T) {
 		return nil
 	})
 
-	// The new runsc cannot restore memory, so the old one must.
-	wrapper := filepath.Join(t.TempDir(), "runsc")
-	script := "#!/bin/sh\ncase $* in\n--version) RUNSC $1 | sed '1s/paddock-.*/paddock-next/' ;;\n*' restore '*) exit 1 ;;\n*) exec RUNSC \"$@\" ;;\nesac\n"
-	c.Check(os.WriteFile(wrapper, []byte(strings.ReplaceAll(script, "RUNSC", c.Program("runsc"))), 0o700))
+	next := nextRuntime(t, c)
 	old.Wipe()
 	fresh.Wipe()
-	c.Master.Start(rig.Impatient, "PADDOCK_RUNSC="+wrapper)
+	c.Master.Start(rig.Impatient, next)
 	for _, h := range c.Hosts {
 		c.Eventually("the removal of "+h.ID, func() error { _, _, err := c.Try("host", "remove", "--force", h.ID); return err })
 	}
-	c.Master.Start("PADDOCK_RUNSC=" + wrapper)
-	fresh.Boot("PADDOCK_RUNSC=" + wrapper)
+	c.Master.Start(next)
+	fresh.Boot(next)
 	fresh.Await("healthy")
 	c.Must("verify")
 

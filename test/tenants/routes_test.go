@@ -79,6 +79,8 @@ var masterRoutes = map[string]probe{
 	"GET /cube/installation":                                {operator, ""},
 	"POST /cube/installation/finalize":                      {operator, ""},
 	"POST /cube/installation/processes":                     {operator, ""},
+	"GET /cube/installation/runtimes":                       {operator, ""},
+	"POST /cube/installation/runtimes/{version}/retire":     {operator, "{}"},
 	"POST /cube/installation/recover":                       {operator, ""},
 	"GET /internal/meta/nodes/{node_id}/quarantine":         {operator, ""},
 	"POST /internal/meta/nodes/{node_id}/quarantine/{id}":   {operator, ""},

@@ -96,6 +96,7 @@ const (
 	ActionStateExpire     = "state.expire"
 	ActionRecover         = "installation.recover"
 	ActionUpgradeFinalize = "upgrade.finalize"
+	ActionRuntimeRetire   = "runtime.retire"
 
 	ActionWebhookCreate    = "webhook.create"
 	ActionWebhookUpdate    = "webhook.update"

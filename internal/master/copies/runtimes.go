@@ -2,6 +2,7 @@ package copies
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"runtime"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/durabledb"
 )
@@ -46,21 +48,49 @@ func (svc *Service) KeepRuntimesRegularly(ctx context.Context) {
 	})
 }
 
-// keepRuntimes gives the stored runtimes their rows, which a restored database may lack, and stores this master's.
+// keepRuntimes brings the stored runtimes and their rows into agreement, and stores this master's runtime.
 func (svc *Service) keepRuntimes(ctx context.Context) error {
-	stored, err := svc.Transfer.Runtimes(ctx)
-	for i := 0; i < len(stored) && err == nil; i++ {
-		err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-			if _, found, err := durabledb.GetRuntime(ctx, tx, stored[i].Arch, stored[i].Version); found || err != nil {
-				return err
-			}
-			return durabledb.PutRuntime(ctx, tx, stored[i])
-		})
-	}
-	if err != nil {
+	if err := svc.CompareRuntimes(ctx); err != nil {
 		return err
 	}
 	return svc.KeepOwnRuntime(ctx, false)
+}
+
+// CompareRuntimes adds the rows and retirements of stored runtimes that a restored database lacks. It also notes
+// new retirements in the object store, so that they outlast a later restore.
+func (svc *Service) CompareRuntimes(ctx context.Context) error {
+	stored, err := svc.Transfer.Runtimes(ctx)
+	for i := 0; i < len(stored) && err == nil; i++ {
+		err = svc.compareRuntime(ctx, stored[i])
+	}
+	return err
+}
+
+func (svc *Service) compareRuntime(ctx context.Context, r durabledb.Runtime) error {
+	var retired bool
+	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		_, found, err := durabledb.GetRuntime(ctx, tx, r.Arch, r.Version)
+		if err == nil && !found {
+			err = durabledb.PutRuntime(ctx, tx, r)
+		}
+		if err != nil {
+			return err
+		}
+		if r.Retired {
+			_, err = durabledb.Retire(ctx, tx, r.Version)
+		} else {
+			retired, err = durabledb.IsRetired(ctx, tx, r.Version)
+		}
+		return err
+	})
+	if err != nil || !retired {
+		return err
+	}
+	if err := svc.checkWritable(ctx); err != nil {
+		return err
+	}
+	r.Retired = true
+	return svc.Transfer.PutRuntimeRecord(ctx, r)
 }
 
 // KeepOwnRuntime stores this master's runsc, unless the store has that version. With read, it must also be intact.
@@ -94,10 +124,27 @@ func (svc *Service) StoredRuntime(ctx context.Context, n host.Needs) (r durabled
 	return r, found, err
 }
 
-// markSupplied sets n.Supplied.
-func markSupplied(ctx context.Context, tx *store.Tx, n host.Needs) (_ host.Needs, err error) {
-	if n.Runtime != "" {
-		_, n.Supplied, err = durabledb.GetRuntime(ctx, tx, n.Arch, n.Runtime)
+// CheckRuntime fails if the runtime that saved the memory of a copy was retired.
+func (svc *Service) CheckRuntime(ctx context.Context, c sandbox.Copy) error {
+	var n host.Needs
+	if err := json.Unmarshal(c.Needs, &n); err != nil {
+		return err
 	}
+	retired, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (bool, error) { return durabledb.IsRetired(ctx, tx, n.Runtime) })
+	if retired {
+		return host.RuntimeRetired(n.Runtime)
+	}
+	return err
+}
+
+// markRuntime sets n.Supplied and n.Retired.
+func markRuntime(ctx context.Context, tx *store.Tx, n host.Needs) (_ host.Needs, err error) {
+	if n.Runtime == "" {
+		return n, nil
+	}
+	if _, n.Supplied, err = durabledb.GetRuntime(ctx, tx, n.Arch, n.Runtime); err != nil {
+		return n, err
+	}
+	n.Retired, err = durabledb.IsRetired(ctx, tx, n.Runtime)
 	return n, err
 }

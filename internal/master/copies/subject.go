@@ -155,7 +155,7 @@ func (sub Subject) Needs(ctx context.Context, tx *store.Tx) (n host.Needs, _ err
 		if err := json.Unmarshal(sub.Stored.Needs, &n); err != nil {
 			return n, err
 		}
-		return markSupplied(ctx, tx, n)
+		return markRuntime(ctx, tx, n)
 	}
 	f, err := sandboxdb.GetHost(ctx, tx, sub.Holder)
 	switch {
@@ -172,7 +172,7 @@ func (sub Subject) Needs(ctx context.Context, tx *store.Tx) (n host.Needs, _ err
 	if sub.Sandbox.State.Runs() || sub.Sandbox.Lifecycle.WithMemory || sub.Snapshot.WithMemory {
 		n = f.MemoryNeeds(cmp.Or(sub.Sandbox.Lifecycle.Driver, sub.Snapshot.Driver, host.DriverRunsc))
 	}
-	return markSupplied(ctx, tx, n)
+	return markRuntime(ctx, tx, n)
 }
 
 // SnapshotNeeds returns what another host needs to start a sandbox from a snapshot, or nil if the snapshot cannot leave

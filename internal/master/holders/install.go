@@ -25,6 +25,12 @@ func (svc *Service) Install(ctx context.Context, c sandbox.Copy, to host.ID, req
 	if copies.IsCorrupt(c) {
 		req.Family = "" // Without a family, the host reuses none of its own data, and so reads the whole copy.
 	}
+	if c.WithMemory && !req.FilesOnly {
+		// Placement checks this too, but it may not have known the runtime before the upload.
+		if err := svc.Copies.CheckRuntime(ctx, c); err != nil {
+			return fmt.Errorf("install %s: %w", c.Object, err)
+		}
+	}
 	err := svc.Copies.WhileRegistered(ctx, to, func(ctx context.Context, f host.Record) error {
 		for fetched, supplied := false, false; ; {
 			usage, err := svc.Copies.Transfer.Install(ctx, f, req)

@@ -114,6 +114,10 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	if err != nil {
 		return resp, err
 	}
+	retired, err := svc.RetiredRuntimes(ctx)
+	if err != nil {
+		return resp, err
+	}
 	status.Sleepers.Stay = svc.WhySleepersStay(id, req)
 	var stored storedHeartbeat
 	shared := installdb.WillCompare(store.WillRead(ctx, id), installdb.Host(id))
@@ -140,7 +144,7 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 	return roleapi.HostStatusAnswer{
 		Envelope: httpapi.OK(r, req.RequestID), Quota: &stored.Quota, ArtifactsDigest: stored.ArtifactsDigest,
 		Warm: warm, DeletedTemplates: deleted, Authorities: svc.TLS.Authorities(), HostMarkAnswer: stored.mark,
-		PausedDisk: pausedDisk, SleepersStay: status.Sleepers.Stay,
+		PausedDisk: pausedDisk, SleepersStay: status.Sleepers.Stay, RetiredRuntimes: retired,
 	}, nil
 }
 

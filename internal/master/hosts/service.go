@@ -46,6 +46,7 @@ type Service struct {
 	ResolveWarmTemplates func(ctx context.Context, names []string) ([]roleapi.WarmTemplate, error)
 	Prefetch             func(context.Context, template.ID, host.ID) // It fetches an on-demand template in the background.
 	StartMoves           func()
+	RetiredRuntimes      func(context.Context) ([]string, error)
 	PausedDisk           *masterdb.PausedDisk
 	WhySleepersStay      func(host.ID, roleapi.HostStatusRequest) string // It returns "" if they may be evicted.
 	EvictExcess          func(host.ID, roleapi.HostStatusRequest)        // It works in the background.

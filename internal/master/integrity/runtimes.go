@@ -24,7 +24,12 @@ func (in *Verifier) checkRestorable(ctx context.Context, c sandbox.Copy) error {
 	if err := json.Unmarshal(c.Needs, &n); err != nil {
 		return err
 	}
-	once, _ := in.restorable.LoadOrStore(string(c.Needs), sync.OnceValue(func() error { return in.findHost(ctx, n) }))
+	once, _ := in.restorable.LoadOrStore(string(c.Needs), sync.OnceValue(func() error {
+		if err := in.svc.Copies.CheckRuntime(ctx, c); err != nil {
+			return err
+		}
+		return in.findHost(ctx, n)
+	}))
 	return once.(func() error)()
 }
 

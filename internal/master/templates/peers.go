@@ -9,7 +9,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
-	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -159,10 +158,11 @@ func (dist *Distributor) ensureArtifact(ctx context.Context, a template.Artifact
 	callCtx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
 	manifest := dist.manifestOf(callCtx, a.ID)
-	err = dist.withTokens(callCtx, a, o.timeout, func(t fetchTokens) error {
+	err = dist.withTokens(callCtx, a, f.ID, o.timeout, func(t fetchTokens) error {
+		downloadURL, manifestURL := dist.hostURLs(a, f.ID, t)
 		_, err := client.EnsureArtifact(callCtx, &hostpb.EnsureArtifactRequest{
 			ArtifactId: string(a.ID), Token: t.download, Sha256: a.SHA256, SizeBytes: a.SizeBytes,
-			Url: dist.downloadURL(roleapi.PathArtifactDownload, a), ManifestUrl: dist.downloadURL(roleapi.PathArtifactManifest, a),
+			Url: downloadURL, ManifestUrl: manifestURL,
 			Peers: peers, PeerToken: t.peers, PeerKey: t.peerKey, ManifestSha256: manifest, Cached: o.cached, Hold: o.hold,
 		})
 		return hostconn.Error(ctx, err, f.ID)

@@ -184,7 +184,7 @@ func (vf *Verifier) relay(ctx context.Context, a template.Artifact, f host.Recor
 	}
 	call, cancel := context.WithTimeout(ctx, vf.DistributeTimeout)
 	defer cancel()
-	err = vf.Distributor.withTokens(call, a, vf.DistributeTimeout, func(t fetchTokens) error {
+	err = vf.Distributor.withTokens(call, a, f.ID, vf.DistributeTimeout, func(t fetchTokens) error {
 		silent := time.AfterFunc(hostconn.CallTimeout, cancel)
 		var data artifactReader
 		data.stream, data.err = source.ReadArtifact(call, &hostpb.ReadArtifactRequest{ArtifactId: string(a.ID), Token: t.peers, Sha256: a.SHA256, SizeBytes: a.SizeBytes})

@@ -1,6 +1,7 @@
 package templates
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -13,7 +14,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/installdb"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -27,28 +31,33 @@ const (
 
 // fetchTokens let a host fetch one artifact and serve it to peers. They are issued per call and
 // never stored.
-type fetchTokens struct{ download, peers, peerKey string }
+type fetchTokens struct{ download, packLinks, peers, peerKey string }
 
-func (dist *Distributor) issueTokens(a template.Artifact, deadline time.Time) (t fetchTokens, until time.Time, err error) {
-	until = deadline.Add(tokenMargin)
-	download, err := auth.NewTicketKey(dist.CallbackToken, a.Token, auth.ForDownload, string(a.ID), a.SHA256)
-	if err != nil {
-		return t, until, err
-	}
-	// Hosts do not know the shared secret. They get a per-artifact key, which only grants access to
-	// that artifact on hosts that trust the key.
-	peers, err := auth.NewTicketKey(dist.CallbackToken, a.Token, auth.ForPeers, string(a.ID), a.SHA256)
-	return fetchTokens{download.Ticket(until), peers.Ticket(until), peers.Reveal()}, until, err
+func (dist *Distributor) ticketKey(a template.Artifact, purpose string, holder ...string) (auth.TicketKey, error) {
+	return auth.NewTicketKey(dist.CallbackToken, a.Token, purpose, append([]string{string(a.ID), a.SHA256}, holder...)...)
 }
 
-// withTokens calls call with new tokens, and again if they expire. The host resumes its download.
-func (dist *Distributor) withTokens(ctx context.Context, a template.Artifact, timeout time.Duration, call func(fetchTokens) error) error {
+// issueTokens returns tokens for a host that last for timeout, by the database's clock, which is common to all roles.
+func (dist *Distributor) issueTokens(ctx context.Context, tx *store.Tx, a template.Artifact, to host.ID, timeout time.Duration) (fetchTokens, error) {
+	identity, errIdentity := sandboxdb.GetIdentity(ctx, tx, to)
+	installation, errInstallation := installdb.Get(ctx, tx)
+	download, errDownload := dist.ticketKey(a, auth.ForHostDownload, string(to), identity.JoinedKey)
+	if installation.FinalizedStep < installdb.StepRevocation { // A template center of 0.5.0 may get the request.
+		download, errDownload = dist.ticketKey(a, auth.ForDownload)
+	}
+	packLinks, errPackLinks := dist.ticketKey(a, auth.ForPackLinks, string(to), identity.JoinedKey)
+	// Hosts do not know the shared secret. They get a per-artifact key, which only grants access to
+	// that artifact on hosts that trust the key.
+	peers, errPeers := dist.ticketKey(a, auth.ForPeers)
+	until := tx.Now.Add(timeout + tokenMargin)
+	return fetchTokens{download: download.Ticket(until), packLinks: packLinks.Ticket(until), peers: peers.Ticket(until), peerKey: peers.Reveal()},
+		cmp.Or(errIdentity, errInstallation, errDownload, errPackLinks, errPeers)
+}
+
+// withTokens calls call with new tokens for a host, and again if they expire. The host resumes its download.
+func (dist *Distributor) withTokens(ctx context.Context, a template.Artifact, to host.ID, timeout time.Duration, call func(fetchTokens) error) error {
 	for try := 1; ; try++ {
-		var t fetchTokens
-		err := dist.DB.View(ctx, func(tx *store.Tx) (err error) { // the database's clock is common to all roles
-			t, _, err = dist.issueTokens(a, tx.Now.Add(timeout))
-			return err
-		})
+		t, err := store.Read(ctx, dist.DB, func(tx *store.Tx) (fetchTokens, error) { return dist.issueTokens(ctx, tx, a, to, timeout) })
 		if err == nil {
 			err = call(t)
 		}
@@ -63,16 +72,24 @@ func (dist *Distributor) downloadURL(path string, a template.Artifact) string {
 	return dist.DownloadBaseURL + path + "?artifact_id=" + url.QueryEscape(string(a.ID))
 }
 
+// hostURLs returns the URLs from which a host downloads an artifact and its manifest.
+func (dist *Distributor) hostURLs(a template.Artifact, to host.ID, t fetchTokens) (download, manifest string) {
+	holder := "&" + roleapi.QueryHost + "=" + url.QueryEscape(string(to))
+	return dist.downloadURL(roleapi.PathArtifactDownload, a) + holder,
+		dist.downloadURL(roleapi.PathArtifactManifest, a) + holder + "&" + roleapi.QueryPackToken + "=" + t.packLinks
+}
+
 // downloadLink returns a temporary link to an artifact for a user.
 func (dist *Distributor) downloadLink(a template.Artifact, now time.Time) (*client.DownloadLink, error) {
 	if err := checkServable(a); err != nil {
 		return nil, err
 	}
-	t, until, err := dist.issueTokens(a, now.Add(dist.DistributeTimeout))
+	key, err := dist.ticketKey(a, auth.ForDownload)
 	if err != nil {
 		return nil, err
 	}
-	return &client.DownloadLink{URL: dist.downloadURL(roleapi.PathArtifactDownload, a), Token: t.download, ExpiresAt: httpapi.Timestamp(until)}, nil
+	until := now.Add(dist.DistributeTimeout + tokenMargin)
+	return &client.DownloadLink{URL: dist.downloadURL(roleapi.PathArtifactDownload, a), Token: key.Ticket(until), ExpiresAt: httpapi.Timestamp(until)}, nil
 }
 
 // RequireJobToken authenticates a report about the job in the path, by that job's token or the

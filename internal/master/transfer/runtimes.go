@@ -49,11 +49,20 @@ func (s *Service) PutRuntime(ctx context.Context, r durabledb.Runtime, path stri
 	if err := blobs.Put(ctx, programOf(r), io.NewSectionReader(f, 0, r.Bytes)); err != nil {
 		return r, err
 	}
+	return r, s.PutRuntimeRecord(ctx, r)
+}
+
+// PutRuntimeRecord adds or replaces the record of a stored program.
+func (s *Service) PutRuntimeRecord(ctx context.Context, r durabledb.Runtime) error {
+	blobs, _, err := s.open(ctx)
+	if err != nil {
+		return err
+	}
 	record, err := json.Marshal(r)
 	if err != nil {
-		return r, err
+		return err
 	}
-	return r, Records{blobs, blobs, &s.cfg}.Put(ctx, runtimeName(r), record)
+	return Records{blobs, blobs, &s.cfg}.Put(ctx, runtimeName(r), record)
 }
 
 func programOf(r durabledb.Runtime) blob.Object {

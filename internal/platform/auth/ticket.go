@@ -20,6 +20,10 @@ const (
 	ForDownload = "download" // download an artifact from the template center
 	ForPeers    = "peers"    // download an artifact from another host
 	ForReport   = "report"   // report a job's status to the master
+
+	// These two are bound to a host and its key, and end when the host is revoked. No host can issue them.
+	ForHostDownload = "host download" // download an artifact from the template center
+	ForPackLinks    = "pack links"    // get links to the packs that hold an artifact
 )
 
 // ticketPrefix starts every ticket and holds the format version.

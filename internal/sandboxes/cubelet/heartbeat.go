@@ -16,6 +16,7 @@ func (c *Cubelet) Reported() <-chan struct{} { return c.reported }
 
 // applyHeartbeat applies the master's response to a heartbeat.
 func (c *Cubelet) applyHeartbeat(ctx context.Context, sent roleapi.HostStatusRequest, response roleapi.HostStatusAnswer) {
+	c.applyRetirements(ctx, response.RetiredRuntimes)
 	c.applyMark(ctx, response.HostMarkAnswer)
 	c.applyWarmPolicy(ctx, response.Warm, sent.Artifacts)
 	c.applyPausedDisk(ctx, response.PausedDisk)

@@ -2,6 +2,7 @@ package cubelet
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,11 +15,13 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/room"
 )
 
@@ -28,6 +31,7 @@ const (
 	runtimeKept      = "kept"
 	runtimeBundled   = "bundled"
 	runtimeMissing   = "missing"
+	runtimeRetired   = "retired" // for the whole installation
 )
 
 // Runtime is a version of runsc, with the sandboxes and snapshots of a host whose memory needs it.
@@ -65,6 +69,9 @@ func Runtimes(cfg config.Config) ([]*Runtime, error) {
 	build := runsc.Describe(cfg.Cubelet.Runsc)
 	if version := runtimeStore(dir).Bundled(build); version != "" {
 		of(version).State = runtimeBundled
+	}
+	for _, version := range runtimeStore(dir).Banned() {
+		of(version).State = runtimeRetired
 	}
 	if build.Version != "" {
 		of(build.Version).State = runtimeInstalled
@@ -131,6 +138,40 @@ func requireOldRuntime(cfg config.Config, d *runsc.Driver) error {
 // InstallRuntime stores a version of runsc that a master sends.
 func (c *Cubelet) InstallRuntime(version, sha256 string, size int64, from io.Reader) error {
 	return transferError(runtimeStore(c.dir).Add(version, sha256, size, room.HostReserve, from), "runtime "+version)
+}
+
+// ListRuntimes is Runtimes for a master.
+func (c *Cubelet) ListRuntimes() (list []*hostpb.Runtime, _ error) {
+	all, err := Runtimes(c.cfg)
+	for _, r := range all {
+		list = append(list, &hostpb.Runtime{
+			Version: r.Version, Installed: r.State == runtimeInstalled, RunningIds: r.Running, PausedIds: r.Paused, SnapshotIds: r.Snapshots,
+		})
+	}
+	return list, err
+}
+
+// BanRuntime records that a version was retired for the whole installation.
+func (c *Cubelet) BanRuntime(version string) error {
+	return transferError(runtimeStore(c.dir).Ban(version), "runtime "+version)
+}
+
+// checkBan fails if the driver would refuse memory of this version as retired. A rollback must know that
+// before it stops the sandbox.
+func (c *Cubelet) checkBan(version string) error {
+	if slices.Contains(runtimeStore(c.dir).Banned(), version) && !slices.Contains(c.restorable().Runtimes, version) {
+		return host.RuntimeRetired(version)
+	}
+	return nil
+}
+
+// applyRetirements catches up with the retirements that happened before this host joined, or while it was cut off.
+func (c *Cubelet) applyRetirements(ctx context.Context, versions []string) {
+	for _, version := range versions {
+		if err := c.BanRuntime(version); err != nil {
+			c.log.WarnContext(ctx, "failed to record a retired runtime; will retry", logs.Err(err))
+		}
+	}
 }
 
 // RetireRuntime stops this machine's use of a version, and returns the state that needed it.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/packs"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/statestore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/volume"
@@ -48,6 +49,11 @@ func (c *Cubelet) verifySnapshot(ctx context.Context, snap *statestore.Snapshot,
 
 // verifyRollback checks all that a rollback to snap will read.
 func (c *Cubelet) verifyRollback(ctx context.Context, snap *statestore.Snapshot) error {
+	if snap.WithMemory {
+		if err := c.checkBan(runsc.Needs(snap.Runtime)); err != nil {
+			return fmt.Errorf("snapshot %s: %w", snap.ID, err)
+		}
+	}
 	for _, m := range snap.ReadOnlyVolumes {
 		if err := c.ledger.versions.Verify(ctx, m, true); err != nil {
 			return fmt.Errorf("read-only volume %s: %w", m.ID, err)

@@ -5,7 +5,21 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 )
+
+var ownRunsc = lazyregexp.New(`^paddock-[\w.+-]{1,90}$`)
+
+// IsOwnRunsc reports whether version names one of Paddock's builds of runsc. Such a name is safe in a path.
+func IsOwnRunsc(version string) bool { return ownRunsc.MatchString(version) }
+
+// RuntimeRetired returns the error for memory whose runtime was retired for the whole installation.
+func RuntimeRetired(version string) error {
+	return &fault.Error{
+		Code: fault.MemoryIncompatible, Message: "runtime " + version + " was retired for the whole installation",
+		Remedy: "the files remain: use `paddock sandbox resume --files-only`, or commit a snapshot to a template",
+	}
+}
 
 // Restore describes the saved state that a host can restore.
 type Restore struct {
@@ -30,6 +44,8 @@ type Needs struct {
 	Areas       bool     `json:"areas,omitempty"`        // the copy has live pages in place of an archive and an image
 	// Supplied says that the masters can give Runtime to a host. It is not stored.
 	Supplied bool `json:"-"`
+	// Retired says that Runtime was retired for the whole installation. It is not stored.
+	Retired bool `json:"-"`
 }
 
 // FilesOnly returns the needs of the same state without its memory. Its record still names the guest.
@@ -46,6 +62,8 @@ func (r *Restore) Lacks(n Needs) string {
 		return "its cubelet is too old to restore memory with a guest of its own"
 	case n.Areas && !r.Areas:
 		return "its cubelet is too old for the format of the copy"
+	case n.Retired:
+		return "runtime " + n.Runtime + " was retired for the whole installation"
 	case n.Runtime != "" && !slices.Contains(r.Runtimes, n.Runtime) &&
 		(!n.Supplied || !r.TakesRuntimes || slices.Contains(r.Retired, n.Runtime)):
 		return "it lacks runtime " + n.Runtime

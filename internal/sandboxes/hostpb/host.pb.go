@@ -6146,6 +6146,244 @@ func (*InstallRuntimeResponse) Descriptor() ([]byte, []int) {
 	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{81}
 }
 
+type ListRuntimesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRuntimesRequest) Reset() {
+	*x = ListRuntimesRequest{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRuntimesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRuntimesRequest) ProtoMessage() {}
+
+func (x *ListRuntimesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRuntimesRequest.ProtoReflect.Descriptor instead.
+func (*ListRuntimesRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
+}
+
+type ListRuntimesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Runtimes      []*Runtime             `protobuf:"bytes,1,rep,name=runtimes,proto3" json:"runtimes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRuntimesResponse) Reset() {
+	*x = ListRuntimesResponse{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRuntimesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRuntimesResponse) ProtoMessage() {}
+
+func (x *ListRuntimesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRuntimesResponse.ProtoReflect.Descriptor instead.
+func (*ListRuntimesResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
+}
+
+func (x *ListRuntimesResponse) GetRuntimes() []*Runtime {
+	if x != nil {
+		return x.Runtimes
+	}
+	return nil
+}
+
+// Runtime is a version of runsc, with the sandboxes and snapshots whose memory needs it.
+type Runtime struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Version string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
+	// New sandboxes start with this version.
+	Installed     bool     `protobuf:"varint,2,opt,name=installed,proto3" json:"installed,omitempty"`
+	RunningIds    []string `protobuf:"bytes,3,rep,name=running_ids,json=runningIds,proto3" json:"running_ids,omitempty"`
+	PausedIds     []string `protobuf:"bytes,4,rep,name=paused_ids,json=pausedIds,proto3" json:"paused_ids,omitempty"`
+	SnapshotIds   []string `protobuf:"bytes,5,rep,name=snapshot_ids,json=snapshotIds,proto3" json:"snapshot_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Runtime) Reset() {
+	*x = Runtime{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Runtime) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Runtime) ProtoMessage() {}
+
+func (x *Runtime) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Runtime.ProtoReflect.Descriptor instead.
+func (*Runtime) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
+}
+
+func (x *Runtime) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *Runtime) GetInstalled() bool {
+	if x != nil {
+		return x.Installed
+	}
+	return false
+}
+
+func (x *Runtime) GetRunningIds() []string {
+	if x != nil {
+		return x.RunningIds
+	}
+	return nil
+}
+
+func (x *Runtime) GetPausedIds() []string {
+	if x != nil {
+		return x.PausedIds
+	}
+	return nil
+}
+
+func (x *Runtime) GetSnapshotIds() []string {
+	if x != nil {
+		return x.SnapshotIds
+	}
+	return nil
+}
+
+type RetireRuntimeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Version       string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetireRuntimeRequest) Reset() {
+	*x = RetireRuntimeRequest{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetireRuntimeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetireRuntimeRequest) ProtoMessage() {}
+
+func (x *RetireRuntimeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetireRuntimeRequest.ProtoReflect.Descriptor instead.
+func (*RetireRuntimeRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
+}
+
+func (x *RetireRuntimeRequest) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+type RetireRuntimeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetireRuntimeResponse) Reset() {
+	*x = RetireRuntimeResponse{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetireRuntimeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetireRuntimeResponse) ProtoMessage() {}
+
+func (x *RetireRuntimeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetireRuntimeResponse.ProtoReflect.Descriptor instead.
+func (*RetireRuntimeResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{86}
+}
+
 type DropStateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ID of a sandbox or volume.
@@ -6159,7 +6397,7 @@ type DropStateRequest struct {
 
 func (x *DropStateRequest) Reset() {
 	*x = DropStateRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6171,7 +6409,7 @@ func (x *DropStateRequest) String() string {
 func (*DropStateRequest) ProtoMessage() {}
 
 func (x *DropStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6184,7 +6422,7 @@ func (x *DropStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropStateRequest.ProtoReflect.Descriptor instead.
 func (*DropStateRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *DropStateRequest) GetId() string {
@@ -6217,7 +6455,7 @@ type DropStateResponse struct {
 
 func (x *DropStateResponse) Reset() {
 	*x = DropStateResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6229,7 +6467,7 @@ func (x *DropStateResponse) String() string {
 func (*DropStateResponse) ProtoMessage() {}
 
 func (x *DropStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6242,7 +6480,7 @@ func (x *DropStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropStateResponse.ProtoReflect.Descriptor instead.
 func (*DropStateResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *DropStateResponse) GetTruth() *HostTruth {
@@ -6264,7 +6502,7 @@ type VerifyStateRequest struct {
 
 func (x *VerifyStateRequest) Reset() {
 	*x = VerifyStateRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6276,7 +6514,7 @@ func (x *VerifyStateRequest) String() string {
 func (*VerifyStateRequest) ProtoMessage() {}
 
 func (x *VerifyStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6289,7 +6527,7 @@ func (x *VerifyStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyStateRequest.ProtoReflect.Descriptor instead.
 func (*VerifyStateRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *VerifyStateRequest) GetId() string {
@@ -6319,7 +6557,7 @@ type VerifyStateResponse struct {
 
 func (x *VerifyStateResponse) Reset() {
 	*x = VerifyStateResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6331,7 +6569,7 @@ func (x *VerifyStateResponse) String() string {
 func (*VerifyStateResponse) ProtoMessage() {}
 
 func (x *VerifyStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6344,7 +6582,7 @@ func (x *VerifyStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyStateResponse.ProtoReflect.Descriptor instead.
 func (*VerifyStateResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *VerifyStateResponse) GetDamage() string {
@@ -6372,7 +6610,7 @@ type ExportRootRequest struct {
 
 func (x *ExportRootRequest) Reset() {
 	*x = ExportRootRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6384,7 +6622,7 @@ func (x *ExportRootRequest) String() string {
 func (*ExportRootRequest) ProtoMessage() {}
 
 func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6397,7 +6635,7 @@ func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootRequest.ProtoReflect.Descriptor instead.
 func (*ExportRootRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{86}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ExportRootRequest) GetSandboxId() string {
@@ -6423,7 +6661,7 @@ type ExportRootResponse struct {
 
 func (x *ExportRootResponse) Reset() {
 	*x = ExportRootResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6435,7 +6673,7 @@ func (x *ExportRootResponse) String() string {
 func (*ExportRootResponse) ProtoMessage() {}
 
 func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6448,7 +6686,7 @@ func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootResponse.ProtoReflect.Descriptor instead.
 func (*ExportRootResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{87}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ExportRootResponse) GetData() []byte {
@@ -6471,7 +6709,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6483,7 +6721,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6496,7 +6734,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{88}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ReadLogsRequest) GetSandboxId() string {
@@ -6529,7 +6767,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6541,7 +6779,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6554,7 +6792,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{89}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ReadLogsResponse) GetData() []byte {
@@ -6582,7 +6820,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6594,7 +6832,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6607,7 +6845,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{90}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ExecRequest) GetMessage() isExecRequest_Message {
@@ -6745,7 +6983,7 @@ type ExecAttach struct {
 
 func (x *ExecAttach) Reset() {
 	*x = ExecAttach{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6757,7 +6995,7 @@ func (x *ExecAttach) String() string {
 func (*ExecAttach) ProtoMessage() {}
 
 func (x *ExecAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6770,7 +7008,7 @@ func (x *ExecAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecAttach.ProtoReflect.Descriptor instead.
 func (*ExecAttach) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{91}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ExecAttach) GetSandboxId() string {
@@ -6817,7 +7055,7 @@ type ExecAttached struct {
 
 func (x *ExecAttached) Reset() {
 	*x = ExecAttached{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6829,7 +7067,7 @@ func (x *ExecAttached) String() string {
 func (*ExecAttached) ProtoMessage() {}
 
 func (x *ExecAttached) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6842,7 +7080,7 @@ func (x *ExecAttached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecAttached.ProtoReflect.Descriptor instead.
 func (*ExecAttached) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{92}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ExecAttached) GetCommandId() string {
@@ -6890,7 +7128,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6902,7 +7140,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6915,7 +7153,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{93}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *TerminalSize) GetColumns() uint32 {
@@ -6955,7 +7193,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6967,7 +7205,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6980,7 +7218,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{94}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ExecStart) GetSandboxId() string {
@@ -7063,7 +7301,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7075,7 +7313,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[95]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7088,7 +7326,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{95}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ExecResponse) GetMessage() isExecResponse_Message {
@@ -7203,7 +7441,7 @@ type ExecStarted struct {
 
 func (x *ExecStarted) Reset() {
 	*x = ExecStarted{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7215,7 +7453,7 @@ func (x *ExecStarted) String() string {
 func (*ExecStarted) ProtoMessage() {}
 
 func (x *ExecStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[96]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7228,7 +7466,7 @@ func (x *ExecStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStarted.ProtoReflect.Descriptor instead.
 func (*ExecStarted) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{96}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ExecStarted) GetPid() uint32 {
@@ -7254,7 +7492,7 @@ type ExecExited struct {
 
 func (x *ExecExited) Reset() {
 	*x = ExecExited{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7266,7 +7504,7 @@ func (x *ExecExited) String() string {
 func (*ExecExited) ProtoMessage() {}
 
 func (x *ExecExited) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[97]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7279,7 +7517,7 @@ func (x *ExecExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecExited.ProtoReflect.Descriptor instead.
 func (*ExecExited) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{97}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ExecExited) GetExitCode() int32 {
@@ -7326,7 +7564,7 @@ type ListCommandsRequest struct {
 
 func (x *ListCommandsRequest) Reset() {
 	*x = ListCommandsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7338,7 +7576,7 @@ func (x *ListCommandsRequest) String() string {
 func (*ListCommandsRequest) ProtoMessage() {}
 
 func (x *ListCommandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[98]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7351,7 +7589,7 @@ func (x *ListCommandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCommandsRequest.ProtoReflect.Descriptor instead.
 func (*ListCommandsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{98}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListCommandsRequest) GetSandboxId() string {
@@ -7370,7 +7608,7 @@ type ListCommandsResponse struct {
 
 func (x *ListCommandsResponse) Reset() {
 	*x = ListCommandsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7382,7 +7620,7 @@ func (x *ListCommandsResponse) String() string {
 func (*ListCommandsResponse) ProtoMessage() {}
 
 func (x *ListCommandsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[99]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7395,7 +7633,7 @@ func (x *ListCommandsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCommandsResponse.ProtoReflect.Descriptor instead.
 func (*ListCommandsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{99}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListCommandsResponse) GetCommands() []*CommandInfo {
@@ -7419,7 +7657,7 @@ type CommandInfo struct {
 
 func (x *CommandInfo) Reset() {
 	*x = CommandInfo{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7431,7 +7669,7 @@ func (x *CommandInfo) String() string {
 func (*CommandInfo) ProtoMessage() {}
 
 func (x *CommandInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[100]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7444,7 +7682,7 @@ func (x *CommandInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommandInfo.ProtoReflect.Descriptor instead.
 func (*CommandInfo) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{100}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *CommandInfo) GetPid() uint32 {
@@ -7487,7 +7725,7 @@ type WatchCommandRequest struct {
 
 func (x *WatchCommandRequest) Reset() {
 	*x = WatchCommandRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7499,7 +7737,7 @@ func (x *WatchCommandRequest) String() string {
 func (*WatchCommandRequest) ProtoMessage() {}
 
 func (x *WatchCommandRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[101]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7512,7 +7750,7 @@ func (x *WatchCommandRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchCommandRequest.ProtoReflect.Descriptor instead.
 func (*WatchCommandRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{101}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *WatchCommandRequest) GetSandboxId() string {
@@ -7549,7 +7787,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7561,7 +7799,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[102]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7574,7 +7812,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{102}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *SignalRequest) GetSandboxId() string {
@@ -7606,7 +7844,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7618,7 +7856,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[103]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7631,7 +7869,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{103}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{108}
 }
 
 type ResizeTerminalRequest struct {
@@ -7646,7 +7884,7 @@ type ResizeTerminalRequest struct {
 
 func (x *ResizeTerminalRequest) Reset() {
 	*x = ResizeTerminalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7658,7 +7896,7 @@ func (x *ResizeTerminalRequest) String() string {
 func (*ResizeTerminalRequest) ProtoMessage() {}
 
 func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[104]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7671,7 +7909,7 @@ func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalRequest.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{104}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ResizeTerminalRequest) GetSandboxId() string {
@@ -7703,7 +7941,7 @@ type ResizeTerminalResponse struct {
 
 func (x *ResizeTerminalResponse) Reset() {
 	*x = ResizeTerminalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7715,7 +7953,7 @@ func (x *ResizeTerminalResponse) String() string {
 func (*ResizeTerminalResponse) ProtoMessage() {}
 
 func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[105]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7728,7 +7966,7 @@ func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalResponse.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{105}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{110}
 }
 
 type ReadFileRequest struct {
@@ -7744,7 +7982,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7756,7 +7994,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[106]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7769,7 +8007,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{106}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ReadFileRequest) GetSandboxId() string {
@@ -7813,7 +8051,7 @@ type ReadFileResponse struct {
 
 func (x *ReadFileResponse) Reset() {
 	*x = ReadFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7825,7 +8063,7 @@ func (x *ReadFileResponse) String() string {
 func (*ReadFileResponse) ProtoMessage() {}
 
 func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[107]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7838,7 +8076,7 @@ func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileResponse.ProtoReflect.Descriptor instead.
 func (*ReadFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{107}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ReadFileResponse) GetData() []byte {
@@ -7876,7 +8114,7 @@ type ListDirectoryRequest struct {
 
 func (x *ListDirectoryRequest) Reset() {
 	*x = ListDirectoryRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7888,7 +8126,7 @@ func (x *ListDirectoryRequest) String() string {
 func (*ListDirectoryRequest) ProtoMessage() {}
 
 func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[108]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7901,7 +8139,7 @@ func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryRequest.ProtoReflect.Descriptor instead.
 func (*ListDirectoryRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{108}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListDirectoryRequest) GetSandboxId() string {
@@ -7950,7 +8188,7 @@ type ListDirectoryResponse struct {
 
 func (x *ListDirectoryResponse) Reset() {
 	*x = ListDirectoryResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7962,7 +8200,7 @@ func (x *ListDirectoryResponse) String() string {
 func (*ListDirectoryResponse) ProtoMessage() {}
 
 func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[109]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7975,7 +8213,7 @@ func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryResponse.ProtoReflect.Descriptor instead.
 func (*ListDirectoryResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{109}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ListDirectoryResponse) GetEntries() []*DirectoryEntry {
@@ -8010,7 +8248,7 @@ type DirectoryEntry struct {
 
 func (x *DirectoryEntry) Reset() {
 	*x = DirectoryEntry{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8022,7 +8260,7 @@ func (x *DirectoryEntry) String() string {
 func (*DirectoryEntry) ProtoMessage() {}
 
 func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[110]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8035,7 +8273,7 @@ func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryEntry.ProtoReflect.Descriptor instead.
 func (*DirectoryEntry) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{110}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *DirectoryEntry) GetName() string {
@@ -8098,7 +8336,7 @@ type StatFileRequest struct {
 
 func (x *StatFileRequest) Reset() {
 	*x = StatFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[111]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8110,7 +8348,7 @@ func (x *StatFileRequest) String() string {
 func (*StatFileRequest) ProtoMessage() {}
 
 func (x *StatFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[111]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8123,7 +8361,7 @@ func (x *StatFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatFileRequest.ProtoReflect.Descriptor instead.
 func (*StatFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{111}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *StatFileRequest) GetSandboxId() string {
@@ -8156,7 +8394,7 @@ type StatFileResponse struct {
 
 func (x *StatFileResponse) Reset() {
 	*x = StatFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[112]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8168,7 +8406,7 @@ func (x *StatFileResponse) String() string {
 func (*StatFileResponse) ProtoMessage() {}
 
 func (x *StatFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[112]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8181,7 +8419,7 @@ func (x *StatFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatFileResponse.ProtoReflect.Descriptor instead.
 func (*StatFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{112}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *StatFileResponse) GetEntry() *DirectoryEntry {
@@ -8204,7 +8442,7 @@ type RemoveFileRequest struct {
 
 func (x *RemoveFileRequest) Reset() {
 	*x = RemoveFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[113]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8216,7 +8454,7 @@ func (x *RemoveFileRequest) String() string {
 func (*RemoveFileRequest) ProtoMessage() {}
 
 func (x *RemoveFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[113]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8229,7 +8467,7 @@ func (x *RemoveFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveFileRequest.ProtoReflect.Descriptor instead.
 func (*RemoveFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{113}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *RemoveFileRequest) GetSandboxId() string {
@@ -8268,7 +8506,7 @@ type RemoveFileResponse struct {
 
 func (x *RemoveFileResponse) Reset() {
 	*x = RemoveFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[114]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8280,7 +8518,7 @@ func (x *RemoveFileResponse) String() string {
 func (*RemoveFileResponse) ProtoMessage() {}
 
 func (x *RemoveFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[114]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8293,7 +8531,7 @@ func (x *RemoveFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveFileResponse.ProtoReflect.Descriptor instead.
 func (*RemoveFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{114}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{119}
 }
 
 type MakeDirectoryRequest struct {
@@ -8307,7 +8545,7 @@ type MakeDirectoryRequest struct {
 
 func (x *MakeDirectoryRequest) Reset() {
 	*x = MakeDirectoryRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[115]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8319,7 +8557,7 @@ func (x *MakeDirectoryRequest) String() string {
 func (*MakeDirectoryRequest) ProtoMessage() {}
 
 func (x *MakeDirectoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[115]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8332,7 +8570,7 @@ func (x *MakeDirectoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeDirectoryRequest.ProtoReflect.Descriptor instead.
 func (*MakeDirectoryRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{115}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *MakeDirectoryRequest) GetSandboxId() string {
@@ -8364,7 +8602,7 @@ type MakeDirectoryResponse struct {
 
 func (x *MakeDirectoryResponse) Reset() {
 	*x = MakeDirectoryResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[116]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8376,7 +8614,7 @@ func (x *MakeDirectoryResponse) String() string {
 func (*MakeDirectoryResponse) ProtoMessage() {}
 
 func (x *MakeDirectoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[116]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8389,7 +8627,7 @@ func (x *MakeDirectoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeDirectoryResponse.ProtoReflect.Descriptor instead.
 func (*MakeDirectoryResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{116}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{121}
 }
 
 type GetPathsRequest struct {
@@ -8402,7 +8640,7 @@ type GetPathsRequest struct {
 
 func (x *GetPathsRequest) Reset() {
 	*x = GetPathsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[117]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8414,7 +8652,7 @@ func (x *GetPathsRequest) String() string {
 func (*GetPathsRequest) ProtoMessage() {}
 
 func (x *GetPathsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[117]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8427,7 +8665,7 @@ func (x *GetPathsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPathsRequest.ProtoReflect.Descriptor instead.
 func (*GetPathsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{117}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *GetPathsRequest) GetSandboxId() string {
@@ -8456,7 +8694,7 @@ type GetPathsResponse struct {
 
 func (x *GetPathsResponse) Reset() {
 	*x = GetPathsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[118]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8468,7 +8706,7 @@ func (x *GetPathsResponse) String() string {
 func (*GetPathsResponse) ProtoMessage() {}
 
 func (x *GetPathsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[118]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8481,7 +8719,7 @@ func (x *GetPathsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPathsResponse.ProtoReflect.Descriptor instead.
 func (*GetPathsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{118}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *GetPathsResponse) GetHome() string {
@@ -8511,7 +8749,7 @@ type WriteFileRequest struct {
 
 func (x *WriteFileRequest) Reset() {
 	*x = WriteFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[119]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8523,7 +8761,7 @@ func (x *WriteFileRequest) String() string {
 func (*WriteFileRequest) ProtoMessage() {}
 
 func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[119]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8536,7 +8774,7 @@ func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{119}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *WriteFileRequest) GetMessage() isWriteFileRequest_Message {
@@ -8597,7 +8835,7 @@ type WriteFileTarget struct {
 
 func (x *WriteFileTarget) Reset() {
 	*x = WriteFileTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[120]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8609,7 +8847,7 @@ func (x *WriteFileTarget) String() string {
 func (*WriteFileTarget) ProtoMessage() {}
 
 func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[120]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8622,7 +8860,7 @@ func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileTarget.ProtoReflect.Descriptor instead.
 func (*WriteFileTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{120}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *WriteFileTarget) GetSandboxId() string {
@@ -8680,7 +8918,7 @@ type WriteFileResponse struct {
 
 func (x *WriteFileResponse) Reset() {
 	*x = WriteFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[121]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8692,7 +8930,7 @@ func (x *WriteFileResponse) String() string {
 func (*WriteFileResponse) ProtoMessage() {}
 
 func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[121]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8705,7 +8943,7 @@ func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{121}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *WriteFileResponse) GetWrittenBytes() int64 {
@@ -8742,7 +8980,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[122]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8754,7 +8992,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[122]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8767,7 +9005,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{122}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ForwardRequest) GetMessage() isForwardRequest_Message {
@@ -8826,7 +9064,7 @@ type ForwardTarget struct {
 
 func (x *ForwardTarget) Reset() {
 	*x = ForwardTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[123]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8838,7 +9076,7 @@ func (x *ForwardTarget) String() string {
 func (*ForwardTarget) ProtoMessage() {}
 
 func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[123]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8851,7 +9089,7 @@ func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardTarget.ProtoReflect.Descriptor instead.
 func (*ForwardTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{123}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ForwardTarget) GetSandboxId() string {
@@ -8896,7 +9134,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[124]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8908,7 +9146,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[124]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8921,7 +9159,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{124}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ForwardResponse) GetMessage() isForwardResponse_Message {
@@ -8989,7 +9227,7 @@ type ForwardOpened struct {
 
 func (x *ForwardOpened) Reset() {
 	*x = ForwardOpened{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[125]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9001,7 +9239,7 @@ func (x *ForwardOpened) String() string {
 func (*ForwardOpened) ProtoMessage() {}
 
 func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[125]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9014,7 +9252,7 @@ func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardOpened.ProtoReflect.Descriptor instead.
 func (*ForwardOpened) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{125}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{130}
 }
 
 var File_paddock_host_v1_host_proto protoreflect.FileDescriptor
@@ -9581,7 +9819,21 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\n" +
 	"size_bytes\x18\x03 \x01(\x03R\tsizeBytes\x12\x12\n" +
 	"\x04data\x18\x04 \x01(\fR\x04data\"\x18\n" +
-	"\x16InstallRuntimeResponse\"\\\n" +
+	"\x16InstallRuntimeResponse\"\x15\n" +
+	"\x13ListRuntimesRequest\"L\n" +
+	"\x14ListRuntimesResponse\x124\n" +
+	"\bruntimes\x18\x01 \x03(\v2\x18.paddock.host.v1.RuntimeR\bruntimes\"\xa4\x01\n" +
+	"\aRuntime\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1c\n" +
+	"\tinstalled\x18\x02 \x01(\bR\tinstalled\x12\x1f\n" +
+	"\vrunning_ids\x18\x03 \x03(\tR\n" +
+	"runningIds\x12\x1d\n" +
+	"\n" +
+	"paused_ids\x18\x04 \x03(\tR\tpausedIds\x12!\n" +
+	"\fsnapshot_ids\x18\x05 \x03(\tR\vsnapshotIds\"0\n" +
+	"\x14RetireRuntimeRequest\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\tR\aversion\"\x17\n" +
+	"\x15RetireRuntimeResponse\"\\\n" +
 	"\x10DropStateRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -9809,7 +10061,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x12STATE_KIND_SANDBOX\x10\x01\x12\x17\n" +
 	"\x13STATE_KIND_AUTOSAVE\x10\x02\x12\x17\n" +
 	"\x13STATE_KIND_SNAPSHOT\x10\x03\x12\x15\n" +
-	"\x11STATE_KIND_VOLUME\x10\x042\xaf\x1e\n" +
+	"\x11STATE_KIND_VOLUME\x10\x042\xec\x1f\n" +
 	"\vHostService\x12a\n" +
 	"\x0eEnsureArtifact\x12&.paddock.host.v1.EnsureArtifactRequest\x1a'.paddock.host.v1.EnsureArtifactResponse\x12]\n" +
 	"\fReadArtifact\x12$.paddock.host.v1.ReadArtifactRequest\x1a%.paddock.host.v1.ReadArtifactResponse0\x01\x12a\n" +
@@ -9835,7 +10087,9 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x0fRollbackSandbox\x12'.paddock.host.v1.RollbackSandboxRequest\x1a(.paddock.host.v1.RollbackSandboxResponse\x12M\n" +
 	"\rTransferState\x12\x1b.paddock.host.v1.StateFrame\x1a\x1b.paddock.host.v1.StateFrame(\x010\x01\x12R\n" +
 	"\tDropState\x12!.paddock.host.v1.DropStateRequest\x1a\".paddock.host.v1.DropStateResponse\x12c\n" +
-	"\x0eInstallRuntime\x12&.paddock.host.v1.InstallRuntimeRequest\x1a'.paddock.host.v1.InstallRuntimeResponse(\x01\x12X\n" +
+	"\x0eInstallRuntime\x12&.paddock.host.v1.InstallRuntimeRequest\x1a'.paddock.host.v1.InstallRuntimeResponse(\x01\x12[\n" +
+	"\fListRuntimes\x12$.paddock.host.v1.ListRuntimesRequest\x1a%.paddock.host.v1.ListRuntimesResponse\x12^\n" +
+	"\rRetireRuntime\x12%.paddock.host.v1.RetireRuntimeRequest\x1a&.paddock.host.v1.RetireRuntimeResponse\x12X\n" +
 	"\vVerifyState\x12#.paddock.host.v1.VerifyStateRequest\x1a$.paddock.host.v1.VerifyStateResponse\x12W\n" +
 	"\n" +
 	"ExportRoot\x12\".paddock.host.v1.ExportRootRequest\x1a#.paddock.host.v1.ExportRootResponse0\x01\x12Q\n" +
@@ -9871,7 +10125,7 @@ func file_paddock_host_v1_host_proto_rawDescGZIP() []byte {
 }
 
 var file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 136)
+var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 141)
 var file_paddock_host_v1_host_proto_goTypes = []any{
 	(SandboxState)(0),               // 0: paddock.host.v1.SandboxState
 	(StateKind)(0),                  // 1: paddock.host.v1.StateKind
@@ -9957,66 +10211,71 @@ var file_paddock_host_v1_host_proto_goTypes = []any{
 	(*StateDone)(nil),               // 81: paddock.host.v1.StateDone
 	(*InstallRuntimeRequest)(nil),   // 82: paddock.host.v1.InstallRuntimeRequest
 	(*InstallRuntimeResponse)(nil),  // 83: paddock.host.v1.InstallRuntimeResponse
-	(*DropStateRequest)(nil),        // 84: paddock.host.v1.DropStateRequest
-	(*DropStateResponse)(nil),       // 85: paddock.host.v1.DropStateResponse
-	(*VerifyStateRequest)(nil),      // 86: paddock.host.v1.VerifyStateRequest
-	(*VerifyStateResponse)(nil),     // 87: paddock.host.v1.VerifyStateResponse
-	(*ExportRootRequest)(nil),       // 88: paddock.host.v1.ExportRootRequest
-	(*ExportRootResponse)(nil),      // 89: paddock.host.v1.ExportRootResponse
-	(*ReadLogsRequest)(nil),         // 90: paddock.host.v1.ReadLogsRequest
-	(*ReadLogsResponse)(nil),        // 91: paddock.host.v1.ReadLogsResponse
-	(*ExecRequest)(nil),             // 92: paddock.host.v1.ExecRequest
-	(*ExecAttach)(nil),              // 93: paddock.host.v1.ExecAttach
-	(*ExecAttached)(nil),            // 94: paddock.host.v1.ExecAttached
-	(*TerminalSize)(nil),            // 95: paddock.host.v1.TerminalSize
-	(*ExecStart)(nil),               // 96: paddock.host.v1.ExecStart
-	(*ExecResponse)(nil),            // 97: paddock.host.v1.ExecResponse
-	(*ExecStarted)(nil),             // 98: paddock.host.v1.ExecStarted
-	(*ExecExited)(nil),              // 99: paddock.host.v1.ExecExited
-	(*ListCommandsRequest)(nil),     // 100: paddock.host.v1.ListCommandsRequest
-	(*ListCommandsResponse)(nil),    // 101: paddock.host.v1.ListCommandsResponse
-	(*CommandInfo)(nil),             // 102: paddock.host.v1.CommandInfo
-	(*WatchCommandRequest)(nil),     // 103: paddock.host.v1.WatchCommandRequest
-	(*SignalRequest)(nil),           // 104: paddock.host.v1.SignalRequest
-	(*SignalResponse)(nil),          // 105: paddock.host.v1.SignalResponse
-	(*ResizeTerminalRequest)(nil),   // 106: paddock.host.v1.ResizeTerminalRequest
-	(*ResizeTerminalResponse)(nil),  // 107: paddock.host.v1.ResizeTerminalResponse
-	(*ReadFileRequest)(nil),         // 108: paddock.host.v1.ReadFileRequest
-	(*ReadFileResponse)(nil),        // 109: paddock.host.v1.ReadFileResponse
-	(*ListDirectoryRequest)(nil),    // 110: paddock.host.v1.ListDirectoryRequest
-	(*ListDirectoryResponse)(nil),   // 111: paddock.host.v1.ListDirectoryResponse
-	(*DirectoryEntry)(nil),          // 112: paddock.host.v1.DirectoryEntry
-	(*StatFileRequest)(nil),         // 113: paddock.host.v1.StatFileRequest
-	(*StatFileResponse)(nil),        // 114: paddock.host.v1.StatFileResponse
-	(*RemoveFileRequest)(nil),       // 115: paddock.host.v1.RemoveFileRequest
-	(*RemoveFileResponse)(nil),      // 116: paddock.host.v1.RemoveFileResponse
-	(*MakeDirectoryRequest)(nil),    // 117: paddock.host.v1.MakeDirectoryRequest
-	(*MakeDirectoryResponse)(nil),   // 118: paddock.host.v1.MakeDirectoryResponse
-	(*GetPathsRequest)(nil),         // 119: paddock.host.v1.GetPathsRequest
-	(*GetPathsResponse)(nil),        // 120: paddock.host.v1.GetPathsResponse
-	(*WriteFileRequest)(nil),        // 121: paddock.host.v1.WriteFileRequest
-	(*WriteFileTarget)(nil),         // 122: paddock.host.v1.WriteFileTarget
-	(*WriteFileResponse)(nil),       // 123: paddock.host.v1.WriteFileResponse
-	(*ForwardRequest)(nil),          // 124: paddock.host.v1.ForwardRequest
-	(*ForwardTarget)(nil),           // 125: paddock.host.v1.ForwardTarget
-	(*ForwardResponse)(nil),         // 126: paddock.host.v1.ForwardResponse
-	(*ForwardOpened)(nil),           // 127: paddock.host.v1.ForwardOpened
-	nil,                             // 128: paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	nil,                             // 129: paddock.host.v1.CreateSandboxRequest.MetadataEntry
-	nil,                             // 130: paddock.host.v1.EgressSecrets.ValuesEntry
-	nil,                             // 131: paddock.host.v1.VolumeList.SizesEntry
-	nil,                             // 132: paddock.host.v1.VolumeList.VersionsEntry
-	nil,                             // 133: paddock.host.v1.GetRecordResponse.MetadataEntry
-	nil,                             // 134: paddock.host.v1.Sandbox.StepUsEntry
-	nil,                             // 135: paddock.host.v1.StateExport.VolumeNamingKeysEntry
-	nil,                             // 136: paddock.host.v1.StateInstall.VolumeGenerationsEntry
-	nil,                             // 137: paddock.host.v1.ExecStart.EnvsEntry
-	(*timestamppb.Timestamp)(nil),   // 138: google.protobuf.Timestamp
+	(*ListRuntimesRequest)(nil),     // 84: paddock.host.v1.ListRuntimesRequest
+	(*ListRuntimesResponse)(nil),    // 85: paddock.host.v1.ListRuntimesResponse
+	(*Runtime)(nil),                 // 86: paddock.host.v1.Runtime
+	(*RetireRuntimeRequest)(nil),    // 87: paddock.host.v1.RetireRuntimeRequest
+	(*RetireRuntimeResponse)(nil),   // 88: paddock.host.v1.RetireRuntimeResponse
+	(*DropStateRequest)(nil),        // 89: paddock.host.v1.DropStateRequest
+	(*DropStateResponse)(nil),       // 90: paddock.host.v1.DropStateResponse
+	(*VerifyStateRequest)(nil),      // 91: paddock.host.v1.VerifyStateRequest
+	(*VerifyStateResponse)(nil),     // 92: paddock.host.v1.VerifyStateResponse
+	(*ExportRootRequest)(nil),       // 93: paddock.host.v1.ExportRootRequest
+	(*ExportRootResponse)(nil),      // 94: paddock.host.v1.ExportRootResponse
+	(*ReadLogsRequest)(nil),         // 95: paddock.host.v1.ReadLogsRequest
+	(*ReadLogsResponse)(nil),        // 96: paddock.host.v1.ReadLogsResponse
+	(*ExecRequest)(nil),             // 97: paddock.host.v1.ExecRequest
+	(*ExecAttach)(nil),              // 98: paddock.host.v1.ExecAttach
+	(*ExecAttached)(nil),            // 99: paddock.host.v1.ExecAttached
+	(*TerminalSize)(nil),            // 100: paddock.host.v1.TerminalSize
+	(*ExecStart)(nil),               // 101: paddock.host.v1.ExecStart
+	(*ExecResponse)(nil),            // 102: paddock.host.v1.ExecResponse
+	(*ExecStarted)(nil),             // 103: paddock.host.v1.ExecStarted
+	(*ExecExited)(nil),              // 104: paddock.host.v1.ExecExited
+	(*ListCommandsRequest)(nil),     // 105: paddock.host.v1.ListCommandsRequest
+	(*ListCommandsResponse)(nil),    // 106: paddock.host.v1.ListCommandsResponse
+	(*CommandInfo)(nil),             // 107: paddock.host.v1.CommandInfo
+	(*WatchCommandRequest)(nil),     // 108: paddock.host.v1.WatchCommandRequest
+	(*SignalRequest)(nil),           // 109: paddock.host.v1.SignalRequest
+	(*SignalResponse)(nil),          // 110: paddock.host.v1.SignalResponse
+	(*ResizeTerminalRequest)(nil),   // 111: paddock.host.v1.ResizeTerminalRequest
+	(*ResizeTerminalResponse)(nil),  // 112: paddock.host.v1.ResizeTerminalResponse
+	(*ReadFileRequest)(nil),         // 113: paddock.host.v1.ReadFileRequest
+	(*ReadFileResponse)(nil),        // 114: paddock.host.v1.ReadFileResponse
+	(*ListDirectoryRequest)(nil),    // 115: paddock.host.v1.ListDirectoryRequest
+	(*ListDirectoryResponse)(nil),   // 116: paddock.host.v1.ListDirectoryResponse
+	(*DirectoryEntry)(nil),          // 117: paddock.host.v1.DirectoryEntry
+	(*StatFileRequest)(nil),         // 118: paddock.host.v1.StatFileRequest
+	(*StatFileResponse)(nil),        // 119: paddock.host.v1.StatFileResponse
+	(*RemoveFileRequest)(nil),       // 120: paddock.host.v1.RemoveFileRequest
+	(*RemoveFileResponse)(nil),      // 121: paddock.host.v1.RemoveFileResponse
+	(*MakeDirectoryRequest)(nil),    // 122: paddock.host.v1.MakeDirectoryRequest
+	(*MakeDirectoryResponse)(nil),   // 123: paddock.host.v1.MakeDirectoryResponse
+	(*GetPathsRequest)(nil),         // 124: paddock.host.v1.GetPathsRequest
+	(*GetPathsResponse)(nil),        // 125: paddock.host.v1.GetPathsResponse
+	(*WriteFileRequest)(nil),        // 126: paddock.host.v1.WriteFileRequest
+	(*WriteFileTarget)(nil),         // 127: paddock.host.v1.WriteFileTarget
+	(*WriteFileResponse)(nil),       // 128: paddock.host.v1.WriteFileResponse
+	(*ForwardRequest)(nil),          // 129: paddock.host.v1.ForwardRequest
+	(*ForwardTarget)(nil),           // 130: paddock.host.v1.ForwardTarget
+	(*ForwardResponse)(nil),         // 131: paddock.host.v1.ForwardResponse
+	(*ForwardOpened)(nil),           // 132: paddock.host.v1.ForwardOpened
+	nil,                             // 133: paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	nil,                             // 134: paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	nil,                             // 135: paddock.host.v1.EgressSecrets.ValuesEntry
+	nil,                             // 136: paddock.host.v1.VolumeList.SizesEntry
+	nil,                             // 137: paddock.host.v1.VolumeList.VersionsEntry
+	nil,                             // 138: paddock.host.v1.GetRecordResponse.MetadataEntry
+	nil,                             // 139: paddock.host.v1.Sandbox.StepUsEntry
+	nil,                             // 140: paddock.host.v1.StateExport.VolumeNamingKeysEntry
+	nil,                             // 141: paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	nil,                             // 142: paddock.host.v1.ExecStart.EnvsEntry
+	(*timestamppb.Timestamp)(nil),   // 143: google.protobuf.Timestamp
 }
 var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	3,   // 0: paddock.host.v1.CreateSandboxRequest.resources:type_name -> paddock.host.v1.Resources
-	128, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	129, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	133, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	134, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
 	20,  // 3: paddock.host.v1.CreateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
 	26,  // 4: paddock.host.v1.CreateSandboxRequest.resolver:type_name -> paddock.host.v1.Resolver
 	27,  // 5: paddock.host.v1.CreateSandboxRequest.probe:type_name -> paddock.host.v1.Probe
@@ -10028,10 +10287,10 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	13,  // 11: paddock.host.v1.CreateSandboxRequest.checkpoint_terms:type_name -> paddock.host.v1.CheckpointTerms
 	33,  // 12: paddock.host.v1.DeleteVolumeResponse.truth:type_name -> paddock.host.v1.HostTruth
 	21,  // 13: paddock.host.v1.Egress.inject:type_name -> paddock.host.v1.InjectRule
-	130, // 14: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
+	135, // 14: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
 	25,  // 15: paddock.host.v1.GetEgressLogResponse.entries:type_name -> paddock.host.v1.EgressLogEntry
-	138, // 16: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
-	138, // 17: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
+	143, // 16: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
+	143, // 17: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
 	28,  // 18: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
 	30,  // 19: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
 	31,  // 20: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
@@ -10047,18 +10306,18 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	42,  // 30: paddock.host.v1.ListSandboxesRequest.filter:type_name -> paddock.host.v1.SandboxFilter
 	49,  // 31: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
 	46,  // 32: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
-	131, // 33: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
-	132, // 34: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
-	133, // 35: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
+	136, // 33: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
+	137, // 34: paddock.host.v1.VolumeList.versions:type_name -> paddock.host.v1.VolumeList.VersionsEntry
+	138, // 35: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
 	0,   // 36: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
 	3,   // 37: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
-	138, // 38: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
-	134, // 39: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
+	143, // 38: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
+	139, // 39: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
 	50,  // 40: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
-	138, // 41: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
-	138, // 42: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
+	143, // 41: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
+	143, // 42: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
 	53,  // 43: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
-	138, // 44: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
+	143, // 44: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
 	49,  // 45: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
 	33,  // 46: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
 	22,  // 47: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
@@ -10071,7 +10330,7 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	33,  // 54: paddock.host.v1.ResizeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
 	66,  // 55: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
 	33,  // 56: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	138, // 57: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	143, // 57: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
 	3,   // 58: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
 	33,  // 59: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
 	66,  // 60: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
@@ -10087,123 +10346,128 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	74,  // 70: paddock.host.v1.StateFrame.answer:type_name -> paddock.host.v1.StatePack
 	75,  // 71: paddock.host.v1.StatePack.failure:type_name -> paddock.host.v1.StoreFailure
 	1,   // 72: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
-	135, // 73: paddock.host.v1.StateExport.volume_naming_keys:type_name -> paddock.host.v1.StateExport.VolumeNamingKeysEntry
-	136, // 74: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	140, // 73: paddock.host.v1.StateExport.volume_naming_keys:type_name -> paddock.host.v1.StateExport.VolumeNamingKeysEntry
+	141, // 74: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
 	1,   // 75: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
-	138, // 76: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
+	143, // 76: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
 	79,  // 77: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
-	138, // 78: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
+	143, // 78: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
 	33,  // 79: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
 	75,  // 80: paddock.host.v1.StateDone.failure:type_name -> paddock.host.v1.StoreFailure
-	33,  // 81: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
-	15,  // 82: paddock.host.v1.VerifyStateResponse.damaged_versions:type_name -> paddock.host.v1.ReadOnlyVolume
-	96,  // 83: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
-	93,  // 84: paddock.host.v1.ExecRequest.attach:type_name -> paddock.host.v1.ExecAttach
-	137, // 85: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
-	95,  // 86: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
-	98,  // 87: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
-	99,  // 88: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
-	94,  // 89: paddock.host.v1.ExecResponse.attached:type_name -> paddock.host.v1.ExecAttached
-	102, // 90: paddock.host.v1.ListCommandsResponse.commands:type_name -> paddock.host.v1.CommandInfo
-	99,  // 91: paddock.host.v1.CommandInfo.exit:type_name -> paddock.host.v1.ExecExited
-	95,  // 92: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
-	112, // 93: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
-	138, // 94: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
-	112, // 95: paddock.host.v1.StatFileResponse.entry:type_name -> paddock.host.v1.DirectoryEntry
-	122, // 96: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
-	125, // 97: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
-	127, // 98: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
-	4,   // 99: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
-	6,   // 100: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
-	8,   // 101: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
-	10,  // 102: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
-	37,  // 103: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
-	35,  // 104: paddock.host.v1.HostService.GetUsage:input_type -> paddock.host.v1.GetUsageRequest
-	39,  // 105: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
-	41,  // 106: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
-	43,  // 107: paddock.host.v1.HostService.ListChanges:input_type -> paddock.host.v1.ListChangesRequest
-	51,  // 108: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
-	54,  // 109: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
-	58,  // 110: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
-	60,  // 111: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
-	62,  // 112: paddock.host.v1.HostService.ResizeSandbox:input_type -> paddock.host.v1.ResizeSandboxRequest
-	23,  // 113: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
-	64,  // 114: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
-	67,  // 115: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
-	69,  // 116: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
-	47,  // 117: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
-	16,  // 118: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
-	71,  // 119: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
-	73,  // 120: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
-	84,  // 121: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
-	82,  // 122: paddock.host.v1.HostService.InstallRuntime:input_type -> paddock.host.v1.InstallRuntimeRequest
-	86,  // 123: paddock.host.v1.HostService.VerifyState:input_type -> paddock.host.v1.VerifyStateRequest
-	88,  // 124: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
-	90,  // 125: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
-	92,  // 126: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
-	92,  // 127: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
-	100, // 128: paddock.host.v1.HostService.ListCommands:input_type -> paddock.host.v1.ListCommandsRequest
-	103, // 129: paddock.host.v1.HostService.WatchCommand:input_type -> paddock.host.v1.WatchCommandRequest
-	104, // 130: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
-	106, // 131: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
-	11,  // 132: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
-	108, // 133: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
-	121, // 134: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
-	110, // 135: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
-	113, // 136: paddock.host.v1.HostService.StatFile:input_type -> paddock.host.v1.StatFileRequest
-	115, // 137: paddock.host.v1.HostService.RemoveFile:input_type -> paddock.host.v1.RemoveFileRequest
-	117, // 138: paddock.host.v1.HostService.MakeDirectory:input_type -> paddock.host.v1.MakeDirectoryRequest
-	119, // 139: paddock.host.v1.HostService.GetPaths:input_type -> paddock.host.v1.GetPathsRequest
-	124, // 140: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
-	55,  // 141: paddock.host.v1.HostService.HoldSandbox:input_type -> paddock.host.v1.HoldSandboxRequest
-	5,   // 142: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
-	7,   // 143: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
-	9,   // 144: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
-	32,  // 145: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
-	38,  // 146: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
-	36,  // 147: paddock.host.v1.HostService.GetUsage:output_type -> paddock.host.v1.GetUsageResponse
-	40,  // 148: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
-	45,  // 149: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
-	44,  // 150: paddock.host.v1.HostService.ListChanges:output_type -> paddock.host.v1.ListChangesResponse
-	52,  // 151: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
-	57,  // 152: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
-	59,  // 153: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
-	61,  // 154: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
-	63,  // 155: paddock.host.v1.HostService.ResizeSandbox:output_type -> paddock.host.v1.ResizeSandboxResponse
-	24,  // 156: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
-	65,  // 157: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
-	68,  // 158: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
-	70,  // 159: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
-	48,  // 160: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
-	17,  // 161: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
-	72,  // 162: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
-	73,  // 163: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
-	85,  // 164: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
-	83,  // 165: paddock.host.v1.HostService.InstallRuntime:output_type -> paddock.host.v1.InstallRuntimeResponse
-	87,  // 166: paddock.host.v1.HostService.VerifyState:output_type -> paddock.host.v1.VerifyStateResponse
-	89,  // 167: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
-	91,  // 168: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
-	97,  // 169: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
-	97,  // 170: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
-	101, // 171: paddock.host.v1.HostService.ListCommands:output_type -> paddock.host.v1.ListCommandsResponse
-	97,  // 172: paddock.host.v1.HostService.WatchCommand:output_type -> paddock.host.v1.ExecResponse
-	105, // 173: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
-	107, // 174: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
-	12,  // 175: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
-	109, // 176: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
-	123, // 177: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
-	111, // 178: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
-	114, // 179: paddock.host.v1.HostService.StatFile:output_type -> paddock.host.v1.StatFileResponse
-	116, // 180: paddock.host.v1.HostService.RemoveFile:output_type -> paddock.host.v1.RemoveFileResponse
-	118, // 181: paddock.host.v1.HostService.MakeDirectory:output_type -> paddock.host.v1.MakeDirectoryResponse
-	120, // 182: paddock.host.v1.HostService.GetPaths:output_type -> paddock.host.v1.GetPathsResponse
-	126, // 183: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
-	56,  // 184: paddock.host.v1.HostService.HoldSandbox:output_type -> paddock.host.v1.HoldSandboxResponse
-	142, // [142:185] is the sub-list for method output_type
-	99,  // [99:142] is the sub-list for method input_type
-	99,  // [99:99] is the sub-list for extension type_name
-	99,  // [99:99] is the sub-list for extension extendee
-	0,   // [0:99] is the sub-list for field type_name
+	86,  // 81: paddock.host.v1.ListRuntimesResponse.runtimes:type_name -> paddock.host.v1.Runtime
+	33,  // 82: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
+	15,  // 83: paddock.host.v1.VerifyStateResponse.damaged_versions:type_name -> paddock.host.v1.ReadOnlyVolume
+	101, // 84: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
+	98,  // 85: paddock.host.v1.ExecRequest.attach:type_name -> paddock.host.v1.ExecAttach
+	142, // 86: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
+	100, // 87: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
+	103, // 88: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
+	104, // 89: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
+	99,  // 90: paddock.host.v1.ExecResponse.attached:type_name -> paddock.host.v1.ExecAttached
+	107, // 91: paddock.host.v1.ListCommandsResponse.commands:type_name -> paddock.host.v1.CommandInfo
+	104, // 92: paddock.host.v1.CommandInfo.exit:type_name -> paddock.host.v1.ExecExited
+	100, // 93: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
+	117, // 94: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
+	143, // 95: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
+	117, // 96: paddock.host.v1.StatFileResponse.entry:type_name -> paddock.host.v1.DirectoryEntry
+	127, // 97: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
+	130, // 98: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
+	132, // 99: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
+	4,   // 100: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
+	6,   // 101: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
+	8,   // 102: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
+	10,  // 103: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
+	37,  // 104: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
+	35,  // 105: paddock.host.v1.HostService.GetUsage:input_type -> paddock.host.v1.GetUsageRequest
+	39,  // 106: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
+	41,  // 107: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
+	43,  // 108: paddock.host.v1.HostService.ListChanges:input_type -> paddock.host.v1.ListChangesRequest
+	51,  // 109: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
+	54,  // 110: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
+	58,  // 111: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
+	60,  // 112: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
+	62,  // 113: paddock.host.v1.HostService.ResizeSandbox:input_type -> paddock.host.v1.ResizeSandboxRequest
+	23,  // 114: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
+	64,  // 115: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
+	67,  // 116: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
+	69,  // 117: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
+	47,  // 118: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
+	16,  // 119: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
+	71,  // 120: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
+	73,  // 121: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
+	89,  // 122: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
+	82,  // 123: paddock.host.v1.HostService.InstallRuntime:input_type -> paddock.host.v1.InstallRuntimeRequest
+	84,  // 124: paddock.host.v1.HostService.ListRuntimes:input_type -> paddock.host.v1.ListRuntimesRequest
+	87,  // 125: paddock.host.v1.HostService.RetireRuntime:input_type -> paddock.host.v1.RetireRuntimeRequest
+	91,  // 126: paddock.host.v1.HostService.VerifyState:input_type -> paddock.host.v1.VerifyStateRequest
+	93,  // 127: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
+	95,  // 128: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
+	97,  // 129: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
+	97,  // 130: paddock.host.v1.HostService.Attach:input_type -> paddock.host.v1.ExecRequest
+	105, // 131: paddock.host.v1.HostService.ListCommands:input_type -> paddock.host.v1.ListCommandsRequest
+	108, // 132: paddock.host.v1.HostService.WatchCommand:input_type -> paddock.host.v1.WatchCommandRequest
+	109, // 133: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
+	111, // 134: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
+	11,  // 135: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
+	113, // 136: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
+	126, // 137: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
+	115, // 138: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
+	118, // 139: paddock.host.v1.HostService.StatFile:input_type -> paddock.host.v1.StatFileRequest
+	120, // 140: paddock.host.v1.HostService.RemoveFile:input_type -> paddock.host.v1.RemoveFileRequest
+	122, // 141: paddock.host.v1.HostService.MakeDirectory:input_type -> paddock.host.v1.MakeDirectoryRequest
+	124, // 142: paddock.host.v1.HostService.GetPaths:input_type -> paddock.host.v1.GetPathsRequest
+	129, // 143: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
+	55,  // 144: paddock.host.v1.HostService.HoldSandbox:input_type -> paddock.host.v1.HoldSandboxRequest
+	5,   // 145: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
+	7,   // 146: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
+	9,   // 147: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
+	32,  // 148: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
+	38,  // 149: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
+	36,  // 150: paddock.host.v1.HostService.GetUsage:output_type -> paddock.host.v1.GetUsageResponse
+	40,  // 151: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
+	45,  // 152: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
+	44,  // 153: paddock.host.v1.HostService.ListChanges:output_type -> paddock.host.v1.ListChangesResponse
+	52,  // 154: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
+	57,  // 155: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
+	59,  // 156: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
+	61,  // 157: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
+	63,  // 158: paddock.host.v1.HostService.ResizeSandbox:output_type -> paddock.host.v1.ResizeSandboxResponse
+	24,  // 159: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
+	65,  // 160: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
+	68,  // 161: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
+	70,  // 162: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
+	48,  // 163: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
+	17,  // 164: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
+	72,  // 165: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
+	73,  // 166: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
+	90,  // 167: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
+	83,  // 168: paddock.host.v1.HostService.InstallRuntime:output_type -> paddock.host.v1.InstallRuntimeResponse
+	85,  // 169: paddock.host.v1.HostService.ListRuntimes:output_type -> paddock.host.v1.ListRuntimesResponse
+	88,  // 170: paddock.host.v1.HostService.RetireRuntime:output_type -> paddock.host.v1.RetireRuntimeResponse
+	92,  // 171: paddock.host.v1.HostService.VerifyState:output_type -> paddock.host.v1.VerifyStateResponse
+	94,  // 172: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
+	96,  // 173: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
+	102, // 174: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
+	102, // 175: paddock.host.v1.HostService.Attach:output_type -> paddock.host.v1.ExecResponse
+	106, // 176: paddock.host.v1.HostService.ListCommands:output_type -> paddock.host.v1.ListCommandsResponse
+	102, // 177: paddock.host.v1.HostService.WatchCommand:output_type -> paddock.host.v1.ExecResponse
+	110, // 178: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
+	112, // 179: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
+	12,  // 180: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
+	114, // 181: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
+	128, // 182: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
+	116, // 183: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
+	119, // 184: paddock.host.v1.HostService.StatFile:output_type -> paddock.host.v1.StatFileResponse
+	121, // 185: paddock.host.v1.HostService.RemoveFile:output_type -> paddock.host.v1.RemoveFileResponse
+	123, // 186: paddock.host.v1.HostService.MakeDirectory:output_type -> paddock.host.v1.MakeDirectoryResponse
+	125, // 187: paddock.host.v1.HostService.GetPaths:output_type -> paddock.host.v1.GetPathsResponse
+	131, // 188: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
+	56,  // 189: paddock.host.v1.HostService.HoldSandbox:output_type -> paddock.host.v1.HoldSandboxResponse
+	145, // [145:190] is the sub-list for method output_type
+	100, // [100:145] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_paddock_host_v1_host_proto_init() }
@@ -10229,7 +10493,7 @@ func file_paddock_host_v1_host_proto_init() {
 		(*StateFrame_Ask)(nil),
 		(*StateFrame_Answer)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[90].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[95].OneofWrappers = []any{
 		(*ExecRequest_Start)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_CloseStdin)(nil),
@@ -10238,7 +10502,7 @@ func file_paddock_host_v1_host_proto_init() {
 		(*ExecRequest_Ack)(nil),
 		(*ExecRequest_HangUp)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[95].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[100].OneofWrappers = []any{
 		(*ExecResponse_Started)(nil),
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
@@ -10246,17 +10510,17 @@ func file_paddock_host_v1_host_proto_init() {
 		(*ExecResponse_Attached)(nil),
 		(*ExecResponse_InputAck)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[107].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[119].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[112].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[124].OneofWrappers = []any{
 		(*WriteFileRequest_Target)(nil),
 		(*WriteFileRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[120].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[122].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[125].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[127].OneofWrappers = []any{
 		(*ForwardRequest_Target)(nil),
 		(*ForwardRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[124].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[129].OneofWrappers = []any{
 		(*ForwardResponse_Opened)(nil),
 		(*ForwardResponse_Data)(nil),
 		(*ForwardResponse_Closed)(nil),
@@ -10267,7 +10531,7 @@ func file_paddock_host_v1_host_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_host_v1_host_proto_rawDesc), len(file_paddock_host_v1_host_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   136,
+			NumMessages:   141,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

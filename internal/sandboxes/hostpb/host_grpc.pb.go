@@ -45,6 +45,8 @@ const (
 	HostService_TransferState_FullMethodName   = "/paddock.host.v1.HostService/TransferState"
 	HostService_DropState_FullMethodName       = "/paddock.host.v1.HostService/DropState"
 	HostService_InstallRuntime_FullMethodName  = "/paddock.host.v1.HostService/InstallRuntime"
+	HostService_ListRuntimes_FullMethodName    = "/paddock.host.v1.HostService/ListRuntimes"
+	HostService_RetireRuntime_FullMethodName   = "/paddock.host.v1.HostService/RetireRuntime"
 	HostService_VerifyState_FullMethodName     = "/paddock.host.v1.HostService/VerifyState"
 	HostService_ExportRoot_FullMethodName      = "/paddock.host.v1.HostService/ExportRoot"
 	HostService_ReadLogs_FullMethodName        = "/paddock.host.v1.HostService/ReadLogs"
@@ -154,6 +156,11 @@ type HostServiceClient interface {
 	// InstallRuntime stores a version of runsc that saved memory needs, unless the host's
 	// operator has retired it.
 	InstallRuntime(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[InstallRuntimeRequest, InstallRuntimeResponse], error)
+	// ListRuntimes lists the host's versions of runsc, with the state that needs each.
+	ListRuntimes(ctx context.Context, in *ListRuntimesRequest, opts ...grpc.CallOption) (*ListRuntimesResponse, error)
+	// RetireRuntime tells the host that a version of runsc was retired for the whole
+	// installation. The host restores no memory with it again, unless it is the installed one.
+	RetireRuntime(ctx context.Context, in *RetireRuntimeRequest, opts ...grpc.CallOption) (*RetireRuntimeResponse, error)
 	// VerifyState compares saved state with its checksums. Damage is a result, not an error.
 	VerifyState(ctx context.Context, in *VerifyStateRequest, opts ...grpc.CallOption) (*VerifyStateResponse, error)
 	// ExportRoot streams the root file system of a sandbox or snapshot, both the
@@ -479,6 +486,26 @@ func (c *hostServiceClient) InstallRuntime(ctx context.Context, opts ...grpc.Cal
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type HostService_InstallRuntimeClient = grpc.ClientStreamingClient[InstallRuntimeRequest, InstallRuntimeResponse]
+
+func (c *hostServiceClient) ListRuntimes(ctx context.Context, in *ListRuntimesRequest, opts ...grpc.CallOption) (*ListRuntimesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListRuntimesResponse)
+	err := c.cc.Invoke(ctx, HostService_ListRuntimes_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *hostServiceClient) RetireRuntime(ctx context.Context, in *RetireRuntimeRequest, opts ...grpc.CallOption) (*RetireRuntimeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RetireRuntimeResponse)
+	err := c.cc.Invoke(ctx, HostService_RetireRuntime_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
 
 func (c *hostServiceClient) VerifyState(ctx context.Context, in *VerifyStateRequest, opts ...grpc.CallOption) (*VerifyStateResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -818,6 +845,11 @@ type HostServiceServer interface {
 	// InstallRuntime stores a version of runsc that saved memory needs, unless the host's
 	// operator has retired it.
 	InstallRuntime(grpc.ClientStreamingServer[InstallRuntimeRequest, InstallRuntimeResponse]) error
+	// ListRuntimes lists the host's versions of runsc, with the state that needs each.
+	ListRuntimes(context.Context, *ListRuntimesRequest) (*ListRuntimesResponse, error)
+	// RetireRuntime tells the host that a version of runsc was retired for the whole
+	// installation. The host restores no memory with it again, unless it is the installed one.
+	RetireRuntime(context.Context, *RetireRuntimeRequest) (*RetireRuntimeResponse, error)
 	// VerifyState compares saved state with its checksums. Damage is a result, not an error.
 	VerifyState(context.Context, *VerifyStateRequest) (*VerifyStateResponse, error)
 	// ExportRoot streams the root file system of a sandbox or snapshot, both the
@@ -960,6 +992,12 @@ func (UnimplementedHostServiceServer) DropState(context.Context, *DropStateReque
 }
 func (UnimplementedHostServiceServer) InstallRuntime(grpc.ClientStreamingServer[InstallRuntimeRequest, InstallRuntimeResponse]) error {
 	return status.Error(codes.Unimplemented, "method InstallRuntime not implemented")
+}
+func (UnimplementedHostServiceServer) ListRuntimes(context.Context, *ListRuntimesRequest) (*ListRuntimesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListRuntimes not implemented")
+}
+func (UnimplementedHostServiceServer) RetireRuntime(context.Context, *RetireRuntimeRequest) (*RetireRuntimeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RetireRuntime not implemented")
 }
 func (UnimplementedHostServiceServer) VerifyState(context.Context, *VerifyStateRequest) (*VerifyStateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method VerifyState not implemented")
@@ -1442,6 +1480,42 @@ func _HostService_InstallRuntime_Handler(srv interface{}, stream grpc.ServerStre
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type HostService_InstallRuntimeServer = grpc.ClientStreamingServer[InstallRuntimeRequest, InstallRuntimeResponse]
 
+func _HostService_ListRuntimes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListRuntimesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).ListRuntimes(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_ListRuntimes_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).ListRuntimes(ctx, req.(*ListRuntimesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _HostService_RetireRuntime_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RetireRuntimeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).RetireRuntime(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_RetireRuntime_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).RetireRuntime(ctx, req.(*RetireRuntimeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _HostService_VerifyState_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(VerifyStateRequest)
 	if err := dec(in); err != nil {
@@ -1784,6 +1858,14 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DropState",
 			Handler:    _HostService_DropState_Handler,
+		},
+		{
+			MethodName: "ListRuntimes",
+			Handler:    _HostService_ListRuntimes_Handler,
+		},
+		{
+			MethodName: "RetireRuntime",
+			Handler:    _HostService_RetireRuntime_Handler,
 		},
 		{
 			MethodName: "VerifyState",

@@ -38,6 +38,10 @@ const StepEviction = 44
 // StepImagePacks is the migration that came with images in packs, which version 0.4.0 cannot read.
 const StepImagePacks = 45
 
+// StepRevocation is the migration that added retired runtimes. Version 0.5.0 would still give those to hosts,
+// and its template center rejects download tickets that are bound to a host.
+const StepRevocation = 46
+
 // Installation is the row that every database has.
 type Installation struct {
 	ID     string

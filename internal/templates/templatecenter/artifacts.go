@@ -1,7 +1,6 @@
 package templatecenter
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -26,7 +24,7 @@ const removeWait = 5 * time.Second
 // serveDownload serves an artifact or a range of it. An error must never have status 200, or a client would
 // store the message as an image.
 func (c *Center) serveDownload(w http.ResponseWriter, r *http.Request) {
-	a, err := c.authorize(r, auth.ForDownload)
+	a, err := c.authorize(r, tickets.allowDownload)
 	if err != nil {
 		serve.WriteError(w, r, err)
 		return
@@ -84,44 +82,6 @@ func (w *countingWriter) Write(b []byte) (int, error) {
 	n, err := w.ResponseWriter.Write(b)
 	w.c.metrics.bytes.WithLabelValues("served").Add(float64(n))
 	return n, err
-}
-
-// authorize checks that the request has a ticket for that purpose, and returns the artifact. A request without a token cannot
-// find out whether the artifact exists.
-func (c *Center) authorize(r *http.Request, purpose string) (a template.Artifact, err error) {
-	id := r.URL.Query().Get("artifact_id")
-	if err := template.CheckID(id); err != nil {
-		return a, err
-	}
-	given := cmp.Or(r.Header.Get(roleapi.HeaderArtifactToken), r.URL.Query().Get("token"))
-	if given == "" {
-		return a, fault.New(fault.TokenRejected, "download of artifact %s", id)
-	}
-	var now time.Time // the database's clock, which masters use to issue tickets
-	err = c.db.View(r.Context(), func(tx *store.Tx) (err error) {
-		now = tx.Now
-		a, err = templatedb.GetArtifact(r.Context(), tx, template.ArtifactID(id))
-		return err
-	})
-	if err == nil {
-		err = c.checkTicket(a, given, purpose, now)
-	}
-	switch {
-	case err != nil:
-		return a, err
-	case a.State != template.ArtifactReady:
-		return a, fault.New(fault.ArtifactNotFound, "artifact %s is %s", id, a.State)
-	}
-	return a, nil
-}
-
-// checkTicket verifies that given is an unexpired ticket for the artifact's current data.
-func (c *Center) checkTicket(a template.Artifact, given, purpose string, now time.Time) error {
-	if a.Token == "" { // the key would depend only on the roles' shared secret
-		return fault.New(fault.TokenRejected, "download of artifact %s", a.ID)
-	}
-	check := func(key auth.TicketKey) error { return key.Check(given, now, "download of artifact "+string(a.ID)) }
-	return auth.CheckTicket(c.cfg.Auth.CallbackToken, c.cfg.Auth.AlternateCallbackToken, check, a.Token, purpose, string(a.ID), a.SHA256)
 }
 
 // serveDelete deletes an artifact's data and then its row. It is idempotent.

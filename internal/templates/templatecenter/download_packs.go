@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/blob"
 	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -25,11 +24,8 @@ func (c *Center) mayPack(ctx context.Context) (bool, error) {
 }
 
 // writeLayout sends a host the links to the packs of an image, or status 204 if it is not in packs.
-//
-// A pack can also hold chunks of other tenants' images. So the caller needs the ticket for peers, which only hosts
-// get, and not the one for downloads, which users get too.
 func (c *Center) writeLayout(w http.ResponseWriter, r *http.Request) error {
-	a, err := c.authorize(r, auth.ForPeers)
+	a, err := c.authorize(r, tickets.allowPackLinks)
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/blob"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/roleapi"
@@ -64,7 +63,7 @@ func (c *Center) serveManifest(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *Center) writeManifest(w http.ResponseWriter, r *http.Request) error {
-	a, err := c.authorize(r, auth.ForDownload)
+	a, err := c.authorize(r, tickets.allowDownload)
 	if err != nil {
 		return err
 	}

@@ -26,13 +26,20 @@ import (
 	"github.com/paddock-dev/paddock/test/testkit"
 )
 
-// layout asks for the links to an artifact's packs, with a ticket for that purpose.
-func (r *rig) layout(id, purpose string) (status int, body []byte) {
+// ticketFor returns a ticket as a master issues it. holder is a host's ID and key, or nothing.
+func (r *rig) ticketFor(id, purpose string, holder ...string) string {
 	r.t.Helper()
 	a := r.artifact(id)
-	key, err := auth.NewTicketKey(token, a.Token, purpose, id, a.SHA256)
+	key, err := auth.NewTicketKey(token, a.Token, purpose, append([]string{id, a.SHA256}, holder...)...)
 	must(r.t, err)
-	req, err := http.NewRequestWithContext(r.t.Context(), http.MethodGet, r.url+roleapi.PathArtifactManifest+"?artifact_id="+id+"&token="+key.Ticket(time.Now().Add(time.Hour)), nil)
+	return key.Ticket(time.Now().Add(time.Hour))
+}
+
+// layout asks for the links to an artifact's packs as a host does, but with a token for that purpose.
+func (r *rig) layout(id, purpose string) (status int, body []byte) {
+	r.t.Helper()
+	query := "?artifact_id=" + id + "&token=" + r.ticketFor(id, purpose) + "&host=worker&pack_token=" + r.ticketFor(id, auth.ForPackLinks, "worker", "")
+	req, err := http.NewRequestWithContext(r.t.Context(), http.MethodGet, r.url+roleapi.PathArtifactManifest+query, nil)
 	must(r.t, err)
 	req.Header.Set("Accept", artifact.LayoutType)
 	resp, err := http.DefaultClient.Do(req)

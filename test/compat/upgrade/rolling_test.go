@@ -111,6 +111,12 @@ func upgradeInOrder(t *testing.T, version string) {
 	replace("proxy")
 	replace("host0")
 	refusedFor("cubelet host1")
+	if r := c.Try("runtime", "list", "--everywhere"); r.Code != 0 || !strings.Contains(r.Stderr, "host1 has: its cubelet is too old") || strings.Contains(r.Stderr, "host0") {
+		t.Errorf("the list of runtimes beside an old host: %+v", r)
+	}
+	if r := c.Try("runtime", "retire", "--everywhere", "paddock-any"); !strings.Contains(r.Stderr, "upgrade_not_finalized") {
+		t.Errorf("a retirement that an old master would ignore: %+v", r)
+	}
 
 	// Saved state moves between the versions in both directions.
 	for _, from := range []string{"host1", "host0"} {

@@ -12,14 +12,26 @@ import (
 
 // RuntimeCommand returns `paddock runtime`.
 func RuntimeCommand(a *cli.App) *cobra.Command {
-	c := &cobra.Command{Use: "runtime", Short: "List and retire this host's versions of gVisor"}
-	c.AddCommand(&cobra.Command{
+	c := &cobra.Command{Use: "runtime", Short: "List and retire versions of gVisor, on this host or everywhere"}
+	c.AddCommand(listRuntimesCommand(a), retireCommand(a))
+	return c
+}
+
+func listRuntimesCommand(a *cli.App) *cobra.Command {
+	var everywhere bool
+	c := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List the versions of runsc and the state that needs each", Args: cli.Args(0, 0),
 		Long: `List this host's versions of runsc, with the sandboxes and snapshots whose memory needs each.
-A version is installed, bundled in the installed one, kept from before an upgrade, or missing.
-Use the cubelet's configuration, environment and user.`,
-		Example: "  paddock runtime list",
-		RunE: func(*cobra.Command, []string) error {
+A version is installed, bundled in the installed one, kept from before an upgrade, missing, or
+retired for the whole installation. Use the cubelet's configuration, environment and user.
+
+With --everywhere, ask the master about all hosts and the object store instead. That needs an operator key.`,
+		Example: `  paddock runtime list
+  paddock runtime list --everywhere`,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if everywhere {
+				return listRuntimesEverywhere(c.Context(), a)
+			}
 			l, err := a.Load()
 			if err != nil {
 				return err
@@ -27,7 +39,8 @@ Use the cubelet's configuration, environment and user.`,
 			all, err := cubelet.Runtimes(l.Config)
 			return a.ShowResult(all, err, func(w io.Writer) { printRuntimes(w, all) })
 		},
-	}, retireCommand(a))
+	}
+	c.Flags().BoolVar(&everywhere, "everywhere", false, "list the whole installation, and not only this host")
 	return c
 }
 
@@ -49,13 +62,21 @@ func printRuntimes(w io.Writer, all []*cubelet.Runtime) {
 }
 
 func retireCommand(a *cli.App) *cobra.Command {
-	var force bool
+	var force, everywhere bool
 	c := &cobra.Command{
-		Use: "retire VERSION", Short: "Stop using a previous version of runsc on this host", Args: cli.Args(1, 1),
+		Use: "retire VERSION", Short: "Stop using a previous version of runsc, on this host or everywhere", Args: cli.Args(1, 1),
 		Long: `Retire a previous version of runsc, so that no sandbox on this host runs on it again. This is
-refused while a sandbox runs on it, or saved memory needs it. Saved files need no particular version.`,
-		Example: "  paddock runtime retire $version",
-		RunE: func(_ *cobra.Command, args []string) error {
+refused while a sandbox runs on it, or saved memory needs it. Saved files need no particular version.
+
+With --everywhere, no present or future host restores memory with the version again. That needs an
+operator key, and cannot be undone. With --force, sandboxes that run on it continue until they are
+paused, and then resume only from their files.`,
+		Example: `  paddock runtime retire $version
+  paddock runtime retire --everywhere $version`,
+		RunE: func(c *cobra.Command, args []string) error {
+			if everywhere {
+				return retireEverywhere(c.Context(), a, args[0], force)
+			}
 			l, err := a.Load()
 			if err != nil {
 				return err
@@ -70,5 +91,6 @@ refused while a sandbox runs on it, or saved memory needs it. Saved files need n
 		},
 	}
 	c.Flags().BoolVar(&force, "force", false, "retire it although paused sandboxes or snapshots need it for their memory")
+	c.Flags().BoolVar(&everywhere, "everywhere", false, "retire it for the whole installation, and not only on this host")
 	return c
 }

@@ -60,6 +60,17 @@ func (s *Server) InstallRuntime(stream hostpb.HostService_InstallRuntimeServer) 
 	return stream.SendAndClose(&hostpb.InstallRuntimeResponse{})
 }
 
+// ListRuntimes lists the host's versions of runsc.
+func (s *Server) ListRuntimes(context.Context, *hostpb.ListRuntimesRequest) (*hostpb.ListRuntimesResponse, error) {
+	runtimes, err := s.c.ListRuntimes()
+	return &hostpb.ListRuntimesResponse{Runtimes: runtimes}, serve.GRPCError(err)
+}
+
+// RetireRuntime applies a retirement for the whole installation.
+func (s *Server) RetireRuntime(_ context.Context, r *hostpb.RetireRuntimeRequest) (*hostpb.RetireRuntimeResponse, error) {
+	return &hostpb.RetireRuntimeResponse{}, serve.GRPCError(s.c.BanRuntime(r.GetVersion()))
+}
+
 type runtimeReader struct {
 	stream hostpb.HostService_InstallRuntimeServer
 	rest   []byte

@@ -13,10 +13,10 @@ import (
 // Versions lists the versions whose memory images the driver can restore.
 func (d *Driver) Versions() []string {
 	versions, _ := d.store.Versions() // what cannot be listed cannot be used
-	versions = append(versions, Needs(d.build.Version))
 	if bundled := d.store.Bundled(d.build); bundled != "" {
 		versions = append(versions, bundled)
 	}
+	versions = append(slices.DeleteFunc(versions, d.store.isBanned), Needs(d.build.Version))
 	slices.Sort(versions)
 	return slices.Compact(versions)
 }
@@ -24,7 +24,7 @@ func (d *Driver) Versions() []string {
 // LacksFirstVersion reports whether the driver runs a build of Paddock's that cannot restore [FirstVersion],
 // although the operator has not retired that version.
 func (d *Driver) LacksFirstVersion() bool {
-	if !ownVersion.MatchString(d.build.Version) {
+	if !host.IsOwnRunsc(d.build.Version) {
 		return false
 	}
 	return !slices.Contains(d.Versions(), FirstVersion) && !slices.Contains(d.store.Retired(), FirstVersion)

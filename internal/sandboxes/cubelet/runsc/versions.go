@@ -20,10 +20,10 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
-	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
 // A memory image loads only in the gVisor revision that wrote it. So a host keeps a copy of each
@@ -36,8 +36,6 @@ const (
 	// FirstVersion is that of images and sandboxes from releases that recorded none.
 	FirstVersion = "paddock-v0.0.0-20260905035102-160fafc42237"
 )
-
-var ownVersion = lazyregexp.New(`^paddock-[\w.+-]{1,90}$`)
 
 // Build is what a runsc program reports about itself.
 type Build struct {
@@ -90,7 +88,7 @@ type Store string
 
 // Path returns the copy of a version, which may come from a sandbox, or "" if there is none.
 func (s Store) Path(version string) string {
-	if s == "" || !ownVersion.MatchString(version) {
+	if s == "" || !host.IsOwnRunsc(version) {
 		return ""
 	}
 	path := filepath.Join(string(s), version)
@@ -104,7 +102,7 @@ func (s Store) Path(version string) string {
 func (s Store) Versions() (versions []string, err error) {
 	entries, err := os.ReadDir(string(s))
 	for _, e := range entries {
-		if ownVersion.MatchString(e.Name()) {
+		if host.IsOwnRunsc(e.Name()) {
 			versions = append(versions, e.Name())
 		}
 	}
@@ -116,11 +114,14 @@ func (s Store) retiredMark(version string) string {
 	return filepath.Join(string(s), "retired-"+version)
 }
 
-// Retired lists the versions that were retired.
-func (s Store) Retired() (versions []string) {
+// Retired lists the versions that were retired, on this host or for the whole installation.
+func (s Store) Retired() []string { return append(s.marked("retired-"), s.Banned()...) }
+
+// marked lists the versions that have a file with this prefix.
+func (s Store) marked(prefix string) (versions []string) {
 	entries, _ := os.ReadDir(string(s)) // Add checks again
 	for _, e := range entries {
-		if version, ok := strings.CutPrefix(e.Name(), "retired-"); ok && ownVersion.MatchString(version) {
+		if version, ok := strings.CutPrefix(e.Name(), prefix); ok && host.IsOwnRunsc(version) {
 			versions = append(versions, version)
 		}
 	}
@@ -146,7 +147,7 @@ func (s Store) Retire(version string) error {
 // UseStore makes the driver use the versions in s, and adds its own if that leaves reserve bytes
 // free. Call it before the first start. The driver works after an error too.
 func (d *Driver) UseStore(s Store, reserve int64) error {
-	if d.store = s; !ownVersion.MatchString(d.build.Version) {
+	if d.store = s; !host.IsOwnRunsc(d.build.Version) {
 		return nil
 	}
 	info, err := os.Stat(d.binary)
@@ -179,11 +180,14 @@ var adding sync.Mutex // guards the draft of Add
 
 // Add stores a version from a reader, if it has the size and the digest and leaves reserve bytes free.
 func (s Store) Add(version, sha256hex string, size, reserve int64, from io.Reader) error {
-	if !ownVersion.MatchString(version) {
+	if !host.IsOwnRunsc(version) {
 		return fault.New(fault.InvalidInput, "%.100q is not a version of Paddock's runsc", version)
 	}
 	adding.Lock()
 	defer adding.Unlock()
+	if s.isBanned(version) {
+		return host.RuntimeRetired(version)
+	}
 	if s.Path(version) != "" {
 		return nil
 	}
